@@ -15,6 +15,7 @@ import { readMembers } from "./feed/members.ts";
 import { readMentionRecipients } from "./feed/mention-recipients.ts";
 import type { ConnectionChecker } from "./connections/checker.ts";
 import type { Reload } from "./reload.ts";
+import { readGroupMode } from "../../shared/messaging/server/group-assignment.ts";
 
 type DeliveryHandlers = Handlers<typeof DELIVERY_CLUSTER>;
 
@@ -66,7 +67,8 @@ export function deliveryHandlers({
     "groups-show": async () => {
       const [found, wanted] = [await currentMarkers(store, space, setting), await setting()];
       const state = isRegroupFinished(found, wanted) ? "changed" : "changing";
-      return { wanted, inForce: found.length, state };
+      const { isFixed } = await readGroupMode({ store, space }, wanted);
+      return { wanted, inForce: found.length, state, isFixed };
     },
     pending: (args) => pendingPage(statusDeps, args),
     proof: (args, { caller, signal }) => deliveryStatus(statusDeps, caller, args, signal),

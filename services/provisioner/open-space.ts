@@ -43,6 +43,7 @@ import { existsSync } from "node:fs";
 import { keyFolder } from "../../shared/identity/keys/daemon-folder.ts";
 import { readStreamRecord, recordStreams, streamNames } from "../../shared/spaces/stream-record.ts";
 import { type BrokerHealthListener, watchBrokerHealth } from "./broker-health.ts";
+import { spreadGroups } from "./messaging/spread-groups.ts";
 
 export type ProvisionerOptions = RecordWriterHooks & {
   /** Reports repairs of consumer positions after the broker lost messages. */
@@ -104,6 +105,7 @@ export async function openSpace(scope: SpaceScope, options: ProvisionerOptions):
   const cleaner: Authority["cleaner"] = (target) => connectForTask("cleaner", "deprovisioner", { target });
   const claimant = { holder: incarnation.instanceId, principal: dotForm(me.principal) };
   allowBatchPulls(scope, base.store);
+  spreadGroups(scope, base);
   watchConsumers(scope, { ...base, claimant, cleaner, onRewind: options.onRewind });
   if (options.onStreamHealth) void watchStreamHealth(base, options.onStreamHealth, stopSignal(scope));
 

@@ -12,7 +12,7 @@
 import type { NatsConnection } from "@nats-io/transport-node";
 import { deferred } from "../core/async/deferred.ts";
 import { alignedDelay, pause, waitAtMost } from "../core/async/wait.ts";
-import { type HeldLease, LEASE_RENEW_MS, type LeaseHolder, countHeld, takeLease } from "../core/broker/leases/lease.ts";
+import { type HeldLease, LEASE_RENEW_MS, type LeaseHolder, listHeld, takeLease } from "../core/broker/leases/lease.ts";
 import { CotalError, ErrorCode, Outcome, notExecuted } from "../core/contract/errors.ts";
 import { MAX_DAEMON_INSTANCES, daemonInstance } from "../endpoints/contract/wire/instances.ts";
 
@@ -39,7 +39,7 @@ export async function takeInstance(
   for (let n = 0; n < MAX_DAEMON_INSTANCES; n += 1) {
     const result = await takeLease(nc, { ...duty, n }, holder);
     if (result.kind !== "held") continue;
-    const peers = await countHeld(nc, duty, MAX_DAEMON_INSTANCES);
+    const { length: peers } = await listHeld(nc, duty, MAX_DAEMON_INSTANCES);
     return { ...maintainInstance(daemonInstance(uid, n), result.hold), peers };
   }
   throw notExecuted(

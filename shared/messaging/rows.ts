@@ -70,5 +70,9 @@ export function memberOf(rowKey: string): Lifecycle | undefined {
 
 /** Assigns a lifecycle to a member group by hash. */
 export function groupOf(lifecycle: string, groups: number): number {
-  return groups === 1 ? 0 : Number.parseInt(digestHex(canonicalDigest(lifecycle)).slice(0, 8), 16) % groups;
+  return groups === 1 ? 0 : memberHash(lifecycle) % groups;
+}
+
+export function memberHash(lifecycle: string): number {
+  return Number.parseInt(digestHex(canonicalDigest(lifecycle)).slice(0, 8), 16);
 }

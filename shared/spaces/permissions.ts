@@ -15,7 +15,7 @@ import { streamNamesExport } from "../core/contract/exports.ts";
 
 const { Front: front, Store: store } = Account;
 
-const READ_BUCKETS: readonly BucketKey[] = ["channels", "acl", "leases", "records"];
+const READ_BUCKETS: readonly BucketKey[] = ["channels", "acl", "members", "leases", "records"];
 
 const WRITE_BUCKETS: readonly BucketKey[] = ["channels", "leases"];
 

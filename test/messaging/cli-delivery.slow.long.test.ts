@@ -113,7 +113,7 @@ test("A.03 groups set changes the group count, and groups show reports completio
       () => space.json("groups", "show"),
       ([shown]) => shown?.["inForce"] === 1,
     );
-    expect(before).toEqual({ kind: "groups", wanted: 1, inForce: 1, state: "changed" });
+    expect(before).toEqual({ kind: "groups", wanted: 1, inForce: 1, state: "changed", isFixed: false });
     expect((await space.json("groups", "set", "3"))[0]).toEqual({ kind: "groups-set", wanted: 3, before: 1 });
     const after = await eventually(
       () => space.run("groups", "show"),
@@ -121,6 +121,9 @@ test("A.03 groups set changes the group count, and groups show reports completio
     );
     expect(after).toMatchObject({ code: 0, out: "Member groups: 3\n" });
     expect((await space.run("groups", "set", "65")).code).toBe(2);
+    expect(await space.json("groups", "show")).toMatchObject([{ isFixed: true }]);
+    await space.json("groups", "set", "auto");
+    expect(await space.json("groups", "show")).toMatchObject([{ wanted: 3, isFixed: false }]);
   } finally {
     await space.stop();
   }

@@ -14,22 +14,29 @@ export function registerGroups(program: Command): void {
     .command("groups")
     .description("Manage member groups, which spread channel fan-out across delivery service instances.");
   handle(groups.command("show").description("Show the current and requested number of groups."), showGroups);
-  handle(groups.command("set <n>").description(`Set the number of groups (1 to ${MAX_GROUPS}).`), setGroups);
+  handle(
+    groups
+      .command("set <n>")
+      .description(`Fix the number of groups (1 to ${MAX_GROUPS}), or let it follow the instances again (auto).`),
+    setGroups,
+  );
 }
 
 async function showGroups({ options, out, target: getTarget }: Invocation<object>): Promise<void> {
   const target = getTarget();
   const credentials = await adminCredentials(target, options, out);
-  const { wanted, inForce, state } = await withClient(target, credentials, (client) =>
+  const { wanted, inForce, state, isFixed } = await withClient(target, credentials, (client) =>
     client.askDelivery("groups-show", {}, GroupsShowAnswer),
   );
-  const item = { kind: "groups", wanted, inForce, state } as const;
+  const item = { kind: "groups", wanted, inForce, state, isFixed } as const;
   // `changed` means that no change is in progress: the number in force is the one that was requested.
   if (state === "changed") return out.item(item, `Member groups: ${inForce}`);
   out.item(item, `Member groups: ${inForce}, changing to ${wanted}`);
 }
 
-async function setGroups({ options, out, target: getTarget }: Invocation<object>, count = ""): Promise<void> {
+async function setGroups(invocation: Invocation<object>, count = ""): Promise<void> {
+  if (count === "auto") return setAutomatic(invocation);
+  const { options, out, target: getTarget } = invocation;
   const args = { groups: wholeNumber("<n>", 1, MAX_GROUPS)(count) };
   const target = getTarget();
   const credentials = await adminCredentials(target, options, out);
@@ -39,5 +46,18 @@ async function setGroups({ options, out, target: getTarget }: Invocation<object>
   out.item(
     { kind: "groups-set", wanted, before },
     `Requested ${plural(wanted, "member group")} (previously ${before}). Check progress with cotal groups show.`,
+  );
+}
+
+async function setAutomatic({ options, out, target: getTarget }: Invocation<object>): Promise<void> {
+  const target = getTarget();
+  const credentials = await adminCredentials(target, options, out);
+  const { wanted, before } = await withClient(target, credentials, async (client) => {
+    const current = await client.askDelivery("groups-show", {}, GroupsShowAnswer);
+    return client.ask("groups-set", { groups: current.wanted, automatic: true }, GroupsSetAnswer);
+  });
+  out.item(
+    { kind: "groups-set", wanted, before },
+    "The number of member groups now follows the delivery service's instances.",
   );
 }

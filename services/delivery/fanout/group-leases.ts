@@ -5,15 +5,21 @@
  * 1. Correctness does not depend on the lease. Copies are committed with a compare-and-set on the group's marker
  *    (`marker.ts`), so two processes that both believe they hold the lease only waste work.
  * 2. A failed writer is restarted with backoff while the lease is held.
- * 3. A newer process immediately takes up to its share of groups from older ones, so restarts are fast and load is
- *    spread. Beyond its share, it takes only free or expired leases.
+ * 3. A process takes the groups that the provisioner has assigned to it. Until the assignment lists it, it takes up to
+ *    its share from older processes instead, so that restarts are fast. Otherwise it takes only free or expired leases.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { backoffDelay } from "../../../shared/core/async/backoff.ts";
 import { pollInterval } from "../../../shared/core/async/timings.ts";
 import { pause } from "../../../shared/core/async/wait.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
-import { type HeldLease, type LeaseHolder, groupLease, takeLease } from "../../../shared/core/broker/leases/lease.ts";
+import {
+  type HeldLease,
+  type LeaseHolder,
+  type LeaseRow,
+  groupLease,
+  takeLease,
+} from "../../../shared/core/broker/leases/lease.ts";
 import { renewUntilLost } from "../../../shared/core/broker/leases/renew.ts";
 import { createWriter } from "../../../shared/core/broker/storage/write.ts";
 import { CotalError, ErrorCode, Outcome, toCotalError } from "../../../shared/core/contract/errors.ts";
@@ -22,6 +28,7 @@ import type { WakeSignal } from "./wake-signal.ts";
 import { type Requests, createRequests } from "./requests.ts";
 import type { FanoutEvent } from "./types.ts";
 import { writeGroup } from "./writer.ts";
+import { readAssignment } from "../../../shared/messaging/server/group-assignment.ts";
 
 export type GroupLeaseEvent =
   | (FanoutEvent & { readonly group: number })
@@ -89,7 +96,23 @@ async function superviseGroup(options: GroupLeaseOptions, slot: GroupSlot, stopp
   }
 }
 
-async function acquireLease(
+async function acquireLease(options: GroupLeaseOptions, slot: GroupSlot): Promise<HeldLease | undefined> {
+  const { nc, space, groups, who } = options;
+  const me = processOf(who);
+  const assignment = (await readAssignment({ store: nc, space }))?.value;
+  if (assignment?.processes.includes(me) !== true) return acquireShare(options, slot);
+  const isMine = assignment.writers.length === groups && assignment.writers[slot.n] === me;
+  // A process that started after the assignment keeps its share until the next one.
+  const isPredecessor = (row: LeaseRow): boolean =>
+    isMine && (assignment.processes.includes(processOf(row)) || who.isPredecessor?.(row) === true);
+  const taken = await takeLease(nc, groupLease(space, slot.n), { ...who, isPredecessor });
+  return taken.kind === "held" ? taken.hold : undefined;
+}
+
+/** A group's `holder` has the form `uid.epoch.instanceId`, and an assignment names a process by the first two. */
+const processOf = ({ holder }: { readonly holder: string }): string => holder.split(".", 2).join(".");
+
+async function acquireShare(
   { nc, space, who }: GroupLeaseOptions,
   { n, share }: GroupSlot,
 ): Promise<HeldLease | undefined> {
@@ -153,10 +176,10 @@ async function runWriter(
       const writerOptions = { nc, space, groups, writer, wakeSignal, group: n, instanceId, requests };
       await writeGroup({ ...writerOptions, reports: options.reports, onEvent: emit }, signal);
     } catch (thrown) {
-      onEvent({ type: "failed", group: n, error: toCotalError(thrown) });
       // A conflict means that another writer claimed the marker. Stop if a renewal shows that the lease is lost too.
       // If the renewal cannot reach the broker, assume that it is still held. `renew`'s argument is the `ready` flag.
       if (isCode(thrown, ErrorCode.Conflict) && !(await lease.renew(true).catch(() => true))) return;
+      onEvent({ type: "failed", group: n, error: toCotalError(thrown) });
       retries = performance.now() - startedAt > BACKOFF.capMs ? 0 : retries + 1;
       await pause(backoffDelay(BACKOFF, retries), signal);
     }

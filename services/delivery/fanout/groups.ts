@@ -36,6 +36,7 @@ import { type GroupLeaseEvent, type GroupLeases, noWriterError, holdGroups } fro
 import { regroup } from "./regroup.ts";
 import type { Change } from "./requests.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
+import { type RetryPolicy, retry } from "../../../shared/core/async/retry.ts";
 
 export type GroupsOptions = {
   readonly nc: NatsConnection;
@@ -70,6 +71,12 @@ const RETRY_MS = pollInterval(1000);
 /** Poll interval while another process is regrouping. */
 const BUSY_MS = 250;
 const STOP_MS = 1500;
+/** Groups move without an operator's command, so a join or leave waits for the new writer. Both are idempotent. */
+const WHILE_GROUP_MOVES: RetryPolicy = {
+  retryIf: ({ code }) => code === ErrorCode.Unavailable,
+  delay: 100,
+  timeoutMs: 4000,
+};
 
 type Supervisor = {
   readonly wakeSignal: WakeSignal;
@@ -86,17 +93,18 @@ export function superviseGroups(options: GroupsOptions): Groups {
   const supervisor: Supervisor = { wakeSignal, stopping: stopping.signal, holding: undefined };
   const running = supervise(options, supervisor);
 
+  const submit: Groups["change"] = async (wanted, caller, signal) => {
+    const { holding } = supervisor;
+    if (holding === undefined) throw noWriterError();
+    const lifecycle: Lifecycle = { ...caller, key: ledgerKey.acl(caller.principal, caller.uid) };
+    const n = groupOf(lifecycle.key, holding.groups);
+    const requests = holding.requests(n);
+    if (requests === undefined) throw await wrongInstanceError(nc, groupLease(space, n), instanceId);
+    const change: Change = { ...wanted, lifecycle };
+    return requests.ask(change, signal);
+  };
   return {
-    change: async (wanted, caller, signal) => {
-      const { holding } = supervisor;
-      if (holding === undefined) throw noWriterError();
-      const lifecycle: Lifecycle = { ...caller, key: ledgerKey.acl(caller.principal, caller.uid) };
-      const n = groupOf(lifecycle.key, holding.groups);
-      const requests = holding.requests(n);
-      if (requests === undefined) throw await wrongInstanceError(nc, groupLease(space, n), instanceId);
-      const change: Change = { ...wanted, lifecycle };
-      return requests.ask(change, signal);
-    },
+    change: (wanted, caller, signal) => retry({ ...WHILE_GROUP_MOVES, signal }, () => submit(wanted, caller, signal)),
     stop: async () => {
       stopping.abort();
       // Do not wait for an unreachable broker. Leases expire, and the next claim fences any unconfirmed batch.
@@ -143,8 +151,8 @@ async function runGroups(options: GroupsOptions, supervisor: Supervisor, groups:
   };
   const onEvent = (event: GroupLeaseEvent): void => {
     options.onEvent(event);
-    // A writer fails when another process starts regrouping, so check the count now.
-    if (event.type === "failed") pollEarly.abort();
+    // A writer fails or loses its lease when another process starts regrouping, so check the count now.
+    if (event.type === "failed" || event.type === "lost") pollEarly.abort();
   };
   stopping.addEventListener("abort", onStop, { once: true });
   options.onEvent({ type: "numbered", groups });

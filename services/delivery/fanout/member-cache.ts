@@ -16,14 +16,14 @@ import {
   ChannelConfig,
   ChannelDefaults,
   DEFAULTS_KEY,
-  SPACE_KEY,
+  isSpaceKey,
   type DeliveryClass,
   effectiveConfig,
 } from "../../../shared/messaging/contract/channel-config.ts";
 import { MemberRow, groupOf, memberOf, parseLifecycle } from "../../../shared/messaging/rows.ts";
 import { AclRow } from "../../../shared/identity/rows/ledger.ts";
 import { type MembershipIndex, createMembershipIndex } from "./membership-index.ts";
-import { follow } from "./follow.ts";
+import { follow } from "../../../shared/core/broker/storage/follow.ts";
 
 export type ReadList = Pick<AclRow, "name" | "allowSubscribe" | "durables">;
 
@@ -107,7 +107,7 @@ export function createMemberCache({ nc, space, group, groups, sweptAcl }: Member
     else memberships.set({ key, revision: seq, lifecycle, row });
   });
   const channels = follow(nc, bucket.channels, ({ key, value }) => {
-    if (key === SPACE_KEY) return;
+    if (isSpaceKey(key)) return;
     version += 1;
     if (key === DEFAULTS_KEY) defaults = ChannelDefaults.safeParse(value).data;
     else {

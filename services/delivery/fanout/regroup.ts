@@ -1,5 +1,5 @@
 /**
- * Changes the number of member groups, after `cotal groups set`.
+ * Changes the number of member groups to match the space's setting.
  *
  * Members move between groups, so all groups must first reach the same post, or a member would miss or repeat some. The
  * old markers are set to `sealed`, which stops normal fan-out. Each old group is then aligned: it copies posts until it

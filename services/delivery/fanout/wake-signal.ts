@@ -12,7 +12,7 @@ import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
 import { kvAll } from "../../../shared/core/contract/broker-subjects.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
-import { follow } from "./follow.ts";
+import { follow } from "../../../shared/core/broker/storage/follow.ts";
 
 export type WakeSignal = {
   /** Wakes only this signal's waiter. */

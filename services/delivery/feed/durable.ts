@@ -9,7 +9,7 @@ import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
 import { MemberRow, memberOf, parseLifecycle } from "../../../shared/messaging/rows.ts";
 import { AclRow } from "../../../shared/identity/rows/ledger.ts";
-import { follow } from "../fanout/follow.ts";
+import { follow } from "../../../shared/core/broker/storage/follow.ts";
 
 export type DurableView = {
   readonly refresh: () => Promise<void>;

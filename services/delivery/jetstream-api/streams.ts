@@ -14,7 +14,7 @@ import { badRequest } from "../../../shared/core/contract/errors.ts";
 import { Header } from "../../../shared/core/contract/headers.ts";
 import { bucketStream } from "../../../shared/core/contract/names.ts";
 import { parseSubject } from "../../../shared/core/contract/subjects.ts";
-import { DEFAULTS_KEY, SPACE_KEY } from "../../../shared/messaging/contract/channel-config.ts";
+import { DEFAULTS_KEY, isSpaceKey } from "../../../shared/messaging/contract/channel-config.ts";
 import { MAX_API_BATCH } from "../../../shared/messaging/contract/jetstream-api.ts";
 import { type ApiRequest, type Reply, askBroker, denied, jsonReply, parseBody, statusReply } from "./request.ts";
 import { type Reader, isEndpointData, readEndpointData } from "./endpoint-data.ts";
@@ -28,7 +28,7 @@ export function readableBucket({ stream, names: { bucket }, acl }: Reader): Read
   if (stream !== bucketStream(bucket.channels)) return undefined;
   const isVisible = (subject: string): boolean => {
     const key = kvKeyOf(bucket.channels, subject);
-    return key === DEFAULTS_KEY || (key !== undefined && key !== SPACE_KEY && acl.covers(key));
+    return key === DEFAULTS_KEY || (key !== undefined && !isSpaceKey(key) && acl.covers(key));
   };
   return { name: bucket.channels, isVisible };
 }

@@ -10,7 +10,7 @@ import {
   ChannelConfig,
   ChannelDefaults,
   DEFAULTS_KEY,
-  SPACE_KEY,
+  isSpaceKey,
   registryKey,
 } from "../../../shared/messaging/contract/channel-config.ts";
 import type { ChannelsArgs, FrontierArgs } from "../../../shared/messaging/contract/reads-shapes.ts";
@@ -30,7 +30,7 @@ export async function channels(mediator: Mediator, caller: Caller, args: z.infer
   const page = await bucketOf(mediator, "channels").page({ limit: PAGE, cursor: args.cursor });
   let bytes = 0;
   for (const row of page.rows) {
-    if (row.kind !== "value" || row.key === SPACE_KEY || row.key === DEFAULTS_KEY || !acl.covers(row.key)) continue;
+    if (row.kind !== "value" || isSpaceKey(row.key) || row.key === DEFAULTS_KEY || !acl.covers(row.key)) continue;
     const config = ChannelConfig.safeParse(parseJson(row.data)).data;
     if (config === undefined) continue;
     const entry = { channel: row.key, config };

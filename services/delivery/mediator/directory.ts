@@ -11,7 +11,7 @@ import type { BucketRow } from "../../../shared/core/broker/storage/reads.ts";
 import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { type RosterEntry, readPresence } from "../../../shared/messaging/contract/presence.ts";
-import { type FollowedRow, follow } from "../fanout/follow.ts";
+import { type FollowedRow, follow } from "../../../shared/core/broker/storage/follow.ts";
 import { findCandidateRecipients } from "../status/audience.ts";
 import { type ActorInbox, parseActorInbox } from "../status/pending.ts";
 import type { Mediator } from "./dependencies.ts";

@@ -14,6 +14,11 @@ import { keepStart } from "../../core/contract/shorten.ts";
 /** Keys of the channel defaults (§7) and the space settings in the registry, the KV bucket of channel settings. */
 export const DEFAULTS_KEY = "=defaults";
 export const SPACE_KEY = "=space";
+/** Key of the row that says whether Cotal or an operator chose the number of member groups. */
+export const AUTOMATIC_GROUPS_KEY = "=groups";
+
+/** Whether a key of the registry belongs to the space, and not to a channel or the channel defaults. */
+export const isSpaceKey = (key: string): boolean => key === SPACE_KEY || key === AUTOMATIC_GROUPS_KEY;
 
 /** A `durable` channel stores posts for members that are offline. A `live` channel does not. */
 export const DeliveryClass = z.enum(["live", "durable"]);

@@ -7,6 +7,7 @@ import { LIFECYCLE_UID, PRINCIPAL_TOKEN } from "../../core/contract/grammar.ts";
 import { isChannelPattern } from "../../core/contract/channels.ts";
 import { isMembershipPattern } from "../rows.ts";
 import { groupCount } from "../../core/contract/space-settings.ts";
+import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
 
 const token = z.string().regex(PRINCIPAL_TOKEN);
 const count = z.int().nonnegative();
@@ -195,6 +196,8 @@ export const GroupsShowAnswer = z.looseObject({
   wanted: groupCount,
   inForce: groupCount,
   state: z.enum(["changed", "changing"]),
+  /** Whether an operator set the number, so that it does not follow the instances. */
+  isFixed: unlisted(z.boolean()),
 });
 
 export const MAX_PAGE_COPIES = 1000;

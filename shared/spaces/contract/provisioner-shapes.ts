@@ -13,6 +13,7 @@ import { ChannelConfig } from "../../messaging/contract/channel-config.ts";
 import { groupCount } from "../../core/contract/space-settings.ts";
 import { RequestedCapabilities } from "../../endpoints/contract/wire/capabilities.ts";
 import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
+import { added } from "../../endpoints/contract/schema/added.ts";
 
 const channel = z.string().refine(isChannel, "not a concrete channel");
 const pattern = z.string().refine(isChannelPattern, "not a channel or pattern");
@@ -102,7 +103,11 @@ export const LimitsSetArgs = z.strictObject({
 });
 
 /** Sets the number of member groups, each of which has one fan-out writer. */
-export const GroupsSetArgs = z.strictObject({ groups: groupCount });
+export const GroupsSetArgs = z.strictObject({
+  groups: groupCount,
+  /** Lets the number follow the delivery service's instances from now on. Otherwise it is fixed. */
+  automatic: added(3, z.boolean()),
+});
 /** The new and previous group counts. The delivery service applies the change. */
 export const GroupsSetAnswer = z.looseObject({ wanted: groupCount, before: groupCount });
 

@@ -32,6 +32,7 @@ describe("A.03 two processes of the delivery service", () => {
     space = await startSpace();
     daemons.push(space.delivery);
     await daemons[0]?.ready();
+    await space.call("groups-set", { groups: 1 });
     store = await space.store();
     sessions = space.sessions;
     speaker = await sessions.minted({ actor: "speaker", subscribe: [">"], publish: [">"] });

@@ -31,6 +31,7 @@ test("A.03 from one group to four to two while posts flow, one of two processes 
   const daemons = [first];
   try {
     await first.ready();
+    await space.call("groups-set", { groups: 1 });
     const second = space.startDelivery();
     daemons.push(second);
     await second.ready();

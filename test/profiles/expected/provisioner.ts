@@ -181,7 +181,7 @@ function inStore(who: Who): Expected {
   const { space: s, elsewhere } = who;
   const streams = allStreams(s);
   const bucket = (name: string): string => `KV_cotal_${name}_${s}`;
-  const read = ["channels", "acl", "leases", "records"].map(bucket);
+  const read = ["channels", "acl", "members", "leases", "records"].map(bucket);
   return {
     account: "store",
     must: [

@@ -107,7 +107,10 @@ async function readStored({ leases, key }: Location): Promise<StoredLease | unde
 
 /** Reads the current holder from the stream leader, without checking for expiry. */
 export async function readLease(nc: NatsConnection, id: LeaseId): Promise<FoundLease | undefined> {
-  const found = await readStored(locate(nc, id));
+  return toFoundLease(await readStored(locate(nc, id)));
+}
+
+function toFoundLease(found: StoredLease | undefined): FoundLease | undefined {
   if (found?.row === undefined) return undefined;
   const { row, revision, timeMs } = found;
   return { row, revision, timeMs, epoch: row.epoch === 0 ? revision : row.epoch };
@@ -120,14 +123,15 @@ export async function inspectLease(nc: NatsConnection, id: LeaseId): Promise<Lea
   return found.row ?? "unreadable";
 }
 
-/** Counts the unexpired leases of a numbered duty. They are taken from `n` = 0 up, so it stops at an unused `n`. */
-export async function countHeld(nc: NatsConnection, duty: Omit<LeaseId, "n">, maxSlots: number): Promise<number> {
+/** Lists the unexpired leases of a numbered duty. They are taken from `n` = 0 up, so it stops at an unused `n`. */
+export async function listHeld(nc: NatsConnection, duty: Omit<LeaseId, "n">, maxSlots: number): Promise<FoundLease[]> {
   const brokerNow = await brokerClock(nc, locate(nc, duty).leases.stream);
-  let held = 0;
+  const held: FoundLease[] = [];
   for (let n = 0; n < maxSlots; n += 1) {
     const found = await readStored(locate(nc, { ...duty, n }));
     if (found === undefined) break;
-    if (!found.deleted && brokerNow - found.timeMs < LEASE_TTL_MS) held += 1;
+    const lease = toFoundLease(found);
+    if (lease !== undefined && brokerNow - lease.timeMs < LEASE_TTL_MS) held.push(lease);
   }
   return held;
 }

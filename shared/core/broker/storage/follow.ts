@@ -5,10 +5,10 @@
  * a lagging replica, so a leader read confirms the end.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { parseJson } from "../../../shared/core/contract/json.ts";
-import { type Page, isKvTombstone, leaderNext, directPage } from "../../../shared/core/broker/storage/reads.ts";
-import { kvAll, kvKeyOf } from "../../../shared/core/contract/broker-subjects.ts";
-import { bucketStream } from "../../../shared/core/contract/names.ts";
+import { parseJson } from "../../contract/json.ts";
+import { type Page, isKvTombstone, leaderNext, directPage } from "./reads.ts";
+import { kvAll, kvKeyOf } from "../../contract/broker-subjects.ts";
+import { bucketStream } from "../../contract/names.ts";
 
 export type FollowedRow = {
   readonly key: string;
