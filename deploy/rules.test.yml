@@ -1035,3 +1035,41 @@ tests:
             exp_annotations:
               summary: "The broker denied manager a permission that it needs; its log names the subject"
               runbook: docs/operations/monitoring.md#respond-to-an-alert
+
+  - name: A busy instance needs scaling for the space that causes its work
+    interval: 15s
+    input_series:
+      - { series: 'process_cpu_seconds_total{job="delivery", instance="a"}', values: "0+13.5x40" }
+      - { series: 'cotal_delivery_copies_total{job="delivery", instance="a", space="lab", group="0"}', values: "0+15x40" }
+      - { series: 'cotal_delivery_copies_skipped_total{job="delivery", instance="a", space="lab", group="0"}', values: "0+9000x40" }
+      - { series: 'cotal_delivery_requests_total{job="delivery", instance="a", space="main", command="history", result="ok"}', values: "0+150x40" }
+      # An idle instance does not hide the busy one.
+      - { series: 'process_cpu_seconds_total{job="delivery", instance="b"}', values: "0+0.1x40" }
+      - { series: 'cotal_delivery_copies_total{job="delivery", instance="b", space="lab", group="1"}', values: "0+1x40" }
+      - { series: 'process_cpu_seconds_total{job="provisioner", instance="c"}', values: "0+9x40" }
+      - { series: 'cotal_provisioner_submissions_total{job="provisioner", instance="c", space="lab", result="accepted"}', values: "0+900x40" }
+      - { series: 'process_cpu_seconds_total{job="auth-plane", instance="d"}', values: "0+15x40" }
+      - { series: 'cotal_auth_requests_total{job="auth-plane", instance="d", space="lab", command="grant", result="ok"}', values: "0+900x40" }
+    promql_expr_test:
+      - expr: cotal:daemon_needs_scaling:bool + 0
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{space="lab", job="delivery"}', value: 1 }
+          - { labels: '{space="main", job="delivery"}', value: 0 }
+          - { labels: '{space="lab", job="provisioner"}', value: 0 }
+
+  - name: A lasting queue needs scaling, and a short one does not
+    interval: 15s
+    input_series:
+      - { series: 'cotal_workflow_hosted_runs{job="workflow", instance="a", space="lab", state="queued"}', values: "3x40" }
+      - { series: 'cotal_workflow_hosted_runs{job="workflow", instance="a", space="main", state="queued"}', values: "0x35 50x4" }
+      - { series: 'cotal_manager_free_slots{job="manager", instance="b", space="lab"}', values: "0x40" }
+      - { series: 'cotal_manager_free_slots{job="manager", instance="b", space="main"}', values: "60x40" }
+    promql_expr_test:
+      - expr: cotal:daemon_needs_scaling:bool + 0
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{space="lab", job="workflow"}', value: 1 }
+          - { labels: '{space="main", job="workflow"}', value: 0 }
+          - { labels: '{space="lab", job="manager"}', value: 1 }
+          - { labels: '{space="main", job="manager"}', value: 0 }

@@ -456,3 +456,41 @@ groups:
         annotations:
           summary: "{{ $labels.job }} {{ $labels.instance }} is close to its memory limit"
           runbook: docs/operations/monitoring.md#respond-to-an-alert
+
+  # For the dashboard. docs/operations/monitoring.md says how to read these.
+  - name: cotal-scaling
+    rules:
+      # A rough measure of what an instance does for each space: requests, copies, steps, logins and inputs a second.
+      - record: cotal:space_work:rate5m
+        expr: |
+          sum by (job, instance, space) (
+            rate({__name__=~"cotal_[a-z]+_requests_total"}[5m])
+            or rate(cotal_delivery_copies_total[5m])
+            or label_replace(rate(cotal_delivery_copies_skipped_total[5m]), "result", "skipped", "", "")
+            or rate(cotal_workflow_steps_total[5m])
+            or rate(cotal_provisioner_submissions_total[5m])
+            or rate(cotal_auth_connects_total[5m])
+            or rate(cotal_auth_exchanges_total[5m])
+            or rate(cotal_serving_inputs_total[5m])
+          )
+      # A daemon uses one core at most. An instance's use counts in full for its busiest space, and in proportion for
+      # the others.
+      - record: cotal:daemon_load:ratio
+        labels: { resource: cpu }
+        expr: |
+          max by (space, job) (
+            cotal:space_work:rate5m{space!=""}
+            / on (job, instance) group_left () (max by (job, instance) (cotal:space_work:rate5m{space!=""}) > 0)
+            * on (job, instance) group_left () rate(process_cpu_seconds_total[5m])
+          )
+      # The fraction of the time in which runs waited for room in a host.
+      - record: cotal:daemon_load:ratio
+        labels: { resource: runs }
+        expr: avg_over_time((max by (space, job) (cotal_workflow_hosted_runs{state="queued"}) > bool 0)[5m:15s])
+      # The fraction of the time in which no manager had room for a task's two agents.
+      - record: cotal:daemon_load:ratio
+        labels: { resource: agents }
+        expr: avg_over_time((max by (space, job) (cotal_manager_free_slots) < bool 2)[5m:15s])
+      # More instances of auth-plane would only be standbys.
+      - record: cotal:daemon_needs_scaling:bool
+        expr: max by (space, job) (cotal:daemon_load:ratio{job!="auth-plane"}) >= bool 0.7

@@ -11,6 +11,7 @@ import { POD_NAMES, checkProcesses } from "./helm/process-checks.ts";
 import { requirePrograms } from "./helm/programs.ts";
 import { RELEASE, readRelease } from "./helm/release.ts";
 import { Sandbox } from "./helm/sandbox.ts";
+import { checkScaling } from "./helm/scale-checks.ts";
 
 const CHART = "deploy/helm/cotal";
 const VARIANTS = ["trial", "proxy", "full"];
@@ -19,6 +20,8 @@ const INVALID_VALUES: Readonly<Record<string, RegExp>> = {
   "auth.audience=cotal": /must be set together/,
   "exchange.tlsSecret=tls": /cannot use the development issuer/,
   "spaces={My_Space}": /does not match pattern/,
+  "instances.lab.delivery=3": /no such space/,
+  "instances.main.delivery=1": /lower daemons.delivery.replicas/,
   "broker.replicas=5": /not allowed/,
 };
 
@@ -35,7 +38,7 @@ assert.doesNotMatch(
     "template",
     CHART,
     values("full"),
-    "--set=console=null,restoring=null,repositories=null,triggers=null,notifier=null",
+    "--set=console=null,instances=null,restoring=null,repositories=null,triggers=null,notifier=null",
   ),
   /component: console/,
 );
@@ -73,5 +76,7 @@ for (const variant of VARIANTS) {
 }
 checkTeamPods(cluster, readRelease(cluster));
 console.log("ok   each repository has its own manager, image and token");
+checkScaling(cluster, (setting) => install(values("full"), "--set", setting));
+console.log("ok   scaling a space adds pods with only its keys, and changes no other pod");
 checkAlerts(cluster);
 console.log("ok   alerts are limited to the release, link to the runbook, and fire on the metrics of Kubernetes");

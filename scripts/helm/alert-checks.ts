@@ -7,7 +7,7 @@ import { type Cluster, NAMESPACE } from "./api-server.ts";
 import { RELEASE } from "./release.ts";
 import type { Sandbox } from "./sandbox.ts";
 
-type Rule = { alert: string; expr: string; annotations: { runbook_url: string } };
+type Rule = { alert?: string; record?: string; expr: string; annotations?: { runbook_url: string } };
 type RuleFile = { groups: { rules: Rule[] }[] };
 type Routes = { inhibit_rules: [{ source_matchers: string[]; target_matchers: string[] }] };
 
@@ -16,10 +16,10 @@ const OWN = `namespace="${NAMESPACE}"`;
 
 const rulesOf = ({ groups }: RuleFile): Rule[] => groups.flatMap(({ rules }) => rules);
 
-/** The release must have the values of `ci/full-values.yaml`. */
+/** The release must have the values of `ci/full-values.yaml`, and the instances of `checkScaling`. */
 export function checkAlerts({ list, sandbox }: Cluster): void {
   const [{ spec } = assert.fail("no PrometheusRule")] = list<{ spec: RuleFile }>("prometheusrules");
-  const names = (file: RuleFile): string[] => rulesOf(file).map(({ alert }) => alert);
+  const names = (file: RuleFile) => rulesOf(file).map(({ alert, record }) => alert ?? record);
   const ofCompose = names(parse(readFileSync("deploy/rules.yml", "utf8")) as RuleFile);
   assert.deepEqual(
     names(spec),
@@ -28,6 +28,7 @@ export function checkAlerts({ list, sandbox }: Cluster): void {
   for (const { expr, annotations } of rulesOf(spec)) {
     assert(expr.includes(OWN) && !expr.replaceAll(`{${OWN},`, "").includes("{"), `not limited to the release: ${expr}`);
     assert.doesNotMatch(expr, /proxy/, "needs the proxy of Compose");
+    if (annotations === undefined) continue;
     assert.match(annotations.runbook_url, /^https:\/\/example\.com\/cotal\/docs\/operations\/monitoring\.md#/);
   }
   evaluate(sandbox, spec);
@@ -35,8 +36,8 @@ export function checkAlerts({ list, sandbox }: Cluster): void {
 }
 
 function evaluate(sandbox: Sandbox, rules: RuleFile): void {
-  const instance = (job: string, id: string): Record<string, number> => ({
-    [`cotal_${job}_check_state{${OWN},service="${RELEASE}-pods",job="${job}",instance="${id}",check="loop:space:main"}`]: 1,
+  const instance = (job: string, id: string, space = "main"): Record<string, number> => ({
+    [`cotal_${job}_check_state{${OWN},service="${RELEASE}-pods",job="${job}",instance="${id}",check="loop:space:${space}"}`]: 1,
   });
   const volume = (pod: string, usedGib: number, freeGib: number): Record<string, number> => ({
     [`kubelet_volume_stats_used_bytes{${OWN},persistentvolumeclaim="data-${pod}"}`]: usedGib * GIB,
@@ -72,6 +73,11 @@ function evaluate(sandbox: Sandbox, rules: RuleFile): void {
     ),
     expectAlert("CotalInstanceLost", { ...serving, ...instance("delivery", "b"), ...instance("manager", "c") }),
     expectAlert("CotalInstanceLost", serving, 'severity="warning",job="delivery",space="main"'),
+    expectAlert(
+      "CotalInstanceLost",
+      { ...instance("workflow", "a", "lab"), ...instance("workflow", "b", "lab") },
+      'severity="warning",job="workflow",space="lab"',
+    ),
     expectAlert("CotalServiceDown", { ...serving, ...pods(1, 1) }),
     expectAlert("CotalServiceDown", pods(0, 0)),
     expectAlert("CotalServiceDown", { ...serving, ...pods(0, 1) }, 'severity="critical",job="trust"'),

@@ -34,7 +34,7 @@ export function checkDaemons(release: Release): void {
   }
 }
 
-function checkDaemon(name: DaemonName, pod: PodSpec): void {
+export function checkDaemon(name: DaemonName, pod: PodSpec): void {
   const node = name === "manager" ? "cotal-node" : "node";
   const command = [node, `--max-semi-space-size=${DAEMONS[name].semiSpaceMib}`, `services/${name}/main.ts`];
   assert.deepEqual(pod.containers[0].command, command);

@@ -6,7 +6,7 @@ import { sourceFile } from "../support/programs/programs.ts";
 import { until } from "../support/until.ts";
 import { SAMPLE_PROGRAMS } from "./support/workflow-programs.ts";
 import { approveWhenAsked, expectSampleResult } from "./support/workflow-samples.ts";
-import { ENDPOINT, startWorkflowSpace } from "../support/workflows/workflow-space.ts";
+import { ENDPOINT, callStep, startWorkflowSpace } from "../support/workflows/workflow-space.ts";
 
 test.each(["before", "after"])(
   "F2.12 SIGKILL %s every append changes no result",
@@ -59,4 +59,22 @@ test("F1.05 a frozen host loses its run, and does not drive it after it resumes"
   expect((await space.runs.result(runId)).state).toBe("completed");
   expect(space.calls.map(({ text }) => Number(text))).toEqual([0, 1, ...Array.from({ length: 49 }, (_, i) => i + 1)]);
   expect((await readJournal(host.store, runId)).entries).toHaveLength(100);
+});
+
+test("A.03 two hosts share the runs", { timeout: 120_000 }, async () => {
+  const space = await startWorkflowSpace("workflow");
+  onTestFinished(space.stop);
+  const { host } = await space.openHost();
+  // A run that is in a call stays with its host.
+  const hosts: (string | undefined)[] = [];
+  for (let n = 0; n < 60; n += 1) {
+    const release = space.hold(`run ${n}`);
+    const runId = await space.startRun(`await ${callStep("write", `run ${n}`, 'deadline: "2m"')};`);
+    await until("the run is in its call", () => space.callsWith(`run ${n}`).length > 0);
+    hosts.push((await host.table.read(runId))?.host);
+    release();
+  }
+  const ofSecond = hosts.filter((id) => id === host.id).length;
+  console.log("SHARE", ofSecond, new Set(hosts));
+  expect(Math.min(ofSecond, hosts.length - ofSecond)).toBeGreaterThanOrEqual(hosts.length / 5);
 });

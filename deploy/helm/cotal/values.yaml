@@ -80,6 +80,10 @@ daemons:
     replicas: 1
     resources: { requests: { cpu: 500m, memory: 1Gi }, limits: { cpu: "2", memory: 4Gi } }
 
+# The instances of a daemon that serve one space, including the `replicas` above. Changing this restarts no pod.
+instances: {}
+#  lab: { delivery: 4, workflow: 3 }
+
 # The web console, on port 7680. It shows the first space, unless `env` sets COTAL_CONSOLE_SPACE.
 console:
   enabled: true

@@ -99,13 +99,14 @@ test("A.02 every target of the overlay is up, and every rule is evaluated withou
   ];
   const scraped = async () => (await targets(project)).filter((target) => target !== "broker down");
   await expect.poll(scraped, POLL).toEqual(wanted.map((job) => `${job} up`).toSorted());
-  const named = readFileSync(join(place.root, "deploy", "rules.yml"), "utf8").match(/alert: \w+/g) ?? [];
+  const named =
+    readFileSync(join(place.root, "deploy", "rules.yml"), "utf8").match(/(?<=- (?:alert|record): )\S+/g) ?? [];
   const rules = await eventually(
     async () => (await prometheusApi<Rules>(project.prometheus, "rules")).groups.flatMap((group) => group.rules),
     (all) => all.length === named.length && all.every(({ health }) => health !== "unknown"),
     PATIENCE_MS,
   );
-  expect(rules.map(({ name }) => `alert: ${name}`)).toEqual(named);
+  expect(rules.map(({ name }) => name)).toEqual(named);
   expect(rules.filter(({ health, lastError = "" }) => health !== "ok" || lastError !== "")).toEqual([]);
 });
 

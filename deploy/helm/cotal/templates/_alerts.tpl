@@ -18,6 +18,11 @@
 {{- $tooFew = append $tooFew (printf "count by (job, check) (%s,job=%q}) < %d" $spaces $name (int $daemon.replicas)) }}
 {{- end }}
 {{- end }}
+{{- range $space, $counts := .Values.instances }}
+{{- range $name, $count := $counts }}
+{{- $tooFew = append $tooFew (printf `count by (job, check) (%s,job=%q,check="loop:space:%s"}) < %d` $spaces $name $space (int $count)) }}
+{{- end }}
+{{- end }}
 CotalInstanceLost: |-
   {{- with $tooFew }}
   max by (job, space) (label_replace({{ join " or " . }}, "space", "$1", "check", "loop:space:(.+)"))

@@ -1,19 +1,28 @@
 {{- /* The daemons that store nothing on disk. */}}
-{{- range $name, $daemon := omit .Values.daemons "manager" }}
+{{- range $name, $_ := omit .Values.daemons "manager" }}
 {{- $component := list $ $name }}
 {{- $tlsSecret := and (eq $name "auth-edge") $.Values.exchange.tlsSecret }}
+{{- range $deployment := include "cotal.deployments" $component | fromJsonArray }}
+{{- $metadata := include "cotal.metadata" $component | fromYaml }}
+{{- $root := $ }}
+{{- with $deployment.space }}
+{{- $_ := set $metadata "name" (printf "%s-%s" $metadata.name .) }}
+{{- $_ := set $metadata.labels "cotal-space" . }}
+{{- /* The pod is rendered as if this were the only space, so it gets no other space's keys. */}}
+{{- $root = dict "Release" $.Release "Values" (set (omit $.Values "spaces") "spaces" (list .)) }}
+{{- end }}
 ---
 apiVersion: apps/v1
 kind: Deployment
-metadata: {{- include "cotal.metadata" $component | nindent 2 }}
+metadata: {{- toYaml $metadata | nindent 2 }}
 spec:
-  replicas: {{ include "cotal.replicas" (list $ $daemon.replicas) }}
+  replicas: {{ include "cotal.replicas" (list $ $deployment.replicas) }}
   strategy: { type: RollingUpdate, rollingUpdate: { maxUnavailable: 0, maxSurge: 1 } }
   selector:
-    matchLabels: {{- include "cotal.labels" $component | nindent 6 }}
+    matchLabels: {{- toYaml $metadata.labels | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "cotal.labels" $component | nindent 8 }}
+      labels: {{- toYaml $metadata.labels | nindent 8 }}
     spec:
       {{- include "cotal.podDefaults" $ | nindent 6 }}
       {{- include "cotal.spread" $component | nindent 6 }}
@@ -28,13 +37,14 @@ spec:
           # Keep listening while the pod is removed from its Service.
           lifecycle: { preStop: { exec: { command: [sleep, "5"] } } }
           {{- end }}
-          {{- include "cotal.daemonContainer" (list $ dict $name) | nindent 10 }}
+          {{- include "cotal.daemonContainer" (list $root dict $name) | nindent 10 }}
             {{- if $tlsSecret }}
             - { name: tls, mountPath: /tls, readOnly: true }
             {{- end }}
       volumes:
-        {{- include "cotal.daemonVolumes" $component | nindent 8 }}
+        {{- include "cotal.daemonVolumes" (list $root $name) | nindent 8 }}
         {{- with $tlsSecret }}
         - { name: tls, secret: { secretName: {{ quote . }}, defaultMode: 256 } }
         {{- end }}
+{{- end }}
 {{- end }}

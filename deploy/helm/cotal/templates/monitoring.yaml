@@ -25,10 +25,10 @@ spec:
 {{- $kept := list }}
 {{- range $rule := .rules }}
 {{- $withBraces := regexReplaceAll `\b(up|(?:cotal|process|nodejs)_\w+)([^\w{]|$)` .expr "${1}{}${2}" }}
-{{- $_ := set $rule "expr" (dig .alert ($withBraces | replace "{" $scope | replace ",}" "}") $replacements) }}
+{{- $_ := set $rule "expr" (dig (.alert | default .record) ($withBraces | replace "{" $scope | replace ",}" "}") $replacements) }}
 {{- /* Most expressions drop these labels, which Alertmanager needs to tell releases apart. */}}
-{{- $_ := merge $rule.labels (dict "namespace" $.Release.Namespace "service" (printf "%s-pods" $.Release.Name)) }}
-{{- with $.Values.monitoring.runbookBaseUrl }}
+{{- $_ := set $rule "labels" (merge ($rule.labels | default dict) (dict "namespace" $.Release.Namespace "service" (printf "%s-pods" $.Release.Name))) }}
+{{- with and $rule.alert $.Values.monitoring.runbookBaseUrl }}
 {{- $_ := set $rule.annotations "runbook_url" (printf "%s/%s" (trimSuffix "/" .) $rule.annotations.runbook) }}
 {{- end }}
 {{- if $rule.expr }}{{ $kept = append $kept $rule }}{{ end }}

@@ -15,3 +15,14 @@
 {{- if not (.Files.Get "files/nats-server.conf" | contains "jetstream") }}
 {{- fail "files/nats-server.conf is not the broker's configuration: clone the repository with core.symlinks=true" }}
 {{- end }}
+{{- range $space, $counts := .Values.instances }}
+{{- if not (has $space $.Values.spaces) }}
+{{- fail (printf "instances.%s: there is no such space in `spaces`" $space) }}
+{{- end }}
+{{- range $name, $count := $counts }}
+{{- $shared := int (get $.Values.daemons $name).replicas }}
+{{- if lt (int $count) $shared }}
+{{- fail (printf "instances.%s.%s is below the %d instances that serve every space: lower daemons.%s.replicas" $space $name $shared $name) }}
+{{- end }}
+{{- end }}
+{{- end }}
