@@ -75,6 +75,5 @@ test("A.03 two hosts share the runs", { timeout: 120_000 }, async () => {
     release();
   }
   const ofSecond = hosts.filter((id) => id === host.id).length;
-  console.log("SHARE", ofSecond, new Set(hosts));
   expect(Math.min(ofSecond, hosts.length - ofSecond)).toBeGreaterThanOrEqual(hosts.length / 5);
 });
