@@ -7,6 +7,7 @@
  *   events    a task's result from a worker, its state from the task itself, or an edit from the user
  *   board     what has changed, for the CLI and the console
  */
+import { reserveAgents } from "./lib/manager.ts";
 import { deliver, describeUnlanded } from "./plan/delivery.ts";
 import { type Input, readInput } from "./plan/input.ts";
 import { agreeOnPlan, dismissPlanner } from "./plan/planning.ts";
@@ -22,6 +23,7 @@ async function runPlan(input: Input): Promise<object> {
 
   await agreeOnPlan(plan);
   await dismissPlanner(plan);
+  if (plan.planner !== null) await reserveAgents(0);
   plan.planner = null;
   plan.hasStarted = true;
   await showOnBoard({ phase: "running", ...(input.isIntegrated ? { integrationBranch: base.branch } : {}) });

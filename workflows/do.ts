@@ -19,7 +19,6 @@ import { addReviewersTests, settleReproduced } from "./do/reproduced.ts";
 import { objectionOf, reviewChange, runOwnStep } from "./do/review.ts";
 import { handleSetback } from "./do/setbacks.ts";
 import { finishTesting } from "./do/testing.ts";
-import { useRepository } from "./lib/repository.ts";
 
 export type { Options };
 
@@ -28,7 +27,6 @@ export async function doTask(options: Options = {}): Promise<void> {
   const task = readTask(options);
   const issueReport = reportToIssue(task);
   await acceptMessages();
-  await useRepository(task.repository);
   const base = await prepare(task);
   const running: Cotal.Agent[] = [];
   try {

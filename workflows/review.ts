@@ -5,7 +5,7 @@
 import { outsideReviewPrompt } from "./do/prompts.ts";
 import { asStepError } from "./lib/errors.ts";
 import { review } from "./lib/findings.ts";
-import { useRepository } from "./lib/repository.ts";
+import { reserveManager } from "./lib/manager.ts";
 import { excerptOf, firstLineOf } from "./lib/text.ts";
 import { type Change, testCommits, tryToRemoveWorktree } from "./lib/worktrees.ts";
 import { conclude } from "./review/conclusion.ts";
@@ -44,7 +44,7 @@ async function askReviewer(input: Input, pull: Pull | null, change: Change): Pro
 }
 
 const input = readInput();
-await useRepository(input.repository);
+await reserveManager({ repository: input.repository, agents: 1, personas: [input.reviewer], check: input.check });
 const pull = await readPull(input);
 const report = await beginReport(input, pull);
 // Clean-ups run in reverse order, so the reviewer stops before its worktree is removed.

@@ -83,6 +83,20 @@ const SETTINGS = {
     doc: "While a volume with the manager's data, workspace or worktrees has less free space than this, new tasks [wait](forge.md#waiting-for-a-token-or-disk-space).",
     example: "4096",
   }),
+  moveAfterSeconds: setting({
+    env: "COTAL_MANAGER_MOVE_AFTER_SECONDS",
+    schema: wholeNumber(0, 604_800),
+    default: 300,
+    doc: "How long another manager may give no answer before this one [moves its tasks](../operations/managers.md#when-a-manager-is-lost). With 0, this manager moves none by itself. Give all managers of a space the same value.",
+    example: "60",
+  }),
+  maxStoredMib: setting({
+    env: "COTAL_MANAGER_MAX_STORED_MIB",
+    schema: wholeNumber(0, 128),
+    default: 8,
+    doc: "The largest compressed size of a worktree's new commits that is copied to the store. A task with more continues, but cannot move to another manager.",
+    example: "32",
+  }),
   keepAwake: setting({
     env: "COTAL_MANAGER_KEEP_AWAKE",
     schema: onOff,

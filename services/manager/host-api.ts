@@ -46,11 +46,27 @@ const Step = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("commit-status"), args: CommitStatusArgs }),
 ]);
 export type Step = z.infer<typeof Step>;
+
+/** A group of runs, and the token of its present assignment. See `assignments/rows.ts`. */
+const Claim = z.object({ group: text, token: text });
+export type Claim = z.infer<typeof Claim>;
+const Run = z.object({ owner: text, run: text });
+/** `since` is when the run first asked. */
+const SlotRequest = Run.extend({ agents: z.int(), since: z.number() });
+export type SlotRequest = z.infer<typeof SlotRequest>;
+
 /**
  * A job performs one step in a manager's workspace. Without `mayCreate`, the step's worktree must exist. `runActor` is
  * the caller, if that is a workflow run.
  */
-const JobRequest = z.object({ owner: text, step: Step, mayCreate: z.boolean(), runActor: text.optional() });
+const JobRequest = z.object({
+  owner: text,
+  step: Step,
+  mayCreate: z.boolean(),
+  runActor: text.optional(),
+  /** Present if the step's run can move. `wasSent` says that a former manager may have begun the step. */
+  assignment: Claim.extend({ run: text, wasSent: z.boolean() }).optional(),
+});
 export type JobRequest = z.infer<typeof JobRequest>;
 const Job = z.object({ jobId: z.string().regex(/^[0-9a-f]{64}$/) });
 
@@ -156,6 +172,28 @@ const OPERATIONS = {
   removeWorktree: [workspace.WorktreeRef.extend({ owner: text }), workspace.RemovedWorktree, WAITS],
   /** Returns whether this manager has the worktree. */
   adoptWorktree: [workspace.AdoptArgs.extend({ owner: text }), z.boolean()],
+  /** Throws if this manager lacks one of the personas or commands. */
+  offerSlots: [
+    Run.extend({ personas: z.array(text), commands: z.array(text), beside: text.optional() }),
+    z.object({
+      served: z.array(ServedRepository),
+      /** Equal for managers that work on the same code. It `isConfigured` if that is `COTAL_MANAGER_REPOSITORY`. */
+      source: text,
+      isConfigured: z.boolean(),
+      /** Whether it has slots or worktrees of the run, or worktrees of `beside`. */
+      hasRun: z.boolean(),
+      capacity: z.int(),
+      freeSlots: z.int(),
+      queued: z.int(),
+    }),
+  ],
+  /** Returns false if the run is queued instead. */
+  reserveSlots: [SlotRequest, z.boolean()],
+  releaseSlots: [Run.pick({ run: true }), z.null()],
+  /** Returns whether this manager has the work and the agents of a run that can move, and with `needsSlots` its slots. */
+  prepareRun: [Run.extend({ token: text, needsSlots: z.boolean() }), z.boolean(), WAITS],
+  /** Returns whether the files in the agent's worktree have been stored. */
+  saveTurn: [Turn.extend(Claim.shape), z.boolean(), WAITS],
   status: [z.null(), shape.ManagerInfo],
   ...AGENT_OPERATIONS,
 } as const;

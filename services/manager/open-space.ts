@@ -17,6 +17,9 @@ import { summarise } from "../../shared/daemon/join.ts";
 import { createLiveness } from "../../shared/daemon/liveness.ts";
 import type { OpenedSpace } from "../../shared/daemon/run.ts";
 import type { SpaceScope } from "../../shared/daemon/scope.ts";
+import { removeExpiredGroups } from "./assignments/expiry.ts";
+import { AssignmentHosting } from "./assignments/hosting.ts";
+import { managerWatch } from "./assignments/watch.ts";
 import { attachHandlers } from "./attach/command.ts";
 import { type SessionGrants, sessionGrants } from "./attach/grants.ts";
 import { attachOperation } from "./attach/sessions.ts";
@@ -25,8 +28,7 @@ import type { HostApi } from "./host-api.ts";
 import { activateOnDemand } from "./host/activator.ts";
 import { hostAgents } from "./host/agents.ts";
 import { hostContext } from "./host/context.ts";
-import { REPAIR_MS, SAMPLE_MS, repeatMaintenance } from "./host/maintenance.ts";
-import { holdingSlots } from "./host/standby.ts";
+import { EXPIRY_MS, REPAIR_MS, SAMPLE_MS, repeatMaintenance } from "./host/maintenance.ts";
 import { hostOperations } from "./host/operations.ts";
 import { instanceReads } from "./instance-reads.ts";
 import { type JoinedSpace, joinSpace } from "./join-space.ts";
@@ -62,6 +64,8 @@ export async function openSpace(
     authorities: authorityClient(callOn(transport)),
     systemOwner: instance.me.principal.owner,
     workspace: runsAgents ? settings.workspace : undefined,
+    silentSince: new Map(),
+    moveAfterMs: settings.moveAfterSeconds * 1000,
   };
   const sessions = sessionGrants(routing, callOn(transport), instance.me.uid);
   // This manager's own operations. `fleet` calls them directly, and reaches other managers by request.
@@ -69,6 +73,8 @@ export async function openSpace(
     ? startHosting(scope, joined, routing, sessions, { telemetry, shutdown })
     : operationsWithoutExecution(services.executor.instanceId);
   void repeatMaintenance(routing, REPAIR_MS, () => retireStrandedAgents(routing));
+  void repeatMaintenance(routing, SAMPLE_MS, managerWatch(routing, telemetry));
+  void repeatMaintenance(routing, EXPIRY_MS, () => removeExpiredGroups(services.state.assignments));
   const buckets = bucketAccess(scope, instance);
   const forwards = settings.execution !== "none" || !settings.isStrict;
   if (forwards && settings.execution === "none") {
@@ -122,6 +128,13 @@ function startHosting(
     despawnChildren: (parent) => despawnChildren(routing, parent),
   });
   const agents = hostAgents(context);
+  const assignments = new AssignmentHosting({
+    ...context,
+    state: services.state,
+    agents,
+    maxStoredMib: settings.maxStoredMib,
+  });
+  void repeatMaintenance(context, SAMPLE_MS, () => assignments.followMoves());
   const { attach, closed } = attachOperation(
     (login) => scope.connectForTask("attach", login, login.reconnect),
     agents,
@@ -139,9 +152,10 @@ function startHosting(
   void repeatMaintenance(context, SAMPLE_MS, () => {
     telemetry.sample(
       agents.all().map((agent) => agent.info()),
-      settings.capacity - holdingSlots(agents.all()).length,
+      agents.slots.free(),
     );
+    telemetry.sampleQueue(agents.slots.queued().length);
     return agents.settleLaunches();
   });
-  return { ...hostOperations(context, agents), attach };
+  return { ...hostOperations(context, agents, assignments), attach };
 }

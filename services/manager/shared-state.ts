@@ -1,4 +1,4 @@
-/** The state that all managers of a space share. This is the only file of the manager that uses the store account. */
+/** The state that all managers of a space share. The manager reaches the store account only through this file. */
 import type { NatsConnection } from "@nats-io/transport-node";
 import pLimit from "p-limit";
 import { z } from "zod";
@@ -13,6 +13,7 @@ import { AclRow, HeadRow, ledgerKey } from "../../shared/identity/rows/ledger.ts
 import { RegistrationStatus } from "../../shared/endpoints/rows/instances.ts";
 import { RunStatus, runRecordKey } from "../../shared/workflows/rows/records.ts";
 import type { Caller } from "../../shared/core/contract/principals.ts";
+import { AssignmentStore } from "./assignments/store.ts";
 
 export type SharedRow<T> = {
   readonly read: () => Promise<T | undefined>;
@@ -37,12 +38,16 @@ export type SharedState = {
   readonly launch: (goal: SpawnGoal) => SharedRow<LaunchRow>;
   /** A row of the same kind that assigns a job or a worktree to a manager. */
   readonly placement: (goal: Omit<SpawnGoal, "args">) => SharedRow<LaunchRow>;
+  /** The managers and the stored work of runs. */
+  readonly assignments: AssignmentStore;
   readonly hasResult: (goal: SpawnGoal) => Promise<boolean>;
   /** Whether a workflow run has ended and been cleaned up, or no longer exists. */
   readonly hasRunEnded: (runId: string) => Promise<boolean>;
   readonly personas: (owner: string) => SharedRow<z.infer<typeof PersonasRow>>;
   /** The instance ids of the managers that have registered and not reported stopping. */
   readonly managers: () => Promise<string[]>;
+  /** Whether a manager with this id has registered, even if it has stopped since. */
+  readonly isKnownManager: (instanceId: string) => Promise<boolean>;
   /** Returns `undefined` for a manager of the space itself. */
   readonly remote: (instanceId: string) => Promise<AuthorityRow | undefined>;
   /** All remote managers, including removed ones. */
@@ -88,6 +93,7 @@ export function sharedState(store: NatsConnection, space: string): SharedState {
     ),
     launch: (goal) => row(LaunchRow, launchKey(goal)),
     placement: (goal) => row(LaunchRow, launchKey(goal)),
+    assignments: new AssignmentStore(records),
     hasResult: async ({ caller: { principal, uid }, goalId }) => {
       const goal = { endpoint: EndpointName.Manager, ...principal, uid, goalId };
       if ((await readResult({ store, space }, goal)) !== undefined) return true;
@@ -102,6 +108,8 @@ export function sharedState(store: NatsConnection, space: string): SharedState {
     },
     personas: (owner) => row(PersonasRow, recordKey("personas", { owner })),
     managers: () => readManagers(records),
+    isKnownManager: async (instanceId) =>
+      (await records.get(recordKey("svc", { endpoint: EndpointName.Manager, instanceId }, "spec"))) !== undefined,
     epochOf: async ({ principal }) => (await row(HeadRow, ledgerKey.head(principal)).read())?.processEpoch ?? 0,
     isUsersRun: async ({ principal, uid }) => {
       const grant = await row(AclRow, ledgerKey.acl(principal, uid), acl).read();

@@ -12,6 +12,9 @@ type AgentEvent = RunnerEvent | "fallback";
 export type Telemetry = {
   /** Updates the gauges from this manager's current agents and how many more it may run. */
   readonly sample: (agents: readonly AgentInfo[], freeSlots: number) => void;
+  readonly sampleQueue: (tasks: number) => void;
+  readonly sampleStranded: (tasks: number) => void;
+  readonly tookOver: (tasks: number) => void;
   readonly spawned: (milliseconds: number) => void;
   /** An attach session ended. */
   readonly detached: (reason: string) => void;
@@ -33,6 +36,9 @@ const ignore = (): void => undefined;
 /** For a manager that nothing scrapes. */
 export const NO_TELEMETRY: Telemetry = {
   sample: ignore,
+  sampleQueue: ignore,
+  sampleStranded: ignore,
+  tookOver: ignore,
   spawned: ignore,
   detached: ignore,
   outputDropped: ignore,
@@ -56,6 +62,21 @@ export function managerTelemetry({ metrics }: { readonly metrics: Metrics }): (s
   const slots = metrics.gauge({
     name: `${prefix}free_slots`,
     help: "How many more agents this manager can run.",
+    labels: ["space"],
+  });
+  const queued = metrics.gauge({
+    name: `${prefix}queued_tasks`,
+    help: "Tasks that wait for this manager's slots. A task is counted by every manager that could take it.",
+    labels: ["space"],
+  });
+  const stranded = metrics.gauge({
+    name: `${prefix}stranded_tasks`,
+    help: "Tasks whose manager does not answer, except on remote managers. Every manager counts those of the whole space.",
+    labels: ["space"],
+  });
+  const moved = metrics.counter({
+    name: `${prefix}moved_tasks_total`,
+    help: "Tasks that this manager has taken over from another.",
     labels: ["space"],
   });
   const crashes = metrics.counter({
@@ -141,6 +162,7 @@ export function managerTelemetry({ metrics }: { readonly metrics: Metrics }): (s
     for (const state of FinalState.options) ends.inc({ space, state }, 0);
     for (const counter of Object.values(events)) counter.inc({ space }, 0);
     teardowns.inc({ space, result: "failed" }, 0);
+    moved.inc({ space }, 0);
     return {
       sample: (agents, freeSlots) => {
         slots.set({ space }, Math.max(0, freeSlots));
@@ -148,6 +170,9 @@ export function managerTelemetry({ metrics }: { readonly metrics: Metrics }): (s
           running.set({ space, state }, agents.filter((agent) => agent.state === state).length);
         }
       },
+      sampleQueue: (tasks) => queued.set({ space }, tasks),
+      sampleStranded: (tasks) => stranded.set({ space }, tasks),
+      tookOver: (tasks) => moved.inc({ space }, tasks),
       spawned: (milliseconds) => spawns.observe({ space }, milliseconds / 1000),
       detached: (reason) => detaches.inc({ space, reason }),
       outputDropped: (bytes) => dropped.inc({ space }, bytes),

@@ -15,6 +15,7 @@ import { kvKey, kvKeyOf } from "../core/contract/broker-subjects.ts";
 import { ErrorCode } from "../core/contract/errors.ts";
 import { encodeJson, parseJson } from "../core/contract/json.ts";
 import { bucketStream, spaceNames } from "../core/contract/names.ts";
+import { recordFilter } from "../endpoints/rows/record-kinds.ts";
 import { Activation, Admission, RUN_RECORD_KINDS, admissionKey, runRecordKey } from "../workflows/rows/records.ts";
 import { RunRow, ScheduleRow, workflowKey } from "../workflows/rows/runs.ts";
 import { Line, type Manifest } from "./format.ts";
@@ -33,6 +34,9 @@ export async function* workflowLines(nc: NatsConnection, space: string): AsyncGe
   yield* rowLines(nc, bucket.admission, ">");
   const { firstSeq, lastSeq } = await retryWhileLeaderless(() => streamState(nc, journalStream));
   for await (const entry of storedMessages(nc, journalStream, Math.max(1, firstSeq), lastSeq)) yield lineOf(entry);
+  // These follow the journal, so that they have the work of all its steps. A pack is written before the row that names
+  // it, and removed after, so a scan in the order of writing finds the pack of each row that it finds.
+  for (const kind of ["assignment", "taskwork"] as const) yield* rowLines(nc, bucket.records, recordFilter(kind));
 }
 
 /** A space that an earlier version is still serving has no such bucket. */

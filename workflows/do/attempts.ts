@@ -1,5 +1,6 @@
 /** Gives a task to several coders at once, each in its own worktree, and lets the user pick one result. */
 import { asStepError } from "../lib/errors.ts";
+import { reserveAgents } from "../lib/manager.ts";
 import { endOf, paragraphs } from "../lib/text.ts";
 import { type Change, isEditedSince, removeWorktree } from "../lib/worktrees.ts";
 import { type Started, coderAt, spawnCoder, spawnReviewer } from "./agents.ts";
@@ -65,6 +66,7 @@ export async function chooseAmongAttempts(task: Task, base: Change, running: Cot
   if (!keepsReviewer) await cotal.despawn(firstReviewer);
   for (const other of others) await removeAttempt(task, base, other);
   running.splice(0, running.length, coder);
+  await reserveAgents(2);
 
   const workplace = workplaceOf(task, base, attempt.index, coder);
   const reviewer = keepsReviewer ? firstReviewer : await spawnReviewer(task, workplace.worktree);

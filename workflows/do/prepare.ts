@@ -1,4 +1,5 @@
 /** The stage "prepare". No agent is paid until the tests are known to run, and a pull request to be possible. */
+import { reserveManager } from "../lib/manager.ts";
 import { excerptOf } from "../lib/text.ts";
 import { type Change, prepareAndTestBase, prepareWorktree, runQuickCheck, takeOverChange } from "../lib/worktrees.ts";
 import { type Task, routeOf, worktreeOf } from "./input.ts";
@@ -8,6 +9,13 @@ import { firstPrompt } from "./prompts.ts";
 /** Creates the first coder's worktree. Returns the commit that it starts from, with the result of the tests there. */
 export async function prepare(task: Task): Promise<Change> {
   await reportToPlan(task, "working");
+  await reserveManager({
+    repository: task.repository,
+    agents: task.coders.length + 1,
+    personas: [...task.coders.map(({ coder }) => coder), task.reviewer],
+    check: task.check,
+    beside: task.partOfPlan?.from.run ?? task.earlier.change?.run,
+  });
   if (task.pr) await assertCanOpenPullRequest(task);
   const origin = task.partOfPlan === null ? routeOf(task) : { from: task.partOfPlan.from };
   const worktree = worktreeOf(task, 0);

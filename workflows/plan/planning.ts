@@ -1,5 +1,6 @@
 /** Has the planner propose tasks, until the user agrees to them. */
 import { asStepError } from "../lib/errors.ts";
+import { reserveAgents } from "../lib/manager.ts";
 import { startOf } from "../lib/text.ts";
 import { prepareWorktree, tryToRemoveWorktree } from "../lib/worktrees.ts";
 import { plannerPrompt, readingRequest, refusedPlanPrompt, revisionRequest } from "./prompts.ts";
@@ -71,6 +72,7 @@ async function propose(plan: Plan, request: string): Promise<TaskDefinition[]> {
 /** Its worktree is discarded, so nothing that it might write can land. */
 async function startPlanner(plan: Plan): Promise<Cotal.Agent> {
   const { planner: persona, route } = plan.input;
+  await reserveAgents(1);
   await prepareWorktree(PLANNER_WORKTREE, persona, route);
   const planner = await spawn(persona, { name: "planner", worktree: PLANNER_WORKTREE });
   plan.planner = planner;

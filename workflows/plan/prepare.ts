@@ -1,5 +1,5 @@
 /** Creates a plan's worktree, and removes worktrees that hold no work. */
-import { useRepository } from "../lib/repository.ts";
+import { reserveManager } from "../lib/manager.ts";
 import { type Change, prepareAndTestBase, tryToRemoveWorktree } from "../lib/worktrees.ts";
 import { type Plan, WORKTREE, replaceTasks } from "./state.ts";
 import { readPlan } from "./tasks.ts";
@@ -8,7 +8,8 @@ import { readPlan } from "./tasks.ts";
 export async function prepare(plan: Plan): Promise<Change> {
   const { givenTasks, repository, pr, route, coder, check } = plan.input;
   if (givenTasks !== null) await replaceTasks(plan, readPlan(givenTasks));
-  await useRepository(repository);
+  // Its planner and its tasks reserve their own slots.
+  await reserveManager({ repository, agents: 0, personas: [coder], check });
   if (pr) await cotal.call("manager", "repository", route, { name: "repository" });
   const base = await prepareAndTestBase(WORKTREE, coder, route, check);
   plan.base = base;

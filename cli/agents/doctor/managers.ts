@@ -50,7 +50,10 @@ function remoteFindings({ instanceId, name, owner, family, status }: RemoteManag
   return [{ check, level: family === "manager-service" ? "note" : "warning", message: `${label} is offline`, next }];
 }
 
-function fleetFindings({ managers, unreachable }: StatusAnswer, own?: OwnAgents): (Finding | Note)[] {
+function fleetFindings(
+  { managers, unreachable, strandedTasks = [] }: StatusAnswer,
+  own?: OwnAgents,
+): (Finding | Note)[] {
   const total = (count: (manager: ManagerInfo) => number | undefined): number =>
     managers.reduce((sum, manager) => sum + (count(manager) ?? 0), 0);
   const unseen = own?.agents === undefined ? undefined : total(({ agents }) => agents) - own.agents.length;
@@ -97,6 +100,19 @@ function fleetFindings({ managers, unreachable }: StatusAnswer, own?: OwnAgents)
     const tasks = repository === undefined ? "new tasks" : `new tasks in ${repository}`;
     for (const { message, next } of diskProblems)
       findings.push({ check: "manager disk", level: "error", message: `${tasks} wait, because ${message}`, next });
+  }
+  for (const problem of [...strandedTasks, ...managers.flatMap(({ takeoverProblems = [] }) => takeoverProblems)]) {
+    findings.push({ check: "tasks", level: "error", ...problem });
+  }
+  for (const { instanceId, queuedTasks } of managers) {
+    if (queuedTasks === undefined) continue;
+    const message = `the manager ${instanceId} is full, and has ${plural(queuedTasks, "task")} in its queue`;
+    findings.push({
+      check: "tasks",
+      level: "note",
+      message,
+      next: "wait, raise COTAL_MANAGER_CAPACITY, or start another manager",
+    });
   }
   // Leave out managers that run no agents themselves.
   const hosts = managers.filter(({ execution }) => execution !== "none");

@@ -14,7 +14,7 @@ import { type Run, type RunStep, isActive } from "../../../shared/workflows/cont
 import { waitsForAgent } from "../../../shared/workflows/contract/waiting.ts";
 import { MESSAGE_TOPIC, type SentMessage, isCoding, obstacleToMessages } from "./messages.ts";
 import type { TaskProgress } from "./stage.ts";
-import { type LiveFacts, NOTHING_LIVE, stagesOf, usesWorkspace } from "./stages.ts";
+import { type LiveFacts, NOTHING_LIVE, stagesOf, usesManager } from "./stages.ts";
 
 /** The steps are read after the run, so those of an ended run are complete. They lack their inputs. */
 export type TaskState = { readonly run: Run; readonly steps: readonly RunStep[] };
@@ -162,13 +162,14 @@ export class TaskClient {
   async #askManagers(steps: readonly RunStep[]): Promise<LiveFacts> {
     const run = this.#runId;
     const working = steps.filter(waitsForAgent).flatMap(({ agent }) => agent ?? []);
-    const isInWorkspace = steps.some((step) => usesWorkspace(step) && step.state === "pending");
-    const [listed, progress, activities] = await Promise.all([
+    const isOnManager = steps.some((step) => usesManager(step) && step.state === "pending");
+    const { tests = [], waits = [] } = isOnManager ? await this.#agents.progress({ run }) : {};
+    // The agents may be on a manager that does not answer.
+    if (waits.length > 0) return { ...NOTHING_LIVE, tests, waits };
+    const [listed, activities] = await Promise.all([
       working.length > 0 ? this.#agents.list({ run }) : undefined,
-      isInWorkspace ? this.#agents.progress({ run }) : undefined,
       Promise.all(working.map(async (name) => [name, await this.#agents.activity({ name })] as const)),
     ]);
-    const { tests = [], waits } = progress ?? {};
     return { agents: listed?.agents ?? [], tests, waits, activities: new Map(activities) };
   }
 }

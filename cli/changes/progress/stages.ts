@@ -72,8 +72,9 @@ function unfinishedStage(step: RunStep): Stage | undefined {
   return state === "running" ? { ...timingOf(step), state: "info", text: `${text}, but the run has ended` } : undefined;
 }
 
-/** Whether a manager may be performing the step in its workspace. */
-export const usesWorkspace = ({ kind }: RunStep): boolean => ["diff", "land", "call"].includes(kind);
+/** Whether a manager may be performing the step. */
+export const usesManager = ({ kind }: RunStep): boolean =>
+  ["diff", "land", "call", "spawn", "turn", "ask"].includes(kind);
 
 function runningStage(step: RunStep, { agents, activities, tests, waits = [] }: LiveFacts): Stage | undefined {
   const agent = step.kind === "spawn" ? undefined : agents.find(({ name }) => name === step.agent);
@@ -83,7 +84,7 @@ function runningStage(step: RunStep, { agents, activities, tests, waits = [] }: 
   const stage = { ...timingOf(step), ...text };
   if (agent !== undefined) return withAgent(stage, agent, program ?? roleOf(step), agents, activities.get(agent.name));
 
-  if (waits.length > 0 && usesWorkspace(step)) return { ...stage, state: "waiting" };
+  if (waits.length > 0 && usesManager(step)) return { ...stage, state: "waiting" };
 
   const running = step.kind === "diff" && tests.find(({ worktree }) => worktree === (stage.attempt ?? worktree));
   if (!running) return stage;

@@ -48,6 +48,7 @@ const ACTIVITIES: Readonly<Record<string, string>> = {
   "call pull-request": "Reading the pull request",
   "call status": "Setting the commit's status",
   "land land": "Delivering the change",
+  "call reserve": "Choosing a manager",
   "call use-repository": "Waiting for the repository's manager",
   "call repository": "Checking that a pull request can be opened",
   "call feedback": "Following the pull request",

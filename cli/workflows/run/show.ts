@@ -35,6 +35,7 @@ import {
   waitingLines,
 } from "./progress.ts";
 import { questionAsker, takesKey } from "./questions.ts";
+import { managerWaitLines } from "./manager-waits.ts";
 
 type ListOptions = OperatorFlag & {
   status?: RunState[];
@@ -133,6 +134,7 @@ function show(invocation: Invocation<ShowOptions>, runId = ""): Promise<Exit> {
     const awaited = run.endedAt === undefined ? awaitedSteps(steps) : [];
     printRun(out, run, { waitingFor: awaited.map(({ key }) => key) }, label);
     out.lines(...awaited.flatMap((step) => waitingLines(runId, step)));
+    if (session !== undefined) out.lines(...(await managerWaitLines(session, runId, awaited)));
     const { question } = run.budget ?? {};
     if (question !== undefined) out.lines(...budgetQuestionLines(question));
     const hasQuestions = question !== undefined || awaited.some((step) => waitsForAgent(step) || takesKey(step));

@@ -26,6 +26,8 @@ export type Job = {
   readonly signal: AbortSignal;
   readonly wasStarted: boolean;
   readonly markStarted: () => void;
+  /** Call just before a push, a landing or a write to the forge. Throws if the job's run has moved to another manager. */
+  readonly beforeWrite?: (() => Promise<void>) | undefined;
 };
 
 /** `advance` and `cancel` return `null` if the job has not ended after `WAIT_MS`. */

@@ -64,11 +64,15 @@ const LOCAL_STEPS: readonly string[] = ["exec", "diff", "land", "try-tests"];
 /** Returns the sandbox for a command of this run in the workspace itself, if it needs one. */
 type SandboxFor = (run: string | undefined) => SandboxLimits | undefined;
 
+/** Lets other code act before and after each step, and change its job. */
+type AroundStep = (request: JobRequest, job: Job, step: (job: Job) => Promise<unknown>) => Promise<unknown>;
+
 /** Also starts the workspace's clean-up. `hasRun` says whether this manager has agents of a workflow run. */
 export function workspaceOperations(
   context: Context,
   hasRun: (run: string) => boolean,
   sandboxFor?: SandboxFor,
+  aroundStep: AroundStep = (_request, job, step) => step(job),
 ): Operations {
   const { worktrees, jobs, waits, executor } = context;
   const sweep = teardownSweep(worktrees, context.state.hasRunEnded);
@@ -106,11 +110,13 @@ export function workspaceOperations(
     job: ({ jobId, ...request }) =>
       jobs.advance(
         jobId,
-        async (job) =>
-          waits.perform(request, startsWork(context, request), job.signal, () => {
-            const work = perform(context, request, job, sandboxFor);
-            return LOCAL_STEPS.includes(request.step.kind) ? jobs.countAsWork(work) : work;
-          }),
+        async (given) =>
+          aroundStep(request, given, (job) =>
+            waits.perform(request, startsWork(context, request), job.signal, () => {
+              const work = perform(context, request, job, sandboxFor);
+              return LOCAL_STEPS.includes(request.step.kind) ? jobs.countAsWork(work) : work;
+            }),
+          ),
         (outcome) => context.telemetry.stepEnded(request.step.kind, resultLabel(outcome)),
       ),
     cancelJob: ({ jobId }) => jobs.cancel(jobId),
@@ -219,7 +225,7 @@ async function repositoryOf({ worktrees, workspace, catalog }: Context, { owner,
 async function perform(context: Context, request: JobRequest, job: Job, sandboxFor?: SandboxFor): Promise<unknown> {
   const { worktrees, executor, users } = context;
   const { step, owner } = request;
-  const { signal } = job;
+  const { signal, beforeWrite } = job;
   const inWorktree = async <T>(ref: WorktreeRef, task: (record: WorktreeRecord) => Promise<T>): Promise<T> =>
     worktrees.use(...(await planWorktree(context, request, ref)), signal, task);
   const isolatesAgents = users !== undefined;
@@ -235,11 +241,11 @@ async function perform(context: Context, request: JobRequest, job: Job, sandboxF
     case "labels":
       return listAddedLabels(worktrees.tools, step.args, untilClosed());
     case "comment":
-      return comment(worktrees.tools, step.args, untilClosed());
+      return comment(worktrees.tools, step.args, { signal: untilClosed(), beforeWrite });
     case "pull-request":
       return fetchPullRequest(worktrees.tools, await repositoryOf(context, request), step.args, untilClosed());
     case "commit-status":
-      return setCommitStatus(worktrees.tools, step.args, untilClosed());
+      return setCommitStatus(worktrees.tools, step.args, { signal: untilClosed(), beforeWrite });
     case "try-tests":
       return tryTests(worktrees.tools, requireRecord(context, owner, step.args.change), { ...step.args, signal });
     case "exec": {
@@ -262,6 +268,7 @@ async function perform(context: Context, request: JobRequest, job: Job, sandboxF
         signal: step.args.via === "pr" ? untilClosed() : signal,
         manager: executor.instanceId,
         isolatesAgents,
+        beforeWrite,
       };
       const record = requireRecord(context, owner, step.args.change);
       if (record.isForReview === true)

@@ -73,6 +73,8 @@ const AgentRecord = z.object({
   /** How many runners have been started. */
   launches: z.number(),
   hasBeenReady: z.boolean(),
+  /** Set if it replaces an agent that its run had on another manager. */
+  isReplacement: z.literal(true).optional(),
   restarts: z.number(),
   /** `launch` is the value of `launches` at the time of the crash. */
   crashes: z.array(z.object({ launch: z.number(), at: z.number() })),

@@ -10,10 +10,12 @@ import { advanceLaunch, advanceName, agentIdOf, claimLaunch, claimName } from ".
 import type { HostContext } from "./context.ts";
 import { stopProcess } from "./processes.ts";
 import { planSpawn } from "./spawn-plan.ts";
-import { holdingSlots } from "./standby.ts";
+import { Slots } from "./slots.ts";
+import { isOnStandby } from "./standby.ts";
 import { supervise } from "./supervisor.ts";
 
 export type HostedAgents = {
+  readonly slots: Slots;
   readonly all: () => Agent[];
   readonly get: (agentId: string) => Agent | undefined;
   readonly ended: (agentId: string) => EndedAgent | undefined;
@@ -46,7 +48,7 @@ export function hostAgents(context: HostContext): HostedAgents {
   const admit = async (goal: SpawnGoal): Promise<boolean> => {
     const agentId = agentIdOf(goal);
     if (agents.has(agentId) || hosted.ended(agentId) !== undefined) return true;
-    if (holdingSlots(hosted.all()).length >= context.capacity) return false;
+    if (hosted.slots.free(goal.args.run) === 0) return false;
     const record = await planSpawn(context, goal);
     assertWorktreeFree(record, hosted.all());
     const phase = await claimLaunch(context, goal);
@@ -58,6 +60,13 @@ export function hostAgents(context: HostContext): HostedAgents {
     return true;
   };
   const hosted: HostedAgents = {
+    slots: new Slots({
+      ...context,
+      data: context.worktrees.tools.data,
+      occupants: () =>
+        hosted.all().map(({ record }) => ({ run: record.goal.args.run, isOnStandby: isOnStandby(record) })),
+      hasRunEnded: context.state.hasRunEnded,
+    }),
     all: () => [...agents.values()].filter(({ isRemoved }) => !isRemoved),
     get: (agentId) => (agents.get(agentId)?.isRemoved === false ? agents.get(agentId) : undefined),
     ended: (agentId) => files.ended().find((agent) => agent.agentId === agentId),

@@ -49,10 +49,10 @@ function claimedRow({ executor }: Context, { owner, name, agentId, goal, secretD
   return { v: 1, state: "claimed", owner, name, agentId, manager: executor.instanceId, claimant: goal, secretDigest };
 }
 
-/** Returns false if another agent has the name. */
-export async function claimName(context: Context, claim: Claim): Promise<boolean> {
+/** Returns false if another agent has the name, unless that is the retired one with the secret digest `replaces`. */
+export async function claimName(context: Context, claim: Claim, replaces?: string): Promise<boolean> {
   const isFree = (row?: NameRow): boolean =>
-    row === undefined || row.state === "released" || row.agentId === claim.agentId;
+    row === undefined || row.state === "released" || row.secretDigest === replaces || row.agentId === claim.agentId;
   const row = await context.state
     .name(claim.owner, claim.name)
     .update((current) => (isFree(current) ? claimedRow(context, claim) : undefined));

@@ -17,6 +17,8 @@ import { agentIdOf } from "./claims.ts";
 import type { HostContext } from "./context.ts";
 import { currentPersona, withoutSwitches } from "./fallback.ts";
 import { keepAwakeDuringWork, needsMachineAwake } from "./keep-awake.ts";
+import type { AssignmentHosting } from "../assignments/hosting.ts";
+import { queueWaits, slotOperations } from "./slot-operations.ts";
 import { planSpawn } from "./spawn-plan.ts";
 import { endStandby, enterStandby, holdingSlots } from "./standby.ts";
 import { cancelTurn, runTurn } from "./turns.ts";
@@ -27,21 +29,46 @@ import { isWithin } from "../../../shared/core/paths.ts";
 const MAX_LOG_REPLY_BYTES = 200_000;
 const HOUR_MS = 3_600_000;
 
-export function hostOperations(context: HostContext, agents: HostedAgents): Omit<HostApi, "attach"> {
+/** A remote manager has no `assignments`, because its runs never move. */
+export function hostOperations(
+  context: HostContext,
+  agents: HostedAgents,
+  assignments?: AssignmentHosting,
+): Omit<HostApi, "attach"> {
   const infos = (withEnded = false): AgentInfo[] => [
     ...(withEnded ? context.files.ended().map(({ info }) => info) : []),
     ...agents.all().map((agent) => agent.info()),
   ];
   const hasAgentOf = (run: string): boolean => agents.all().some(({ record }) => record.goal.args.run === run);
   keepAwakeDuringWork(context, () => context.jobs.isWorking() || infos().some(needsMachineAwake));
+  const workspace = workspaceOperations(
+    context,
+    (run) => hasAgentOf(run) || agents.slots.has(run),
+    (run) => workspaceSandbox(context, agents, run),
+    assignments && ((...step) => assignments.performStep(...step)),
+  );
   return {
-    ...workspaceOperations(context, hasAgentOf, (run) => workspaceSandbox(context, agents, run)),
+    ...workspace,
+    ...slotOperations(context, agents),
+    prepareRun: (args) => assignments?.prepareRun(args) ?? true,
+    saveTurn: (args) => assignments?.saveTurn(args) ?? true,
+    removeWorktree: async (args) => {
+      const removed = await workspace.removeWorktree(args);
+      await assignments?.saveRemoval(args);
+      return removed;
+    },
+    progress: async (args) => {
+      const progress = await workspace.progress(args);
+      const waits = [...(progress.waits ?? []), ...queueWaits(agents, args), ...(assignments?.problems(args) ?? [])];
+      return waits.length === 0 ? progress : { ...progress, waits };
+    },
     offer: async (goal) => {
       // This throws if this manager cannot run the persona.
       const sandbox = sandboxOf((await planSpawn(context, goal)).persona) !== undefined;
       const { run } = goal.args;
       const hasRun = run !== undefined && hasAgentOf(run);
-      return { freeSlots: context.capacity - holdingSlots(agents.all()).length, hasRun, sandbox };
+      if (agents.slots.free(run) === 0) await agents.slots.releaseEnded("without-agents");
+      return { freeSlots: agents.slots.free(run), hasRun, sandbox };
     },
     launch: (goal) => launch(agents, goal),
     find: ({ agentId, uid }) => {
@@ -82,7 +109,14 @@ export function hostOperations(context: HostContext, agents: HostedAgents): Omit
     "turn-yield": async ({ agentId, ended }) =>
       (await readyRunner(running(agents, agentId))).call("turn-yield", { ended }),
     personas: ({ owner, name }) => context.catalog.list(owner, name),
-    status: () => summarise(context, holdingSlots(agents.all()).length, infos(true)),
+    status: () => {
+      const [queuedTasks, takeoverProblems] = [agents.slots.queued().length, assignments?.problems() ?? []];
+      return {
+        ...summarise(context, holdingSlots(agents.all()).length, infos(true)),
+        ...(queuedTasks > 0 && { queuedTasks }),
+        ...(takeoverProblems.length > 0 && { takeoverProblems: takeoverProblems.slice(0, MAX_PROBLEMS) }),
+      };
+    },
   };
 }
 
@@ -114,7 +148,7 @@ function running(agents: HostedAgents, agentId: string): Agent {
 /** Like `running`, for a request that needs the agent's process. It ends the agent's standby. */
 export function needed(agents: HostedAgents, agentId: string): Agent {
   const agent = running(agents, agentId);
-  endStandby(agent, agents.all());
+  endStandby(agent, agents.all(), agents.slots.free());
   return agent;
 }
 

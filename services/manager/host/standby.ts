@@ -10,7 +10,7 @@ import type { AgentRecord } from "./agent-files.ts";
 import type { Agent } from "./agent.ts";
 
 /** False for a pool worker that `activator.ts` has stopped, which keeps its slot. */
-const isOnStandby = ({ standby, standsByForTurn }: AgentRecord): boolean =>
+export const isOnStandby = ({ standby, standsByForTurn }: AgentRecord): boolean =>
   standby === "on" && standsByForTurn === true;
 
 export const holdingSlots = (agents: readonly Agent[]): Agent[] => agents.filter(({ record }) => !isOnStandby(record));
@@ -30,13 +30,12 @@ export async function enterStandby(agent: Agent): Promise<void> {
 }
 
 /** Has the supervisor start an agent that is on standby, if that is possible now. Callers repeat their request. */
-export function endStandby(agent: Agent, all: readonly Agent[]): void {
+export function endStandby(agent: Agent, all: readonly Agent[], freeSlots: number): void {
   // A runner that is still stopping must not be given the turn.
   if (!isOnStandby(agent.record) || !hasStopped(agent)) return;
   const { run } = agent.record.goal.args;
   const others = holdingSlots(all);
   const hasRunningPartner = run !== undefined && others.some(({ record }) => record.goal.args.run === run);
-  if (others.length < agent.context.capacity || hasRunningPartner)
-    agent.save({ standby: "ending", standsByForTurn: undefined });
+  if (freeSlots > 0 || hasRunningPartner) agent.save({ standby: "ending", standsByForTurn: undefined });
   else agent.slotWantedAt = performance.now();
 }

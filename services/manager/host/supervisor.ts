@@ -129,7 +129,10 @@ async function enrol({ context, record }: Agent): Promise<string> {
   const { principal, uid } = record.goal.caller;
   const grant = { allowSubscribe, allowPublish, capabilities, ...(role === undefined ? {} : { role }) };
   const { name: actor, secretDigest } = record;
-  return (await context.identities.enrol({ spawner: { ...principal, uid }, actor, secretDigest, ...grant })).uid;
+  // The run has another UID if a backup has been restored since the original spawn.
+  const runId = record.isReplacement && record.goal.args.run;
+  const spawner = runId === undefined ? { ...principal, uid } : { runId };
+  return (await context.identities.enrol({ spawner, actor, secretDigest, ...grant })).uid;
 }
 
 async function resume({ context, record }: Agent): Promise<string | undefined> {

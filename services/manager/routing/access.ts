@@ -32,6 +32,10 @@ export type RoutingContext = Pick<HostContext, "space" | "identities" | "executo
   readonly systemOwner: string;
   /** Undefined if this manager runs no agents. */
   readonly workspace: string | undefined;
+  /** The managers that have tasks and do not answer, and since when, by `performance.now()`. */
+  readonly silentSince: Map<string, number>;
+  /** 0 if this manager moves no tasks by itself. */
+  readonly moveAfterMs: number;
 };
 
 export async function assertAdmin({ state }: RoutingContext, caller: Caller): Promise<void> {

@@ -33,6 +33,8 @@ import { asksForSandbox } from "../../../shared/agents/sandbox/manager-support.t
 import type { Persona } from "../../../shared/agents/files/persona.ts";
 import { loadDefinition } from "../personas/catalog.ts";
 import { assertKeepsSandbox } from "../sandbox/spawn-check.ts";
+import { markAsLost } from "../assignments/replace-agents.ts";
+import { strandedProblems } from "../assignments/watch.ts";
 
 export const managerHandlers = (context: RoutingContext): HandlerTable => ({
   ...agentHandlers(context),
@@ -44,7 +46,13 @@ function agentHandlers(context: RoutingContext): HandlerTable {
   const { fleet } = context;
   const status: Handlers<typeof MANAGER_CLUSTER>["status"] = async (_args, { caller }) => {
     const gathered = await fleet.gather("status", null, caller.principal);
-    return { managers: gathered.answers.map(({ result }) => result), unreachable: unreachable(context, gathered) };
+    const answering = gathered.answers.map(({ manager }) => manager);
+    const strandedTasks = await strandedProblems(context, caller.principal.owner, answering);
+    return {
+      managers: gathered.answers.map(({ result }) => result),
+      unreachable: unreachable(context, gathered),
+      ...(strandedTasks.length > 0 && { strandedTasks }),
+    };
   };
   return handlersOf(MANAGER_CLUSTER, {
     ...forwardingHandlers(context),
@@ -184,6 +192,7 @@ async function forceDespawn(
     ended,
   };
   await assertMayChange(context, caller, info);
+  await markAsLost(context.state, row);
   await retireAndReleaseName(context, row);
   context.log.warn("An agent was despawned without its manager", { agent: name, owner, manager, by: ended.by });
   return info;

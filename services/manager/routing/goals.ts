@@ -31,9 +31,12 @@ import { agentIdOf, claimLaunch } from "../host/claims.ts";
 import { isNoExecution, refuseExecution } from "../no-execution.ts";
 import { type RoutingContext, locate } from "./access.ts";
 import { place, placedWorktree, readPlacement } from "./placement.ts";
-import { noManagerError, resolveManager } from "./remotes.ts";
+import { noManagerError, removedRemote, resolveManager } from "./remotes.ts";
 import { assertOneRepository, managersOfRun } from "./repositories.ts";
 import { asksForSandbox } from "../../../shared/agents/sandbox/manager-support.ts";
+import { assignmentOfCaller, assignmentOfWorktree, onAssignedManager, reservedManager } from "../assignments/routes.ts";
+import type { Assignment } from "../assignments/rows.ts";
+import { takeStoredTurn } from "../assignments/turns.ts";
 
 const RETRY_MS = 250;
 /** How long a cancellation waits for the agent's manager. */
@@ -55,7 +58,7 @@ export async function poll<T>(
       const result = await unlessAborted(attempt(), signal);
       if (result !== undefined) return result;
     } catch (thrown) {
-      if (!isTransient(thrown)) throw thrown;
+      if (!isTransient(thrown) || thrown instanceof UncertainOutcome) throw thrown;
       await pause(RETRY_MS, signal);
     }
   } while (Date.now() < deadline);
@@ -100,6 +103,10 @@ export async function spawn(context: RoutingContext, args: CustomSpawnArgs, acti
 
 async function launch(context: RoutingContext, goal: SpawnGoal, acceptedAt: number): Promise<HostResult<"launch">> {
   const claimedBy = (await context.state.launch(goal).read())?.executor.instanceId;
+  const { run, worktree, on } = goal.args;
+  const isInWorktree = worktree !== undefined && on === undefined;
+  const assignment = isInWorktree ? await assignmentOfWorktree(context, goal.caller, { run, worktree }) : undefined;
+  if (assignment !== undefined) return launchWithRun(context, assignment, goal, claimedBy);
   const manager = claimedBy ?? (await placeAgent(context, goal, acceptedAt));
   const remote = manager === context.executor.instanceId ? undefined : await context.state.remote(manager);
   const result = await (remote === undefined
@@ -107,6 +114,25 @@ async function launch(context: RoutingContext, goal: SpawnGoal, acceptedAt: numb
     : launchRemotely(context, remote, goal));
   if (result === "declined" && claimedBy !== undefined) throw noCapacityError();
   return result;
+}
+
+/** For a run that can move. `declined` means that the caller must try again. */
+async function launchWithRun(
+  context: RoutingContext,
+  assignment: Assignment,
+  goal: SpawnGoal,
+  claimedBy: string | undefined,
+): Promise<HostResult<"launch">> {
+  const { manager } = assignment.location;
+  const result = await onAssignedManager(context, assignment, "with-slots", async () => {
+    // The workflow host then looks for the agent's replacement, and spawns it again if there is none.
+    if ((claimedBy ?? manager) !== manager)
+      throw new UncertainOutcome("the run moved to another manager during the spawn");
+    const launched = await context.fleet.call(manager, "launch", goal);
+    if (launched === "declined" && (await context.state.launch(goal).read()) === undefined) throw noCapacityError();
+    return launched;
+  });
+  return result ?? "declined";
 }
 
 /** A remote manager cannot claim a goal, so claim the goal for it. The claim proves who requested the agent. */
@@ -182,6 +208,9 @@ async function chooseManager(
   // A manager that did not answer may have the persona, so this is not a definite `not-found`.
   const silent = errors.find(isTransient);
   if (silent === undefined) throw toCotalError(errors[0]);
+  const reserved = await reservedManager(context, goal.caller);
+  if (reserved !== undefined && reserved === wanted && (await removedRemote(context, reserved)) === undefined)
+    throw silent;
   const message = `no reachable manager can start ${personaLabel(goal.args.persona)}, and ${silent.message}`;
   throw agentError("down", { code: ErrorCode.Unavailable, message, next: "check cotal persona list and cotal doctor" });
 }
@@ -210,11 +239,13 @@ const noCapacityError = (): CotalError =>
     next: "despawn an agent, raise COTAL_MANAGER_CAPACITY, or start another manager",
   });
 
+type TurnOutcome = NonNullable<HostResult<"turn">>;
+
 export async function turn(
   context: RoutingContext,
   args: TurnArgs | AskArgs,
   action: ActionContext,
-): Promise<NonNullable<HostResult<"turn">>> {
+): Promise<TurnOutcome> {
   const { agent: ref, timeoutMs = Infinity, ...request } = args;
   const { caller, from, signal, traceparent } = action;
   const deadline = action.acceptedAt + timeoutMs;
@@ -226,19 +257,29 @@ export async function turn(
     pinned = { ...ref, uid: found.info.uid };
     return found;
   };
-  const attempt = async (): Promise<NonNullable<HostResult<"turn">> | undefined> => {
-    const { agentId, info } = await find();
+  const send = async ({ agentId, info }: Found, prompt: string): Promise<TurnOutcome | undefined> => {
     signal.throwIfAborted();
     const waitMs = Math.min(WAIT_MS, deadline - Date.now());
-    const forwarded = { ...request, agentId, turnId, from, traceparent, waitMs };
+    const forwarded = { ...request, prompt, agentId, turnId, from, traceparent, waitMs };
     return (
       (await context.fleet.call(info.manager, args.files?.length ? "turnWithFiles" : "turn", forwarded)) ?? undefined
     );
   };
+  const attempt = async (): Promise<TurnOutcome | undefined> => {
+    const { prompt } = request;
+    const assignment = await assignmentOfCaller(context, caller);
+    if (assignment === undefined) return send(await find(), prompt);
+    return onAssignedManager(context, assignment, "with-slots", async () => {
+      // Here the turn must reach a successor, which is the agent's replacement.
+      const found = await locate(context, caller, ref);
+      const stored = { ...found, turnId, prompt, writesFiles: !("schema" in args) };
+      return takeStoredTurn(context, assignment, stored, (whole) => send(found, whole));
+    });
+  };
   const cancel = async (): Promise<void> => {
-    const send = ({ agentId, info }: Found): Promise<null> =>
+    const sendCancel = ({ agentId, info }: Found): Promise<null> =>
       context.fleet.call(info.manager, "cancelTurn", { agentId, turnId });
-    await poll(() => find().then(send), Date.now() + CANCEL_MS, context.closing).catch(() => undefined);
+    await poll(() => find().then(sendCancel), Date.now() + CANCEL_MS, context.closing).catch(() => undefined);
   };
   const result = await action.waitFor(poll(attempt, deadline, signal)).catch(async (thrown: unknown) => {
     // An abort with `unavailable` means that another manager continues the goal, so the turn must keep running.

@@ -10,7 +10,7 @@ import type { HostedAgents } from "../host/agents.ts";
 import { retireAndReleaseName } from "../host/claims.ts";
 import type { HostContext } from "../host/context.ts";
 import { planSpawn } from "../host/spawn-plan.ts";
-import { holdingSlots } from "../host/standby.ts";
+import { canMove } from "../assignments/routes.ts";
 import type { RoutingContext } from "./access.ts";
 
 type RunningRow = Extract<NameRow, { state: "live" | "preserved" | "relaunching" }>;
@@ -38,7 +38,7 @@ export function orphanRepair(
 
   /** The auth service accepts only the first new secret for a restored agent, so at most one manager starts it. */
   const recreate = async ({ claimant, name, lifecycleUid }: RunningRow): Promise<void> => {
-    if (holdingSlots(agents.all()).length >= context.capacity) return;
+    if (agents.slots.free(claimant.args.run) === 0) return;
     agents.add({ ...(await planSpawn(context, claimant)), name, uids: [lifecycleUid], hasBeenReady: true });
   };
 
@@ -52,6 +52,8 @@ export function orphanRepair(
     if (performance.now() - startedAt < GRACE_MS || !isRunning(row) || !(await isRestored(row))) return;
     // An agent from a user's own machine is never moved to this one.
     if ((await state.remote(row.manager)) !== undefined) return;
+    // The agent of a run that can move follows its worktree.
+    if (canMove(await state.assignments.of(row.claimant.caller.principal))) return;
     // Start the agent here only if its own manager does not answer.
     const { answers } = await fleet.gather("status", null, { owner: row.owner, only: row.manager });
     if (answers.length === 0) await agents.exclusively(() => recreate(row));

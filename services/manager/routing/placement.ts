@@ -3,7 +3,7 @@
  * already `settled`, so that no agent can be started for it.
  */
 import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
-import type { SpawnGoal } from "../../../shared/agents/rows.ts";
+import type { LaunchRow, SpawnGoal } from "../../../shared/agents/rows.ts";
 import type { RoutingContext } from "./access.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
 
@@ -24,14 +24,32 @@ export async function readPlacement({ state }: RoutingContext, placed: Placed): 
 }
 
 /** Returns the manager that was assigned first. */
-export async function place({ state }: RoutingContext, placed: Placed, instanceId: string): Promise<string> {
-  const executor = { instanceId, processEpoch: 0 };
-  const row = await state
-    .placement(placed)
-    .update((current) =>
-      current === undefined
-        ? { v: 1, phase: "settled", executor, attemptId: placed.goalId, ts: Date.now() }
-        : undefined,
-    );
-  return row?.executor.instanceId ?? instanceId;
+export async function place(context: RoutingContext, placed: Placed, instanceId: string): Promise<string> {
+  return (await createRow(context, placed, instanceId, placed.goalId)).executor.instanceId;
+}
+
+/** For a job whose run can move, and which each of its managers may therefore attempt. Returns the first attempt's id. */
+export async function placeAttempt(
+  context: RoutingContext,
+  placed: Placed,
+  instanceId: string,
+  attemptId: string,
+): Promise<string> {
+  return (await createRow(context, placed, instanceId, attemptId)).attemptId;
+}
+
+async function createRow(
+  { state }: RoutingContext,
+  placed: Placed,
+  instanceId: string,
+  attemptId: string,
+): Promise<LaunchRow> {
+  const row: LaunchRow = {
+    v: 1,
+    phase: "settled",
+    executor: { instanceId, processEpoch: 0 },
+    attemptId,
+    ts: Date.now(),
+  };
+  return (await state.placement(placed).update((current) => (current === undefined ? row : undefined))) ?? row;
 }

@@ -34,6 +34,15 @@ export async function resolveManager(context: RoutingContext, owner: string, on:
   throw noManagerError(on);
 }
 
+/** Returns `undefined` unless the manager is a remote one that has been removed, and so never returns. */
+export async function removedRemote(
+  { state, executor }: RoutingContext,
+  manager: string,
+): Promise<AuthorityRow | undefined> {
+  const remote = manager === executor.instanceId ? undefined : await state.remote(manager);
+  return remote === undefined || isInForce(remote, Date.now()) ? undefined : remote;
+}
+
 export async function listRemotes(context: RoutingContext, caller: Caller): Promise<RemoteManager[]> {
   const describe = async ({ instanceId, name, owner, family, expires }: AuthorityRow): Promise<RemoteManager> => {
     const status = await context.fleet.call(instanceId, "status", null).catch(() => undefined);

@@ -21,9 +21,10 @@ import { isRunActor } from "../../../shared/identity/rows/runs.ts";
 import { isTransient } from "../errors.ts";
 import type { RoutingContext } from "./access.ts";
 import { place, placedRun, readPlacement } from "./placement.ts";
+import { assignmentOfCaller } from "../assignments/routes.ts";
 
 /** A manager that has shut down cannot be told from one that was removed, so a run waits this long for it. */
-const WAIT_FOR_MANAGER_MS = 3_600_000;
+export const WAIT_FOR_MANAGER_MS = 3_600_000;
 const RETRY_MS = 1000;
 
 const namesOf = (served: readonly ServedRepository[]): string =>
@@ -45,7 +46,7 @@ async function listServed(
 }
 
 /** Returns the managers of a repository, first those that have it as their setting. */
-function managersAmong(served: readonly ServedRepository[], repository: string): string[] {
+export function managersAmong(served: readonly ServedRepository[], repository: string): string[] {
   const matches = served.filter(({ name }) => isSameRepository(name, repository));
   const configured = matches.filter(({ isConfigured }) => isConfigured);
   if (new Set(configured.map(({ url }) => addressOf(url)?.site)).size > 1) {
@@ -69,10 +70,28 @@ export async function managersOfRepository(context: RoutingContext, owner: strin
   return managers;
 }
 
+/** Whether no manager of the repository is running. Throws once a run has waited long enough for one, from `since`. */
+export async function awaitsManagerOf(
+  context: RoutingContext,
+  owner: string,
+  name: string,
+  since: number,
+): Promise<boolean> {
+  const served = await listServed(context, owner);
+  if (managersAmong(served, name).length > 0) return false;
+  if (Date.now() < since + WAIT_FOR_MANAGER_MS) return true;
+  throw noManagerError(served, name);
+}
+
+/** The run may have moved since it chose the manager `first`. */
+const presentManager = async (context: RoutingContext, caller: Caller, first: string): Promise<string> =>
+  (await assignmentOfCaller(context, caller))?.location.manager ?? first;
+
 /** Returns `undefined` unless the caller is a run that has chosen a repository. */
 export async function managersOfRun(context: RoutingContext, caller: Caller): Promise<string[] | undefined> {
-  const chosen = isRunActor(caller.principal.actor) ? await readPlacement(context, placedRun(caller)) : undefined;
-  if (chosen === undefined) return undefined;
+  const first = isRunActor(caller.principal.actor) ? await readPlacement(context, placedRun(caller)) : undefined;
+  if (first === undefined) return undefined;
+  const chosen = await presentManager(context, caller, first);
   // The row names a manager, so that a run survives a change of the setting after its repository was renamed.
   const [own] = await context.fleet.call(chosen, "repositories", {});
   const others = own === undefined ? [] : managersAmong(await listServed(context, caller.principal.owner), own.name);
@@ -91,7 +110,7 @@ export async function useRepository(
     const [first] = managersAmong(served, repository);
     if (first === undefined && Date.now() < acceptedAt + WAIT_FOR_MANAGER_MS) return false;
     if (first === undefined) throw noManagerError(served, repository);
-    const chosen = await place(context, placedRun(caller), first);
+    const chosen = await presentManager(context, caller, await place(context, placedRun(caller), first));
     const [own] = await context.fleet.call(chosen, "repositories", {});
     if (chosen === first || (own !== undefined && isSameRepository(own.name, repository))) return true;
     const message = `this run already works on ${own?.name ?? "another repository"}`;

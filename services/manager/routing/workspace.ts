@@ -3,7 +3,7 @@
  * they assign the goal to a manager as a job, and ask that manager until the job has an outcome.
  *
  * Invariants
- * 1. A goal is assigned to one manager, and so is each worktree of a run.
+ * 1. A goal is assigned to one manager, and so is each worktree of a run. Only a move changes that: see `../assignments`.
  * 2. A managed agent, or a run that one started, cannot land changes, use the forge, remove worktrees or use those of
  *    other runs.
  */
@@ -13,7 +13,9 @@ import {
   Change,
   ExecResult,
   LandResult,
+  type ProgressArgs,
   WORKSPACE_CLUSTER,
+  type WorktreeProgress,
 } from "../../../shared/changes/contract/workspace.ts";
 import { CommentAnswer, Feedback, IssuesAnswer, RepositoryInfo } from "../../../shared/changes/contract/forge.ts";
 import { LabelsAnswer } from "../../../shared/changes/contract/labels.ts";
@@ -22,7 +24,6 @@ import { PullRequestInfo } from "../../../shared/changes/contract/review-run.ts"
 import { canonicalDigest, digestHex } from "../../../shared/core/contract/canonical.ts";
 import { CotalError, ErrorCode, Outcome, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { UncertainOutcome } from "../../../shared/actions/contract/goal.ts";
-import { isInForce } from "../../../shared/identity/rows/authorities.ts";
 import { isRunActor, runActor } from "../../../shared/identity/rows/runs.ts";
 import { type ActionContext, type HandlerTable, handlersOf } from "../../../shared/endpoints/server/handlers.ts";
 import { agentError, isTransient, noWorktreeError } from "../errors.ts";
@@ -31,10 +32,22 @@ import { isNoExecution, refuseExecution } from "../no-execution.ts";
 import { type RoutingContext, actsForAgent, assertReviewer } from "./access.ts";
 import type { Gathered } from "./fleet.ts";
 import { CANCEL_MS, REMOTE_SILENCE_MS, poll } from "./goals.ts";
-import { type Placed, place, placedWorktree, readPlacement } from "./placement.ts";
-import { resolveManager } from "./remotes.ts";
+import { type Placed, place, placeAttempt, placedWorktree, readPlacement } from "./placement.ts";
+import { removedRemote, resolveManager } from "./remotes.ts";
 import { assertOneRepository, managersOfRepository, managersOfRun, useRepository } from "./repositories.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
+import { moveTasks } from "../assignments/move.ts";
+import { reserve } from "../assignments/reserve.ts";
+import {
+  assignmentOfStep,
+  assignmentOfWorktree,
+  canMove,
+  onAssignedManager,
+  namesManager,
+  reservedManager,
+} from "../assignments/routes.ts";
+import type { Assignment } from "../assignments/rows.ts";
+import { strandedWaits } from "../assignments/watch.ts";
 
 const PREFERENCE: readonly HostResult<"offerJob">[] = ["has-worktree", "has-run", "able"];
 
@@ -80,17 +93,9 @@ export function workspaceHandlers(context: RoutingContext): HandlerTable {
       if (part === undefined) throw relevant(failures)[0]?.error ?? noWorktreeError(args.change);
       return part;
     },
-    progress: async (args, { caller }) => {
-      await assertNotAgent(context, caller, "watch the worktrees of a run");
-      const { owner } = caller.principal;
-      const { answers, failures } = await fleet.gather("progress", { ...args, owner }, { owner });
-      const diff = answers.find(({ result }) => result.diff !== undefined)?.result.diff;
-      if (args.diffOf !== undefined && diff === undefined)
-        throw relevant(failures)[0]?.error ?? noWorktreeError({ worktree: args.diffOf, run: args.run });
-      const tests = answers.flatMap(({ result }) => result.tests);
-      const waits = answers.flatMap(({ result }) => result.waits ?? []);
-      return { tests, ...(diff && { diff }), ...(waits.length > 0 && { waits }) };
-    },
+    progress: (args, { caller }) => readProgress(context, caller, args),
+    reserve: (args, action) => action.waitFor(reserve(context, args, action)),
+    "move-tasks": ({ manager }, { caller }) => moveTasks(context, caller, manager),
     worktrees: async ({ sizes }, { caller: { principal } }) => {
       const { answers, failures } = await fleet.gather("worktrees", { owner: principal.owner, sizes }, principal);
       const worktrees = answers.flatMap(({ result }) => result).toSorted((a, b) => a.createdAt - b.createdAt);
@@ -99,7 +104,8 @@ export function workspaceHandlers(context: RoutingContext): HandlerTable {
     "worktree-remove": async (ref, { caller }) => {
       await assertNotAgent(context, caller, "remove a worktree");
       const { owner } = caller.principal;
-      const { answers, failures } = await fleet.gather("worktrees", { owner, sizes: false }, { owner });
+      const only = (await assignmentOfWorktree(context, caller, ref))?.location.manager;
+      const { answers, failures } = await fleet.gather("worktrees", { owner, sizes: false }, { owner, only });
       const holders = answers.filter(({ result }) =>
         result.some((each) => each.worktree === ref.worktree && each.run === ref.run),
       );
@@ -126,6 +132,44 @@ async function assertNotAgent(context: RoutingContext, caller: Caller, what: str
   );
 }
 
+async function readProgress(context: RoutingContext, caller: Caller, args: ProgressArgs): Promise<WorktreeProgress> {
+  await assertNotAgent(context, caller, "watch the worktrees of a run");
+  const { owner } = caller.principal;
+  const assignment = await context.state.assignments.ofRun(owner, args.run);
+  // A request to a frozen manager would take longer than the caller waits.
+  if (assignment !== undefined && args.diffOf === undefined && context.silentSince.has(assignment.location.manager))
+    return { tests: [], waits: await strandedWaits(context, owner, assignment.group) };
+  const only = canMove(assignment) ? assignment.location.manager : undefined;
+  const { answers, failures } = await context.fleet.gather("progress", { ...args, owner }, { owner, only });
+  const diff = answers.find(({ result }) => result.diff !== undefined)?.result.diff;
+  if (args.diffOf !== undefined && diff === undefined)
+    throw relevant(failures)[0]?.error ?? noWorktreeError({ worktree: args.diffOf, run: args.run });
+  const tests = answers.flatMap(({ result }) => result.tests);
+  // A run is in the queue of every manager that could take it.
+  const byMessage = new Map(answers.flatMap(({ result }) => result.waits ?? []).map((wait) => [wait.message, wait]));
+  return { tests, ...(diff && { diff }), ...(byMessage.size > 0 && { waits: [...byMessage.values()] }) };
+}
+
+/** The fork joins the group of the original run, so that they move together. */
+async function adoptMovable(context: RoutingContext, original: Assignment, ref: AdoptArgs): Promise<void> {
+  const { v, owner, group, agents, personas, commands, location } = original;
+  await context.state.assignments.create({
+    v,
+    run: ref.fork,
+    owner,
+    group,
+    agents,
+    personas,
+    commands,
+    since: Date.now(),
+  });
+  const isAdopted = await onAssignedManager(context, original, "without-slots", () =>
+    context.fleet.call(location.manager, "adoptWorktree", { ...ref, owner }),
+  );
+  if (isAdopted === undefined) throw notExecuted(ErrorCode.Unavailable, "the worktree is moving to another manager");
+  if (!isAdopted) throw noWorktreeError(ref);
+}
+
 async function adopt(context: RoutingContext, caller: Caller, ref: AdoptArgs): Promise<Record<string, never>> {
   const { owner, actor } = caller.principal;
   if (runActor(ref.fork) !== actor)
@@ -133,6 +177,8 @@ async function adopt(context: RoutingContext, caller: Caller, ref: AdoptArgs): P
   await assertNotAgent(context, caller, "use the worktree of another run");
   const placed = placedWorktree(caller, ref.worktree);
   if ((await readPlacement(context, placed)) !== undefined) return {};
+  const original = await assignmentOfWorktree(context, caller, ref);
+  if (original !== undefined) return adoptMovable(context, original, ref).then(() => ({}));
   const { answers, failures } = await context.fleet.gather("adoptWorktree", { ...ref, owner }, { owner });
   const holder = answers.find(({ result }) => result);
   if (holder === undefined) throw relevant(failures)[0]?.error ?? noWorktreeError(ref);
@@ -154,15 +200,40 @@ async function perform(context: RoutingContext, step: Step, action: ActionContex
   };
   const goal: Placed = { caller: { principal, uid }, goalId, gen: seq };
   const jobId = digestHex(canonicalDigest([uid, goalId, seq]));
-  const assign = async (): Promise<string> => {
+  const authorise = async (): Promise<void> => {
     if (!isForAgents) await assertNotAgent(context, caller, step.kind === "land" ? "land a change" : "use the forge");
     else if (!request.mayCreate) await assertNotAgent(context, caller, "use the worktree of another run");
+  };
+  const assign = async (): Promise<string> => {
+    await authorise();
     const placed = isOwnRun ? placedWorktree(caller, worktreeOf(step)?.worktree ?? "") : undefined;
+    const followsRun = (isOwnRun || step.kind === "repository" || step.kind === "pull-request") && !namesManager(step);
     const chosen =
-      (placed && (await readPlacement(context, placed))) ?? (await chooseManager(context, request, action));
+      (placed && (await readPlacement(context, placed))) ??
+      (followsRun ? await reservedManager(context, caller) : undefined) ??
+      (await chooseManager(context, request, action));
     return place(context, goal, placed === undefined ? chosen : await place(context, placed, chosen));
   };
+  // A run can return to a manager, which must not answer with an outcome from before it left.
+  const jobIdAt = ({ location }: Assignment): string => digestHex(canonicalDigest([jobId, location.token]));
+  const attemptWithRun = async (assignment: Assignment): Promise<JobOutcome | undefined> => {
+    const { manager, token } = assignment.location;
+    if ((await readPlacement(context, goal)) === undefined) await authorise();
+    const wasSent = (await placeAttempt(context, goal, manager, token)) !== token;
+    const job = {
+      ...request,
+      jobId: jobIdAt(assignment),
+      assignment: { run: assignment.run, group: assignment.group, token, wasSent },
+    };
+    const slots = step.kind === "diff" && isOwnRun ? "with-slots" : "without-slots";
+    return onAssignedManager(context, assignment, slots, async () => {
+      signal.throwIfAborted();
+      return (await context.fleet.call(manager, "job", job)) ?? undefined;
+    });
+  };
   const attempt = async (): Promise<JobOutcome | undefined> => {
+    const assignment = await assignmentOfStep(context, caller, step);
+    if (assignment !== undefined) return attemptWithRun(assignment);
     const manager = (await readPlacement(context, goal)) ?? (await assign());
     await assertNotRemoved(context, manager);
     signal.throwIfAborted();
@@ -171,7 +242,9 @@ async function perform(context: RoutingContext, step: Step, action: ActionContex
   const cancel = async (): Promise<JobOutcome | "unassigned" | undefined> => {
     const manager = await readPlacement(context, goal);
     if (manager === undefined) return "unassigned";
-    return (await context.fleet.call(manager, "cancelJob", { jobId })) ?? undefined;
+    const assignment = await assignmentOfStep(context, caller, step);
+    const job = { jobId: assignment === undefined ? jobId : jobIdAt(assignment) };
+    return (await context.fleet.call(assignment?.location.manager ?? manager, "cancelJob", job)) ?? undefined;
   };
   const outcome = await action.waitFor(poll(attempt, Infinity, signal)).catch(async (thrown: unknown) => {
     // An abort with `unavailable` means that another manager continues the goal, so the job must keep running.
@@ -188,9 +261,9 @@ async function perform(context: RoutingContext, step: Step, action: ActionContex
 }
 
 /** A step waits for a manager that is down, but a remote manager that has been removed never returns. */
-async function assertNotRemoved({ state, executor }: RoutingContext, manager: string): Promise<void> {
-  const remote = manager === executor.instanceId ? undefined : await state.remote(manager);
-  if (remote === undefined || isInForce(remote, Date.now())) return;
+async function assertNotRemoved(context: RoutingContext, manager: string): Promise<void> {
+  const remote = await removedRemote(context, manager);
+  if (remote === undefined) return;
   throw new UncertainOutcome(`the manager ${remote.name} was removed before it reported the outcome of this step`);
 }
 
@@ -227,6 +300,11 @@ async function chooseManager(
   const equals = answers.filter(({ result }) => result === best?.result).map(({ manager }) => manager);
   if (only === undefined) await assertOneRepository(context, owner, equals);
   if (best !== undefined) return best.manager;
+  // A run has time to wait for one of the space's own managers.
+  for (const { manager, error } of request.runActor === undefined ? [] : failures) {
+    const isTimeout = isTransient(error) && error.outcome === Outcome.Unknown;
+    if (isTimeout && (await context.state.remote(manager)) === undefined) throw error;
+  }
   const specific = errors.find((error) => error.code !== ErrorCode.NotFound && !isTransient(error));
   if (specific !== undefined || silent === undefined) throw specific ?? errors[0] ?? refuseExecution();
   const message = `no reachable manager can perform this step, and ${silent.message}`;

@@ -57,6 +57,13 @@ export function adoptAgent(row: BudgetRow, budget: Budget, run: string, info: Ag
 export function countAgent(row: BudgetRow, budget: Budget, info: AgentInfo, hasAnswered = false): void {
   const agent = row.agents[info.name];
   if (agent === undefined) return;
+  // An agent that replaces one on a lost manager has the same name, and its totals start from nothing.
+  const { spawnedAt = info.spawnedAt } = agent;
+  if (spawnedAt !== info.spawnedAt && info.uid !== agent.uid) {
+    row.agents[info.name] = newAgent(agent.run);
+    return countAgent(row, budget, info, hasAnswered);
+  }
+  agent.spawnedAt = info.spawnedAt;
   // After a restore, the agent is a new lifecycle whose totals can start again.
   if (agent.uid !== undefined && info.uid !== undefined && info.uid !== agent.uid)
     return adoptAgent(row, budget, agent.run, info);

@@ -72,9 +72,11 @@ function windowOf(run: EffectContext, { input: { endpoint } }: Request): CallWin
 }
 
 export const call: Effect<"call"> = {
-  // A time budget does not count the wait for a pull request's reviewers.
+  // A time budget does not count the wait for a pull request's reviewers, or for a free manager.
   prepare: (_run, { input: { endpoint, command } }) =>
-    endpoint === EndpointName.Manager && command === "feedback" ? Promise.resolve({ waitsForPeople: true }) : undefined,
+    endpoint === EndpointName.Manager && ["feedback", "reserve"].includes(command)
+      ? Promise.resolve({ waitsForPeople: true })
+      : undefined,
   advance: async (run, request) => {
     const window = windowOf(run, request);
     const before = window.waiting.get(request.requestId) ?? (await attemptsSoFar(run, request));

@@ -322,6 +322,10 @@ export const ManagerInfo = z.object({
   forgeProblems: unlisted(z.array(z.object({ message: z.string(), next: z.string() }))),
   /** Its volumes that are full, so that new tasks wait. Absent if none is. */
   diskProblems: unlisted(z.array(z.object({ message: z.string(), next: z.string() }))),
+  /** How many tasks wait for its slots. They may also wait for those of other managers. Absent if none does. */
+  queuedTasks: unlisted(count),
+  /** Why it cannot take over tasks that were moved to it. Absent if there is no problem. */
+  takeoverProblems: unlisted(z.array(z.object({ message: z.string(), next: z.string() }))),
   /** Present if the manager obeys a persona's `sandbox`. Those of earlier releases ignore that field. */
   knowsSandbox: unlisted(z.literal(true)),
   /** Present if the manager runs no agents itself. */
@@ -331,7 +335,12 @@ export const ManagerInfo = z.object({
 });
 export type ManagerInfo = z.infer<typeof ManagerInfo>;
 export const NoArgs = z.strictObject({});
-export const StatusAnswer = z.object({ managers: z.array(ManagerInfo), unreachable });
+export const StatusAnswer = z.object({
+  managers: z.array(ManagerInfo),
+  unreachable,
+  /** The caller's tasks, or for the operator all, that wait for a manager that does not answer. Absent if none does. */
+  strandedTasks: unlisted(z.array(z.object({ message: z.string(), next: z.string() }))),
+});
 export type StatusAnswer = z.infer<typeof StatusAnswer>;
 
 export const ModelsAnswer = z.object({ models: z.array(z.object({ agent: z.string(), model: z.string() })) });

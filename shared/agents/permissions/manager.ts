@@ -35,5 +35,8 @@ export function supervisorRows(scope: ServeScope): Row[] {
     ...(["epname", "goaleff", "personas"] as const).map((kind) =>
       pub(store, kvKey(bucket.records, recordFilter(kind)), "write names, launches and personas"),
     ),
+    ...(["assignment", "taskwork"] as const).map((kind) =>
+      pub(store, kvKey(bucket.records, recordFilter(kind)), "store what another manager needs to continue a task"),
+    ),
   ];
 }

@@ -8,6 +8,7 @@ import { defineBuiltinCluster, read, write } from "../../endpoints/contract/buil
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import { added } from "../../endpoints/contract/schema/added.ts";
 import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
+import { MoveAnswer, MoveArgs, ReserveAnswer, ReserveArgs } from "./assignments.ts";
 import { CheckStatus, Evidence } from "./evidence.ts";
 import * as forge from "./forge.ts";
 import { LabelsAnswer, LabelsArgs } from "./labels.ts";
@@ -290,7 +291,7 @@ const action = {
 export const WORKSPACE_CLUSTER = defineBuiltinCluster({
   endpoint: EndpointName.Manager,
   urn: "ai.cotal.workspace.v1",
-  revision: 4,
+  revision: 5,
   commands: [
     { name: "exec", ...action, input: ExecArgs, output: ExecResult, callers: ["cap:spawn"] },
     { name: "diff", ...action, input: DiffArgs, output: Change, callers: ["cap:spawn"] },
@@ -307,6 +308,8 @@ export const WORKSPACE_CLUSTER = defineBuiltinCluster({
     { name: "labels", ...action, input: LabelsArgs, output: LabelsAnswer, callers: ["cap:spawn"] },
     { name: "comment", ...action, input: forge.CommentArgs, output: forge.CommentAnswer, callers: ["cap:spawn"] },
     { name: "use-repository", ...action, input: UseRepositoryArgs, output: z.object({}), callers: ["cap:spawn"] },
+    { name: "reserve", ...action, input: ReserveArgs, output: ReserveAnswer, callers: ["cap:spawn"] },
+    write("move-tasks", MoveArgs, MoveAnswer, { callers: ["cap:spawn", "operator"] }),
     read("repositories", RepositoriesArgs, RepositoriesAnswer, { callers: ["cap:spawn"] }),
     { name: "try-tests", ...action, input: TryTestsArgs, output: review.TestTrials, callers: ["cap:spawn"] },
     {

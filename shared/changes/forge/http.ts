@@ -34,7 +34,12 @@ export type ApiSettings = {
   readonly clock?: { readonly now: () => number; readonly pause: typeof pause };
 };
 /** With `failsIfLimited`, a request does not wait for the end of a rate limit. */
-export type Patience = { readonly signal: AbortSignal; readonly failsIfLimited?: boolean };
+export type Patience = {
+  readonly signal: AbortSignal;
+  readonly failsIfLimited?: boolean;
+  /** Called before each attempt at a request that changes something. It throws to prevent the request. */
+  readonly beforeWrite?: (() => Promise<void>) | undefined;
+};
 type Reply = { readonly status: number; readonly headers: Headers; readonly text: string };
 
 const REFUSALS: Readonly<Record<number, readonly [ErrorCode, string]>> = {
@@ -173,7 +178,10 @@ export class Api {
     const attempt = async (): Promise<Reply> => {
       for (let limited = 0; ; limited += 1) {
         signal.throwIfAborted();
-        const reply = await this.#oneAtATime(() => this.#unlessLimited(signal, { method, path, body }, limited));
+        const reply = await this.#oneAtATime(async () => {
+          if (method !== "GET") await patience.beforeWrite?.();
+          return this.#unlessLimited(signal, { method, path, body }, limited);
+        });
         if (reply !== undefined) return reply;
         if (failsIfLimited || limited === MAX_LIMITED)
           throw new ForgeError(429, `the forge's rate limit lasts until ${new Date(this.#limitedUntil).toISOString()}`);

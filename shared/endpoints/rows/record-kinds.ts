@@ -61,6 +61,10 @@ export const RECORD_KINDS = Object.freeze({
   },
   /** The personas that an owner has defined through the manager's API. */
   personas: { tokens: ["owner"], ...permanent, writer: "manager", reader: "daemon" },
+  /** Which manager a workflow run works on. `actor` is the run's. */
+  assignment: { tokens: ["actor"], ...permanent, writer: "manager", reader: "daemon" },
+  /** The worktrees, commits and prompts with which another manager can continue the run `id`. */
+  taskwork: { tokens: ["id", "kind", "token"], ...permanent, writer: "manager", reader: "daemon" },
   /** A goal's current state. It has no `spec` row, because the acceptance fact holds the request. */
   goal: {
     tokens: ["endpoint", "owner", "actor", "uid", "goalId"],
@@ -163,6 +167,9 @@ export function recordKey<K extends RecordKind>(
 export function recordFilter<K extends RecordKind>(kind: K, ...half: K extends SplitKind ? [RecordHalf] : []): string {
   return [kind, ...RECORD_KINDS[kind].tokens.map(() => "*"), ...half].join(".");
 }
+
+/** A filter for the `taskwork` of one run, or for one kind of it. */
+export const taskWorkFilter = (id: string, kind = "*"): string => ["taskwork", id, kind, "*"].join(".");
 
 export type RecordAddress = {
   readonly kind: RecordKind;

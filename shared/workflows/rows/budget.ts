@@ -23,6 +23,7 @@ const TrackedAgent = z.object({
   run: z.string(),
   /** Absent until the agent has been read. */
   uid: z.string().optional(),
+  spawnedAt: z.number().optional(),
   prompts: z.int(),
   tokens: Reported,
   cost: Reported,

@@ -2,6 +2,7 @@
 //   turns:    for each of the coder's turns, the files to write, or a shell script, in which $ATTACHED lists files
 //             and $PROMPT is the prompt
 //   messages: the commit messages that it offers, in order
+//   beforeMessage: a shell script that runs before each of those
 //   reviews:  for each review, its answer, or a shell script. That can write the answer to the file $ANSWER, and
 //             otherwise it approves if the script succeeds.
 //   commands: its answer when it is asked for the project's `setup` and `check`
@@ -50,6 +51,7 @@ async function takeTurn({ sessionId, prompt }) {
   plan ??= { turns: [], messages: [], reviews: [], ...JSON.parse(process.argv[2] ?? /^PLAN (.*)/m.exec(text)[1]) };
   const memory = plan.memory && `${plan.memory}-${sessionId}`;
   if (memory && existsSync(memory)) plan = JSON.parse(readFileSync(memory, "utf8"));
+  if (schema?.commitMessage && plan.beforeMessage) run(plan.beforeMessage);
   if (schema?.commitMessage) await answer({ commitMessage: plan.messages.shift() ?? "fix: correct the sum" });
   else if (schema?.check) await answer(JSON.parse(process.argv[2]).commands);
   else if (schema) await answer(review(plan.reviews.shift() ?? ":"));

@@ -46,9 +46,9 @@ export async function listAddedLabels(tools: Tools, args: LabelsArgs, signal: Ab
   return readAddedLabels(await workspaceForge(tools, { signal, failsIfLimited: true }), args);
 }
 
-export function comment(tools: Tools, { issue, key, body }: CommentArgs, signal: AbortSignal): Promise<CommentAnswer> {
+export function comment(tools: Tools, { issue, key, body }: CommentArgs, patience: Patience): Promise<CommentAnswer> {
   return oneAtATime(`${tools.workspace} ${issue.number}`, async () => {
-    const forge = await workspaceForge(tools, { signal });
+    const forge = await workspaceForge(tools, patience);
     const { owner, name } = forge.address;
     if (!(await forge.has(issue)))
       throw refusal(`${issue.url} is not issue ${issue.number} of ${owner}/${name}`, "check the manager's repository");

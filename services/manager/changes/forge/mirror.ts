@@ -81,10 +81,11 @@ export class Mirror {
       pushUrl: url,
       fetch: (branch = base) => this.#exclusively(() => this.#fetchBranch(branch, base)),
       fetchPull: (number) => this.#exclusively(() => this.#fetch(pullRef(number), pullRef(number), base)),
-      push: (commit, branch, replaces) =>
+      push: (commit, branch, replaces, beforeWrite) =>
         this.#exclusively(async () => {
           await this.#copyCommits(this.#shared, this.#own, commit, base);
           await this.#uploadLfs(commit, base);
+          await beforeWrite?.();
           await this.#online(...pushArguments("origin", commit, branch, replaces));
         }),
       assertWritable: (tip) =>

@@ -82,8 +82,9 @@ export async function ownUpstream(git: Git, repository: string, target: string, 
     fetch: (pushed) =>
       pushed === undefined ? fetchRef(source, `refs/heads/${base}`) : fetchRef(pushedTo, `refs/heads/${pushed}`),
     fetchPull: (number) => fetchRef(source, pullRef(number)),
-    push: async (commit, branch, replaces) => {
+    push: async (commit, branch, replaces, beforeWrite) => {
       await transferLfs("push", remote, commit);
+      await beforeWrite?.();
       await run(...pushArguments(remote, commit, branch, replaces));
     },
     assertWritable: async (tip) => void (await run(...dryRunArguments(remote, tip))),

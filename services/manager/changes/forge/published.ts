@@ -4,6 +4,7 @@ import { type Forge, type Pull, isFromFork } from "../../../../shared/changes/fo
 import type { WorktreeRecord } from "../worktrees/records.ts";
 import type { Worktrees } from "../worktrees/worktrees.ts";
 import type { Upstream } from "./upstream.ts";
+import type { Job } from "../jobs.ts";
 
 export type Published = NonNullable<WorktreeRecord["published"]>;
 export type Destination = {
@@ -29,12 +30,13 @@ export async function readDestination(
   worktrees: Worktrees,
   { path }: WorktreeRecord,
   signal: AbortSignal,
+  beforeWrite?: Job["beforeWrite"],
 ): Promise<Destination> {
   const { remotes } = worktrees.tools;
   const record = worktrees.recordAt(path);
   const { repository, target = "", published } = record;
   const upstream = await remotes.upstream(repository, target, signal);
-  const forge = await remotes.forge(repository, upstream.url, { signal });
+  const forge = await remotes.forge(repository, upstream.url, { signal, beforeWrite });
   const pull = published?.number === undefined ? undefined : await forge?.pull(published.number);
   if (pull === undefined || !hasOtherBase(pull, upstream)) return { upstream, forge, pull };
   worktrees.records.save(record, {

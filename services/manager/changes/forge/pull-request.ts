@@ -27,11 +27,12 @@ import { type BodyParts, codeBlock, readTemplate, updateBody, writeBody } from "
 import { type Published, pushedBranchOf, readDestination, savePublished } from "./published.ts";
 import { hookRefusal } from "./push.ts";
 import type { Upstream } from "./upstream.ts";
+import type { Job } from "../jobs.ts";
 
 const MAX_TITLE = 250;
 const titleOf = (message: string): string => keepStart(message.split("\n")[0]?.trim() ?? "", MAX_TITLE, "…");
 
-type LandRequest = LandArgs & { readonly signal: AbortSignal };
+type LandRequest = LandArgs & Pick<Job, "signal" | "beforeWrite">;
 /** Returns the commit to push. With `parents`, it is one commit on them. */
 type MakeCommit = (parents?: string[]) => Promise<string>;
 
@@ -45,7 +46,7 @@ export async function openPullRequest(
   const { repository } = record;
   const { change, signal } = request;
   const branch = pushedBranchOf(record);
-  const destination = await readDestination(worktrees, record, signal);
+  const destination = await readDestination(worktrees, record, signal, request.beforeWrite);
   const { upstream, forge } = destination;
   const { pushed, pushing } = worktrees.recordAt(record.path).published ?? {};
   const branches = {
@@ -155,14 +156,14 @@ async function pushBranch(
   worktrees: Worktrees,
   record: WorktreeRecord,
   upstream: Upstream,
-  { change, signal }: LandRequest,
+  { change, signal, beforeWrite }: LandRequest,
   makeCommit: MakeCommit,
 ): Promise<string | LandResult> {
   const { repository } = record;
   const branch = pushedBranchOf(record);
   const contains = (commit: string, ancestor: string): Promise<boolean> =>
     worktrees.tools.git.isAncestor(repository, ancestor, commit);
-  const { current, head, theirs, pushed } = await readPublished(worktrees, record, upstream);
+  const { current, head, theirs, pushed, pushing: interrupted } = await readPublished(worktrees, record, upstream);
   if (current && pushed?.commit === change.commit && (await contains(current, pushed.as))) return pushed.as;
   const [ownTree, theirTree] = await Promise.all(
     [change.commit, current].map(async (each) => each && worktrees.tools.git.treeOf(repository, each)),
@@ -171,9 +172,14 @@ async function pushBranch(
     savePublished(worktrees, record, { pushed: { commit: change.commit, as: current } });
     return current;
   }
-  const commit = await makeCommit(
-    current && theirs ? [theirs, ...((await contains(theirs, change.base)) ? [] : [change.base])] : undefined,
-  );
+  // An interrupted push can still arrive, even from a former manager. With the same commit, it then changes nothing.
+  const isRepeated = interrupted?.commit === change.commit && theirs === undefined;
+  const earlier = isRepeated ? await worktrees.tools.git.commitOf(repository, interrupted.as) : undefined;
+  const commit =
+    earlier ??
+    (await makeCommit(
+      current && theirs ? [theirs, ...((await contains(theirs, change.base)) ? [] : [change.base])] : undefined,
+    ));
   const conflict = { landed: false, reason: "conflict", detail: `someone else has pushed to ${branch}` } as const;
   if (current && head && current !== head && !(await contains(commit, current))) return conflict;
   const refused = await hookRefusal(worktrees, record, upstream, { commit, branch, from: current, signal });
@@ -182,7 +188,7 @@ async function pushBranch(
   const pushing = { commit: change.commit, as: commit };
   savePublished(worktrees, record, { pushing });
   try {
-    await upstream.push(commit, branch, current === head ? head : undefined);
+    await upstream.push(commit, branch, current === head ? head : undefined, beforeWrite);
   } catch (thrown) {
     const now = await upstream.fetch(branch).catch(unlessGitFails);
     if (now === undefined || now === current) throw thrown;

@@ -18,13 +18,14 @@ import type { WorktreeRecord } from "../worktrees/records.ts";
 import type { Worktrees } from "../worktrees/worktrees.ts";
 import { newestOf } from "./fetch.ts";
 import type { Upstream } from "./upstream.ts";
+import type { Job } from "../jobs.ts";
 
 const HOOK_OUTPUT_CHARACTERS = 6000;
 const RUN_HOOK_FILE = "services/manager/changes/forge/scripts/run-pre-push-file.sh";
 const RUN_ALL_HOOKS = "services/manager/changes/forge/scripts/run-pre-push-hooks.sh";
 
 type HookCommand = { readonly command: readonly string[]; readonly parameters: string };
-type Push = {
+type Push = Pick<Job, "beforeWrite"> & {
   readonly commit: string;
   /** The branch on the remote. */
   readonly branch: string;
@@ -107,7 +108,7 @@ export async function pushTarget(
 /** If Git reports a failure, the remote's branch shows what happened. */
 async function pushAndConfirm(git: Git, repository: string, upstream: Upstream, push: Push): Promise<"done" | "moved"> {
   try {
-    await upstream.push(push.commit, push.branch);
+    await upstream.push(push.commit, push.branch, undefined, push.beforeWrite);
     return "done";
   } catch (pushError) {
     const tip = await upstream.fetch().catch(unlessGitFails);

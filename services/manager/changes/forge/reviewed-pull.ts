@@ -5,7 +5,7 @@ import type {
   PullRequestInfo,
 } from "../../../../shared/changes/contract/review-run.ts";
 import { type Forge, type Pull, isFromFork, isSameName } from "../../../../shared/changes/forge/forge.ts";
-import { unlessStatus } from "../../../../shared/changes/forge/http.ts";
+import { type Patience, unlessStatus } from "../../../../shared/changes/forge/http.ts";
 import { keepStart } from "../../../../shared/core/contract/shorten.ts";
 import type { Tools } from "../worktrees/checkouts.ts";
 import { requireTip } from "./fetch.ts";
@@ -65,9 +65,9 @@ async function baseOf(
   throw refusal(problem, "if this clone is shallow, run git fetch --unshallow");
 }
 
-export async function setCommitStatus(tools: Tools, status: CommitStatusArgs, signal: AbortSignal): Promise<object> {
+export async function setCommitStatus(tools: Tools, status: CommitStatusArgs, patience: Patience): Promise<object> {
   const { commit, name, state, description, url } = status;
-  const forge = await workspaceForge(tools, { signal });
+  const forge = await workspaceForge(tools, patience);
   await forge.setStatus(commit, { context: name, state, description, ...(url !== undefined && { target_url: url }) });
   return {};
 }

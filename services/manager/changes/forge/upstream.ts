@@ -1,4 +1,5 @@
 /** Where a branch's changes are published, and what the two kinds of remote share. */
+import type { Job } from "../jobs.ts";
 import { parseRemoteRefs } from "../processes/git-output.ts";
 import type { Git } from "../processes/git.ts";
 
@@ -15,7 +16,7 @@ export type Upstream = {
   /** Fetches the commits of a pull request, even one from a fork. Returns the last, or `undefined` if there is none. */
   readonly fetchPull: (number: number) => Promise<string | undefined>;
   /** Pushes a commit and its LFS files, and runs no hook. It overwrites nothing but the commit `replaces`. */
-  readonly push: (commit: string, branch: string, replaces?: string) => Promise<void>;
+  readonly push: (commit: string, branch: string, replaces?: string, beforeWrite?: Job["beforeWrite"]) => Promise<void>;
   /** Throws if the remote accepts no push from this manager. `tip` is the result of `fetch`. */
   readonly assertWritable: (tip: string) => Promise<void>;
 };

@@ -25,6 +25,7 @@ import { pushTarget } from "../forge/push.ts";
 import type { Landing, WorktreeRecord } from "../worktrees/records.ts";
 import { withTemporaryCheckout } from "../worktrees/temporary.ts";
 import type { Worktrees } from "../worktrees/worktrees.ts";
+import type { Job } from "../jobs.ts";
 
 /** How often landing starts again because something else moved the target meanwhile. */
 const MAX_ATTEMPTS = 5;
@@ -38,13 +39,14 @@ const OPERATION_UNFINISHED = /not concluded|unmerged files|refusing to fetch int
 const LISTED_PATH = /(?<=^\t).+/gm;
 const REBASE_SETTINGS = ["rebase.updateRefs=false", "rebase.autoSquash=false", "rerere.enabled=false"];
 
-export type LandRequest = LandArgs & {
-  readonly signal: AbortSignal;
-  /** The manager's instance id. */
-  readonly manager: string;
-  /** Whether agents have their own OS users. */
-  readonly isolatesAgents: boolean;
-};
+export type LandRequest = LandArgs &
+  Pick<Job, "beforeWrite"> & {
+    readonly signal: AbortSignal;
+    /** The manager's instance id. */
+    readonly manager: string;
+    /** Whether agents have their own OS users. */
+    readonly isolatesAgents: boolean;
+  };
 type Target = { readonly repository: string; readonly target: string };
 type Candidate = Pick<Landing, "as" | "tests">;
 
@@ -139,7 +141,8 @@ async function landOn(
     const tip = await (upstream?.fetch() ?? git.tipOf(repository, target));
     if (tip === undefined) return notLanded("no-base", `the branch ${target} no longer exists`);
     const { landing, landed } = records.get(record.path) ?? record;
-    for (const earlier of [landed, landing, { commit, as: commit }]) {
+    // `record.landing` is from before this call. A former manager's push of it can still arrive.
+    for (const earlier of [landed, landing, record.landing, { commit, as: commit }]) {
       // Git may have collected a rebased commit that never landed.
       const as = earlier?.commit === commit ? await git.commitOf(repository, earlier.as) : undefined;
       if (as !== undefined && (await git.isAncestor(repository, as, tip))) return finish({ ...earlier, commit, as });
@@ -153,10 +156,12 @@ async function landOn(
     const next = { commit, as, isRebased, tests: unsigned.tests };
     request.signal.throwIfAborted();
     records.save(record, { landing: next });
+    const { signal, beforeWrite } = request;
+    if (upstream === undefined) await beforeWrite?.();
     const outcome =
       upstream === undefined
         ? await fastForward(git, record, tip, as)
-        : await pushTarget(worktrees, record, upstream, { commit: as, from: tip, signal: request.signal });
+        : await pushTarget(worktrees, record, upstream, { commit: as, from: tip, signal, beforeWrite });
     if (outcome === "done") return finish(next);
     if (outcome !== "moved") return outcome;
   }

@@ -69,7 +69,8 @@ export const SandboxRecord = z.object({ hosts: z.array(z.string()).readonly().op
 /** `hidden` are the files of the user's checkout that the sandbox hides. */
 export const UntrustedRecord = z.object({ hidden: z.array(z.string()) });
 
-const WorktreeRecord = Worktree.extend({
+/** A field that must survive a move to another manager also belongs in `PortableRecord` of `../../assignments/rows.ts`. */
+export const WorktreeRecord = Worktree.extend({
   ...Preparation.shape,
   v: z.literal(1),
   owner: z.string(),

@@ -32,10 +32,7 @@ export async function saveEdits(
   const { path, repository, branch } = record;
   if (record.isForReview === true) return;
   const { head, entries } = await git.scan(path);
-  const findExtra = extraFinder(record);
-  const files = entries
-    .filter((entry) => entry.kind !== "ignored" && findExtra(entry.path) === undefined && canSave(path, entry))
-    .map((entry) => entry.path);
+  const files = filesToSave(record, entries, MAX_NEW_FILE_BYTES);
   if (files.length === 0 && (expected === "any-commit" || expected.includes(head))) return;
 
   const message = `Save the edits in ${branch}`;
@@ -47,8 +44,25 @@ export async function saveEdits(
   records.save(record, { saved: [...earlier, commit].slice(-MAX_UNREPORTED) });
 }
 
+/** Returns a commit with all the worktree's present work, of any size. Its files, index and branch stay as they are. */
+export async function snapshotWork(git: Git, record: WorktreeRecord): Promise<string> {
+  const { head, entries } = await git.scan(record.path);
+  const files = filesToSave(record, entries, Infinity);
+  return files.length === 0
+    ? head
+    : commitFiles(git, record.path, { parent: head, files, message: "Save unfinished work" });
+}
+
+function filesToSave(record: WorktreeRecord, entries: readonly StatusEntry[], maxNewBytes: number): string[] {
+  const findExtra = extraFinder(record);
+  return entries
+    .filter((entry) => entry.kind !== "ignored" && findExtra(entry.path) === undefined)
+    .filter((entry) => canSave(record.path, entry, maxNewBytes))
+    .map((entry) => entry.path);
+}
+
 /** A directory here is a submodule or a nested repository, whose files belong to another Git repository. */
-function canSave(directory: string, { kind, path }: StatusEntry): boolean {
+function canSave(directory: string, { kind, path }: StatusEntry, maxNewBytes: number): boolean {
   let stats;
   try {
     stats = lstatSync(join(directory, path));
@@ -56,7 +70,7 @@ function canSave(directory: string, { kind, path }: StatusEntry): boolean {
     // A tracked file that is gone is saved as deleted.
     return kind !== "untracked";
   }
-  return !stats.isDirectory() && (kind !== "untracked" || stats.size <= MAX_NEW_FILE_BYTES);
+  return !stats.isDirectory() && (kind !== "untracked" || stats.size <= maxNewBytes);
 }
 
 async function commitFiles(

@@ -1,0 +1,35 @@
+/** Tasks are placed by free capacity, and queue while every manager is full. */
+import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
+import { type Machines, PATIENT, TESTS_MACHINES, startMachines } from "../support/machines.ts";
+import { scriptedTask } from "../support/plans.ts";
+import { expectTwelveTasksToFinish, startCopies } from "../support/twelve-tasks.ts";
+
+let space: Machines;
+
+describe.runIf(TESTS_MACHINES)("two managers of one repository", { timeout: 600_000 }, () => {
+  beforeAll(async () => void (space = await startMachines()), 200_000);
+  afterEach(() => space.loseAll());
+  afterAll(() => space?.stop(), 60_000);
+
+  test("twelve tasks finish where there is room for four", () => expectTwelveTasksToFinish(space, 400_000));
+
+  test("a queued task says so, and six tasks go to the manager that has room", async () => {
+    const small = await space.addMachine({ COTAL_MANAGER_CAPACITY: "2" });
+    const first = await space.begin("do", scriptedTask("first").text, "--pr");
+    await space.question(first, "Open a pull request");
+    const queued = await space.begin("do", scriptedTask("queued").text, "--pr");
+    await expect
+      .poll(async () => (await space.cotal("run", "show", queued)).out, PATIENT)
+      .toContain("every manager that can take the task is full, so it is queued");
+    expect((await space.run("doctor")).out).toContain(`${small.id} is full, and has 1 task in its queue`);
+    await expect.poll(() => small.metric("queued_tasks"), PATIENT).toBe(1);
+
+    const large = await space.addMachine({ COTAL_MANAGER_CAPACITY: "60" });
+    for (const run of [queued, ...(await startCopies(space, 5))]) {
+      await space.approve(run, "Open a pull request");
+      await space.complete(run);
+      expect((await space.machineOf(run)).id).toBe(large.id);
+    }
+    await expect.poll(() => small.metric("queued_tasks"), PATIENT).toBe(0);
+  });
+});

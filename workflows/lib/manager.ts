@@ -1,0 +1,43 @@
+/** Chooses the manager of a run. If that manager is lost, the run's steps continue on another. */
+import { asStepError } from "./errors.ts";
+import type { Check } from "./worktrees.ts";
+
+export type Needs = {
+  /** With null, a manager of any repository may take the run. */
+  readonly repository: string | null;
+  /** How many agents the run has at once. */
+  readonly agents: number;
+  readonly personas: readonly string[];
+  readonly check: Check;
+  /** Another run, whose worktree or change this one starts from. */
+  readonly beside?: string | undefined;
+};
+
+/** Waits until a manager has room for the run's agents. Call it before any other step that uses a manager. */
+export async function reserveManager({ repository, agents, personas, check, beside }: Needs): Promise<void> {
+  const isReserved = await reserve({
+    agents,
+    personas: [...personas],
+    commands: check === null ? [] : [check],
+    ...(repository === null ? {} : { repository }),
+    ...(beside === undefined ? {} : { beside }),
+  });
+  if (!isReserved && repository !== null)
+    await cotal.call("manager", "use-repository", { repository }, { name: "use-repository" });
+}
+
+/** Changes the number of agents of a run that has a manager. Waits if that has no room for more. */
+export async function reserveAgents(agents: number): Promise<void> {
+  await reserve({ agents });
+}
+
+async function reserve(args: object): Promise<boolean> {
+  try {
+    const answer: unknown = await cotal.call("manager", "reserve", { run: run().id, ...args }, { name: "reserve" });
+    return typeof (answer as { manager?: string } | null)?.manager === "string";
+  } catch (error) {
+    // The managers of earlier releases lack this command.
+    if (["not-found", "unimplemented"].includes(asStepError(error).kind ?? "")) return false;
+    throw error;
+  }
+}
