@@ -31,6 +31,8 @@ const RECORD_FAMILIES = [
   "frontier",
   "epname",
   "personas",
+  "assignment",
+  "taskwork",
   "authority",
   "person",
   "username",

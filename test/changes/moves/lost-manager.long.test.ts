@@ -103,7 +103,7 @@ describe.runIf(TESTS_MACHINES)("a lost manager", { timeout: 900_000 }, () => {
     const testsGate = space.onForge("ls-tree", "origin/main", "one.txt") === "" ? "base" : "tests";
     [testsGate, "review"].forEach(gates.close);
     const purpose = `Add two files\nPLAN ${JSON.stringify({ reviews: [`${gates.script("review")}; test -e b.txt`] })}`;
-    const review = await space.begin("review", String(number), "--task", purpose, "--comment");
+    const review = await space.begin("review", "--pr", String(number), "--task", purpose, "--comment");
     await loseManagerAt(review, [testsGate, "review"]);
     await space.complete(review);
     expect((await space.runs.result(review)).output).toMatchObject({ review: { approved: true }, problems: [] });

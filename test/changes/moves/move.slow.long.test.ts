@@ -58,7 +58,7 @@ describe.runIf(TESTS_MACHINES)("moving a task", { timeout: 400_000 }, () => {
       moved: [],
       notMoved: [],
     });
-    expect(await space.run("manager", "move", [...lost.id].toReversed().join(""))).toMatchObject({ code: 1 });
+    expect(await space.run("manager", "move", "a".repeat(lost.id.length))).toMatchObject({ code: 1 });
     expect(await space.json("manager", "move", lost.id)).toMatchObject([{ kind: "task-moved", run, to: second.id }]);
     await space.approve(run, QUESTION);
     await space.complete(run);

@@ -209,6 +209,8 @@ describe("the kinds of records", () => {
       "epname endpoint.nameToken manager daemon false",
       "goaleff endpoint.owner.actor.uid.goalId.sourceSeq manager daemon false",
       "personas owner manager daemon false",
+      "assignment actor manager daemon false",
+      "taskwork id.kind.token manager daemon false",
       "goal endpoint.owner.actor.uid.goalId provisioner/provisioner daemon false",
       "lease endpoint.pool.owner.actor.uid.id provisioner/provisioner daemon false",
       "reserved endpoint.pool provisioner daemon false",

@@ -50,7 +50,7 @@ export function operator(who: Who): Expected[] {
           "trait-check",
         ),
         ...calls(who, "pools"),
-        ...callsOf("manager", who, "status", "remote-list", "remote-remove"),
+        ...callsOf("manager", who, "status", "remote-list", "remote-remove", "move-tasks"),
         ...callsOf("auth", who, "platform-assign", "platform-register", "environment-admit", "authority-revoke"),
         ...callsOf("workflow", who, "run-list", "run-cancel", "run-resume", "run-prune", "schedule-list"),
         ...callsOf("delivery", who, "channels", "roster", "artifacts", "endpoints"),
