@@ -34,6 +34,6 @@ async function move({ options, out, target }: Invocation<object>, manager = ""):
   for (const { run, to } of moved) out.item({ kind: "task-moved", run, to }, `Moved run ${run} to the manager ${to}.`);
   for (const { run, reason } of notMoved)
     out.item({ kind: "task-not-moved", run, reason }, `Run ${run} cannot move, because ${oneLine(reason)}.`);
-  if (moved.length + notMoved.length === 0) out.lines("That manager has no unfinished task that you may move.");
+  if (moved.length + notMoved.length === 0) out.lines("That manager has no task that you may move.");
   return notMoved.length === 0 ? Exit.Done : Exit.Findings;
 }

@@ -234,7 +234,11 @@ async function unlandedChange(
   const change = recorded ?? input.earlier?.change;
   const kept = worktrees.find(({ worktree, run }) => worktree === change?.worktree && run === change.run);
   if (kept !== undefined) return recorded ? ChangeRef.parse(recorded) : currentWork(context, kept, change);
-  if (unreachable.length > 0) throw refusal("a manager that may have the earlier work is offline", "start it first");
+  if (unreachable.length > 0)
+    throw refusal(
+      "a manager that may have the earlier work is offline",
+      `start it first, or run cotal manager move ${unreachable[0]}`,
+    );
   if (change !== undefined)
     warn(
       out,

@@ -1,12 +1,10 @@
 /** Removes what is stored for a group once all its runs have ended. */
-import type { StoredWorktree } from "./rows.ts";
+import { hasUnlandedWork } from "./rows.ts";
 import type { AssignmentStore } from "./store.ts";
 
 const KEEP_MS = 3_600_000;
 /** A follow-up continues work that has not landed. */
 const KEEP_UNLANDED_MS = 7 * 86_400_000;
-
-const hasUnlandedWork = ({ tip, record: { start } }: StoredWorktree): boolean => tip !== undefined && tip !== start;
 
 export async function removeExpiredGroups(assignments: AssignmentStore, now = Date.now()): Promise<void> {
   for (const group of await assignments.groups()) {

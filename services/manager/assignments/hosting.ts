@@ -21,7 +21,7 @@ import { type AssignmentHost, packDirectory } from "./context.ts";
 import { leaveGroup } from "./former-manager.ts";
 import { endEarlierAgents, replaceAgents } from "./replace-agents.ts";
 import { restoreWork } from "./restore-work.ts";
-import { type Group, unfinishedRuns } from "./rows.ts";
+import { type Group, runsToMove, unfinishedRuns } from "./rows.ts";
 import { despiteOutages, parentOf, saveWorktree } from "./save-work.ts";
 import { movedError } from "./store.ts";
 
@@ -137,13 +137,12 @@ export class AssignmentHosting {
     for (const token of tokens) {
       const group = byToken.get(token);
       if (group === undefined) this.#restored.delete(token);
-      if (group === undefined || unfinishedRuns(group).length === 0) this.#failures.delete(token);
+      if (group === undefined || runsToMove(group).length === 0) this.#failures.delete(token);
     }
     for (const group of groups.filter(({ location }) => location.formerManagers.length > 0)) {
       const { manager, token, formerManagers } = group.location;
       if (manager === executor.instanceId) {
-        if (!this.#restored.has(token) && unfinishedRuns(group).length > 0)
-          void this.#takeOver({ group: group.id, token });
+        if (!this.#restored.has(token) && runsToMove(group).length > 0) void this.#takeOver({ group: group.id, token });
       } else if (formerManagers.includes(executor.instanceId)) {
         await this.#whileCurrent({ group: group.id, token }, (current) => leaveGroup(this.#host, current)).catch(
           (err: unknown) => log.warn("Could not clean up after a task that has moved", { run: group.id, err }),

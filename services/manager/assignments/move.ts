@@ -11,16 +11,28 @@ import type { Caller } from "../../../shared/core/contract/principals.ts";
 import { isRunActor } from "../../../shared/identity/rows/runs.ts";
 import { isTransient } from "../errors.ts";
 import { type RoutingContext, actsForAgent } from "../routing/access.ts";
-import { type Group, unfinishedRuns } from "./rows.ts";
+import { type Group, isUsedBy, runsToMove } from "./rows.ts";
 
 type Destination = { readonly manager: string; readonly freeSlots: number };
 /** `obstacle` says why there are no destinations. */
 type Options = { readonly destinations: readonly Destination[]; readonly obstacle?: string };
 
-/** Lists the unfinished groups of an owner. The operator sees everyone's. */
+/** Lists the groups of an owner that need a manager. The operator sees everyone's. */
 export async function visibleGroups({ state, systemOwner }: RoutingContext, owner: string): Promise<Group[]> {
   const groups = await state.assignments.groups();
-  return groups.filter((group) => unfinishedRuns(group).length > 0 && [group.owner, systemOwner].includes(owner));
+  return groups.filter((group) => runsToMove(group).length > 0 && [group.owner, systemOwner].includes(owner));
+}
+
+/** Lists the managers that should have some of an owner's stored worktrees, but have not reported them. */
+export async function missingHolders(
+  context: RoutingContext,
+  owner: string,
+  answering: readonly string[],
+): Promise<string[]> {
+  const locations = (await visibleGroups(context, owner)).map(({ location }) => location);
+  return locations
+    .filter(({ source, manager, isRestored }) => source !== undefined && !(isRestored && answering.includes(manager)))
+    .map(({ manager }) => manager);
 }
 
 /** Finds the managers that could take a group. Those in `silent` are not asked, and it adds those that do not answer. */
@@ -30,10 +42,9 @@ export async function findDestinations(context: RoutingContext, group: Group, si
   const blocked = (obstacle: string): Options => ({ destinations: [], obstacle });
   if (location.source === undefined) return blocked("the work is only in that manager's checkout");
 
-  const runs = unfinishedRuns(group);
+  const runs = runsToMove(group);
   const unsaved = (await state.assignments.worktrees(id)).find(
-    ({ problem, record }) =>
-      problem !== undefined && runs.some(({ run }) => [record.run, ...record.forks].includes(run)),
+    (stored) => stored.problem !== undefined && isUsedBy(stored, runs),
   );
   const only: string[] = [];
   for (const manager of unsaved === undefined ? await state.managers() : [unsaved.savedBy]) {
@@ -67,7 +78,7 @@ export async function moveGroups(context: RoutingContext, groups: readonly Group
   const promised = new Map<string, number>();
   const room = ({ manager, freeSlots }: Destination): number => freeSlots - (promised.get(manager) ?? 0);
   for (const group of groups) {
-    const runs = unfinishedRuns(group);
+    const runs = runsToMove(group);
     const { destinations, obstacle = "" } = await findDestinations(context, group, silent);
     const [best] = destinations.toSorted((a, b) => room(b) - room(a));
     if (best === undefined) {
@@ -75,8 +86,8 @@ export async function moveGroups(context: RoutingContext, groups: readonly Group
       continue;
     }
     const to = await moveGroup(context, group, best.manager);
-    for (const { run, agents } of runs) {
-      promised.set(to, (promised.get(to) ?? 0) + agents);
+    for (const { run, agents, endedAt } of runs) {
+      if (endedAt === undefined) promised.set(to, (promised.get(to) ?? 0) + agents);
       answer.moved.push({ run, to });
     }
   }

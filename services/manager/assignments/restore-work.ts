@@ -7,7 +7,7 @@ import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts"
 import type { WorktreeRecord } from "../changes/worktrees/records.ts";
 import { confineUntrusted } from "../changes/worktrees/untrusted.ts";
 import { type AssignmentHost, withPackFile } from "./context.ts";
-import { type Group, type Pack, type StoredWorktree, unfinishedRuns } from "./rows.ts";
+import { type Group, type Pack, type StoredWorktree, isUsedBy, unfinishedRuns } from "./rows.ts";
 
 /** Exists in the clone into which a group was restored. See `former-manager.ts`. */
 export const restoredRef = ({ location }: Group): string => `refs/cotal/moves/${location.token}`;
@@ -18,11 +18,11 @@ export async function restoreWork(host: AssignmentHost, group: Group): Promise<v
   const { git, remotes } = worktrees.tools;
   const { isRestored } = group.location;
   const runs = unfinishedRuns(group);
-  const isWanted = ({ record, savedBy, problem }: StoredWorktree): boolean => {
+  const isWanted = (stored: StoredWorktree): boolean => {
+    const { record, savedBy, problem } = stored;
     const isHere = worktrees.records.find({ worktree: record.name, run: record.run }).length > 0;
     if (problem === undefined) return !isHere || !isRestored;
-    const isNeeded = runs.some(({ run }) => [record.run, ...record.forks].includes(run));
-    if (!isNeeded || (isHere && savedBy === executor.instanceId)) return false;
+    if (!isUsedBy(stored, runs) || (isHere && savedBy === executor.instanceId)) return false;
     throw notExecuted(
       ErrorCode.FailedPrecondition,
       `only the manager ${savedBy} had ${record.name}, because ${problem}`,

@@ -39,6 +39,8 @@ export const AssignmentRow = z.object({
   lostAgents: z.record(text, LostAgent).optional(),
   /** When a manager noticed that the run had ended. */
   endedAt: z.number().optional(),
+  /** Whether it ended with stored work that has not landed, which a follow-up can continue. */
+  hasLeftWork: z.boolean().optional(),
 });
 export type AssignmentRow = z.infer<typeof AssignmentRow>;
 
@@ -53,6 +55,9 @@ export type Group = {
 
 export const unfinishedRuns = ({ members }: Group): AssignmentRow[] =>
   members.filter(({ endedAt }) => endedAt === undefined);
+
+export const runsToMove = ({ members }: Group): AssignmentRow[] =>
+  members.filter(({ endedAt, hasLeftWork }) => endedAt === undefined || hasLeftWork === true);
 
 /** A Git pack, stored in `chunks` rows. It has what `heads` need, except for the history of the forge's `branch`. */
 const Pack = z.object({ id: text, chunks: z.int(), heads: z.array(text), branch: text.optional() });
@@ -92,6 +97,12 @@ export const StoredWorktree = z.object({
   problem: text.optional(),
 });
 export type StoredWorktree = z.infer<typeof StoredWorktree>;
+
+export const hasUnlandedWork = ({ tip, record: { start } }: StoredWorktree): boolean =>
+  tip !== undefined && tip !== start;
+
+export const isUsedBy = ({ record }: StoredWorktree, runs: readonly AssignmentRow[]): boolean =>
+  runs.some(({ run }) => run === record.run || record.forks.includes(run));
 
 export const ChunkRow = z.object({ base64: text });
 

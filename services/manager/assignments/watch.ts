@@ -10,18 +10,21 @@ import { isTransient } from "../errors.ts";
 import type { RoutingContext } from "../routing/access.ts";
 import type { Telemetry } from "../telemetry.ts";
 import { findDestinations, moveGroups, visibleGroups } from "./move.ts";
-import { type Group, unfinishedRuns } from "./rows.ts";
+import { type Group, hasUnlandedWork, isUsedBy, unfinishedRuns } from "./rows.ts";
 
 /** A longer time between two checks means that this process was paused. */
 const MAX_GAP_MS = 60_000;
+/** There can be a week of ended tasks, and nobody waits for them. */
+const ENDED_RETRY_MS = 60_000;
 const MAX_NAMED_RUNS = 5;
 
 /** Returns a task to repeat. It keeps `context.silentSince` up to date. */
 export function managerWatch(context: RoutingContext, telemetry: Telemetry): () => Promise<void> {
   const { fleet, systemOwner, silentSince, moveAfterMs } = context;
   let checkedAt = performance.now();
+  let endedTriedAt = -Infinity;
   const check = async (): Promise<void> => {
-    const groups = await withoutEndedRuns(context);
+    const groups = await noteEndedRuns(context);
     const only = [...new Set(groups.map(({ location }) => location.manager))];
     // The cheapest operation that every manager has.
     const { failures } = await fleet.gather("find", { agentId: "" }, { owner: systemOwner, only });
@@ -39,7 +42,13 @@ export function managerWatch(context: RoutingContext, telemetry: Telemetry): () 
     );
     telemetry.sampleStranded(stranded.flatMap(unfinishedRuns).length);
     const isOverdue = ({ location }: Group): boolean => now - (silentSince.get(location.manager) ?? now) >= moveAfterMs;
-    if (moveAfterMs > 0) await moveGroups(context, stranded.filter(isOverdue));
+    const overdue = moveAfterMs === 0 ? [] : stranded.filter(isOverdue);
+    const includesEnded = overdue.length > 0 && now - endedTriedAt >= ENDED_RETRY_MS;
+    if (includesEnded) endedTriedAt = now;
+    await moveGroups(
+      context,
+      overdue.filter((group) => includesEnded || unfinishedRuns(group).length > 0),
+    );
   };
   return () =>
     check().catch((thrown: unknown) => {
@@ -49,14 +58,16 @@ export function managerWatch(context: RoutingContext, telemetry: Telemetry): () 
     });
 }
 
-/** Records which runs have ended, and returns the groups that have others. */
-async function withoutEndedRuns(context: RoutingContext): Promise<Group[]> {
+/** Records which runs have ended, and returns the groups that still need a manager. */
+async function noteEndedRuns(context: RoutingContext): Promise<Group[]> {
   const { state, systemOwner } = context;
   const groups = await visibleGroups(context, systemOwner);
   let hasChanged = false;
-  for (const { run } of groups.flatMap(unfinishedRuns)) {
-    if (!(await state.hasRunEnded(run))) continue;
-    await state.assignments.update(run, () => ({ endedAt: Date.now() }));
+  for (const row of groups.flatMap(unfinishedRuns)) {
+    if (!(await state.hasRunEnded(row.run))) continue;
+    const stored = await state.assignments.worktrees(row.group);
+    const hasLeftWork = stored.some((each) => isUsedBy(each, [row]) && hasUnlandedWork(each));
+    await state.assignments.update(row.run, () => ({ endedAt: Date.now(), hasLeftWork }));
     hasChanged = true;
   }
   return hasChanged ? visibleGroups(context, systemOwner) : groups;
@@ -92,7 +103,9 @@ export async function strandedProblems(
   owner: string,
   answering: readonly string[],
 ): Promise<Problem[]> {
-  const groups = (await visibleGroups(context, owner)).filter(({ location }) => !answering.includes(location.manager));
+  const groups = (await visibleGroups(context, owner)).filter(
+    (group) => unfinishedRuns(group).length > 0 && !answering.includes(group.location.manager),
+  );
   if (groups.length === 0) return [];
   const silent = new Set((await context.state.managers()).filter((manager) => !answering.includes(manager)));
   const found = new Map<string, Problem & { readonly manager: string; readonly runs: string[] }>();

@@ -36,7 +36,7 @@ import { type Placed, place, placeAttempt, placedWorktree, readPlacement } from 
 import { removedRemote, resolveManager } from "./remotes.ts";
 import { assertOneRepository, managersOfRepository, managersOfRun, useRepository } from "./repositories.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
-import { moveTasks } from "../assignments/move.ts";
+import { missingHolders, moveTasks } from "../assignments/move.ts";
 import { reserve } from "../assignments/reserve.ts";
 import {
   assignmentOfStep,
@@ -99,7 +99,15 @@ export function workspaceHandlers(context: RoutingContext): HandlerTable {
     worktrees: async ({ sizes }, { caller: { principal } }) => {
       const { answers, failures } = await fleet.gather("worktrees", { owner: principal.owner, sizes }, principal);
       const worktrees = answers.flatMap(({ result }) => result).toSorted((a, b) => a.createdAt - b.createdAt);
-      return { worktrees, unreachable: relevant(failures).map(({ manager }) => manager) };
+      const missing = await missingHolders(
+        context,
+        principal.owner,
+        answers.map(({ manager }) => manager),
+      );
+      return {
+        worktrees,
+        unreachable: [...new Set([...relevant(failures).map(({ manager }) => manager), ...missing])],
+      };
     },
     "worktree-remove": async (ref, { caller }) => {
       await assertNotAgent(context, caller, "remove a worktree");

@@ -86,7 +86,13 @@ describe.runIf(TESTS_MACHINES)("moving a task", { timeout: 400_000 }, () => {
     ["turn-two", "review"].forEach(space.gates.open);
 
     await space.loseAll();
-    await space.addMachine({ COTAL_MANAGER_MOVE_AFTER_SECONDS: "1" });
+    await space.addMachine();
+    expect(await space.cotal("do", "--continue", run, "Too early")).toMatchObject({
+      code: 1,
+      err: expect.stringContaining("offline"),
+    });
+    await move(first.id);
+    await expect.poll(async () => (await space.agents.worktrees()).worktrees, PATIENT).toMatchObject([{ run }]);
     const followUp = await space.begin("do", "--continue", run, scriptedTask("more").text);
     await space.approve(followUp, "Update the pull request");
     await space.complete(followUp);

@@ -88,9 +88,18 @@ export function spaceRestorer(who: Who): Expected[] {
         ),
         ...pub(kv("records", "*.record.*.*.spec"), kv("records", "*.record.*.*.status")),
         ...pub(
-          ...["uid", "lifecycle", "frontier", "epname", "personas", "assignment", "taskwork", "authority", "person", "username"].map((family) =>
-            kv("records", `${family}.>`),
-          ),
+          ...[
+            "uid",
+            "lifecycle",
+            "frontier",
+            "epname",
+            "personas",
+            "assignment",
+            "taskwork",
+            "authority",
+            "person",
+            "username",
+          ].map((family) => kv("records", `${family}.>`)),
         ),
       ],
       deny: [],
