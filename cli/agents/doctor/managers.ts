@@ -109,7 +109,7 @@ function fleetFindings(
     const message = `the manager ${instanceId} is full, and has ${plural(queuedTasks, "task")} in its queue`;
     findings.push({
       check: "tasks",
-      level: "note",
+      level: "warning",
       message,
       next: "wait, raise COTAL_MANAGER_CAPACITY, or start another manager",
     });

@@ -83,6 +83,15 @@ test("an adopted or restored agent is charged only for what it uses afterwards",
   expect(row.spent.tokens).toBe(17);
 });
 
+test("the replacement of a moved task's agent is charged for all that it uses", () => {
+  const { row, budget } = afterReading("1k tokens");
+  row.agents["a"] = newAgent("run");
+  const replacement = { name: "a", uid: "two", spawnedAt: 2, turns: 1, tokens: 30 };
+  for (const info of [{ ...replacement, uid: "one", spawnedAt: 1, tokens: 500 }, replacement, replacement])
+    countAgent(row, budget, info);
+  expect(row.spent.tokens).toBe(530);
+});
+
 const answered = { turns: 1, hasAnswered: true };
 test.each([
   ["no cost", "5usd", [{ ...answered, tokens: 9 }], "its cost in USD"],

@@ -109,6 +109,11 @@ export class Simulator implements Host {
     if ((request.kind === "turn" || request.kind === "ask") && this.#despawned.has(request.input.agent))
       return { ...failure("L4002", `${request.input.agent} has ended: despawned`), endedAt: startedAt };
     if (!this.#usePermit(request)) return { ...failure("L4001"), endedAt: startedAt };
+    // A simulation has no manager to wait for, so a script need not answer this call.
+    const isReserve =
+      request.kind === "call" && request.input.endpoint === "manager" && request.input.command === "reserve";
+    if (isReserve && labelFor(this.#script, request) === undefined)
+      return { status: "ok", result: {}, endedAt: startedAt };
     const answer = this.#nextAnswer(request);
     if (answer === undefined) return undefined;
     const endedAt = startedAt + (answer.after ?? 0);
