@@ -126,7 +126,7 @@ describe("edits by hand", () => {
   test("keep an attempt that is not picked, and become part of the one that is", async () => {
     expect((await simulate({}, ATTEMPTS)).names).toMatch(/pick edits despawn remove reserve edits review/);
     const { names } = await simulate({ edits: [EDITED, EDITED, SAME] }, ATTEMPTS);
-    expect(names).toMatch(/pick edits despawn edits change test review/);
+    expect(names).toMatch(/pick edits despawn reserve edits change test review/);
   });
 });
 

@@ -34,7 +34,7 @@ async function simulate(doJs: string, script = {}, input = {}) {
   const options = { input: { task: "Fix it", ...input }, script: parseScript(script), defaults: true };
   const { result, steps } = await dryRun(compile(source), options);
   const prompts = (name: string) => steps.filter(({ entry }) => entry.name === name).map(({ input }) => input.prompt);
-  const names = steps.map(({ entry }) => entry.name).filter((name) => name !== "check-messages");
+  const names = steps.map(({ entry }) => entry.name).filter((name) => !["check-messages", "reserve"].includes(name));
   return { result, steps, prompts, names: names.join(" ") };
 }
 
