@@ -1073,3 +1073,19 @@ tests:
           - { labels: '{space="main", job="workflow"}', value: 0 }
           - { labels: '{space="lab", job="manager"}', value: 1 }
           - { labels: '{space="main", job="manager"}', value: 0 }
+
+  - name: CotalTasksWait, for a forge
+    interval: 1m
+    input_series:
+      - { series: 'cotal_manager_waiting_steps{space="main", reason="forge"}', values: "1 0 1 1 0 1 1 0 1 0 1" }
+      - { series: 'cotal_manager_waiting_steps{space="lab", reason="forge"}', values: "0 1 1 0x7" }
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: CotalTasksWait
+      - eval_time: 9m
+        alertname: CotalTasksWait
+        exp_alerts:
+          - exp_labels: { severity: critical, space: main, reason: forge }
+            exp_annotations:
+              summary: Tasks in main wait for an operator to fix a manager's forge
+              runbook: docs/operations/monitoring.md#respond-to-an-alert

@@ -372,7 +372,13 @@ groups:
           summary: "The manager {{ $labels.instance }} of {{ $labels.space }} is using {{ $value | humanizePercentage }} of a volume"
           runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalTasksWait
-        expr: sum by (space, reason) (cotal_manager_waiting_steps) > 0
+        # A step is not counted while it tries the forge again.
+        expr: |
+          sum by (space, reason) (cotal_manager_waiting_steps{reason!="forge"}) > 0
+          or sum by (space, reason) (
+            max_over_time(cotal_manager_waiting_steps{reason="forge"}[3m])
+            and max_over_time(cotal_manager_waiting_steps{reason="forge"}[3m] offset 6m) > 0
+          ) > 0
         for: 2m
         labels: { severity: critical }
         annotations:

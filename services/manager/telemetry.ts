@@ -154,7 +154,7 @@ export function managerTelemetry({ metrics }: { readonly metrics: Metrics }): (s
   });
   const waiting = metrics.gauge({
     name: `${prefix}waiting_steps`,
-    help: "Steps of workflow runs that wait for a valid `token` or for `disk` space.",
+    help: "Steps of workflow runs that wait for a valid `token`, for `disk` space or for the `forge`.",
     labels: ["space", "reason"],
   });
   return (space) => {
@@ -185,7 +185,7 @@ export function managerTelemetry({ metrics }: { readonly metrics: Metrics }): (s
       repositoryChecked: (name, isUsable) => repository.set({ space, repository: name }, Number(isUsable)),
       sampleWaits: (waits) => {
         disk.set({ space }, waits.disk().ratio);
-        for (const reason of ["token", "disk"] as const) waiting.set({ space, reason }, waits.count(reason));
+        for (const reason of ["token", "disk", "forge"] as const) waiting.set({ space, reason }, waits.count(reason));
       },
     };
   };

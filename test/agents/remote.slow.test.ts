@@ -490,3 +490,20 @@ test.concurrent("W131M.11 a platform's manager registers through the operator, a
 
 test.concurrent("revoking the user disconnects the manager and its agents", () =>
   expectRevocationDisconnects(space, laptop));
+
+test("a manager repeats a first login that the auth service answers too late", async () => {
+  await space.openStranger("cleo", CAPABILITIES);
+  const auth = space.pid("auth");
+  const resume = (): void => void process.kill(auth, "SIGCONT");
+  onTestFinished(resume);
+  const steps: string[] = [];
+  const register: Register = async (step) => {
+    resume();
+    const registration = await asPerson("cleo", "slow")(step);
+    steps.push(step.kind);
+    if (step.kind === "activate") process.kill(auth, "SIGSTOP");
+    return registration;
+  };
+  await startRemote({ register });
+  expect(steps.slice(0, 3)).toEqual(["prepare", "activate", "renew"]);
+});

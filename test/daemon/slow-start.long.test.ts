@@ -1,6 +1,7 @@
 /** Starts that outlast the real time limits of a spawn and of a runner. */
 import { renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { test, vi } from "vitest";
 import { launcherPaths } from "../../launcher/state/state-folder.ts";
 import { runnerProgram } from "../../shared/agents/programs/manager-programs.ts";
@@ -47,4 +48,34 @@ test.concurrent("a restart that cannot reach the token exchange is not a crash",
   await expect.poll(log, { timeout: 200_000, interval: 1000 }).toContain("was not ready after");
   renameSync(`${address}.moved`, address);
   await untilAgent(agents, "helper", { state: "idle", restarts: 1 });
+});
+
+test.concurrent("a run's agent may take over two minutes to start", async ({ expect, onTestFinished }) => {
+  const space = await startManagedSpace({}, undefined, ["workflow"]);
+  onTestFinished(space.stop);
+  space.writePersona(
+    "slow",
+    "agent: acp",
+    delayed(`sleep 90; exec '${process.execPath}' '${runnerProgram("scripted/main")}'`),
+  );
+  const runs = runsOf(space.session);
+  const { runId } = await runs.start({ source: 'await spawn("slow");' });
+  expect(await runs.result(runId)).toMatchObject({ state: "completed" });
+});
+
+test.concurrent("a spawn that no manager takes in time starts one agent later", async ({ expect, onTestFinished }) => {
+  const space = await startManagedSpace({}, undefined, ["workflow"]);
+  onTestFinished(space.stop);
+  const runs = runsOf(space.session);
+  const source = 'await turn(await spawn("helper"), { name: "work" });';
+  const manager = space.pid("manager");
+  process.kill(manager, "SIGSTOP");
+  const [kept, cancelled] = await Promise.all([runs.start({ source }), runs.start({ source })]);
+  await sleep(45_000);
+  const cancelling = runs.cancel(cancelled.runId);
+  if (space.pid("manager") === manager) process.kill(manager, "SIGCONT");
+  await cancelling;
+  expect(await runs.result(kept.runId)).toMatchObject({ state: "completed" });
+  await expect.poll(async () => (await space.agents.list()).agents, { timeout: 90_000 }).toEqual([]);
+  expect((await space.agents.list({ run: kept.runId, ended: true })).agents).toHaveLength(1);
 });

@@ -26,6 +26,7 @@ import { type PlanFlags, doPlan, planOptions, wantsPlan } from "../plan/start.ts
 import { budgetOption } from "../../workflows/run/budget.ts";
 import { withProjectRuns } from "../../workflows/run/connect.ts";
 import { printRun, runItem } from "../../workflows/run/progress.ts";
+import { retryingSlowReads } from "../../core/connection/slow-space.ts";
 
 type DoOptions = TaskOptions & {
   readonly detach?: boolean;
@@ -123,7 +124,7 @@ export async function doTask(
     const target = invocation.target();
     if (session === undefined) return Exit.Refused;
     const files = await Promise.all(attached.map(({ name, bytes }) => agentsOf(session).upload(name, bytes)));
-    const context = { target, session, project, out, directory: process.cwd() };
+    const context = { target, session: retryingSlowReads(session, out), project, out, directory: process.cwd() };
     const prepareIn: PrepareIn = (repository) => prepareTask(context, task, { ...options, repository, files }, follows);
     if (store !== undefined) return store(prepareIn, session);
     const prepared = await prepareIn(options.repository);

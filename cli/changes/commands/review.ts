@@ -20,6 +20,7 @@ import { modelOptions } from "../task/models.ts";
 import { startSpace } from "../task/start-space.ts";
 import { parseTask } from "../task/task.ts";
 import { doTask } from "./do.ts";
+import { retryingSlowReads } from "../../core/connection/slow-space.ts";
 
 type Flags = ReviewOptions & {
   readonly pr?: IssueRef;
@@ -108,7 +109,11 @@ async function review(invocation: Invocation<Flags>, branch?: string): Promise<E
   const exit = await withProjectRuns(invocation, async (runs, project, session) => {
     if (session === undefined) return Exit.Refused;
     const target = invocation.target();
-    const prepared = await prepareReview({ target, session, project, out, directory: process.cwd() }, wanted, given);
+    const prepared = await prepareReview(
+      { target, session: retryingSlowReads(session, out), project, out, directory: process.cwd() },
+      wanted,
+      given,
+    );
     if (fix) assertFixable(prepared);
     const started = await runs.start(prepared.args);
     const verbose = options.verbose === true;

@@ -25,6 +25,7 @@ import { type OpenedFile, openTaskFile, sourceOfFile } from "./from-file.ts";
 import { sourceOfIssues } from "./from-issues.ts";
 import { DEFAULT_JOBS, type PlanOptions, preparePlan } from "./prepare.ts";
 import type { TaskSource } from "./source.ts";
+import { retryingSlowReads } from "../../core/connection/slow-space.ts";
 
 export type PlanFlags = PlanOptions & {
   plan?: boolean;
@@ -107,7 +108,7 @@ export async function doPlan(invocation: Invocation<PlanFlags>, text?: string): 
   return withProjectRuns(invocation, async (runs, project, session) => {
     if (session === undefined) return Exit.Refused;
     const target = invocation.target();
-    const context = { target, session, project, out, directory: process.cwd() };
+    const context = { target, session: retryingSlowReads(session, out), project, out, directory: process.cwd() };
     const repository = (await chooseRepository(context, options.repository))?.name;
     const source = await sourceOf(context, goal, { file: listed, label, repository });
     const prepared = await preparePlan(context, goal, { ...options, source, repository });

@@ -1,8 +1,11 @@
 /** Tries a project's commands on its last commit, in a worktree of their own. */
+import { randomBytes } from "node:crypto";
 import type { Agents } from "../../../shared/agents/client/agents.ts";
 import { checkFact } from "../../../shared/changes/contract/evidence-text.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
 import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { warn } from "../../core/connection/project-notices.ts";
+import type { Output } from "../../core/output/output.ts";
 
 /** `text` completes "because". `mayKeep` is false if a task would stop at once with these commands. */
 export type Doubt = { readonly text: string; readonly output: string; readonly mayKeep: boolean };
@@ -16,11 +19,15 @@ const WORKTREE = "cotal-do-base-check";
  */
 export async function checkBase(
   agents: Agents,
+  out: Output,
   { persona, name, label }: { readonly persona: string; readonly name: string; readonly label: string },
 ): Promise<Doubt | undefined> {
-  await removeWorktree(agents);
+  // One that is left over may have an older commit, or the result of another setup.
+  const worktree = (await tryToRemove(agents, out, WORKTREE))
+    ? WORKTREE
+    : `${WORKTREE}-${randomBytes(4).toString("hex")}`;
   try {
-    const { evidence } = await agents.diff({ worktree: WORKTREE, persona, check: name });
+    const { evidence } = await agents.diff({ worktree, persona, check: name });
     const before = evidence?.tests?.before;
     if (before === undefined || before.status === "passed" || before.status === "flaky") return undefined;
     const text = `before any change, the tests are: ${checkFact(before, label).text}`;
@@ -29,15 +36,20 @@ export async function checkBase(
     if (!isCode(thrown, ErrorCode.FailedPrecondition)) throw thrown;
     return { text: "the worktree cannot be prepared", output: toCotalError(thrown).message, mayKeep: false };
   } finally {
-    await removeWorktree(agents);
+    await tryToRemove(agents, out, worktree);
   }
 }
 
-async function removeWorktree(agents: Agents): Promise<void> {
+/** Returns whether the name can be used. */
+async function tryToRemove(agents: Agents, out: Output, worktree: string): Promise<boolean> {
   try {
-    await agents.removeWorktree({ worktree: WORKTREE });
+    await agents.removeWorktree({ worktree });
+    return true;
   } catch (thrown) {
     // Another task's check may be using it, and will remove it.
-    if (!isCode(thrown, ErrorCode.NotFound) && !isCode(thrown, ErrorCode.Conflict)) throw thrown;
+    if (isCode(thrown, ErrorCode.NotFound) || isCode(thrown, ErrorCode.Conflict)) return true;
+    const message = `the worktree ${worktree} has not been removed yet: ${toCotalError(thrown).message}`;
+    warn(out, message, `if it stays, run cotal run worktree remove ${worktree}`);
+    return false;
   }
 }

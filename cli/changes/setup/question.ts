@@ -44,7 +44,11 @@ export async function verify(
   if (check === null) return { text: "no test command is chosen", output: "", mayKeep: false };
   context.out.note(`Trying the tests on your last commit: ${oneLine(check)}`);
   declareSetup(context.target, setup);
-  return checkBase(agentsOf(context.session), { persona, name: declareCheck(context.target, check), label: check });
+  return checkBase(agentsOf(context.session), context.out, {
+    persona,
+    name: declareCheck(context.target, check),
+    label: check,
+  });
 }
 
 export async function askUntilVerified(

@@ -2,6 +2,8 @@
 import { agentsOf } from "../../../shared/agents/client/agents.ts";
 import { warn } from "../../core/connection/project-notices.ts";
 import type { Context, TaskOptions } from "./task.ts";
+import { retryWithNotice } from "../../core/connection/slow-space.ts";
+import { isUnreachable } from "../../../shared/core/contract/errors.ts";
 
 /** Describes where the change will go, or returns `undefined` if it stays in the workspace. */
 export async function checkDestination(
@@ -12,8 +14,8 @@ export async function checkDestination(
   const agents = agentsOf(session);
   const isPullRequest = pr === true || follow === true;
   if (!isPullRequest && !(await agents.managers()).managers.some(({ pushes }) => pushes)) return undefined;
-  const { url, branch, forge, warnings } = await agents.repository(
-    isPullRequest ? { via: "pr", follow: follow === true, persona, repository } : { repository },
+  const { url, branch, forge, warnings } = await retryWithNotice(out, isUnreachable, () =>
+    agents.repository(isPullRequest ? { via: "pr", follow: follow === true, persona, repository } : { repository }),
   );
   for (const { message, next } of warnings) warn(out, message, next);
   const what = isPullRequest ? (forge === undefined ? "a pushed branch for" : "a pull request for") : "a push to";

@@ -66,6 +66,7 @@ function unreachableError(target: Target, cause: CotalError): CotalError {
     next: hasExplicitServer
       ? (containerAdvice("broker", state) ?? "check the address, and that the space is running there")
       : "run cotal status to see which service is down; the launcher restarts it automatically",
+    details: cause.details,
     cause,
   });
 }

@@ -12,11 +12,12 @@ import type { SessionOptions } from "../../../shared/sdk/session/options.ts";
 import type { Session } from "../../../shared/sdk/session/types.ts";
 import { isExchangeError } from "../../../shared/identity/client/exchange.ts";
 import type { SessionCredentials } from "../../../shared/identity/client/identity.ts";
-import { type CotalError, ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { type CotalError, ErrorCode, isTimeout, toCotalError } from "../../../shared/core/contract/errors.ts";
 import type { Output } from "../output/output.ts";
 import { withConnectAdvice, rejectedLoginError, wakeTarget } from "./connect.ts";
 import type { Target } from "./target.ts";
 import { oneLine } from "../output/text.ts";
+import { retryWithNotice } from "./slow-space.ts";
 
 export type CliSessionOptions = {
   readonly target: Target;
@@ -24,6 +25,8 @@ export type CliSessionOptions = {
   readonly out: Output;
   /** True for a long-running command, which appears in the roster. */
   readonly isLongRunning: boolean;
+  /** Whether a login that times out is repeated for minutes. */
+  readonly waitsIfSlow?: boolean;
   readonly role?: string;
 };
 
@@ -32,10 +35,16 @@ const MAX_CONNECT_ATTEMPTS = 3;
 const CONNECT_TIMEOUT_MS = 9000;
 /** If the first connection is rate-limited for longer than this, the command fails instead of waiting. */
 const LONG_WAIT_MS = 5000;
+const LONG_OUTAGE_MS = 20_000;
+const LONG_OUTAGE = "Still reconnecting. If your network works, the space was stopped or removed; ask its operator.";
 
 /** Opens a session, calls `run`, and always drains it. */
 export async function withSession<T>(options: CliSessionOptions, run: (session: Session) => Promise<T>): Promise<T> {
-  const session = await openSession(options);
+  const session = await retryWithNotice(
+    options.out,
+    (error) => options.waitsIfSlow === true && isTimeout(error),
+    () => openSession(options),
+  );
   try {
     return await run(session);
   } catch (thrown) {
@@ -96,6 +105,7 @@ export async function openSession(
 /** Prints session events as notices, suppressing repeats. */
 function createNotices(out: Output, isLongRunning: boolean): (event: SessionEvent) => void {
   let isUp = true;
+  let downSince = 0;
   const printed = new Set<string>();
   const printOnce = (event: SessionEvent, text: string): void => {
     if (printed.has(text)) return;
@@ -108,6 +118,7 @@ function createNotices(out: Output, isLongRunning: boolean): (event: SessionEven
         // Reconnecting with a renewed credential is routine.
         if (event.expired === true) return undefined;
         isUp = false;
+        downSince = performance.now();
         return out.notice({ kind: "notice", about: "down" }, "Connection lost; reconnecting.");
       case "up":
         if (!isUp) out.notice({ kind: "notice", about: "up" }, "Reconnected.");
@@ -123,6 +134,7 @@ function createNotices(out: Output, isLongRunning: boolean): (event: SessionEven
       case "joined-durable":
         return printOnce(event, `Offline delivery is now enabled for #${event.channel}.`);
       case "retrying":
+        if (!isUp && performance.now() - downSince > LONG_OUTAGE_MS) printOnce(event, LONG_OUTAGE);
         // Print only exchange errors. The "down" event has already reported a broker outage.
         if (event.error === undefined || !isExchangeError(event.error)) return undefined;
         return printOnce(event, event.error.message);

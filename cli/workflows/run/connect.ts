@@ -10,6 +10,7 @@ import { requireUserAuth } from "../../core/connection/target.ts";
 import { oneLine } from "../../core/output/text.ts";
 import type { Invocation } from "../../program.ts";
 import { actorCredentials } from "../../identity/actor-secret.ts";
+import { unlessSpaceIsRemoved } from "../../core/connection/removed-space.ts";
 
 export type OperatorFlag = { readonly operator?: boolean };
 
@@ -20,6 +21,7 @@ export async function withRuns<T>(
   invocation: Invocation<object & OperatorFlag>,
   use: (runs: Runs, caller: Pick<Session, "call">, session?: Session) => Promise<T>,
   isLongRunning = false,
+  { waitsIfSlow = false } = {},
 ): Promise<T> {
   const { options, out } = invocation;
   const target = invocation.target();
@@ -28,7 +30,9 @@ export async function withRuns<T>(
     return withClient(target, operatorCredentials(target), (client) => use(runsOf(client), client));
   const member = await memberCredentials(target, options, out);
   const credentials = member.kind === "user" ? actorCredentials(target, member.actor) : member;
-  return withSession({ target, credentials, out, isLongRunning }, (session) => use(runsOf(session), session, session));
+  return withSession({ target, credentials, out, isLongRunning, waitsIfSlow }, (session) =>
+    unlessSpaceIsRemoved(target, () => use(runsOf(session), session, session)),
+  );
 }
 
 /** Like `withRuns`, for a command that starts runs. `project` is where their agents will work, if it is known. */
@@ -46,6 +50,7 @@ export async function withProjectRuns<T>(
       return use(runs, project, session);
     },
     isLongRunning,
+    { waitsIfSlow: true },
   );
 }
 

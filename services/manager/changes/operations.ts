@@ -37,6 +37,7 @@ import type { Creator } from "./worktrees/worktrees.ts";
 import { type SandboxLimits, sandboxOf } from "../../../shared/agents/sandbox/settings.ts";
 import { personaDirectory } from "../personas/defined.ts";
 import { requireBubblewrap } from "../../../shared/agents/sandbox/bubblewrap.ts";
+import { unlessOutage } from "./waits/outage.ts";
 
 type Context = Pick<
   HostContext,
@@ -93,7 +94,8 @@ export function workspaceOperations(
       // These throw if this manager cannot perform the step.
       if (step.kind === "exec") worktrees.tools.commands.require(step.args.command);
       if (step.kind === "diff" && step.args.check !== undefined) worktrees.tools.commands.require(step.args.check);
-      if (ref !== undefined) await planWorktree(context, request, ref);
+      // If the repository cannot be cloned yet, the job waits for the forge.
+      if (ref !== undefined) await planWorktree(context, request, ref).catch(unlessOutage);
       if (step.kind !== "exec" && step.kind !== "diff") {
         const { repository } = worktrees.tools.remotes.settings;
         if (repository !== undefined) {

@@ -56,6 +56,9 @@ export function hostAgents(context: HostContext): HostedAgents {
     unsettled.set(agentId, goal);
     // A later phase means that this manager has already handled the goal, and its agent is no longer here.
     if (phase !== "claimed") throw agentDownError(record.name, "it was removed before the spawn finished");
+    // On a slow machine, a launch can outlast its run, which then cannot despawn the agent.
+    if (goal.args.run !== undefined && (await context.state.hasRunEnded(goal.args.run)))
+      throw agentDownError(record.name, "its workflow run ended first");
     hosted.add({ ...record, name: await allocateName(context, record) });
     return true;
   };

@@ -243,7 +243,7 @@ function summarise(
   const { remotes, teardowns, commands } = worktrees.tools;
   const problems = [...rootProblems(worktrees.tools), ...teardowns.problems(), ...commands.problems()];
   const { repository } = remotes.settings;
-  const forgeProblems = [...remotes.problems.values(), waits.tokenProblems()].flat();
+  const forgeProblems = [...remotes.problems.values(), waits.forgeProblems()].flat();
   const diskProblems = [...waits.disk().problems];
   return {
     instanceId: executor.instanceId,

@@ -12,6 +12,9 @@ import { usesBaseInstructions } from "../../../shared/agents/programs/presets/pr
 import { commitSource } from "../runner/instructions/sources.ts";
 import { installTranscript } from "../runner/resume.ts";
 
+/** A failed start fails a whole run, so its agents get longer than one that a person is waiting for. */
+const RUN_TIMINGS = { startMs: 600_000 };
+
 /** Takes over the runner that an earlier manager process started, if it is still alive. */
 export async function adoptProcess(agent: Agent): Promise<void> {
   if (agent.process !== undefined || agent.record.launches === 0) return;
@@ -39,7 +42,8 @@ export async function startProcess(agent: Agent): Promise<void> {
   const { git } = agent.context.worktrees.tools;
   const base =
     record && usesBaseInstructions(persona) ? await commitSource(git, record.repository, record.start) : undefined;
-  const runner = await startRunner(agent.directory, { ...launch, fresh: restart?.fresh }, process.env, base);
+  const timings = goal.args.run === undefined ? {} : RUN_TIMINGS;
+  const runner = await startRunner(agent.directory, { ...launch, timings, fresh: restart?.fresh }, process.env, base);
   if (agent.context.closing.aborted) return runner.stop({ retire: false });
   watch(agent, runner, persona.agent === "program");
   if (restart !== undefined && agent.record.restart === restart) agent.save({ restart: undefined });

@@ -15,12 +15,22 @@ import {
   openConnection,
 } from "../../../shared/core/broker/connection/connect.ts";
 import { inboxPrefix } from "../../../shared/core/contract/broker-subjects.ts";
-import { type CotalError, ErrorCode, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
+import {
+  type CotalError,
+  ErrorCode,
+  isTimeout,
+  loginTimeoutError,
+  notExecuted,
+  toCotalError,
+} from "../../../shared/core/contract/errors.ts";
 import { hasAuthorityEnded } from "../../../shared/identity/rows/authorities.ts";
 import type { Registration } from "../../../shared/identity/contract/authorities.ts";
 import { type SigningKey, newKey } from "../../../shared/core/keys/keys.ts";
 import { renewalInterval } from "../../../shared/core/keys/lifetimes.ts";
 import type { Register } from "../../../shared/agents/manager-process.ts";
+import { retry } from "../../../shared/core/async/retry.ts";
+import { isExchangeError } from "../../../shared/identity/client/exchange.ts";
+import { isTransient } from "../errors.ts";
 
 export type LinkOptions = {
   readonly broker: Pick<ConnectOptions, "servers" | "tls">;
@@ -33,12 +43,20 @@ export type LinkOptions = {
 };
 
 const RENEW_MS = 60_000;
+const START_MS = 600_000;
 const PING_MS = 5000;
 /** Slow enough to leave most of the user's sign-in rate limit to their other programs. */
 const BACKOFF = { baseMs: 1000, capMs: 15_000 };
 
 const disconnectedError = (): CotalError =>
   notExecuted(ErrorCode.Unavailable, "it cannot reach the broker", "check the network");
+
+/** The broker also rejects a login that the auth service answers too late, and this key has just been registered. */
+const unconfirmedLoginError = (): CotalError =>
+  loginTimeoutError(
+    "the auth service registered this manager, but did not confirm its login to the broker in time",
+    "check that --server is this space's broker, and the load and the log of the auth service",
+  );
 
 export class Link {
   /** Why the manager is degraded. */
@@ -51,6 +69,20 @@ export class Link {
 
   constructor(options: LinkOptions) {
     this.#options = options;
+  }
+
+  /** The first `refresh`. It is repeated only while the space is slow, so that a wrong address fails at once. */
+  async start(stopping: AbortSignal, onRetry: (error: CotalError) => void): Promise<void> {
+    const retryIf = (error: CotalError): boolean => {
+      // Once the space has answered, the address is right.
+      const isBusy = this.#login !== undefined && isExchangeError(error) && isTransient(error);
+      const hasExpired = this.#login !== undefined && error.code === ErrorCode.Expired && !hasAuthorityEnded(error);
+      if (!isTimeout(error) && !isBusy && !hasExpired) return false;
+      if (hasExpired) this.#login = undefined;
+      onRetry(error);
+      return true;
+    };
+    await retry({ retryIf, delay: BACKOFF, timeoutMs: START_MS, signal: stopping }, () => this.refresh());
   }
 
   /** Registers or renews, and connects if necessary. */
@@ -109,6 +141,8 @@ export class Link {
         // A routine credential expiry is followed by a reconnect, so it does not make the manager degraded.
         if (this.#connection !== undefined && !(status.type === "down" && status.expired)) this.#report();
       },
+    }).catch((thrown: unknown) => {
+      throw toCotalError(thrown).code === ErrorCode.Unauthenticated ? unconfirmedLoginError() : thrown;
     });
     try {
       await this.#options.onConnection(connection, current());

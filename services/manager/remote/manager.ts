@@ -52,7 +52,7 @@ export async function runRemoteManager(options: RemoteOptions): Promise<void> {
     },
   });
   try {
-    await link.refresh();
+    await link.start(signal, (err) => log.warn("Cannot sign in yet; retrying", { err }));
     options.onReady(instanceId);
     await link.maintain(signal);
   } finally {

@@ -8,7 +8,7 @@ import { formatPersona } from "../../../shared/agents/files/persona-file.ts";
 import { PersonaFields } from "../../../shared/agents/files/persona.ts";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
-import { SLOW_START, checkStart } from "../../../shared/agents/client/slow-start.ts";
+import { SLOW_START } from "../../../shared/agents/client/slow-start.ts";
 import { Duration } from "../../../shared/workflows/language/library/duration.ts";
 import type { EffectRequest, InlinePersona } from "../../../shared/workflows/language/types.ts";
 import {
@@ -37,6 +37,7 @@ import { participantNamed, peekParticipant, promptParticipant, recordedParticipa
 import { channelDenied } from "./post.ts";
 import { chatPosition } from "./wait/start-position.ts";
 import { adoptWorktree } from "./workspace.ts";
+import { cancelStart, startAgent } from "./start-agent.ts";
 
 const endpoint = EndpointName.Manager;
 const DESPAWN_CONCURRENCY = 8;
@@ -86,36 +87,24 @@ export const spawn: Effect<"spawn"> = {
     });
     // Managers of earlier releases serve only `spawn`.
     const command = (args.data.cwd ?? args.data.definition) === undefined ? "spawn" : "spawn-custom";
-    const goal = await advanceGoal(run, { ...request, endpoint }, command, args.data);
+    const goal = await startAgent(run, { requestId: request.requestId, command, args: args.data });
     if (goal.status === "waiting") return goal;
     const handle = { agent: args.data.name, persona, ...(worktree && { worktree }), ...(role && { role }) };
-    await trackSpawned(run, Spawned.parse(request.external).name);
-    if (goal.state === "uncertain") return followSlowStart(run, goal, handle);
+    const { name } = Spawned.parse(request.external);
+    await trackSpawned(run, name);
+    // The program gets no handle with which it could stop this agent.
+    if (goal.state === "uncertain") await endAgent(run, name, "it did not become ready");
     // `already-exists` counts as success, because only this step uses the name. After a restore, its agent can exist
     // although the goal does not.
     if (goal.state !== "succeeded" && goal.error?.code !== ErrorCode.AlreadyExists) return failureOf(goal);
     return succeeded(handle, goal.at);
   },
   stop: async (run, step) => {
-    await stopGoal(run, step);
+    await cancelStart(run, step.requestId);
     const name = Spawned.safeParse(step.external).data?.name;
     if (name !== undefined) await endAgent(run, name, "its spawn step was cancelled");
   },
 };
-
-/** A spawn ends as `uncertain` if its agent is slow to start. Polls that agent until it is ready or time runs out. */
-async function followSlowStart(
-  run: EffectContext,
-  goal: EndedGoal,
-  handle: { agent: string | undefined },
-): Promise<Progress> {
-  const reply = (await run.client()).call(endpoint, "inspect", { agent: { name: handle.agent } });
-  const agent = await checkStart(reply.then(({ data }) => AgentInfo.parse(data)));
-  if (typeof agent === "object") return succeeded(handle);
-  const now = run.host.now();
-  if (agent === "starting" && now < goal.at + SLOW_START.limitMs) return waiting({ at: now + SLOW_START.pollMs });
-  return failureOf({ ...goal, at: now });
-}
 
 function spawnArgs({ row, admission }: EffectContext, { input, external }: EffectRequest<"spawn">): object {
   const { persona, model, variant, role, worktree, permits, supervise, placement, cwd, inline } = input;

@@ -11,9 +11,14 @@ export const SLOW_START = { limitMs: 300_000, pollMs: 1000 } as const;
  * Returns the agent if it is ready, and throws if it has ended. If `inspect` fails, the result is `absent` for
  * `not-found` and otherwise `starting`.
  */
-export async function checkStart(inspect: Promise<AgentInfo>): Promise<AgentInfo | "starting" | "absent"> {
+async function checkStart(inspect: Promise<AgentInfo>): Promise<AgentInfo | "starting" | "absent"> {
   const info = await inspect.catch((thrown: unknown) => toCotalError(thrown));
   if (info instanceof CotalError) return info.code === ErrorCode.NotFound ? "absent" : "starting";
+  return startOf(info);
+}
+
+/** Returns the agent if it is ready, and throws if it has ended. */
+export function startOf(info: AgentInfo): AgentInfo | "starting" {
   if (info.ended === undefined) return info.state === "starting" || info.state === "stopping" ? "starting" : info;
   throw new CotalError(ErrorCode.FailedPrecondition, `${info.name} did not start: ${info.ended.reason}`, {
     next: `read cotal logs ${info.name}`,

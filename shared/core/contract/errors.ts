@@ -104,6 +104,20 @@ export function malformedReply(message: string, outcome: Outcome = Outcome.Execu
 export const isUnreachable = (error: unknown): boolean =>
   error instanceof CotalError && (error.code === ErrorCode.Unavailable || error.code === ErrorCode.DeadlineExceeded);
 
+/** Error detail: a login is `unavailable` because a server was slow, and not because none was there. */
+export const LOGIN_TIMEOUT = "ai.cotal.login.timeout";
+
+export const loginTimeoutError = (message: string, next: string): CotalError =>
+  new CotalError(ErrorCode.Unavailable, message, {
+    outcome: Outcome.NotExecuted,
+    next,
+    details: [{ kind: LOGIN_TIMEOUT }],
+  });
+
+/** Whether a request or a login got no answer in time, as happens on a busy machine. */
+export const isTimeout = ({ code, details }: CotalError): boolean =>
+  code === ErrorCode.DeadlineExceeded || details.some(({ kind }) => kind === LOGIN_TIMEOUT);
+
 /** The milliseconds that an error says to wait before retrying. */
 export function retryAfterOf(error: CotalError | undefined): number | undefined {
   const ms = error?.details.find(({ kind }) => kind === RETRY_AFTER)?.["ms"];

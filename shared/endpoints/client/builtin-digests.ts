@@ -76,6 +76,9 @@ function findCommand(endpoint: string, command: string) {
 export const builtinCallers = (endpoint: string, command: string): readonly string[] =>
   findCommand(endpoint, command)?.callers ?? [];
 
+export const isBuiltinRead = (endpoint: string, command: string): boolean =>
+  findCommand(endpoint, command)?.effect === "read";
+
 /** The digests of the earliest revision that accepts `args`. Returns `undefined` if the command is not built in. */
 export function builtinDigests(endpoint: string, command: string, args?: unknown): Digests | undefined {
   const declared = findCommand(endpoint, command);

@@ -15,7 +15,13 @@
 import { backoffDelay } from "../../core/async/backoff.ts";
 import { setLongTimeout } from "../../core/async/wait.ts";
 import type { CredentialProvider, CredentialFailure } from "../../core/broker/connection/credential-provider.ts";
-import { type CotalError, ErrorCode, notExecuted, toCotalError } from "../../core/contract/errors.ts";
+import {
+  type CotalError,
+  ErrorCode,
+  loginTimeoutError,
+  notExecuted,
+  toCotalError,
+} from "../../core/contract/errors.ts";
 import { type ExchangedBearer, retryAfterMs } from "./exchange.ts";
 import { LOCAL_RETRIES } from "../../core/broker/connection/reconnect-delay.ts";
 
@@ -283,8 +289,7 @@ const SYSTEM_CLOCK: Clock = {
 };
 
 const timeoutError = (ms: number): CotalError =>
-  notExecuted(
-    ErrorCode.Unavailable,
+  loginTimeoutError(
     `the token exchange timed out after ${Math.round(ms)} ms`,
     "check that the auth service is running; the request will be retried",
   );

@@ -10,7 +10,7 @@
  */
 import http, { type IncomingMessage } from "node:http";
 import https from "node:https";
-import { CotalError, ErrorCode, Outcome, badRequest, isErrorCode } from "../../core/contract/errors.ts";
+import { CotalError, ErrorCode, LOGIN_TIMEOUT, Outcome, badRequest, isErrorCode } from "../../core/contract/errors.ts";
 import { NOT_ONE_LINE } from "../../core/contract/grammar.ts";
 import { keepStart } from "../../core/contract/shorten.ts";
 import {
@@ -255,6 +255,7 @@ export function invalidResponseError(reason: string): CotalError {
 }
 
 function unreachableError({ host }: URL, thrown: unknown, secrets: readonly (string | undefined)[]): CotalError {
+  const isAborted = thrown instanceof Error && ["AbortError", "TimeoutError"].includes(thrown.name);
   const causeCode =
     thrown instanceof Error && thrown.name !== "AbortError" && "code" in thrown ? thrown.code : undefined;
   const code = typeof causeCode === "string" ? sanitiseRemoteText(causeCode, secrets) : "no response";
@@ -264,7 +265,7 @@ function unreachableError({ host }: URL, thrown: unknown, secrets: readonly (str
     next: /CERT|TLS|SSL|SIGNATURE/.test(code)
       ? "check its certificate's host name and validity dates; to trust a private CA, set NODE_EXTRA_CA_CERTS=FILE"
       : "check that the auth service is running; its operator can run cotal doctor",
-    details: [{ kind: UNREACHABLE_DETAIL }],
+    details: [{ kind: UNREACHABLE_DETAIL }, ...(isAborted ? [{ kind: LOGIN_TIMEOUT }] : [])],
   });
 }
 

@@ -1,5 +1,5 @@
 /**
- * Lets the steps of workflow runs wait for what only an operator can fix: a refused token, or a full volume.
+ * Lets the steps of workflow runs wait while the forge is down, its token is refused, or a volume is full.
  *
  * Invariants
  * 1. Only a run's step waits. Any other caller is there to read the error.
@@ -16,13 +16,17 @@ import type { Problem } from "../forge/remotes.ts";
 import type { ForgeSettings } from "../forge/settings.ts";
 import { type DiskSettings, type DiskUse, measureDisk } from "./disk.ts";
 import { isTokenFailure, tokenFileOf, tokenVersion } from "./token.ts";
+import { backoffDelay } from "../../../../shared/core/async/backoff.ts";
+import { isOutage, isRateLimit, withOutageCode } from "./outage.ts";
 
 /** How often a waiting step looks at the token's file or the volume. That sends no request. */
 const CHECK_MS = pollInterval(2000);
 /** A forge can also accept the same token again, as when its account is unblocked. */
 const SAME_TOKEN_MS = 300_000;
 
-export type WaitReason = "token" | "disk";
+const OUTAGE_BACKOFF = { baseMs: pollInterval(1000), capMs: pollInterval(30_000), jitter: 0.5 };
+
+export type WaitReason = "token" | "disk" | "forge";
 type Obstacle = Problem & { readonly reason: WaitReason };
 type Wait = Obstacle & Pick<JobRequest, "owner" | "runActor">;
 type Settings = DiskSettings &
@@ -57,10 +61,14 @@ export class Waits {
   }
 
   /** For `cotal doctor`. */
-  tokenProblems(): Problem[] {
-    const [first] = [...this.#current].filter(({ reason }) => reason === "token");
+  forgeProblems(): Problem[] {
+    return [...this.#problems("token"), ...this.#problems("forge")];
+  }
+
+  #problems(reason: WaitReason): Problem[] {
+    const first = [...this.#current].find((wait) => wait.reason === reason);
     if (first === undefined) return [];
-    const count = this.count("token");
+    const count = this.count(reason);
     const steps = count === 1 ? "1 step of a run waits" : `${count} steps of runs wait`;
     return [{ message: `${steps}, because ${first.message}`, next: first.next }];
   }
@@ -76,7 +84,7 @@ export class Waits {
     const mayWait = request.runActor !== undefined;
     const signal = AbortSignal.any([cancelled, this.#settings.closing]);
     if (mayWait && startsWork) await this.#waitForSpace(request, signal);
-    for (;;) {
+    for (let retries = 0; ; retries += 1) {
       const version = tokenVersion(this.#settings);
       try {
         return await step();
@@ -84,8 +92,9 @@ export class Waits {
         if (signal.aborted) throw thrown;
         const needsToken = tokenFileOf(this.#settings) !== undefined && isTokenFailure(thrown);
         this.#hasTokenFailed ||= needsToken;
-        if (!mayWait) throw needsToken ? thrown : this.#withDiskProblem(thrown);
+        if (!mayWait) throw needsToken ? thrown : this.#withDiskProblem(withOutageCode(thrown));
         if (needsToken) await this.#waitForToken(request, thrown, version, signal);
+        else if (isOutage(thrown) || isRateLimit(thrown)) await this.#waitForForge(request, thrown, retries, signal);
         else if (!(await this.#waitForSpace(request, signal))) throw thrown;
       }
     }
@@ -98,6 +107,15 @@ export class Waits {
     const isOver = (): boolean =>
       performance.now() >= endsAt || tokenVersion(this.#settings) !== version || (untilFailure && this.#hasTokenFailed);
     while (!signal.aborted && !isOver()) await pause(CHECK_MS, signal);
+  }
+
+  #waitForForge(request: JobRequest, thrown: unknown, retries: number, signal: AbortSignal): Promise<void> {
+    const obstacle: Obstacle = {
+      reason: "forge",
+      message: `the forge is unavailable: ${toCotalError(thrown).message}`,
+      next: "check the forge and the network; the work then continues by itself",
+    };
+    return this.#wait(request, obstacle, signal, () => pause(backoffDelay(OUTAGE_BACKOFF, retries), signal));
   }
 
   #waitForToken(request: JobRequest, thrown: unknown, version: string, signal: AbortSignal): Promise<void> {

@@ -5,7 +5,7 @@ import {
   TimeoutError,
   UserAuthenticationExpiredError,
 } from "@nats-io/transport-node";
-import { CotalError, ErrorCode, Outcome, notExecuted } from "../../contract/errors.ts";
+import { CotalError, ErrorCode, Outcome, loginTimeoutError, notExecuted } from "../../contract/errors.ts";
 import type { TrackedAuthenticator } from "./authenticator.ts";
 import type { ConnectOptions, ReconnectPolicy } from "./connection.ts";
 import { isLineTooLong } from "./diagnose.ts";
@@ -66,7 +66,7 @@ export async function explainConnectFailure(
   if (auth.failure() !== undefined) return credentialError(auth.failure());
   const isBearerDenial = thrown instanceof AuthorizationError && options.credentialProvider !== undefined;
   if (isBearerDenial && auth.sinceLoginMs() >= CALLOUT_TIMEOUT_MS) {
-    return notExecuted(ErrorCode.Unavailable, "connect: login timed out at the broker", LOGIN_TIMEOUT_ADVICE);
+    return loginTimeoutError("connect: login timed out at the broker", LOGIN_TIMEOUT_ADVICE);
   }
   const error = connectError(thrown, options.timeoutMs ?? DEFAULT_CONNECT_TIMEOUT_MS);
   if (error.code === ErrorCode.Unauthenticated || !reachedConnect) return error;
@@ -77,18 +77,16 @@ export async function explainConnectFailure(
 const LOGIN_TIMEOUT_ADVICE = "the broker is unresponsive or is waiting for the auth service; check the logs of both";
 
 function connectError(thrown: unknown, timeoutMs: number): CotalError {
-  const unavailable = (
-    text: string,
-    next = "check that the broker is running at this address, and check its log",
-  ): CotalError =>
+  const unavailable = (text: string): CotalError =>
     new CotalError(ErrorCode.Unavailable, `connect: ${text}`, {
       outcome: Outcome.NotExecuted,
-      next,
+      next: "check that the broker is running at this address, and check its log",
       cause: thrown,
     });
   // A socket that closes during login may reject with `undefined`, or leave nats.js waiting.
   if (thrown === undefined) return unavailable("the broker closed the connection");
-  if (thrown instanceof TimeoutError) return unavailable(`login timed out after ${timeoutMs} ms`, LOGIN_TIMEOUT_ADVICE);
+  if (thrown instanceof TimeoutError)
+    return loginTimeoutError(`connect: login timed out after ${timeoutMs} ms`, LOGIN_TIMEOUT_ADVICE);
   const error = fromNats(thrown, "connect");
   // Replace the default JetStream advice, which does not apply before connecting.
   if (error.code === ErrorCode.Unavailable) return unavailable(error.message.replace(/^connect: /, ""));

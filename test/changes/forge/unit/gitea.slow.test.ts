@@ -314,13 +314,13 @@ test.runIf(TESTS_GITEA)("a run's steps wait while the token is revoked, and any 
   await expect(check({ via: "pr" })).rejects.toThrow("Authentication failed");
   const { waits } = await operations.progress({ owner: "owner", run: RUN });
   expect(waits).toMatchObject(Array(2).fill({ next: expect.stringContaining(settings.forgeTokenFile) }));
-  expect(JSON.stringify([waits, context.waits.tokenProblems()])).not.toContain(token.value);
+  expect(JSON.stringify([waits, context.waits.forgeProblems()])).not.toContain(token.value);
 
   await alice.api("POST", `${repo}/issues/1/comments`, { body: "Written meanwhile" });
   for (const content of ["", bot.token]) writeFiles(root, { token: content });
   expect(await started).toMatchObject({ state: "succeeded" });
   expect(await followed).toMatchObject({ data: { items: [{ text: "alice writes:\nWritten meanwhile" }] } });
-  expect(context.waits.tokenProblems()).toEqual([]);
+  expect(context.waits.forgeProblems()).toEqual([]);
 });
 
 test.runIf(TESTS_GITEA)(
