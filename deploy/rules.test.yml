@@ -1065,6 +1065,9 @@ tests:
       - { series: 'cotal_workflow_hosted_runs{job="workflow", instance="a", space="main", state="queued"}', values: "0x35 50x4" }
       - { series: 'cotal_manager_free_slots{job="manager", instance="b", space="lab"}', values: "0x40" }
       - { series: 'cotal_manager_free_slots{job="manager", instance="b", space="main"}', values: "60x40" }
+      # The free slots belong to another repository's manager.
+      - { series: 'cotal_manager_free_slots{job="manager", instance="b", space="shop"}', values: "60x40" }
+      - { series: 'cotal_manager_queued_tasks{job="manager", instance="c", space="shop"}', values: "2x40" }
     promql_expr_test:
       - expr: cotal:daemon_needs_scaling:bool + 0
         eval_time: 10m
@@ -1073,6 +1076,7 @@ tests:
           - { labels: '{space="main", job="workflow"}', value: 0 }
           - { labels: '{space="lab", job="manager"}', value: 1 }
           - { labels: '{space="main", job="manager"}', value: 0 }
+          - { labels: '{space="shop", job="manager"}', value: 1 }
 
   - name: CotalTasksWait, for a forge
     interval: 1m
@@ -1088,4 +1092,19 @@ tests:
           - exp_labels: { severity: critical, space: main, reason: forge }
             exp_annotations:
               summary: Tasks in main wait for an operator to fix a manager's forge
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+
+  - name: CotalTasksStranded
+    interval: 1m
+    input_series:
+      - { series: 'cotal_manager_stranded_tasks{space="main", instance="a"}', values: "2x20" }
+      # These have moved to another manager.
+      - { series: 'cotal_manager_stranded_tasks{space="lab", instance="a"}', values: "2x10 0x10" }
+    alert_rule_test:
+      - eval_time: 16m
+        alertname: CotalTasksStranded
+        exp_alerts:
+          - exp_labels: { severity: critical, space: main }
+            exp_annotations:
+              summary: Tasks in main wait for a manager that does not answer
               runbook: docs/operations/monitoring.md#respond-to-an-alert

@@ -384,6 +384,13 @@ groups:
         annotations:
           summary: "Tasks in {{ $labels.space }} wait for an operator to fix a manager's {{ $labels.reason }}"
           runbook: docs/operations/monitoring.md#respond-to-an-alert
+      - alert: CotalTasksStranded
+        expr: max by (space) (cotal_manager_stranded_tasks) > 0
+        for: 15m
+        labels: { severity: critical }
+        annotations:
+          summary: "Tasks in {{ $labels.space }} wait for a manager that does not answer"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalTasksFail
         # `increase` extrapolates, so two failures can count as a little more than 2.
         expr: |
@@ -493,10 +500,14 @@ groups:
       - record: cotal:daemon_load:ratio
         labels: { resource: runs }
         expr: avg_over_time((max by (space, job) (cotal_workflow_hosted_runs{state="queued"}) > bool 0)[5m:15s])
-      # The fraction of the time in which no manager had room for a task's two agents.
+      # The fraction of the time in which tasks waited for a manager, or every manager was full.
       - record: cotal:daemon_load:ratio
         labels: { resource: agents }
-        expr: avg_over_time((max by (space, job) (cotal_manager_free_slots) < bool 2)[5m:15s])
+        expr: |
+          avg_over_time((
+            group by (space, job) (cotal_manager_queued_tasks > 0)
+            or max by (space, job) (cotal_manager_free_slots) == bool 0
+          )[5m:15s])
       # More instances of auth-plane would only be standbys.
       - record: cotal:daemon_needs_scaling:bool
         expr: max by (space, job) (cotal:daemon_load:ratio{job!="auth-plane"}) >= bool 0.7
