@@ -52,12 +52,13 @@ RUN apt-get update -qq && apt-get install -qq --no-install-recommends openssl >/
 
 FROM $MANAGER_BASE_IMAGE AS manager
 USER root
-# Agents and their worktrees need Git. They share repositories, under the user ids of services/manager/host/users.ts.
-RUN apt-get update -qq && apt-get install -qq --no-install-recommends ca-certificates git git-lfs >/dev/null && \
+# Agents and their worktrees need Git. They run under the ids of services/manager/host/user-ids.ts.
+RUN apt-get update -qq && apt-get install -qq --no-install-recommends ca-certificates git git-lfs nftables >/dev/null && \
     rm -rf /var/lib/apt/lists/* && \
     git config --system safe.directory '*' && git config --system user.email agent@cotal.invalid && \
-    for id in $(seq 20000 20999); do \
-      echo "agent$id:x:$id:$id:Cotal agent:/managed/.homes/$id:/bin/bash" >> /etc/passwd; \
+    for id in $(seq 20000 26999); do \
+      if [ $id -lt 22000 ]; then home=/managed/.homes/$((20000 + id % 1000)); else home=/; fi; \
+      echo "agent$id:x:$id:$id:Cotal agent:$home:/bin/bash" >> /etc/passwd; \
       echo "agent$id:x:$id:" >> /etc/group; \
     done
 # Cotal runs on its own Node, as `cotal-node`. That one is last on PATH, so a project keeps the Node of its base image.

@@ -266,7 +266,8 @@ services:
         MANAGER_BASE_IMAGE: ${COTAL_MANAGER_BASE_IMAGE:-${COTAL_NODE_IMAGE:-node:24-bookworm-slim}}
         APT_PACKAGES: ${COTAL_APT_PACKAGES:-}
         NPM_PACKAGES: ${COTAL_NPM_PACKAGES:-}
-    command: [cotal-node, --max-semi-space-size=4, services/manager/main.ts]
+    command:
+      [sh, launcher/container/scripts/start-manager.sh, cotal-node, --max-semi-space-size=4, services/manager/main.ts]
     environment:
       <<: *space
       COTAL_MANAGER_KEYS: /keys/{space}
@@ -285,9 +286,10 @@ services:
     env_file: [{ path: agents.env, required: false }, *tracing]
     # To start, stop and clean up after agents, which each have their own user id and no capabilities.
     user: root
-    cap_add: [CHOWN, DAC_OVERRIDE, KILL, SETGID, SETUID]
+    # The start script drops NET_ADMIN and SETPCAP once it has loaded the firewall rules for tasks.
+    cap_add: [CHOWN, DAC_OVERRIDE, KILL, NET_ADMIN, SETGID, SETPCAP, SETUID]
     tmpfs: ["/tmp:mode=1777,size=512m,exec"]
-    # Agents run in this container. They reach the broker, the exchange and the outside, but no other daemon.
+    # Agents run in this container. See docs/operations/agent-host.md for what they reach.
     networks: [agents]
     volumes:
       - keys-manager:/keys:ro,nocopy

@@ -52,8 +52,14 @@ const SETTINGS = {
   homes: setting<string | undefined>({
     env: "COTAL_MANAGER_HOMES",
     schema: line.optional(),
-    doc: "For a container that runs as root: gives each agent its own user id, from 20000 to 20999, and a home directory here. Nothing else may use these ids. If unset, agents run as the manager's user.",
+    doc: "For a container that runs as root: gives each agent its own user id, from 20000 to 26999, and a home directory here. Nothing else may use these ids. If unset, agents run as the manager's user.",
     example: "/data/.homes",
+  }),
+  acceptedGitSettings: setting<string | undefined>({
+    env: "COTAL_MANAGER_ACCEPTED_GIT_SETTINGS",
+    schema: line.optional(),
+    doc: "The digest that `cotal doctor` prints for a workspace's unexpected Git settings and hooks, or several with commas. It stops reporting them until they change.",
+    example: "3f1c9a7be02d4c5566a81f90",
   }),
   execution: setting<"local" | "forward" | "none" | undefined>({
     env: "COTAL_MANAGER_EXECUTION",

@@ -1,5 +1,5 @@
 /** Reads text that users supply in files and pipes, in the encodings that editors and shells write. */
-import { closeSync, openSync, readSync } from "node:fs";
+import { closeSync, constants, openSync, readSync } from "node:fs";
 import { type CotalError, ErrorCode, badRequest, notExecuted } from "./contract/errors.ts";
 
 const DEFAULT_MAX_BYTES = 8 * 1024 * 1024;
@@ -35,13 +35,17 @@ function detectEncoding([a, b, c, d]: Uint8Array): string {
 export const readTextFile = (path: string, maxBytes: number = DEFAULT_MAX_BYTES): string =>
   decodeText(readFileBytes(path, maxBytes), path);
 
+/** For a path at which an agent could have put a named pipe. It never waits for a writer. */
+export const readAgentsTextFile = (path: string, maxBytes: number = DEFAULT_MAX_BYTES): string =>
+  decodeText(readFileBytes(path, maxBytes, constants.O_RDONLY | constants.O_NONBLOCK), path);
+
 /** Reads in chunks, so that the limit also applies to pipes and devices. */
-export function readFileBytes(path: string, maxBytes: number): Buffer {
+export function readFileBytes(path: string, maxBytes: number, flags: number = constants.O_RDONLY): Buffer {
   const chunks: Buffer[] = [];
   let file: number | undefined;
   let size = 0;
   try {
-    file = openSync(path, "r");
+    file = openSync(path, flags);
     while (size <= maxBytes) {
       const chunk = Buffer.allocUnsafe(65_536);
       const count = readSync(file, chunk);

@@ -78,7 +78,8 @@ test("A.05 starts without configuration, in read-only, unprivileged containers w
       service,
       ReadonlyRootfs: true,
       CapDrop: ["ALL"],
-      CapAdd: service === "manager" ? ["CHOWN", "DAC_OVERRIDE", "KILL", "SETGID", "SETUID"] : null,
+      CapAdd:
+        service === "manager" ? ["CHOWN", "DAC_OVERRIDE", "KILL", "NET_ADMIN", "SETGID", "SETPCAP", "SETUID"] : null,
       SecurityOpt: ["no-new-privileges:true"],
     });
     expect(service === "manager" ? ["root"] : ["nobody", "1000:1000"]).toContain(one.Config.User);

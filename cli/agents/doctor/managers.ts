@@ -93,6 +93,11 @@ function fleetFindings(
   for (const problem of managers.flatMap(({ commandProblems = [] }) => commandProblems)) {
     findings.push({ check: "commands", level: "warning", ...problem });
   }
+  for (const { repository, instanceId, isolationProblems = [] } of managers) {
+    const manager = repository === undefined ? `manager ${instanceId}` : `manager ${instanceId} of ${repository}`;
+    for (const { message, next } of isolationProblems)
+      findings.push({ check: "isolation", level: "warning", message: `${manager}: ${message}`, next });
+  }
   for (const problem of managers.flatMap(({ forgeProblems = [] }) => forgeProblems)) {
     findings.push({ check: "forge", level: "warning", ...problem });
   }

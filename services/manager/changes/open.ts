@@ -22,6 +22,7 @@ import { type SpareSettings, SpareFiles } from "./worktrees/spare-files.ts";
 import { Worktrees } from "./worktrees/worktrees.ts";
 import { type Copy, withSandboxes } from "../sandbox/worktree.ts";
 import { commandFiles, installedCommandFile } from "../../../shared/agents/files/command-files.ts";
+import { Clones } from "./isolation/clones.ts";
 
 export type WorkspaceSettings = ForgeSettings & {
   readonly data: string;
@@ -29,6 +30,7 @@ export type WorkspaceSettings = ForgeSettings & {
   readonly personas: string;
   /** The directory for worktrees. */
   readonly worktreeRoot: string;
+  readonly acceptedGitSettings?: string | undefined;
   readonly minFreeMib?: number | undefined;
   readonly largeIndexBytes?: SpareSettings["largeIndexBytes"];
   readonly users: AgentUsers | undefined;
@@ -73,6 +75,7 @@ export function openWorkspace(settings: WorkspaceSettings): {
     shellOf,
     copies,
     spares,
+    clones: users && new Clones(git, { ...settings, users, root }),
     reservations,
     teardowns,
   };

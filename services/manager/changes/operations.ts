@@ -254,7 +254,11 @@ async function perform(context: Context, request: JobRequest, job: Job, sandboxF
       const execIn = prepareExec(context, step.args, job);
       const ref = worktreeOf(step);
       if (ref === undefined) return execIn(context.workspace, sandboxFor?.(step.args.run));
-      return inWorktree(ref, (record) => execIn(commandDirectory(worktrees.tools, record)));
+      return inWorktree(ref, async (record) => {
+        const result = await execIn(commandDirectory(worktrees.tools, record));
+        await worktrees.trySyncBranch(record);
+        return result;
+      });
     }
     case "diff":
       return inWorktree(step.args, async (record) => {

@@ -1,5 +1,4 @@
 /** What the code that hosts agents depends on. */
-import { chmodSync, mkdirSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { defaultWorktreeRoot } from "../../../shared/changes/worktrees/folder.ts";
 import type { ConnectOptions } from "../../../shared/core/broker/connection/connect.ts";
@@ -71,6 +70,7 @@ export type HostSettings = Pick<HostContext, "exchange" | "workspace" | "capacit
   ForgeSettings & {
     readonly data: string;
     readonly personas: string;
+    readonly acceptedGitSettings?: string | undefined;
     readonly homes?: string | undefined;
     readonly worktreeRoot?: string | undefined;
     readonly minFreeMib?: number | undefined;
@@ -115,8 +115,5 @@ export function hostContext(
 function worktreeRootOf({ worktreeRoot, homes }: HostSettings): string {
   if (homes === undefined) return worktreeRoot ?? defaultWorktreeRoot(process.env);
   // Git and the agents run as other users, who cannot enter the manager's home.
-  const root = worktreeRoot ?? resolve(homes, "../.worktrees");
-  mkdirSync(root, { recursive: true });
-  chmodSync(root, 0o777);
-  return root;
+  return worktreeRoot ?? resolve(homes, "../.worktrees");
 }

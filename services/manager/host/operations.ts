@@ -109,12 +109,14 @@ export function hostOperations(
     "turn-yield": async ({ agentId, ended }) =>
       (await readyRunner(running(agents, agentId))).call("turn-yield", { ended }),
     personas: ({ owner, name }) => context.catalog.list(owner, name),
-    status: () => {
+    status: async () => {
+      const isolationProblems = (await context.worktrees.tools.clones?.problems()) ?? [];
       const [queuedTasks, takeoverProblems] = [agents.slots.queued().length, assignments?.problems() ?? []];
       return {
         ...summarise(context, holdingSlots(agents.all()).length, infos(true)),
         ...(queuedTasks > 0 && { queuedTasks }),
         ...(takeoverProblems.length > 0 && { takeoverProblems: takeoverProblems.slice(0, MAX_PROBLEMS) }),
+        ...(isolationProblems.length > 0 && { isolationProblems }),
       };
     },
   };

@@ -1,7 +1,8 @@
 /** Starts, adopts and stops an agent's runner. */
+import { join, relative } from "node:path";
 import type { AgentAccess } from "../../../shared/identity/client/managed-agent.ts";
 import { type Runner, adoptRunner, notifyRetired, startRunner } from "../runner/control/handle.ts";
-import { RUNNER_EVENTS } from "../runner/control/protocol.ts";
+import { type Launch, RUNNER_EVENTS } from "../runner/control/protocol.ts";
 import { writeAccess } from "../runner/files.ts";
 import { settingsOf } from "../changes/worktrees/environment.ts";
 import type { Agent, AgentProcess } from "./agent.ts";
@@ -11,6 +12,11 @@ import { switchWhenQuotaEnds } from "./fallback-switch.ts";
 import { usesBaseInstructions } from "../../../shared/agents/programs/presets/preset.ts";
 import { commitSource } from "../runner/instructions/sources.ts";
 import { installTranscript } from "../runner/resume.ts";
+import { cloneIdOf } from "../changes/isolation/ownership.ts";
+import { reviewerCopyOf, reviewingPersona } from "../changes/isolation/reviewer-copy.ts";
+import type { WorktreeRecord } from "../changes/worktrees/records.ts";
+import type { SandboxedCheckout } from "../sandbox/repository.ts";
+import type { AgentRecord } from "./agent-files.ts";
 
 /** A failed start fails a whole run, so its agents get longer than one that a person is waiting for. */
 const RUN_TIMINGS = { startMs: 600_000 };
@@ -26,18 +32,17 @@ export async function adoptProcess(agent: Agent): Promise<void> {
 }
 
 export async function startProcess(agent: Agent): Promise<void> {
-  const { cwd, restart, launches, owner, goal } = agent.record;
-  const [persona, fallback] = [currentPersona(agent.record), fallbackLaunch(agent.record)];
+  const { restart, launches, owner, goal } = agent.record;
+  const fallback = fallbackLaunch(agent.record);
   const { transcripts, environment } = agent.context;
   if (launches === 0 && goal.args.resume !== undefined) {
     installTranscript(agent.directory, transcripts.read(owner, goal.args.resume));
   }
   agent.save({ launches: launches + 1 });
-  const user = agent.context.users?.acquire(agent.directory);
-  const checkout = agent.record.worktree;
-  const record = checkout && agent.context.worktrees.records.get(checkout.path);
+  const record = agent.record.worktree && agent.context.worktrees.records.get(agent.record.worktree.path);
+  const { persona, cwd, checkout, worktree } = workplaceOf(agent.record, record);
+  const user = agent.context.users?.acquire(agent.directory, checkout && cloneIdOf(checkout.path));
   const place = { ...agent.context.place, checkout: checkout && { ...checkout, untrusted: record?.untrusted } };
-  const worktree = record && settingsOf(record);
   const launch = { persona, fallback, cwd, user, place, worktree, environment, access: accessOf(agent) };
   const { git } = agent.context.worktrees.tools;
   const base =
@@ -47,6 +52,22 @@ export async function startProcess(agent: Agent): Promise<void> {
   if (agent.context.closing.aborted) return runner.stop({ retire: false });
   watch(agent, runner, persona.agent === "program");
   if (restart !== undefined && agent.record.restart === restart) agent.save({ restart: undefined });
+}
+
+type Workplace = Pick<Launch, "persona" | "cwd" | "worktree"> & { readonly checkout: SandboxedCheckout | undefined };
+
+/** The reviewer of someone else's code gets neither its directory nor its variables, such as a `PATH` that leads there. */
+function workplaceOf(agent: AgentRecord, record: WorktreeRecord | undefined): Workplace {
+  const persona = currentPersona(agent);
+  const path = record && reviewerCopyOf(record);
+  if (record === undefined || path === undefined)
+    return { persona, cwd: agent.cwd, checkout: agent.worktree, worktree: record && settingsOf(record) };
+  return {
+    persona: reviewingPersona(persona, record),
+    cwd: join(path, relative(record.path, agent.cwd)),
+    checkout: { repository: record.repository, path },
+    worktree: settingsOf({ ...record, path, variables: undefined, resources: undefined }),
+  };
 }
 
 /**

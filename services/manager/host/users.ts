@@ -1,35 +1,55 @@
 /**
- * Gives each agent its own Linux user id and home directory. The manager must run as root.
+ * Gives each agent and command its own Linux user id and home directory, and each task's clone its own group. The manager
+ * must run as root.
  *
- * `HOMES` is the setting `COTAL_MANAGER_HOMES`, and `UID` is a Linux user id, not a lifecycle UID.
+ * `HOMES` is the setting `COTAL_MANAGER_HOMES`. A `SLOT` is one of `WORKSPACE_UIDS`. Its user has that id, or in a clone
+ * the corresponding one of `TASK_UIDS`.
  *
- * - `HOMES/UID`: the home directory
- * - `HOMES/UID.agent`: a link to the agent's directory (`agents/ID` in the manager's data directory). Creating it
- *   reserves the id, for all spaces of the manager.
+ * - `HOMES/SLOT`: the home directory
+ * - `HOMES/SLOT.agent`: a link to the agent's directory (`agents/ID` in the manager's data directory). Creating it
+ *   reserves the slot, for all spaces of the manager.
+ * - `HOMES/ID.clone`: a link to a clone, which reserves one of `CLONE_IDS` for as long as that exists
  *
  * Invariant: an id is reused only after all its processes have been killed and its home directory has been removed.
  */
-import { execFile } from "node:child_process";
-import { chmodSync, chownSync, mkdirSync, readdirSync, readlinkSync, symlinkSync, unlinkSync } from "node:fs";
+import { execFileSync } from "node:child_process";
+import { randomInt } from "node:crypto";
+import {
+  chmodSync,
+  chownSync,
+  existsSync,
+  lstatSync,
+  mkdirSync,
+  readdirSync,
+  readlinkSync,
+  symlinkSync,
+  unlinkSync,
+} from "node:fs";
 import { dirname, join } from "node:path";
-import { promisify } from "node:util";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { unlessFailing } from "../../../shared/core/files.ts";
 import type { OsUser } from "../runner/control/protocol.ts";
+import { killListed, killUser, removeTemporaryFiles, removeTree } from "./leftovers.ts";
+import { CLONE_IDS, TASK_UIDS, WORKSPACE_ID, WORKSPACE_UIDS, idsOf } from "./user-ids.ts";
 
-/** The Dockerfile lists the same ids in /etc/passwd. */
-const UIDS = Array.from({ length: 1000 }, (_, index) => 20_000 + index);
+const SLOTS = idsOf(WORKSPACE_UIDS);
 /** Others may open a path that they know, but not list the directory. */
 const ENTER_ONLY = 0o711;
-const KILL_MS = 30_000;
 
 export type AgentUsers = {
-  /** Returns the same user for an agent's directory until it is released. */
-  readonly acquire: (directory: string) => OsUser;
+  /** Returns the same user for an agent's directory until it is released. With `cloneId`, it can write only that clone. */
+  readonly acquire: (directory: string, cloneId: number | undefined) => OsUser;
   readonly release: (directory: string) => Promise<void>;
+  /** Reserves an id for a directory that exists. */
+  readonly acquireCloneId: (path: string) => number;
+  /** Kills the clone's processes, and deletes these directories of it. */
+  readonly releaseCloneId: (id: number, directories: readonly string[]) => Promise<void>;
 };
 
-const run = promisify(execFile);
-const linkName = (uid: number): string => `${uid}.agent`;
+const linkName = (slot: number): string => `${slot}.agent`;
+const cloneLinkName = (id: number): string => `${id}.clone`;
+const taskUidOf = (slot: number): number => slot - WORKSPACE_UIDS.first + TASK_UIDS.first;
+const ownerOf = (path: string): number | undefined => lstatSync(path, { throwIfNoEntry: false })?.uid;
 
 export function agentUsers(homes: string): AgentUsers {
   if (process.getuid?.() !== 0) {
@@ -43,39 +63,66 @@ export function agentUsers(homes: string): AgentUsers {
   process.setgroups?.([]);
   mkdirSync(homes, { recursive: true, mode: ENTER_ONLY });
   return {
-    acquire: (directory) => {
-      const uid = findUid(homes, directory) ?? reserveUid(homes, directory);
-      const home = join(homes, String(uid));
+    acquire: (directory, cloneId) => {
+      const slot = findSlot(homes, directory) ?? reserveSlot(homes, directory);
+      const uid = cloneId === undefined ? slot : taskUidOf(slot);
+      const home = join(homes, String(slot));
       mkdirSync(home, { recursive: true, mode: 0o700 });
+      // An earlier release gave a task's agent the slot's own id. `chown` changes the directory itself last.
+      if (uid !== slot && ownerOf(home) === slot) execFileSync("chown", ["-hR", `--from=${slot}`, String(uid), home]);
       chownSync(home, uid, uid);
       for (const parent of [dirname(directory), dirname(dirname(directory))]) chmodSync(parent, ENTER_ONLY);
-      return { uid, gid: uid, home };
+      return { uid, gid: cloneId ?? WORKSPACE_ID, home };
     },
     release: async (directory) => {
-      const uid = findUid(homes, directory);
-      if (uid === undefined) return;
+      const slot = findSlot(homes, directory);
+      if (slot === undefined) return;
+      const home = join(homes, String(slot));
+      const uid = ownerOf(home) === taskUidOf(slot) ? taskUidOf(slot) : slot;
       // This also reaches the user's processes that left the agent's process group.
-      const asUser = { uid, gid: uid, env: {}, cwd: "/", timeout: KILL_MS, killSignal: "SIGKILL" } as const;
-      await run("/bin/sh", ["-c", "kill -KILL -1 || true"], asUser);
-      // Unlike Node's `rm`, this is safe if a directory is replaced by a link meanwhile.
-      await run("rm", ["-rf", join(homes, String(uid))]);
-      unlinkSync(join(homes, linkName(uid)));
+      await killUser(uid);
+      if (uid !== slot) await removeTemporaryFiles(uid);
+      await removeTree(home);
+      unlinkSync(join(homes, linkName(slot)));
+    },
+    acquireCloneId: (path) => reserveCloneId(homes, path),
+    releaseCloneId: async (id, directories) => {
+      killListed("gid", id);
+      await killUser(id);
+      await removeTemporaryFiles(id);
+      for (const directory of directories) await removeTree(directory);
+      // Another clone may have the id by now.
+      const link = join(homes, cloneLinkName(id));
+      if (!existsSync(link)) unlessFailing(() => unlinkSync(link));
     },
   };
 }
 
-function findUid(homes: string, directory: string): number | undefined {
+function findSlot(homes: string, directory: string): number | undefined {
   const names = new Set(readdirSync(homes));
-  return UIDS.find((uid) => names.has(linkName(uid)) && readlinkSync(join(homes, linkName(uid))) === directory);
+  return SLOTS.find((slot) => names.has(linkName(slot)) && readlinkSync(join(homes, linkName(slot))) === directory);
 }
 
-function reserveUid(homes: string, directory: string): number {
+function reserveSlot(homes: string, directory: string): number {
   const names = new Set(readdirSync(homes));
-  const uid = UIDS.find((candidate) => !names.has(linkName(candidate)) && !names.has(String(candidate)));
-  if (uid === undefined) {
-    const message = `all ${UIDS.length} user ids for agents are in use`;
+  const slot = SLOTS.find((candidate) => !names.has(linkName(candidate)) && !names.has(String(candidate)));
+  if (slot === undefined) {
+    const message = `all ${SLOTS.length} user ids for agents are in use`;
     throw notExecuted(ErrorCode.ResourceExhausted, message, "despawn an agent, or add a manager");
   }
-  symlinkSync(directory, join(homes, linkName(uid)));
-  return uid;
+  symlinkSync(directory, join(homes, linkName(slot)));
+  return slot;
+}
+
+function reserveCloneId(homes: string, path: string): number {
+  const links = new Set(readdirSync(homes).filter((name) => existsSync(join(homes, name))));
+  const free = idsOf(CLONE_IDS).filter((id) => !links.has(cloneLinkName(id)));
+  const id = free.length === 0 ? undefined : free[randomInt(free.length)];
+  if (id === undefined) {
+    const next = "remove the worktrees that you no longer need with cotal run worktree remove";
+    throw notExecuted(ErrorCode.ResourceExhausted, "all group ids for worktrees are in use", next);
+  }
+  unlessFailing(() => unlinkSync(join(homes, cloneLinkName(id))));
+  symlinkSync(path, join(homes, cloneLinkName(id)));
+  return id;
 }

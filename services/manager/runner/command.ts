@@ -50,7 +50,8 @@ export function prepareCommand(dir: string, launch: Launch, managerEnv: NodeJS.P
   };
   const [readable, mcpSocket] = [readableDirectory(dir, launch), agentSocketPath(dir, launch, "mcp")];
   for (const path of [readable, dirname(mcpSocket)]) mkdirSync(path, { recursive: true, mode: 0o700 });
-  const write = (name: string, text: string): string => replaceFile(join(readable, name), text, user);
+  const write = (name: string, text: string, isExecutable = false): string =>
+    replaceFile(join(readable, name), text, user, isExecutable ? 0o700 : 0o600);
   const servers = serverCommands(dir, launch, managerEnv);
   const named = Object.fromEntries(servers.map(({ name, command, args }) => [name, { command, args }]));
   const configured = configure?.({
@@ -72,7 +73,7 @@ export function prepareCommand(dir: string, launch: Launch, managerEnv: NodeJS.P
   const line = { file: found.file, args: [...args, ...presetArgs, ...options] };
   const command = {
     ...found,
-    ...(user === undefined ? line : inSharedWorkspace(launch.cwd, line)),
+    ...(user === undefined ? line : inSharedWorkspace(launch.cwd, line, user.gid)),
     mcp,
     servers,
     env: {
@@ -80,7 +81,9 @@ export function prepareCommand(dir: string, launch: Launch, managerEnv: NodeJS.P
       ...configured?.env,
       ...fixedDirectoryEnvironment(found.preset),
       COTAL_AGENT_NAME: access.name,
-      ...(driver === "program" ? { [ACCESS_VARIABLE]: join(dir, AgentFile.Access) } : { COTAL_MCP_SOCKET: mcpSocket }),
+      ...(driver === "program"
+        ? { [ACCESS_VARIABLE]: join(dir, user === undefined ? AgentFile.Access : AgentFile.ProgramAccess) }
+        : { COTAL_MCP_SOCKET: mcpSocket }),
       ...(driver === "terminal"
         ? { COTAL_MCP_CONFIG: write("mcp.json", JSON.stringify({ mcpServers: { cotal: mcp, ...named } })) }
         : {}),

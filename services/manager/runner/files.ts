@@ -17,6 +17,8 @@ export const AgentFile = {
   Crash: "runner.log",
   /** The details with which the agent connects to the space. */
   Access: "access.json",
+  /** A copy for an SDK program that has its own user. That user can change it, so the runner never reads it. */
+  ProgramAccess: "program-access.json",
   /** The state that lets the agent continue its turns after a restart (`turns/store.ts`). */
   Turns: "turns.json",
   /** Holds the results of workflow turns. */
@@ -64,17 +66,19 @@ export function prepareDirectories(dir: string, user: OsUser | undefined): void 
   if (user !== undefined) for (const path of [dir, socketDirectory(dir)]) chmodSync(path, 0o711);
 }
 
-/** Restricts a file to this process's user, and grants `groupMode` to the agent's group if it has one. */
-export function restrict(path: string, user: OsUser | undefined, groupMode: number): void {
-  if (user !== undefined) chownSync(path, -1, user.gid);
-  chmodSync(path, 0o600 | (user === undefined ? 0 : groupMode));
+/** Restricts a file to the agent's own user, or else to this process's. Other agents share the agent's group. */
+export function restrict(path: string, user: OsUser | undefined, mode: number): void {
+  chmodSync(path, mode);
+  if (user !== undefined) chownSync(path, user.uid, -1);
 }
 
-/** Replaces a private file atomically, and returns its path. `reader` may read it too. */
-export function replaceFile(path: string, text: string | Uint8Array, reader?: OsUser): string {
+/** Replaces a private file atomically, and returns its path. It belongs to `reader`, if that is given. */
+export function replaceFile(path: string, text: string | Uint8Array, reader?: OsUser, mode = 0o600): string {
   const temporary = `${path}.tmp`;
-  writeFileSync(temporary, text, { mode: 0o600 });
-  if (reader !== undefined) restrict(temporary, reader, 0o040);
+  // After a crash, it may belong to the reader already.
+  if (reader !== undefined) rmSync(temporary, { force: true });
+  writeFileSync(temporary, text, { mode });
+  if (reader !== undefined) restrict(temporary, reader, mode);
   renameSync(temporary, path);
   return path;
 }
@@ -92,5 +96,6 @@ export function readStatus(dir: string): RunnerStatus {
 }
 
 export function writeAccess(dir: string, access: AgentAccess, user?: OsUser): void {
-  replaceFile(join(dir, AgentFile.Access), JSON.stringify(access), user);
+  replaceFile(join(dir, AgentFile.Access), JSON.stringify(access));
+  if (user !== undefined) replaceFile(join(dir, AgentFile.ProgramAccess), JSON.stringify(access), user);
 }

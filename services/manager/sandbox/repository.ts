@@ -1,9 +1,10 @@
 /** What a sandbox may change of a Git repository. It reads Git's files itself, because running Git could run a hook. */
 import { closeSync, existsSync, mkdirSync, openSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
-import { tryListFolder, tryReadFile } from "../../../shared/core/files.ts";
+import { tryListFolder, tryReadFile, unlessFailing } from "../../../shared/core/files.ts";
 import { sandboxError } from "../../../shared/agents/sandbox/bubblewrap.ts";
 import { type Mount, isDirectory, mountsOf, realPath } from "../../../shared/agents/sandbox/mounts.ts";
+import { readAgentsTextFile } from "../../../shared/core/text-file.ts";
 
 /** `branch` is absent for a detached `HEAD`. */
 export type SandboxedCheckout = {
@@ -17,12 +18,16 @@ export type SandboxedCheckout = {
 const SHARED_ENTRIES = ["HEAD", "config", "hooks", "info", "modules", "packed-refs", "shallow", "git-crypt"];
 /** These tell Git where a worktree's settings are. */
 const POINTERS = ["commondir", "gitdir", "config.worktree"];
+const MAX_POINTER_BYTES = 8192;
 
 /** Git replaces a branch's file through a lock file beside it, so a sandbox must be able to write that directory. */
 export const hasOwnDirectory = (branch: string): boolean => branch.split("/").length > 2;
 
+const readPointer = (path: string): string | undefined =>
+  unlessFailing(() => readAgentsTextFile(path, MAX_POINTER_BYTES));
+
 export function ownGitDirectory(checkout: string): string {
-  const link = /^gitdir: (.*)/.exec(tryReadFile(join(checkout, ".git")) ?? "")?.[1];
+  const link = /^gitdir: (.*)/.exec(readPointer(join(checkout, ".git")) ?? "")?.[1];
   return realPath(resolve(checkout, link ?? ".git"));
 }
 
@@ -32,7 +37,7 @@ export const wrapperDirectory = (checkout: string): string => join(ownGitDirecto
 /** The directory with the objects, branches and settings that all worktrees share. */
 export function commonDirectory(checkout: string): string {
   const own = ownGitDirectory(checkout);
-  return realPath(resolve(own, tryReadFile(join(own, "commondir"))?.trim() ?? "."));
+  return realPath(resolve(own, readPointer(join(own, "commondir"))?.trim() ?? "."));
 }
 
 /** Creates an empty file, so that there is something to mount. It never follows a link. */

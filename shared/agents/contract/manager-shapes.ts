@@ -318,6 +318,8 @@ export const ManagerInfo = z.object({
   pushes: unlisted(z.literal(true)),
   /** The name of `COTAL_MANAGER_REPOSITORY`, such as `acme/shop`. Managers of earlier releases do not report it. */
   repository: unlisted(z.string()),
+  /** What weakens the isolation of its tasks, such as unexpected Git settings. Absent if there is no problem. */
+  isolationProblems: unlisted(z.array(z.object({ message: z.string(), next: z.string() }))),
   /** What is wrong with its repository or forge. Absent if there is no problem. */
   forgeProblems: unlisted(z.array(z.object({ message: z.string(), next: z.string() }))),
   /** Its volumes that are full, so that new tasks wait. Absent if none is. */

@@ -29,6 +29,8 @@ export function readText(root: string, path: string, maxBytes = MAX_MANIFEST_BYT
     const real = realpathSync.native(join(root, path));
     if (!isWithin(realpathSync.native(root), real) || !statSync(real).isFile()) return "";
     descriptor = openSync(real, constants.O_RDONLY | constants.O_NONBLOCK | constants.O_NOFOLLOW);
+    // A directory of the path may have been replaced by a link meanwhile. Linux tells which file was opened.
+    if ((tryRealPath(`/proc/self/fd/${descriptor}`) ?? real) !== real) return "";
     const stats = fstatSync(descriptor);
     if (!stats.isFile() || stats.size > maxBytes) return "";
     const buffer = Buffer.alloc(stats.size);

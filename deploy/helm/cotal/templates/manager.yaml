@@ -52,7 +52,7 @@ spec:
         # Unlike Docker volumes, these do not inherit their modes from the image.
         - name: directories
           image: {{ quote .Values.image }}
-          command: [sh, -ec, "install -d -m 711 /data/managed; install -d -m 777 /data/workspace; chmod 1777 /tmp"]
+          command: [sh, -ec, "install -d -m 711 /data/managed; mkdir -p -m 777 /data/workspace; chmod 1777 /tmp"]
           securityContext: {{- include "cotal.containerSecurity" list | nindent 12 }}
           resources: {{ toJson .Values.daemons.manager.resources }}
           volumeMounts: [{ name: data, mountPath: /data }, { name: tmp, mountPath: /tmp }]

@@ -134,7 +134,8 @@ async function testBase(context: Context, reuse: "any" | "unless-failed" | "none
     const { outputs, ...checked } = await testFiles(context, { only: [], watch: plan.watch });
     result = { v: 3, worktree: record.path, outputs, run: await confirmBase(confirmRequest(context, plan), checked) };
     forgetResult(data, own);
-    if (result.run.status !== "cannot-run") saveResult(data, paths.length === 0 ? shared : own, result);
+    const isUntouched = paths.length === 0 && record.hasHadAgent !== true;
+    if (result.run.status !== "cannot-run") saveResult(data, isUntouched ? shared : own, result);
   }
   const earlier = worktrees.recordAt(record.path).outputs ?? [];
   if (result.outputs.some((each) => !earlier.includes(each)))

@@ -26,6 +26,7 @@ import type { Landing, WorktreeRecord } from "../worktrees/records.ts";
 import { withTemporaryCheckout } from "../worktrees/temporary.ts";
 import type { Worktrees } from "../worktrees/worktrees.ts";
 import type { Job } from "../jobs.ts";
+import { importCommit } from "../isolation/transfer.ts";
 
 /** How often landing starts again because something else moved the target meanwhile. */
 const MAX_ATTEMPTS = 5;
@@ -194,6 +195,7 @@ async function rebaseAndCheck(
       return notLanded("conflict", `the change conflicts with newer commits of ${target}`, paths);
     }
     const rebased = await git.run(checkout.path, ["rev-parse", "HEAD"]);
+    await importCommit(tools, checkout, rebased, tip);
     if (await hasSameFiles(git, repository, tip, rebased))
       return notLanded("no-changes", `${target} already has these changes`);
     if (check === undefined) return { as: rebased };

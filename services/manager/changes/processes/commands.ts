@@ -24,7 +24,7 @@ const KEPT_JSON_BYTES = 100 * 1024;
 
 export type CommandOptions = Pick<
   ProcessRequest,
-  "input" | "variables" | "sandbox" | "signal" | "beforeStart" | "onOutput"
+  "input" | "worksOn" | "variables" | "sandbox" | "signal" | "beforeStart" | "onOutput"
 > & {
   readonly args?: readonly string[] | undefined;
   readonly timeoutMs?: number | undefined;

@@ -55,7 +55,7 @@ const SETTINGS = [
   "commit.gpgSign=false",
 ];
 /** A complete SHA-1 or SHA-256 id, which unlike a name such as `HEAD` always stands for the same files. */
-const OBJECT_ID = /^(?:[\da-f]{40}|[\da-f]{64})$/;
+export const OBJECT_ID = /^(?:[\da-f]{40}|[\da-f]{64})$/;
 const STATUS = ["status", "--porcelain=v2", "-z", "--no-renames", "--untracked-files=all"];
 const FALLBACK_IDENTITY = ["user.name=Cotal", "user.email=agent@cotal.invalid"];
 const QUOTED_CHARACTERS = 700;
@@ -75,7 +75,7 @@ const commitFacts = new LRUCache<string, string>({
   ttl: 1_800_000,
 });
 
-export type GitOptions = Pick<ProcessRequest, "inputFile" | "outputFile" | "onStdout" | "isReadOnly"> & {
+export type GitOptions = Pick<ProcessRequest, "inputFile" | "outputFile" | "onStdout" | "isReadOnly" | "worksOn"> & {
   /** Runs the repository's hooks. In a worktree, also use the wrappers of `../worktrees/hooks.ts`. */
   readonly hooks?: boolean;
   readonly settings?: readonly string[];
@@ -315,7 +315,7 @@ export class Git {
     options: GitOptions = {},
     label = file,
   ): Promise<string | undefined> {
-    const { input, inputFile, outputFile, onStdout, isReadOnly, signal } = options;
+    const { input, inputFile, outputFile, onStdout, isReadOnly, worksOn, signal } = options;
     const { variables = [], env: own, parameters, isQuery, next } = options;
     const folderAt = cwd.lastIndexOf(`/${OLD_WORKTREE_FOLDER}/`);
     const env = {
@@ -340,6 +340,7 @@ export class Git {
       outputFile,
       onStdout,
       isReadOnly,
+      worksOn,
       signal,
       ...limits,
     });

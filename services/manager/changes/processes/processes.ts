@@ -35,12 +35,15 @@ import { signalGroup } from "../../runner/drivers/child.ts";
 import { type CommandLine, inSharedWorkspace } from "../../runner/shared-workspace.ts";
 import { OutputTail } from "./output.ts";
 import type { SandboxLimits } from "../../../../shared/agents/sandbox/settings.ts";
+import { killListed } from "../../host/leftovers.ts";
+import { WORKSPACE_ID } from "../../host/user-ids.ts";
+import type { OsUser } from "../../runner/control/protocol.ts";
+import { cloneIdOf } from "../isolation/ownership.ts";
 
 /** A process that prints more than this is stopped. */
 export const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
 export const GIT_TIMEOUT_MS = 1_800_000;
 const GRACE_MS = 2000;
-const NOBODY = { uid: 65_534, gid: 65_534, home: "/" };
 
 /** Each script waits for a line from the manager on descriptor 3, and then runs its arguments. */
 const START_SCRIPTS = {
@@ -52,9 +55,11 @@ const Kind = z.enum(["git", "command"]);
 const ProcessFile = z.object({ kind: Kind, identity: ProcessIdentity });
 
 export type ProcessRequest = CommandLine & {
-  /** If agents have their own OS users, Git runs as `nobody`, and a command as a new user. */
+  /** If agents have their own OS users, Git runs as `nobody` or as its clone's user, and a command as a new user. */
   readonly kind: z.infer<typeof Kind>;
   readonly cwd: string;
+  /** The checkout whose rights it needs, if `cwd` is outside that. See `../isolation/clones.ts`. */
+  readonly worksOn?: string | undefined;
   readonly env: NodeJS.ProcessEnv;
   /** Added to `env` after the worktree's own variables. `PATH` has only the directories to put first. */
   readonly variables?: Readonly<Record<string, string>> | undefined;
@@ -92,7 +97,8 @@ export type ProcessResult = {
 export type RunProcess = (request: ProcessRequest) => Promise<ProcessResult>;
 
 type Context = { readonly users: AgentUsers | undefined; readonly closing: AbortSignal; readonly log: Log };
-type User = typeof NOBODY;
+
+const gitUser = (id = WORKSPACE_ID): OsUser => ({ uid: id, gid: id, home: "/" });
 
 export function processRunner(directory: string, { users, closing, log }: Context): RunProcess {
   mkdirSync(directory, { recursive: true, mode: 0o700 });
@@ -109,6 +115,21 @@ export function processRunner(directory: string, { users, closing, log }: Contex
         .catch(warn),
     ),
   );
+  /** The clone of each Git command that is running in one, by the command's file. */
+  const gitInClones = new Map<string, number>();
+  const userFor = ({ kind, cwd, worksOn = cwd, asManager }: ProcessRequest, file: string): OsUser | undefined => {
+    if (users === undefined || asManager === true) return undefined;
+    const cloneId = cloneIdOf(worksOn);
+    if (kind === "command") return users.acquire(file, cloneId);
+    if (cloneId !== undefined) gitInClones.set(file, cloneId);
+    return gitUser(cloneId);
+  };
+  /** A clone's Git commands share one user, so what their hooks and filters left running ends with the last of them. */
+  const endGitLeftovers = (file: string): void => {
+    const cloneId = gitInClones.get(file);
+    gitInClones.delete(file);
+    if (cloneId !== undefined && ![...gitInClones.values()].includes(cloneId)) killListed("uid", cloneId);
+  };
   return async (request) => {
     await recovered;
     const { kind, signal } = request;
@@ -116,7 +137,7 @@ export function processRunner(directory: string, { users, closing, log }: Contex
     const file = join(directory, randomUUID());
     writeFileSync(file, "", { mode: 0o600 });
     try {
-      const user = request.asManager === true ? undefined : users && (kind === "git" ? NOBODY : users.acquire(file));
+      const user = userFor(request, file);
       const signals = [...(signal === undefined ? [] : [signal]), ...(kind === "git" ? [] : [closing])];
       const result = await run(request, user, signals, (identity) => {
         // Truncating the empty file would make ext4 write it to the disk at once.
@@ -127,6 +148,7 @@ export function processRunner(directory: string, { users, closing, log }: Contex
       if (result.stopped === "aborted") signal?.throwIfAborted();
       return result;
     } finally {
+      endGitLeftovers(file);
       await forget(file).catch(warn);
     }
   };
@@ -141,13 +163,13 @@ async function endEarlier(file: string): Promise<void> {
 
 async function run(
   request: ProcessRequest,
-  user: User | undefined,
+  user: OsUser | undefined,
   signals: readonly AbortSignal[],
   beforeStart: (identity: ProcessIdentity) => void,
 ): Promise<ProcessResult> {
   const { kind, cwd, keepBytes } = request;
   const script = readScript(START_SCRIPTS[kind]);
-  const { file, args } = user === undefined ? request : inSharedWorkspace(cwd, request);
+  const { file, args } = user === undefined ? request : inSharedWorkspace(cwd, request, user.gid);
   const home = user && { HOME: user.home, TMPDIR: kind === "command" ? user.home : undefined };
   const input = request.inputFile === undefined ? "pipe" : openSync(request.inputFile, "r");
   // A new file, because an earlier process may have passed on its descriptor.

@@ -36,14 +36,17 @@ export type SetupOutcome = { readonly preparation: Preparation; readonly error?:
 
 export async function siteOf(tools: Tools, checkout: Copy, options: SiteOptions, base?: Variables): Promise<Site> {
   const { repository, path } = checkout;
-  const { signal, isPristine = false } = options;
+  const { signal } = options;
+  // Nothing that runs for a clone may leave it, so it neither fills nor uses the cache of other worktrees.
+  const isClone = tools.clones?.has(path) === true;
+  const isPristine = options.isPristine === true && !isClone;
   const directory = commandDirectory(tools, checkout);
   return {
     repository,
     path,
     directory,
     scratch: scratchOf(path),
-    cache: cacheOf(path),
+    cache: isClone ? join(scratchOf(path), "cache") : cacheOf(path),
     shell: shellEnvironment(workspaceEnvironment([]), checkout),
     isSandboxed: checkout.sandbox !== undefined,
     isPristine,
@@ -51,6 +54,8 @@ export async function siteOf(tools: Tools, checkout: Copy, options: SiteOptions,
     run: (command, { cwd = directory, variables, input, isUnconfined = false } = {}) =>
       tools.commands.run({ command: [...command], repeatable: true }, isUnconfined ? repository : cwd, {
         input,
+        // A task can write its index, and so make `cwd` lead out of its clone.
+        worksOn: path,
         signal,
         variables: { ...base, ...variables },
       }),

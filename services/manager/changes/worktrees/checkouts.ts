@@ -17,6 +17,7 @@ import type { Reservations } from "./resources/reservations.ts";
 import type { Teardowns } from "./resources/teardown.ts";
 import type { SpareFiles } from "./spare-files.ts";
 import type { Copy } from "../../sandbox/worktree.ts";
+import type { Clones } from "../isolation/clones.ts";
 
 export type Checkout = Pick<Worktree, "repository" | "path">;
 /** `workspace` is the manager's working directory, `data` its data directory, and `root` the directory for worktrees. */
@@ -31,6 +32,8 @@ export type Tools = {
   /** The temporary checkouts that exist now. */
   readonly copies: Set<Copy>;
   readonly spares: SpareFiles;
+  /** Set if agents have their own OS users. */
+  readonly clones: Clones | undefined;
   readonly reservations: Reservations;
   readonly teardowns: Teardowns;
 };
@@ -57,11 +60,20 @@ export function commandDirectory({ workspace }: Tools, { repository, path }: Che
   return subdirectory.split("/")[0] === ".." ? path : join(path, subdirectory);
 }
 
-/** `what` is the rest of the arguments of `git worktree add`. */
+/** What to check out. A branch with `start` is created there, and one that `isShared` never gets a clone of its own. */
+export type Head =
+  | { readonly commit: string }
+  | { readonly branch: string; readonly start?: string | undefined; readonly isShared?: boolean };
+
+function worktreeArguments(head: Head): string[] {
+  if ("commit" in head) return ["--detach", head.commit];
+  return head.start === undefined ? [head.branch] : ["--no-track", "-b", head.branch, head.start];
+}
+
 export async function addCheckout(
-  { git, spares }: Tools,
+  { git, spares, clones }: Tools,
   { repository, path }: Checkout,
-  what: string[],
+  head: Head,
 ): Promise<void> {
   const folder = dirname(path);
   // Git's user writes the file, because agents could replace a directory of the path with a link.
@@ -70,6 +82,13 @@ export async function addCheckout(
     const create = shellScript(script, folder, CHECKOUT_FILE, repository);
     await git.program(repository, create, { next: CHOOSE_ROOT }, "creating the directory for worktrees");
   }
+  if (clones !== undefined && ("commit" in head || head.isShared !== true)) {
+    if ("branch" in head && head.start !== undefined)
+      await withWorktreeList(() => git.run(repository, ["branch", "--no-track", head.branch, String(head.start)]));
+    await clones.create({ repository, path }, head);
+    return discardChanges(git, path);
+  }
+  const what = worktreeArguments(head);
   await withWorktreeList(() => git.run(repository, ["worktree", "add", "--quiet", "--no-checkout", path, ...what]));
   await adaptGitDirectory(git, { repository, path });
   await spares.moveInto({ repository, path });
@@ -141,7 +160,8 @@ export async function packObjects(git: Git, repository: string): Promise<void> {
 }
 
 /** Deletes the directory, whatever it contains. Of a large one, the unchanged files are kept for the next checkout. */
-export async function discardCheckout({ git, spares }: Tools, { repository, path }: Checkout): Promise<void> {
+export async function discardCheckout({ git, spares, clones }: Tools, { repository, path }: Checkout): Promise<void> {
+  await clones?.remove(path);
   await spares.keepFrom({ repository, path });
   const paths = [path, scratchOf(path)].filter((each) => existsSync(each));
   const remove = shellScript("services/manager/changes/worktrees/scripts/remove-directories.sh", ...paths);
@@ -157,9 +177,10 @@ type Submodule = { readonly name: string; readonly path: string };
 export async function listSubmodules(git: Git, checkout: string): Promise<Submodule[]> {
   if (!existsSync(join(checkout, ".gitmodules"))) return [];
   const entries = await git.config(checkout, "--file", ".gitmodules");
-  return entries.flatMap(({ section, subsection, name, value = "" }) =>
+  const declared = entries.flatMap(({ section, subsection, name, value = "" }) =>
     section === "submodule" && subsection !== undefined && name === "path" ? [{ name: subsection, path: value }] : [],
   );
+  return declared.filter(({ path }) => isWithin(checkout, join(checkout, path)));
 }
 
 /** Clones the submodules that are checked out in `source` from there, which needs no network and no credentials. */

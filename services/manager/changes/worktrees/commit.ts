@@ -110,7 +110,11 @@ export async function resetTo(
   await saveEdits(worktrees, record, [change.commit, record.start]);
   const saved = worktrees.records.save(record, { start: change.base, restoreTo: change.commit });
   await restoreCheckout(git, saved, change.commit);
-  worktrees.records.save(record, { restoreTo: undefined });
+  const reviewed = record.isForReview === true ? change.commit : undefined;
+  // The workspace takes nothing from the clone of a review, not even the position of its branch.
+  if (reviewed !== undefined && record.synced !== undefined)
+    await git.run(record.repository, ["update-ref", `refs/heads/${record.branch}`, reviewed]);
+  worktrees.records.save(record, { restoreTo: undefined, reviewed });
 }
 
 /**

@@ -30,6 +30,7 @@ import { readDestination, takeOverPullRequest } from "../forge/published.ts";
 import { newestOf } from "../forge/fetch.ts";
 import { type Signer, signCommits } from "../landing/signing.ts";
 import { testChange } from "../evidence/test-evidence.ts";
+import { importCommit, syncBranch } from "../isolation/transfer.ts";
 
 /** A list of paths must fit in the result of a goal, and in the arguments of a later step. */
 const MAX_PATHS = 1000;
@@ -84,7 +85,7 @@ export function diff(worktrees: Worktrees, { path }: WorktreeRecord, request: Di
       await readDestination(worktrees, record(), request.signal);
     const committed =
       record().isForReview === true
-        ? { base: record().start, commit: await branchTip(git, record()) }
+        ? { base: record().start, commit: await branchTip(worktrees, record()) }
         : await commitAll(worktrees, record, request);
     const described = await describe(worktrees, record(), committed);
     if (!wantsEvidence(request)) return described.change;
@@ -107,8 +108,11 @@ function wantsEvidence({ check, squash, rebase, reset, persona, via, review, fil
   return [check, squash, rebase, reset, persona, via, review, files].some((option) => option !== undefined);
 }
 
-const branchTip = (git: Git, { repository, branch }: WorktreeRecord): Promise<string> =>
-  git.run(repository, ["rev-parse", "--verify", `refs/heads/${branch}`]);
+/** The repository has the commit afterwards, even if the worktree is a clone. */
+async function branchTip(worktrees: Worktrees, { repository, path, branch }: WorktreeRecord): Promise<string> {
+  await syncBranch(worktrees, path);
+  return worktrees.tools.git.run(repository, ["rev-parse", "--verify", `refs/heads/${branch}`]);
+}
 
 const messageOf = ({ name }: WorktreeRecord, { message }: DiffRequest): string =>
   message ?? `Commit the work in ${name}`;
@@ -116,7 +120,8 @@ const messageOf = ({ name }: WorktreeRecord, { message }: DiffRequest): string =
 /** Finds where the unlanded work begins, and stages it. */
 async function stageAll(worktrees: Worktrees, record: WorktreeRecord): Promise<Start> {
   const { git } = worktrees.tools;
-  const [tip, merging] = await Promise.all([branchTip(git, record), mergeHeadOf(git, record.path)]);
+  const [tip, merging] = await Promise.all([branchTip(worktrees, record), mergeHeadOf(git, record.path)]);
+  if (merging !== undefined) await importCommit(worktrees.tools, record, merging, tip);
   const base = await baseOf(git, record, merging === undefined ? [tip] : [tip, merging]);
   await stageWork(worktrees, record, base);
   return { base };
@@ -132,7 +137,7 @@ async function rebaseWork(
   const { git } = worktrees.tools;
   const commitSoFar = async (): Promise<string> => {
     await commitStaged(git, record, { message: messageOf(record, request) });
-    return branchTip(git, record);
+    return branchTip(worktrees, record);
   };
   const isPublished = record.tracksRemote === true && record.published !== undefined;
   const pushed = isPublished
@@ -158,17 +163,23 @@ async function commitWork(
   if (request.squash === true) await commitAsOne(worktrees, record, start.base, options);
   else {
     const hasCommitted = await commitStaged(git, record, { ...options, hooks: true });
-    if (hasCommitted && record.sandbox === undefined) await signBranch(git, record, start.base, request);
+    if (hasCommitted && record.sandbox === undefined) await signBranch(worktrees, record, start.base, request);
   }
-  const commit = await branchTip(git, record);
+  const commit = await branchTip(worktrees, record);
   // What lands must be what was reviewed, and a sandbox cannot change a pack.
   if (record.sandbox !== undefined) await packObjects(git, record.repository);
   return { ...start, commit };
 }
 
-async function signBranch(git: Git, record: WorktreeRecord, base: string, request: DiffRequest): Promise<void> {
+async function signBranch(
+  worktrees: Worktrees,
+  record: WorktreeRecord,
+  base: string,
+  request: DiffRequest,
+): Promise<void> {
+  const { git } = worktrees.tools;
   const { repository, branch } = record;
-  const unsigned = await branchTip(git, record);
+  const unsigned = await branchTip(worktrees, record);
   // If signing fails, `land` tries again and reports why.
   const signed = await signCommits(git, { ...record, ...request }, base, unsigned).catch(() => unsigned);
   if (signed !== unsigned) await git.run(repository, ["update-ref", `refs/heads/${branch}`, signed, unsigned]);

@@ -46,7 +46,7 @@ export async function wrapHooks(git: Git, { repository, path }: Pick<Worktree, "
   const wrapper = readScript(`${SCRIPTS}/hook-wrapper.sh`);
   const write = shellScript(`${SCRIPTS}/wrap-hooks.sh`, directory, environment, config, wrapper, ...files);
   // A process that starts in the repository is outside the worktree's sandbox.
-  await git.program(repository, write, {}, "preparing the hooks");
+  await git.program(repository, write, { worksOn: path }, "preparing the hooks");
 }
 
 async function listHookFiles(git: Git, worktree: string): Promise<string[]> {

@@ -66,8 +66,8 @@ const Preparation = z
 export type Preparation = z.infer<typeof Preparation>;
 
 export const SandboxRecord = z.object({ hosts: z.array(z.string()).readonly().optional() });
-/** `hidden` are the files of the user's checkout that the sandbox hides. */
-export const UntrustedRecord = z.object({ hidden: z.array(z.string()) });
+/** `hidden` are the files of the user's checkout that the sandbox hides. `isAccepted` stands for `--trust`. */
+export const UntrustedRecord = z.object({ hidden: z.array(z.string()), isAccepted: z.literal(true).optional() });
 
 /** A field that must survive a move to another manager also belongs in `PortableRecord` of `../../assignments/rows.ts`. */
 export const WorktreeRecord = Worktree.extend({
@@ -116,6 +116,14 @@ export const WorktreeRecord = Worktree.extend({
   untrusted: UntrustedRecord.optional(),
   /** Set if it only shows existing commits to tests and a reviewer. Nothing is committed or saved there. */
   isForReview: z.literal(true).optional(),
+  /** The last of those commits. Its tests can move its branch. */
+  reviewed: z.string().optional(),
+  /** The commit that its reviewer's own checkout shows, once that is complete. See `../isolation/reviewer-copy.ts`. */
+  reviewerCopy: z.string().optional(),
+  /** Set if it is a clone: the commit that its branch last had both there and in the repository. */
+  synced: z.string().optional(),
+  /** Set once an agent has started in its clone. Other worktrees then reuse none of its test results. */
+  hasHadAgent: z.literal(true).optional(),
   /** Its id and its latest ports. It holds them only while it has a reservation. See `resources/reservations.ts`. */
   resources: Resources.optional(),
   /** Set from the start of a teardown, or a change of its ports, until the command `setup` has succeeded again. */

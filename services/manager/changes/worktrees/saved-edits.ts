@@ -11,9 +11,11 @@ import type { StatusEntry } from "../processes/git-output.ts";
 import { type Git, withWorktreeList } from "../processes/git.ts";
 import { extraFinder } from "./extra-files.ts";
 import type { WorktreeRecord, WorktreeRecords } from "./records.ts";
+import { importCommit } from "../isolation/transfer.ts";
+import type { Tools } from "./checkouts.ts";
 
 /** The part of `worktrees.ts` that this needs. */
-type Worktrees = { readonly tools: { readonly git: Git }; readonly records: WorktreeRecords };
+type Worktrees = { readonly tools: Tools; readonly records: WorktreeRecords };
 
 const SAVED_REF = "refs/cotal/saved";
 /** A larger file that Git does not track is taken for a build product. */
@@ -25,10 +27,11 @@ const MAX_UNREPORTED = 20;
  * Leaves the worktree's files, index and branch as they are.
  */
 export async function saveEdits(
-  { tools: { git }, records }: Worktrees,
+  { tools, records }: Worktrees,
   record: WorktreeRecord,
   expected: readonly string[] | "any-commit",
 ): Promise<void> {
+  const { git } = tools;
   const { path, repository, branch } = record;
   if (record.isForReview === true) return;
   const { head, entries } = await git.scan(path);
@@ -37,6 +40,7 @@ export async function saveEdits(
 
   const message = `Save the edits in ${branch}`;
   const commit = files.length === 0 ? head : await commitFiles(git, path, { parent: head, files, message });
+  await importCommit(tools, record, commit, record.start);
   const update = ["update-ref", "--create-reflog", "-m", message, SAVED_REF, commit];
   const settings = await git.identity(repository);
   await withWorktreeList(() => git.run(repository, update, { settings }));

@@ -42,7 +42,7 @@ export function sizeMeter(git: Git): MeasureSizes {
 
 async function diskUsage(git: Git, { repository, path }: WorktreeRecord): Promise<number> {
   const directories = [path, scratchOf(path)].filter((each) => existsSync(each));
-  const output = (await git.program(repository, ["du", "-s", "-k", "-c", ...directories])) ?? "";
+  const output = (await git.program(repository, ["du", "-s", "-k", "-c", ...directories], { worksOn: path })) ?? "";
   // The last line is such as "1234\ttotal".
   return Number.parseInt(output.slice(output.lastIndexOf("\n") + 1), 10) * 1024;
 }

@@ -36,7 +36,7 @@ export async function withTemporaryCheckout<T>(
   try {
     // An earlier release left the directory behind when it was interrupted.
     await discardCheckout(tools, checkout);
-    await addCheckout(tools, checkout, ["--detach", commit]);
+    await addCheckout(tools, checkout, { commit });
     return await task(checkout);
   } finally {
     copies.delete(checkout);

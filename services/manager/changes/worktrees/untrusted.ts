@@ -27,7 +27,7 @@ export async function confineUntrusted(
   { untrusted, isSandboxed }: Request,
 ): Promise<WorktreeRecord["untrusted"]> {
   if (untrusted === undefined) return undefined;
-  if (untrusted === "accepted") return { hidden: [] };
+  if (untrusted === "accepted") return { hidden: [], isAccepted: true };
   const refuse = (problem: string, next: string): Error =>
     notExecuted(ErrorCode.FailedPrecondition, `cannot run someone else's code: ${problem}`, next);
   if (!isSandboxed && !tools.remotes.settings.isolatesAgents)

@@ -30,6 +30,9 @@ import { setUpWorktree } from "./resources/set-up.ts";
 import { isDeepStrictEqual } from "node:util";
 import { type SandboxLimits, strictest } from "../../../../shared/agents/sandbox/settings.ts";
 import { hasOwnDirectory } from "../../sandbox/repository.ts";
+import { needsIsolation } from "../isolation/clones.ts";
+import { ensureReviewerCopy, removeReviewerCopy, reviewerCopyOf } from "../isolation/reviewer-copy.ts";
+import { refreshRefs, syncBranch } from "../isolation/transfer.ts";
 
 /** Whom a new worktree belongs to. */
 export type Creator = Pick<WorktreeRecord, "owner" | "run" | "sandbox" | "shell" | "target" | "tracksRemote"> &
@@ -160,7 +163,9 @@ export class Worktrees {
   async ensure(worktree: Worktree, { caller, args }: SpawnGoal, sandbox?: SandboxLimits): Promise<void> {
     const creator = { owner: caller.principal.owner, run: args.run, sandbox, shell: this.tools.shellOf(args.persona) };
     await this.exclusively(worktree.path, async () => {
-      await this.#ensure(worktree, creator);
+      const record = await this.#ensure(worktree, creator);
+      if (reviewerCopyOf(record) !== undefined) return ensureReviewerCopy(this, record);
+      if (record.synced !== undefined) this.records.save(record, { hasHadAgent: true });
       // The agent may commit too.
       await wrapHooks(this.tools.git, worktree);
     });
@@ -202,8 +207,36 @@ export class Worktrees {
     }
   }
 
+  /** Gives the repository the commits of a worktree that is a clone. After a failure, the next step tries again. */
+  async trySyncBranch({ path, synced }: WorktreeRecord): Promise<void> {
+    if (synced !== undefined) await this.exclusively(path, () => this.#trySync(path));
+  }
+
+  /** Returns whether it succeeded. */
+  async #trySync(path: string): Promise<boolean> {
+    try {
+      await syncBranch(this, path);
+      return true;
+    } catch (err) {
+      this.#log.warn("Could not copy a worktree's commits to the workspace", { path, err });
+      return false;
+    }
+  }
+
+  /** Turns a task's worktree from an earlier release into a clone, where agents have their own users. */
+  async #isolate(path: string): Promise<void> {
+    const { git, clones } = this.tools;
+    const record = this.records.get(path);
+    if (clones === undefined || record === undefined || !needsIsolation(record)) return;
+    if (!["checked-out", "ready"].includes(record.state) || !existsSync(path)) return;
+    if (record.synced !== undefined && clones.has(path)) return;
+    await clones.convert(record);
+    this.records.save(record, { synced: record.synced ?? (await git.tipOf(record.repository, record.branch)) });
+  }
+
   /** After an interruption, a person may have edited the files before they are restored. */
   async #restore(path: string, isInterrupted = true): Promise<void> {
+    await this.#isolate(path);
     const record = this.records.get(path);
     if (record?.restoreTo === undefined) return;
     const { git } = this.tools;
@@ -229,11 +262,14 @@ export class Worktrees {
       if (this.isInUse(path)) return void this.#releaseLater.add(path);
       this.#releaseLater.delete(path);
       await this.#restore(path);
+      const isSynced = await this.#trySync(path);
       const record = this.records.get(path);
       const hasLanded = record?.landed !== undefined && record.landed.commit === (await git.tipOf(repository, branch));
       // This comes first, because what the teardown writes is not work.
       const isKept =
-        record?.state !== "disposable" && existsSync(path) && (await this.#mayHaveWork(record ?? worktree, hasLanded));
+        record?.state !== "disposable" &&
+        existsSync(path) &&
+        (!isSynced || (await this.#mayHaveWork(record ?? worktree, hasLanded)));
       if (!(await teardowns.runBriefly(path))) return void this.#releaseLater.add(path);
       if (isKept) return;
       // An agent of an earlier release has a worktree without a record.
@@ -282,6 +318,7 @@ export class Worktrees {
     return this.exclusively(path, async () => {
       assertUnused();
       await this.tools.teardowns.require(path);
+      await this.#trySync(path);
       const commit = await this.tools.git.tipOf(repository, branch);
       await this.tools.spares.removeFor(record);
       await this.#delete(record, true);
@@ -290,14 +327,15 @@ export class Worktrees {
   }
 
   /** Deletes the directory, and keeps the branch. Call it within `exclusively`, once all the work is committed. */
-  removeDirectory(record: WorktreeRecord): Promise<void> {
-    return this.#delete(record, false);
+  async removeDirectory(record: WorktreeRecord): Promise<void> {
+    await syncBranch(this, record.path);
+    await this.#delete(record, false);
   }
 
   /** Finishes the removals that a restart interrupted, and forgets worktrees that were deleted long ago. */
   async recover(): Promise<void> {
     for (const record of this.records.all()) {
-      if (record.restoreTo !== undefined) {
+      if (record.restoreTo !== undefined || this.tools.clones !== undefined) {
         await this.exclusively(record.path, () => this.#restore(record.path)).catch((err: unknown) =>
           this.#log.warn("Could not restore a worktree", { path: record.path, err }),
         );
@@ -334,6 +372,10 @@ export class Worktrees {
       record = this.records.save(record, { sandbox });
     if (record === undefined || !["checked-out", "ready"].includes(record.state) || !isCheckedOut(worktree))
       record = await this.#create(worktree, { ...creator, sandbox }, record);
+    // `#create` may have found a linked worktree in its place.
+    await this.#isolate(record.path);
+    await this.#trySync(record.path);
+    await refreshRefs(this.tools, record);
     return setUpWorktree(this, record, (reserved) => this.#prepare(reserved, signal), signal);
   }
 
@@ -376,8 +418,10 @@ export class Worktrees {
     }
     this.records.save(record, { ...fields, state: "disposable" });
     await discardCheckout(this.tools, worktree);
-    await addCheckout(this.tools, worktree, tip === undefined ? ["--no-track", "-b", branch, start] : [branch]);
-    return this.records.save(record, { state: "checked-out" });
+    const isShared = !needsIsolation(this.recordAt(path));
+    await addCheckout(this.tools, worktree, { branch, start: tip === undefined ? start : undefined, isShared });
+    const synced = this.tools.clones?.has(path) === true ? (tip ?? start) : undefined;
+    return this.records.save(record, { state: "checked-out", synced });
   }
 
   /** `tip` is the last commit of the worktree's branch, if that exists already. */
@@ -408,6 +452,7 @@ export class Worktrees {
     const { git } = this.tools;
     const { repository, branch } = record;
     this.records.save(record, { state: "disposable", restoreTo: undefined });
+    await removeReviewerCopy(this.tools, record);
     await discardCheckout(this.tools, record);
     const hasBranch = (await git.tipOf(repository, branch)) !== undefined;
     if (hasBranch && withBranch) await withWorktreeList(() => git.run(repository, ["branch", "--quiet", "-D", branch]));

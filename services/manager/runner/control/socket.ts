@@ -31,7 +31,7 @@ export const fromFailure = ({ code, message, next }: Failure): CotalError => not
 export async function listen(path: string, user: OsUser | undefined, accept: (socket: Socket) => void): Promise<void> {
   const server = createServer((socket) => accept(socket.on("error", () => socket.destroy())));
   server.listen(path);
-  restrict(path, user, 0o060);
+  restrict(path, user, 0o600);
   await once(server, "listening");
 }
 

@@ -6,10 +6,10 @@
  * - It asks for a title in a second conversation, which has a peer's text and the user's own mode and MCP servers.
  * - It saves an API key as the user's login.
  */
-import { chmodSync, existsSync, readdirSync, realpathSync, statSync } from "node:fs";
+import { existsSync, readdirSync, realpathSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
-import { readTextFile } from "../../../core/text-file.ts";
+import { readAgentsTextFile } from "../../../core/text-file.ts";
 import { nodeProgram } from "../../../core/node-program.ts";
 import { configPath } from "../environment.ts";
 import { readScript } from "../../../core/scripts.ts";
@@ -65,7 +65,7 @@ function ruleWarnings({ persona, env }: AgentSetup): string[] {
   const directory = inCodexHome(env, "rules");
   if (!mustAsk(persona) || !existsSync(directory)) return [];
   return readdirSync(directory)
-    .filter((name) => name.endsWith(".rules") && allowsCommands(readTextFile(join(directory, name))))
+    .filter((name) => name.endsWith(".rules") && allowsCommands(readAgentsTextFile(join(directory, name))))
     .map((name) => `it runs the commands that ${join(directory, name)} allows without asking`);
 }
 
@@ -104,10 +104,7 @@ function proxyEnvironment(context: PresetContext): Environment {
     isSandboxed: sandboxOf(persona) !== undefined,
     hasQuestionTool: persona.questionTool === true,
   };
-  const launcher = write("codex", readScript("shared/agents/programs/presets/scripts/codex.sh"));
-  // Whoever may read it may run it.
-  const { mode } = statSync(launcher);
-  chmodSync(launcher, mode | ((mode & 0o440) >> 2));
+  const launcher = write("codex", readScript("shared/agents/programs/presets/scripts/codex.sh"), true);
   return {
     CODEX_PATH: launcher,
     COTAL_CODEX_NODE: nodeProgram(),

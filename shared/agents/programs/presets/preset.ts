@@ -3,7 +3,7 @@ import { existsSync, readdirSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import stripJsonComments from "strip-json-comments";
 import type { Persona } from "../../files/persona.ts";
-import { readTextFile } from "../../../core/text-file.ts";
+import { readAgentsTextFile } from "../../../core/text-file.ts";
 import { type CotalError, ErrorCode, notExecuted } from "../../../core/contract/errors.ts";
 import { isObject, parseJson } from "../../../core/contract/json.ts";
 
@@ -48,7 +48,7 @@ export type PresetContext = AgentSetup & {
   /** Cotal's own instructions for the agent, followed by the persona's. */
   readonly instructions: string;
   /** Writes a file that the agent can read, and returns its path. */
-  readonly write: (name: string, text: string) => string;
+  readonly write: (name: string, text: string, isExecutable?: boolean) => string;
   /** The executable that will be started. */
   readonly file: string;
   /** See `Launch.build`. */
@@ -112,7 +112,7 @@ export function projectDirectories(cwd: string): string[] {
 /** Reads a vendor's JSON settings, which may have comments. A missing file is empty, and an invalid one undefined. */
 export function readVendorSettings(path: string): Record<string, unknown> | undefined {
   if (!existsSync(path)) return {};
-  const text = stripJsonComments(readTextFile(path, MAX_SETTINGS_BYTES), { trailingCommas: true });
+  const text = stripJsonComments(readAgentsTextFile(path, MAX_SETTINGS_BYTES), { trailingCommas: true });
   const value = text.trim() === "" ? {} : parseJson(text);
   return isObject(value) ? value : undefined;
 }

@@ -78,7 +78,7 @@ async function runInNewCheckout(tools: Tools, deleted: Checkout, command: TeamCo
   // An interrupted attempt leaves the directory behind.
   await discardCheckout(tools, checkout);
   try {
-    await addCheckout(tools, checkout, ["--detach", "HEAD"]);
+    await addCheckout(tools, checkout, { commit: await tools.git.run(repository, ["rev-parse", "HEAD"]) });
     return await runIn(tools, checkout, command);
   } finally {
     await discardCheckout(tools, checkout);

@@ -1,0 +1,43 @@
+/**
+ * Prints the nftables rules that keep tasks from reaching Prometheus and other managers under Compose. Those share a network
+ * with the manager, and so may an operator's own services, such as a database for tests.
+ *
+ * Containers' addresses change, so the rules name none. Prometheus and metrics are recognised by their ports. A task's other
+ * packets to that network get a mark in their IP header, and every manager refuses packets with this mark.
+ */
+import { networkInterfaces } from "node:os";
+import { CLONE_IDS, TASK_UIDS } from "../../services/manager/host/user-ids.ts";
+
+const PROMETHEUS_PORT = 9090;
+const METRICS_PORT = 9464;
+/** A DSCP value that RFC 2474 leaves for local use. */
+const MARK = 3;
+
+const networkRules = Object.values(networkInterfaces())
+  .flatMap((addresses = []) => addresses.filter(({ internal }) => !internal))
+  .flatMap(({ family, cidr }) => {
+    const protocol = family === "IPv4" ? "ip" : "ip6";
+    return [
+      `${protocol} daddr ${cidr} tcp dport { ${PROMETHEUS_PORT}, ${METRICS_PORT} } reject with tcp reset`,
+      `${protocol} daddr ${cidr} ${protocol} dscp set ${MARK}`,
+    ];
+  });
+
+process.stdout.write(`table inet cotal {
+  chain tasks {
+    oif lo tcp dport ${METRICS_PORT} reject with tcp reset
+    oif lo accept
+    ${networkRules.join("\n    ")}
+  }
+  chain output {
+    type filter hook output priority 0
+    meta skuid ${TASK_UIDS.first}-${CLONE_IDS.last} jump tasks
+  }
+  chain input {
+    type filter hook input priority 0
+    ct state established,related accept
+    ip dscp ${MARK} reject
+    ip6 dscp ${MARK} reject
+  }
+}
+`);

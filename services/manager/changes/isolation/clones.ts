@@ -1,0 +1,141 @@
+/**
+ * Where agents have their own users, a task's worktree is a clone that only this task can enter. It borrows the workspace's
+ * objects, which it can only read.
+ *
+ * Invariants
+ * 1. Every process in a clone has the clone's group and no other. That includes Cotal's Git, because the task chooses the
+ *    programs that Git runs there. See `../processes/processes.ts`.
+ * 2. Only commits leave a clone. See `transfer.ts`.
+ */
+import { existsSync, lstatSync, mkdirSync, rmSync } from "node:fs";
+import { dirname, join, resolve } from "node:path";
+import { realPath } from "../../../../shared/agents/sandbox/mounts.ts";
+import { readText } from "../../../../shared/changes/setup/files.ts";
+import { scratchOf } from "../../../../shared/changes/worktrees/folder.ts";
+import { tryListFolder } from "../../../../shared/core/files.ts";
+import { shellScript } from "../../../../shared/core/scripts.ts";
+import { removeTree } from "../../host/leftovers.ts";
+import type { AgentUsers } from "../../host/users.ts";
+import { commonDirectory } from "../../sandbox/repository.ts";
+import { type Git, gitProgram, withWorktreeList } from "../processes/git.ts";
+import type { Worktree, WorktreeRecord } from "../worktrees/records.ts";
+import { cloneIdOf, closeToTasks, createSharedFolder, giveToClone, restrictToClone } from "./ownership.ts";
+import type { Problem } from "../forge/remotes.ts";
+import { workspaceInspector } from "./inspect.ts";
+
+const SCRIPTS = "services/manager/changes/isolation/scripts";
+const NO_FIREWALL: Problem = {
+  message: "its firewall rules could not be loaded, so tasks can reach Prometheus and other managers",
+  next: "read the start of its log; it needs the capability NET_ADMIN and a kernel with nftables",
+};
+
+type Checkout = Pick<Worktree, "repository" | "path">;
+type Settings = {
+  readonly users: AgentUsers;
+  readonly workspace: string;
+  readonly data: string;
+  readonly root: string;
+  readonly acceptedGitSettings?: string | undefined;
+};
+
+/** False for the worktree of a person's own agent, which may also write the workspace. */
+export const needsIsolation = ({ run, untrusted, isForReview }: WorktreeRecord): boolean =>
+  (run ?? untrusted ?? isForReview) !== undefined;
+
+export class Clones {
+  /** A private directory for the files that are on their way out of a clone. */
+  readonly transfers: string;
+  readonly #inspect: () => Promise<Problem[]>;
+  readonly #git: Git;
+  readonly #settings: Settings;
+  #isRootClosed = false;
+
+  constructor(git: Git, settings: Settings) {
+    this.#git = git;
+    this.#settings = settings;
+    this.#inspect = workspaceInspector(git, settings);
+    this.transfers = join(settings.data, "clone-transfers");
+    rmSync(this.transfers, { recursive: true, force: true });
+    mkdirSync(this.transfers, { mode: 0o700 });
+    createSharedFolder(settings.root);
+  }
+
+  /** Returns what `cotal doctor` reports. The variable comes from the container's `start-manager.sh`. */
+  async problems(): Promise<Problem[]> {
+    return [...(await this.#inspect()), ...(process.env["TASK_FIREWALL_FAILED"] === undefined ? [] : [NO_FIREWALL])];
+  }
+
+  has(path: string): boolean {
+    return cloneIdOf(path) !== undefined;
+  }
+
+  /** Creates a clone without files. Its `HEAD` is one of the repository's branches, or else a commit. */
+  async create(checkout: Checkout, head: { readonly branch: string } | { readonly commit: string }): Promise<void> {
+    const { path } = checkout;
+    await this.#protectSurroundings(checkout);
+    // Not recursive, so that it fails if an agent has taken the name.
+    for (const directory of [path, scratchOf(path)]) mkdirSync(directory, { mode: 0o700 });
+    this.#restrict(path);
+    await this.#init(checkout, join(path, ".git"));
+    if ("branch" in head) await this.#git.run(path, ["symbolic-ref", "HEAD", `refs/heads/${head.branch}`]);
+    else await this.#git.run(path, ["update-ref", "--no-deref", "HEAD", head.commit]);
+  }
+
+  /** Turns a linked worktree of an earlier release into a clone, with all its uncommitted work. Safe to repeat. */
+  async convert(checkout: Checkout): Promise<void> {
+    const { repository, path } = checkout;
+    await this.#protectSurroundings(checkout);
+    mkdirSync(scratchOf(path), { recursive: true });
+    const id = this.#restrict(path);
+    for (const directory of [path, scratchOf(path)]) await giveToClone(directory, id);
+
+    const old = linkedGitDirectory(checkout);
+    if (old === undefined) return;
+    if (lstatSync(join(path, ".git"), { throwIfNoEntry: false })?.isDirectory() !== true) {
+      const replacement = join(scratchOf(path), "new.git");
+      await this.#init(checkout, replacement);
+      const convert = shellScript(`${SCRIPTS}/convert-worktree.sh`, gitProgram(), old, replacement, path);
+      await this.#git.program("/", convert, { worksOn: path }, `converting ${path}`);
+    }
+    await withWorktreeList(() => this.#git.program(repository, ["rm", "-rf", "--", old]));
+  }
+
+  /** Deletes a clone, or what an interrupted `create` left. Does nothing to a linked worktree. */
+  async remove(path: string): Promise<void> {
+    const directories = [scratchOf(path), path].filter(belongsToRoot);
+    const id = cloneIdOf(path);
+    if (id !== undefined) return this.#settings.users.releaseCloneId(id, directories);
+    for (const directory of directories) await removeTree(directory);
+  }
+
+  async #protectSurroundings({ repository, path }: Checkout): Promise<void> {
+    const { workspace, root } = this.#settings;
+    for (const folder of [dirname(path), dirname(scratchOf(path))]) createSharedFolder(folder);
+    // An operator may add files to the workspace at any time. Only an earlier release left worktrees open.
+    const directories = new Set([realPath(workspace), repository, ...(this.#isRootClosed ? [] : [root])]);
+    for (const directory of directories) await closeToTasks(directory);
+    this.#isRootClosed = true;
+  }
+
+  #restrict(path: string): number {
+    const id = cloneIdOf(path) ?? this.#settings.users.acquireCloneId(path);
+    for (const directory of [path, scratchOf(path)]) restrictToClone(directory, id);
+    return id;
+  }
+
+  async #init({ repository, path }: Checkout, gitDirectory: string): Promise<void> {
+    const init = shellScript(`${SCRIPTS}/init-clone.sh`, gitProgram(), commonDirectory(repository), gitDirectory);
+    await this.#git.program("/", init, { worksOn: path }, `cloning into ${path}`);
+  }
+}
+
+const belongsToRoot = (path: string): boolean =>
+  existsSync(path) && realPath(path) === path && lstatSync(path).uid === 0;
+
+/** Finds a linked worktree's Git directory from the repository's side, which an interrupted conversion leaves intact. */
+function linkedGitDirectory({ repository, path }: Checkout): string | undefined {
+  const folder = join(commonDirectory(repository), "worktrees");
+  return tryListFolder(folder)
+    .map((name) => join(folder, name))
+    .find((directory) => resolve(directory, readText(directory, "gitdir").trim()) === join(path, ".git"));
+}
