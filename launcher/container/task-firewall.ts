@@ -10,6 +10,9 @@ import { CLONE_IDS, TASK_UIDS } from "../../services/manager/host/user-ids.ts";
 
 const PROMETHEUS_PORT = 9090;
 const METRICS_PORT = 9464;
+/** On several machines, each publishes its daemons' metrics on its private address. */
+const PUBLISHED_METRICS_PORTS = "19464-19999";
+const PRIVATE_NETWORKS = "10.0.0.0/8, 100.64.0.0/10, 172.16.0.0/12, 192.168.0.0/16";
 /** A DSCP value that RFC 2474 leaves for local use. */
 const MARK = 3;
 
@@ -27,6 +30,7 @@ process.stdout.write(`table inet cotal {
   chain tasks {
     oif lo tcp dport ${METRICS_PORT} reject with tcp reset
     oif lo accept
+    ip daddr { ${PRIVATE_NETWORKS} } tcp dport ${PUBLISHED_METRICS_PORTS} reject with tcp reset
     ${networkRules.join("\n    ")}
   }
   chain output {

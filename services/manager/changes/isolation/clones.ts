@@ -17,7 +17,7 @@ import { shellScript } from "../../../../shared/core/scripts.ts";
 import { removeTree } from "../../host/leftovers.ts";
 import type { AgentUsers } from "../../host/users.ts";
 import { commonDirectory } from "../../sandbox/repository.ts";
-import { type Git, gitProgram, withWorktreeList } from "../processes/git.ts";
+import { type Git, gitProgram, unlessGitFails, withWorktreeList } from "../processes/git.ts";
 import type { Worktree, WorktreeRecord } from "../worktrees/records.ts";
 import { cloneIdOf, closeToTasks, createSharedFolder, giveToClone, restrictToClone } from "./ownership.ts";
 import type { Problem } from "../forge/remotes.ts";
@@ -79,6 +79,17 @@ export class Clones {
     await this.#init(checkout, join(path, ".git"));
     if ("branch" in head) await this.#git.run(path, ["symbolic-ref", "HEAD", `refs/heads/${head.branch}`]);
     else await this.#git.run(path, ["update-ref", "--no-deref", "HEAD", head.commit]);
+  }
+
+  /** Updates a clone's copies of the workspace's hooks and other branches, which its agents may merge or compare with. */
+  async refresh({ repository, path, branch }: Worktree): Promise<void> {
+    if (!this.has(path)) return;
+    const copyHooks = shellScript(`${SCRIPTS}/copy-hooks.sh`, join(commonDirectory(repository), "hooks"));
+    await this.#git.program(path, copyHooks, {}, "copying the hooks");
+    const refs = ["+refs/heads/*:refs/heads/*", "+refs/remotes/*:refs/remotes/*", `^refs/heads/${branch}`];
+    const fetch = ["fetch", "--quiet", "--no-write-fetch-head", "--no-recurse-submodules", repository, ...refs];
+    // Git refuses if an agent has checked out one of them. Cotal itself names only commits in a clone.
+    await this.#git.run(path, fetch).catch(unlessGitFails);
   }
 
   /** Turns a linked worktree of an earlier release into a clone, with all its uncommitted work. Safe to repeat. */

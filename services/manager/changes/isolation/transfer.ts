@@ -12,7 +12,7 @@ import { existsSync, rmSync } from "node:fs";
 import { basename, join } from "node:path";
 import { commonDirectory } from "../../sandbox/repository.ts";
 import { splitFields } from "../processes/git-output.ts";
-import { type Git, GitError, OBJECT_ID, unlessGitFails } from "../processes/git.ts";
+import { type Git, GitError, OBJECT_ID } from "../processes/git.ts";
 import type { Checkout, Tools } from "../worktrees/checkouts.ts";
 import type { WorktreeRecord, WorktreeRecords } from "../worktrees/records.ts";
 
@@ -81,13 +81,4 @@ async function followWorkspace(git: Git, { path, branch, synced = "" }: Worktree
     await git.run(path, ["update-index", "-q", "--refresh"], { isQuery: true });
     await git.run(path, ["reset", "--quiet", "--keep", commit], { next });
   } else await git.run(path, ["merge", "--quiet", "--no-edit", commit], { next, settings: await git.identity(path) });
-}
-
-/** Updates a clone's copies of the other branches, so that its agents and tests can merge them or compare with them. */
-export async function refreshRefs({ git }: Tools, { repository, path, branch, synced }: WorktreeRecord): Promise<void> {
-  if (synced === undefined) return;
-  const refs = ["+refs/heads/*:refs/heads/*", "+refs/remotes/*:refs/remotes/*", `^refs/heads/${branch}`];
-  const fetch = ["fetch", "--quiet", "--no-write-fetch-head", "--no-recurse-submodules", repository, ...refs];
-  // Git refuses if an agent has checked out one of them. Cotal itself names only commits in a clone.
-  await git.run(path, fetch).catch(unlessGitFails);
 }

@@ -17,7 +17,7 @@ import { digestHex, digestOf } from "../../../../shared/core/contract/canonical.
 import { badRequest } from "../../../../shared/core/contract/errors.ts";
 import type { Tools } from "../worktrees/checkouts.ts";
 import { fitPaths } from "../worktrees/diff.ts";
-import { type Git, GitError, withWorktreeList } from "../processes/git.ts";
+import { type Git, GitError, unlessGitFails, withWorktreeList } from "../processes/git.ts";
 import { checkRebased } from "./check-rebased.ts";
 import { signCommits } from "./signing.ts";
 import { openPullRequest } from "../forge/pull-request.ts";
@@ -88,6 +88,8 @@ export async function land(worktrees: Worktrees, record: WorktreeRecord, request
   }
   const result = await oneAtATime(`${repository}\0${target}`, () => landOn(worktrees, { ...record, target }, request));
   if (result.landed) await worktrees.tryRelease(record);
+  // Its agent may now be asked to merge the target.
+  else await worktrees.tools.clones?.refresh(record).catch(unlessGitFails);
   return result;
 }
 

@@ -32,7 +32,7 @@ import { type SandboxLimits, strictest } from "../../../../shared/agents/sandbox
 import { hasOwnDirectory } from "../../sandbox/repository.ts";
 import { needsIsolation } from "../isolation/clones.ts";
 import { ensureReviewerCopy, removeReviewerCopy, reviewerCopyOf } from "../isolation/reviewer-copy.ts";
-import { refreshRefs, syncBranch } from "../isolation/transfer.ts";
+import { syncBranch } from "../isolation/transfer.ts";
 
 /** Whom a new worktree belongs to. */
 export type Creator = Pick<WorktreeRecord, "owner" | "run" | "sandbox" | "shell" | "target" | "tracksRemote"> &
@@ -375,7 +375,7 @@ export class Worktrees {
     // `#create` may have found a linked worktree in its place.
     await this.#isolate(record.path);
     await this.#trySync(record.path);
-    await refreshRefs(this.tools, record);
+    await this.tools.clones?.refresh(record);
     return setUpWorktree(this, record, (reserved) => this.#prepare(reserved, signal), signal);
   }
 

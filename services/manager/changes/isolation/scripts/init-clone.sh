@@ -1,6 +1,5 @@
 # Usage: init-clone.sh GIT SHARED NEW
-# Creates the Git directory NEW. It borrows the objects and settings of the Git directory SHARED, and has copies of its refs
-# and hooks.
+# Creates the Git directory NEW. It borrows the objects and settings of the Git directory SHARED, and has copies of its refs.
 set -e
 git=$1 shared=$2 new=$3
 
@@ -11,7 +10,7 @@ echo "$shared/objects" > "$new/objects/info/alternates"
 "$git" --git-dir="$shared" for-each-ref --format='%(objectname) %(refname)' refs/heads refs/remotes refs/tags > "$new/packed-refs"
 
 mkdir -p "$new/info" "$new/hooks"
-for name in hooks/. shallow info/exclude info/attributes; do
+for name in shallow info/exclude info/attributes; do
   [ ! -e "$shared/$name" ] || cp -R "$shared/$name" "$new/$name"
 done
 [ ! -e "$shared/git-crypt" ] || ln -s "$shared/git-crypt" "$new/git-crypt"
