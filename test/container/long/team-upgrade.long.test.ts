@@ -1,28 +1,16 @@
 /** Upgrades a deployment that the team guide of 0.4.0 made, with the command of docs/operations/upgrade.md. */
-import { appendFileSync, cpSync, readFileSync, readdirSync, rmSync } from "node:fs";
+import { appendFileSync, readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { FOURTH_RELEASE, extractRelease, hasRelease } from "../../compat/release.ts";
 import { freePort } from "../../support/broker/nats-server.ts";
 import { writeFiles } from "../../support/changes/repository.ts";
 import { stopAllProcesses } from "../../support/programs/cli.ts";
-import { blockWith, checkout } from "../../support/programs/documented.ts";
+import { blockWith } from "../../support/programs/documented.ts";
 import { composeProject } from "../support/compose.ts";
 import { PATIENT, personAt, repositoryOf, startForge, startReceiver, writeScriptedPersonas } from "../support/team.ts";
+import { updateCheckout } from "../support/update-checkout.ts";
 
-const SOURCE_FOLDERS = ["cli", "console", "exports", "launcher", "services", "shared"];
-
-/** Does what `git pull` does: the deployment's own files stay. */
-function updateCheckout(root: string): void {
-  const current = checkout();
-  for (const name of [...SOURCE_FOLDERS, "node_modules"]) rmSync(join(root, name), { recursive: true });
-  cpSync(current.root, root, {
-    recursive: true,
-    verbatimSymlinks: true,
-    filter: (path) => !path.includes("/deploy/helm"),
-  });
-  current.remove();
-}
 
 test(
   "a task that follows its pull request finishes after deploy/upgrade",

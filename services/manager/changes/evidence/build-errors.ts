@@ -28,7 +28,7 @@ const BUILD_ERRORS = [
 const NAME_ERRORS = [
   // JavaScript, such as `TypeError: sum.add is not a function`, but not `parse(...).map is not a function`
   /\bSyntaxError: /,
-  /(?:ReferenceError: |error: ')[\w$]+ is not defined\b/,
+  /(?:ReferenceError(?: \[Error\])?: |error: ')[\w$]+ is not defined\b/,
   /(?:TypeError: |error: ')(?:\(0 ?, )?[\w$.]+\)? is not a (?:function|constructor)\b/,
   // Python, Ruby and PHP
   /\b(?:NameError|ImportError|ModuleNotFoundError|IndentationError): |AttributeError: module '/,

@@ -1,0 +1,18 @@
+/** Brings an extracted release up to this checkout. */
+import { cpSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { checkout } from "../../support/programs/documented.ts";
+
+const SOURCE_FOLDERS = ["cli", "console", "exports", "launcher", "services", "shared"];
+
+/** Does what `git pull` does: the deployment's own files stay. */
+export function updateCheckout(root: string): void {
+  const current = checkout();
+  for (const name of [...SOURCE_FOLDERS, "node_modules"]) rmSync(join(root, name), { recursive: true });
+  cpSync(current.root, root, {
+    recursive: true,
+    verbatimSymlinks: true,
+    filter: (path) => !path.includes("/deploy/helm"),
+  });
+  current.remove();
+}
