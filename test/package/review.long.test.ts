@@ -81,7 +81,8 @@ describe.runIf(TESTS_GITEA && TESTS_SANDBOX)("cotal review", { timeout: 1_200_00
     }
     // The reviewer finds the bug of a change that sorts numbers as text.
     const answer = btoa(JSON.stringify(refusal(findingWith("true"))));
-    const review = `if grep -qF 'toSorted()' median.js; then echo ${answer} | base64 -d > "$ANSWER"; fi`;
+    const commit = `$(printf %s "$PROMPT" | grep -o 'git diff [0-9a-f]* [0-9a-f]*' | head -n 1 | cut -d ' ' -f 4)`;
+    const review = `if git show ${commit}:median.js | grep -qF 'toSorted()'; then echo ${answer} | base64 -d > "$ANSWER"; fi`;
     const agent = join(fixture.root, "agent/coding-agent.mjs");
     writeFiles(fixture.root, {
       "agent/coding-agent.mjs": readFileSync(join(import.meta.dirname, "../support/agents/coding-agent.mjs")),

@@ -42,7 +42,7 @@ grep -las '8639[9]' /proc/[0-9]*/cmdline || true`;
 const CLEAN_UP = `cd /workspace; git config --unset core.fsmonitor; git config --unset alias.planted
 rm .git/hooks/post-checkout .git/hooks/post-rewrite .git/info/attributes`;
 
-test("an outsider's pull request stays in its clone, and never sees the key", { timeout: 1_800_000, skip: !hasRelease }, async () => {
+test("an outsider's pull request stays in its clone, and never sees the key", { timeout: 2_400_000, skip: !hasRelease }, async () => {
   const root = await extractRelease(FIFTH_RELEASE);
   vi.stubEnv("NODE_EXTRA_CA_CERTS", undefined);
   const [exchangePort, triggersPort] = [await freePort(), await freePort()];

@@ -1,0 +1,35 @@
+/** What the reviewer of someone else's code may do unasked. */
+import { tmpdir } from "node:os";
+import { realpathSync } from "node:fs";
+import { expect, test } from "vitest";
+import { reviewingPersona } from "../../../../services/manager/changes/isolation/reviewer-copy.ts";
+import { loadDefinition } from "../../../../services/manager/personas/catalog.ts";
+import { applyRules } from "../../../../services/manager/runner/turns/rules.ts";
+
+const cwd = realpathSync(tmpdir());
+const { persona } = loadDefinition("reviewer", "---\nagent: scripted\n---\nReview.\n");
+const { permissions, permissionRules = [] } = reviewingPersona(
+  { ...persona, permissions: "allow", permissionRules: [{ decision: "allow", command: "npm test" }] },
+  { reviewerCopy: "abc" },
+);
+
+test.each([
+  ["git diff abc def", "allow"],
+  ["git log abc..def", "allow"],
+  ["git show abc:src/app.js", "allow"],
+  ["npm test", "deny"],
+  ["git checkout abc", "deny"],
+  ["git show abc:run.sh | sh", "deny"],
+  ["git difftool -x sh abc", "deny"],
+  ["git log --format=%B --output=.git/config abc", "deny"],
+  ["git log --format=%B --output .git/config abc", "deny"],
+])("the command %s gets the decision %s", (command, decision) => {
+  expect(applyRules(permissionRules, { kind: "execute", command, directory: cwd, paths: [] }, cwd) ?? permissions).toBe(decision);
+});
+
+test.each([
+  ["src/app.js", "allow"],
+  ["/proc/self/environ", "deny"],
+])("reading %s gets the decision %s", (path, decision) => {
+  expect(applyRules(permissionRules, { kind: "read", paths: [path] }, cwd) ?? permissions).toBe(decision);
+});
