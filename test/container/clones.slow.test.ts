@@ -24,7 +24,8 @@ const inContainer = async (user: string, ...command: string[]): Promise<string> 
 /** Creates a repository that everyone can write, as the manual of 0.5.0 said to. */
 async function newRepository(moreSetup = "") {
   const root = `/tmp/${randomUUID()}`;
-  const asOperator = (script: string) => inContainer("nobody", "sh", "-ec", `umask 0; cd ${root}/repository; ${script}`);
+  const asOperator = (script: string) =>
+    inContainer("nobody", "sh", "-ec", `umask 0; cd ${root}/repository; ${script}`);
   const asRoot = (script: string) => inContainer("root", "sh", "-ec", `cd ${root}; ${script}`);
   await inContainer("root", "mkdir", "-p", "-m", "777", `${root}/repository`);
   await asRoot(`mkdir personas; echo '${COMMANDS}' > personas/cotal.yaml`);
@@ -36,7 +37,7 @@ async function newRepository(moreSetup = "") {
   /** Runs a script in a worktree of a run, and returns its output. */
   const inTask = async (worktree: string, script: string, settings: object = {}): Promise<string> => {
     const result = await step("exec", { run: "run", worktree, command: "sh", args: [script] }, settings);
-    expect(result, result.stderr).toMatchObject({ ok: true });
+    if (!result.ok) throw new Error(`${script} failed: ${result.stderr}`);
     return result.stdout.trimEnd();
   };
   const diff = (worktree: string, args: object = {}) => step("diff", { run: "run", worktree, ...args });
@@ -52,7 +53,10 @@ test("changes with LFS files land on a plan's branch, and from there on a target
   expect(await inTask("plan", "cat new.bin; git status --short")).toBe("old\none");
 
   await asOperator("echo two > b.txt; git add .; git commit -qm Second");
-  expect(await step("land", { change: await diff("plan"), check: "test" })).toMatchObject({ landed: true, checked: true });
+  expect(await step("land", { change: await diff("plan"), check: "test" })).toMatchObject({
+    landed: true,
+    checked: true,
+  });
   expect(await asOperator("cat new.bin; git lfs ls-files --name-only")).toBe("old\none\nnew.bin\nold.bin");
 });
 
@@ -65,7 +69,9 @@ test("a linked worktree becomes a clone, with its staged, edited and new files a
   const before = await inTask("task", `test -f .git; ${work}; ${look}`, { shared: true });
   expect(before).toContain(" M a.txt\nA  staged\n?? new\nOwn\nFirst\nLibrary");
 
-  expect(await inTask("task", `test -d .git; test ! -w ${repository}/.git/config; echo y >> new; ${look}`)).toBe(before);
+  expect(await inTask("task", `test -d .git; test ! -w ${repository}/.git/config; echo y >> new; ${look}`)).toBe(
+    before,
+  );
   expect(await diff("task")).toMatchObject({ files: ["a.txt", "new", "staged"] });
   expect((await asOperator("git worktree list")).split("\n")).toHaveLength(1);
 });

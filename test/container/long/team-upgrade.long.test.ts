@@ -11,7 +11,6 @@ import { composeProject } from "../support/compose.ts";
 import { PATIENT, personAt, repositoryOf, startForge, startReceiver, writeScriptedPersonas } from "../support/team.ts";
 import { updateCheckout } from "../support/update-checkout.ts";
 
-
 test(
   "a task that follows its pull request finishes after deploy/upgrade",
   { timeout: 1_800_000, skip: !hasRelease },

@@ -57,7 +57,10 @@ export async function removeReviewerCopy(tools: Tools, record: WorktreeRecord): 
 }
 
 /** Tells the reviewer where the change is, and takes away every permission that it has to do more than read unasked. */
-export function reviewingPersona(persona: Persona, { reviewerCopy: commit }: Pick<WorktreeRecord, "reviewerCopy">): Persona {
+export function reviewingPersona(
+  persona: Persona,
+  { reviewerCopy: commit }: Pick<WorktreeRecord, "reviewerCopy">,
+): Persona {
   const { permissions, permissionRules = [], instructions } = persona;
   const notice =
     "You review code that nobody trusts yet. The files that it adds or changes are left out of your directory on purpose. " +

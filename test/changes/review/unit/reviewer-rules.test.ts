@@ -24,7 +24,9 @@ test.each([
   ["git log --format=%B --output=.git/config abc", "deny"],
   ["git log --format=%B --output .git/config abc", "deny"],
 ])("the command %s gets the decision %s", (command, decision) => {
-  expect(applyRules(permissionRules, { kind: "execute", command, directory: cwd, paths: [] }, cwd) ?? permissions).toBe(decision);
+  expect(applyRules(permissionRules, { kind: "execute", command, directory: cwd, paths: [] }, cwd) ?? permissions).toBe(
+    decision,
+  );
 });
 
 test.each([
