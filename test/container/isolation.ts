@@ -43,7 +43,7 @@ export async function expectAgentsIsolated(project: Compose, owner: Session): Pr
   for (const id of ["20000", "20001"]) {
     const home = `/managed/.homes/${id}`;
     const [uid, groups, capabilities, directory, ...open] = await lines(`cat ${home}/report`);
-    expect({ uid, groups, capabilities }).toEqual({ uid: id, groups: id, capabilities: "" });
+    expect({ uid, groups, capabilities }).toEqual({ uid: id, groups: "65534", capabilities: "" });
     const own = ["instructions.md", "mcp.json", "sockets/mcp.sock"].map((name) => `${directory}/${name}`);
     expect(open.filter((path) => !path.startsWith(home)).toSorted()).toEqual(own);
   }

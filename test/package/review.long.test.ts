@@ -81,8 +81,9 @@ describe.runIf(TESTS_GITEA && TESTS_SANDBOX)("cotal review", { timeout: 1_200_00
     }
     // The reviewer finds the bug of a change that sorts numbers as text.
     const answer = btoa(JSON.stringify(refusal(findingWith("true"))));
-    const commit = `$(printf %s "$PROMPT" | grep -o 'git diff [0-9a-f]* [0-9a-f]*' | head -n 1 | cut -d ' ' -f 4)`;
-    const review = `if git show ${commit}:median.js | grep -qF 'toSorted()'; then echo ${answer} | base64 -d > "$ANSWER"; fi`;
+    // Of someone else's pull request, it has only the diff.
+    const code = "{ cat median.js || grep '^+' change-under-review.diff; }";
+    const review = `if ${code} | grep -qF 'toSorted()'; then echo ${answer} | base64 -d > "$ANSWER"; fi`;
     const agent = join(fixture.root, "agent/coding-agent.mjs");
     writeFiles(fixture.root, {
       "agent/coding-agent.mjs": readFileSync(join(import.meta.dirname, "../support/agents/coding-agent.mjs")),
