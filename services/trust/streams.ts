@@ -8,7 +8,6 @@
  * 2. Set-up creates nothing while a recorded stream is missing.
  * 3. If a cluster's replica count is unknown here, the provisioner creates the streams, and the next run records them.
  */
-import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { NatsConnection } from "@nats-io/transport-node";
@@ -16,16 +15,9 @@ import { retry } from "../../shared/core/async/retry.ts";
 import { ensureStreams } from "../../shared/core/broker/streams/ensure.ts";
 import { spaceStreams } from "../../shared/core/broker/streams/resources.ts";
 import { isUnreachable } from "../../shared/core/contract/errors.ts";
-import { Account } from "../../shared/core/contract/permission-row.ts";
-import { generateLifecycleUid, generateNonce, principal } from "../../shared/core/contract/principals.ts";
-import { newKey } from "../../shared/core/keys/keys.ts";
-import { CredentialLifetime, nowSeconds } from "../../shared/core/keys/lifetimes.ts";
 import { KeyFile } from "../../shared/identity/keys/daemon-folder.ts";
 import { trustPaths } from "../../shared/identity/keys/folder.ts";
-import { systemOwner } from "../../shared/identity/keys/owner.ts";
 import { storedAuthMode } from "../../shared/identity/keys/space-file.ts";
-import { readUserJwt } from "../../shared/identity/keys/user-jwt.ts";
-import { mintUser } from "../../shared/profiles/jwt.ts";
 import { type Recreated, existingReplicas, recreateStreams } from "../../shared/spaces/recreate-streams.ts";
 import {
   findMissingStreams,
@@ -35,7 +27,7 @@ import {
   streamsOfVersion,
 } from "../../shared/spaces/stream-record.ts";
 import type { SpaceTrust } from "./space-trust.ts";
-import { connectSystem } from "./system-account.ts";
+import { withStoreConnection } from "./store-connection.ts";
 
 const SINGLE_WAIT_MS = 15_000;
 /** A new cluster elects a leader for itself and for each stream, which takes long on a busy machine. */
@@ -85,32 +77,10 @@ function configuredReplicas({ serverCount }: Broker): 1 | 3 | undefined {
   return serverCount === 1 ? 1 : undefined;
 }
 
-/** The credential lasts minutes and is never written to disk. `run` is repeated while JetStream is unavailable. */
-async function withStore<T>(
-  { server, serverCount }: Broker,
-  { space, keys, ownerSecret }: SpaceTrust,
-  run: (nc: NatsConnection) => Promise<T>,
-): Promise<T> {
-  const user = newKey("user");
-  const holder = {
-    principal: principal(systemOwner(ownerSecret, space), "trust"),
-    uid: generateLifecycleUid(randomBytes),
-  };
-  const { jwt } = await mintUser({
-    profile: "stream-creator",
-    scope: { space, holder, inboxNonce: generateNonce(randomBytes) },
-    account: Account.Store,
-    accountKey: keys.store.publicKey,
-    signer: keys.storeSigner,
-    userKey: user.publicKey,
-    expires: nowSeconds() + CredentialLifetime.OneShot,
-    limits: { subs: 100, payload: -1 },
-  });
-  const connection = await connectSystem(server, { view: readUserJwt(jwt), jwt, sign: user.sign });
-  try {
-    const timeoutMs = serverCount === 1 ? SINGLE_WAIT_MS : CLUSTER_WAIT_MS;
-    return await retry({ retryIf: isUnreachable, delay: 250, timeoutMs }, () => run(connection.nc));
-  } finally {
-    await connection.close();
-  }
+/** `run` is repeated while JetStream is unavailable. */
+function withStore<T>(broker: Broker, trust: SpaceTrust, run: (nc: NatsConnection) => Promise<T>): Promise<T> {
+  const timeoutMs = broker.serverCount === 1 ? SINGLE_WAIT_MS : CLUSTER_WAIT_MS;
+  return withStoreConnection(broker.server, trust, "stream-creator", ({ nc }) =>
+    retry({ retryIf: isUnreachable, delay: 250, timeoutMs }, () => run(nc)),
+  );
 }

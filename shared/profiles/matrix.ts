@@ -64,6 +64,7 @@ import {
   provisionerRows,
   storeUpgraderRows,
   streamCreatorRows,
+  streamMoverRows,
   systemAdministratorRows,
 } from "../spaces/permissions.ts";
 import { type ServiceScope, serviceRows } from "../user-services/permissions.ts";
@@ -298,6 +299,13 @@ export const PROFILES = {
     trusted: true,
     lifeSeconds: CredentialLifetime.OneShot,
     rows: streamCreatorRows,
+  }),
+  "stream-mover": built<HolderScope>({
+    summary: "the trust program: moves a space's streams to new brokers",
+    accounts: [Store],
+    trusted: true,
+    lifeSeconds: DAY,
+    rows: streamMoverRows,
   }),
   "backup-reader": built<HolderScope>({
     summary: "reads the data for a backup; cannot write",

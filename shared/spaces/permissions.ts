@@ -92,6 +92,25 @@ export function streamCreatorRows(scope: HolderScope): Row[] {
   return [inbox(store, scope), ...streamSetupRows(scope.space)];
 }
 
+/** Grants with which the trust program moves a space to new brokers. They cover the streams of endpoints' transfers too. */
+export function streamMoverRows(scope: HolderScope): Row[] {
+  const { bucket } = spaceNames(scope.space);
+  return [
+    inbox(store, scope),
+    ...[jsApi.streamNames, jsApi.streamSnapshot("*"), jsApi.streamRestore("*"), jsApi.snapshotChunks].map((subject) =>
+      pub(store, subject, "copy every stream"),
+    ),
+    pub(store, jsApi.streamUpdate("*"), "add replicas"),
+    pub(store, jsApi.streamDelete("*"), "remove a partial copy"),
+    ...[jsApi.streamInfo("*"), jsApi.messageGet("*"), jsApi.consumerList("*")].map((subject) =>
+      pub(store, subject, "compare the copy with the original"),
+    ),
+    ...[bucket.channels, bucket.anycast, bucket.leases].map((name) =>
+      pub(store, kvKey(name, ">"), "update the rows that describe the streams"),
+    ),
+  ];
+}
+
 /** Grants for the checks of `cotal doctor` that must work while no daemon answers. */
 export function brokerCheckRows(space: string): Row[] {
   return [

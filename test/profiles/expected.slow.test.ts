@@ -46,6 +46,7 @@ import { servingCaller, servingGateway } from "./expected/serving.ts";
 import { journalWriter, runJournal, workflowFront, workflowStore } from "./expected/workflow.ts";
 import { remoteManager } from "./expected/remote-manager.ts";
 import { streamCreator } from "./expected/stream-creator.ts";
+import { streamMover } from "./expected/stream-mover.ts";
 
 const SPACE = "main";
 const EPOCH = 7;
@@ -383,6 +384,12 @@ describe("daemons, each with one function", () => {
     const scope = { ...freshHolder(OWNER, "ledger"), space: "lab" };
     const credential = await daemonCredential(space, "store-upgrader", "store", scope);
     await expectHeld(credential, only(storeUpgrader(who(credential, "lab"))));
+  });
+
+  test("W9.14 PF.01 stream-mover", async () => {
+    const scope = { ...freshHolder(OWNER, "trust"), space: "lab" };
+    const credential = await daemonCredential(space, "stream-mover", "store", scope);
+    await expectHeld(credential, only(streamMover(who(credential, "lab"))));
   });
 
   test("W9.14 PF.01 stream-creator", async () => {

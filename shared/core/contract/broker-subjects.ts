@@ -23,6 +23,10 @@ export const jsApi = {
   streamInfo: (stream: string) => `${JS}.STREAM.INFO.${stream}`,
   streamDelete: (stream: string) => `${JS}.STREAM.DELETE.${stream}`,
   streamPurge: (stream: string) => `${JS}.STREAM.PURGE.${stream}`,
+  streamSnapshot: (stream: string) => `${JS}.STREAM.SNAPSHOT.${stream}`,
+  streamRestore: (stream: string) => `${JS}.STREAM.RESTORE.${stream}`,
+  /** The subjects on which a snapshot's chunks are acknowledged and restored. */
+  snapshotChunks: "$JS.SNAPSHOT.>",
   messageGet: (stream: string) => `${JS}.STREAM.MSG.GET.${stream}`,
   messageDelete: (stream: string) => `${JS}.STREAM.MSG.DELETE.${stream}`,
   directGet: (stream: string) => `${JS}.DIRECT.GET.${stream}`,

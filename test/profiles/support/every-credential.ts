@@ -128,6 +128,7 @@ export async function mintProfileCredentials(space: TestSpace, profile: BuiltPro
     case "credential-requester":
     case "store-upgrader":
     case "stream-creator":
+    case "stream-mover":
     case "membership-rw":
     case "backup-reader":
     case "journal-writer":

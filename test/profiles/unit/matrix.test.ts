@@ -790,6 +790,7 @@ describe("PF.02 credential lifetimes", () => {
       "session-writer",
       "store-upgrader",
       "stream-creator",
+      "stream-mover",
       "system-administrator",
       "transfer-creator",
       "transfer-reader",
