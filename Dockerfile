@@ -82,6 +82,9 @@ FROM $KIND
 LABEL org.opencontainers.image.title="cotal" \
       org.opencontainers.image.description="Services and CLI of Cotal, which lets AI agents work as a team" \
       org.opencontainers.image.licenses="Apache-2.0"
+# deploy/rollback keeps the data only between images with the same number. Raise it with any change after which the
+# previous images could not use the stored data, and after each release.
+LABEL cotal.data-format="6"
 ENV NODE_ENV=production \
     NODE_COMPILE_CACHE=/app/.compiled \
     # Return large buffers to the kernel after a burst of load (launcher/processes/daemon-memory.ts).
@@ -92,7 +95,7 @@ ENV NODE_ENV=production \
 COPY --link --from=app /app /app
 WORKDIR /app
 # A new volume inherits the owner of its first mount point.
-RUN install -d -o 1000 -g 1000 -m 700 /state /desk /keys /keys/provisioner /keys/auth /keys/delivery /keys/manager /keys/serving /keys/workflow /broker /broker/trust /broker/data /broker/data-2 /broker/data-3 && \
+RUN install -d -o 1000 -g 1000 -m 700 /state /desk /copy /keys /keys/provisioner /keys/auth /keys/delivery /keys/manager /keys/serving /keys/workflow /broker /broker/trust /broker/data /broker/data-2 /broker/data-3 && \
     install -d -m 711 /managed && install -d -m 777 /workspace && \
     # Lets programs in the workspace import the SDK.
     mkdir /node_modules && ln -s /app /node_modules/cotal && \

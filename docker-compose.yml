@@ -2,7 +2,8 @@
 #
 #   trust, spaces   run once at each `up`, to create keys and accounts
 #   renewer         renews the credentials in the key volumes; it has no network
-#   broker          one nats-server; deploy/cluster.yml adds two more
+#   keys            only on three machines: copies the daemons' keys from the first machine to the others
+#   broker          one nats-server; deploy/grow adds two more
 #   provisioner, auth-plane, auth-edge, delivery, manager   the daemons, each with only its own keys
 #   serving         the gateway for durable commands over HTTP
 #   workflow        the host of workflow runs
@@ -82,7 +83,7 @@ services:
     <<: [*image, *tight]
     extends: { file: deploy/images.yml, service: "trust${COTAL_IMAGE:+-manager}${COTAL_CORE_IMAGE:+-core}" }
     command: [node, services/trust/initialise.ts, broker]
-    environment: &broker-settings
+    environment:
       COTAL_BROKER_SYNC: ${COTAL_BROKER_SYNC:-1s}
       COTAL_BROKER_CLIENT_PING: ${COTAL_BROKER_CLIENT_PING:-}
     healthcheck: { disable: true }
@@ -92,6 +93,7 @@ services:
 
   broker:
     image: ${COTAL_BROKER_IMAGE:-nats:2.15.1-alpine}
+    extends: { file: deploy/images.yml, service: "broker${COTAL_BROKER_SYNC:+-sync}${COTAL_BROKER_CLIENT_PING:+-ping}" }
     command: [-c, /etc/nats/nats-server.conf]
     user: "1000:1000"
     read_only: true
@@ -102,8 +104,6 @@ services:
     restart: unless-stopped
     stop_grace_period: 30s
     environment:
-      # `trust` writes these into the configuration. They are repeated here so that a change restarts the broker.
-      <<: *broker-settings
       NATS_SERVER_NAME: broker
       NATS_MAX_FILE_STORE: ${COTAL_BROKER_DISK:-20GB}
       GOMEMLIMIT: ${COTAL_BROKER_GOMEMLIMIT:-900MiB}
@@ -174,6 +174,15 @@ services:
       spaces: { condition: service_completed_successfully }
     deploy: { resources: { limits: { cpus: "1", memory: 256m } } }
 
+  keys:
+    <<: [*image, *tight]
+    # deploy/grow enables it, and adds its volumes.
+    profiles: [machines]
+    command: [node, --max-semi-space-size=4, services/trust/key-copy/service.ts]
+    restart: unless-stopped
+    networks: [plane, outside]
+    deploy: { resources: { limits: { cpus: "1", memory: 256m } } }
+
   provisioner:
     <<: *daemon
     command: [node, --max-semi-space-size=8, services/provisioner/main.ts]
@@ -231,6 +240,8 @@ services:
   workflow:
     <<: *daemon
     command: [node, --max-semi-space-size=16, services/workflow/main.ts]
+    # deploy/upgrade never runs hosts with different values together. Those of 0.5.0 would take each other's runs.
+    labels: { cotal.compatibility: "2" }
     environment:
       <<: *space
       COTAL_WORKFLOW_KEYS: /keys/{space}

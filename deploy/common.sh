@@ -1,7 +1,12 @@
-# What deploy/setup, backup, restore and upgrade share. Their logic is in cli/deployment, and runs in containers.
+# What the scripts in deploy/ share. Their logic is in cli/deployment, and runs in containers.
 set -eu
 caller_directory=$PWD
 cd "$(dirname "$0")/.."
+
+project=''
+OVERLAY=compose.generated.yml
+MANAGERS='manager(-.*)?'
+BROKERS='broker(-[0-9]+)?'
 
 fail() {
   echo "deploy/${0##*/}: $1" >&2
@@ -12,16 +17,33 @@ absolute() {
   case $1 in /*) echo "$1" ;; *) echo "$caller_directory/$1" ;; esac
 }
 
+# Prints the comment at the top of the script.
+if [ "${1:-}" = --help ] && [ "${0##*/}" != setup ]; then
+  sed -n '2,/^[^#]/s/^# \{0,1\}//p' "deploy/${0##*/}"
+  exit
+fi
+
 quietly() { docker compose --progress quiet "$@"; }
 
 # Prints the enabled services whose names match a pattern.
 services() { docker compose config --services | grep -E "^($1)\$" || true; }
-MANAGERS='manager(-.*)?'
 
-# Compose prefers the shell's value, which lacks the deployment's own certificate authority.
+# Compose prefers the shell's values, which may lack the deployment's own certificate authority and generated overlay.
 prefer_env_file() {
   if grep -qs '^NODE_EXTRA_CA_CERTS=' .env; then unset NODE_EXTRA_CA_CERTS; fi
+  [ -n "${COMPOSE_FILE:-}" ] || return 0
+  COMPOSE_FILE=${COMPOSE_FILE%":$OVERLAY"}
+  [ ! -e $OVERLAY ] || COMPOSE_FILE=$COMPOSE_FILE:$OVERLAY
 }
+
+# After an overlay was removed, the generated one may be invalid until it is generated again.
+lenient_config() { docker compose config "$@" 2>/dev/null || docker compose --file docker-compose.yml config "$@"; }
+project_name() { lenient_config | sed -n 's/^name: //p'; }
+core_image() { lenient_config --images trust; }
+
+# Usage: data_format IMAGE
+# Prints nothing for version 0.5.0 and earlier.
+data_format() { docker image inspect --format '{{index .Config.Labels "cotal.data-format"}}' "$1"; }
 
 # Builds the image in which the steps run. If .env names one image for all services, the manager builds it.
 build_core_image() {
@@ -39,28 +61,103 @@ step() {
   [ -z "$backup" ] || set -- --volume "$backup:/backup" --volume /scratch "$@"
   [ -n "$terminal" ] || set -- -T "$@"
   quietly run --rm --no-deps --user root --cap-add CHOWN --cap-add DAC_OVERRIDE --cap-add FOWNER --cap-add SETGID \
-    --cap-add SETUID --volume "$PWD:/checkout" --env "HOST_CHECKOUT=$PWD" "$@"
+    --cap-add SETUID --volume "$PWD:/checkout" --env "HOST_CHECKOUT=$PWD" --label "cotal.step=$PWD" "$@"
 }
 
 # Like step, for one that must create no volume or network.
 step_without_service() {
-  set -- "$(docker compose config --images trust)" node cli/deployment/main.ts "$@"
+  set -- "$(core_image)" node cli/deployment/main.ts "$@"
   [ -z "$backup" ] || set -- --volume "$backup:/backup:ro" "$@"
-  docker run --rm --pull never --network none --user root --volume "$PWD:/checkout" --env "HOST_CHECKOUT=$PWD" "$@"
+  state=${project:-$(project_name)}_state
+  if docker volume inspect "$state" >/dev/null 2>&1; then set -- --volume "$state:/state:ro" "$@"; fi
+  docker run --rm --pull never --network none --no-healthcheck --user root --volume "$PWD:/checkout" \
+    --env "HOST_CHECKOUT=$PWD" --env "HOST_COMPOSE_FILE=${COMPOSE_FILE:-}" --label "cotal.step=$PWD" "$@"
 }
 
-# Usage: doctor ATTEMPTS
-# Prints the first clean report, or else the last, and exits with its code. Services need a moment after they start.
-doctor() {
-  if [ -d .cotal/desk ]; then deploy/desk >/dev/null; fi
-  attempts=$1
+# Lets only one script at a time change the deployment. A script that another one starts shares its lock.
+lock() {
+  [ "${DEPLOY_LOCK:-}" != "$PWD" ] || return 0
+  exec 9<deploy
+  # macOS has no flock.
+  command -v flock >/dev/null || return 0
+  flock -n 9 || fail "another script of deploy/ is running; wait for it to finish"
+  export DEPLOY_LOCK="$PWD"
+  # The container of a step outlives a script that is killed.
+  for leftover in $(docker ps --quiet --filter "label=cotal.step=$PWD"); do
+    docker rm --force --volumes "$leftover" >/dev/null
+  done
+}
+
+# A machine has the name of its broker. The first one, `broker`, runs these scripts.
+machines_file=deploy/generated/machines
+other_machines() { [ ! -e $machines_file ] || cut -d ' ' -f 1 $machines_file; }
+machine_field() { grep "^$1 " $machines_file | cut -d ' ' -f "$2"; }
+
+# Usage: docker_on MACHINE ARGUMENT...
+docker_on() (
+  machine=$1
+  shift
+  [ "$machine" = broker ] || set -- --host "$(machine_field "$machine" 2)" "$@"
+  docker "$@"
+)
+
+# Usage: compose_on MACHINE ARGUMENT...
+compose_on() (
+  machine=$1
+  shift
+  [ "$machine" = broker ] || set -- --file "$(machine_field "$machine" 3)" "$@"
+  docker_on "$machine" compose "$@"
+)
+
+# Usage: containers_on MACHINE [SERVICE]
+# Prints the ids of the project's containers, whether or not they run, except those of `docker compose run`.
+containers_on() {
+  docker_on "$1" ps --all --quiet --filter "label=com.docker.compose.project=${project:-$(project_name)}" \
+    --filter label=com.docker.compose.oneoff=False --filter "label=com.docker.compose.service${2:+=$2}"
+}
+
+# Usage: doctor_of SPACE [OPTION]
+# An empty SPACE stands for the space of the triggers and the notifier.
+doctor_of() {
+  quietly run --rm --no-deps -T --entrypoint sh cli \
+    -c 'cotal doctor --space "${1:-$COTAL_WEBHOOK_SPACE}" $2 2>&1' sh "$1" "${2:-}" </dev/null
+}
+
+# Usage: report_on SPACE ATTEMPTS
+# Prints the first clean report, or else the last, and returns its code. Services need a moment after they start.
+report_on() {
+  attempts=$2
   while :; do
     code=0
-    report=$(quietly run --rm --no-deps -T --entrypoint sh cli -c 'cotal doctor --space "$COTAL_WEBHOOK_SPACE" 2>&1' </dev/null) || code=$?
+    report=$(doctor_of "$1") || code=$?
     attempts=$((attempts - 1))
-    [ $code != 0 ] && [ $attempts -gt 0 ] || break
+    if [ $code = 0 ] || [ $attempts = 0 ]; then break; fi
     sleep 5
   done
   printf '%s\n' "$report"
-  exit $code
+  return $code
+}
+
+refresh_desk() { if [ -d .cotal/desk ]; then deploy/desk >/dev/null; fi; }
+
+# Usage: doctor ATTEMPTS
+doctor() {
+  refresh_desk
+  report_on '' "$1"
+}
+
+has_only_warnings() {
+  case $(doctor_of "$1" --json) in *'"level":"error"'*) false ;; *'"kind":"doctor"'*) true ;; *) false ;; esac
+}
+
+# Prints the report of every space, and fails if one has an error.
+check_spaces() {
+  refresh_desk
+  spaces=$(quietly run --rm --no-deps -T --entrypoint ls cli /desk/spaces </dev/null)
+  result=0
+  for space in $spaces; do
+    echo "Space $space:"
+    report_on "$space" 6 || has_only_warnings "$space" || result=$code
+  done
+  return $result
 }

@@ -1,5 +1,5 @@
 /** The operator's checkout, as a container sees it. Every path is relative to its root. */
-import { chmodSync, existsSync, lchownSync, lstatSync, mkdirSync, statSync } from "node:fs";
+import { chmodSync, existsSync, lchownSync, lstatSync, mkdirSync, readdirSync, statSync } from "node:fs";
 import { dirname, isAbsolute, join, normalize, relative } from "node:path";
 import { readIfThere } from "../../shared/core/files.ts";
 import { writePrivateInSharedFolder } from "../../shared/identity/keys/folder.ts";
@@ -42,6 +42,14 @@ export class Checkout {
 
   read(file: string): string | undefined {
     return readIfThere(this.path(file));
+  }
+
+  /** The file itself, or the files directly in a folder. */
+  filesAt(path: string): string[] {
+    const isFile = (file: string): boolean => statSync(this.path(file), { throwIfNoEntry: false })?.isFile() === true;
+    if (isFile(path)) return [path];
+    const names = this.has(path) ? readdirSync(this.path(path)).toSorted() : [];
+    return names.map((name) => join(path, name)).filter(isFile);
   }
 
   /** Replaces the file atomically, unless it has this text already. Only the checkout's owner can read a secret. */

@@ -66,6 +66,11 @@ export class EnvFile {
     return added;
   }
 
+  removeFromList(name: string, separator: string, entry: string): void {
+    const current = this.list(name, separator);
+    if (current.includes(entry)) this.set(name, current.filter((each) => each !== entry).join(separator));
+  }
+
   save(): void {
     if (this.#lines.length > 0) this.#checkout.write(this.#file, `${this.#lines.join("\n")}\n`, "secret");
   }

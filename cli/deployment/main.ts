@@ -10,6 +10,18 @@ import { EnvFile } from "./env-file.ts";
 import { configure } from "./setup/configure.ts";
 import { connect } from "./setup/connect.ts";
 import { terminalQuestions } from "./setup/questions.ts";
+import {
+  assertLost,
+  beginGrowth,
+  checkGrowth,
+  checkReplacement,
+  replaceMachine,
+  useOneBroker,
+} from "./change/machines.ts";
+import { countLosses, describeRestore, restoreImageNames } from "./change/rollback.ts";
+import { scale } from "./change/scale.ts";
+import { writePlan } from "./change/units.ts";
+import { baseFiles, finishGrowth, generate, stageGrowth } from "./generate/generate.ts";
 
 /** Where deploy/common.sh mounts them. */
 const [CHECKOUT, BACKUP] = ["/checkout", "/backup"];
@@ -39,6 +51,36 @@ async function runStep([step, ...args]: readonly string[], out: Output): Promise
       return resumeWork({ keepsPaused: args.includes("--keep-paused") }, out);
     case "enable-profiles":
       return enableProfiles(checkout, args, out);
+    case "base-files":
+      return out.lines(baseFiles(checkout).join(":"));
+    case "generate":
+      return generate(checkout, out);
+    case "plan":
+      return writePlan(checkout, args);
+    case "scale":
+      return scale(checkout, args, out);
+    case "check-growth":
+      return checkGrowth(checkout, args);
+    case "begin-growth":
+      return beginGrowth(checkout, args, out);
+    case "stage-growth":
+      return stageGrowth(checkout, out);
+    case "finish-growth":
+      return finishGrowth(checkout, out);
+    case "check-replacement":
+      return checkReplacement(checkout, args);
+    case "assert-lost":
+      return assertLost(args[0] ?? "");
+    case "replace-machine":
+      return replaceMachine(checkout, args);
+    case "use-one-broker":
+      return useOneBroker(checkout);
+    case "describe-restore":
+      return describeRestore(BACKUP, out);
+    case "count-losses":
+      return countLosses(BACKUP, out);
+    case "restore-image-names":
+      return restoreImageNames(checkout);
     default:
       throw new UsageError(`there is no step ${step}`, { next: "use the scripts in deploy/" });
   }

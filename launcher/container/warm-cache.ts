@@ -24,6 +24,7 @@ for (const name of DAEMON_NAMES) {
 run("services/trust/main.ts", "none");
 run("services/trust/initialise.ts", "none");
 run("--max-semi-space-size=4", "services/trust/renewer.ts");
+run("--max-semi-space-size=4", "services/trust/key-copy/service.ts");
 run("launcher/container/proxy.ts");
 run("launcher/container/local-exchanges.ts");
 run("cli/bin.js", "--help");

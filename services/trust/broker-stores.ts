@@ -10,8 +10,9 @@ import { z } from "zod";
 import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 import { parseJson } from "../../shared/core/contract/json.ts";
 import { listIfThere, readIfThere } from "../../shared/core/files.ts";
+import { readTrustJson, trustPaths, writePrivate } from "../../shared/identity/keys/folder.ts";
 
-const GUIDE = "docs/operations/deploy.md#move-from-one-broker-to-three";
+const GUIDE = "docs/operations/scale.md#grow-to-three-brokers";
 
 const StreamFile = z.looseObject({ num_replicas: z.number() });
 
@@ -45,7 +46,7 @@ export function assertCanJoinCluster(volumes: string): void {
   throw notExecuted(
     ErrorCode.FailedPrecondition,
     `${single.path} has the data of a single broker, which would be deleted if it joined a cluster`,
-    `start again without deploy/cluster.yml, take a backup, and restore it with three replicas into empty volumes; see ${GUIDE}`,
+    `start again without deploy/cluster.yml, and run deploy/grow; see ${GUIDE}`,
   );
 }
 
@@ -56,5 +57,21 @@ export function assertCanRunAlone(volumes: string): void {
     ErrorCode.FailedPrecondition,
     `${member.path} has the data of a cluster's member, which a single broker cannot serve`,
     `start again with deploy/cluster.yml; to use one broker, take a backup and restore it with one replica; see ${GUIDE}`,
+  );
+}
+
+/**
+ * `deploy/grow` numbers each cluster that it creates, and keeps the earlier volumes. This refuses to start those again,
+ * because they would look healthy, but lack everything that was written since.
+ */
+export function recordCluster(state: string, number: number): void {
+  const file = join(trustPaths(state).root, "cluster-number.json");
+  const latest = readTrustJson(file, z.int()) ?? 0;
+  if (number > latest) writePrivate(file, String(number));
+  if (number >= latest) return;
+  throw notExecuted(
+    ErrorCode.FailedPrecondition,
+    "these Compose files use the broker's volume from before deploy/grow, whose data is out of date",
+    "run docker compose without -f and without COMPOSE_FILE in your shell, or run deploy/apply",
   );
 }

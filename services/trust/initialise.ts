@@ -6,6 +6,7 @@
  * spaces SPACE...    after it starts: create accounts, and put each daemon's keys in that daemon's volume
  * add SPACE          the same for one more space, which the running daemons then serve (`added-spaces.ts`)
  * folders SPACE...   before a restore: create only the empty key folders
+ * recover KEY_FILE   on a new first machine: fill the volumes from the copy on standard input (`key-copy/copy.ts`)
  * --root DIR         the parent of the volumes below (default: /)
  *
  * /state                   operator and identity keys; of the long-running containers, only the renewer mounts it
@@ -26,6 +27,7 @@ import { spawnSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { existsSync, lstatSync, mkdirSync, readFileSync, readlinkSync, rmSync, symlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { text as readText } from "node:stream/consumers";
 import { parseArgs } from "node:util";
 import { DAEMON_NAMES } from "../../shared/identity/keys/daemons.ts";
 import { CotalError, ErrorCode, Outcome, badRequest, toCotalError } from "../../shared/core/contract/errors.ts";
@@ -35,6 +37,7 @@ import {
   isBeingRemoved,
   readOrCreateFile,
   readOrCreateSecret,
+  readTrustFile,
   trustPaths,
   writePrivate,
 } from "../../shared/identity/keys/folder.ts";
@@ -45,8 +48,10 @@ import { sweepStaged } from "../../shared/core/keys/staged-file.ts";
 import { withTrustLock, withInitialiserLock } from "./lock.ts";
 import { ROUTE_PINGS, operatorConfigText } from "./server-config.ts";
 import { ADDED_FILE, addedPort, addedSpaces } from "../../shared/identity/keys/added-spaces.ts";
-import { assertCanJoinCluster, assertCanRunAlone } from "./broker-stores.ts";
+import { assertCanJoinCluster, assertCanRunAlone, recordCluster } from "./broker-stores.ts";
 import { clientPingText, syncOverrideText } from "./broker-settings.ts";
+import { recoverKeys } from "./key-copy/copy.ts";
+import { parseSecret } from "../../shared/identity/keys/daemon-folder.ts";
 
 const { values, positionals } = parseArgs({
   options: { root: { type: "string", default: "/" } },
@@ -84,6 +89,7 @@ async function sweep(names: readonly string[]): Promise<void> {
 async function initBroker(): Promise<void> {
   const brokers = (process.env["COTAL_BROKERS"] ?? "").split(",").filter((name) => name !== "");
   const clusterFile = join(VOLUMES.broker, "cluster.conf");
+  recordCluster(VOLUMES.state, Number(process.env["COTAL_CLUSTER_NUMBER"] ?? 0));
   if (brokers.length > 1) assertCanJoinCluster(rootPath("broker"));
   // Without that file, the operator may have a cluster configuration of their own.
   else if (existsSync(clusterFile)) assertCanRunAlone(rootPath("broker"));
@@ -177,6 +183,11 @@ function initSpace(name: string, port: number): void {
   writePrivate(join(VOLUMES.desk, "run", `exchange-${name}.json`), JSON.stringify(exchange));
 }
 
+async function recover([keyFile = ""]: readonly string[]): Promise<void> {
+  const recoveryKey = readTrustFile(keyFile, (text) => parseSecret(text.trim()));
+  recoverKeys(values.root, await readText(process.stdin), recoveryKey);
+}
+
 function parseAccessSecret(text: string): string {
   if (!/^[A-Za-z0-9_-]{43}$/.test(text)) throw new TypeError("malformed");
   return text;
@@ -212,11 +223,12 @@ const COMMANDS: Readonly<Record<string, () => Promise<void> | void>> = {
   spaces: () => initSpaces(names.flatMap((list) => list.split(","))),
   add: () => addSpace(names),
   folders: () => names.map(spaceToken).forEach(linkFolders),
+  recover: () => recover(names),
 };
 try {
   const run = Object.hasOwn(COMMANDS, commandName) ? COMMANDS[commandName] : undefined;
   if (run === undefined)
-    throw badRequest(`unknown command ${JSON.stringify(commandName)}`, "use broker, spaces, add or folders");
+    throw badRequest(`unknown command ${JSON.stringify(commandName)}`, "use broker, spaces, add, folders or recover");
   await withInitialiserLock(VOLUMES.state, run);
 } catch (thrown) {
   const { code, message, next } = toCotalError(thrown);

@@ -1,5 +1,7 @@
 /** Renews a container deployment's credential files. Its container mounts every key, and so is given no network. */
 import { renameSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { isDeepStrictEqual } from "node:util";
 import { pause } from "../../shared/core/async/wait.ts";
 import { defineConfig, setting } from "../../shared/daemon/process/config.ts";
 import type { Health } from "../../shared/daemon/process/health.ts";
@@ -7,12 +9,16 @@ import { runDaemon } from "../../shared/daemon/process/lifecycle.ts";
 import { COMMON_SETTINGS, SPACE_SETTINGS, line } from "../../shared/daemon/process/settings.ts";
 import type { Loop, LoopEnd } from "../../shared/daemon/process/supervise.ts";
 import { renewalInterval } from "../../shared/core/keys/lifetimes.ts";
+import { parseSecret } from "../../shared/identity/keys/daemon-folder.ts";
+import { readTrustFile, writePrivate } from "../../shared/identity/keys/folder.ts";
 import { withTrustLock } from "./lock.ts";
 import { renewSpaces } from "./renewal.ts";
 import { sweepTrust } from "./sweep.ts";
+import { COPY_FILE, type Keys, formatCopy, readKeys } from "./key-copy/copy.ts";
 
 const CHECK_MS = 600_000;
 const STATUS_MS = 3000;
+const COPY_MS = 2000;
 
 const config = defineConfig("COTAL_RENEWER_", {
   ...COMMON_SETTINGS,
@@ -24,6 +30,12 @@ const config = defineConfig("COTAL_RENEWER_", {
     doc: "A file to which it writes `ok` or `failing` every few seconds, so that it can be monitored without a network.",
     example: "/status/status",
   }),
+  recoveryKeyFile: setting({
+    env: "COTAL_RENEWER_RECOVERY_KEY_FILE",
+    schema: line.optional(),
+    doc: "If set, it also writes the copy of the keys for the other machines, and encrypts part of it with this key.",
+    example: "/recovery.key",
+  }),
 });
 
 async function renewUntilStopped(state: string, loop: Loop): Promise<LoopEnd> {
@@ -34,6 +46,20 @@ async function renewUntilStopped(state: string, loop: Loop): Promise<LoopEnd> {
     });
     loop.ok();
     await pause(renewalInterval(CHECK_MS), loop.stopping);
+  }
+  return { kind: "done" };
+}
+
+async function copyUntilStopped(state: string, recoveryKeyFile: string, loop: Loop): Promise<LoopEnd> {
+  const volumes = dirname(state);
+  const recoveryKey = readTrustFile(recoveryKeyFile, (text) => parseSecret(text.trim()));
+  let copied: Keys | undefined;
+  while (!loop.stopping.aborted) {
+    const keys = await withTrustLock(state, () => readKeys(volumes));
+    if (!isDeepStrictEqual(keys, copied)) writePrivate(join(volumes, COPY_FILE), formatCopy(keys, recoveryKey));
+    copied = keys;
+    loop.ok();
+    await pause(COPY_MS, loop.stopping);
   }
   return { kind: "done" };
 }
@@ -53,7 +79,9 @@ void runDaemon({
   config,
   start: ({ values, health, supervise }) => {
     supervise("renewal", (loop) => renewUntilStopped(values.state, loop), { capMs: renewalInterval(30_000) });
-    const { statusFile } = values;
+    const { statusFile, recoveryKeyFile } = values;
+    if (recoveryKeyFile !== undefined)
+      supervise("copy", (loop) => copyUntilStopped(values.state, recoveryKeyFile, loop), { capMs: COPY_MS });
     if (statusFile !== undefined) supervise("status", (loop) => reportUntilStopped(statusFile, health, loop));
     return Promise.resolve({ stopIntake: () => undefined, drain: () => undefined });
   },

@@ -31,7 +31,7 @@ test("a single broker's data is refused for a cluster, and still starts alone", 
   cpSync(join(single.state, "broker", "store"), storeIn(root), { recursive: true });
   const { exitCode, stdout } = await initialise(root, CLUSTER);
   expect(exitCode).toBe(1);
-  expect(stdout).toMatch(/data of a single broker.*restore it with three replicas/);
+  expect(stdout).toMatch(/data of a single broker.*deploy\/grow/);
   expect(existsSync(join(root, "broker", "trust", "cluster.conf"))).toBe(false);
   expect(await chartScript("check-store.sh", storeIn(root))).toBe(1);
   expect(await initialise(root)).toMatchObject({ exitCode: 0 });

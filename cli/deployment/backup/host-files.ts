@@ -6,6 +6,8 @@ import { CONTAINER_USER, type Checkout, setOwner } from "../checkout.ts";
 import { EnvFile } from "../env-file.ts";
 import { runProgram } from "../programs.ts";
 import { FILES } from "../setup/answers.ts";
+import { DESCRIPTION, GENERATED } from "../description.ts";
+import { CLUSTER_KEYS } from "../generate/cluster-keys.ts";
 
 const TLS_FOLDER = "deploy/tls";
 const OWN_FILES = [
@@ -16,6 +18,10 @@ const OWN_FILES = [
   "deploy/forge",
   "deploy/personas",
   TLS_FOLDER,
+  CLUSTER_KEYS,
+  GENERATED.overlay,
+  GENERATED.bases,
+  GENERATED.folder,
   ...Object.values(FILES),
 ];
 const OVERLAYS = [
@@ -63,7 +69,9 @@ export async function restoreHostFiles(
     await extract(copy);
     const entries = readdirSync(copy, { recursive: true, encoding: "utf8" });
     const replaced = entries.filter((file) => differs(join(copy, file), checkout.path(file)));
+    if (checkout.has(DESCRIPTION) && !entries.includes(DESCRIPTION)) replaced.push(DESCRIPTION);
     for (const file of replaced) keepCopy(checkout, file, join(aside, file));
+    removeDescription(checkout);
     await extract(checkout.root);
     // The broker and the token exchange read their keys as the containers' user.
     for (const file of entries)
@@ -73,6 +81,15 @@ export async function restoreHostFiles(
   } finally {
     rmSync(copy, { recursive: true, force: true });
   }
+}
+
+/** The backup may be from before there was a description, and must then not be combined with the current one. */
+function removeDescription(checkout: Checkout): void {
+  const env = new EnvFile(checkout, ".env");
+  env.removeFromList("COMPOSE_FILE", ":", GENERATED.overlay);
+  env.save();
+  for (const file of [...Object.values(GENERATED), DESCRIPTION])
+    rmSync(checkout.path(file), { recursive: true, force: true });
 }
 
 function keepCopy(checkout: Checkout, file: string, copy: string): void {

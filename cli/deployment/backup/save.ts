@@ -24,16 +24,21 @@ export function brokerOptions(): string[] {
   return ["--state", VOLUMES.state, "--server", server];
 }
 
-export async function saveBackup(checkout: Checkout, folder: string, out: Output): Promise<void> {
-  const names = knownSpaces(VOLUMES.state);
-  if (names.length === 0) throw notExecuted(ErrorCode.NotFound, "this deployment has no space", "run deploy/setup");
-  // The archives get their mode before they have any content.
-  process.umask(0o077);
+/** Writes a backup of each space to the temporary volume. */
+export async function backUpSpaces(names: readonly string[]): Promise<void> {
   setOwner(VOLUMES.scratch, CONTAINER_USER);
   for (const name of names) {
     const command = ["cotal", "backup", name, join(VOLUMES.scratch, name), ...brokerOptions()];
     await runProgram(`back up the space ${name}`, command, { user: CONTAINER_USER });
   }
+}
+
+export async function saveBackup(checkout: Checkout, folder: string, out: Output): Promise<void> {
+  const names = knownSpaces(VOLUMES.state);
+  if (names.length === 0) throw notExecuted(ErrorCode.NotFound, "this deployment has no space", "run deploy/setup");
+  // The archives get their mode before they have any content.
+  process.umask(0o077);
+  await backUpSpaces(names);
   await archive(join(folder, ARCHIVES.spaces), VOLUMES.scratch, names);
   const webhooks = names.map((space) => dirname(webhookPaths({ state: VOLUMES.desk, space }).actors));
   const existing = webhooks.filter((path) => existsSync(path)).map((path) => relative(VOLUMES.desk, path));

@@ -1,11 +1,10 @@
-/** What `deploy/setup` remembers between its runs, and where it puts each repository's files. It has no secrets. */
+/** The part of the deployment's description that `deploy/setup` asks for, and where it puts each repository's files. */
 import { z } from "zod";
-import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
-import { parseJson } from "../../../shared/core/contract/json.ts";
 import type { Checkout } from "../checkout.ts";
+import { DESCRIPTION, damagedDescription, readDescription, saveDescription } from "../description.ts";
 
 export const FILES = {
-  answers: "deploy/setup.json",
+  answers: DESCRIPTION,
   /** The overlay with the managers of all repositories but the first. */
   managers: "deploy/repositories.yml",
   repositories: "deploy/repositories",
@@ -48,17 +47,19 @@ export const Answers = z.object({
 });
 export type Answers = z.infer<typeof Answers>;
 
+/** Returns `undefined` if set-up has not run. */
 export function readAnswers(checkout: Checkout): Answers | undefined {
-  const text = checkout.read(FILES.answers);
-  if (text === undefined) return undefined;
-  const parsed = Answers.safeParse(parseJson(text));
-  if (parsed.success) return parsed.data;
-  const message = `${FILES.answers} is damaged: ${z.prettifyError(parsed.error)}`;
-  throw notExecuted(ErrorCode.FailedPrecondition, message, "correct it, or delete it and answer again");
+  const description = readDescription(checkout);
+  if (!Object.keys(Answers.shape).some((field) => field in description)) return undefined;
+  const parsed = Answers.safeParse(description);
+  if (!parsed.success) throw damagedDescription(parsed.error);
+  return parsed.data;
 }
 
 export function saveAnswers(checkout: Checkout, answers: Answers): void {
-  checkout.write(FILES.answers, `${JSON.stringify(answers, undefined, 2)}\n`, "public");
+  const description = readDescription(checkout);
+  for (const field of Object.keys(Answers.shape)) delete description[field];
+  saveDescription(checkout, { ...answers, ...description });
 }
 
 /** A repository's manager: its Compose service, and its folders in the checkout. */
