@@ -1,4 +1,4 @@
-# Requires TLS for every connection to a single broker. Do not combine it with cluster.yml.
+# Requires TLS for every connection to the broker. For a cluster, run deploy/apply after you add it.
 # deploy/tls/broker.pem and broker.key must be readable by uid 1000. The certificate must cover the name `broker` and the
 # public address, so it needs a private authority: set NODE_EXTRA_CA_CERTS. Restart the broker after a renewal.
 x-daemon: &daemon

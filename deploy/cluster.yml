@@ -1,7 +1,7 @@
 # Three brokers and two of each daemon. Spaces get three stream replicas.
-# It refuses the data of a single broker. To move that, see docs/operations/deploy.md#move-from-one-broker-to-three.
+# It refuses the data of a single broker. To move that, use deploy/grow instead.
 #   docker compose -f docker-compose.yml -f deploy/cluster.yml up -d
-# On one machine this protects only against process crashes. For several, see docs/operations/kubernetes.md.
+# On one machine this protects only against process crashes. For several, see docs/operations/machines.md.
 x-servers: &servers nats://broker:4222,nats://broker-2:4222,nats://broker-3:4222
 
 services:

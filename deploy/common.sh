@@ -80,7 +80,10 @@ lock() {
   exec 9<deploy
   # macOS has no flock.
   command -v flock >/dev/null || return 0
-  flock -n 9 || fail "another script of deploy/ is running; wait for it to finish"
+  if ! flock -n 9; then
+    echo "Waiting for another script of deploy/ to finish." >&2
+    flock 9
+  fi
   export DEPLOY_LOCK="$PWD"
   # The container of a step outlives a script that is killed.
   for leftover in $(docker ps --quiet --filter "label=cotal.step=$PWD"); do

@@ -21,6 +21,11 @@ running_images() {
     docker inspect --format '{{index .Config.Labels "com.docker.compose.service"}} {{.Config.Image}} {{.Image}}' $ids
 }
 
+# The operator may have finished it with another command.
+is_upgrade_unfinished() {
+  [ -e $previous/unfinished ] && running_images | grep -q " $(recorded_core_image $previous)\$"
+}
+
 # Usage: commit_of IMAGE
 # A plain `docker compose up` records no commit, so this compares the image's sources with each earlier HEAD.
 commit_of() (

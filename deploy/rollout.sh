@@ -73,7 +73,7 @@ distribute() {
   used=$(images_of broker)
   while read -r image policy; do
     echo "$used" | grep -qxF "$image" || continue
-    if [ "$policy" = always ] && [ -z "${DEPLOY_KEEP_IMAGES:-}" ] || [ -z "$(image_id broker "$image")" ]; then
+    if [ "$policy" = always ] || [ -z "$(image_id broker "$image")" ]; then
       docker pull "$image" >&2
     fi
   done <$facts/pulls

@@ -1,4 +1,4 @@
-# An example that gives the space `lab` its own delivery service, so that it scales alone. Each of the two services
+# An example that gives the space `lab` its own delivery service, as deploy/scale can. Each of the two services
 # mounts only its space's keys. It needs the space `lab`, Docker Engine 26 and Compose 2.26.
 # Neither service serves any other space, so give each further space a service too.
 #   docker compose -f docker-compose.yml -f deploy/space-daemons.yml up -d --scale delivery-lab=3

@@ -10,7 +10,7 @@ exec 3>&1 >&2
 CHROMIUM_TESTS='^test/(browser/|console/.*\.long\.|webhooks/.*\.(slow|long)\.)'
 GITEA_TESTS='^test/(changes|container|deploy|package|webhooks)/.*\.(slow|long)\.'
 LANGUAGE_TESTS='^test/(changes/(evidence|setup|worktrees)/[^.]*|package/projects)\.long\.'
-NETWORK_TESTS='^test/(cluster/|agent-programs/|agents/remote)'
+NETWORK_TESTS='^test/(cluster/|agent-programs/|agents/remote|container/long/machines)'
 
 runs() { grep -qE "$1" <<<"$files"; }
 has() { command -v "$1" >/dev/null; }
@@ -66,6 +66,12 @@ if runs "$GITEA_TESTS" && ! has "${GITEA_BIN:-gitea}"; then
   forge=${1:?name a directory that every user can read}/forge
   (umask 022 && micromamba create -qy -p "$forge" --override-channels -c conda-forge gitea=1.25 git-lfs)
   provide GITEA_BIN "$forge/bin/gitea"
+fi
+
+if runs '^test/container/long/machines\.' && [[ -z ${SSHD_BIN:-} ]]; then
+  # Debian's package would start a server on this machine.
+  micromamba create -qy -p "$1/ssh" --override-channels -c conda-forge openssh
+  provide SSHD_BIN "$1/ssh/bin/sshd"
 fi
 
 if runs '^test/conformance/go-client' && [[ -z ${GO_BIN:-} && -e /etc/debian_version ]]; then

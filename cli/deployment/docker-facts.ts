@@ -62,6 +62,7 @@ export type Project = z.infer<typeof Project>;
 export const Container = z.object({
   Id: z.string(),
   Image: z.string(),
+  RestartCount: z.int(),
   Config: z.object({ Image: z.string(), Labels: z.record(z.string(), z.string()) }),
   Mounts: z.array(z.object({ Type: z.string(), Source: z.string(), Destination: z.string() })),
   State: z.object({

@@ -23,8 +23,9 @@ const BROKER_KINDS = ["trust", "renewer", "keys", FIRST_BROKER];
 const kindOf = (name: string, labels: Readonly<Record<string, string>>): string =>
   BROKERS.some((broker) => broker === name) ? FIRST_BROKER : (labels[Label.InstanceOf] ?? name);
 
-function stateOf({ State: { Status, ExitCode, Health } }: Container): Instance["state"] {
-  if (Status === "running") return Health?.Status === "unhealthy" ? "unhealthy" : "healthy";
+function stateOf({ RestartCount, State: { Status, ExitCode, Health } }: Container): Instance["state"] {
+  const hasJustCrashed = Health?.Status === "starting" && RestartCount > 0;
+  if (Status === "running") return Health?.Status === "unhealthy" || hasJustCrashed ? "unhealthy" : "healthy";
   return Status === "exited" && ExitCode === 0 ? "finished" : "stopped";
 }
 

@@ -33,7 +33,8 @@ export class Bases {
     for (const [index, { path, document }] of this.#files.entries()) {
       const part = document.getIn(["services", service]);
       if (!isMap(part)) continue;
-      const next = index === 0 ? { file: path, service } : { file: GENERATED.bases, service: `${service}-${index}` };
+      const next =
+        index === 0 ? { file: path, service } : { file: GENERATED.bases, service: `${service}-with-overlay-${index}` };
       if (last !== undefined) part.set("extends", last);
       if (index > 0) this.#services.set(next.service, part);
       last = next;

@@ -1,4 +1,4 @@
-/** Runs docs/operations/team.md: set-up, two repositories, outages, a backup and a restore. */
+/** Runs docs/operations/team.md: set-up, two repositories, outages, a growth, a backup and a restore. */
 import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { execa } from "execa";
@@ -123,6 +123,11 @@ test(
       /Budget: .* of 10.00 USD[^]*Tests: passed.*python3/,
     );
 
+    // A team's set-up combines with three brokers and a second edge. Later steps must keep both.
+    const scaled = await project.shell("deploy/scale main auth-edge=2");
+    const secondExchange = `https://127.0.0.1:${/also on port (\d+)/.exec(scaled)?.[1]}`;
+    expect(await project.shell("deploy/grow")).toContain(`all three: ${server},tls://`);
+
     // The token is revoked. Running set-up again stores the new one, and restarts and duplicates nothing.
     await token.revoke();
     await expect.poll(firing, PATIENT).toContainEqual({ alertname: "CotalTasksWait" });
@@ -138,7 +143,8 @@ test(
     await project.shell(block("deploy/backup").replaceAll(/\/backups\/\S+/g, backup));
     await project.compose("down", "--volumes");
     const label = `label=com.docker.compose.project=${project.name}`;
-    expect(await project.shell(`docker ps -aqf ${label}; docker volume ls -qf ${label}`)).toBe("");
+    const left = await project.shell(`docker ps -aqf ${label}; docker volume ls -qf ${label}`);
+    expect(left).toBe(`${project.name}_broker-data\n`);
     const hostFiles = [
       ".env",
       "authorities.pem",
@@ -146,13 +152,19 @@ test(
       "webhook-secret.txt",
       "deploy/setup.json",
       "deploy/repositories.yml",
+      "deploy/cluster-keys",
+      "deploy/generated",
+      "compose.generated.yml",
+      "compose.generated-bases.yml",
     ];
     for (const file of [...hostFiles, "deploy/tls", "deploy/forge", "deploy/personas", "deploy/repositories"])
       rmSync(join(root, file), { recursive: true });
     const restored = await project.shell(block("deploy/restore").replaceAll(/\/backups\/\S+/g, backup));
     for (const runId of [shopRun, billingRun]) expect(restored).toContain(`Resumed run ${runId}`);
 
-    for (const person of [asAlice, asBob]) expect(await person.signIn(exchange)).toMatchObject({ code: 0 });
+    expect(await project.of("broker-3")).toHaveLength(1);
+    expect(await asAlice.signIn(exchange)).toMatchObject({ code: 0 });
+    expect(await asBob.signIn(secondExchange)).toMatchObject({ code: 0 });
     await asBob.json("run", "answer", await asBob.waitForQuestion("acme/billing"));
     await Promise.all([shop, billing].map((repository) => repository.reviewAndMerge(bob)));
     await Promise.all([shop, billing].map((repository) => repository.expectMergedOnce()));

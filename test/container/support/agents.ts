@@ -12,14 +12,14 @@ export type Agents = {
   readonly closeAll: () => Promise<void>;
 };
 
-export function agentsOf(project: () => Compose): Agents {
+export function agentsOf(project: () => Compose, space = "main"): Agents {
   const sessions: Session[] = [];
   return {
     as: async (actor, role) => {
       const { server, state } = project();
       const session = await connect({
         servers: [server],
-        credentials: signedIn({ actor, state }),
+        credentials: signedIn({ actor, state, space }),
         reconnect: { kind: "endless", baseMs: 50, capMs: 500 },
         ...(role === undefined ? {} : { role }),
       });

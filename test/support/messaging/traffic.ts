@@ -15,6 +15,8 @@ export const CHANNEL = "traffic";
 export type Traffic = {
   /** Sends that the broker has acknowledged so far. */
   readonly acknowledged: () => number;
+  /** The error codes of the sends that have failed so far. */
+  readonly failed: () => readonly string[];
   /** Waits for the given number of further acknowledgements. */
   readonly waitForAcks: (count: number) => Promise<void>;
   /** Stops sending and waits until every stored or acknowledged message has been received. */
@@ -62,6 +64,7 @@ export async function startTraffic(senders: readonly Session[], member: Session,
   const sending = senders.map(send);
   return {
     acknowledged: () => sent.size,
+    failed: () => [...failed],
     waitForAcks: (count) => {
       const goal = sent.size + count;
       return until(`${count} more are acknowledged`, () => sent.size >= goal, PATIENCE_MS);
