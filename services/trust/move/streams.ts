@@ -32,6 +32,11 @@ const snapshotFile = (folder: string, stream: string): string => join(folder, `$
 const COPY_RETRY = { retryIf: () => true, attempts: 3, delay: 2000 };
 /** The streams and consumers of a new cluster appear, and elect their leaders, after the request has returned. */
 const ELECTION_RETRY = { retryIf: () => true, timeoutMs: 120_000, delay: 250 };
+/**
+ * Half a minute after it starts, a server deletes the consumers that its cluster has not registered, even in the middle of
+ * a restore. If one is still missing after this time, the restore is repeated.
+ */
+const REGISTRATION_MS = 15_000;
 
 const Exported = z.object({
   name: z.string(),
@@ -111,7 +116,7 @@ async function replaceStream(nc: NatsConnection, folder: string, { name, header,
   const config = { ...header.config, num_replicas: 1 };
   await restoreSnapshot(nc, name, { ...header, config }, snapshotFile(folder, name));
   // A consumer that the cluster has not registered yet would keep one replica.
-  await retry(ELECTION_RETRY, async () => comparePositions(name, positions, await positionsOf(nc, name), Infinity));
+  await retry({ ...ELECTION_RETRY, timeoutMs: REGISTRATION_MS + positions.length * 100 }, async () => comparePositions(name, positions, await positionsOf(nc, name), Infinity));
   await retry(ELECTION_RETRY, () =>
     administer(nc, `replicate ${name}`, ({ streams }) => streams.update(name, { num_replicas: REPLICAS })),
   );

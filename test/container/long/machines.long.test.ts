@@ -1,0 +1,105 @@
+/** Follows docs/operations/machines.md, with Docker engines in network namespaces that are reached over SSH. */
+import { readFileSync, renameSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { signedIn } from "../../../cli/signed-in.ts";
+import { type Session, connect } from "../../../shared/sdk/index.ts";
+import { NOTHING_LOST, compare, readBackIds, startTraffic } from "../../support/messaging/traffic.ts";
+import { blockWith, checkout } from "../../support/programs/documented.ts";
+import { targets } from "../prometheus.ts";
+import { POLL } from "../support/compose-team.ts";
+import { type Compose, composeProject } from "../support/compose.ts";
+import { SUBNET, canStartMachines, createMachines } from "../support/machines.ts";
+import { commitAll, git } from "../support/versions.ts";
+
+const STEP = { timeout: 1_800_000 };
+const block = (words: string): string => blockWith("operations/machines.md", words).replaceAll("10.0.0", SUBNET);
+
+describe.runIf(canStartMachines)("three machines", () => {
+  let copy: ReturnType<typeof checkout>;
+  let machines: Awaited<ReturnType<typeof createMachines>>;
+  let project: Compose;
+  let loseThirdMachine: () => Promise<unknown>;
+  const sessions: Session[] = [];
+
+  beforeAll(async () => {
+    [copy, machines] = [checkout(), await createMachines()];
+    commitAll(copy.root);
+    const settings = { COTAL_IMAGE: "cotal:test-machines", PATH: machines.path };
+    project = await composeProject({ root: copy.root, settings });
+    await machines.start(2);
+    loseThirdMachine = await machines.start(3);
+  }, STEP.timeout);
+
+  afterAll(async () => {
+    await Promise.all(sessions.map((session) => session.close()));
+    await machines.stop();
+    await project.down();
+    copy.remove();
+  }, STEP.timeout);
+
+  /** The clients start on the machine `n`. Returns a function that checks that nothing was lost. */
+  async function sendVia(n: number, space: string) {
+    for (const store of ["chat", "delivery"])
+      await project.shell(`deploy/connect cotal limits set ${store} --count none --space ${space}`);
+    const open = (actor: string) =>
+      connect({
+        servers: [`tls://${SUBNET}.${n}:${new URL(project.server).port}`],
+        tls: { ca: readFileSync(join(copy.root, "authorities.pem"), "utf8") },
+        credentials: signedIn({ actor, space, state: project.state }),
+        reconnect: { kind: "endless" },
+      });
+    const [sender, member] = [await open("sender"), await open("member")];
+    sessions.push(sender, member);
+    const traffic = await startTraffic([sender], member, 500);
+    return { ...traffic, result: async () => compare(await traffic.settle(() => readBackIds(member))) };
+  }
+
+  const deliveries = async () => (await targets(project)).filter((target) => target.startsWith("delivery"));
+
+  test("a deployment grows with its data, and the other machines get only their daemons' keys", STEP, async () => {
+    await project.shell("docker compose up -d --build --wait; deploy/connect cotal send notes before");
+
+    expect(await project.shell(block("deploy/grow"))).toMatch(/Space main: .* match[^]*No problems found/);
+
+    expect(await project.shell("deploy/connect cotal history notes")).toContain("before");
+    expect(await project.shell(block("deploy/on all ps"))).toContain("broker-3");
+    const search = `docker --host ssh://${SUBNET}.2 run --rm --user root --volume /var/lib:/host cotal:test-machines-core`;
+    const files = await project.shell(`${search} find /host/cotal /host/docker/volumes -type f`);
+    expect(files).toContain("keys-delivery/_data/main/");
+    expect(files).not.toMatch(/operator\.(?:nk|creds)|keys-manager|ca\.key|recovery\.key|broker-3\/key/);
+    await expect.poll(deliveries, POLL).toEqual(Array(3).fill("delivery up"));
+  });
+
+  test("the third machine is lost and replaced at a new address", STEP, async () => {
+    const traffic = await sendVia(3, "main");
+    expect(await project.shell("deploy/replace broker-3 2>&1", 1)).toContain("broker-3 answers");
+    await loseThirdMachine();
+    await traffic.waitForAcks(20);
+    await expect.poll(deliveries, POLL).toContain("delivery down");
+    await machines.start(4);
+
+    expect(await project.shell(block("deploy/replace broker-3"))).toMatch(/has been replaced[^]*No problems found/);
+
+    await traffic.waitForAcks(20);
+    expect(await traffic.result()).toMatchObject(NOTHING_LOST);
+    await expect.poll(deliveries, POLL).toEqual(Array(3).fill("delivery up"));
+  });
+
+  test("the first machine is lost and replaced, with a space that is newer than the backup", STEP, async () => {
+    const saved = join(copy.root, ".git", "saved");
+    renameSync(join(copy.root, "backups"), saved);
+    await project.shell("deploy/add-space lab");
+    const traffic = await sendVia(2, "lab");
+    await project.shell("docker compose kill; docker compose down --volumes");
+    git(copy.root, "clean", "-fdx");
+    await traffic.waitForAcks(20);
+
+    const command = block("--backup").replace("/backups/latest", `"$(ls -d ${saved}/* | tail -n 1)"`);
+    expect(await project.shell(command)).toMatch(/has been replaced[^]*Space lab:/);
+
+    expect(await project.shell("deploy/connect cotal history notes")).toContain("before");
+    await traffic.waitForAcks(20);
+    expect(await traffic.result()).toMatchObject(NOTHING_LOST);
+  });
+});
