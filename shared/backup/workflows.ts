@@ -7,6 +7,7 @@
  *    admission moves to a `restored` key, where it grants nothing.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
+import { z } from "zod";
 import { isCode } from "../core/broker/errors.ts";
 import { leaderNext } from "../core/broker/storage/leader.ts";
 import { createWriter } from "../core/broker/storage/write.ts";
@@ -26,6 +27,9 @@ import { isPruned } from "../core/broker/storage/stored-headers.ts";
 
 export const WORKFLOWS_FILE = "workflows.jsonl";
 
+/** The assignment of a run that cannot move. After a restore, it could make the run wait for a manager that no longer exists. */
+const FixedAssignment = z.object({ location: z.object({ source: z.never().optional() }) });
+
 export async function* workflowLines(nc: NatsConnection, space: string): AsyncGenerator<Line> {
   const { bucket, wfj: journalStream } = spaceNames(space);
   if (!(await hasWorkflows(nc, bucket.workflow))) return;
@@ -34,9 +38,11 @@ export async function* workflowLines(nc: NatsConnection, space: string): AsyncGe
   yield* rowLines(nc, bucket.admission, ">");
   const { firstSeq, lastSeq } = await retryWhileLeaderless(() => streamState(nc, journalStream));
   for await (const entry of storedMessages(nc, journalStream, Math.max(1, firstSeq), lastSeq)) yield lineOf(entry);
+  for await (const line of rowLines(nc, bucket.records, recordFilter("assignment")))
+    if (!FixedAssignment.safeParse(parseJson(Buffer.from(line.data, "base64"))).success) yield line;
   // These follow the journal, so that they have the work of all its steps. A pack is written before the row that names
   // it, and removed after, so a scan in the order of writing finds the pack of each row that it finds.
-  for (const kind of ["assignment", "taskwork"] as const) yield* rowLines(nc, bucket.records, recordFilter(kind));
+  yield* rowLines(nc, bucket.records, recordFilter("taskwork"));
 }
 
 /** A space that an earlier version is still serving has no such bucket. */

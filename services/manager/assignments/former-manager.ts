@@ -4,6 +4,11 @@ import { MOVED } from "./replace-agents.ts";
 import { restoredRef } from "./restore-work.ts";
 import type { Group } from "./rows.ts";
 
+export function hasRemainsOf({ agents, worktrees }: AssignmentHost, { members }: Group): boolean {
+  const hasAgent = (run: string): boolean => agents.all().some(({ record }) => record.goal.args.run === run);
+  return members.some(({ run }) => agents.slots.has(run) || hasAgent(run) || worktrees.records.ofRun(run).length > 0);
+}
+
 /** Safe to repeat. It leaves for a later call whatever is still in use, or has not been taken over. */
 export async function leaveGroup(host: AssignmentHost, group: Group): Promise<void> {
   const { agents, worktrees, state, executor } = host;

@@ -18,7 +18,7 @@ import type { Job } from "../changes/jobs.ts";
 import { isTransient } from "../errors.ts";
 import { type Claim, type HostArgs, type JobRequest, WAIT_MS, worktreeOf } from "../host-api.ts";
 import { type AssignmentHost, packDirectory } from "./context.ts";
-import { leaveGroup } from "./former-manager.ts";
+import { hasRemainsOf, leaveGroup } from "./former-manager.ts";
 import { endEarlierAgents, replaceAgents } from "./replace-agents.ts";
 import { restoreWork } from "./restore-work.ts";
 import { type Group, runsToMove, unfinishedRuns } from "./rows.ts";
@@ -143,7 +143,7 @@ export class AssignmentHosting {
       const { manager, token, formerManagers } = group.location;
       if (manager === executor.instanceId) {
         if (!this.#restored.has(token) && runsToMove(group).length > 0) void this.#takeOver({ group: group.id, token });
-      } else if (formerManagers.includes(executor.instanceId)) {
+      } else if (formerManagers.includes(executor.instanceId) && hasRemainsOf(this.#host, group)) {
         await this.#whileCurrent({ group: group.id, token }, (current) => leaveGroup(this.#host, current)).catch(
           (err: unknown) => log.warn("Could not clean up after a task that has moved", { run: group.id, err }),
         );

@@ -38,10 +38,9 @@ export async function assignmentOfWorktree(
   return stored && assignment;
 }
 
-/** The manager that a run has reserved, even if it cannot move. After a restore, that manager may no longer exist. */
+/** The manager that a run has reserved, even if it cannot move. */
 export async function reservedManager({ state }: RoutingContext, caller: Caller): Promise<string | undefined> {
-  const manager = (await state.assignments.of(caller.principal))?.location.manager;
-  return manager !== undefined && (await state.isKnownManager(manager)) ? manager : undefined;
+  return (await state.assignments.of(caller.principal))?.location.manager;
 }
 
 export const namesManager = ({ args }: Step): boolean =>

@@ -79,7 +79,7 @@ async function outlookOf(context: RoutingContext, group: Group, silent: Set<stri
   if (obstacle !== undefined)
     return {
       message: `a move is not possible, because ${obstacle}`,
-      next: "start that manager, or use cotal run cancel",
+      next: "start that manager, or end the task with cotal run cancel and its agents with cotal despawn --force",
     };
   const seconds = context.moveAfterMs / 1000;
   return {

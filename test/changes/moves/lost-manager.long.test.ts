@@ -103,9 +103,12 @@ describe.runIf(TESTS_MACHINES)("a lost manager", { timeout: 900_000 }, () => {
     const testsGate = space.onForge("ls-tree", "origin/main", "one.txt") === "" ? "base" : "tests";
     [testsGate, "review"].forEach(gates.close);
     const purpose = `Add two files\nPLAN ${JSON.stringify({ reviews: [`${gates.script("review")}; test -e b.txt`] })}`;
-    const review = await space.begin("review", "--pr", String(number), "--task", purpose, "--comment");
+    const reviewing = space.cotal("review", "--pr", String(number), "--task", purpose, "--comment");
+    await expect.poll(() => gates.isHolding(testsGate), PATIENT).toBe(true);
+    const [{ runId: review }] = (await space.runs.list({ name: "review" })).runs;
     await loseManagerAt(review, [testsGate, "review"]);
     await space.complete(review);
+    expect((await reviewing).out).toContain("approved");
     expect((await space.runs.result(review)).output).toMatchObject({ review: { approved: true }, problems: [] });
     expect(await space.api("GET", `/issues/${number}/comments`)).toHaveLength(1);
   });

@@ -138,6 +138,33 @@ describe.runIf(TESTS_MACHINES)("moving a task", { timeout: 400_000 }, () => {
     expect(sizes).toEqual(["900000", "1100000"]);
   });
 
+  test("work with a Git LFS file does not move", async () => {
+    const first = await space.addMachine();
+    const pointer = `version https://git-lfs.github.com/spec/v1\noid sha256:${"0".repeat(64)}\nsize 1\n`;
+    const turns = [{ ".gitattributes": "*.bin filter=lfs -text\n", "data.bin": pointer }];
+    const run = await space.begin("do", `Add data\nPLAN ${JSON.stringify({ turns })}`, "--pr");
+    await space.question(run, QUESTION);
+    await space.addMachine();
+    expect((await space.run("manager", "move", first.id)).out).toContain(
+      "cannot move, because the work changes Git LFS files",
+    );
+  });
+
+  test("a fork moves with the worktree of its original", async () => {
+    const first = await space.addMachine();
+    const task = space.twoRounds("fork");
+    const run = await space.begin("do", task.text, "--pr");
+    await space.question(run, QUESTION);
+    const { runId: fork } = await space.runs.fork(run, { step: "restore" });
+    await space.question(fork, QUESTION);
+    await first.lose();
+    await space.addMachine();
+    expect(await space.json("manager", "move", first.id)).toHaveLength(2);
+    await space.approve(fork, QUESTION);
+    await space.complete(fork);
+    expect(filesOf(run)).toEqual(task.finishedTurns());
+  });
+
   test("a task in a person's own checkout never moves", async () => {
     const inCheckout = (name: string) => {
       const workspace = join(space.root, name);
@@ -155,6 +182,6 @@ describe.runIf(TESTS_MACHINES)("moving a task", { timeout: 400_000 }, () => {
       code: 5,
       out: expect.stringContaining("the work is only in that manager's checkout"),
     });
-    expect((await space.agents.worktrees()).worktrees).toEqual([]);
+    expect((await space.agents.worktrees()).worktrees.filter((each) => each.run === run)).toEqual([]);
   });
 });

@@ -209,7 +209,7 @@ async function addMachines(space: LocalSpace, { home, proxy, gates }: Project, s
     approve: async (run: string, text: string) => approvals.approve((await question(run, text)).id),
     reach: (run: string, gate: string) => waitFor(run, `the gate ${gate}`, async () => gates.isHolding(gate)),
     complete: (run: string) => waitFor(run, "its completion", async () => (await runs.get(run)).state === "completed"),
-    /** Runs `cotal do` or `cotal review`, and returns the run's id. */
+    /** Runs `cotal do`, and returns the run's id. */
     begin: async (...args: string[]): Promise<string> => {
       const { code, out, err, items } = await cotal(...args, "--detach", "--json");
       if (code !== 0) throw new Error(out + err);
