@@ -66,7 +66,7 @@ export async function chooseAmongAttempts(task: Task, base: Change, running: Cot
   if (!keepsReviewer) await cotal.despawn(firstReviewer);
   for (const other of others) await removeAttempt(task, base, other);
   running.splice(0, running.length, coder);
-  await reserveAgents(2);
+  await reserveAgents(2, base);
 
   const workplace = workplaceOf(task, base, attempt.index, coder);
   const reviewer = keepsReviewer ? firstReviewer : await spawnReviewer(task, workplace.worktree);

@@ -1,6 +1,6 @@
 /** Chooses the manager of a run. If that manager is lost, the run's steps continue on another. */
 import { asStepError } from "./errors.ts";
-import type { Check } from "./worktrees.ts";
+import type { Change, Check } from "./worktrees.ts";
 
 export type Needs = {
   /** With null, a manager of any repository may take the run. */
@@ -15,29 +15,28 @@ export type Needs = {
 
 /** Waits until a manager has room for the run's agents. Call it before any other step that uses a manager. */
 export async function reserveManager({ repository, agents, personas, check, beside }: Needs): Promise<void> {
-  const isReserved = await reserve({
+  if (repository !== null) await cotal.call("manager", "use-repository", { repository }, { name: "use-repository" });
+  await reserve({
     agents,
     personas: [...personas],
     commands: check === null ? [] : [check],
     ...(repository === null ? {} : { repository }),
     ...(beside === undefined ? {} : { beside }),
   });
-  if (!isReserved && repository !== null)
-    await cotal.call("manager", "use-repository", { repository }, { name: "use-repository" });
 }
 
 /** Changes the number of agents of a run that has a manager. Waits if that has no room for more. */
-export async function reserveAgents(agents: number): Promise<void> {
-  await reserve({ agents });
+export async function reserveAgents(agents: number, base: Change | null): Promise<void> {
+  // In a fork, `base` belongs to the original run, whose manager has the worktree.
+  await reserve(base?.run === undefined ? { agents } : { agents, beside: base.run });
 }
 
-async function reserve(args: object): Promise<boolean> {
+async function reserve(args: object): Promise<void> {
   try {
-    const answer: unknown = await cotal.call("manager", "reserve", { run: run().id, ...args }, { name: "reserve" });
-    return typeof (answer as { manager?: string } | null)?.manager === "string";
+    await cotal.call("manager", "reserve", args, { name: "reserve" });
   } catch (error) {
     // The managers of earlier releases lack this command.
-    if (["not-found", "unimplemented"].includes(asStepError(error).kind ?? "")) return false;
+    if (["not-found", "unimplemented"].includes(asStepError(error).kind ?? "")) return;
     throw error;
   }
 }

@@ -51,7 +51,8 @@ export async function reserve(
   const row: AssignmentRow = { v: 1, run, owner, group: run, agents, personas, commands, since: acceptedAt };
   const search: Search = { args, caller, row, lastOfferAt: Date.now(), queueLength: 0 };
   const attempt = async (): Promise<ReserveAnswer | undefined> => {
-    if ((args.repository ?? args.beside) !== undefined && (await actsForAgent(context, caller))) {
+    const isRestricted = args.repository !== undefined || (args.beside ?? run) !== run;
+    if (isRestricted && (await actsForAgent(context, caller))) {
       const message =
         "a run that a managed agent started cannot choose a repository, or use the worktree of another run";
       throw notExecuted(ErrorCode.PermissionDenied, message, "ask its owner");
@@ -88,7 +89,9 @@ async function chooseManager(
   related: Assignment | undefined,
 ): Promise<ReserveAnswer | undefined> {
   const { args, row, caller } = search;
-  const only = related === undefined ? await managersOfRun(context, caller) : [related.location.manager];
+  // `managersOfRun` would wait for the manager that `use-repository` chose, which may be lost while the run is queued.
+  const ofRun = (related ?? args.repository) === undefined ? await managersOfRun(context, caller) : undefined;
+  const only = related === undefined ? ofRun : [related.location.manager];
   const { offers, silent } = await gatherOffers(context, search, only);
   if (offers.length === 0) {
     const { lastOfferAt, source } = search;

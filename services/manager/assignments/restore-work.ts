@@ -47,7 +47,7 @@ async function unpack(host: AssignmentHost, group: string, pack: Pack): Promise<
   const { git } = host.worktrees.tools;
   await withPackFile(host, async (inputFile) => {
     writeFileSync(inputFile, await host.state.assignments.readPack(group, pack), { mode: 0o600 });
-    await git.run(host.workspace, ["index-pack", "--stdin", "--fix-thin"], { inputFile });
+    await git.run(host.workspace, ["index-pack", "--stdin", "--fix-thin", "--strict"], { inputFile });
   });
   // This fails if the forge no longer has the commits that the work started from.
   await git.run(host.workspace, ["rev-list", "--quiet", "--objects", ...pack.heads, "--not", "--remotes"]);
@@ -61,7 +61,7 @@ async function restoreWorktree(
   const { path, repository } = (await worktrees.plan(workspace, record.name, record.run)).worktree;
   // The files to hide are those of this manager's checkout.
   const isSandboxed = record.sandbox !== undefined;
-  const risk = isSandboxed || tools.remotes.settings.isolatesAgents ? "confined" : "accepted";
+  const risk = record.untrusted?.isAccepted === true ? "accepted" : "confined";
   const untrusted = record.untrusted && (await confineUntrusted(tools, repository, { untrusted: risk, isSandboxed }));
   await worktrees.exclusively(path, async () => {
     const earlier = records.get(path);

@@ -81,6 +81,8 @@ export const PortableRecord = WorktreeRecord.pick({
   sandbox: true,
   untrusted: true,
   isForReview: true,
+  reviewed: true,
+  hasHadAgent: true,
   landing: true,
   landed: true,
   createdAt: true,

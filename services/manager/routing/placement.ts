@@ -28,7 +28,7 @@ export async function place(context: RoutingContext, placed: Placed, instanceId:
   return (await createRow(context, placed, instanceId, placed.goalId)).executor.instanceId;
 }
 
-/** For a job whose run can move, and which each of its managers may therefore attempt. Returns the first attempt's id. */
+/** Like `place`, for work that several managers may attempt. Returns the first attempt's id. */
 export async function placeAttempt(
   context: RoutingContext,
   placed: Placed,

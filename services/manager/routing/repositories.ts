@@ -20,8 +20,8 @@ import type { ActionContext } from "../../../shared/endpoints/server/handlers.ts
 import { isRunActor } from "../../../shared/identity/rows/runs.ts";
 import { isTransient } from "../errors.ts";
 import type { RoutingContext } from "./access.ts";
-import { place, placedRun, readPlacement } from "./placement.ts";
-import { assignmentOfCaller } from "../assignments/routes.ts";
+import { place, placeAttempt, placedRun, readPlacement } from "./placement.ts";
+import { reservedManager } from "../assignments/routes.ts";
 
 /** A manager that has shut down cannot be told from one that was removed, so a run waits this long for it. */
 export const WAIT_FOR_MANAGER_MS = 3_600_000;
@@ -83,9 +83,9 @@ export async function awaitsManagerOf(
   throw noManagerError(served, name);
 }
 
-/** The run may have moved since it chose the manager `first`. */
+/** The run may have reserved another, or moved, since it chose the manager `first`. */
 const presentManager = async (context: RoutingContext, caller: Caller, first: string): Promise<string> =>
-  (await assignmentOfCaller(context, caller))?.location.manager ?? first;
+  (await reservedManager(context, caller)) ?? first;
 
 /** Returns `undefined` unless the caller is a run that has chosen a repository. */
 export async function managersOfRun(context: RoutingContext, caller: Caller): Promise<string[] | undefined> {
@@ -101,7 +101,7 @@ export async function managersOfRun(context: RoutingContext, caller: Caller): Pr
 export async function useRepository(
   context: RoutingContext,
   { repository }: UseRepositoryArgs,
-  { caller, acceptedAt, signal }: ActionContext,
+  { caller, goalId, acceptedAt, signal }: ActionContext,
 ): Promise<void> {
   if (!isRunActor(caller.principal.actor))
     throw notExecuted(ErrorCode.PermissionDenied, "only a workflow run can choose a repository for its steps");
@@ -110,6 +110,8 @@ export async function useRepository(
     const [first] = managersAmong(served, repository);
     if (first === undefined && Date.now() < acceptedAt + WAIT_FOR_MANAGER_MS) return false;
     if (first === undefined) throw noManagerError(served, repository);
+    // A repeated attempt must not depend on the manager that the first one chose, which may be lost.
+    if ((await placeAttempt(context, placedRun(caller), first, goalId)) === goalId) return true;
     const chosen = await presentManager(context, caller, await place(context, placedRun(caller), first));
     const [own] = await context.fleet.call(chosen, "repositories", {});
     if (chosen === first || (own !== undefined && isSameRepository(own.name, repository))) return true;

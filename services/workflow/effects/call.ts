@@ -11,6 +11,7 @@ import { z } from "zod";
 import { mayRetryCall } from "../../../shared/endpoints/client/retry.ts";
 import type { EffectRequest } from "../../../shared/workflows/language/types.ts";
 import { CotalError, ErrorCode, Outcome, toCotalError, withOutcome } from "../../../shared/core/contract/errors.ts";
+import { isObject } from "../../../shared/core/contract/json.ts";
 import type { Effect as CommandEffect } from "../../../shared/endpoints/contract/schema/documents.ts";
 import {
   DEFAULT_DEADLINE_MS,
@@ -243,7 +244,10 @@ function unknownOutcome({ input }: Request, what: string, code: ErrorCode = Erro
 
 async function submit(run: EffectContext, request: Request, advance = advanceGoal): Promise<Progress> {
   const { endpoint, command, args } = request.input;
-  return outcomeOf(await advance(run, { ...request, endpoint }, command, args));
+  // If the program passed its own id, a fork could not replay the step.
+  const needsRunId = endpoint === EndpointName.Manager && command === "reserve" && isObject(args);
+  const sent = needsRunId ? { ...args, run: run.row.runId } : args;
+  return outcomeOf(await advance(run, { ...request, endpoint }, command, sent));
 }
 
 function outcomeOf(goal: GoalProgress): Progress {

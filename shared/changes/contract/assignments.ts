@@ -8,7 +8,7 @@ const instanceId = z.string().regex(LIFECYCLE_UID, "must be a manager's instance
 
 /** Waits until a manager has room for the calling run's agents. A later call changes their number. */
 export const ReserveArgs = z.strictObject({
-  /** The calling run. */
+  /** The calling run. Its workflow host adds this. */
   run: id,
   /** How many agents it runs at once. */
   agents: z.int().min(0).max(500),
