@@ -90,7 +90,9 @@ async function storeWork(
 
   const { start, published = {}, landing, landed } = record;
   const landings = [published.pushing, published.pushed, landing, landed].flatMap((each) => [each?.commit, each?.as]);
-  const named = [tip, start, record.reviewed, published.head, published.theirs, ...landings].filter((each) => each !== undefined);
+  const named = [tip, start, record.reviewed, published.head, published.theirs, ...landings].filter(
+    (each) => each !== undefined,
+  );
   const heads = await existingCommits(host, directory, named);
   if (oldPack !== undefined && isDeepStrictEqual(oldPack.heads, heads)) return { tip, pack: oldPack };
 
