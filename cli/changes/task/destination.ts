@@ -3,7 +3,7 @@ import { agentsOf } from "../../../shared/agents/client/agents.ts";
 import { warn } from "../../core/connection/project-notices.ts";
 import type { Context, TaskOptions } from "./task.ts";
 import { retryWithNotice } from "../../core/connection/slow-space.ts";
-import { isUnreachable } from "../../../shared/core/contract/errors.ts";
+import { mayForgeRecover } from "../../../shared/changes/forge/outage.ts";
 
 /** Describes where the change will go, or returns `undefined` if it stays in the workspace. */
 export async function checkDestination(
@@ -14,7 +14,7 @@ export async function checkDestination(
   const agents = agentsOf(session);
   const isPullRequest = pr === true || follow === true;
   if (!isPullRequest && !(await agents.managers()).managers.some(({ pushes }) => pushes)) return undefined;
-  const { url, branch, forge, warnings } = await retryWithNotice(out, isUnreachable, () =>
+  const { url, branch, forge, warnings } = await retryWithNotice(out, mayForgeRecover, () =>
     agents.repository(isPullRequest ? { via: "pr", follow: follow === true, persona, repository } : { repository }),
   );
   for (const { message, next } of warnings) warn(out, message, next);

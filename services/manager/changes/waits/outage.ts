@@ -2,6 +2,7 @@
 import { ForgeError } from "../../../../shared/changes/forge/http.ts";
 import { CotalError, ErrorCode } from "../../../../shared/core/contract/errors.ts";
 import { GitError } from "../processes/git.ts";
+import { mayForgeRecover } from "../../../../shared/changes/forge/outage.ts";
 
 /** Git exits with 128 for any failure, so only its text tells. These start the lines of curl, SSH and Git LFS. */
 const TRANSPORT_LINE =
@@ -13,12 +14,10 @@ const TEMPORARY_CAUSES = [
   /timed out|timeout|too slow|transfer closed|not closed cleanly|non-properly terminated|SSL_ERROR_SYSCALL|\bEOF\b/i,
 ];
 
-const isBadCertificate = ({ status, message }: ForgeError): boolean => status === 0 && /\bcertificate\b/i.test(message);
-
 export const isRateLimit = (thrown: unknown): boolean => thrown instanceof ForgeError && thrown.status === 429;
 
 export function isOutage(thrown: unknown): thrown is CotalError {
-  if (thrown instanceof ForgeError) return thrown.code === ErrorCode.Unavailable && !isBadCertificate(thrown);
+  if (thrown instanceof ForgeError) return mayForgeRecover(thrown);
   if (!(thrown instanceof GitError)) return false;
   const lines = thrown.output.split("\n").filter((line) => TRANSPORT_LINE.test(line));
   // A repository's name could contain one of the words.
@@ -31,13 +30,9 @@ export function unlessOutage(thrown: unknown): undefined {
   if (!isOutage(thrown)) throw thrown;
 }
 
-/** For a caller that decides itself whether to wait: of the forge's failures, only an outage is `unavailable`. */
+/** For a caller that decides itself whether to wait: an outage is `unavailable` for Git, as it is for the API. */
 export function withOutageCode(thrown: unknown): unknown {
   if (thrown instanceof GitError && isOutage(thrown))
     return new CotalError(ErrorCode.Unavailable, thrown.message, { next: "check the forge and its address" });
-  if (thrown instanceof ForgeError && isBadCertificate(thrown))
-    return new CotalError(ErrorCode.FailedPrecondition, thrown.message, {
-      next: "check the forge's certificate; for a private authority, set COTAL_MANAGER_FORGE_CA_FILE",
-    });
   return thrown;
 }

@@ -28,5 +28,5 @@ test.each([
   new ForgeError(0, "cannot reach https://forge.test: self-signed certificate"),
 ])("waiting cannot help after $message", (error) => {
   expect(isOutage(error)).toBe(false);
-  expect(withOutageCode(error)).toMatchObject({ code: "failed-precondition" });
+  expect(withOutageCode(error)).toBe(error);
 });

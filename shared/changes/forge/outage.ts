@@ -1,0 +1,8 @@
+import { type CotalError, isUnreachable } from "../../core/contract/errors.ts";
+
+/** A certificate that is not trusted is `unavailable` too. Only the message of that error reaches a caller. */
+const BAD_CERTIFICATE = /^cannot reach \S+ .*\bcertificate\b/i;
+
+/** Whether a request to the forge may succeed later without a change of settings. */
+export const mayForgeRecover = (error: CotalError): boolean =>
+  isUnreachable(error) && !BAD_CERTIFICATE.test(error.message);
