@@ -325,7 +325,11 @@ test.each(["repository", "feedback", "issues", "comment"])(
     const caller = { principal: { owner: "owner", actor: runActor("a".repeat(16)) }, uid: "u" };
     const action = { caller, goalId: "g", seq: 1, signal, waitFor: (work: Promise<unknown>) => work };
     const call = (isUsersRun: boolean): unknown => {
-      const state = { isUsersRun: async () => isUsersRun, placement: () => ({ read: async () => undefined }) };
+      const state = {
+        isUsersRun: async () => isUsersRun,
+        placement: () => ({ read: async () => undefined }),
+        assignments: { of: async () => undefined },
+      };
       const fleet = { gather: async () => ({ answers: [], failures: [] }) };
       return workspaceHandlers({ state, fleet } as never)[name]?.({} as never, action as never);
     };
