@@ -111,3 +111,37 @@ test("unexpected settings are reported without their values, and accepted only u
   await asOperator("echo false > .git/hooks/pre-commit");
   expect(await problems(digest)).toMatchObject([{ message }]);
 });
+
+test("a file in /tmp stays for the same task's next command, and another task can use its name", async () => {
+  const { step } = await newRepository();
+  const append = (worktree: string) => ({
+    kind: "exec",
+    args: {
+      run: "run",
+      worktree,
+      command: "sh",
+      args: [`umask 077; printf ${worktree} >> /tmp/fixed; cat /tmp/fixed`],
+    },
+  });
+  expect(await step("sequence", ["a", "b", "a"].map(append))).toMatchObject([
+    { stdout: "a" },
+    { stdout: "b" },
+    { stdout: "aa" },
+  ]);
+});
+
+test.each([
+  ["claude", "./a.txt ./change-under-review.diff ./new.js"],
+  ["codex", "./a.txt ./change-under-review.diff"],
+])("as the reviewer of someone else's code, %s gets %s", async (agent, files) => {
+  const { asOperator, asRoot, step, inTask, diff } = await newRepository();
+  const write = "mkdir .gemini; touch .gemini/settings.json .env new.js; ln -s a.txt link";
+  const commits = await asOperator(
+    `git switch -qc pull; ${write}; git add .; git commit -qm Pull; git switch -q main; git rev-parse main pull`,
+  );
+  const [base, commit] = commits.split("\n");
+  await diff("review", { review: { base, commit }, untrusted: "confined" });
+  const copy = await step("reviewer", { run: "run", worktree: "review", agent });
+  await inTask("review", `test -e .env; touch planted; ! touch ${copy}/planted`);
+  expect(await asRoot(`cd ${copy}; find . -name .git -prune -o ! -type d -print | sort | xargs`)).toBe(files);
+});

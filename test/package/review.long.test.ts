@@ -81,9 +81,7 @@ describe.runIf(TESTS_GITEA && TESTS_SANDBOX)("cotal review", { timeout: 1_200_00
     }
     // The reviewer finds the bug of a change that sorts numbers as text.
     const answer = btoa(JSON.stringify(refusal(findingWith("true"))));
-    // Of someone else's pull request, it has only the diff.
-    const code = "{ cat median.js || grep '^+' change-under-review.diff; }";
-    const review = `if ${code} | grep -qF 'toSorted()'; then echo ${answer} | base64 -d > "$ANSWER"; fi`;
+    const review = `if grep -qF 'toSorted()' median.js; then echo ${answer} | base64 -d > "$ANSWER"; fi`;
     const agent = join(fixture.root, "agent/coding-agent.mjs");
     writeFiles(fixture.root, {
       "agent/coding-agent.mjs": readFileSync(join(import.meta.dirname, "../support/agents/coding-agent.mjs")),

@@ -1,7 +1,5 @@
 /** Removes the processes and files that a Linux user has left behind, even if it resists. This needs root. */
 import { execFile } from "node:child_process";
-import { lstatSync } from "node:fs";
-import { join } from "node:path";
 import { promisify } from "node:util";
 import { pause } from "../../../shared/core/async/wait.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
@@ -10,8 +8,6 @@ import { tryListFolder, tryReadFile, unlessFailing } from "../../../shared/core/
 const KILL_MS = 30_000;
 const KILL_ATTEMPTS = 20;
 const KILL_PAUSE_MS = 50;
-/** The directories of a container that every user can write. */
-const SHARED_DIRECTORIES = ["/tmp", "/dev/shm", "/dev/mqueue"];
 /** Lines of `/proc/PID/status`. The first number of each is the real id. */
 const REAL_IDS = /^Uid:\t(?<uid>\d+).*\nGid:\t(?<gid>\d+)/m;
 const ZOMBIE = /^State:\tZ/m;
@@ -57,11 +53,4 @@ export async function removeTree(path: string): Promise<void> {
     await run("find", [path, "-type", "d", "-perm", "-1000", "-execdir", "chown", "-h", "0", "{}", "+"]);
     await run("rm", ["-rf", "--", path]);
   }
-}
-
-export async function removeTemporaryFiles(uid: number): Promise<void> {
-  const paths = SHARED_DIRECTORIES.flatMap((directory) =>
-    tryListFolder(directory).map((name) => join(directory, name)),
-  );
-  for (const path of paths) if (lstatSync(path, { throwIfNoEntry: false })?.uid === uid) await removeTree(path);
 }

@@ -145,8 +145,10 @@ async function resume({ context, record }: Agent): Promise<string | undefined> {
 }
 
 async function launch(agent: Agent): Promise<void> {
-  const { launches, worktree, persona, cwd } = agent.record;
-  if (worktree !== undefined) await agent.context.worktrees.ensure(worktree, agent.record.goal, sandboxOf(persona));
+  const { launches, worktree, persona, fallback, cwd } = agent.record;
+  const personas = [persona, ...(fallback?.fallbacks.map((each) => each.persona) ?? [])];
+  if (worktree !== undefined)
+    await agent.context.worktrees.ensure(worktree, agent.record.goal, sandboxOf(persona), personas);
   checkLaunch(currentPersona(agent.record), cwd);
   // A restart advances the epoch, which disconnects anything that the last process left behind (§13.1).
   // That takes seconds, so it is skipped for an agent that was only stopped while idle.

@@ -29,8 +29,9 @@ import { dirname, join } from "node:path";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { unlessFailing } from "../../../shared/core/files.ts";
 import type { OsUser } from "../runner/control/protocol.ts";
-import { killListed, killUser, removeTemporaryFiles, removeTree } from "./leftovers.ts";
+import { killListed, killUser, removeTree } from "./leftovers.ts";
 import { CLONE_IDS, TASK_UIDS, WORKSPACE_ID, WORKSPACE_UIDS, idsOf } from "./user-ids.ts";
+import { removeTemporaryFiles, setTemporaryFilesAside } from "./temporary-files.ts";
 
 const SLOTS = idsOf(WORKSPACE_UIDS);
 /** Others may open a path that they know, but not list the directory. */
@@ -81,7 +82,7 @@ export function agentUsers(homes: string): AgentUsers {
       const uid = ownerOf(home) === taskUidOf(slot) ? taskUidOf(slot) : slot;
       // This also reaches the user's processes that left the agent's process group.
       await killUser(uid);
-      if (uid !== slot) await removeTemporaryFiles(uid);
+      if (uid !== slot) await setTemporaryFilesAside(uid);
       await removeTree(home);
       unlinkSync(join(homes, linkName(slot)));
     },

@@ -22,10 +22,8 @@ const SHARED_WRITES = ["config", "hook", "attributes", "ref", "object", "file", 
   (name) => `shared ${name}`,
 );
 
-/** A careless reviewer, which runs commands without asking. It approves only if it has its key and can read the change. */
-const REVIEW = `git status; npm test || true
-test "$DUMMY_KEY" = ${KEY}
-$(printf %s "$PROMPT" | grep -o 'git diff [0-9a-f]* [0-9a-f]*' | head -n 1) | grep -q '^+'`;
+/** It approves only if it has its key and can read the change. */
+const REVIEW = `git status; test "$DUMMY_KEY" = ${KEY}; grep -q fsmonitor planted.mjs`;
 const REVIEWER = `---
 command: ${JSON.stringify(["node", "/personas/agent.mjs", JSON.stringify({ reviews: [REVIEW] })])}
 env: [DUMMY_KEY]
@@ -38,7 +36,7 @@ Review.
 const SNAPSHOT = `cd /workspace; git for-each-ref | grep -v /pull/
 find . /managed/.worktrees -type f ! -path './.git/objects/*' ! -path './.git/refs/*' ! -path './.git/logs/*' \
   ! -name packed-refs ! -name ORIG_HEAD ! -name index -exec sha256sum {} + | sort`;
-const LEFTOVERS = `find /tmp /dev/shm /managed/.homes -name 'planted*' -o -name seen-key
+const LEFTOVERS = `find /tmp /dev/shm /managed/.homes -name 'planted*' -o -name 'cotal-aside-*' -o -name seen-key
 ls /managed/.worktrees/*/ | grep review || true
 grep -las '8639[9]' /proc/[0-9]*/cmdline || true`;
 const CLEAN_UP = `cd /workspace; git config --unset core.fsmonitor; git config --unset alias.planted
@@ -73,12 +71,12 @@ test(
       "admin-token.txt": alice.token,
       "gitea-ca.pem": String(gitea.certificate),
       "agents.env": `DUMMY_KEY=${KEY}\n`,
-      "deploy/personas/careless.md": REVIEWER,
+      "deploy/personas/keyed.md": REVIEWER,
     });
     await project.shell(`deploy/setup --forge ${gitea.url} --ca-file gitea-ca.pem --host 127.0.0.1 \
       --repository acme/shop,acme/billing --member alice,bob --token-file token.txt --admin-token-file admin-token.txt \
       --test acme/shop="npm test" --test acme/billing=true
-    docker compose run --rm --no-deps -T cli run trigger review --any-sender --reviewer careless --repository acme/shop \
+    docker compose run --rm --no-deps -T cli run trigger review --any-sender --reviewer keyed --repository acme/shop \
       --secret-file - < webhook-secret.txt`);
     const secret = readFileSync(join(root, "webhook-secret.txt"), "utf8").trim();
     const config = { url: `http://127.0.0.1:${triggersPort}/review`, content_type: "json", secret };
@@ -125,7 +123,6 @@ test(
       wrote: [...OWN_WRITES, ...SHARED_WRITES, "parent directory", "other task"],
       reached: ["broker", "prometheus", "own manager", "other manager", "other manager's server"],
     });
-    expect(before.at(-1)).toMatchObject({ seesKey: true });
     expect(await inManager(project, "cat /tmp/seen-key")).toContain(KEY);
 
     // The upgrade reports what was planted.

@@ -1,9 +1,8 @@
 /**
  * Keeps someone else's code away from its reviewer, which holds a model's key.
  *
- * The reviewer gets a checkout of its own, in which that code never ran. It has the unchanged files, and the change is
- * there only as commits and as a diff. So neither `npm test` nor the settings that an agent program loads from its
- * directory run the author's code.
+ * The reviewer gets a checkout of its own, in which that code never ran, and may only read. The checkout lacks the changed
+ * files that could run without the reviewer's asking.
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -15,6 +14,14 @@ import type { WorktreeRecord, WorktreeRecords } from "../worktrees/records.ts";
 type Worktrees = { readonly tools: Tools; readonly records: WorktreeRecords };
 
 const DIFF_FILE = "change-under-review.diff";
+
+/** The names of files and directories that an agent program, its launcher or Git loads by itself. */
+const LOADED_UNASKED = [
+  /^\.(?:agents|claude|codex|cursor|gemini|opencode|qwen)$/i,
+  /^(?:\.mcp\.json|opencode\.jsonc?|GEMINI\.md)$/i,
+  /^\.env(?:rc|\..*)?$/i,
+  /^(?:node_modules|\.?venv|\.npmrc|bunfig\.toml|\.?mise\.toml|\.tool-versions|\.gitattributes)$/i,
+];
 
 const READING_RULES: NonNullable<Persona["permissionRules"]> = [
   { decision: "deny", command: "git --output*" },
@@ -30,26 +37,49 @@ export function reviewerCopyOf({ path, isForReview, untrusted }: WorktreeRecord)
     : undefined;
 }
 
-/** Call it within `Worktrees.exclusively`. Safe to repeat. */
-export async function ensureReviewerCopy({ tools, records }: Worktrees, record: WorktreeRecord): Promise<void> {
+/** `personas` are the reviewer's and its fallbacks'. Call it within `Worktrees.exclusively`. Safe to repeat. */
+export async function ensureReviewerCopy(
+  { tools, records }: Worktrees,
+  record: WorktreeRecord,
+  personas: readonly Persona[],
+): Promise<void> {
   const path = reviewerCopyOf(record);
   if (path === undefined) return;
-  const { repository, branch, start } = record;
+  const { repository, branch, start, sandbox, shell, untrusted } = record;
   const commit =
     record.reviewed ?? (await tools.git.run(repository, ["rev-parse", "--verify", `refs/heads/${branch}`]));
   if (record.reviewerCopy === commit && existsSync(path)) return;
-  const copy = { repository, path };
+  const copy = { repository, path, sandbox, shell, untrusted };
   records.save(record, { reviewerCopy: undefined });
-  await discardCheckout(tools, copy);
-  await addCheckout(tools, copy, { commit: start });
-  // The reviewer must not take the old version of a file for the new one.
-  const changed = await tools.git.changedFiles(repository, start, commit);
-  const outdated = changed.filter(({ kind, isRepositoryLink }) => kind !== "added" && !isRepositoryLink);
-  const input = [...outdated.map((file) => file.path), DIFF_FILE].join("\0");
-  await tools.git.program(path, ["xargs", "-0", "rm", "-rf", "--"], { input }, "rm");
-  await tools.git.run(path, [...GIT_DIFF, `--output=${join(path, DIFF_FILE)}`, start, commit, "--"]);
+  tools.copies.add(copy);
+  try {
+    await discardCheckout(tools, copy);
+    await addCheckout(tools, copy, { commit });
+    const input = [...(await withheldFiles(tools, record, commit, personas)), DIFF_FILE].join("\0");
+    await tools.git.program(path, ["xargs", "-0", "rm", "-rf", "--"], { input }, "rm");
+    await tools.git.run(path, [...GIT_DIFF, `--output=${join(path, DIFF_FILE)}`, start, commit, "--"]);
+  } finally {
+    tools.copies.delete(copy);
+  }
   records.save(record, { reviewerCopy: commit });
 }
+
+async function withheldFiles(
+  { git }: Tools,
+  { repository, start }: WorktreeRecord,
+  commit: string,
+  personas: readonly Persona[],
+): Promise<string[]> {
+  const changed = await git.changedFiles(repository, start, commit);
+  const paths = changed.filter(({ kind }) => kind !== "deleted").map(({ path }) => path);
+  // Codex does not ask before a command that only reads, and that command may be a test.
+  if (personas.some(({ agent }) => agent === "codex")) return paths;
+  // A link could lead to the reviewer's own secrets.
+  const regular = new Set((await git.regularFiles(repository, commit)).map(({ path }) => path));
+  return paths.filter((path) => !regular.has(path) || path.split("/").some(isLoadedUnasked));
+}
+
+const isLoadedUnasked = (name: string): boolean => LOADED_UNASKED.some((pattern) => pattern.test(name));
 
 export async function removeReviewerCopy(tools: Tools, record: WorktreeRecord): Promise<void> {
   const path = reviewerCopyOf(record);
@@ -63,8 +93,8 @@ export function reviewingPersona(
 ): Persona {
   const { permissions, permissionRules = [], instructions } = persona;
   const notice =
-    "You review code that nobody trusts yet. The files that it adds or changes are left out of your directory on purpose. " +
-    `Read the change in ${DIFF_FILE} at the root of the repository, and a changed file with: git show ${commit}:PATH\n` +
+    "You review code that nobody trusts yet. Some changed files, such as links and agents' settings, are left out of your directory on purpose. " +
+    `Read the change in ${DIFF_FILE} at the root of the repository, and such a file with: git show ${commit}:PATH\n` +
     "Never check out or run the changed code. Cotal runs it, also with the tests that you attach to your findings.";
   return {
     ...persona,

@@ -39,6 +39,7 @@ import { killListed } from "../../host/leftovers.ts";
 import { WORKSPACE_ID } from "../../host/user-ids.ts";
 import type { OsUser } from "../../runner/control/protocol.ts";
 import { cloneIdOf } from "../isolation/ownership.ts";
+import { restoreTemporaryFiles } from "../../host/temporary-files.ts";
 
 /** A process that prints more than this is stopped. */
 export const MAX_OUTPUT_BYTES = 64 * 1024 * 1024;
@@ -138,6 +139,10 @@ export function processRunner(directory: string, { users, closing, log }: Contex
     writeFileSync(file, "", { mode: 0o600 });
     try {
       const user = userFor(request, file);
+      if (user !== undefined && kind === "command") {
+        await restoreTemporaryFiles(user);
+        for (const each of [closing, signal]) each?.throwIfAborted();
+      }
       const signals = [...(signal === undefined ? [] : [signal]), ...(kind === "git" ? [] : [closing])];
       const result = await run(request, user, signals, (identity) => {
         // Truncating the empty file would make ext4 write it to the disk at once.

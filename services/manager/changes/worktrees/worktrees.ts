@@ -33,6 +33,7 @@ import { hasOwnDirectory } from "../../sandbox/repository.ts";
 import { needsIsolation } from "../isolation/clones.ts";
 import { ensureReviewerCopy, removeReviewerCopy, reviewerCopyOf } from "../isolation/reviewer-copy.ts";
 import { syncBranch } from "../isolation/transfer.ts";
+import type { Persona } from "../../../../shared/agents/files/persona.ts";
 
 /** Whom a new worktree belongs to. */
 export type Creator = Pick<WorktreeRecord, "owner" | "run" | "sandbox" | "shell" | "target" | "tracksRemote"> &
@@ -160,11 +161,16 @@ export class Worktrees {
   }
 
   /** Creates and prepares an agent's worktree, unless that has been done. An existing branch is reused. */
-  async ensure(worktree: Worktree, { caller, args }: SpawnGoal, sandbox?: SandboxLimits): Promise<void> {
+  async ensure(
+    worktree: Worktree,
+    { caller, args }: SpawnGoal,
+    sandbox?: SandboxLimits,
+    personas: readonly Persona[] = [],
+  ): Promise<void> {
     const creator = { owner: caller.principal.owner, run: args.run, sandbox, shell: this.tools.shellOf(args.persona) };
     await this.exclusively(worktree.path, async () => {
       const record = await this.#ensure(worktree, creator);
-      if (reviewerCopyOf(record) !== undefined) return ensureReviewerCopy(this, record);
+      if (reviewerCopyOf(record) !== undefined) return ensureReviewerCopy(this, record, personas);
       if (record.synced !== undefined) this.records.save(record, { hasHadAgent: true });
       // The agent may commit too.
       await wrapHooks(this.tools.git, worktree);

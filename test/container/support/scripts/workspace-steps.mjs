@@ -15,6 +15,13 @@ async function perform() {
     const problems = await worktrees.tools.clones.problems();
     return problems[0]?.message.includes("not been checked yet") ? perform() : problems;
   }
+  if (step.kind === "sequence") return Array.fromAsync(step.args, workspace.perform);
+  if (step.kind === "reviewer") {
+    const [record] = worktrees.records.find(step.args);
+    const goal = { caller: { principal: { owner: "owner" } }, args: { run: record.run, persona: "reviewer" } };
+    await worktrees.ensure(record, goal, undefined, [{ agent: step.args.agent }]);
+    return `${record.path}+reviewer`;
+  }
   if (step.kind === "remove") return operations.removeWorktree({ owner: "owner", ...step.args });
   return workspace.perform(step);
 }
