@@ -39,6 +39,8 @@ export const ApiCode = {
   SequenceNotFound: 10043,
   MessageDeleteFailed: 10057,
   StreamNameExists: 10058,
+  /** A message with the same id is still being replicated. */
+  DuplicateInProgress: 10158,
   StreamNotFound: 10059,
   StreamStoreFailed: 10077,
   WrongLastSequence: 10071,

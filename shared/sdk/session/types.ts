@@ -30,7 +30,7 @@ export type Sent = {
   readonly kind: "chat" | "dm" | "ask";
   readonly stream: string;
   readonly seq: number;
-  /** True if the SDK resent the message after a reconnect and it was already stored. There is still only one copy. */
+  /** True if the SDK resent the message, as after a reconnect, and it was already stored. There is still only one copy. */
   readonly duplicate: boolean;
   /** Whether anyone is there to receive it. Cached per destination, so it can be a few seconds old. */
   readonly audience: Audience;

@@ -10,10 +10,12 @@
  * 4. After a reconnect, unacknowledged messages are resent with the same id, so the stream stores one copy. The result
  *    has `duplicate` set if the first attempt had arrived.
  * 5. A publish beyond the pending limits is rejected, not queued.
+ * 6. A cluster drops a message while its stream changes leader, as it does when a server restarts. So there, a message
+ *    without an answer is also resent until its timeout.
  */
 import { type Msg, type MsgHdrs, type NatsConnection, headers } from "@nats-io/transport-node";
 import { TransientMap } from "../../../core/async/transient-map.ts";
-import { fromApi } from "../../../core/broker/errors.ts";
+import { ApiCode, apiNumber, fromApi } from "../../../core/broker/errors.ts";
 import { CotalError, ErrorCode, Outcome, badRequest, notExecuted } from "../../../core/contract/errors.ts";
 import { Header } from "../../../core/contract/headers.ts";
 import { type RandomBytes, generateNonce } from "../../../core/contract/principals.ts";
@@ -66,12 +68,18 @@ type Pending = {
   readonly bytes: Uint8Array;
   readonly headers: MsgHdrs | undefined;
   readonly deadline: number;
-  sent: boolean;
+  /** When it was last sent, in monotonic milliseconds. */
+  sentAt: number | undefined;
+  /** The attempts that may have been stored. */
+  unanswered: number;
   readonly resolve: (receipt: Receipt) => void;
   readonly reject: (error: CotalError) => void;
 };
 
 const EXPIRY_CHECK_MS = 100;
+const REPEAT_MS = 1500;
+/** With more messages waiting, the broker may be overloaded, and repeating them would make that worse. */
+const MAX_REPEATED = 64;
 /** Header size apart from the id: `NATS/1.0`, the header name and line endings. */
 const HEADER_OVERHEAD = 64;
 
@@ -110,13 +118,27 @@ export function createPublisher(options: PublisherOptions): Publisher {
     if (forget(entry)) entry.reject(error);
   };
 
+  const mayRepeat = ({ publication }: Pending): boolean =>
+    nc.info?.cluster !== undefined && publication.msgId !== undefined && pending.size <= MAX_REPEATED;
+
+  const onNoResponders = (entry: Pending): void => {
+    entry.unanswered -= 1;
+    if (!mayRepeat(entry) && entry.unanswered === 0) fail(entry, noStreamError(entry.publication));
+  };
+
+  const giveUp = (entry: Pending, whyNotSent: string): void => {
+    if (entry.sentAt === undefined) return fail(entry, notSentError(whyNotSent));
+    fail(entry, entry.unanswered > 0 ? ackTimeoutError(options.timeoutMs) : noStreamError(entry.publication));
+  };
+
   const onReply = (message: Msg): void => {
     const entry = pending.get(message.subject.slice(replyPrefix.length));
     if (entry === undefined) return;
-    if (statusOf(message) === BrokerStatus.NoResponders) return fail(entry, noStreamError(entry.publication));
+    if (statusOf(message) === BrokerStatus.NoResponders) return onNoResponders(entry);
     const result = readReceipt(message, entry.publication);
     // Ignore anything that is not a valid ack. The timeout still applies.
     if (result === undefined) return;
+    if (apiNumber(result) === ApiCode.DuplicateInProgress) return;
     if (result instanceof CotalError) return fail(entry, result);
     if (forget(entry)) entry.resolve(result);
   };
@@ -143,13 +165,14 @@ export function createPublisher(options: PublisherOptions): Publisher {
         reply: replyPrefix + entry.token,
         ...(entry.headers === undefined ? {} : { headers: entry.headers }),
       });
-      entry.sent = true;
+      entry.sentAt = now();
+      entry.unanswered += 1;
     } catch {
-      fail(entry, notSentError("the connection is closed"));
+      giveUp(entry, "the connection is closed");
     }
   };
 
-  /** Fails overdue publishes. The timer is stopped only here, so that consecutive sends share one. */
+  /** Fails or repeats overdue publishes. The timer is stopped only here, so that consecutive sends share one. */
   const expireOverdue = (): void => {
     if (pending.size === 0) {
       clearInterval(expiryTimer);
@@ -158,9 +181,12 @@ export function createPublisher(options: PublisherOptions): Publisher {
     const time = now();
     // All entries have the same timeout, so the map is in deadline order.
     for (const entry of pending.values()) {
-      if (entry.deadline > time) return;
-      fail(entry, entry.sent ? ackTimeoutError(options.timeoutMs) : notSentError("the broker is unreachable"));
+      if (entry.deadline > time) break;
+      giveUp(entry, "the broker is unreachable");
     }
+    if (pending.size > MAX_REPEATED || !options.isUp()) return;
+    for (const entry of pending.values())
+      if (mayRepeat(entry) && time - (entry.sentAt ?? time) >= REPEAT_MS) transmit(entry);
   };
 
   return {
@@ -178,7 +204,8 @@ export function createPublisher(options: PublisherOptions): Publisher {
           bytes,
           headers: idHeader(publication.msgId),
           deadline: now() + options.timeoutMs,
-          sent: false,
+          sentAt: undefined,
+          unanswered: 0,
           resolve,
           reject,
         };
@@ -198,9 +225,7 @@ export function createPublisher(options: PublisherOptions): Publisher {
       closed = true;
       clearInterval(expiryTimer);
       subscription.unsubscribe();
-      for (const entry of pending.values()) {
-        fail(entry, entry.sent ? ackTimeoutError(options.timeoutMs) : notSentError("the session was closed"));
-      }
+      for (const entry of pending.values()) giveUp(entry, "the session was closed");
     },
   };
 }
