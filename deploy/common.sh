@@ -101,14 +101,14 @@ docker_on() (
   machine=$1
   shift
   [ "$machine" = broker ] || set -- --host "$(machine_field "$machine" 2)" "$@"
-  docker "$@"
+  PATH=$PWD/deploy/ssh:$PATH docker "$@"
 )
 
 # Usage: compose_on MACHINE ARGUMENT...
 compose_on() (
   machine=$1
   shift
-  [ "$machine" = broker ] || set -- --file "$(machine_field "$machine" 3)" "$@"
+  [ "$machine" = broker ] || set -- --parallel 8 --file "$(machine_field "$machine" 3)" "$@"
   docker_on "$machine" compose "$@"
 )
 

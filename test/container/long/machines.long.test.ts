@@ -102,4 +102,14 @@ describe.runIf(canStartMachines)("three machines", () => {
     await traffic.waitForAcks(20);
     expect(await traffic.result()).toMatchObject(NOTHING_LOST);
   });
+
+  test("a backup is restored to all three machines, with its scale", STEP, async () => {
+    await Promise.all(sessions.splice(0).map((session) => session.close()));
+    await project.shell("deploy/scale lab delivery=4; deploy/backup saved; deploy/on all down --volumes");
+
+    expect(await project.shell("deploy/restore saved")).toContain("No problems found");
+
+    expect(await project.shell("deploy/connect cotal history notes")).toContain("before");
+    await expect.poll(deliveries, POLL).toEqual(Array(4).fill("delivery up"));
+  });
 });
