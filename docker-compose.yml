@@ -241,7 +241,7 @@ services:
     <<: *daemon
     command: [node, --max-semi-space-size=16, services/workflow/main.ts]
     # deploy/upgrade never runs hosts with different values together. Those of 0.5.0 would take each other's runs.
-    labels: { cotal.compatibility: "2" }
+    labels: { cotal-compatibility: "2" }
     environment:
       <<: *space
       COTAL_WORKFLOW_KEYS: /keys/{space}

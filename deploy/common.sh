@@ -43,7 +43,11 @@ core_image() { lenient_config --images trust; }
 
 # Usage: data_format IMAGE
 # Prints nothing for version 0.5.0 and earlier.
-data_format() { docker image inspect --format '{{index .Config.Labels "cotal.data-format"}}' "$1"; }
+data_format() { docker image inspect --format '{{index .Config.Labels "cotal-data-format"}}' "$1"; }
+
+# Usage: has_steps IMAGE
+# False for the versions before 0.5.0.
+has_steps() { docker run --rm --network none "$1" test -e cli/deployment/main.ts; }
 
 # Builds the image in which the steps run. If .env names one image for all services, the manager builds it.
 build_core_image() {
@@ -61,7 +65,7 @@ step() {
   [ -z "$backup" ] || set -- --volume "$backup:/backup" --volume /scratch "$@"
   [ -n "$terminal" ] || set -- -T "$@"
   quietly run --rm --no-deps --user root --cap-add CHOWN --cap-add DAC_OVERRIDE --cap-add FOWNER --cap-add SETGID \
-    --cap-add SETUID --volume "$PWD:/checkout" --env "HOST_CHECKOUT=$PWD" --label "cotal.step=$PWD" "$@"
+    --cap-add SETUID --volume "$PWD:/checkout" --env "HOST_CHECKOUT=$PWD" --label "cotal-step=$PWD" "$@"
 }
 
 # Like step, for one that must create no volume or network.
@@ -71,7 +75,7 @@ step_without_service() {
   state=${project:-$(project_name)}_state
   if docker volume inspect "$state" >/dev/null 2>&1; then set -- --volume "$state:/state:ro" "$@"; fi
   docker run --rm --pull never --network none --no-healthcheck --user root --volume "$PWD:/checkout" \
-    --env "HOST_CHECKOUT=$PWD" --env "HOST_COMPOSE_FILE=${COMPOSE_FILE:-}" --label "cotal.step=$PWD" "$@"
+    --env "HOST_CHECKOUT=$PWD" --env "HOST_COMPOSE_FILE=${COMPOSE_FILE:-}" --label "cotal-step=$PWD" "$@"
 }
 
 # Lets only one script at a time change the deployment. A script that another one starts shares its lock.
@@ -86,7 +90,7 @@ lock() {
   fi
   export DEPLOY_LOCK="$PWD"
   # The container of a step outlives a script that is killed.
-  for leftover in $(docker ps --quiet --filter "label=cotal.step=$PWD"); do
+  for leftover in $(docker ps --quiet --filter "label=cotal-step=$PWD"); do
     docker rm --force --volumes "$leftover" >/dev/null
   done
 }
@@ -117,6 +121,11 @@ compose_on() (
 containers_on() {
   docker_on "$1" ps --all --quiet --filter "label=com.docker.compose.project=${project:-$(project_name)}" \
     --filter label=com.docker.compose.oneoff=False --filter "label=com.docker.compose.service${2:+=$2}"
+}
+
+# Prints the id of the image that runs now, or nothing.
+running_core_image() {
+  for id in $(containers_on broker provisioner | head -n 1); do docker inspect --format '{{.Image}}' "$id"; done
 }
 
 # Usage: doctor_of SPACE [OPTION]

@@ -25,7 +25,7 @@ end_change() {
   rm -rf $facts
 }
 
-has_current_image() { grep -q "cotal.data-format=\"$(data_format "$(core_image)")\"" Dockerfile; }
+has_current_image() { grep -q "cotal-data-format=\"$(data_format "$(core_image)")\"" Dockerfile; }
 
 require_current_image() {
   [ -n "$(image_id broker "$(core_image)")" ] || fail "the images are missing; run docker compose up -d --wait first"
@@ -136,7 +136,7 @@ wait_for_health() {
 }
 
 start_substitute() {
-  substitute=$(quietly run --detach --no-deps --use-aliases -T --label "cotal.substitute=$project" "$service")
+  substitute=$(quietly run --detach --no-deps --use-aliases -T --label "cotal-substitute=$project" "$service")
   (wait_for_health "$substitute") || {
     remove "$substitute"
     exit 1
@@ -147,7 +147,7 @@ start_substitute() {
 stop_substitutes() (
   machine=broker
   filter=label=com.docker.compose.service${1:+=$1}
-  for id in $(docker ps --all --quiet --filter "label=cotal.substitute=$project" --filter "$filter"); do remove "$id"; done
+  for id in $(docker ps --all --quiet --filter "label=cotal-substitute=$project" --filter "$filter"); do remove "$id"; done
 )
 
 wait_for_replicas() {

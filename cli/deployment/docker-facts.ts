@@ -15,13 +15,13 @@ export const isManager = (service: string): boolean => /^manager(?:-|$)/.test(se
 
 export const Label = {
   /** On a generated service: the service of which it is another instance. */
-  InstanceOf: "cotal.instance-of",
+  InstanceOf: "cotal-instance-of",
   /** On a generated service: the space for which it was added. */
-  Space: "cotal.space",
+  Space: "cotal-space",
   /** On a service of another machine: a digest of the files that it mounts. */
-  Files: "cotal.files",
+  Files: "cotal-files",
   /** Two instances of a daemon may run at the same time only if they have the same value. */
-  Compatibility: "cotal.compatibility",
+  Compatibility: "cotal-compatibility",
   Service: "com.docker.compose.service",
   ConfigHash: "com.docker.compose.config-hash",
 } as const;

@@ -136,5 +136,6 @@ export const EXAMPLE_HOLDERS: { readonly [Name in BuiltProfile]: ScopeOf<Name> }
   "backup-reader": holder("backup", "backupbackupbackupbackupba"),
   "space-restorer": holder("restore", "restorerestorerestorerest7"),
   "stream-creator": holder("trust", "trusttrusttrusttrusttrustt"),
+  "stream-mover": holder("trust", "trusttrusttrusttrusttrustt"),
   "system-administrator": holder("trust", "trusttrusttrusttrusttrustt"),
 };

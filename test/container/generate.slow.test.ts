@@ -45,8 +45,8 @@ async function deployment(overlays: readonly string[], description: object, file
   };
 }
 
-const portsOf = ({ ports = [] }) =>
-  ports.flatMap(({ host_ip: host, published }) => (published ? `${host}:${published}` : []));
+const portsOf = ({ ports }) =>
+  (ports ?? []).flatMap(({ host_ip: host, published }) => (published ? `${host}:${published}` : []));
 
 test("a deployment that needs no overlay gets none", async () => {
   const { checkout } = await deployment(["deploy/broker-tls.yml"], {});

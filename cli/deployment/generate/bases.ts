@@ -6,6 +6,7 @@
  */
 import { Document, type Node, type YAMLMap, isMap, parseDocument, visit } from "yaml";
 import { GENERATED } from "../description.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 
 export type ComposeFile = { readonly path: string; readonly text: string };
 export type Extends = { readonly file: string; readonly service: string };
@@ -31,6 +32,12 @@ export class Bases {
   of(service: string): Extends | undefined {
     let last: Extends | undefined;
     for (const [index, { path, document }] of this.#files.entries()) {
+      const [error] = document.errors;
+      // The error's message would quote the file, which may have secrets.
+      if (error !== undefined) {
+        const message = `cannot read ${path} at line ${error.linePos?.[0].line}: ${error.code}`;
+        throw notExecuted(ErrorCode.FailedPrecondition, message, "make it one YAML document, without repeated keys");
+      }
       const part = document.getIn(["services", service]);
       if (!isMap(part)) continue;
       const next =

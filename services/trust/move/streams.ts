@@ -116,7 +116,9 @@ async function replaceStream(nc: NatsConnection, folder: string, { name, header,
   const config = { ...header.config, num_replicas: 1 };
   await restoreSnapshot(nc, name, { ...header, config }, snapshotFile(folder, name));
   // A consumer that the cluster has not registered yet would keep one replica.
-  await retry({ ...ELECTION_RETRY, timeoutMs: REGISTRATION_MS + positions.length * 100 }, async () => comparePositions(name, positions, await positionsOf(nc, name), Infinity));
+  await retry({ ...ELECTION_RETRY, timeoutMs: REGISTRATION_MS + positions.length * 100 }, async () =>
+    comparePositions(name, positions, await positionsOf(nc, name), Infinity),
+  );
   await retry(ELECTION_RETRY, () =>
     administer(nc, `replicate ${name}`, ({ streams }) => streams.update(name, { num_replicas: REPLICAS })),
   );

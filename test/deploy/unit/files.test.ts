@@ -251,6 +251,6 @@ test("each Grafana panel has a query, a position and a unique id", () => {
 });
 
 test("no release has the images' data format, so deploy/rollback never starts one on newer data", () => {
-  const [format] = found(/cotal\.data-format="(\d+)"/g, textOf("Dockerfile"));
+  const [format] = found(/cotal-data-format="(\d+)"/g, textOf("Dockerfile"));
   expect(Number(format)).toBeGreaterThan(RELEASES.length);
 });
