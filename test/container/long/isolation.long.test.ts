@@ -127,7 +127,7 @@ test(
 
     // The upgrade reports what was planted.
     updateCheckout(root);
-    expect(await project.shell("deploy/upgrade --no-backup", 5)).toMatch(
+    expect(await project.shell("deploy/upgrade --no-backup")).toMatch(
       /isolation: .*acme\/shop.*core.fsmonitor, alias.planted, hooks\/post-checkout, hooks\/post-rewrite, info\/attributes/,
     );
     expect(await doctor(project)).toContain("replace your models' keys");
