@@ -4,6 +4,8 @@
 #   commit       the commit from which those images were built, if the checkout has it
 #   backup       the directory of the upgrade's backup
 #   unfinished   exists until the upgrade has replaced every container
+#   machines     the second and third machine at that time
+#   outdated     exists if a later upgrade began, but recorded no version
 #   restoring    exists while deploy/rollback replaces the data
 previous=.cotal/upgrade
 deployed_commit=.cotal/deployed-commit
@@ -23,8 +25,12 @@ running_images() {
 
 # The operator may have finished it with another command.
 is_upgrade_unfinished() {
-  [ -e $previous/unfinished ] && running_images | grep -q " $(recorded_core_image $previous)\$"
+  [ -e $previous/unfinished ] && [ ! -e $previous/restoring ] &&
+    running_images | grep -q " $(recorded_core_image $previous)\$"
 }
+
+# Once daemons have been started again, the data may be newer than any backup.
+is_restore_unfinished() { [ -e $previous/restoring ] && [ -z "$(running_core_image)" ]; }
 
 # Usage: commit_of IMAGE
 # A plain `docker compose up` records no commit, so this compares the image's sources with each earlier HEAD.
@@ -49,6 +55,8 @@ commit_of() (
 record_version() {
   mkdir "$1"
   running_images >"$1/images"
+  [ ! -e $machines_file ] || cp $machines_file "$1/machines"
+  [ ! -d $previous ] || touch $previous/outdated
   for id in $(cut -d ' ' -f 3 "$1/images" | sort -u); do docker tag "$id" "$project-kept:${id#sha256:}"; done
   image=$(recorded_core_image "$1")
   if [ -n "$image" ]; then commit_of "$image"; fi >"$1/commit"

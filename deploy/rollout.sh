@@ -25,7 +25,12 @@ end_change() {
   rm -rf $facts
 }
 
-has_current_image() { grep -q "cotal-data-format=\"$(data_format "$(core_image)")\"" Dockerfile; }
+# Also checks the image that runs, so that only deploy/upgrade, which takes a backup, changes the data's format.
+has_current_image() {
+  for image in "$(core_image)" $(running_core_image); do
+    grep -q "cotal-data-format=\"$(data_format "$image")\"" Dockerfile || return 1
+  done
+}
 
 require_current_image() {
   [ -n "$(image_id broker "$(core_image)")" ] || fail "the images are missing; run docker compose up -d --wait first"

@@ -9,6 +9,8 @@ import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 import { SPACE_TOKEN } from "../../shared/core/contract/grammar.ts";
 import { parseJson } from "../../shared/core/contract/json.ts";
 import type { Checkout } from "./checkout.ts";
+import { latestCluster } from "../../services/trust/broker-stores.ts";
+import { VOLUMES } from "./backup/manifest.ts";
 
 export const DESCRIPTION = "deploy/setup.json";
 
@@ -64,20 +66,23 @@ const Description = z.looseObject({
 });
 export type Description = z.infer<typeof Description>;
 
-export function damagedDescription(error: z.ZodError): Error {
-  const message = `${DESCRIPTION} is damaged: ${z.prettifyError(error)}`;
+export function damagedDescription(reason: string): Error {
+  const message = `${DESCRIPTION} is damaged: ${reason}`;
   return notExecuted(ErrorCode.FailedPrecondition, message, "correct it, or take it from host.tar in a backup");
 }
 
-export function readDescription(checkout: Checkout): Description {
+export function readDescription(checkout: Checkout, state: string = VOLUMES.state): Description {
   // `trim` also removes a byte order mark.
-  const parsed = Description.safeParse(parseJson(checkout.read(DESCRIPTION)?.trim() ?? "{}"));
-  if (!parsed.success) throw damagedDescription(parsed.error);
+  const json = parseJson(checkout.read(DESCRIPTION)?.trim() ?? "{}");
+  if (json === undefined) throw damagedDescription("it is not valid JSON, which has no comments or trailing commas");
+  const parsed = Description.safeParse(json);
+  if (!parsed.success) throw damagedDescription(z.prettifyError(parsed.error));
   const description = parsed.data;
   const inUse = Number(parseDocument(checkout.read(GENERATED.overlay) ?? "").get(CLUSTER_FIELD) ?? 0);
   // A growth takes effect when the overlay is replaced, because `docker compose up` reads only that.
   if (inUse === description.growth?.number) return afterGrowth(description);
-  if (inUse <= (description.cluster?.number ?? 0)) return description;
+  // Otherwise a growth from a new clone would take the volumes in use for its own unfinished copy.
+  if (Math.max(inUse, latestCluster(state)) <= (description.cluster?.number ?? 0)) return description;
   throw notExecuted(
     ErrorCode.FailedPrecondition,
     `${DESCRIPTION} does not describe the cluster that this deployment uses`,

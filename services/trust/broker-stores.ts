@@ -60,18 +60,22 @@ export function assertCanRunAlone(volumes: string): void {
   );
 }
 
+const clusterNumberFile = (state: string): string => join(trustPaths(state).root, "cluster-number.json");
+
+/** The number of the cluster that has the data, or 0 if the deployment has not grown. */
+export const latestCluster = (state: string): number => readTrustJson(clusterNumberFile(state), z.int()) ?? 0;
+
 /**
  * `deploy/grow` numbers each cluster that it creates, and keeps the earlier volumes. This refuses to start those again,
  * because they would look healthy, but lack everything that was written since.
  */
 export function recordCluster(state: string, number: number): void {
-  const file = join(trustPaths(state).root, "cluster-number.json");
-  const latest = readTrustJson(file, z.int()) ?? 0;
-  if (number > latest) writePrivate(file, String(number));
+  const latest = latestCluster(state);
+  if (number > latest) writePrivate(clusterNumberFile(state), String(number));
   if (number >= latest) return;
   throw notExecuted(
     ErrorCode.FailedPrecondition,
     "these Compose files use the broker's volume from before deploy/grow, whose data is out of date",
-    "run docker compose without -f and without COMPOSE_FILE in your shell, or run deploy/apply",
+    "use the checkout that has compose.generated.yml, without -f and without COMPOSE_FILE in your shell",
   );
 }

@@ -113,7 +113,8 @@ export async function assertLost(name: string): Promise<void> {
   const policy = { until: (cluster: Membership) => cluster.hasLeader, retryIf: isUnreachable, timeoutMs: ELECTION_MS };
   const { answering, hasLeader } = await retry(policy, read);
   if (answering.includes(name)) {
-    const next = "turn that machine off for good first; if it is already the replacement, finish with deploy/apply";
+    const next =
+      "turn that machine off for good first; if it is already the replacement, run deploy/apply and deploy/backup";
     throw notExecuted(ErrorCode.FailedPrecondition, `${name} answers, so it was not replaced`, next);
   }
   if (hasLeader) return;

@@ -38,6 +38,7 @@ import { Layout } from "./layout.ts";
 import { layOutMachines } from "./machines.ts";
 import { machineFiles } from "./other-machines.ts";
 import { HEADER, overlayText } from "./overlay.ts";
+import { UsageError } from "../../core/exit.ts";
 
 /** Compose reads the first of these by itself, but only while COMPOSE_FILE is unset. */
 const OVERRIDES = ["compose", "docker-compose"].flatMap((name) => [`${name}.override.yml`, `${name}.override.yaml`]);
@@ -130,11 +131,26 @@ function listPulls(checkout: Checkout, { services }: Project): void {
   writeFact(checkout, "pulls", formatRows([...new Map(pulls)]));
 }
 
+/** The generated overlay fits only the files from which it was generated, and `.env` is about to list those. */
+function checkFileList(checkout: Checkout, out: Output): void {
+  const files = baseFiles(checkout);
+  const stored = new EnvFile(checkout, ".env").list("COMPOSE_FILE", ":");
+  const dropped = stored.filter((file) => file !== GENERATED.overlay && !files.includes(file));
+  if (dropped.length > 0)
+    throw new UsageError(`your shell's COMPOSE_FILE lacks ${dropped.join(", ")}, which .env lists`, {
+      next: "unset it",
+    });
+  const used = files.map((file) => checkout.fromHostPath(file));
+  for (const file of OVERRIDES.filter((name) => checkout.has(name) && !used.includes(name)))
+    out.lines(`${file} has no effect, because COMPOSE_FILE in .env does not list it.`);
+}
+
 /** A deployment that needs no overlay gets none, and its `.env` stays as it is. */
 export async function applyDescription(checkout: Checkout, layout: Layout, out: Output): Promise<void> {
   const { description } = layout;
   listPulls(checkout, layout.base);
   if (layout.services.length > 0 || description.growth !== undefined || checkout.has(GENERATED.overlay)) {
+    checkFileList(checkout, out);
     const { overlay, machines } = await writeFiles(checkout, layout, out);
     checkout.write(GENERATED.overlay, overlay, "public");
     if (machines === "") rmSync(checkout.path(GENERATED.machines), { force: true });

@@ -52,7 +52,7 @@ export function readAnswers(checkout: Checkout): Answers | undefined {
   const description = readDescription(checkout);
   if (!Object.keys(Answers.shape).some((field) => field in description)) return undefined;
   const parsed = Answers.safeParse(description);
-  if (!parsed.success) throw damagedDescription(parsed.error);
+  if (!parsed.success) throw damagedDescription(z.prettifyError(parsed.error));
   return parsed.data;
 }
 

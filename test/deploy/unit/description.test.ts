@@ -18,6 +18,9 @@ test("a growth takes effect exactly when the overlay names its cluster", () => {
 
 test("a lost description is not taken for a single broker", () => {
   expect(() => readDescription(described({}, "x-cotal-cluster: 1\n"))).toThrow("does not describe the cluster");
+  const state = checkoutWith({ "trust/cluster-number.json": "1" }).root;
+  expect(() => readDescription(checkoutWith(), state)).toThrow("does not describe the cluster");
+  expect(readDescription(described({ cluster: { number: 1 } }), state).cluster).toEqual({ number: 1 });
 });
 
 test("a description without a team has no answers, and may have a byte order mark", () => {
