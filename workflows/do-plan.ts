@@ -23,7 +23,7 @@ async function runPlan(input: Input): Promise<object> {
 
   await agreeOnPlan(plan);
   await dismissPlanner(plan);
-  if (plan.planner !== null) await reserveAgents(0, base);
+  if (plan.hasReservedPlanner) await reserveAgents(0, base);
   plan.planner = null;
   plan.hasStarted = true;
   await showOnBoard({ phase: "running", ...(input.isIntegrated ? { integrationBranch: base.branch } : {}) });

@@ -19,6 +19,7 @@ import type { OpenedSpace } from "../../shared/daemon/run.ts";
 import type { SpaceScope } from "../../shared/daemon/scope.ts";
 import { removeExpiredGroups } from "./assignments/expiry.ts";
 import { AssignmentHosting } from "./assignments/hosting.ts";
+import { withUnservedRuns } from "./assignments/unserved.ts";
 import { managerWatch } from "./assignments/watch.ts";
 import { attachHandlers } from "./attach/command.ts";
 import { type SessionGrants, sessionGrants } from "./attach/grants.ts";
@@ -65,13 +66,15 @@ export async function openSpace(
     systemOwner: instance.me.principal.owner,
     workspace: runsAgents ? settings.workspace : undefined,
     silentSince: new Map(),
+    unservedRuns: new Map(),
     moveAfterMs: settings.moveAfterSeconds * 1000,
   };
   const sessions = sessionGrants(routing, callOn(transport), instance.me.uid);
   // This manager's own operations. `fleet` calls them directly, and reaches other managers by request.
-  const local = runsAgents
+  const operations = runsAgents
     ? startHosting(scope, joined, routing, sessions, { telemetry, shutdown })
     : operationsWithoutExecution(services.executor.instanceId);
+  const local = withUnservedRuns(routing, operations);
   void repeatMaintenance(routing, REPAIR_MS, () => retireStrandedAgents(routing));
   void repeatMaintenance(routing, SAMPLE_MS, managerWatch(routing, telemetry));
   void repeatMaintenance(routing, EXPIRY_MS, () => removeExpiredGroups(services.state.assignments));

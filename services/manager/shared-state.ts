@@ -44,8 +44,8 @@ export type SharedState = {
   /** Whether a workflow run has ended and been cleaned up, or no longer exists. */
   readonly hasRunEnded: (runId: string) => Promise<boolean>;
   readonly personas: (owner: string) => SharedRow<z.infer<typeof PersonasRow>>;
-  /** The instance ids of the managers that have registered and not reported stopping. */
-  readonly managers: () => Promise<string[]>;
+  /** The instance ids of the managers that have registered and not reported stopping, unless `with-stopped`. */
+  readonly managers: (which?: "with-stopped") => Promise<string[]>;
   /** Whether a manager with this id has registered, even if it has stopped since. */
   readonly isKnownManager: (instanceId: string) => Promise<boolean>;
   /** Returns `undefined` for a manager of the space itself. */
@@ -107,7 +107,7 @@ export function sharedState(store: NatsConnection, space: string): SharedState {
       return (await records.get(runRecordKey("run", runId, "spec"))) === undefined;
     },
     personas: (owner) => row(PersonasRow, recordKey("personas", { owner })),
-    managers: () => readManagers(records),
+    managers: (which) => readManagers(records, which),
     isKnownManager: async (instanceId) =>
       (await records.get(recordKey("svc", { endpoint: EndpointName.Manager, instanceId }, "spec"))) !== undefined,
     epochOf: async ({ principal }) => (await row(HeadRow, ledgerKey.head(principal)).read())?.processEpoch ?? 0,
@@ -140,12 +140,12 @@ function rowLister<T>(bucket: Bucket, kind: "epname" | "authority", schema: z.Zo
     });
 }
 
-async function readManagers(bucket: Bucket): Promise<string[]> {
+async function readManagers(bucket: Bucket, which?: "with-stopped"): Promise<string[]> {
   const filter = recordFilter("svc", "status").replace("*", EndpointName.Manager);
   const managers: string[] = [];
   for await (const { key, value } of bucket.scan(RegistrationStatus, { filter, limit: PAGE_SIZE })) {
     const instanceId = parseRecordKey(key)?.values.instanceId;
-    if (instanceId !== undefined && value.state !== "stopped") managers.push(instanceId);
+    if (instanceId !== undefined && (which === "with-stopped" || value.state !== "stopped")) managers.push(instanceId);
   }
   return managers;
 }

@@ -72,6 +72,7 @@ async function propose(plan: Plan, request: string): Promise<TaskDefinition[]> {
 /** Its worktree is discarded, so nothing that it might write can land. */
 async function startPlanner(plan: Plan): Promise<Cotal.Agent> {
   const { planner: persona, route } = plan.input;
+  plan.hasReservedPlanner = true;
   await reserveAgents(1, plan.base);
   await prepareWorktree(PLANNER_WORKTREE, persona, route);
   const planner = await spawn(persona, { name: "planner", worktree: PLANNER_WORKTREE });

@@ -22,6 +22,8 @@ export type Plan = {
   /** Shown before the next question. */
   notice: string;
   planner: Cotal.Agent | null;
+  /** Whether it has asked for a slot for the planner, which may then have failed to start. */
+  hasReservedPlanner: boolean;
   base: Change | null;
   hasStarted: boolean;
 };
@@ -54,6 +56,7 @@ export function newPlan(input: Input): Plan {
     handledEvents: 0,
     notice: "",
     planner: null,
+    hasReservedPlanner: false,
     base: null,
     hasStarted: false,
   };

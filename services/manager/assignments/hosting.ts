@@ -154,7 +154,7 @@ export class AssignmentHosting {
   /** For a step that copies a worktree's dependencies, which a restored worktree does not have yet. */
   async #checkOut(ref: WorktreeRef, signal: AbortSignal): Promise<void> {
     const { worktrees } = this.#host;
-    for (const record of worktrees.records.find(ref).filter(({ state }) => state === "disposable"))
+    for (const record of worktrees.records.find(ref).filter(({ state }) => state !== "ready" && state !== "deleted"))
       await worktrees.use(record, record, signal, () => Promise.resolve());
   }
 

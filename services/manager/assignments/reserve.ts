@@ -10,6 +10,7 @@ import { runActor } from "../../../shared/identity/rows/runs.ts";
 import { isTransient } from "../errors.ts";
 import type { HostResult } from "../host-api.ts";
 import { type RoutingContext, actsForAgent } from "../routing/access.ts";
+import type { Gathered } from "../routing/fleet.ts";
 import { poll } from "../routing/goals.ts";
 import { place, placedRun } from "../routing/placement.ts";
 import {
@@ -21,9 +22,12 @@ import {
 } from "../routing/repositories.ts";
 import type { Assignment, AssignmentRow } from "./rows.ts";
 import { canMove, onAssignedManager } from "./routes.ts";
+import { absentManagers } from "./unserved.ts";
 
 /** A queued run asks again after this time for each run in the queue, so that a long queue causes no more load. */
 const QUEUE_POLL = { perRunMs: 200, minMs: 1000, maxMs: 10_000 };
+/** How long a run waits for managers that have never made it an offer, and may have been removed. */
+const RESTART_MS = 600_000;
 
 type Offer = HostResult<"offerSlots"> & { readonly manager: string; readonly isRemote: boolean };
 
@@ -34,6 +38,7 @@ type Search = {
   readonly row: AssignmentRow;
   /** The repository of the managers in whose queue the run is. It waits for those, even while they restart. */
   source?: string;
+  queuedAt?: readonly string[];
   lastOfferAt: number;
   queueLength: number;
 };
@@ -64,7 +69,7 @@ export async function reserve(
     if (answer === undefined) await pause(Math.min(maxMs, pollInterval(minMs) + search.queueLength * perRunMs), signal);
     return answer;
   };
-  return (await poll(attempt, Infinity, signal)) ?? {};
+  return (await poll(attempt, Infinity, signal).finally(() => context.unservedRuns.delete(run))) ?? {};
 }
 
 /** Returns `undefined` if the run must wait. */
@@ -92,9 +97,14 @@ async function chooseManager(
   // `managersOfRun` would wait for the manager that `use-repository` chose, which may be lost while the run is queued.
   const ofRun = (related ?? args.repository) === undefined ? await managersOfRun(context, caller) : undefined;
   const only = related === undefined ? ofRun : [related.location.manager];
-  const { offers, silent } = await gatherOffers(context, search, only);
+  const { offers, silent, gathered } = await gatherOffers(context, search, only);
   if (offers.length === 0) {
     const { lastOfferAt, source } = search;
+    const absent = (only ?? args.repository) === undefined ? await absentManagers(context, gathered) : [];
+    const unanswered = gathered.failures.filter(({ error }) => isTransient(error)).map(({ manager }) => manager);
+    const managers = search.queuedAt ?? (unanswered.length > 0 ? unanswered : absent);
+    context.unservedRuns.set(row.run, { owner: row.owner, managers });
+    if (absent.length > 0 && Date.now() < lastOfferAt + RESTART_MS) return undefined;
     const isExpected = silent === "slow" || source !== undefined || (silent === "down" && only !== undefined);
     if (isExpected && Date.now() < lastOfferAt + WAIT_FOR_MANAGER_MS) return undefined;
     if (args.repository === undefined || only !== undefined) return {};
@@ -102,12 +112,14 @@ async function chooseManager(
     // Its manager may have started since it was asked for an offer.
     return (await gatherOffers(context, search, only)).offers.length === 0 ? {} : undefined;
   }
+  context.unservedRuns.delete(row.run);
   if ((only ?? args.repository) === undefined && !offers.some(({ hasRun }) => hasRun)) {
     const managers = offers.map(({ manager }) => manager);
     await assertOneRepository(context, row.owner, managers);
   }
   search.lastOfferAt = Date.now();
   const candidates = candidatesAmong(offers, row.agents);
+  search.queuedAt = candidates.map(({ manager }) => manager);
   for (const offer of candidates) {
     search.source = offer.source;
     search.queueLength = offer.queued;
@@ -121,8 +133,9 @@ async function gatherOffers(
   { fleet, state }: RoutingContext,
   { args: { repository, beside }, row, source }: Search,
   only: readonly string[] | undefined,
-): Promise<{ offers: Offer[]; silent?: "slow" | "down" }> {
-  const { answers, failures } = await fleet.gather("offerSlots", { ...row, beside }, { owner: row.owner, only });
+): Promise<{ offers: Offer[]; gathered: Gathered<unknown>; silent?: "slow" | "down" }> {
+  const gathered = await fleet.gather("offerSlots", { ...row, beside }, { owner: row.owner, only });
+  const { answers, failures } = gathered;
   const isRemote = async (manager: string): Promise<boolean> => (await state.remote(manager)) !== undefined;
   const served = answers.flatMap(({ result }) => result.served);
   const ofRepository = repository === undefined ? undefined : managersAmong(served, repository);
@@ -133,8 +146,8 @@ async function gatherOffers(
   }
   const unanswered = failures.filter(({ error }) => isTransient(error));
   for (const { manager, error } of unanswered)
-    if (error.outcome === Outcome.Unknown && !(await isRemote(manager))) return { offers, silent: "slow" };
-  return unanswered.length === 0 ? { offers } : { offers, silent: "down" };
+    if (error.outcome === Outcome.Unknown && !(await isRemote(manager))) return { offers, gathered, silent: "slow" };
+  return unanswered.length === 0 ? { offers, gathered } : { offers, gathered, silent: "down" };
 }
 
 /** Returns the managers to try, best first. They all have one repository, so free slots never decide which it is. */

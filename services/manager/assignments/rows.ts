@@ -75,6 +75,7 @@ export const PortableRecord = WorktreeRecord.pick({
   published: true,
   described: true,
   start: true,
+  outputs: true,
   nested: true,
   refused: true,
   tested: true,

@@ -16,13 +16,15 @@ import { type CotalError, toCotalError } from "../../../shared/core/contract/err
 import { createKeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
 import { usesLfs } from "../changes/forge/upstream.ts";
 import type { WorktreeRecord } from "../changes/worktrees/records.ts";
-import { snapshotWork } from "../changes/worktrees/saved-edits.ts";
+import { snapshotProblem, snapshotWork } from "../changes/worktrees/saved-edits.ts";
 import { isTransient } from "../errors.ts";
 import type { Claim } from "../host-api.ts";
 import { type AssignmentHost, withPackFile } from "./context.ts";
 import { type Pack, PortableRecord, type StoredWorktree } from "./rows.ts";
 
 const MIB = 1024 * 1024;
+/** A row must fit in one message. */
+const MAX_OUTPUTS_BYTES = 64 * 1024;
 const BACKOFF = { baseMs: 250, capMs: 5000, jitter: 0.5 };
 /** In a diff, the line of a Git LFS pointer that names its content. */
 const LFS_POINTER = "^oid sha256:[0-9a-f]{64}$";
@@ -64,11 +66,15 @@ async function save(host: AssignmentHost, { group, token }: Claim, path: string,
   if (work.problem !== undefined && work.problem !== earlier?.value.problem)
     host.log.warn("A task cannot move to another manager", { run: record.run, problem: work.problem });
 
-  const stored = { v: 1, savedBy: host.executor.instanceId, record: PortableRecord.parse(record), ...work } as const;
+  const portable = PortableRecord.parse(hasTooManyOutputs(record) ? { ...record, outputs: [] } : record);
+  const stored = { v: 1, savedBy: host.executor.instanceId, record: portable, ...work } as const;
   await assignments.putWorktree(group, stored, earlier?.revision);
   await assignments.assertCurrent(group, token);
   if (oldPack !== undefined && oldPack.id !== work.pack?.id) await assignments.removePack(group, oldPack);
 }
+
+const hasTooManyOutputs = ({ outputs = [] }: WorktreeRecord): boolean =>
+  Buffer.byteLength(JSON.stringify(outputs)) > MAX_OUTPUTS_BYTES;
 
 async function storeWork(
   host: AssignmentHost,
@@ -87,6 +93,9 @@ async function storeWork(
   const tip = readsFiles
     ? await snapshotWork(git, record)
     : (record.restoreTo ?? (await git.tipOf(record.repository, record.branch)));
+  const problem = readsFiles ? await snapshotProblem(git, record) : undefined;
+  if (problem !== undefined) return { tip, problem };
+  if (hasTooManyOutputs(record)) return { tip, problem: "the tests create too many files that Git does not ignore" };
 
   const { start, published = {}, landing, landed } = record;
   const landings = [published.pushing, published.pushed, landing, landed].flatMap((each) => [each?.commit, each?.as]);

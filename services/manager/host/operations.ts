@@ -150,7 +150,7 @@ function running(agents: HostedAgents, agentId: string): Agent {
 /** Like `running`, for a request that needs the agent's process. It ends the agent's standby. */
 export function needed(agents: HostedAgents, agentId: string): Agent {
   const agent = running(agents, agentId);
-  endStandby(agent, agents.all(), agents.slots.free());
+  endStandby(agent, agents.all(), agents.slots);
   return agent;
 }
 

@@ -63,6 +63,11 @@ export class Slots {
     return Math.max(0, this.#settings.capacity - taken) + ownUnused;
   }
 
+  /** How many slots a run takes when the first of its agents leaves standby. */
+  neededToResume(run: string): number {
+    return Math.max(1, Math.min(this.#reserved.get(run) ?? 0, this.#settings.capacity));
+  }
+
   /** Whether `reserve` would succeed. If not, the run joins the queue. */
   admits(request: SlotRequest): boolean {
     const missing = this.#missing(request);

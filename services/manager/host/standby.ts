@@ -8,6 +8,7 @@ import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts"
 import { WAIT_MS } from "../host-api.ts";
 import type { AgentRecord } from "./agent-files.ts";
 import type { Agent } from "./agent.ts";
+import type { Slots } from "./slots.ts";
 
 /** False for a pool worker that `activator.ts` has stopped, which keeps its slot. */
 export const isOnStandby = ({ standby, standsByForTurn }: AgentRecord): boolean =>
@@ -30,12 +31,14 @@ export async function enterStandby(agent: Agent): Promise<void> {
 }
 
 /** Has the supervisor start an agent that is on standby, if that is possible now. Callers repeat their request. */
-export function endStandby(agent: Agent, all: readonly Agent[], freeSlots: number): void {
+export function endStandby(agent: Agent, all: readonly Agent[], slots: Slots): void {
   // A runner that is still stopping must not be given the turn.
   if (!isOnStandby(agent.record) || !hasStopped(agent)) return;
   const { run } = agent.record.goal.args;
   const others = holdingSlots(all);
   const hasRunningPartner = run !== undefined && others.some(({ record }) => record.goal.args.run === run);
-  if (freeSlots > 0 || hasRunningPartner) agent.save({ standby: "ending", standsByForTurn: undefined });
+  // Several moved runs can have reserved the same slots, because their agents arrive on standby.
+  const needed = run !== undefined && agent.record.isReplacement === true ? slots.neededToResume(run) : 1;
+  if (slots.free() >= needed || hasRunningPartner) agent.save({ standby: "ending", standsByForTurn: undefined });
   else agent.slotWantedAt = performance.now();
 }

@@ -34,6 +34,8 @@ export type RoutingContext = Pick<HostContext, "space" | "identities" | "executo
   readonly workspace: string | undefined;
   /** The managers that have tasks and do not answer, and since when, by `performance.now()`. */
   readonly silentSince: Map<string, number>;
+  /** The runs for which this process finds no manager to reserve, with the managers that do not answer. */
+  readonly unservedRuns: Map<string, { readonly owner: string; readonly managers: readonly string[] }>;
   /** 0 if this manager moves no tasks by itself. */
   readonly moveAfterMs: number;
 };

@@ -13,6 +13,23 @@ describe.runIf(TESTS_MACHINES)("two managers of one repository", { timeout: 600_
 
   test("twelve tasks finish where there is room for four", () => expectTwelveTasksToFinish(space, 400_000));
 
+  test("a queued task names its lost manager, and waits for another beside one that only forwards", async () => {
+    const lost = await space.addMachine({ COTAL_MANAGER_CAPACITY: "2" });
+    const first = await space.begin("do", scriptedTask("holder").text, "--pr");
+    await space.question(first, "Open a pull request");
+    const queued = await space.begin("do", scriptedTask("waiting").text, "--pr");
+    const shown = () => expect.poll(async () => (await space.cotal("run", "show", queued)).out, PATIENT);
+    await shown().toContain("so it is queued");
+    await space.addMachine({ COTAL_MANAGER_EXECUTION: "forward" });
+    await lost.lose();
+    await shown().toMatch(new RegExp(`no answer from .*${lost.id}`));
+
+    await space.addMachine({ COTAL_MANAGER_CAPACITY: "4" });
+    await space.json("manager", "move", lost.id);
+    for (const run of [first, queued]) await space.approve(run, "Open a pull request");
+    for (const run of [first, queued]) await space.complete(run);
+  });
+
   test("a queued task says so, and six tasks go to the manager that has room", async () => {
     const small = await space.addMachine({ COTAL_MANAGER_CAPACITY: "2" });
     const first = await space.begin("do", scriptedTask("first").text, "--pr");

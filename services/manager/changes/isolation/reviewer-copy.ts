@@ -23,12 +23,19 @@ const LOADED_UNASKED = [
   /^(?:node_modules|\.?venv|\.npmrc|bunfig\.toml|\.?mise\.toml|\.tool-versions|\.gitattributes)$/i,
 ];
 
-const READING_RULES: NonNullable<Persona["permissionRules"]> = [
-  { decision: "deny", command: "git --output*" },
-  { decision: "allow", tool: "read", path: "**" },
-  { decision: "allow", tool: "search", path: "**" },
-  ...["diff", "log", "show", "status"].map((name) => ({ decision: "allow" as const, command: `git ${name}:*` })),
-];
+/**
+ * Only `git cat-file` may have any arguments. `git diff` can read any file. Like `log` and `show`, it can also write one with
+ * `--output`, which a wildcard can produce from a file's name.
+ */
+function readingRules(base: string, commit: string): NonNullable<Persona["permissionRules"]> {
+  const commands = [`git diff ${base} ${commit}`, `git log ${base}..${commit}`, "git status", "git cat-file blob:*"];
+  return [
+    { decision: "deny", command: "git --output*" },
+    { decision: "allow", tool: "read", path: "**" },
+    { decision: "allow", tool: "search", path: "**" },
+    ...commands.map((command) => ({ decision: "allow" as const, command })),
+  ];
+}
 
 /** Returns where the agents of a worktree work instead, if they must not work in it. */
 export function reviewerCopyOf({ path, isForReview, untrusted }: WorktreeRecord): string | undefined {
@@ -89,17 +96,21 @@ export async function removeReviewerCopy(tools: Tools, record: WorktreeRecord): 
 /** Tells the reviewer where the change is, and takes away every permission that it has to do more than read unasked. */
 export function reviewingPersona(
   persona: Persona,
-  { reviewerCopy: commit }: Pick<WorktreeRecord, "reviewerCopy">,
+  { start, reviewerCopy: commit = "HEAD" }: Pick<WorktreeRecord, "start" | "reviewerCopy">,
 ): Persona {
   const { permissions, permissionRules = [], instructions } = persona;
   const notice =
     "You review code that nobody trusts yet. Some changed files, such as links and agents' settings, are left out of your directory on purpose. " +
-    `Read the change in ${DIFF_FILE} at the root of the repository, and such a file with: git show ${commit}:PATH\n` +
+    `Read the change in ${DIFF_FILE} at the root of the repository, and such a file with: git cat-file blob ${commit}:PATH\n` +
+    "Use that in place of git show, and run git diff and git log only exactly as your task gives them.\n" +
     "Never check out or run the changed code. Cotal runs it, also with the tests that you attach to your findings.";
   return {
     ...persona,
     instructions: `${instructions}\n\n${notice}`.trim(),
     permissions: permissions === "allow" ? "deny" : permissions,
-    permissionRules: [...permissionRules.filter(({ decision }) => decision !== "allow"), ...READING_RULES],
+    permissionRules: [
+      ...permissionRules.filter(({ decision }) => decision !== "allow"),
+      ...readingRules(start, commit),
+    ],
   };
 }

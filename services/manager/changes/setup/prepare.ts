@@ -64,15 +64,21 @@ export async function siteOf(tools: Tools, checkout: Copy, options: SiteOptions,
 
 /**
  * Safe to repeat. It throws if the command `setup` fails. An inferred setup that fails is only recorded, because the
- * worktree's user may not need it.
+ * worktree's user may not need it. So is any failure with `hasWork`, because an agent may have to repair that work.
  */
-export async function prepareCheckout(tools: Tools, checkout: Copy, options: SiteOptions): Promise<Preparation> {
+export async function prepareCheckout(
+  tools: Tools,
+  checkout: Copy,
+  options: SiteOptions & { readonly hasWork?: boolean },
+): Promise<Preparation> {
   await tools.git.program(checkout.repository, ["mkdir", "-p", scratchOf(checkout.path)]);
   await addSubmodules(tools.git, checkout.repository, checkout.path);
   const copied = await copyFiles(tools, checkout, options);
   const { preparation, error } = await runSetup(tools, checkout, options, [], copied);
-  if (error !== undefined && tools.commands.find("setup") !== undefined) throw error;
-  return preparation;
+  if (error === undefined || tools.commands.find("setup") === undefined) return preparation;
+  if (options.hasWork !== true) throw error;
+  // With an empty digest, each check runs the setup again, and fails until that succeeds.
+  return { ...preparation, dependencies: "" };
 }
 
 async function copyFiles(tools: Tools, checkout: Copy, options: SiteOptions): Promise<string[]> {

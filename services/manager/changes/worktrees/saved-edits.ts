@@ -4,7 +4,7 @@
  *
  * Each save is a commit in the reflog of one ref, so Git removes it when that entry expires.
  */
-import { lstatSync } from "node:fs";
+import { existsSync, lstatSync } from "node:fs";
 import { join } from "node:path";
 import { ownGitDirectory } from "../../sandbox/repository.ts";
 import type { StatusEntry } from "../processes/git-output.ts";
@@ -55,6 +55,22 @@ export async function snapshotWork(git: Git, record: WorktreeRecord): Promise<st
   return files.length === 0
     ? head
     : commitFiles(git, record.path, { parent: head, files, message: "Save unfinished work" });
+}
+
+/** Says why the result of `snapshotWork` lacks some of the work, if it does. */
+export async function snapshotProblem(git: Git, record: WorktreeRecord): Promise<string | undefined> {
+  const { path, start } = record;
+  const { head, branch, entries } = await git.scan(path);
+  if (branch !== record.branch) return "the worktree is not on its branch";
+  if (existsSync(join(ownGitDirectory(path), "MERGE_HEAD")) || entries.some(({ kind }) => kind === "conflicted"))
+    return "the worktree has an unfinished merge";
+  const findExtra = extraFinder(record);
+  const committed = head === start ? [] : await git.changedFiles(path, start, head);
+  const nested = [...entries, ...committed].find(
+    (file) =>
+      file.kind !== "ignored" && findExtra(file.path) === undefined && existsSync(join(path, file.path, ".git")),
+  );
+  return nested && `the work in ${nested.path} is in a Git repository of its own`;
 }
 
 function filesToSave(record: WorktreeRecord, entries: readonly StatusEntry[], maxNewBytes: number): string[] {

@@ -48,7 +48,6 @@ const UNPREPARED = {
   dependencies: undefined,
   builds: undefined,
   copied: undefined,
-  outputs: undefined,
   leftOut: undefined,
 };
 
@@ -388,9 +387,10 @@ export class Worktrees {
   /** Gives a new checkout its copied files and its dependencies. */
   async #prepare(record: WorktreeRecord, signal: AbortSignal | undefined): Promise<WorktreeRecord> {
     const { git } = this.tools;
-    const isPristine =
-      record.landed === undefined && (await git.tipOf(record.repository, record.branch)) === record.start;
-    const preparation = await prepareCheckout(this.tools, record, { signal, isPristine });
+    const isAtStart = (await git.tipOf(record.repository, record.branch)) === record.start;
+    const isPristine = record.landed === undefined && isAtStart;
+    const hasWork = record.run !== undefined && !isAtStart;
+    const preparation = await prepareCheckout(this.tools, record, { signal, isPristine, hasWork });
     return this.records.save(record, { ...preparation, state: "ready", prepared: await listIgnored(git, record.path) });
   }
 
@@ -407,6 +407,7 @@ export class Worktrees {
     const fields = {
       ...Worktree.parse(worktree),
       ...UNPREPARED,
+      outputs: isResumed ? earlier.outputs : undefined,
       ...(!isResumed && reviewFields(creator.review)),
       untrusted: isResumed ? earlier.untrusted : await confineUntrusted(this.tools, repository, trust),
       target,
@@ -462,6 +463,7 @@ export class Worktrees {
     await discardCheckout(this.tools, record);
     const hasBranch = (await git.tipOf(repository, branch)) !== undefined;
     if (hasBranch && withBranch) await withWorktreeList(() => git.run(repository, ["branch", "--quiet", "-D", branch]));
-    this.records.save(record, { ...UNPREPARED, state: hasBranch && !withBranch ? "removed" : "deleted" });
+    if (hasBranch && !withBranch) this.records.save(record, { ...UNPREPARED, state: "removed" });
+    else this.records.save(record, { ...UNPREPARED, outputs: undefined, state: "deleted" });
   }
 }

@@ -2,6 +2,7 @@ import { expect, test } from "vitest";
 import { GitError } from "../../../../services/manager/changes/processes/git.ts";
 import { isOutage, withOutageCode } from "../../../../services/manager/changes/waits/outage.ts";
 import { ForgeError } from "../../../../shared/changes/forge/http.ts";
+import { isUnknownHost } from "../../../../shared/changes/forge/outage.ts";
 
 const ofGit = (output: string): Error => new GitError("git fetch failed", output);
 const ofCurl = (cause: string): Error => ofGit(`fatal: unable to access 'https://forge.test/a/timeout.git/': ${cause}`);
@@ -29,4 +30,13 @@ test.each([
 ])("waiting cannot help after $message", (error) => {
   expect(isOutage(error)).toBe(false);
   expect(withOutageCode(error)).toBe(error);
+});
+
+test("a name that does not resolve is told from other outages", () => {
+  const errors = [
+    ofCurl("Could not resolve host: forge.test"),
+    new ForgeError(0, "cannot reach https://forge.test: getaddrinfo ENOTFOUND forge.test"),
+    ofCurl("The requested URL returned error: 502"),
+  ];
+  expect(errors.map(withOutageCode).map(isUnknownHost)).toEqual([true, true, false]);
 });

@@ -1,5 +1,6 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import { type Occupant, Slots } from "../../../../services/manager/host/slots.ts";
+import { endStandby } from "../../../../services/manager/host/standby.ts";
 import { newRoot } from "../../support/forge-workspace.ts";
 
 function openSlots(capacity: number, data = newRoot()) {
@@ -55,4 +56,17 @@ test("a run that wants more than the capacity gets all of it, and can give some 
   const { slots, reserve } = openSlots(3);
   expect([reserve("a", 1, 5), slots.free("a"), reserve("b", 2, 1)]).toEqual([true, 3, false]);
   expect([reserve("a", 1, 2), reserve("b", 2, 1)]).toEqual([true, true]);
+});
+
+test("an agent of a moved run starts only once all the run's slots are free", () => {
+  const { slots, occupants, reserve } = openSlots(3);
+  occupants.push({ run: "moved", isOnStandby: true }, { run: "moved", isOnStandby: true });
+  expect([reserve("moved", 1), reserve("other", 2)]).toEqual([true, true]);
+  const record = { isReplacement: true, standby: "on", standsByForTurn: true, goal: { args: { run: "moved" } } };
+  const agent = { record, save: (change: object) => Object.assign(record, change) };
+  endStandby(agent, [agent], slots);
+  expect(record.standby).toBe("on");
+  slots.release("other");
+  endStandby(agent, [agent], slots);
+  expect(record.standby).toBe("ending");
 });

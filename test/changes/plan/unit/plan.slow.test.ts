@@ -102,6 +102,17 @@ test("a plan is kept if the planner cannot revise it", async () => {
   expect(steps.findLast(({ entry }) => entry.kind === "checkpoint").input.prompt).toMatch(/^The plan was not revised/);
 });
 
+test("a planner that fails to start gives its slot back", async () => {
+  const plan = [{ result: { approved: false, note: "Split it" } }, { result: { approved: true } }];
+  const planner = [{ error: { code: "L4000", message: "it did not start" } }];
+  const { starts, steps } = await simulate([task("a")], {}, { planner, plan });
+  expect(starts).toBe("a@0");
+  expect(steps.findLast(({ entry }) => entry.kind === "checkpoint").input.prompt).toContain("it did not start");
+  expect(steps.filter(({ entry }) => entry.name === "reserve").map(({ input }) => input.args.agents)).toEqual([
+    0, 1, 0,
+  ]);
+});
+
 test("the planner reads a file, and the question about the plan has the warnings", async () => {
   const propose = [{ result: { tasks: [{ ...task("a"), check: "Look" }] } }];
   const { starts, steps } = await simulate(null, { document: "1. First", warnings: ["Careful"] }, { propose });

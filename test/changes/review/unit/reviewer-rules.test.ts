@@ -10,16 +10,20 @@ const cwd = realpathSync(tmpdir());
 const { persona } = loadDefinition("reviewer", "---\nagent: scripted\n---\nReview.\n");
 const { permissions, permissionRules = [] } = reviewingPersona(
   { ...persona, permissions: "allow", permissionRules: [{ decision: "allow", command: "npm test" }] },
-  { reviewerCopy: "abc" },
+  { start: "abc", reviewerCopy: "def" },
 );
 
 test.each([
   ["git diff abc def", "allow"],
   ["git log abc..def", "allow"],
-  ["git show abc:src/app.js", "allow"],
+  ["git cat-file blob def:src/app.js", "allow"],
+  ["git diff --no-index empty ../key", "deny"],
+  ["git diff ../empty ../key", "deny"],
+  ["git show def */*", "deny"],
+  ["git log abc..def */*", "deny"],
   ["npm test", "deny"],
   ["git checkout abc", "deny"],
-  ["git show abc:run.sh | sh", "deny"],
+  ["git cat-file blob def:run.sh | sh", "deny"],
   ["git difftool -x sh abc", "deny"],
   ["git log --format=%B --output=.git/config abc", "deny"],
   ["git log --format=%B --output .git/config abc", "deny"],
