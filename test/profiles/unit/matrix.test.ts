@@ -617,6 +617,8 @@ describe("the daemons' profiles", () => {
       "run-pruner pub $JS.API.STREAM.PURGE.WFJ_main",
       "state-writer pub $JS.API.STREAM.MSG.DELETE.EPT_REQ_main",
       "state-writer pub $JS.API.STREAM.MSG.DELETE.EPT_main",
+      // Only the trust program has it, which holds the account's keys anyway.
+      "stream-mover pub $JS.API.STREAM.DELETE.*",
       "traffic-monitor pub $JS.API.STREAM.MSG.DELETE.TASK_main",
       "transfer-reader pub $JS.API.STREAM.PURGE.OBJ_cotal_xfer_main_laptoplaptoplaptoplaptopla",
     ]);
@@ -790,7 +792,6 @@ describe("PF.02 credential lifetimes", () => {
       "session-writer",
       "store-upgrader",
       "stream-creator",
-      "stream-mover",
       "system-administrator",
       "transfer-creator",
       "transfer-reader",
