@@ -1,6 +1,6 @@
 /** A team's Compose deployment beside a real Gitea, which is its forge and its identity provider. */
 import { once } from "node:events";
-import { cpSync, mkdirSync } from "node:fs";
+import { appendFileSync, cpSync, mkdirSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
@@ -37,6 +37,8 @@ export async function startReceiver(host: string) {
 export function writeScriptedPersonas(folder: string, searched: readonly string[]): void {
   mkdirSync(folder, { recursive: true });
   cpSync(join(import.meta.dirname, "../../support/agents/coding-agent.mjs"), join(folder, "agent.mjs"));
+  // Like a real program, it connects to its tools when it starts. Otherwise the doctor warns after a restart.
+  appendFileSync(join(folder, "agent.mjs"), 'connect(process.env.COTAL_MCP_SOCKET).on("error", () => {}).end();\n');
   const command = JSON.stringify(["node", "/personas/agent.mjs", coderPlan(searched)]);
   const persona = `---\ncommand: ${command}\npermissions: allow\n---\nFollow the plan.\n`;
   writeFiles(folder, { "coder.md": persona, "reviewer.md": persona });
