@@ -22,6 +22,7 @@ export function streamMover({ space, connId }: Who): Expected[] {
       deny: [],
       mustNot: [
         ...sub(">", `cotal.${space}.>`, "$KV.>", "$JS.>", "$SYS.>", "_INBOX.>"),
+        ...pub(`$KV.cotal_acl_${space}.>`, `$KV.cotal_records_${space}.>`, `$JS.API.STREAM.MSG.DELETE.CHAT_${space}`),
         ...pub(`cotal.${space}.>`, `$KV.cotal_auth_${space}.>`, `$JS.API.STREAM.PURGE.CHAT_${space}`),
       ],
     },
