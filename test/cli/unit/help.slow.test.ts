@@ -9,7 +9,7 @@ const ROOT = join(import.meta.dirname, "..", "..", "..");
 const GROUPS: Readonly<Record<string, string>> = {
   actor: "grant list narrow retire revoke rotate secret",
   agent: "interrupt pause restart resume",
-  broker: "install show",
+  broker: "install replace show",
   channel: "purge set",
   endpoint: "assign",
   environment: "create list remove",
@@ -22,13 +22,13 @@ const GROUPS: Readonly<Record<string, string>> = {
   receipt: "show verify",
   trait: "list release sign",
   limits: "set show",
-  manager: "guest list platform remove start",
+  manager: "guest list move platform remove start",
   mcp: "config",
   notify: "delete desktop serve set status test",
   run: "answer cancel check diff fork list migrate plan prune resume schedule show simulate start trigger worktree",
   serving: "cancel expire list policy publish result retire send status",
   persona: "add list remove show",
-  space: "add list remove show",
+  space: "add list recreate-streams remove show",
   task: "cancel status",
   team: "check down up",
 };
@@ -47,7 +47,7 @@ async function listed(...args: string[]): Promise<string> {
     .split("\n\n")
     .filter((section) => !/^(Arguments|Examples?):/.test(section))
     .join("\n");
-  const names = [...commands.matchAll(/^ {2}([a-z]+)/gm)].map(([, name = ""]) => name);
+  const names = [...commands.matchAll(/^ {2}([a-z][a-z-]*)/gm)].map(([, name = ""]) => name);
   return names
     .filter((name) => name !== "help")
     .toSorted()
@@ -86,7 +86,7 @@ test("A.12 every command that users are told to run exists", () => {
   let typed = 0;
   for (const page of PAGES) {
     // Match only code: after a backtick, at the start of a line, or in a container command.
-    const told = /(?:`|^ {4}|^|cli |spaces )cotal ([a-z]+)(?: ([a-z]+))?/gm;
+    const told = /(?:`|^ {4}|^|cli |spaces )cotal ([a-z]+)(?: ([a-z][a-z-]*))?/gm;
     for (const [text, name = "", second] of readFileSync(join(ROOT, page), "utf8").matchAll(told)) {
       typed += 1;
       const own = GROUPS[name]?.split(" ");
