@@ -12,6 +12,7 @@ import { spaceSubjects } from "../core/contract/subjects.ts";
 import { Account, type Row, pub, inbox, type HolderScope } from "../core/contract/permission-row.ts";
 import { type ServeScope, callerRows } from "../endpoints/permissions.ts";
 import { streamNamesExport } from "../core/contract/exports.ts";
+import { SPACE_KEY } from "../messaging/contract/channel-config.ts";
 
 const { Front: front, Store: store } = Account;
 
@@ -105,7 +106,8 @@ export function streamMoverRows(scope: HolderScope): Row[] {
     ...[jsApi.streamInfo("*"), jsApi.messageGet("*"), jsApi.consumerList("*")].map((subject) =>
       pub(store, subject, "compare the copy with the original"),
     ),
-    ...[bucket.channels, bucket.anycast, bucket.leases].map((name) =>
+    pub(store, kvKey(bucket.channels, SPACE_KEY), "update the space's replica count"),
+    ...[bucket.anycast, bucket.leases].map((name) =>
       pub(store, kvKey(name, ">"), "update the rows that describe the streams"),
     ),
   ];

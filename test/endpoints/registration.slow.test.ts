@@ -153,6 +153,8 @@ test("PD.08 registration uses only leader reads", async () => {
   const reads = asked.messages
     .filter((message) => !message.string().includes(`${records}.cp`) && !message.string().includes(".epc.*"))
     .map(({ subject }) => subject)
+    // Another background loop reads these, to spread the member groups over the delivery instances.
+    .filter((subject) => !/KV_cotal_(?:leases|channels|members)_/.test(subject))
     .filter((subject) => /\.(?:MSG|DIRECT)\.GET\./.test(subject));
   asked.stop();
   space.delivery.restart();

@@ -1,6 +1,6 @@
 /** A team's Compose deployment beside a real Gitea, which is its forge and its identity provider. */
 import { once } from "node:events";
-import { appendFileSync, cpSync, mkdirSync } from "node:fs";
+import { cpSync, mkdirSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
@@ -11,6 +11,7 @@ import { type GiteaUser, startGitea } from "../../support/changes/gitea.ts";
 import { coderPlan, createTeam } from "../../support/changes/issue-flow.ts";
 import { writeFiles } from "../../support/changes/repository.ts";
 import { type Item, cli, startCli } from "../../support/programs/cli.ts";
+import { editFile } from "./versions.ts";
 
 export const PATIENT = { timeout: 240_000, interval: 2000 };
 
@@ -38,7 +39,8 @@ export function writeScriptedPersonas(folder: string, searched: readonly string[
   mkdirSync(folder, { recursive: true });
   cpSync(join(import.meta.dirname, "../../support/agents/coding-agent.mjs"), join(folder, "agent.mjs"));
   // Like a real program, it connects to its tools when it starts. Otherwise the doctor warns after a restart.
-  appendFileSync(join(folder, "agent.mjs"), 'connect(process.env.COTAL_MCP_SOCKET).on("error", () => {}).end();\n');
+  const connectToTools = 'connect(process.env.COTAL_MCP_SOCKET).on("error", () => {}).end()';
+  editFile(folder, "agent.mjs", "({ sessionId: randomUUID() })", `(${connectToTools}, { sessionId: randomUUID() })`);
   const command = JSON.stringify(["node", "/personas/agent.mjs", coderPlan(searched)]);
   const persona = `---\ncommand: ${command}\npermissions: allow\n---\nFollow the plan.\n`;
   writeFiles(folder, { "coder.md": persona, "reviewer.md": persona });

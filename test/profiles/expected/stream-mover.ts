@@ -17,7 +17,8 @@ export function streamMover({ space, connId }: Who): Expected[] {
       must: [
         ...sub(`_INBOX_${connId}.>`),
         ...pub("$JS.API.STREAM.NAMES", "$JS.SNAPSHOT.>", ...verbs.map((verb) => `$JS.API.${verb}.*`)),
-        ...pub(...["channels", "anycast", "leases"].map((bucket) => `$KV.cotal_${bucket}_${space}.>`)),
+        ...pub(`$KV.cotal_channels_${space}.=space`),
+        ...pub(...["anycast", "leases"].map((bucket) => `$KV.cotal_${bucket}_${space}.>`)),
       ],
       deny: [],
       mustNot: [
