@@ -38,9 +38,14 @@ export async function startReceiver(host: string) {
 export function writeScriptedPersonas(folder: string, searched: readonly string[]): void {
   mkdirSync(folder, { recursive: true });
   cpSync(join(import.meta.dirname, "../../support/agents/coding-agent.mjs"), join(folder, "agent.mjs"));
-  // Like a real program, it connects to its tools when it starts. Otherwise the doctor warns after a restart.
+  // Like a real program, it connects to its tools when it reopens a conversation. Otherwise the doctor warns.
   const connectToTools = 'connect(process.env.COTAL_MCP_SOCKET).on("error", () => {}).end()';
-  editFile(folder, "agent.mjs", "({ sessionId: randomUUID() })", `(${connectToTools}, { sessionId: randomUUID() })`);
+  editFile(
+    folder,
+    "agent.mjs",
+    '"session/prompt":',
+    `"session/load": () => void ${connectToTools},\n"session/prompt":`,
+  );
   const command = JSON.stringify(["node", "/personas/agent.mjs", coderPlan(searched)]);
   const persona = `---\ncommand: ${command}\npermissions: allow\n---\nFollow the plan.\n`;
   writeFiles(folder, { "coder.md": persona, "reviewer.md": persona });
