@@ -146,9 +146,7 @@ test("an upgrade replaces every daemon and no broker, and a later `up` replaces 
 test("a change of the brokers restarts them one at a time", STEP, async () => {
   appendFileSync(join(root, ".env"), "COTAL_BROKER_GOMEMLIMIT=800MiB\n");
 
-  // On a busy machine, a broker's restart can outlast a send's timeout. A later test checks that nothing was lost.
-  const output = await project.shell("deploy/apply");
-  await sendsFlow();
+  const output = await expectNoFailedSend("deploy/apply");
 
   expect(output.match(/Replaced .*/g)).toEqual(["Replaced broker.", "Replaced broker-2.", "Replaced broker-3."]);
 });
