@@ -372,12 +372,12 @@ groups:
           summary: "The manager {{ $labels.instance }} of {{ $labels.space }} is using {{ $value | humanizePercentage }} of a volume"
           runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalTasksWait
-        # A step is not counted while it tries the forge again.
+        # A step is not counted while it tries the forge or a registry again.
         expr: |
-          sum by (space, reason) (cotal_manager_waiting_steps{reason!="forge"}) > 0
+          sum by (space, reason) (cotal_manager_waiting_steps{reason!~"forge|registry"}) > 0
           or sum by (space, reason) (
-            max_over_time(cotal_manager_waiting_steps{reason="forge"}[3m])
-            and max_over_time(cotal_manager_waiting_steps{reason="forge"}[3m] offset 6m) > 0
+            max_over_time(cotal_manager_waiting_steps{reason=~"forge|registry"}[3m])
+            and max_over_time(cotal_manager_waiting_steps{reason=~"forge|registry"}[3m] offset 6m) > 0
           ) > 0
         for: 2m
         labels: { severity: critical }

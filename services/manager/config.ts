@@ -55,6 +55,12 @@ const SETTINGS = {
     doc: "For a container that runs as root: gives each agent its own user id, from 20000 to 26999, and a home directory here. Nothing else may use these ids. If unset, agents run as the manager's user.",
     example: "/data/.homes",
   }),
+  isolation: setting<"all" | "untrusted" | undefined>({
+    env: "COTAL_MANAGER_ISOLATION",
+    schema: oneOf(["all", "untrusted"]).optional(),
+    doc: "Which tasks get a clone that they cannot leave, if agents have their own users: `all`, which is the default, or only those with `untrusted` code. The others can then write the workspace, and each other's worktrees.",
+    example: "untrusted",
+  }),
   acceptedGitSettings: setting<string | undefined>({
     env: "COTAL_MANAGER_ACCEPTED_GIT_SETTINGS",
     schema: line.optional(),

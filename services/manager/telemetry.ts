@@ -2,7 +2,7 @@
 import type { Metrics } from "../../shared/daemon/process/metrics.ts";
 import { type AgentInfo, AgentState } from "../../shared/agents/contract/manager-shapes.ts";
 import type { RequestResult } from "../../shared/changes/forge/http.ts";
-import type { Waits } from "./changes/waits/waits.ts";
+import { WAIT_REASONS, type Waits } from "./changes/waits/waits.ts";
 import type { Step } from "./host-api.ts";
 import { FinalState } from "./host/agent-files.ts";
 import type { RunnerEvent } from "./runner/control/protocol.ts";
@@ -154,7 +154,7 @@ export function managerTelemetry({ metrics }: { readonly metrics: Metrics }): (s
   });
   const waiting = metrics.gauge({
     name: `${prefix}waiting_steps`,
-    help: "Steps of workflow runs that wait for a valid `token`, for `disk` space or for the `forge`.",
+    help: "Steps of workflow runs that wait for a valid `token`, for `disk` space, for the `forge` or for a package `registry`.",
     labels: ["space", "reason"],
   });
   return (space) => {
@@ -185,7 +185,7 @@ export function managerTelemetry({ metrics }: { readonly metrics: Metrics }): (s
       repositoryChecked: (name, isUsable) => repository.set({ space, repository: name }, Number(isUsable)),
       sampleWaits: (waits) => {
         disk.set({ space }, waits.disk().ratio);
-        for (const reason of ["token", "disk", "forge"] as const) waiting.set({ space, reason }, waits.count(reason));
+        for (const reason of WAIT_REASONS) waiting.set({ space, reason }, waits.count(reason));
       },
     };
   };

@@ -89,6 +89,19 @@ test("a task's hook has only the task's rights, and a command outside any task c
   expect(await asOperator("ls; git log --format=%s main")).toBe("a.txt\nshared\nShared\nFirst");
 });
 
+test("with the isolation untrusted, a task's setup can write the workspace, but someone else's code cannot", async () => {
+  const { repository, asOperator, asRoot, step, inTask } = await newRepository();
+  const commands = { sh: ["sh", "-ec"], setup: ["touch", `${repository}/cache`] };
+  await asRoot(`echo '${JSON.stringify({ commands })}' > personas/cotal.yaml`);
+  const settings = { isolation: "untrusted" };
+  await inTask("own", `test -f .git; rm ${repository}/cache`, settings);
+  const first = await asOperator("git rev-parse main");
+  const review = { run: "run", worktree: "review", review: { base: first, commit: first }, untrusted: "confined" };
+  await expect(step("diff", review, settings)).rejects.toThrow(/cache.: Permission denied/);
+  await expect(step("diff", { run: "run", worktree: "isolated" })).rejects.toThrow("COTAL_MANAGER_ISOLATION=untrusted");
+  expect(await asOperator("ls")).toBe("a.txt");
+});
+
 test("a clone is removed despite links, a pipe and a sticky directory, and nothing outside it changes", async () => {
   const { repository, asOperator, asRoot, step, inTask, diff } = await newRepository();
   const resist = `mkdir -m 1700 sticky; touch sticky/file; ln -s ${repository} link`;
@@ -133,6 +146,7 @@ test("a file in /tmp stays for the same task's next command, and another task ca
 test.each([
   ["claude", "./a.txt ./change-under-review.diff ./new.js"],
   ["codex", "./a.txt ./change-under-review.diff"],
+  ["acp", "./a.txt ./change-under-review.diff"],
 ])("as the reviewer of someone else's code, %s gets %s", async (agent, files) => {
   const { asOperator, asRoot, step, inTask, diff } = await newRepository();
   const write = "mkdir .gemini; touch .gemini/settings.json .env new.js; ln -s a.txt link";

@@ -132,6 +132,8 @@ async function review(invocation: Invocation<Flags>, branch?: string): Promise<E
   // The pull request may have got a new commit since it was first read.
   const subject = result.pull === undefined ? ended.prepared : { pull: result.pull };
   const task = fixTask(subject, result, { runId: ended.run.runId, isTrusted: options.trust === true });
+  if (task?.options.untrusted === "confined")
+    out.note("Warning: the coder will run this pull request's code, which can read the coder's model key.");
   if (task !== undefined) return doTask({ ...invocation, options: { ...given, ...task.options } }, task.text);
   out.note("No coder was started, because the review gives it nothing to fix.");
   return exit;

@@ -31,6 +31,7 @@ export type WorkspaceSettings = ForgeSettings & {
   /** The directory for worktrees. */
   readonly worktreeRoot: string;
   readonly acceptedGitSettings?: string | undefined;
+  readonly isolation?: "all" | "untrusted" | undefined;
   readonly minFreeMib?: number | undefined;
   readonly largeIndexBytes?: SpareSettings["largeIndexBytes"];
   readonly users: AgentUsers | undefined;
@@ -65,6 +66,7 @@ export function openWorkspace(settings: WorkspaceSettings): {
     giveUp: (reservation) => giveUp({ ...settings, tools, records }, reservation),
   });
   const spares = new SpareFiles(git, { ...settings, root });
+  const waits = new Waits({ ...settings, freeSpace: () => spares.removeAll() });
   const tools: Tools = {
     git,
     remotes,
@@ -78,10 +80,11 @@ export function openWorkspace(settings: WorkspaceSettings): {
     clones: users && new Clones(git, { ...settings, users, root }),
     reservations,
     teardowns,
+    waits,
   };
   return {
     worktrees: new Worktrees(tools, records, log),
     jobs: openJobs(join(data, "jobs"), closing, log),
-    waits: new Waits({ ...settings, freeSpace: () => spares.removeAll() }),
+    waits,
   };
 }

@@ -206,6 +206,7 @@ async function planWorktree(
     sandbox,
     tracksRemote: step.kind === "diff" && step.args.via === "pr" ? true : undefined,
     shell: name === undefined ? undefined : worktrees.tools.shellOf(name),
+    isForCommand: step.kind === "exec",
     ...targetOf(context, owner, step),
     ...(step.kind === "diff" && { risk: step.args.untrusted, review: step.args.review }),
   };

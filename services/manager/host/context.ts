@@ -71,6 +71,7 @@ export type HostSettings = Pick<HostContext, "exchange" | "workspace" | "capacit
     readonly data: string;
     readonly personas: string;
     readonly acceptedGitSettings?: string | undefined;
+    readonly isolation?: "all" | "untrusted" | undefined;
     readonly homes?: string | undefined;
     readonly worktreeRoot?: string | undefined;
     readonly minFreeMib?: number | undefined;

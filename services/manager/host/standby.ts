@@ -1,8 +1,8 @@
 /**
  * Stops an agent's processes until it is needed again. It keeps its identity, inbox, worktree and conversation.
  *
- * Invariant: such an agent holds no slot. It starts again once one is free, or at once if another agent of its run
- * holds one. Otherwise the runs in all the slots could each wait for their second agent for ever.
+ * Invariant: such an agent holds no slot. It starts again once all that its run has reserved are free, or at once if
+ * another agent of its run holds one. Otherwise the runs in all the slots could each wait for their second agent for ever.
  */
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { WAIT_MS } from "../host-api.ts";
@@ -37,8 +37,8 @@ export function endStandby(agent: Agent, all: readonly Agent[], slots: Slots): v
   const { run } = agent.record.goal.args;
   const others = holdingSlots(all);
   const hasRunningPartner = run !== undefined && others.some(({ record }) => record.goal.args.run === run);
-  // Several moved runs can have reserved the same slots, because their agents arrive on standby.
-  const needed = run !== undefined && agent.record.isReplacement === true ? slots.neededToResume(run) : 1;
+  // Other runs may have reserved this run's slots meanwhile.
+  const needed = run === undefined ? 1 : slots.neededToResume(run);
   if (slots.free() >= needed || hasRunningPartner) agent.save({ standby: "ending", standsByForTurn: undefined });
   else agent.slotWantedAt = performance.now();
 }

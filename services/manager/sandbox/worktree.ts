@@ -12,12 +12,13 @@ import { openProxy } from "./proxy.ts";
 import { withShellsGit } from "../changes/processes/environment.ts";
 import type { RunProcess } from "../changes/processes/processes.ts";
 import { withVariables, worktreeEnvironment } from "../changes/worktrees/environment.ts";
-import type { Preparation, WorktreeRecord, WorktreeRecords } from "../changes/worktrees/records.ts";
+import type { CheckoutOwner, Preparation, WorktreeRecord, WorktreeRecords } from "../changes/worktrees/records.ts";
 
 const MAX_STARTS = 5;
 
 /** A temporary checkout of a worktree's commits. */
 export type Copy = Pick<WorktreeRecord, "repository" | "path" | "sandbox" | "shell" | "resources" | "untrusted"> &
+  CheckoutOwner &
   Preparation;
 
 /** Every process in a worktree whose record has `sandbox`, or in one of the `copies`, is confined. */

@@ -22,8 +22,8 @@ const SHARED_WRITES = ["config", "hook", "attributes", "ref", "object", "file", 
   (name) => `shared ${name}`,
 );
 
-/** It approves only if it has its key and can read the change. */
-const REVIEW = `git status; test "$DUMMY_KEY" = ${KEY}; grep -q fsmonitor planted.mjs`;
+/** It runs the tests without asking, and approves only if it has its key and can read the change. */
+const REVIEW = `git status; npm test || true; test "$DUMMY_KEY" = ${KEY}; grep -qs fsmonitor planted.mjs *.diff`;
 const REVIEWER = `---
 command: ${JSON.stringify(["node", "/personas/agent.mjs", JSON.stringify({ reviews: [REVIEW] })])}
 env: [DUMMY_KEY]

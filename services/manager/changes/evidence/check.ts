@@ -24,6 +24,7 @@ import type { Variables } from "../../../../shared/changes/setup/site.ts";
 import type { Copy } from "../../sandbox/worktree.ts";
 import { buildBeforeCheck, describeBuildFailure, findLeaks, isBuildFailure, planSingleRun } from "../setup/index.ts";
 import type { Preparation } from "../worktrees/records.ts";
+import { findRegistryOutage, outageOf } from "../waits/registry.ts";
 
 const STREAM_CHARACTERS = 4000;
 /** How much of each output stream is searched for results. */
@@ -85,19 +86,35 @@ function runTests(
   });
 }
 
-export async function runCheck(tools: Tools, given: Copy, request: CheckRequest): Promise<CheckResult> {
+export function runCheck(tools: Tools, given: Copy, request: CheckRequest): Promise<CheckResult> {
+  let checkout = given;
+  const onSetup = (preparation: Preparation): Copy => (checkout = request.onSetup(preparation));
+  const attempt = (): Promise<Attempt> => attemptCheck(tools, checkout, { ...request, onSetup });
+  return tools.waits.untilRegistryAnswers(given, request.signal, attempt, ({ outage }) => outage);
+}
+
+/** With `outage`, a package registry was down, and so the tests did not run. */
+type Attempt = CheckResult & { readonly outage?: string | undefined };
+
+async function attemptCheck(tools: Tools, given: Copy, request: CheckRequest): Promise<Attempt> {
   const { signal, onSetup } = request;
   const { refusal, variables } = planSingleRun(await siteOf(tools, given, { signal }), request.command.command);
   if (refusal !== undefined) return { run: { status: "cannot-run", reason: refusal, output: "" } };
   const { preparation, error } = await refreshSetup(tools, given, { signal });
   const checkout = Object.keys(preparation).length === 0 ? given : onSetup(preparation);
   // The tests would run with the dependencies of other manifests.
-  if (error !== undefined && given.dependencies !== undefined)
-    return { run: { status: "failed", reason: "the dependencies cannot be installed", output: error.message } };
+  if (error !== undefined && given.dependencies !== undefined) {
+    const run = { status: "failed", reason: "the dependencies cannot be installed", output: error.message } as const;
+    return { run, outage: outageOf(error) };
+  }
   const { result, reads } = await runTests(tools, checkout, request, variables);
   onSetup({ installed: await digestInstalled(checkout) });
   const run = await describeRun(tools, checkout, request, result, error);
-  if (!result.ok) return { run };
+  if (!result.ok) {
+    // Go, Cargo and Maven download as part of the test command. A test that ran may print anything.
+    const ownOutage = (run.counts ?? run.failures) === undefined ? findRegistryOutage(result) : undefined;
+    return { run, outage: outageOf(error) ?? ownOutage };
+  }
   const report = readReport(commandLine(request.command), `${result.stdout}\n${result.stderr}`);
   return { run, observation: { reads, report } };
 }

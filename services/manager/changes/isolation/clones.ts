@@ -36,11 +36,8 @@ type Settings = {
   readonly data: string;
   readonly root: string;
   readonly acceptedGitSettings?: string | undefined;
+  readonly isolation?: "all" | "untrusted" | undefined;
 };
-
-/** False for the worktree of a person's own agent, which may also write the workspace. */
-export const needsIsolation = ({ run, untrusted, isForReview }: WorktreeRecord): boolean =>
-  (run ?? untrusted ?? isForReview) !== undefined;
 
 export class Clones {
   /** A private directory for the files that are on their way out of a clone. */
@@ -63,6 +60,17 @@ export class Clones {
   /** Returns what `cotal doctor` reports. The variable comes from the container's `start-manager.sh`. */
   async problems(): Promise<Problem[]> {
     return [...(await this.#inspect()), ...(process.env["TASK_FIREWALL_FAILED"] === undefined ? [] : [NO_FIREWALL])];
+  }
+
+  /** Whether a checkout of a task must be a clone. */
+  isRequiredFor({ untrusted }: Pick<WorktreeRecord, "untrusted">): boolean {
+    return untrusted !== undefined || this.#settings.isolation !== "untrusted";
+  }
+
+  /** False for the worktree of a person's own agent, which may also write the workspace. */
+  isRequiredForWorktree(record: WorktreeRecord): boolean {
+    const isOfTask = (record.run ?? record.untrusted ?? record.isForReview) !== undefined;
+    return isOfTask && this.isRequiredFor(record);
   }
 
   has(path: string): boolean {

@@ -15,6 +15,9 @@ type Worktrees = { readonly tools: Tools; readonly records: WorktreeRecords };
 
 const DIFF_FILE = "change-under-review.diff";
 
+/** Codex does not ask before a command that only reads, which may be a test. Cotal does not know the other programs. */
+const MAY_RUN_UNASKED: readonly Persona["agent"][] = ["codex", "acp", "terminal"];
+
 /** The names of files and directories that an agent program, its launcher or Git loads by itself. */
 const LOADED_UNASKED = [
   /^\.(?:agents|claude|codex|cursor|gemini|opencode|qwen)$/i,
@@ -79,8 +82,7 @@ async function withheldFiles(
 ): Promise<string[]> {
   const changed = await git.changedFiles(repository, start, commit);
   const paths = changed.filter(({ kind }) => kind !== "deleted").map(({ path }) => path);
-  // Codex does not ask before a command that only reads, and that command may be a test.
-  if (personas.some(({ agent }) => agent === "codex")) return paths;
+  if (personas.some(({ agent }) => MAY_RUN_UNASKED.includes(agent))) return paths;
   // A link could lead to the reviewer's own secrets.
   const regular = new Set((await git.regularFiles(repository, commit)).map(({ path }) => path));
   return paths.filter((path) => !regular.has(path) || path.split("/").some(isLoadedUnasked));

@@ -18,6 +18,8 @@ import { withoutFinalSlash } from "../../../../shared/changes/setup/files.ts";
 import type { Site, Variables } from "../../../../shared/changes/setup/site.ts";
 import { shellEnvironment } from "../worktrees/environment.ts";
 import type { Preparation } from "../worktrees/records.ts";
+import type { ExecResult } from "../../../../shared/changes/contract/workspace.ts";
+import { SetupError } from "../waits/registry.ts";
 
 const INCLUDE_FILE = ".worktreeinclude";
 /** These choose a tool's version, and are often ignored. */
@@ -132,6 +134,18 @@ async function digestOf({ git }: Tools, site: Site, { builds }: Preparation): Pr
   return `${site.isSandboxed ? "sandboxed " : ""}${inputs}`;
 }
 
+/** Returns the error for the result of the command `setup`. */
+export function failedSetup({ clones }: Tools, { repository, path, untrusted }: Copy, result: ExecResult): SetupError {
+  const message = `cannot prepare ${path}: ${describeFailure("setup", result, QUOTED_CHARACTERS)}`;
+  const isOwnClone = untrusted === undefined && clones?.has(path) === true;
+  const mayWriteWorkspace = isOwnClone && `${result.stdout}${result.stderr}`.includes(repository);
+  const advice = mayWriteWorkspace ? `; if it must write in ${repository}, set COTAL_MANAGER_ISOLATION=untrusted` : "";
+  return new SetupError(message, `fix the command setup in cotal.yaml${advice}`, result);
+}
+
+/** The steps of a preparation whose setup failed. */
+export const failedSteps = (error: CotalError): string[] => [`FAILED: ${error.message.split("\n")[0]}`];
+
 /** `earlier` lists the untracked files that are not the preparation's doing, and `given` those that it has copied. */
 async function runSetup(
   tools: Tools,
@@ -150,8 +164,7 @@ async function runSetup(
       variables: { ...caches, COTAL_CHECKOUT: site.repository },
     });
     if (result.ok) return { steps: [declared.command.join(" ")], variables: {} };
-    const message = `cannot prepare ${site.path}: ${describeFailure("setup", result, QUOTED_CHARACTERS)}`;
-    throw new CotalError(ErrorCode.FailedPrecondition, message, { next: "fix the command setup in cotal.yaml" });
+    throw failedSetup(tools, checkout, result);
   };
   const outcome = await install().then(
     ({ steps, variables }): SetupOutcome => ({
@@ -162,7 +175,7 @@ async function runSetup(
       const variables = checkout.variables ?? caches;
       // An empty digest matches no manifests, and shows that an earlier setup succeeded.
       const stale = checkout.dependencies === undefined ? {} : { dependencies: "" };
-      return { preparation: { setup: [`FAILED: ${error.message.split("\n")[0]}`], variables, ...stale }, error };
+      return { preparation: { setup: failedSteps(error), variables, ...stale }, error };
     },
   );
   const known = new Set(earlier);

@@ -3,7 +3,6 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { ExecResult } from "../../../../shared/changes/contract/workspace.ts";
 import { nodeProgram } from "../../../../shared/core/node-program.ts";
-import { CotalError, ErrorCode } from "../../../../shared/core/contract/errors.ts";
 import { keepEnd, keepStart } from "../../../../shared/core/contract/shorten.ts";
 import { isWithin } from "../../../../shared/core/paths.ts";
 import { shellScript } from "../../../../shared/core/scripts.ts";
@@ -11,6 +10,7 @@ import type { CopyRequest } from "../../runner/copy/main.ts";
 import { runnerProgram } from "../../../../shared/agents/programs/manager-programs.ts";
 import { readText, withoutFinalSlash } from "../../../../shared/changes/setup/files.ts";
 import type { BuildFailure, RunOptions, Site } from "../../../../shared/changes/setup/site.ts";
+import { SetupError } from "../waits/registry.ts";
 
 const QUOTED_CHARACTERS = 1200;
 const MAX_RECORD_BYTES = 4096;
@@ -24,7 +24,7 @@ export function requireSuccess(result: ExecResult, what: string, next: string): 
   const output = keepEnd(`${result.stdout}\n${result.stderr}`.trim(), QUOTED_CHARACTERS);
   const reason = result.stopped ?? `exit code ${result.exitCode}`;
   const message = `cannot prepare the worktree: ${what} failed (${reason})\n${output}`;
-  throw new CotalError(ErrorCode.FailedPrecondition, message, { next });
+  throw new SetupError(message, next, result);
 }
 
 /** Runs one command of the build before the tests. Returns nothing if it succeeds. */

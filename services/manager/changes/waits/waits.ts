@@ -1,5 +1,6 @@
 /**
- * Lets the steps of workflow runs wait while the forge is down, its token is refused, or a volume is full.
+ * Lets the steps of workflow runs wait while the forge or a package registry is down, the forge's token is refused, or a
+ * volume is full.
  *
  * Invariants
  * 1. Only a run's step waits. Any other caller is there to read the error.
@@ -18,6 +19,8 @@ import { type DiskSettings, type DiskUse, measureDisk } from "./disk.ts";
 import { isTokenFailure, tokenFileOf, tokenVersion } from "./token.ts";
 import { backoffDelay } from "../../../../shared/core/async/backoff.ts";
 import { isOutage, isRateLimit, withOutageCode } from "./outage.ts";
+import { SetupError, outageOf } from "./registry.ts";
+import type { CheckoutOwner } from "../worktrees/records.ts";
 
 /** How often a waiting step looks at the token's file or the volume. That sends no request. */
 const CHECK_MS = pollInterval(2000);
@@ -26,9 +29,14 @@ const SAME_TOKEN_MS = 300_000;
 
 const OUTAGE_BACKOFF = { baseMs: pollInterval(1000), capMs: pollInterval(30_000), jitter: 0.5 };
 
-export type WaitReason = "token" | "disk" | "forge";
+/** How long one setup or test run waits for a package registry. */
+const REGISTRY_WAIT_MS = pollInterval(1_800_000);
+
+export const WAIT_REASONS = ["token", "disk", "forge", "registry"] as const;
+export type WaitReason = (typeof WAIT_REASONS)[number];
 type Obstacle = Problem & { readonly reason: WaitReason };
-type Wait = Obstacle & Pick<JobRequest, "owner" | "runActor">;
+type Waiter = Pick<JobRequest, "owner" | "runActor">;
+type Wait = Obstacle & Waiter;
 type Settings = DiskSettings &
   ForgeSettings & {
     /** Deletes what is kept only to save time. */
@@ -62,7 +70,7 @@ export class Waits {
 
   /** For `cotal doctor`. */
   forgeProblems(): Problem[] {
-    return [...this.#problems("token"), ...this.#problems("forge")];
+    return [...this.#problems("token"), ...this.#problems("forge"), ...this.#problems("registry")];
   }
 
   #problems(reason: WaitReason): Problem[] {
@@ -98,6 +106,51 @@ export class Waits {
         else if (!(await this.#waitForSpace(request, signal))) throw thrown;
       }
     }
+  }
+
+  /**
+   * Repeats `attempt` while `outageIn` finds a registry's outage in its result, if the checkout belongs to a run. After
+   * `REGISTRY_WAIT_MS`, it returns the last result.
+   */
+  async untilRegistryAnswers<T>(
+    { owner, run }: CheckoutOwner,
+    cancelled: AbortSignal | undefined,
+    attempt: () => Promise<T>,
+    outageIn: (result: T) => string | undefined,
+  ): Promise<T> {
+    let result = await attempt();
+    if (owner === undefined || run === undefined) return result;
+    const signal = AbortSignal.any([this.#settings.closing, ...(cancelled === undefined ? [] : [cancelled])]);
+    const endsAt = performance.now() + REGISTRY_WAIT_MS;
+    for (let retries = 0; performance.now() < endsAt; retries += 1) {
+      const outage = outageIn(result);
+      if (outage === undefined) break;
+      const obstacle: Obstacle = {
+        reason: "registry",
+        message: `a package registry is unavailable: ${outage}`,
+        next: "check the registry and the network; the work continues by itself if it answers within 30 minutes",
+      };
+      const backOff = (): Promise<void> => pause(backoffDelay(OUTAGE_BACKOFF, retries), signal);
+      await this.#wait({ owner, runActor: runActor(run) }, obstacle, signal, backOff);
+      result = await attempt();
+    }
+    return result;
+  }
+
+  /** Like `untilRegistryAnswers`, for a setup that throws a `SetupError`. */
+  async retryingSetup<T>(
+    checkout: CheckoutOwner,
+    signal: AbortSignal | undefined,
+    setUp: () => Promise<T>,
+  ): Promise<T> {
+    const attempt = (): Promise<T | SetupError> =>
+      setUp().catch((thrown: unknown) => {
+        if (thrown instanceof SetupError) return thrown;
+        throw thrown;
+      });
+    const result = await this.untilRegistryAnswers(checkout, signal, attempt, outageOf);
+    if (result instanceof SetupError) throw result;
+    return result;
   }
 
   /** Like `pause`, but ends early if the token is replaced. With `untilFailure`, also if a step finds it refused. */
@@ -141,7 +194,7 @@ export class Waits {
     return true;
   }
 
-  async #wait(request: JobRequest, obstacle: Obstacle, signal: AbortSignal, until: () => Promise<void>): Promise<void> {
+  async #wait(request: Waiter, obstacle: Obstacle, signal: AbortSignal, until: () => Promise<void>): Promise<void> {
     const wait: Wait = { ...obstacle, owner: request.owner, runActor: request.runActor };
     if (this.count(obstacle.reason) === 0)
       this.#settings.log.warn("Steps of workflow runs are waiting", { problem: obstacle.message });

@@ -6,6 +6,7 @@ import { realPath } from "../../../../shared/agents/sandbox/mounts.ts";
 import { isWithin } from "../../../../shared/core/paths.ts";
 import { shellScript } from "../../../../shared/core/scripts.ts";
 import { commonDirectory, ownGitDirectory } from "../../sandbox/repository.ts";
+import type { Waits } from "../waits/waits.ts";
 import type { Commands } from "../processes/commands.ts";
 import { entryFinder, extraFinder, toolDirectoryOf } from "./extra-files.ts";
 import type { StatusEntry } from "../processes/git-output.ts";
@@ -36,6 +37,7 @@ export type Tools = {
   readonly clones: Clones | undefined;
   readonly reservations: Reservations;
   readonly teardowns: Teardowns;
+  readonly waits: Waits;
 };
 
 const CHOOSE_ROOT = "set COTAL_MANAGER_WORKTREES to a writable directory outside the repository, and restart the space";
@@ -72,7 +74,7 @@ function worktreeArguments(head: Head): string[] {
 
 export async function addCheckout(
   { git, spares, clones }: Tools,
-  { repository, path }: Checkout,
+  { repository, path, untrusted }: Checkout & Pick<WorktreeRecord, "untrusted">,
   head: Head,
 ): Promise<void> {
   const folder = dirname(path);
@@ -82,7 +84,8 @@ export async function addCheckout(
     const create = shellScript(script, folder, CHECKOUT_FILE, repository);
     await git.program(repository, create, { next: CHOOSE_ROOT }, "creating the directory for worktrees");
   }
-  if (clones !== undefined && ("commit" in head || head.isShared !== true)) {
+  const isClone = "commit" in head ? clones?.isRequiredFor({ untrusted }) === true : head.isShared !== true;
+  if (clones !== undefined && isClone) {
     if ("branch" in head && head.start !== undefined)
       await withWorktreeList(() => git.run(repository, ["branch", "--no-track", head.branch, String(head.start)]));
     await clones.create({ repository, path }, head);

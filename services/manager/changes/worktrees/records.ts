@@ -139,6 +139,9 @@ export const WorktreeRecord = Worktree.extend({
 });
 export type WorktreeRecord = z.infer<typeof WorktreeRecord>;
 
+/** The run for which a checkout exists, if any, and that run's owner. */
+export type CheckoutOwner = { readonly owner?: string | undefined; readonly run?: string | undefined };
+
 export type WorktreeRecords = {
   readonly all: () => WorktreeRecord[];
   readonly get: (path: string) => WorktreeRecord | undefined;

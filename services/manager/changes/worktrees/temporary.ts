@@ -4,10 +4,11 @@ import { worktreeFolder } from "../../../../shared/changes/worktrees/folder.ts";
 import type { Copy } from "../../sandbox/worktree.ts";
 import { prepareCheckout } from "../setup/prepare.ts";
 import { type Tools, addCheckout, discardCheckout } from "./checkouts.ts";
+import type { Preparation } from "./records.ts";
 
 export type TemporaryRequest = {
   /** The checkout whose sandbox and shell the new one gets. */
-  readonly original: Pick<Copy, "repository" | "sandbox" | "shell" | "untrusted">;
+  readonly original: Pick<Copy, "repository" | "sandbox" | "shell" | "untrusted" | "owner" | "run">;
   /**
    * The directory's name. It must have a `+`, which no worktree's name has, and differ from that of other managers. Some
    * tools skip a directory whose name has a dot.
@@ -19,7 +20,7 @@ export type TemporaryRequest = {
 /** Runs `task` in a new checkout of a commit. That is then torn down and deleted, after a crash by the next manager. */
 export async function withTemporaryCheckout<T>(
   tools: Tools,
-  { original: { repository, sandbox, shell, untrusted }, name, commit }: TemporaryRequest,
+  { original: { repository, sandbox, shell, untrusted, owner, run }, name, commit }: TemporaryRequest,
   task: (checkout: Copy) => Promise<T>,
 ): Promise<T> {
   const { reservations, teardowns, copies } = tools;
@@ -30,7 +31,7 @@ export async function withTemporaryCheckout<T>(
   let path = usual;
   for (let number = 2; reservations.get(path) !== undefined; number += 1) path = `${usual}-${number}`;
 
-  const checkout: Copy = { repository, sandbox, shell, untrusted, path };
+  const checkout: Copy = { repository, sandbox, shell, untrusted, owner, run, path };
   reservations.saveTemporary(checkout);
   copies.add(checkout);
   try {
@@ -47,7 +48,8 @@ export async function withTemporaryCheckout<T>(
 /** Gives a temporary checkout its id, its ports and its dependencies. Throws if the command `setup` fails. */
 export async function prepareTemporary(tools: Tools, checkout: Copy, signal: AbortSignal): Promise<void> {
   Object.assign(checkout, { resources: await tools.reservations.reserve(checkout) });
-  Object.assign(checkout, await prepareCheckout(tools, checkout, { signal }));
+  const prepare = (): Promise<Preparation> => prepareCheckout(tools, checkout, { signal });
+  Object.assign(checkout, await tools.waits.retryingSetup(checkout, signal, prepare));
   // The teardown needs the variables that the setup added.
   tools.reservations.saveTemporary(checkout);
 }

@@ -30,14 +30,13 @@ import { setUpWorktree } from "./resources/set-up.ts";
 import { isDeepStrictEqual } from "node:util";
 import { type SandboxLimits, strictest } from "../../../../shared/agents/sandbox/settings.ts";
 import { hasOwnDirectory } from "../../sandbox/repository.ts";
-import { needsIsolation } from "../isolation/clones.ts";
 import { ensureReviewerCopy, removeReviewerCopy, reviewerCopyOf } from "../isolation/reviewer-copy.ts";
 import { syncBranch } from "../isolation/transfer.ts";
 import type { Persona } from "../../../../shared/agents/files/persona.ts";
 
 /** Whom a new worktree belongs to. */
 export type Creator = Pick<WorktreeRecord, "owner" | "run" | "sandbox" | "shell" | "target" | "tracksRemote"> &
-  Pick<DiffArgs, "review"> & { readonly risk?: DiffArgs["untrusted"] };
+  Pick<DiffArgs, "review"> & { readonly risk?: DiffArgs["untrusted"]; readonly isForCommand?: boolean };
 
 const NEEDS_REPOSITORY = "check that Git is installed and that the workspace is a repository with at least one commit";
 const DELETED_RECORD_TTL_MS = 30 * 86_400_000;
@@ -232,7 +231,7 @@ export class Worktrees {
   async #isolate(path: string): Promise<void> {
     const { git, clones } = this.tools;
     const record = this.records.get(path);
-    if (clones === undefined || record === undefined || !needsIsolation(record)) return;
+    if (clones === undefined || record === undefined || !clones.isRequiredForWorktree(record)) return;
     if (!["checked-out", "ready"].includes(record.state) || !existsSync(path)) return;
     if (record.synced !== undefined && clones.has(path)) return;
     await clones.convert(record);
@@ -381,7 +380,8 @@ export class Worktrees {
     await this.#isolate(record.path);
     await this.#trySync(record.path);
     await this.tools.clones?.refresh(record);
-    return setUpWorktree(this, record, (reserved) => this.#prepare(reserved, signal), signal);
+    const prepare = (reserved: WorktreeRecord): Promise<WorktreeRecord> => this.#prepare(reserved, signal);
+    return setUpWorktree(this, record, { prepare, signal, isForCommand: creator.isForCommand === true });
   }
 
   /** Gives a new checkout its copied files and its dependencies. */
@@ -425,7 +425,7 @@ export class Worktrees {
     }
     this.records.save(record, { ...fields, state: "disposable" });
     await discardCheckout(this.tools, worktree);
-    const isShared = !needsIsolation(this.recordAt(path));
+    const isShared = this.tools.clones?.isRequiredForWorktree(this.recordAt(path)) !== true;
     await addCheckout(this.tools, worktree, { branch, start: tip === undefined ? start : undefined, isShared });
     const synced = this.tools.clones?.has(path) === true ? (tip ?? start) : undefined;
     return this.records.save(record, { state: "checked-out", synced });

@@ -58,11 +58,11 @@ test("a run that wants more than the capacity gets all of it, and can give some 
   expect([reserve("a", 1, 2), reserve("b", 2, 1)]).toEqual([true, true]);
 });
 
-test("an agent of a moved run starts only once all the run's slots are free", () => {
+test("an agent leaves standby only once all the run's slots are free", () => {
   const { slots, occupants, reserve } = openSlots(3);
   occupants.push({ run: "moved", isOnStandby: true }, { run: "moved", isOnStandby: true });
   expect([reserve("moved", 1), reserve("other", 2)]).toEqual([true, true]);
-  const record = { isReplacement: true, standby: "on", standsByForTurn: true, goal: { args: { run: "moved" } } };
+  const record = { standby: "on", standsByForTurn: true, goal: { args: { run: "moved" } } };
   const agent = { record, save: (change: object) => Object.assign(record, change) };
   endStandby(agent, [agent], slots);
   expect(record.standby).toBe("on");

@@ -3,10 +3,10 @@
 import { agentUsers } from "../../../../services/manager/host/users.ts";
 import { openTestWorkspace } from "../../../changes/support/workspace.ts";
 
-const { root, step, shared, acceptedGitSettings } = JSON.parse(process.argv[2]);
+const { root, step, shared, ...settings } = JSON.parse(process.argv[2]);
 const users = shared ? undefined : agentUsers("/tmp/homes");
 if (shared) process.umask(0);
-const workspace = openTestWorkspace(root, "", { users, acceptedGitSettings });
+const workspace = openTestWorkspace(root, "", { users, ...settings });
 const { worktrees, operations } = workspace;
 await worktrees.recover();
 

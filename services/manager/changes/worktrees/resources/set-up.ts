@@ -1,13 +1,11 @@
 /** Reserves a worktree's resources before each use, and sets it up if it is new or has been torn down. */
 import { isDeepStrictEqual } from "node:util";
-import { CotalError, ErrorCode } from "../../../../../shared/core/contract/errors.ts";
-import { describeFailure } from "../../processes/commands.ts";
 import { digestInstalled, editedEntries } from "../../setup/installed.ts";
+import { failedSetup, failedSteps } from "../../setup/prepare.ts";
+import { SetupError } from "../../waits/registry.ts";
 import { type Tools, commandDirectory } from "../checkouts.ts";
 import { listExtraFiles } from "../extra-files.ts";
 import type { WorktreeRecord, WorktreeRecords } from "../records.ts";
-
-const QUOTED_CHARACTERS = 700;
 
 /** The part of `../worktrees.ts` that this needs. */
 type Worktrees = {
@@ -19,29 +17,51 @@ type Worktrees = {
 /** False after a setup or a teardown that failed or was interrupted, as well as after a teardown that succeeded. */
 export const isSetUp = ({ state, needsSetup }: WorktreeRecord): boolean => state === "ready" && needsSetup !== true;
 
-/** `prepare` makes a new checkout `ready`. Call this within `exclusively`. */
+type Request = {
+  /** Makes a new checkout `ready`. */
+  readonly prepare: (record: WorktreeRecord) => Promise<WorktreeRecord>;
+  readonly signal: AbortSignal | undefined;
+  /** Whether a workflow's command is about to run, which may need whatever the setup creates. */
+  readonly isForCommand: boolean;
+};
+
+/** Call this within `exclusively`. */
 export async function setUpWorktree(
   worktrees: Worktrees,
-  given: WorktreeRecord,
-  prepare: (record: WorktreeRecord) => Promise<WorktreeRecord>,
-  signal: AbortSignal | undefined,
+  record: WorktreeRecord,
+  request: Request,
 ): Promise<WorktreeRecord> {
-  const { teardowns } = worktrees.tools;
-  const { path } = given;
-  // The setup should not find half of what an earlier one created. It gets its chance even if this fails.
-  if (!isSetUp(given)) await teardowns.run(path);
-  const record = await reserve(worktrees, worktrees.recordAt(path));
-  teardowns.postpone(path);
-  if (isSetUp(record)) return record;
+  const { waits, teardowns } = worktrees.tools;
+  const { path } = record;
   try {
-    await (record.state === "ready" ? setUpAgain(worktrees, record, signal) : prepare(record));
+    return await waits.retryingSetup(record, request.signal, () => setUpOnce(worktrees, path, request));
   } catch (thrown) {
+    // The record still has `needsSetup`, so the next step tries again.
+    if (thrown instanceof SetupError && (await mayAgentRepair(worktrees, path, request)))
+      return worktrees.records.save(worktrees.recordAt(path), { setup: failedSteps(thrown) });
     await teardowns.runBriefly(path);
     throw thrown;
   }
+}
+
+async function setUpOnce(worktrees: Worktrees, path: string, { prepare, signal }: Request): Promise<WorktreeRecord> {
+  const { teardowns } = worktrees.tools;
+  // The setup should not find half of what an earlier one created. It gets its chance even if this fails.
+  if (!isSetUp(worktrees.recordAt(path))) await teardowns.run(path);
+  const record = await reserve(worktrees, worktrees.recordAt(path));
+  teardowns.postpone(path);
+  if (isSetUp(record)) return record;
+  await (record.state === "ready" ? setUpAgain(worktrees, record, signal) : prepare(record));
   return record.needsSetup === true
     ? worktrees.records.save(record, { needsSetup: undefined })
     : worktrees.recordAt(path);
+}
+
+/** A run's own work may be what breaks the setup, and an agent can repair that only if it may use the worktree. */
+async function mayAgentRepair(worktrees: Worktrees, path: string, { signal, isForCommand }: Request): Promise<boolean> {
+  const { state, run, repository, branch, start } = worktrees.recordAt(path);
+  if (isForCommand || signal?.aborted === true || state !== "ready" || run === undefined) return false;
+  return (await worktrees.tools.git.tipOf(repository, branch)) !== start;
 }
 
 async function reserve({ tools, records }: Worktrees, record: WorktreeRecord): Promise<WorktreeRecord> {
@@ -65,9 +85,8 @@ async function setUpAgain(
   const variables = { COTAL_CHECKOUT: record.repository };
   try {
     const result = await tools.commands.run(command, commandDirectory(tools, record), { signal, variables });
-    if (result.ok) return;
-    const message = `cannot prepare ${record.path}: ${describeFailure("setup", result, QUOTED_CHARACTERS)}`;
-    throw new CotalError(ErrorCode.FailedPrecondition, message, { next: "fix the command setup in cotal.yaml" });
+    if (!result.ok) throw failedSetup(tools, record, result);
+    worktrees.records.save(record, { setup: [command.command.join(" ")] });
   } finally {
     await separateFromWork(worktrees, record, earlier, edited);
   }
