@@ -56,6 +56,8 @@ const TOOLS = {
   ],
 };
 
+const OUTAGE = { outage: expect.any(String), output: expect.any(String) };
+
 describe.each(Object.entries(TOOLS))("%s", { timeout: 180_000 }, (tool, [command, files]) => {
   async function outageAt(url: string) {
     const cwd = join(newRoot(), "project");
@@ -69,14 +71,12 @@ describe.each(Object.entries(TOOLS))("%s", { timeout: 180_000 }, (tool, [command
   }
 
   test("a refused connection is an outage", async () => {
-    const { outage, output } = await outageAt(`http://127.0.0.1:${await freePort()}`);
-    expect(outage, output).toBeTypeOf("string");
+    expect(await outageAt(`http://127.0.0.1:${await freePort()}`)).toEqual(OUTAGE);
   });
 
   // pip reports a server error as it reports a missing package.
   test.skipIf(tool === "pip")("a server error is an outage", async () => {
-    const { outage, output } = await outageAt((await startRegistry()).url);
-    expect(outage, output).toBeTypeOf("string");
+    expect(await outageAt((await startRegistry()).url)).toEqual(OUTAGE);
   });
 
   test("a missing package is not an outage", async () => {
