@@ -39,7 +39,7 @@ const OVERLAY = `
 services:
   manager:
     command: [sh, -c, "node /model.mts 8099 & exec node services/manager/main.ts"]
-    volumes: ["./test/agents/team-model.ts:/model.mts:ro"]
+    volumes: ["./test/agent-programs/team-model.ts:/model.mts:ro"]
 networks:
   agents: { internal: true }
 `;
