@@ -4,7 +4,7 @@ import { waitAtMost } from "../core/async/wait.ts";
 import { agentsOf } from "../agents/client/agents.ts";
 import { CapabilityName } from "../endpoints/contract/wire/capabilities.ts";
 import { clip, formatList, formatObject } from "./format.ts";
-import { type AgentPermissions, NO_ARGUMENTS, type Tool, defineTool } from "./tool.ts";
+import { type AgentPermissions, NO_ARGUMENTS, type Tool, defineTool, withoutAtSign } from "./tool.ts";
 
 /** Below the 60 s after which MCP clients commonly give up. After a timeout, a model would spawn a second agent. */
 const MAX_WAIT_MS = 45_000;
@@ -47,7 +47,7 @@ export const AGENT_TOOLS: readonly Tool[] = [
     input: z.object({ name: z.string(), reason: z.string().optional() }),
     allowed,
     run: async ({ name, reason = "" }, { session }) => {
-      const agent = await agentsOf(session).despawn(name, reason === "" ? {} : { reason });
+      const agent = await agentsOf(session).despawn(withoutAtSign(name), reason === "" ? {} : { reason });
       return formatObject({ name: agent.name, state: agent.state });
     },
   }),

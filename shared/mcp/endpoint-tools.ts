@@ -10,7 +10,7 @@ import type { SchemaClosure } from "../endpoints/contract/schema/closure.ts";
 import { AuthzMode } from "../endpoints/contract/wire/grammar.ts";
 import { formatList, formatObject } from "./format.ts";
 import { awaitGoal, continueGoal, submitIfAction } from "./goal-calls.ts";
-import { NO_ARGUMENTS, type Tool, defineTool } from "./tool.ts";
+import { NO_ARGUMENTS, type Tool, defineTool, withoutAtSign } from "./tool.ts";
 
 export const ENDPOINT_TOOLS: readonly Tool[] = [
   defineTool({
@@ -92,7 +92,7 @@ function parseArguments(text: string): unknown {
 
 async function resolveCallTarget(session: Session, target: string): Promise<CallTarget> {
   if (target === AuthzMode.Self) return { mode: AuthzMode.Self };
-  const peer = await session.resolve(target);
+  const peer = await session.resolve(withoutAtSign(target));
   const lifecycleUid = (await session.roster()).find(({ id }) => id === dotForm(peer))?.lifecycleUid;
   if (lifecycleUid === undefined) throw badRequest("the target is not online", "choose a peer from cotal_roster");
   return { mode: AuthzMode.Owner, owner: peer.owner, actor: peer.actor, lifecycleUid };

@@ -9,6 +9,7 @@ import type { InboxItem } from "../messaging/client/inbox/item.ts";
 import { describeNotice, peerLabel } from "../messaging/client/publish/peer-label.ts";
 import type { CotalError } from "../core/contract/errors.ts";
 import { AUTOMATIC_PART } from "../messaging/contract/parts.ts";
+import { adviseTools } from "./advice.ts";
 
 /** Maximum size of a tool result, not counting a final summary line. */
 export const MAX_RESULT_BYTES = 16 * 1024;
@@ -57,7 +58,12 @@ export function formatList(rows: readonly object[], whenEmpty: string): string {
 
 /** Errors are quoted too, because an endpoint chooses the text of its own errors. */
 export function formatError({ code, message, outcome, next }: CotalError): string {
-  return formatObject({ error: code, message: clip(message, 1000), outcome, next: clip(next, 1000) });
+  return formatObject({
+    error: code,
+    message: clip(message, 1000),
+    outcome,
+    next: clip(next && adviseTools(next), 1000),
+  });
 }
 
 /** Yields one line, or several if the message is too long for one result. All but the last have `continues`. */
@@ -71,6 +77,7 @@ export function* messageLines(item: InboxItem, viewerOwner: string): Generator<s
     role: item.kind === "ask" ? clip(item.role) : undefined,
     id: clip(item.id),
     replyTo: clip(item.replyTo),
+    sentAt: timeOf(item.ts),
   };
   let rest = bodyOf(item, viewerOwner);
   do {
@@ -83,6 +90,12 @@ export function* messageLines(item: InboxItem, viewerOwner: string): Generator<s
     yield line;
     rest = rest.slice(length);
   } while (rest !== "");
+}
+
+/** The sender chooses the number, which may be no valid time. */
+function timeOf(epochMs: number): string | undefined {
+  const date = new Date(epochMs);
+  return Number.isNaN(date.getTime()) ? undefined : date.toISOString();
 }
 
 function bodyOf(item: InboxItem, viewerOwner: string): string {

@@ -5,7 +5,7 @@ import type { MessageOptions } from "../messaging/client/publish/compose.ts";
 import type { Sent } from "../sdk/session/types.ts";
 import { concreteChannel } from "../core/contract/channels.ts";
 import { countFitting, formatObject, jsonLine, messageLines } from "./format.ts";
-import { type Tool, defineTool, isNotObserver } from "./tool.ts";
+import { type Tool, defineTool, isNotObserver, withoutAtSign } from "./tool.ts";
 
 const DEFAULT_LIMIT = 20;
 /** Below the 60 s after which MCP clients commonly give up. */
@@ -32,7 +32,7 @@ export const MESSAGE_TOOLS: readonly Tool[] = [
     input: z.object({ to: z.string().describe("Name or id"), text: Text, replyTo: ReplyTo }),
     allowed: isNotObserver,
     run: async ({ to, text, replyTo }, { session, resolveRecipient }) => {
-      const id = await resolveRecipient(to);
+      const id = await resolveRecipient(withoutAtSign(to));
       return formatSent(await session.dm(id, text, messageOptions(replyTo)), { to: id });
     },
   }),

@@ -9,6 +9,9 @@ import { type Agent, type AgentPermissions, NO_ARGUMENTS, type Tool, defineTool,
 import { DELIVERY_CLUSTER } from "../messaging/contract/delivery.ts";
 import { callBuiltin } from "../endpoints/client/caller.ts";
 
+/** Each costs a request. */
+const MAX_HISTORY_CHECKS = 10;
+
 const canJoin = (permissions: AgentPermissions): boolean =>
   isNotObserver(permissions) && permissions.allowSubscribe.length > 0;
 
@@ -23,12 +26,14 @@ export const SPACE_TOOLS: readonly Tool[] = [
       const { session, permissions } = agent;
       const { space, id, name, mode } = session.me;
       const { dropped } = session.stats();
+      const joined = session.joined().map(({ channel }) => channel);
       return formatObject({
         space,
         id,
         name,
         ...permissions,
-        joined: session.joined().map(({ channel }) => channel),
+        joined,
+        note: await noteHistory(session, joined),
         unread: permissions?.observer === true ? undefined : await countUnread(agent),
         droppedLivePosts: dropped > 0 ? dropped : undefined,
         warning: mode === "open" ? "This space has no authentication, so senders are not verified." : undefined,
@@ -74,7 +79,7 @@ export const SPACE_TOOLS: readonly Tool[] = [
     allowed: canJoin,
     run: async (args, { session }) => {
       const { channel, state, shortfall } = await session.join(args.channel, { replay: false });
-      return formatObject({ channel, state, warning: shortfall });
+      return formatObject({ channel, state, warning: shortfall, note: await noteHistory(session, [channel]) });
     },
   }),
   defineTool({
@@ -117,6 +122,18 @@ async function countUnread({ session, inbox }: Agent): Promise<number | "unknown
     stored += tier.waiting + (tier.tier === "role" ? 0 : tier.handed);
   }
   return Math.max(stored, inbox.buffered());
+}
+
+/** The inbox has only the posts since the agent joined. A channel whose history cannot be read is not named. */
+async function noteHistory(session: Session, channels: readonly string[]): Promise<string | undefined> {
+  const withPosts = await Promise.all(
+    channels.slice(0, MAX_HISTORY_CHECKS).map(async (channel) => {
+      const posts = await session.history(channel, { limit: 1 }).catch(() => []);
+      return posts.length === 0 ? [] : [channel];
+    }),
+  );
+  const names = withPosts.flat().join(", ");
+  return names === "" ? undefined : `Read the earlier posts of ${names} with cotal_history.`;
 }
 
 /** Ends a durable membership that another session of this actor created. */

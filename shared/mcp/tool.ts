@@ -46,3 +46,6 @@ export const defineTool = <Input extends z.ZodObject>(tool: Tool<Input>): Tool =
 
 export const NO_ARGUMENTS = z.object({});
 export const isNotObserver = ({ observer }: AgentPermissions): boolean => observer !== true;
+
+/** Models write a peer as it is mentioned in a post, as in `@helper`. */
+export const withoutAtSign = (name: string): string => name.replace(/^@/, "");

@@ -65,8 +65,11 @@ describe("tools", () => {
   test("reads a direct message once and answers it", async () => {
     const { id } = await carol.dm(idOf("bot"), "ping");
     await expect.poll(() => unread(bot)).toBe(1);
-    expect(await bot.rows("inbox")).toEqual([{ kind: "dm", from: carol.me.id, name: "carol", id, text: "ping" }]);
-    expect(await bot.rows("dm", { to: "carol", text: "pong", replyTo: id })).toMatchObject([{ to: carol.me.id }]);
+    const sentAt = expect.stringMatching(/^20\d\d-\d\d-\d\dT[\d:.]+Z$/);
+    expect(await bot.rows("inbox")).toEqual([
+      { kind: "dm", from: carol.me.id, name: "carol", id, sentAt, text: "ping" },
+    ]);
+    expect(await bot.rows("dm", { to: "@carol", text: "pong", replyTo: id })).toMatchObject([{ to: carol.me.id }]);
     expect(await receive(carol)).toMatchObject({ text: "pong", replyTo: id, from: { id: idOf("bot") } });
     expect(await bot.rows("inbox")).toEqual([]);
     await expect.poll(() => unread(bot)).toBe(0);
@@ -76,7 +79,10 @@ describe("tools", () => {
     await space.json("channel", "set", "plans", "--description", "Next steps");
     await carol.join("plans");
     await carol.send("plans", "before");
-    expect(await bot.rows("join", { channel: "#plans" })).toEqual([{ channel: "plans", state: "joined durable" }]);
+    expect(await bot.rows("join", { channel: "#plans" })).toEqual([
+      { channel: "plans", state: "joined durable", note: "Read the earlier posts of plans with cotal_history." },
+    ]);
+    expect(await bot.rows("orientation")).toMatchObject([{ note: expect.stringContaining("posts of plans with") }]);
     expect(await bot.rows("channels")).toContainEqual({ channel: "plans", joined: true, description: "Next steps" });
     await bot.rows("send", { channel: "plans", text: "mine", mentions: ["carol"] });
     expect(await receive(carol)).toMatchObject({ channel: "plans", text: "mine", mentions: ["carol"] });
