@@ -136,6 +136,7 @@ test("W135.04 W135.05 an expired lease cannot commit, before or after reassignme
   expect(await commit(ann, "short", first, "late")).toBe("expired");
   await work(ann, "short", async () => "a third attempt");
   expect(await goal.outcome()).toMatchObject({ state: "failed", attempt: 2, error: { code: "deadline-exceeded" } });
+  await expect(goal.result()).rejects.toMatchObject({ code: "deadline-exceeded", outcome: "unknown" });
 });
 
 test("a running item's lease is renewed, and cancelling the item aborts its signal", { tags: "long" }, async () => {

@@ -13,7 +13,7 @@ import { shortAckSubject } from "../../../shared/core/contract/ack-subject.ts";
 import { AckBody, nakBody } from "../../../shared/core/contract/broker-subjects.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import type { PoolSettings } from "../../../shared/endpoints/contract/schema/documents.ts";
-import type { GoalOutcome } from "../../../shared/actions/contract/goal.ts";
+import { type GoalOutcome, outcomeDetail } from "../../../shared/actions/contract/goal.ts";
 import type { Commit, Lease, LeaseRef, Verdict } from "../../../shared/pools/contract/commands.ts";
 import type { LeaseRow, WorkFact } from "../../../shared/pools/rows.ts";
 import type { Writer } from "../../../shared/core/broker/storage/write.ts";
@@ -113,6 +113,8 @@ const outOfAttempts = (attempts: number): GoalOutcome => ({
     code: ErrorCode.DeadlineExceeded,
     message: `each lease on the item expired without a result (attempts: ${attempts})`,
     next: "check whether it crashes its workers or blocks their event loop",
+    // A worker may have died before it started the item, or the reply with its lease may have been lost.
+    details: [outcomeDetail(true)],
   },
 });
 
