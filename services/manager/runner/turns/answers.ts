@@ -24,17 +24,5 @@ export function parseAnswer(text: string, schema: Readonly<Record<string, string
   return answer;
 }
 
-/** A whole text between two lines such as "```json" and "```". */
-const CODE_FENCE = /^`{3,}\w*\s*\n([^]*)\n\s*`{3,}$/;
-
 /** Models often write the object in their text, alone or in a code block, instead of calling the tool. */
 export const objectIn = (text: string): string => text.slice(text.indexOf("{"), text.lastIndexOf("}") + 1);
-
-/**
- * Whether the text around an object could contradict its yes or no, as in `I cannot answer {"approved": true}`. Such an
- * object counts only if it is all that the text says.
- */
-export function isAmbiguous(text: string, schema: Readonly<Record<string, string>>): boolean {
-  const whole = (CODE_FENCE.exec(text.trim())?.[1] ?? text).trim();
-  return Object.values(schema).includes("boolean") && objectIn(text) !== "" && whole !== objectIn(text);
-}
