@@ -16,6 +16,7 @@ import { latestRun } from "../store/chains.ts";
 import { appendSignal, countSignals } from "../store/signals.ts";
 import { readJournal } from "../store/journal-reader.ts";
 import { requireRun } from "./access.ts";
+import { type Asked, skipQuestion, skippedError, unintendedQuestions } from "./side-questions.ts";
 import { BUDGET_STEP } from "../../../shared/workflows/contract/budget.ts";
 
 export { assertUnfinished };
@@ -28,15 +29,19 @@ const BudgetAnswer = z.strictObject({ approved: z.boolean() });
 const takesAnswer = (entry: JournalEntry): boolean =>
   entry.kind === "checkpoint" || entry.hold !== undefined || participantOfTurn(entry) !== undefined;
 
+const isOpen = ([, { state }]: Asked): boolean => state === "pending";
+
 export async function answerRun(host: HostContext, caller: Caller, args: AnswerArgs): Promise<Answered> {
   const { runId, step, value } = args;
   const row = await requireRun(host, caller, runId, "review");
   if (row.end?.state === "cancelled" || row.end?.continuedAs !== undefined) assertUnfinished(row);
   // `step` is a checkpoint's key or name. Without it, every checkpoint matches.
-  const asked = [...foldJournal((await readJournal(host.store, runId)).entries)].filter(
+  const matching: Asked[] = [...foldJournal((await readJournal(host.store, runId)).entries)].filter(
     ([key, entry]) => takesAnswer(entry) && [undefined, key, entry.name].includes(step),
   );
-  const open = asked.filter(([, { state }]) => state === "pending");
+  const unintended = step === undefined ? await unintendedQuestions(host, row, matching, value) : [];
+  const asked = matching.filter((each) => !unintended.includes(each));
+  const open = asked.filter(isOpen);
   const budget = step === undefined || step === BUDGET_STEP ? await openQuestion(host, row) : undefined;
   if (budget !== undefined && open.length === 0) {
     const verdict = BudgetAnswer.safeParse(value ?? { approved: true }).data;
@@ -54,16 +59,27 @@ export async function answerRun(host: HostContext, caller: Caller, args: AnswerA
   if (open.length > 1) {
     throw badRequest(`${open.length} checkpoints are open`, `name one by its key, such as ${open[0]?.[0]}`);
   }
+  const [, sideQuestion] = unintended.find(isOpen) ?? [];
+  if (open.length === 0 && sideQuestion !== undefined) {
+    await skipQuestion(host, await tokenOf(host, runId, sideQuestion), sideQuestion.name, caller);
+    throw skippedError(runId, sideQuestion.name);
+  }
   // For a settled checkpoint, the provisioner's error says who answered it or that it expired.
   const [key, entry] = open[0] ?? asked.at(-1) ?? [];
-  const token = entry?.hold ?? entry?.requestId;
-  if (key === undefined || token === undefined) throw noCheckpoint(runId);
+  if (key === undefined || entry === undefined) throw noCheckpoint(runId);
+  await host.checkpoints.resume(await tokenOf(host, runId, entry), { by: caller, value });
+  return { runId, step: key, by: dotForm(caller.principal) };
+}
+
+/** Returns the token of a step's checkpoint, once that has been created. */
+async function tokenOf(host: HostContext, runId: string, { hold, requestId, state }: JournalEntry): Promise<string> {
+  const token = hold ?? requestId;
+  if (token === undefined) throw noCheckpoint(runId);
   for (let attempt = 0; (await host.checkpoints.get(token)) === undefined; attempt += 1) {
-    if (attempt === CREATION_WAIT.attempts || open.length === 0) throw noCheckpoint(runId);
+    if (attempt === CREATION_WAIT.attempts || state !== "pending") throw noCheckpoint(runId);
     await pause(CREATION_WAIT.pauseMs, host.stopping);
   }
-  await host.checkpoints.resume(token, { by: caller, value });
-  return { runId, step: key, by: dotForm(caller.principal) };
+  return token;
 }
 
 const noCheckpoint = (runId: string): CotalError =>
