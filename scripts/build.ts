@@ -21,7 +21,7 @@ if (values.out === undefined) rmSync(dir, { recursive: true, force: true });
 const bundledFiles = (await Promise.all([bundleCli(dir), bundleServices(dir)])).flat();
 copyScripts(dir);
 // Workflows ship as source, because the workflow host interprets them.
-for (const path of ["workflows", ...SHARED_FILES, "examples/workflows/review.js"])
+for (const path of ["workflows", ...SHARED_FILES, "examples/workflows"])
   cpSync(join(ROOT, path), join(dir, path), { recursive: true, filter: (file) => !file.endsWith("tsconfig.json") });
 for (const endpoint of new Set(BUILTIN_CLUSTERS.map((cluster) => cluster.endpoint))) {
   const file = join(dir, publicationFile(endpoint));

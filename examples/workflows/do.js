@@ -1,9 +1,10 @@
-// The workflow of `cotal do`. A coder works on a branch, the tests run, a reviewer reads the change, and you decide
-// whether it lands, as one commit. What the coder can fix goes back to it, and you are asked about the rest.
+// The workflow that `cotal do` had in 0.4.0. A coder works on a branch, the tests run, a reviewer reads the change, and
+// you decide whether it lands, as one commit. What the coder can fix goes back to it, and you are asked about the rest.
 //
-// `cotal do` uses the copy in your project's root directory, if there is one, so you can edit this file.
+// It stays as it was released, for scripts that start this file or pass its text as a program. To get the current
+// workflow, with its later fixes, use the do.js that `cotal init` writes.
 //
-//   cotal run simulate do.js --defaults --input '{"task":"Add a --verbose flag"}'
+//   cotal run simulate examples/workflows/do.js --defaults --input '{"task":"Add a --verbose flag"}'
 
 const MAX_ROUNDS = 5;
 const MAX_MESSAGES = 3;
