@@ -235,7 +235,7 @@ test("a workflow runs a command and lands its change on its owner's remote manag
 
 test("a remote manager tears down the worktree of a run that ends without an agent", async () => {
   const marker = join(space.root, "torn-down");
-  const commands = { touch: ["touch"], teardown: ["touch", marker] };
+  const commands = { touch: ["touch"], teardown: { command: ["touch", marker], automatic: true } };
   writeFileSync(join(space.root, "laptop/cotal.yaml"), JSON.stringify({ commands }));
   const runs = runsOf(laptop.session);
   const source = 'await cotal.exec("touch", { name: "touch", worktree: "kept", args: ["kept.txt"] });';

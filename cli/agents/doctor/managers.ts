@@ -4,6 +4,7 @@ import { type ManagerInfo, StatusAnswer } from "../../../shared/agents/contract/
 import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { REMOTE_CLUSTER, RemoteListAnswer, type RemoteManager } from "../../../shared/agents/contract/remote.ts";
+import { SKIPPED_TEARDOWN } from "../../changes/task/teardown.ts";
 import type { CommandClient } from "../../core/connection/operator.ts";
 import { plural } from "../../core/output/text.ts";
 import { type OwnAgents, silentManager } from "./own-agents.ts";
@@ -93,6 +94,9 @@ function fleetFindings(
   for (const problem of managers.flatMap(({ commandProblems = [] }) => commandProblems)) {
     findings.push({ check: "commands", level: "warning", ...problem });
   }
+  // As a warning, this would change the exit code for a project in which nothing is wrong.
+  if (managers.some(({ skipsTeardown }) => skipsTeardown === true))
+    findings.push({ check: "commands", level: "note", ...SKIPPED_TEARDOWN });
   for (const { repository, instanceId, isolationProblems = [] } of managers) {
     const manager = repository === undefined ? `manager ${instanceId}` : `manager ${instanceId} of ${repository}`;
     for (const { message, next } of isolationProblems)

@@ -2,7 +2,6 @@
 import { z } from "zod";
 import { PLAN_WORKFLOW, type PlanTask, titleOf } from "../../../shared/changes/contract/plan.ts";
 import { isSameRepository } from "../../../shared/changes/forge/repository-name.ts";
-import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import type { Session } from "../../../shared/sdk/session/types.ts";
 import { runsOf } from "../../../shared/workflows/client/runs.ts";
 import type { Run } from "../../../shared/workflows/contract/shapes.ts";
@@ -42,18 +41,14 @@ async function* earlierPlans(session: Session, project: string | undefined, sinc
   } while (cursor !== undefined);
 }
 
-/** `--continue` without a run means the caller's latest work. If that is a plan, an older task would be the wrong one. */
-export async function assertNoPlanSince(session: Session, project: string | undefined, since: number): Promise<void> {
-  for await (const { run } of earlierPlans(session, project, since)) {
-    if (run.startedBy !== session.me.id) continue;
-    const instead =
-      run.endedAt === undefined ? `add a task with cotal run plan ${run.runId} --add TEXT` : "omit --continue";
-    throw notExecuted(
-      ErrorCode.FailedPrecondition,
-      `your latest work is the plan ${run.runId}, and --continue follows up on a single task`,
-      `${instead}, or name an earlier task's run after --continue`,
-    );
-  }
+/** Returns the caller's latest plan, unless it started before `since`. */
+export async function latestPlanSince(
+  session: Session,
+  project: string | undefined,
+  since: number,
+): Promise<Run | undefined> {
+  for await (const { run } of earlierPlans(session, project, since)) if (run.startedBy === session.me.id) return run;
+  return undefined;
 }
 
 /** Returns the tasks that earlier plans from the same file have finished. A plan of 0.4.0 is known by its goal. */

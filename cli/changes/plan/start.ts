@@ -13,7 +13,7 @@ import { oneLine, table } from "../../core/output/text.ts";
 import type { Invocation } from "../../program.ts";
 import { requireBranch } from "../task/checkout.ts";
 import { withDefaults } from "../task/defaults.ts";
-import { chooseRepository } from "../task/repository.ts";
+import { chooseTaskRepository } from "../task/repository.ts";
 import { startSpace } from "../task/start-space.ts";
 import { type Context, parseAttempts, parseTask } from "../task/task.ts";
 import { withProjectRuns } from "../../workflows/run/connect.ts";
@@ -109,7 +109,7 @@ export async function doPlan(invocation: Invocation<PlanFlags>, text?: string): 
     if (session === undefined) return Exit.Refused;
     const target = invocation.target();
     const context = { target, session: retryingSlowReads(session, out), project, out, directory: process.cwd() };
-    const repository = (await chooseRepository(context, options.repository))?.name;
+    const repository = (await chooseTaskRepository(context, options.repository))?.name;
     const source = await sourceOf(context, goal, { file: listed, label, repository });
     const prepared = await preparePlan(context, goal, { ...options, source, repository });
     if (prepared === undefined) return Exit.Refused;

@@ -17,8 +17,9 @@ import { ID_TOKEN } from "../../../shared/core/contract/grammar.ts";
 import type { BudgetOption } from "../../../shared/workflows/contract/budget.ts";
 import { UsageError } from "../../core/exit.ts";
 import { shellQuote } from "../../core/own-command.ts";
-import { hasKeyboard, readKey } from "../../workflows/run/keyboard.ts";
+import { readKey } from "../../workflows/run/keyboard.ts";
 import { personaDirectory } from "../task/agents.ts";
+import { canAsk } from "../task/confirm.ts";
 import type { Context } from "../task/task.ts";
 import { type PackageAnswer, declareCheck, declareSetup, readAnswers, saveAnswer } from "./answers.ts";
 import type { Doubt } from "./base-check.ts";
@@ -118,7 +119,7 @@ async function findCommands(
     return { check: earlier.check, setup, isForPackage };
 
   const usual = { check: candidates.usualCheck ?? null, setup };
-  const isInteractive = context.directory !== undefined && !context.out.json && hasKeyboard();
+  const isInteractive = canAsk(context);
   if (reconfigure && !isInteractive) throw cannotReconfigure("there is no terminal");
   // Nobody pays for the scripted agent, so its demonstration starts at once.
   if (!isInteractive || (coder.isScripted && !reconfigure)) return { ...usual, isForPackage };

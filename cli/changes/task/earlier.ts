@@ -21,9 +21,10 @@ import { isLocal } from "../../agents/team-personas.ts";
 import { warn } from "../../core/connection/project-notices.ts";
 import type { Target } from "../../core/connection/target.ts";
 import { UsageError } from "../../core/exit.ts";
-import { assertNoPlanSince } from "../plan/earlier-plans.ts";
+import { latestPlanSince } from "../plan/earlier-plans.ts";
+import { confirmDespite } from "./confirm.ts";
 import { conversationOf } from "./conversation.ts";
-import { chooseRepository } from "./repository.ts";
+import { chooseTaskRepository } from "./repository.ts";
 import { type Context, type TaskOptions, WORKFLOW } from "./task.ts";
 import { TurnFiles } from "../../../shared/agents/contract/uploads.ts";
 
@@ -84,14 +85,14 @@ export async function followUp(
   const [runs, agents] = [runsOf(context.session), agentsOf(context.session)];
   // A named run has its own repository, wherever the command is typed.
   const isImplied = runId !== undefined && given.repository === undefined;
-  const repository = isImplied ? undefined : (await chooseRepository(context, given.repository))?.name;
+  const repository = isImplied ? undefined : (await chooseTaskRepository(context, given.repository))?.name;
   const task = await findTask(context, runId, repository);
   const { run, input } = task;
   if (run.endedAt === undefined) {
     const next = `follow and answer it with cotal run show ${run.runId} --follow, or end it with cotal run cancel ${run.runId}`;
     throw refusal(`the task of run ${run.runId} has not ended`, next);
   }
-  const options = optionsOf(context, task, given);
+  const options = optionsOf(context, task, { ...given, repository: repository ?? given.repository });
   if (input.attachedFiles !== undefined && (given.files ?? []).length === 0)
     context.out.note("The earlier task's files are not attached again. Use --attach if the coder needs them.");
   // Until its agents have stopped, they can still write to the worktree.
@@ -133,11 +134,8 @@ function stepsOfLastAttempt(steps: readonly RunStep[]): RunStep[] {
 const endingOf = ({ state, error }: Run, hasLanded: boolean): string =>
   hasLanded ? "The change landed." : `Nothing landed. The run ended as ${state}. ${error?.message ?? ""}`;
 
-async function findTask(
-  { session, project }: Context,
-  runId: string | undefined,
-  repository: string | undefined,
-): Promise<Task> {
+async function findTask(context: Context, runId: string | undefined, repository: string | undefined): Promise<Task> {
+  const { session, project } = context;
   const runs = runsOf(session);
   const read = async (id: string): Promise<Task | undefined> => {
     const run = await runs.get(id, { program: true });
@@ -161,13 +159,25 @@ async function findTask(
     for (const { runId: id, startedBy } of page.runs) {
       const task = startedBy === session.me.id ? await read(id) : undefined;
       if (task === undefined) continue;
-      await assertNoPlanSince(session, project, task.run.createdAt);
+      await checkForLaterPlan(context, task.run);
       return task;
     }
     ({ cursor } = page);
   } while (cursor !== undefined);
-  await assertNoPlanSince(session, project, 0);
+  await checkForLaterPlan(context, undefined);
   throw notExecuted(ErrorCode.NotFound, "you have no earlier task in this project", "start one without --continue");
+}
+
+/** If the caller's latest work is a plan, their latest single `task` may not be what they want to follow up. */
+async function checkForLaterPlan(context: Context, task: Run | undefined): Promise<void> {
+  const plan = await latestPlanSince(context.session, context.project, task?.createdAt ?? 0);
+  if (plan === undefined) return;
+  const message = `your latest work is the plan ${plan.runId}, and --continue follows up on a single task`;
+  const instead =
+    plan.endedAt === undefined ? `add a task with cotal run plan ${plan.runId} --add TEXT` : "omit --continue";
+  const next = `${instead}, or name an earlier task's run after --continue`;
+  const isWanted = task !== undefined && (await confirmDespite(context, `${message}: run ${task.runId}`, next));
+  if (!isWanted) throw refusal(message, next);
 }
 
 /** Earlier releases recorded only the names of stored personas, which contain the options. */

@@ -12,8 +12,9 @@ import { coderChoice, isChosen, reviewerChoice } from "./models.ts";
 import { UsageError } from "../../core/exit.ts";
 import { checkDestination } from "./destination.ts";
 import { type Chosen, followUp } from "./earlier.ts";
-import { agentsIn, chooseRepository } from "./repository.ts";
+import { agentsIn, chooseTaskRepository } from "./repository.ts";
 import { type Context, type TaskOptions, WORKFLOW, commitMessage, parseAttempts } from "./task.ts";
+import { settleTeardown } from "./teardown.ts";
 import { chooseWorkflow } from "./workflow.ts";
 import { FEATURES, requireFeature } from "./workflow-features.ts";
 import { chooseTests } from "../setup/test-command.ts";
@@ -55,7 +56,7 @@ export async function prepareTask(
   if (given.isPartOfPlan === true) requireFeature(workflow, FEATURES.plan);
   const followed = follows && (await followUp(context, follows.run, given));
   const { options = given, earlier, issue } = followed ?? {};
-  const { name: repository, isOneOfSeveral } = (await chooseRepository(context, options.repository)) ?? {};
+  const { name: repository, isOneOfSeveral } = (await chooseTaskRepository(context, options.repository)) ?? {};
   if (isOneOfSeveral === true) requireFeature(workflow, FEATURES.repository);
   if ((given.fix ?? options.untrusted) !== undefined) requireFeature(workflow, FEATURES.fix);
   if (options.follow === true) requireFeature(workflow, FEATURES.follow);
@@ -95,6 +96,8 @@ export async function prepareTask(
   if (coders.some(({ isSandboxed }) => isSandboxed !== coder.isSandboxed))
     throw notExecuted(ErrorCode.FailedPrecondition, "only some of the coders have a sandbox", "add --sandbox");
   const destination = await checkDestination(context, { ...options, repository }, coder.persona);
+  // This comes before the search for tests, which may already create a worktree.
+  await settleTeardown(context, repository);
   const { fallback, permissions, sandbox = false, budget } = options;
   // A follow-up that asks again does not take over the earlier task's command.
   const { reconfigure } = given;

@@ -8,7 +8,9 @@ import {
   isSameRepository,
   repositoryName,
 } from "../../../shared/changes/forge/repository-name.ts";
+import { isCode } from "../../../shared/core/broker/errors.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { confirmDespite } from "./confirm.ts";
 import type { Context } from "./task.ts";
 
 export type ChosenRepository = { readonly name: string; readonly isOneOfSeveral: boolean };
@@ -66,6 +68,23 @@ export async function chooseRepository(
   const [found] = candidates.flatMap((candidate) => findServed(repositories, candidate) ?? []);
   if (found === undefined) throw notServedError(first, repositories);
   return { name: found.name, isOneOfSeveral };
+}
+
+/** Like `chooseRepository`, but a space's only repository also takes a task that is typed in a clone of another one. */
+export async function chooseTaskRepository(
+  context: Context,
+  wanted: string | undefined,
+): Promise<ChosenRepository | undefined> {
+  try {
+    return await chooseRepository(context, wanted);
+  } catch (thrown) {
+    if (wanted !== undefined || !isCode(thrown, ErrorCode.NotFound)) throw thrown;
+    const [only, ...others] = await configuredRepositories(agentsOf(context.session));
+    if (only === undefined || others.length > 0) throw thrown;
+    const message = `this directory is a clone of another repository, but the task works in ${only}`;
+    if (!(await confirmDespite(context, message, `to confirm that, add --repository ${only}`))) throw thrown;
+    return { name: only, isOneOfSeveral: false };
+  }
 }
 
 function namesOfClone(directory: string | undefined): string[] {

@@ -17,6 +17,7 @@ import { Waits } from "./waits/waits.ts";
 import { worktreeRecords } from "./worktrees/records.ts";
 import { giveUp } from "./worktrees/resources/give-up.ts";
 import { Reservations } from "./worktrees/resources/reservations.ts";
+import { adoptEarlierTeardown, teardownPolicy } from "./worktrees/resources/teardown-policy.ts";
 import { Teardowns } from "./worktrees/resources/teardown.ts";
 import { type SpareSettings, SpareFiles } from "./worktrees/spare-files.ts";
 import { Worktrees } from "./worktrees/worktrees.ts";
@@ -59,7 +60,8 @@ export function openWorkspace(settings: WorkspaceSettings): {
   const git = new Git(run, root, recent);
   const onRequest = settings.telemetry?.forgeAnswered;
   const remotes = new Remotes({ ...settings, isolatesAgents: users !== undefined, onRequest }, git, run);
-  const reservations = new Reservations({ ...settings, root }, commands);
+  const reservations: Reservations = new Reservations({ ...settings, root }, () => teardownPolicy(tools).command);
+  adoptEarlierTeardown(data, records, reservations);
   const teardowns = new Teardowns({
     ...settings,
     reservations,

@@ -9,6 +9,7 @@ import { type Found, type HostApi, type HostArgs, type HostResult, WAIT_MS } fro
 import type { Runner } from "../runner/control/handle.ts";
 import { type TranscriptRange, readTranscript } from "../runner/transcript.ts";
 import { rootProblems } from "../changes/worktrees/checkouts.ts";
+import { hasUndecidedTeardown } from "../changes/worktrees/resources/teardown-policy.ts";
 import { MAX_PROBLEMS } from "../changes/processes/commands.ts";
 import { workspaceOperations } from "../changes/operations.ts";
 import type { Agent } from "./agent.ts";
@@ -255,6 +256,7 @@ function summarise(
     knowsSandbox: true,
     brokenPersonas: catalog.countBrokenFiles(),
     ...(problems.length > 0 && { commandProblems: problems.slice(0, MAX_PROBLEMS) }),
+    ...(hasUndecidedTeardown(worktrees.tools) && { skipsTeardown: true }),
     ...(repository !== undefined && { pushes: true, repository: repositoryName(repository) }),
     ...(forgeProblems.length > 0 && { forgeProblems }),
     ...(diskProblems.length > 0 && { diskProblems }),

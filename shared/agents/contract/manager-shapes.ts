@@ -314,6 +314,8 @@ export const ManagerInfo = z.object({
   brokenPersonas: count,
   /** Why some `commands` of `cotal.yaml` cannot run. Absent if there is no problem. */
   commandProblems: unlisted(z.array(z.object({ message: z.string().max(1000), next: z.string().max(1000) })).max(20)),
+  /** Present if it does not run the command `teardown` by itself, because nothing says whether it should. */
+  skipsTeardown: unlisted(z.literal(true)),
   /** Present if the manager pushes what lands, because `COTAL_MANAGER_REPOSITORY` is set. */
   pushes: unlisted(z.literal(true)),
   /** The name of `COTAL_MANAGER_REPOSITORY`, such as `acme/shop`. Managers of earlier releases do not report it. */

@@ -14,6 +14,8 @@ const TeamCommand = z.strictObject({
   quick: z.stringbool("expected true or false").optional(),
   /** Whether, as a check, it may run at the same time as other checks that declare this. */
   parallel: z.stringbool("expected true or false").optional(),
+  /** Whether, as the command `teardown`, it runs by itself whenever a worktree is given up. */
+  automatic: z.stringbool("expected true or false").optional(),
   /** In milliseconds. */
   timeout: turnTimeout,
   env,
@@ -29,7 +31,10 @@ export function parseCommands(yaml: YamlFile): ReadonlyMap<string, TeamCommand> 
     entries.map(([name, entry]) => {
       const path = ["commands", name];
       if (!ID_TOKEN.test(name)) throw yaml.error(path, "use 1 to 64 letters, digits, _ and - as the name");
-      return [name, yaml.parse(TeamCommand, isObject(entry) ? omitEmpty(entry) : { command: entry }, path)];
+      const parsed = yaml.parse(TeamCommand, isObject(entry) ? omitEmpty(entry) : { command: entry }, path);
+      if (parsed.automatic !== undefined && name !== "teardown")
+        throw yaml.error([...path, "automatic"], "only the command teardown can have this field");
+      return [name, parsed];
     }),
   );
 }

@@ -15,8 +15,9 @@ beforeAll(async () => {
 const AGENTS = ["--coder", "planned", "--reviewer", "planned", "--check", "sh check.sh"];
 const box = (label: string, { text }: { text: string }): string => `- [ ] ${label} ${text.replace("\n", "\n  ")}\n`;
 
-function start(...flags: string[]) {
-  const args = ["do", "--plan", "--file", "tasks.md", ...AGENTS, ...flags];
+const start = (...flags: string[]) => onTerminal("do", "--plan", "--file", "tasks.md", ...AGENTS, ...flags);
+
+function onTerminal(...args: string[]) {
   const terminal = startTerminal([process.execPath, programFile("cli/main"), ...args], {
     cwd: project.cwd,
     env: project.env,
@@ -49,7 +50,10 @@ test("a task that only verifies is accepted, and a second run can skip what is f
       .split("\n")
       .filter((name) => name && !name.includes(olderRun));
   await expect.poll(otherBranches).toEqual([]);
-  expect((await cotal("do", "--continue", "More")).err).toContain("your latest work is the plan");
+  const followUp = onTerminal("do", "--continue", "More");
+  expect(await followUp.next("Start it anyway? [y] yes  [n] no: ")).toContain("your latest work is the plan");
+  followUp.type("n");
+  expect(await followUp.exitCode()).toBe(1);
 
   writeFiles(cwd, { "tasks.md": list + box("T003", scriptedTask("two")) });
   const second = start();

@@ -6,6 +6,7 @@
 //   reviews:  for each review, its answer, or a shell script. That can write the answer to the file $ANSWER, and
 //             otherwise it approves if the script succeeds.
 //   commands: its answer when it is asked for the project's `setup` and `check`
+//   reply:    its final text for any other question, which it then answers without a tool
 //   memory:   the start of the paths of files in which each conversation outlasts the process
 // The plan can instead be its argument. Scripts have the prompt in $PROMPT.
 import { spawnSync } from "node:child_process";
@@ -51,9 +52,11 @@ async function takeTurn({ sessionId, prompt }) {
   plan ??= { turns: [], messages: [], reviews: [], ...JSON.parse(process.argv[2] ?? /^PLAN (.*)/m.exec(text)[1]) };
   const memory = plan.memory && `${plan.memory}-${sessionId}`;
   if (memory && existsSync(memory)) plan = JSON.parse(readFileSync(memory, "utf8"));
+  let finalText = "Done.";
   if (schema?.commitMessage && plan.beforeMessage) run(plan.beforeMessage);
   if (schema?.commitMessage) await answer({ commitMessage: plan.messages.shift() ?? "fix: correct the sum" });
   else if (schema?.check) await answer(JSON.parse(process.argv[2]).commands);
+  else if (schema && plan.reply) finalText = plan.reply;
   else if (schema) await answer(review(plan.reviews.shift() ?? ":"));
   else if (typeof plan.turns[0] === "string") run(plan.turns.shift());
   else {
@@ -63,7 +66,7 @@ async function takeTurn({ sessionId, prompt }) {
     }
   }
   if (memory) writeFileSync(memory, JSON.stringify(plan));
-  const update = { sessionUpdate: "agent_message_chunk", content: { type: "text", text: "Done." } };
+  const update = { sessionUpdate: "agent_message_chunk", content: { type: "text", text: finalText } };
   send(process.stdout, { method: "session/update", params: { sessionId, update } });
   return { stopReason: "end_turn" };
 }

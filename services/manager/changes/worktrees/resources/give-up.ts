@@ -11,12 +11,14 @@ import { dirname, join } from "node:path";
 import type { TeamCommand } from "../../../../../shared/agents/files/team-commands.ts";
 import type { ExecResult } from "../../../../../shared/changes/contract/workspace.ts";
 import { CotalError, ErrorCode } from "../../../../../shared/core/contract/errors.ts";
+import type { Log } from "../../../../../shared/daemon/process/log.ts";
 import type { Copy } from "../../../sandbox/worktree.ts";
 import type { Telemetry } from "../../../telemetry.ts";
 import { describeFailure } from "../../processes/commands.ts";
 import { type Tools, addCheckout, commandDirectory, discardCheckout } from "../checkouts.ts";
 import type { WorktreeRecords } from "../records.ts";
 import type { Reservation } from "./reservations.ts";
+import { teardownPolicy } from "./teardown-policy.ts";
 import { type Resources, resourceVariables } from "./variables.ts";
 
 const DEFAULT_TIMEOUT_MS = 300_000;
@@ -25,6 +27,7 @@ const QUOTED_CHARACTERS = 700;
 type Context = {
   readonly tools: Tools;
   readonly records: WorktreeRecords;
+  readonly log: Log;
   readonly telemetry?: Pick<Telemetry, "tornDown"> | undefined;
 };
 
@@ -43,8 +46,7 @@ export async function giveUp(context: Context, reservation: Reservation): Promis
 
 async function runCommand(context: Context, reservation: Reservation, resources: Resources): Promise<void> {
   const { tools, records, telemetry } = context;
-  const stored = reservation.teardown && { ...reservation.teardown, repeatable: true };
-  const command = tools.commands.find("teardown") ?? stored;
+  const command = commandFor(context, reservation);
   if (command === undefined) return;
   const record = records.get(reservation.path);
   if (record !== undefined) records.save(record, { needsSetup: true });
@@ -54,6 +56,18 @@ async function runCommand(context: Context, reservation: Reservation, resources:
   if (!result.ok)
     throw new CotalError(ErrorCode.FailedPrecondition, describeFailure("teardown", result, QUOTED_CHARACTERS));
   telemetry?.tornDown("ok");
+}
+
+/** If a checkout was set up with a teardown, the declared command replaces that one, so that it can be corrected. */
+function commandFor({ tools, log }: Context, { teardown, path, resources }: Reservation): TeamCommand | undefined {
+  if (teardown !== undefined) {
+    const command = tools.commands.find("teardown") ?? { ...teardown, repeatable: true };
+    return command.automatic === false ? undefined : command;
+  }
+  const { command, isUndecided } = teardownPolicy(tools);
+  if (isUndecided)
+    log.warn("Not running the command teardown; set its field automatic in cotal.yaml", { path, id: resources?.id });
+  return command;
 }
 
 type Checkout = Copy & { readonly resources: Resources };

@@ -6,13 +6,13 @@
 import { mkdirSync, readFileSync, readdirSync, rmSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { z } from "zod";
+import type { TeamCommand } from "../../../../../shared/agents/files/team-commands.ts";
 import { Shell } from "../../../../../shared/changes/setup/shell.ts";
 import { digestHex, digestOf } from "../../../../../shared/core/contract/canonical.ts";
 import { parseJson } from "../../../../../shared/core/contract/json.ts";
 import type { Log } from "../../../../../shared/daemon/process/log.ts";
 import { writePrivateInSharedFolder } from "../../../../../shared/identity/keys/folder.ts";
 import type { Copy } from "../../../sandbox/worktree.ts";
-import type { Commands } from "../../processes/commands.ts";
 import { SandboxRecord, UntrustedRecord } from "../records.ts";
 import { PortRanges } from "./ports.ts";
 import { Resources, newResourceId } from "./variables.ts";
@@ -29,7 +29,10 @@ const Reservation = z.object({
   /** Whether the directory is deleted together with the reservation. */
   isTemporary: z.boolean(),
   resources: Resources.optional(),
-  /** The command as it was before the setup. It runs if `cotal.yaml` no longer has one, as on another branch. */
+  /**
+   * The command as it was before the setup, if it was to run by itself. It runs if `cotal.yaml` no longer has one, as on
+   * another branch.
+   */
   teardown: z
     .object({ command: z.array(z.string()), env: z.array(z.string()).optional(), timeout: z.number().optional() })
     .optional(),
@@ -41,16 +44,17 @@ type Settings = { readonly data: string; readonly root: string; readonly closing
 export class Reservations {
   readonly #directory: string;
   readonly #closing: AbortSignal;
-  readonly #commands: Commands;
+  readonly #findTeardown: () => TeamCommand | undefined;
   readonly #ports: PortRanges;
   readonly #byPath = new Map<string, Reservation>();
   /** Resolves once the ranges of the stored reservations are claimed again. */
   readonly #recovered: Promise<unknown>;
 
-  constructor({ data, root, closing, log }: Settings, commands: Commands) {
+  /** `findTeardown` returns the command `teardown` if that runs by itself. */
+  constructor({ data, root, closing, log }: Settings, findTeardown: () => TeamCommand | undefined) {
     this.#directory = resolve(data, "reservations");
     this.#closing = closing;
-    this.#commands = commands;
+    this.#findTeardown = findTeardown;
     this.#ports = new PortRanges(root, closing);
     mkdirSync(this.#directory, { recursive: true, mode: 0o700 });
     for (const name of readdirSync(this.#directory).filter((each) => each.endsWith(".json"))) {
@@ -80,7 +84,7 @@ export class Reservations {
     await this.#recovered;
     const { resources: held, isTemporary = false } = this.get(checkout.path) ?? {};
     if (held !== undefined) return held;
-    const teardown = this.#commands.find("teardown");
+    const teardown = this.#findTeardown();
     const firstPort = await this.#ports.take(checkout.resources?.firstPort);
     const resources = { id: checkout.resources?.id ?? newResourceId(), firstPort };
     const file = this.#fileOf(checkout.path);
