@@ -22,7 +22,7 @@ import { printFinding } from "../../spaces/doctor/findings.ts";
 import { notificationFindings, startNotifierAdvice } from "../doctor.ts";
 import { chooseSecret, isHeld, signInTarget, takeLock } from "../files.ts";
 import { WebhookSettings, activeDestinations, destinationsOf, readWebhook } from "../notify/destinations.ts";
-import { EVENT_TYPES, testEvent } from "../notify/events.ts";
+import { EVENT_TYPES, sendsDeclinedAsFailed, testEvent } from "../notify/events.ts";
 import { runNotifier } from "../notify/notifier.ts";
 import { newId, readOutbox } from "../notify/outbox.ts";
 import { startClientProcess } from "../process.ts";
@@ -30,7 +30,12 @@ import { issueIdentity, needsOwnIdentity } from "../identity.ts";
 import { OWN_ACTOR } from "../../identity/sign-in.ts";
 import { CapabilityName } from "../../../shared/endpoints/contract/wire/capabilities.ts";
 
-type SetOptions = { readonly event?: string[]; readonly console?: string; readonly secretFile?: string };
+type SetOptions = {
+  readonly event?: string[];
+  readonly omitDeclined?: boolean;
+  readonly console?: string;
+  readonly secretFile?: string;
+};
 
 const CAPABILITIES = [CapabilityName.Run, CapabilityName.Spawn, CapabilityName.Approve, CapabilityName.Review];
 const MAX_URL_BYTES = 4096;
@@ -45,6 +50,7 @@ export function registerNotify(program: Command): void {
     .command("set")
     .description("Set the webhook. Its URL is a secret, so it is read from standard input.")
     .option("--event <types>", `what to send, comma-separated (default: ${EVENT_TYPES.join(", ")})`, collectList)
+    .option("--omit-declined", "leave declined runs out of run.failed, which has them unless you choose run.declined")
     .option("--console <url>", "the web console's address, for links", parseConsole)
     .option("--secret-file <file>", "a file with the signing secret (default: keep or generate one)")
     .addHelpText("after", examples("notify set", "notify set --event approval.requested,run.failed < url.txt"));
@@ -92,6 +98,11 @@ async function set(invocation: Invocation<SetOptions>): Promise<void> {
   if (!events.success || events.data?.length === 0) {
     throw new UsageError("--event names an unknown type, or none", { next: `use any of ${EVENT_TYPES.join(", ")}` });
   }
+  const omitsDeclined = options.omitDeclined;
+  if (omitsDeclined === true && !sendsDeclinedAsFailed({ events: events.data ?? EVENT_TYPES })) {
+    const next = "pass --event with run.failed, and without run.declined";
+    throw new UsageError("--omit-declined does not apply to these events", { next });
+  }
   if (options.secretFile === "-") throw new UsageError("standard input is for the URL", { next: "name a file" });
   const named = options.as === undefined ? undefined : argument(() => principal(OPEN_OWNER, options.as ?? "")).actor;
   await enterProject(options, out);
@@ -103,13 +114,22 @@ async function set(invocation: Invocation<SetOptions>): Promise<void> {
   if (actor !== undefined && actor !== OWN_ACTOR && needsOwnIdentity(target, actor))
     await issueIdentity(target, actor, CAPABILITIES);
   const since = readWebhook(target)?.since ?? Date.now();
-  const settings: WebhookSettings = { url: url.href, since, events: events.data, actor, console: options.console };
+  const settings: WebhookSettings = {
+    url: url.href,
+    since,
+    events: events.data,
+    omitsDeclined,
+    actor,
+    console: options.console,
+  };
   writePrivate(paths.secret, secret);
   writePrivate(paths.webhook, JSON.stringify(settings));
   out.item(
     { kind: "webhook", host: url.host, events: events.data ?? EVENT_TYPES, secretFile: paths.secret },
     `Saved the webhook at ${url.host}. Its signing secret is in ${oneLine(paths.secret)}.`,
   );
+  if (sendsDeclinedAsFailed({ events: events.data ?? EVENT_TYPES, omitsDeclined }))
+    out.note("run.failed includes the runs that a person declined. To leave those out, add --omit-declined.");
   if (url.protocol === "http:" && !isLoopback(url.hostname)) {
     const message = "The URL uses http, so others on the network can read it and the notifications.";
     out.notice({ kind: "notice", about: "http", message }, message);

@@ -19,11 +19,17 @@ export function recordConsole(location: SpaceLocation, url: string): void {
   }
 }
 
-/** Returns null if the space is shared and its console has only a loopback address, which nobody else can open. */
-export function consoleLink(location: SpaceLocation, path: string, configured?: string): string | null {
-  const link = consoleUrl(location, configured) + path;
+export type ConsoleLink = {
+  readonly url: string;
+  /** False if the space is shared and its console has only a loopback address, which nobody else can open. */
+  readonly isReachable: boolean;
+};
+
+export function consoleLink(location: SpaceLocation, path: string, configured?: string): ConsoleLink {
+  const url = consoleUrl(location, configured) + path;
   const isShared = deploymentOf() !== "local" && process.env["COTAL_AUTH_DEV_ISSUER"] === "false";
-  return isShared && configured === undefined && URL.canParse(link) && isLoopback(new URL(link).hostname) ? null : link;
+  const isLoopbackOnly = configured === undefined && URL.canParse(url) && isLoopback(new URL(url).hostname);
+  return { url, isReachable: !(isShared && isLoopbackOnly) };
 }
 
 function consoleUrl(location: SpaceLocation, configured?: string): string {

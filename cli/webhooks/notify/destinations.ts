@@ -16,14 +16,15 @@ import { tryReadFile } from "../../../shared/core/files.ts";
 import { redactText } from "../../../shared/daemon/process/redact.ts";
 import { isHeld, readSecret, readStored } from "../files.ts";
 import { standardHeaders } from "../signatures.ts";
-import { consoleLink } from "./console-link.ts";
-import { EVENT_TYPES, type Event } from "./events.ts";
+import { type ConsoleLink, consoleLink } from "./console-link.ts";
+import { EVENT_TYPES, type Event, type EventChoice } from "./events.ts";
 
 export const WebhookSettings = z.object({
   url: z.url(),
   /** When it was first set. Runs that ended earlier are not reported. */
   since: z.number(),
   events: z.array(z.enum(EVENT_TYPES)).optional(),
+  omitsDeclined: z.boolean().optional(),
   actor: z.string().optional(),
   console: z.string().optional(),
 });
@@ -32,11 +33,10 @@ export type WebhookSettings = z.infer<typeof WebhookSettings>;
 /** `isRejected` means that the receiver works, but objects to this message. */
 export type Failure = { readonly reason: string; readonly retryAfterMs?: number; readonly isRejected?: boolean };
 
-export type Destination = {
+export type Destination = EventChoice & {
   readonly name: "webhook" | "desktop";
   readonly label: string;
   readonly since?: number | undefined;
-  readonly events: readonly string[];
   readonly send: (id: string, event: Event, signal?: AbortSignal) => Promise<Failure | undefined>;
 };
 
@@ -65,9 +65,9 @@ export function activeDestinations(location: SpaceLocation): Destination[] {
   return destinationsOf(location, isHeld(notifierLock) && existsSync(outbox("desktop")));
 }
 
-function textOf({ space }: SpaceLocation, { summary, command }: Event, link: string | null): string {
+function textOf({ space }: SpaceLocation, { summary, command }: Event, link: ConsoleLink): string {
   const text = `${summary}\nSee: cotal ${command}${space === DEFAULT_SPACE ? "" : ` --space ${space}`}`;
-  return link === null ? text : `${text}\n${link}`;
+  return link.isReachable ? `${text}\n${link.url}` : text;
 }
 
 function webhookDestination(location: SpaceLocation, settings: WebhookSettings): Destination {
@@ -81,7 +81,7 @@ function webhookDestination(location: SpaceLocation, settings: WebhookSettings):
       type: event.type,
       timestamp: new Date(event.at).toISOString(),
       text,
-      link,
+      link: link.url,
       data: { space: location.space, ...event.data },
       // Slack would otherwise read underscores as italics, and fetch the link.
       mrkdwn: false,
@@ -95,8 +95,8 @@ function webhookDestination(location: SpaceLocation, settings: WebhookSettings):
     const secret = readSecret(webhookPaths(location).secret, "standard");
     return post(url, standardHeaders(secret, id, body, Date.now()), body, signal);
   };
-  const { since, events = EVENT_TYPES } = settings;
-  return { name: "webhook", label: `the webhook at ${new URL(settings.url).host}`, since, events, send };
+  const { since, events = EVENT_TYPES, omitsDeclined } = settings;
+  return { name: "webhook", label: `the webhook at ${new URL(settings.url).host}`, since, events, omitsDeclined, send };
 }
 
 /** A receiver's error may repeat the request, in any encoding, so every word of `secrets` is hidden. */

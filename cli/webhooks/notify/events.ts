@@ -105,8 +105,31 @@ export function runEvent(run: RunSummary, now: number): Event | undefined {
     summary: `A run of ${workflow}${about(subject)} ${outcome[kind]}.`,
     command: `run show ${runId}`,
     path: `/runs/${runId}`,
-    data: { runId, workflow, startedBy, ...(code && { code }), ...subjectData(subject) },
+    data: {
+      runId,
+      workflow,
+      startedBy,
+      ...(code && { code }),
+      ...(kind === "declined" && { declined: "true" }),
+      ...subjectData(subject),
+    },
   };
+}
+
+export type EventChoice = {
+  readonly events: readonly string[];
+  /** Leaves declined runs out of `run.failed`. */
+  readonly omitsDeclined?: boolean | undefined;
+};
+
+/** A declined run has the state `failed`, and receivers that were written before `run.declined` expect that type. */
+export const sendsDeclinedAsFailed = ({ events, omitsDeclined }: EventChoice): boolean =>
+  events.includes("run.failed") && !events.includes("run.declined") && omitsDeclined !== true;
+
+/** Returns the event with the type that a destination has chosen, or undefined if the destination does not want it. */
+export function chosenEvent(event: Event, choice: EventChoice): Event | undefined {
+  if (event.type === "run.declined" && sendsDeclinedAsFailed(choice)) return { ...event, type: "run.failed" };
+  return choice.events.includes(event.type) ? event : undefined;
 }
 
 export const agentKey = ({ owner, name, spawnedAt }: AgentInfo): string => `agent/${owner}/${name}/${spawnedAt}`;

@@ -16,7 +16,7 @@ import { toCotalError } from "../../../shared/core/contract/errors.ts";
 import { writePrivate } from "../../../shared/identity/keys/folder.ts";
 import { readStored } from "../files.ts";
 import type { Destination, Failure } from "./destinations.ts";
-import { Event } from "./events.ts";
+import { Event, chosenEvent } from "./events.ts";
 
 const Queued = z.object({ id: z.string(), queuedAt: z.number(), event: Event });
 type Queued = z.infer<typeof Queued>;
@@ -85,7 +85,7 @@ export class Outbox {
       ([key, at]) => (isEnd(key) ? at >= runsAfter : !isOver(key)),
     );
     if (fresh.length === 0 && known.length === Object.keys(before.known).length) return;
-    const wanted = fresh.filter(({ type }) => this.#destination.events.includes(type));
+    const wanted = fresh.flatMap((event) => chosenEvent(event, this.#destination) ?? []);
     const queue = [...before.queue, ...wanted.map((event) => ({ id: newId(), queuedAt: Date.now(), event }))];
     this.#keep(queue, queue.slice(-MAX_QUEUED), { runsAfter, known: Object.fromEntries(known) });
     this.#added.resolve(undefined);

@@ -104,7 +104,9 @@ test(
     // A label in the first repository. The coder finds the decoy, but not the token.
     await shop.label("Greet our visitors");
     const shopRun = await asBob.waitForQuestion("acme/shop");
-    await expect.poll(() => chat.bodies, PATIENT).toMatchObject([{ type: "approval.requested", link: null }]);
+    await expect
+      .poll(() => chat.bodies, PATIENT)
+      .toMatchObject([{ type: "approval.requested", text: expect.not.stringContaining("127.0.0.1") }]);
     for (const line of commandsOf(block("cotal approvals")))
       await asBob.json(...line.replace("RUN", shopRun).split(" ").slice(1));
     const found = await vi.waitFor(() => shop.readInPull("found.txt"), PATIENT);

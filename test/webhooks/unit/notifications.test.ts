@@ -131,6 +131,20 @@ test("only the chosen events are queued, and an overflow is counted", () => {
   expect([stored().queue.length, stored().dropped?.count]).toEqual([1000, 2]);
 });
 
+test.each([
+  [{ events: ["run.failed"] }, ["run.failed", "run.failed"]],
+  [{ events: ["run.failed"], omitsDeclined: true }, ["run.failed"]],
+  [{ events: ["run.declined"] }, ["run.declined"]],
+  [{ events: ["run.failed", "run.declined"] }, ["run.declined", "run.failed"]],
+  [{ events: ["run.completed"] }, []],
+])("with %j, a declined run and a failed run are sent as %j", (choice, types) => {
+  const { open, stored } = outboxOf(choice);
+  const failed = { state: "failed", endedAt: HOUR };
+  const events = [run({ ...failed, runId: "a", declined: true })!, run({ ...failed, runId: "b" })!];
+  open().observe({ events, isOver: never });
+  expect(stored().queue.map(({ event }) => event.type)).toEqual(types);
+});
+
 test("a rejected notification does not hold up the next", async () => {
   const sent: string[] = [];
   const send: Destination["send"] = async (_, { key }) =>
