@@ -18,7 +18,7 @@
 # List those two profiles in COMPOSE_PROFILES, as deploy/setup does, so that `up` and `down` include them.
 name: cotal
 
-# The image of every service but the manager. `trust` builds it, unless .env names only COTAL_IMAGE.
+# The image of every service but the manager. `trust` builds it, and deploy/images.yml decides what it contains.
 x-image: &image
   image: ${COTAL_CORE_IMAGE:-${COTAL_IMAGE:-${COMPOSE_PROJECT_NAME}-core:local}}
   extends: { file: deploy/images.yml, service: "policy${COTAL_IMAGE:+-manager}${COTAL_CORE_IMAGE:+-core}" }
@@ -81,7 +81,9 @@ x-auth: &auth
 services:
   trust:
     <<: [*image, *tight]
-    extends: { file: deploy/images.yml, service: "trust${COTAL_IMAGE:+-manager}${COTAL_CORE_IMAGE:+-core}" }
+    extends:
+      file: deploy/images.yml
+      service: trust${COTAL_IMAGE:+-manager}${COTAL_CORE_IMAGE:+-core}${COTAL_MANAGER_BASE_IMAGE:+-base}
     command: [node, services/trust/initialise.ts, broker]
     environment:
       COTAL_BROKER_SYNC: ${COTAL_BROKER_SYNC:-1s}

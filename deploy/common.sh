@@ -40,6 +40,7 @@ prefer_env_file() {
 lenient_config() { docker compose config "$@" 2>/dev/null || docker compose --file docker-compose.yml config "$@"; }
 project_name() { lenient_config | sed -n 's/^name: //p'; }
 core_image() { lenient_config --images trust; }
+manager_image() { lenient_config manager | sed -n '/^  manager:$/,/^  [a-z]/s/^    image: //p'; }
 
 # Usage: data_format IMAGE
 # Prints nothing for version 0.5.0 and earlier.
@@ -49,10 +50,28 @@ data_format() { docker image inspect --format '{{index .Config.Labels "cotal-dat
 # False for the versions before 0.5.0.
 has_steps() { docker run --rm --network none "$1" test -e cli/deployment/main.ts; }
 
-# Builds the image in which the steps run. If .env names one image for all services, the manager builds it.
+# If .env names one image for all services, both `trust` and `manager` can build it. The scripts use only the manager,
+# because Compose labels each build with its service, so the other build would look like a new version.
+has_one_image() { [ "$(core_image)" = "$(manager_image)" ]; }
+
+# Builds the image in which the steps run.
 build_core_image() {
-  if docker compose config trust | grep -q '^    build:'; then builder=trust; else builder=manager; fi
+  if has_one_image; then builder=manager; else builder=trust; fi
   docker compose build $builder >&2
+}
+
+build_images() {
+  builders=''
+  if has_one_image; then builders=$(docker compose config --services | grep -vx trust); fi
+  docker compose build $builders >&2
+}
+
+# A deployment of deploy/setup keeps the agents' programs away from the daemons that hold keys. Naming the core image
+# selects the small one.
+choose_small_image() {
+  grep -qs "^COMPOSE_FILE=.*deploy/repositories.yml" .env || return 0
+  if grep -qE '^(export )?COTAL_(CORE_)?IMAGE=.' .env || [ -n "${COTAL_IMAGE:-}${COTAL_CORE_IMAGE:-}" ]; then return 0; fi
+  printf '\nCOTAL_CORE_IMAGE=%s\n' "$(core_image)" >>.env
 }
 
 # Usage: step SERVICE STEP [ARGUMENT...]

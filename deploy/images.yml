@@ -1,8 +1,8 @@
 # Parts of docker-compose.yml that depend on which variables .env sets. This is not an overlay.
 #
 # Compose has no conditions, so docker-compose.yml extends the service whose name ends in what is set: `-manager` for
-# COTAL_IMAGE, and `-core` for COTAL_CORE_IMAGE. With COTAL_IMAGE alone, every service runs that one image, which the
-# manager builds, and which is pulled if it is missing. That is what the setting meant before there were two images.
+# COTAL_IMAGE, `-core` for COTAL_CORE_IMAGE, and `-base` for COTAL_MANAGER_BASE_IMAGE. A deployment from before there
+# were two images has neither of the last two, and its overlays may need Git and the added packages in any service.
 services:
   # Anyone can publish an image under the default names, so they are never pulled.
   policy: &never
@@ -12,16 +12,34 @@ services:
   policy-manager: &missing
     pull_policy: ${COTAL_PULL_POLICY:-missing}
 
-  trust: &builds-core
+  # The other services get Git and the added packages too, in an image that shares its layers with the manager's.
+  trust:
+    <<: *never
+    build: &with-programs
+      context: ..
+      args:
+        NODE_IMAGE: ${COTAL_NODE_IMAGE:-node:24-bookworm-slim}
+        MANAGER_BASE_IMAGE: ${COTAL_MANAGER_BASE_IMAGE:-${COTAL_NODE_IMAGE:-node:24-bookworm-slim}}
+        APT_PACKAGES: ${COTAL_APT_PACKAGES:-}
+        NPM_PACKAGES: ${COTAL_NPM_PACKAGES:-}
+
+  # Every service runs the one image, which is pulled if it is missing. Building `trust` or `manager` produces it.
+  trust-manager: &one-image
+    <<: *missing
+    build: *with-programs
+  trust-manager-base: *one-image
+
+  trust-core: &small-image
     <<: *never
     build:
       context: ..
       args:
         KIND: core
         NODE_IMAGE: ${COTAL_NODE_IMAGE:-node:24-bookworm-slim}
-  trust-core: *builds-core
-  trust-manager-core: *builds-core
-  trust-manager: *missing
+  trust-base: *small-image
+  trust-core-base: *small-image
+  trust-manager-core: *small-image
+  trust-manager-core-base: *small-image
 
   # `trust` writes these settings into the broker's configuration. They are repeated here so that a change restarts the
   # broker, but only if one is set, so that an upgrade from a version without them does not.

@@ -28,7 +28,7 @@ test("both images build and run the CLI, and only the manager's has Git", { time
 test.each([
   [{}, "cotal-core:local", "cotal:local", "never", ["manager", "trust"]],
   // An .env of 0.4.0, which had one image.
-  [{ COTAL_IMAGE: "mine:1" }, "mine:1", "mine:1", "missing", ["manager"]],
+  [{ COTAL_IMAGE: "mine:1" }, "mine:1", "mine:1", "missing", ["manager", "trust"]],
   [{ COTAL_CORE_IMAGE: "core:1" }, "core:1", "cotal:local", "never", ["manager", "trust"]],
   [{ COTAL_IMAGE: "mine:1", COTAL_CORE_IMAGE: "core:1" }, "core:1", "mine:1", "never", ["manager", "trust"]],
 ])("with %o, the daemons run %s and the manager %s", async (env, core, manager, policy, builders) => {
