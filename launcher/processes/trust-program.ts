@@ -29,6 +29,7 @@ export const TrustCommand = {
   Space: "space",
   Work: "work",
   Clients: "clients",
+  Holder: "holder",
   Remove: "remove",
   Renew: "renew",
   Revoke: "revoke",

@@ -8,6 +8,7 @@
  * 2. A client records its use and then reads the launcher's record. The launcher lists the space as sleeping in that
  *    record and then reads the time of its last use. So either the client waits, or the space is not closed.
  * 3. A space is listed as opening until every daemon serves it, or until the time limit.
+ * 4. The launcher listens for the clients of a space only while it lists the space, and just before it closes one.
  */
 import { existsSync, rmSync, watch, writeFileSync } from "node:fs";
 import { basename } from "node:path";
@@ -30,8 +31,12 @@ export type SpaceActions = {
   /** These two resolve once no daemon, or every daemon, serves the space, or after a time limit. */
   readonly untilClosed: (space: string) => Promise<void>;
   readonly untilServed: (space: string) => Promise<void>;
+  /** Lets a request with the operator's credential wake the space. Never rejects. */
+  readonly holdRequests: (space: string) => Promise<void>;
   /** Lets a request to the token exchange of a closed space wake it. */
   readonly listenForClients: (space: string) => Promise<void>;
+  /** Ends the last two, for a space that is awake or has been removed. */
+  readonly stopListening: (space: string) => void;
   readonly publish: (spaces: OtherSpaces) => void;
 };
 
@@ -89,6 +94,7 @@ export function holdOtherSpaces(
       } finally {
         phases.delete(space);
         publish();
+        actions.stopListening(space);
       }
     };
     const existing = new Set(others());
@@ -104,7 +110,7 @@ export function holdOtherSpaces(
       writeFileSync(asleepFile(space), "", { mode: 0o600 });
       actions
         .untilClosed(space)
-        .then(() => actions.listenForClients(space))
+        .then(() => (phases.has(space) ? actions.listenForClients(space) : undefined))
         .catch(warn);
     } else open([space], true).catch(warn);
   };
@@ -121,17 +127,26 @@ export function holdOtherSpaces(
     const due = others().filter((space) => canClose(space) && isDue(space));
     const candidates = due.filter((space) => maySleep(state, space));
     const idle = candidates.length === 0 ? [] : await actions.findIdle(candidates);
+    const ready: string[] = [];
     for (const space of due) {
       const hasWork = !idle.includes(space);
       // Work that has only just ended gets another period, in which its notification is sent.
       const staysAwake = hasWork || lastExamination(space)?.hasWork === true;
       if (staysAwake) examinations.set(space, { at: Date.now(), usedAt: lastUsedAt(state, space), hasWork });
-      else if (!signal.aborted && canClose(space)) putToSleep(space);
+      else ready.push(space);
+    }
+    // Otherwise nobody would receive a request that is sent while the daemons close the space.
+    await Promise.all(ready.map(actions.holdRequests));
+    for (const space of ready) {
+      if (!signal.aborted && canClose(space)) putToSleep(space);
+      else if (!phases.has(space)) actions.stopListening(space);
     }
   };
 
   const wakeUsedSpaces = (): void => {
-    const used = inPhase("sleeping", "waiting").filter((space) => !isUnused(state, space));
+    // A removed space is not opened, but only leaves the list.
+    const existing = others();
+    const used = inPhase("sleeping", "waiting").filter((space) => !isUnused(state, space) || !existing.includes(space));
     open(used, true).catch(warn);
   };
 
@@ -157,6 +172,7 @@ export function holdOtherSpaces(
     if (!sleeps) rmSync(asleepFile(space), { force: true });
     markClosed(state, space);
     phases.set(space, sleeps ? "sleeping" : "waiting");
+    void actions.holdRequests(space);
     actions.listenForClients(space).catch(warn);
   }
   publish();

@@ -4,6 +4,7 @@ import { daemonsFor } from "../../shared/identity/keys/daemons.ts";
 import { storedAuthMode } from "../../shared/identity/keys/space-file.ts";
 import { type HealthCheck, healthChecks, showsServed, spaceOfCheck } from "../processes/readyz.ts";
 import type { Report } from "./events.ts";
+import { requestHolders } from "./held-requests.ts";
 import { findIdleSpaces } from "./open-work.ts";
 import type { Recorder } from "./recorder.ts";
 import { updateSpaces } from "./renewal.ts";
@@ -37,6 +38,8 @@ export function spaceActions(options: Options, server: string, recorder: Recorde
       });
     }
   };
+  const listeners = wakeListeners(state, signal);
+  const holders = requestHolders(options, server);
   return {
     findIdle: (spaces) => findIdleSpaces(options, server, spaces),
     update: (spaces) => updateSpaces(options, server, spaces),
@@ -47,7 +50,12 @@ export function spaceActions(options: Options, server: string, recorder: Recorde
         (checks = []) => !checks.some(({ name }) => spaceOfCheck(name) === space),
       ),
     untilServed: (space) => untilEachDaemon(space, OPEN_TIMEOUT_MS, (checks = []) => showsServed(checks, space)),
-    listenForClients: wakeListeners(state, signal),
+    holdRequests: holders.hold,
+    listenForClients: listeners.listen,
+    stopListening: (space) => {
+      holders.release(space);
+      listeners.close(space);
+    },
     publish: recorder.otherSpaces,
   };
 }

@@ -137,5 +137,9 @@ export const EXAMPLE_HOLDERS: { readonly [Name in BuiltProfile]: ScopeOf<Name> }
   "space-restorer": holder("restore", "restorerestorerestorerest7"),
   "stream-creator": holder("trust", "trusttrusttrusttrusttrustt"),
   "stream-mover": holder("trust", "trusttrusttrusttrusttrustt"),
+  "request-holder": {
+    ...holder("launcher", "launcherlauncherlauncherla"),
+    operator: holder("operator", "operatoroperatoroperatorop").holder,
+  },
   "system-administrator": holder("trust", "trusttrusttrusttrusttrustt"),
 };

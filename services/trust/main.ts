@@ -10,7 +10,8 @@
  *                  [--disk-bytes N] [--connections N]
  *                  [--existing]                               (fail instead of creating a space that was removed)
  * work             --space S --server URL                     list the space's open work
- * clients          --space S --server URL                     list the actors that are signed in and connected
+ * clients          --space S --server URL                     list the connected actors, and the operator if connected
+ * holder           --space S --user U                         sign a JWT that receives the operator's requests
  * remove           --space S --server URL                     disable the accounts, and delete the data and keys
  * renew                                                       replace every credential file that is due
  * revoke           --space S --server URL --users U,U         revoke users and confirm that they are disconnected
@@ -63,6 +64,7 @@ import {
   mintBackupCredential,
   mintStoreCredential,
 } from "./backup-credentials.ts";
+import { mintHolderJwt } from "./holder-jwt.ts";
 import { withTrustLock } from "./lock.ts";
 import { readOpenWork } from "./open-work.ts";
 import { removeSpace } from "./removal.ts";
@@ -74,10 +76,10 @@ import {
   READ_ONLY_ATTEMPTS,
   assertServers,
   connectSystem,
+  connectedClients,
   connectedUsers,
   pushAccount,
   serverFacts,
-  signedInActors,
   withSystemConnection,
 } from "./system-account.ts";
 import { signSpaceAccounts } from "./space-accounts.ts";
@@ -107,6 +109,7 @@ const COMMANDS: Readonly<Record<string, (options: Options) => Promise<object>>> 
     runLocked(options, () => finishBrokerRotation(required(options, "state"), required(options, "server"))),
   remove: (options) => runLocked(options, remove),
   "recreate-streams": (options) => runLocked(options, recreateStreams),
+  holder: (options) => runLocked(options, holder),
   members: (options) => withCluster(options, readMembership),
   "remove-member": (options) =>
     withCluster(options, (connection) => removeMember(connection, required(options, "name"))),
@@ -230,9 +233,24 @@ async function clients(options: Options): Promise<object> {
     assertTrust(stateDir, name);
     return { trust: await ensureBrokerTrust(stateDir), front: ensureSpaceTrust(stateDir, name).keys.front };
   });
-  const list = (connection: Connection): Promise<string[]> => signedInActors(connection, front.publicKey);
+  const list = (connection: Connection): Promise<string[]> => connectedClients(connection, front.publicKey);
   const actors = await withSystemConnection(required(options, "server"), trust, list, READ_ONLY_ATTEMPTS);
   return { kind: "clients", space: name, actors };
+}
+
+async function holder(options: Options): Promise<object> {
+  const stateDir = required(options, "state");
+  const name = spaceToken(required(options, "space"));
+  const user = required(options, "user");
+  if (!USER_NKEY.test(user)) throw badRequest("--user must be a user's public key", "pass a key that starts with U");
+  assertTrust(stateDir, name);
+  if (storedAuthMode(stateDir, name) !== "user")
+    throw badRequest(`space ${name} never sleeps`, "name a space with sign-in");
+  return {
+    kind: "holder",
+    space: name,
+    jwt: await mintHolderJwt(stateDir, ensureSpaceTrust(stateDir, name), user, nowSeconds()),
+  };
 }
 
 function remove(options: Options): Promise<object> {
@@ -444,6 +462,7 @@ async function runCommand([command = "", ...rest]: readonly string[]): Promise<n
         host: string,
         port: string,
         monitor: string,
+        user: string,
         users: string,
         streams: string,
         name: string,

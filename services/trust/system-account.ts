@@ -16,7 +16,7 @@ import { inboxPrefix } from "../../shared/core/contract/broker-subjects.ts";
 import { type ServerLimits, serverLimitProblems } from "../../shared/profiles/size-limits.ts";
 import { type Connection, openConnection } from "../../shared/core/broker/connection/connect.ts";
 import { createGather } from "../../shared/core/broker/cluster/gather.ts";
-import { type ListedConnection, pageOf } from "../../shared/core/broker/cluster/connection-pages.ts";
+import { type ListedConnection, nameOf, pageOf } from "../../shared/core/broker/cluster/connection-pages.ts";
 import { parseDotForm } from "../../shared/core/contract/principals.ts";
 import { listBrokerServers } from "../../shared/core/broker/cluster/servers.ts";
 import type { Credential } from "../../shared/identity/keys/creds.ts";
@@ -218,10 +218,13 @@ export async function connectedUsers(connection: Connection, users: readonly str
   return connections.filter((each) => wanted.has(each.nkey ?? "") || wanted.has(each.authorized_user ?? "")).length;
 }
 
-/** Names the actors that have signed in to an account and are still connected. A daemon has a JWT of its own instead. */
-export async function signedInActors(connection: Connection, account: string): Promise<string[]> {
-  const signedIn = (await listConnections(connection, account)).filter(({ jwt }) => jwt === undefined);
-  return [...new Set(signedIn.flatMap((each) => parseDotForm(each.authorized_user ?? "")?.actor ?? []))];
+/** Names an account's connected actors that have signed in, and the operator. Any other JWT belongs to a daemon. */
+export async function connectedClients(connection: Connection, account: string): Promise<string[]> {
+  const actors = (await listConnections(connection, account)).flatMap((each) => {
+    const actor = parseDotForm(nameOf(each) ?? "")?.actor;
+    return actor !== undefined && (each.jwt === undefined || actor === "operator") ? actor : [];
+  });
+  return [...new Set(actors)];
 }
 
 function unconfirmed(why: string): CotalError {

@@ -60,8 +60,10 @@ import {
 } from "../identity/permissions.ts";
 import { deliveryReaderRows, deliveryRows } from "../messaging/permissions/delivery.ts";
 import {
+  type RequestHolderScope,
   historyPurgerRows,
   provisionerRows,
+  requestHolderRows,
   storeUpgraderRows,
   streamCreatorRows,
   streamMoverRows,
@@ -306,6 +308,13 @@ export const PROFILES = {
     trusted: true,
     lifeSeconds: DAY,
     rows: streamMoverRows,
+  }),
+  "request-holder": built<RequestHolderScope>({
+    summary: "the launcher: receives the operator's requests while a local space sleeps",
+    accounts: [Front],
+    trusted: true,
+    lifeSeconds: DAY,
+    rows: requestHolderRows,
   }),
   "backup-reader": built<HolderScope>({
     summary: "reads the data for a backup; cannot write",

@@ -8,8 +8,11 @@ import { jsAck, jsApi, kvKey, sys } from "../core/contract/broker-subjects.ts";
 import { type BucketKey, bucketStream, recordWriterDurable, spaceNames } from "../core/contract/names.ts";
 import { recordFilter } from "../endpoints/rows/record-kinds.ts";
 import { statusReportFilter } from "../endpoints/contract/wire/status-rail.ts";
-import { spaceSubjects } from "../core/contract/subjects.ts";
-import { Account, type Row, pub, inbox, type HolderScope } from "../core/contract/permission-row.ts";
+import { EndpointName } from "../endpoints/contract/wire/names.ts";
+import { callerRequestFilter } from "../endpoints/contract/wire/rail-grants.ts";
+import type { Caller } from "../core/contract/principals.ts";
+import { LIVE_QUEUE, ProbedService, spaceSubjects } from "../core/contract/subjects.ts";
+import { Account, type Row, pub, queueSub, inbox, type HolderScope } from "../core/contract/permission-row.ts";
 import { type ServeScope, callerRows } from "../endpoints/permissions.ts";
 import { streamNamesExport } from "../core/contract/exports.ts";
 import { SPACE_KEY } from "../messaging/contract/channel-config.ts";
@@ -109,6 +112,29 @@ export function streamMoverRows(scope: HolderScope): Row[] {
     pub(store, kvKey(bucket.channels, SPACE_KEY), "update the space's replica count"),
     ...[bucket.anycast, bucket.leases].map((name) =>
       pub(store, kvKey(name, ">"), "update the rows that describe the streams"),
+    ),
+  ];
+}
+
+export type RequestHolderScope = HolderScope & { readonly operator: Caller };
+
+/** The subjects of the operator's requests, each with the queue group in which the daemons receive it. */
+export function operatorRequestFilters(space: string, operator: Caller): { subject: string; queue: string }[] {
+  return [
+    ...Object.values(EndpointName).map((endpoint) => callerRequestFilter(space, operator, endpoint)),
+    ...Object.values(ProbedService).map((service) => ({
+      subject: spaceSubjects(space).live(service, operator.principal),
+      queue: LIVE_QUEUE(service),
+    })),
+  ];
+}
+
+/** Grants with which the launcher receives the operator's requests while a space sleeps. It cannot answer them. */
+export function requestHolderRows(scope: RequestHolderScope): Row[] {
+  return [
+    inbox(front, scope),
+    ...operatorRequestFilters(scope.space, scope.operator).map(({ subject, queue }) =>
+      queueSub(front, subject, queue, "wake the space, and keep the request until then"),
     ),
   ];
 }

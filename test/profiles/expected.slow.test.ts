@@ -45,6 +45,7 @@ import {
 import { servingCaller, servingGateway } from "./expected/serving.ts";
 import { journalWriter, runJournal, workflowFront, workflowStore } from "./expected/workflow.ts";
 import { remoteManager } from "./expected/remote-manager.ts";
+import { requestHolder } from "./expected/request-holder.ts";
 import { streamCreator } from "./expected/stream-creator.ts";
 import { streamMover } from "./expected/stream-mover.ts";
 
@@ -390,6 +391,14 @@ describe("daemons, each with one function", () => {
     const scope = { ...freshHolder(OWNER, "trust"), space: "lab" };
     const credential = await daemonCredential(space, "stream-mover", "store", scope);
     await expectHeld(credential, only(streamMover(who(credential, "lab"))));
+  });
+
+  test("W9.14 PF.01 request-holder", async () => {
+    const operator = freshHolder(OWNER, "operator").holder;
+    const scope = { ...freshHolder(OWNER, "launcher"), space: "lab", operator };
+    const credential = await daemonCredential(space, "request-holder", "front", scope);
+    const expected = requestHolder(who(credential, "lab"), { ...operator.principal, uid: operator.uid });
+    await expectHeld(credential, only(expected));
   });
 
   test("W9.14 PF.01 stream-creator", async () => {

@@ -114,7 +114,11 @@ test("an unused space sleeps, status says so without waking it, and a command wa
   renameSync(lab, `${lab}-moved`);
   const listed = await json(app, "space", "list").finally(() => renameSync(`${lab}-moved`, lab));
   expect(listed.map((each) => each["projectMissing"])).toEqual([true, undefined]);
+  await expect.poll(() => existsSync(launcherPaths(local.state).exchangeFile("lab")), POLL).toBe(true);
+  const { isListening } = otherClient();
+  expect(await isListening()).toBe(true);
   expect(await history()).toEqual(["before"]);
+  expect(await isListening()).toBe(false);
   expect([sleeping(), (await daemonsOf("lab")).length]).toEqual([[], 5]);
 });
 
@@ -131,20 +135,22 @@ function otherClient() {
     const authenticator = [jwtAuthenticator(sentinel), tokenAuthenticator(bearer)];
     return connect({ servers: local.url, authenticator, name: "otherclient", inboxPrefix: "_INBOX_otherclient" });
   };
-  return { post, connectAs };
+  const isListening = (): Promise<boolean> => post("/", {}).then(Boolean, () => false);
+  return { post, connectAs, isListening };
 }
 
 test("a client without the SDK wakes a space through the token exchange, and keeps it awake while it is connected", async () => {
   await json(lab, "actor", "grant", "gopher", "--publish", "general");
   await expectToFallAsleep();
   await expect.poll(() => existsSync(launcherPaths(local.state).exchangeFile("lab")), POLL).toBe(true);
-  const { post, connectAs } = otherClient();
+  const { post, connectAs, isListening } = otherClient();
   expect([(await post("/", {})).status, (await post("/dev/token", {}, { origin: "null" })).status]).toEqual([404, 404]);
   expect(sleeping()).toEqual(["lab"]);
 
   const connection = await connectAs("gopher");
   expect([sleeping(), (await daemonsOf("lab")).length]).toEqual([[], 5]);
   expect((await post("/dev/token", {}, { "x-cotal-capability": "wrong" })).status).toBe(401);
+  await expect.poll(isListening, POLL).toBe(false);
 
   const warnings: object[] = [];
   const options = { state: local.state, report: (each) => warnings.push(each), signal: new AbortController().signal };
@@ -370,7 +376,11 @@ describe("removal", { tags: "long" }, () => {
     await expectToFallAsleep();
     const clone = join(launcherPaths(local.state).managed("lab"), "repository.git");
     writeFiles(clone, { HEAD: "" });
+    await expect.poll(() => existsSync(launcherPaths(local.state).exchangeFile("lab")), POLL).toBe(true);
+    const { isListening } = otherClient();
+    expect(await isListening()).toBe(true);
     expect(await json(app, "space", "remove", "lab", "--yes")).toMatchObject([{ path: clone }, { space: "lab" }]);
+    await expect.poll(isListening, POLL).toBe(false);
     expect(readdirSync(paths().space("lab"), { recursive: true })).toHaveLength(3);
     expect([storedAccounts().length, (await json(app, "status"))[0]?.["sleeping"] ?? []]).toEqual([1, []]);
   });

@@ -46,18 +46,26 @@ const isServed = (space: string): boolean => !isClosed("provisioner", trustPaths
 function startLauncher(findIdle: SpaceActions["findIdle"] = async (spaces) => [...spaces]) {
   stopping.abort();
   stopping = new AbortController();
-  const seen = { examined: [] as string[], updated: [] as string[], record: undefined as OtherSpaces | undefined };
+  const seen = {
+    examined: [] as string[],
+    updated: [] as string[],
+    listening: new Set<string>(),
+    record: undefined as OtherSpaces | undefined,
+  };
   const becomeReady = holdOtherSpaces({ state, report: () => undefined, signal: stopping.signal }, "main", {
     findIdle: (spaces) => (seen.examined.push(...spaces), findIdle(spaces)),
     update: async (spaces) => void seen.updated.push(...spaces),
     untilClosed: async () => undefined,
     untilServed: async () => undefined,
-    listenForClients: async () => undefined,
+    holdRequests: async (space) => void seen.listening.add(space),
+    listenForClients: async (space) => void seen.listening.add(space),
+    stopListening: (space) => void seen.listening.delete(space),
     publish: (spaces) => (seen.record = spaces),
   });
   const expectSleeping = async (...sleeping: string[]): Promise<void> => {
     void becomeReady();
     await expect.poll(() => seen.record).toEqual({ sleeping, opening: [] });
+    await expect.poll(() => [...seen.listening]).toEqual(sleeping);
   };
   return { seen, expectSleeping };
 }
@@ -97,6 +105,15 @@ test("a use wakes a space after its credentials are updated, also if it was made
   expect(isServed("b")).toBe(true);
 });
 
+test("the launcher stops listening for the clients of a space that has woken, or whose removal has begun", async () => {
+  for (const space of ["removed", "sleeping", "used"]) addUnusedSpace(space);
+  const { seen, expectSleeping } = startLauncher();
+  await expectSleeping("removed", "sleeping", "used");
+  rmSync(trustPaths(state).spaceTrust("removed"), { recursive: true });
+  recordUse(state, "used");
+  await expect.poll(() => [...seen.listening]).toEqual(["sleeping"]);
+});
+
 test("a space that is used during its examination stays awake", async () => {
   addUnusedSpace("lab");
   await startLauncher(async () => (recordUse(state, "lab"), ["lab"])).expectSleeping();
@@ -115,7 +132,7 @@ test("a closed space gets an exchange's file only if it has sign-in, and until t
   for (const space of ["closed", "served"]) mkdirSync(trustPaths(state).keys("auth", space), { recursive: true });
   for (const space of ["closed", "static"]) markClosed(state, space);
   const withFile = (): string[] => spaces.filter((space) => existsSync(launcherPaths(state).exchangeFile(space)));
-  await Promise.all(spaces.map(wakeListeners(state, stopping.signal)));
+  await Promise.all(spaces.map(wakeListeners(state, stopping.signal).listen));
   expect(withFile()).toEqual(["closed"]);
   stopping.abort();
   expect(withFile()).toEqual([]);

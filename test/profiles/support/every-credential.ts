@@ -135,6 +135,8 @@ export async function mintProfileCredentials(space: TestSpace, profile: BuiltPro
     case "run-pruner":
     case "space-restorer":
       return daemon(profile, lab);
+    case "request-holder":
+      return daemon(profile, { ...lab, operator: freshHolder(OWNER, "operator").holder });
     case "run-journal":
       return daemon(profile, { ...lab, runId: "example" });
     case "serving-caller":

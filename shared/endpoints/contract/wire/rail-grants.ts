@@ -92,6 +92,17 @@ export function commandRequestFilter(space: string, rail: Rail, address: Command
   ]);
 }
 
+/** Matches one caller's untargeted requests to any one instance of an endpoint. */
+export function callerRequestFilter(
+  space: string,
+  caller: Caller,
+  endpoint: string,
+): ServeSubscription & { queue: string } {
+  const queue = endpointToken(endpoint);
+  const tokens = [...railPrefix(space, railOf(caller)), Route.One, queue, "*", ...callerTokens(caller), "*"];
+  return { route: Route.One, subject: joinSubject(tokens), queue };
+}
+
 /** Widens a `commandRequestFilter` to every command of its endpoint. */
 export const forAnyCommand = (filter: string): string => joinSubject([...filter.split(".").slice(0, -2), "*", ">"]);
 
