@@ -104,7 +104,8 @@ async function expectHeld(credential: Credential, expected: Expected): Promise<v
   expect(grants.pub?.allow?.toSorted() ?? []).toEqual(of(expected.must, "pub"));
   expect(grants.sub?.allow?.toSorted() ?? []).toEqual(of(expected.must, "sub"));
   expect(grants.sub?.deny?.toSorted() ?? []).toEqual([...expected.deny].toSorted());
-  expect(grants.pub?.deny ?? []).toEqual([]);
+  // To the broker, an empty list allows everything.
+  expect(grants.pub?.deny ?? []).toEqual(of(expected.must, "pub").length === 0 ? [">"] : []);
   const prober = createProber(await space.connect(credential));
   expect(await prober.refused(expected.must.map(accepted))).toEqual([]);
   const refused = await prober.refused(expected.mustNot);

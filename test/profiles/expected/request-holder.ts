@@ -18,7 +18,7 @@ export function requestHolder({ space, connId, sibling }: Who, operator: Person)
       deny: endpoints.map((endpoint) => `${requests(endpoint)}.>`),
       mustNot: [
         ...sub(">", `cotal.${space}.>`, "_INBOX.>", requests("auth")),
-        inQueue(requests("auth", sibling), "auth"),
+        ...endpoints.map((endpoint) => inQueue(requests(endpoint, sibling), endpoint)),
         ...pub(`cotal.${space}.>`, `cotal.${space}.ep.one.provisioner.mint.${caller(operator)}.*`),
       ],
     },
