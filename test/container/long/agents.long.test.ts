@@ -117,8 +117,9 @@ test("cotal do takes a failing test to a commit on main, with a real agent", asy
   expect(terminal.screen()).toMatch(/quick checks:? +skipped if there are any/);
   expect(await terminal.answer("y")).toMatch(/\+fixed[^]*Tests: passed[^]*Review: approved/);
   expect(await terminal.exitCode()).toBe(0);
+  // The coder writes the commit's message, and the scripted model answers every text field with "fine".
   expect(await inWorkspace("git log --format=%s main; cat status.txt; git status --porcelain")).toBe(
-    `${task}\nFirst\nfixed\n`,
+    "fine\nFirst\nfixed\n",
   );
 });
 
