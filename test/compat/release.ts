@@ -1,5 +1,5 @@
 /** Runs a release beside this checkout. It is extracted from Git history, so no keys or data are committed. */
-import { existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { execa, execaSync } from "execa";
@@ -19,6 +19,8 @@ export const FOURTH_RELEASE = "1fd6b643";
 /** Adds reviews and sleeping spaces. */
 export const FIFTH_RELEASE = "92cbe911";
 export const RELEASES = [FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE];
+export const NEWEST_RELEASE = FIFTH_RELEASE;
+export const LAST_TWO_RELEASES = RELEASES.slice(-2);
 
 /** A copy of Cotal: its package directory and the program that runs its CLI. */
 export type Version = { readonly root: string; readonly program: string };
@@ -36,12 +38,24 @@ export function scratchDirectory() {
   return directory;
 }
 
-/** Returns the root of a copy of a release, or of some of its paths. It uses this checkout's dependencies. */
-export async function extractRelease(commit = FIRST_RELEASE, ...paths: string[]) {
-  const root = scratchDirectory();
+/** Copies a release, or some of its paths, into an empty directory. The copy uses this checkout's dependencies. */
+export async function extractInto(root: string, commit: string, ...paths: string[]) {
   await execa({ cwd: CHECKOUT.root, buffer: false })`git archive ${commit} ${paths}`.pipe`tar -x -C ${root}`;
   symlinkSync(join(CHECKOUT.root, "node_modules"), join(root, "node_modules"));
+}
+
+/** Returns the root of a copy that is removed after the current test. */
+export async function extractRelease(commit = FIRST_RELEASE, ...paths: string[]) {
+  const root = scratchDirectory();
+  await extractInto(root, commit, ...paths);
   return root;
+}
+
+/** Replaces every occurrence of a text in a file of the release. Throws if there is none. */
+export function replaceIn(root: string, file: string, text: string, replacement: string): void {
+  const content = readFileSync(join(root, file), "utf8");
+  if (!content.includes(text)) throw new Error(`The release's ${file} does not contain ${JSON.stringify(text)}`);
+  writeFileSync(join(root, file), content.split(text).join(replacement));
 }
 
 /** With an invalid setting, each daemon loads its source and exits. Started together, all would compile the same files. */

@@ -4,11 +4,16 @@
  */
 import { cpSync, globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { execaSync } from "execa";
 import { expect, test } from "vitest";
 import { readTeamFile } from "../../shared/agents/files/team-file.ts";
+import { compareWith } from "./compare.ts";
 import {
   CHECKOUT,
+  FIFTH_RELEASE,
   FOURTH_RELEASE,
+  LAST_TWO_RELEASES,
+  NEWEST_RELEASE,
   SECOND_RELEASE,
   THIRD_RELEASE,
   cliAt,
@@ -41,15 +46,28 @@ function breakingChanges(released: ReadonlySet<string>, current: ReadonlySet<str
   ];
 }
 
+/** The lists of the last two releases. The newest release contains the list of the one before it. */
+function recordedSurfaces(): string[] {
+  const newest = readFileSync(join(import.meta.dirname, "surface.txt"), "utf8");
+  if (!hasRelease) return [newest];
+  return [newest, execaSync({ cwd: CHECKOUT.root })`git show ${NEWEST_RELEASE}:test/compat/surface.txt`.stdout];
+}
+
 test("every released name still exists, and endpoint commands and personas keep their fields", async () => {
   const cli = cliAt(CHECKOUT, scratchDirectory());
   await cli.up();
   // Starts the gateway, which is on standby until it is used.
   await cli.json("serving", "list");
   const current = new Set(await currentSurface(cli.state));
-  const released = readFileSync(join(import.meta.dirname, "surface.txt"), "utf8").trimEnd();
-  expect(breakingChanges(new Set(released.split("\n")), current)).toEqual([]);
+  for (const released of recordedSurfaces())
+    expect(breakingChanges(new Set(released.trimEnd().split("\n")), current)).toEqual([]);
 }, 300_000);
+
+test.runIf(hasRelease)("the last two releases' fields keep their types, and their manuals' files exist", async () => {
+  const breaksOf = await compareWith(CHECKOUT.root);
+  for (const release of LAST_TWO_RELEASES)
+    expect.soft(await breaksOf(await extractRelease(release)), release).toEqual([]);
+});
 
 test("a team file and a persona with every released field keep their meaning", () => {
   const [files, project] = [join(import.meta.dirname, "every-field"), scratchDirectory()];
@@ -104,6 +122,7 @@ test.runIf(hasRelease).each([
   { release: SECOND_RELEASE, expected: ["audit.js", "release.js", "review.js"] },
   { release: THIRD_RELEASE, expected: ["audit.js", "do.js", "release.js", "review.js"] },
   { release: FOURTH_RELEASE, expected: ["audit.js", "do-plan.js", "do.js", "release.js", "review.js"] },
+  { release: FIFTH_RELEASE, expected: ["audit.js", "release.js", "review.js"] },
 ])("the example workflows of $release still compile", async ({ release, expected }) => {
   const examples = join(await extractRelease(release, "examples/workflows"), "examples", "workflows");
   const files = globSync("*.js", { cwd: examples }).sort();

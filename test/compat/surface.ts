@@ -82,16 +82,22 @@ async function cliCommands(): Promise<string[]> {
   return commandLines(program);
 }
 
-/** The commands of every cluster that the source declares as a constant. */
-async function endpointCommands(): Promise<string[]> {
+const CLUSTER_CONSTANT = /^export const (\w+)(?:: \w+)? = define(?:Builtin)?Cluster\(/gm;
+
+/** Every cluster that the source under `root` declares as a constant. */
+export async function declaredClusters(root: string): Promise<ClusterDeclaration[]> {
   const clusters: ClusterDeclaration[] = [];
-  for (const file of globSync("{shared,services}/**/*.ts", { cwd: ROOT })) {
-    for (const name of captures(read(file), /^export const (\w+)(?:: \w+)? = define(?:Builtin)?Cluster\(/gm)) {
-      const module = (await import(join(ROOT, file))) as Record<string, ClusterDeclaration>;
+  for (const file of globSync(join(root, "{shared,services}/**/*.ts")).sort()) {
+    for (const name of captures(readFileSync(file, "utf8"), CLUSTER_CONSTANT)) {
+      const module = (await import(file)) as Record<string, ClusterDeclaration>;
       clusters.push(module[name] as ClusterDeclaration);
     }
   }
-  return clusters.flatMap(({ urn, commands }) =>
+  return clusters;
+}
+
+async function endpointCommands(): Promise<string[]> {
+  return (await declaredClusters(ROOT)).flatMap(({ urn, commands }) =>
     commands.flatMap(({ name, input, output, ...command }) => [
       `endpoint ${urn} ${name} ${command.class}`,
       ...fieldsOf(`endpoint ${urn} ${name} input`, input),
