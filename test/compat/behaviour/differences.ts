@@ -1,0 +1,133 @@
+/**
+ * Where this checkout behaves differently from what a release's tests or manual expect.
+ *
+ * Each difference edits the release's file, so that the rest of its test still runs. Write the edit so that it passes
+ * only with today's behaviour. The test then fails if the difference no longer occurs.
+ */
+import { FIFTH_RELEASE, FOURTH_RELEASE } from "../release.ts";
+
+export type Difference = {
+  readonly releases: readonly string[];
+  /** A pattern that matches one file in each of the releases. */
+  readonly file: string;
+  /** No other kind of difference is allowed: anything else breaks a program, so fix the product. */
+  readonly kind: "text for people" | "corrected result" | "addition" | "internal";
+  readonly reason: string;
+  /** Pairs of the release's text and its replacement. */
+  readonly edits: readonly (readonly [released: string, today: string])[];
+};
+
+const FOURTH = [FOURTH_RELEASE];
+const BOTH = [FOURTH_RELEASE, FIFTH_RELEASE];
+
+const DO = "test/workflows/cli-do.slow.test.ts";
+const FORGE = "test/workflows/cli-do-forge.long.test.ts";
+
+const IN_CLI_TESTS: readonly Difference[] = [
+  {
+    releases: BOTH,
+    file: "test/messaging/cli-delivery.*",
+    kind: "addition",
+    reason: "`cotal groups` has the new field `isFixed`, and the test allows no other fields.",
+    edits: [['inForce: 1, state: "changed" }', 'inForce: 1, state: "changed", isFixed: false }']],
+  },
+  {
+    releases: BOTH,
+    file: "test/cli/mistakes.*",
+    kind: "corrected result",
+    reason: "A space whose streams are lost used to start empty and look healthy. It now waits for the operator.",
+    edits: [
+      ["stream CHAT_main is missing", "every stream of space main is missing"],
+      ['includes("CHAT_main is missing")', 'includes("every stream of space main is missing")'],
+      [
+        'await lost.run("down");',
+        `await lost.run("down");
+        expect(await lost.json("space", "recreate-streams", "--all")).toMatchObject([{ created: expect.arrayContaining(["CHAT_main"]) }]);`,
+      ],
+    ],
+  },
+  {
+    releases: BOTH,
+    file: "test/messaging/cli-late.*",
+    kind: "corrected result",
+    reason: "One deleted stream now counts as lost data, so only a new space meets the test's conflict.",
+    edits: [
+      [
+        'await jsm.streams.delete("TASK_main");',
+        `await jsm.streams.delete("TASK_main");
+        expect((await space.run("doctor")).out).toContain("cotal space recreate-streams");
+        for (const name of await jsm.streams.names().next()) await jsm.streams.delete(name);
+        (await import("node:fs")).rmSync(space.state + "/spaces/main/provisioner/streams.json");`,
+      ],
+    ],
+  },
+  {
+    releases: FOURTH,
+    file: DO,
+    kind: "corrected result",
+    reason: "A check that succeeds without using the changed code is `unconfirmed` instead of `passed`.",
+    edits: [["Attempt 2.*passed", "Attempt 2.*unconfirmed"]],
+  },
+  {
+    releases: FOURTH,
+    file: DO,
+    kind: "internal",
+    reason: "The test takes an attempt's name from its directory, which is now `RUN--NAME` instead of `RUN.NAME`.",
+    edits: [["${PWD##*.}", "${PWD##*--}"]],
+  },
+  {
+    releases: FOURTH,
+    file: DO,
+    kind: "addition",
+    reason: "An unedited `do.js` of 0.3.0 now stands for the built-in workflow, so options that were refused work.",
+    edits: [
+      [
+        'expect((await cotal("do", "x", "--attempts", "2")).err).toContain("cannot make several attempts");',
+        'const [run] = (await cotal("do", "x", "--attempts", "2", "--attach", "do.js", "--detach", "--json")).items();',
+      ],
+      [
+        'expect((await cotal("do", "x", "--attach", "do.js")).err).toContain("cannot attach files");',
+        'expect(await cotal("run", "cancel", run.runId)).toMatchObject({ code: 0 });',
+      ],
+    ],
+  },
+  {
+    releases: FOURTH,
+    file: DO,
+    kind: "text for people",
+    reason: "The agents of a task are named on one line.",
+    edits: [[String.raw`/coder +codex\n +reviewer +codex/`, "/coder: codex +reviewer: codex/"]],
+  },
+  {
+    releases: FOURTH,
+    file: "test/workflows/cli-do-continue.slow.test.ts",
+    kind: "text for people",
+    reason: "The refusal names what the workflow cannot do, instead of a field of its input.",
+    edits: [["does not read the input's field earlier", "cannot continue a task"]],
+  },
+  {
+    releases: FOURTH,
+    file: FORGE,
+    kind: "internal",
+    reason:
+      "The coder is on standby while its pull request waits. The test's agent forgets its turns when it restarts.",
+    edits: [
+      [
+        '[{ "a.txt": "one" }, { "a.txt": "two" }]',
+        '["if grep -qs one a.txt; then echo two > a.txt; else echo one > a.txt; fi"]',
+      ],
+    ],
+  },
+];
+
+const IN_MANUALS: readonly Difference[] = [
+  {
+    releases: FOURTH,
+    file: "README.md",
+    kind: "text for people",
+    reason: "The question about a change offers two more keys.",
+    edits: [["[n] no  [l] later", "[n] no  [o] open in editor  [!] shell  [l] later"]],
+  },
+];
+
+export const DIFFERENCES = [...IN_CLI_TESTS, ...IN_MANUALS];

@@ -1,0 +1,100 @@
+/**
+ * Runs a release's own test files against this checkout.
+ *
+ * Invariants
+ * 1. The copy of the release cannot start the release's CLI or daemons, and `cotal` resolves to this checkout's SDK in
+ *    it. The tests' own imports of internal modules stay those of the release, and so act as an older client.
+ * 2. A file passes only if Vitest exits with 0, so a failed hook or an unhandled error also counts.
+ */
+import { existsSync, globSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join, matchesGlob } from "node:path";
+import { pathToFileURL } from "node:url";
+import { stripVTControlCharacters } from "node:util";
+import { execa, execaSync } from "execa";
+import { z } from "zod";
+import { ADMISSION_FOLDER } from "../../support/harness/admission.ts";
+import { WAIT_LIMIT_MS } from "../../support/until.ts";
+import { CHECKOUT, FOURTH_RELEASE, extractInto, replaceIn } from "../release.ts";
+import type { Difference } from "./differences.ts";
+
+const VITEST = join(CHECKOUT.root, "node_modules", "vitest", "vitest.mjs");
+const ENTRY_POINTS = ["cli/{bin.js,main.ts,run.ts}", "services/**/main.ts", "exports/*.js"];
+
+/** The manual's pages, the examples and the tutorial, and the CLI's tests other than those of single modules. */
+const RELEASED_TESTS = [
+  "test/docs/*.test.ts",
+  "test/package/{readme,new-user}.slow.test.ts",
+  "test/cli/*.test.ts",
+  "test/**/cli-*.test.ts",
+];
+
+export function releasedTestFiles(commit: string): string[] {
+  const { stdout } = execaSync({ cwd: CHECKOUT.root, lines: true })`git ls-tree -r --name-only ${commit} test`;
+  const files = stdout.filter((file) => !file.includes("/unit/"));
+  return [...new Set(RELEASED_TESTS.flatMap((pattern) => files.filter((file) => matchesGlob(file, pattern))))];
+}
+
+/** Files have moved between releases. */
+function onlyFile(root: string, pattern: string): string {
+  const [file, ...others] = globSync(pattern, { cwd: root });
+  if (file === undefined || others.length > 0) throw new Error(`${pattern} must match exactly one file of the release`);
+  return file;
+}
+
+function redirectToCheckout(root: string): void {
+  for (const file of globSync(ENTRY_POINTS, { cwd: root })) {
+    writeFileSync(join(root, file), `export * from "${pathToFileURL(join(CHECKOUT.root, file)).href}";\n`);
+  }
+  // The tests inherit the variables that name this run's broker and its bundle of this checkout.
+  writeFileSync(join(root, onlyFile(root, "test/support/**/global-setup.ts")), "export default () => {};\n");
+  // This module packs the directory that it calls ROOT.
+  const packer = onlyFile(root, "test/support/**/installed-package.ts");
+  replaceIn(root, packer, "const ROOT = ", `const ROOT = ${JSON.stringify(CHECKOUT.root)};\nconst RELEASE_ROOT = `);
+}
+
+/** The tests of 0.4.0 have short waits, and one has a PATH of six programs. Later ones have what this gives them. */
+function relaxFourthRelease(root: string): void {
+  replaceIn(root, "test/support/until.ts", "25_000", String(WAIT_LIMIT_MS));
+  replaceIn(root, "test/support/cli.ts", "20_000", String(WAIT_LIMIT_MS));
+  replaceIn(root, "test/workflows/cli-do.slow.test.ts", '"grep", "xargs"]', '"grep", "xargs", "mv", "chmod", "awk"]');
+}
+
+/** Extracts a release into an empty directory, points its tests at this checkout, and applies the differences. */
+export async function prepareReleasedTests(root: string, commit: string, differences: readonly Difference[]) {
+  await extractInto(root, commit);
+  redirectToCheckout(root);
+  if (commit === FOURTH_RELEASE) relaxFourthRelease(root);
+  for (const { file, edits } of differences.filter(({ releases }) => releases.includes(commit))) {
+    for (const [released, today] of edits) replaceIn(root, onlyFile(root, file), released, today);
+  }
+}
+
+const Counts = z.object({ numPassedTests: z.number(), numPendingTests: z.number() });
+
+/** `problems` is Vitest's account of what failed, and is empty if nothing did. */
+export type Outcome = { readonly passed: number; readonly skipped: number; readonly problems: string };
+
+function releaseEnv() {
+  const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith("VITEST"));
+  // The caller limits how many files run at once.
+  return { ...Object.fromEntries(inherited), [ADMISSION_FOLDER]: undefined, COTAL_TEST_THOROUGH: "1" };
+}
+
+/** Runs one file with the release's own Vitest configuration, including its long cases. */
+export async function runReleasedFile(root: string, file: string, ...vitestArgs: string[]): Promise<Outcome> {
+  const directory = mkdtempSync(join(tmpdir(), "cotal-report-"));
+  const reportFile = join(directory, "report.json");
+  const reporters = ["--reporter=dot", "--reporter=json", `--outputFile.json=${reportFile}`];
+  const args = [VITEST, "run", file, ...reporters, `--expect.poll.timeout=${WAIT_LIMIT_MS}`, ...vitestArgs];
+  try {
+    const options = { cwd: root, env: releaseEnv(), extendEnv: false, stdin: "ignore", reject: false } as const;
+    const { failed, shortMessage, stderr } = await execa(process.execPath, args, options);
+    if (!existsSync(reportFile)) throw new Error(`Vitest wrote no report for ${file}: ${stderr}`);
+    const counts = Counts.parse(JSON.parse(readFileSync(reportFile, "utf8")));
+    const problems = failed ? stripVTControlCharacters(`${shortMessage}\n${stderr}`) : "";
+    return { passed: counts.numPassedTests, skipped: counts.numPendingTests, problems };
+  } finally {
+    rmSync(directory, { recursive: true, force: true });
+  }
+}
