@@ -7,7 +7,7 @@ import { createRepository, git, writeFiles } from "../support/changes/repository
 import { matching, withDaemons } from "../support/programs/cli.ts";
 import {
   CHECKOUT,
-  FOURTH_RELEASE,
+  LAST_TWO_RELEASES,
   POLL,
   approvalFrom,
   cliAt,
@@ -24,9 +24,9 @@ const PLAN = { turns: ["if [ -f a.txt ]; then echo two; else echo one; fi > next
 const COMMAND = [process.execPath, join(CHECKOUT.root, "test/support/agents/coding-agent.mjs"), JSON.stringify(PLAN)];
 const PERSONA = { ".cotal/agents/planned.md": `---\n${JSON.stringify({ command: COMMAND })}\n---\n` };
 
-test.runIf(hasRelease)(
-  `a pull request that ${FOURTH_RELEASE} was following is corrected and merged after an upgrade`,
-  async () => {
+test.runIf(hasRelease).each(LAST_TWO_RELEASES)(
+  "a pull request that %s was following is corrected and merged after an upgrade",
+  async (commit) => {
     const home = scratchDirectory();
     const [project, server, github] = [join(home, "project"), join(home, "acme/shop.git"), await startGitHub(home)];
     createRepository(project, PERSONA);
@@ -38,7 +38,7 @@ test.runIf(hasRelease)(
       COTAL_MANAGER_FORGE_CA_FILE: join(home, "ca.pem"),
       COTAL_MANAGER_FORGE_POLL_MS: "300",
     };
-    const release = await installRelease(FOURTH_RELEASE);
+    const release = await installRelease(commit);
     const released = cliAt(release, home, project, settings);
     await released.up(DAEMONS);
     const agents = ["--coder", "planned", "--reviewer", "planned"];

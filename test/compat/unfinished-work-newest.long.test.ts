@@ -1,0 +1,10 @@
+/** This is a file of its own so that it fits a slice. */
+import { test } from "vitest";
+import { NEWEST_RELEASE, hasRelease } from "./release.ts";
+import { expectWorkContinues } from "./unfinished-work.ts";
+
+test.runIf(hasRelease).each([NEWEST_RELEASE])(
+  "the work in a state directory and a backup of %s continues, and its CLI still works",
+  (release) => expectWorkContinues(release),
+  900_000,
+);
