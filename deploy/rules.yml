@@ -372,7 +372,7 @@ groups:
           summary: "The manager {{ $labels.instance }} of {{ $labels.space }} is using {{ $value | humanizePercentage }} of a volume"
           runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalTasksWait
-        # A step is not counted while it tries the forge or a registry again.
+        # A short outage needs no operator. A step is not counted while it tries the forge again.
         expr: |
           sum by (space, reason) (cotal_manager_waiting_steps{reason!~"forge|registry"}) > 0
           or sum by (space, reason) (

@@ -17,7 +17,9 @@ async function openProject(commands: object, dependencies: object = { greeting: 
   const workspace = newWorkspace(commands, { "package.json": manifest(dependencies), ".npmrc": registry.npmrc });
   const waits = async () => (await workspace.operations.progress({ owner: "owner", ...RUN })).waits;
   const expectToWait = async <T>(step: Promise<T>): Promise<T> => {
-    await expect.poll(waits, POLL).toMatchObject([{ message: expect.stringMatching(/registry is unavailable.*503/) }]);
+    await expect
+      .poll(waits, POLL)
+      .toMatchObject([{ message: expect.stringMatching(/registry was unavailable.*E503$/) }]);
     registry.status = 200;
     return step;
   };

@@ -48,11 +48,13 @@ export function findRegistryOutage({ stdout, stderr }: Output): string | undefin
     const start = output.search(pattern);
     if (start === -1) continue;
     // An address could contain a token, or one of the words.
-    const report = output
-      .slice(start, start + REPORT_CHARACTERS)
-      .replaceAll(/https?:\/\/\S+/g, "URL")
-      .replaceAll(/\s+/g, " ");
-    if (TEMPORARY_CAUSES.some((cause) => cause.test(report))) return keepStart(report, QUOTED_CHARACTERS, "…");
+    const report = output.slice(start, start + REPORT_CHARACTERS).replaceAll(/https?:\/\/\S+/g, "URL");
+    const lines = report.split("\n").map((line) => line.trim());
+    // Later lines, such as the name of npm's log, differ at each attempt, and would be shown as a new problem.
+    for (let count = 1; count <= lines.length; count += 1) {
+      const text = lines.slice(0, count).join(" ");
+      if (TEMPORARY_CAUSES.some((cause) => cause.test(text))) return keepStart(text, QUOTED_CHARACTERS, "…");
+    }
   }
   return undefined;
 }

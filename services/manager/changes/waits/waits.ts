@@ -127,12 +127,14 @@ export class Waits {
       if (outage === undefined) break;
       const obstacle: Obstacle = {
         reason: "registry",
-        message: `a package registry is unavailable: ${outage}`,
+        message: `a package registry was unavailable at the last attempt: ${outage}`,
         next: "check the registry and the network; the work continues by itself if it answers within 30 minutes",
       };
-      const backOff = (): Promise<void> => pause(backoffDelay(OUTAGE_BACKOFF, retries), signal);
-      await this.#wait({ owner, runActor: runActor(run) }, obstacle, signal, backOff);
-      result = await attempt();
+      // A package manager can take minutes to fail, and `cotal doctor` must report the outage meanwhile.
+      await this.#wait({ owner, runActor: runActor(run) }, obstacle, signal, async () => {
+        await pause(backoffDelay(OUTAGE_BACKOFF, retries), signal);
+        if (!signal.aborted) result = await attempt();
+      });
     }
     return result;
   }
