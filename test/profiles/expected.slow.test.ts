@@ -78,7 +78,7 @@ const who = (credential: Credential, at: string): Who => ({
 });
 
 type Side = { readonly allow?: string[]; readonly deny?: string[] };
-type Grants = { readonly pub?: Side; readonly sub?: Side };
+type Grants = { readonly pub?: Side; readonly sub?: Side; readonly resp?: object };
 
 const written = (line: Line): string =>
   line.op === "sub" && line.queue !== undefined ? `${line.subject} ${line.queue}` : line.subject;
@@ -104,8 +104,9 @@ async function expectHeld(credential: Credential, expected: Expected): Promise<v
   expect(grants.pub?.allow?.toSorted() ?? []).toEqual(of(expected.must, "pub"));
   expect(grants.sub?.allow?.toSorted() ?? []).toEqual(of(expected.must, "sub"));
   expect(grants.sub?.deny?.toSorted() ?? []).toEqual([...expected.deny].toSorted());
-  // To the broker, an empty list allows everything.
-  expect(grants.pub?.deny ?? []).toEqual(of(expected.must, "pub").length === 0 ? [">"] : []);
+  // To the broker, an empty list allows everything, unless the credential may send replies.
+  const isSilent = of(expected.must, "pub").length === 0 && grants.resp === undefined;
+  expect(grants.pub?.deny ?? []).toEqual(isSilent ? [">"] : []);
   const prober = createProber(await space.connect(credential));
   expect(await prober.refused(expected.must.map(accepted))).toEqual([]);
   const refused = await prober.refused(expected.mustNot);
