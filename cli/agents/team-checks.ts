@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { readIfThere } from "../../shared/core/files.ts";
 import { launcherPaths } from "../../launcher/state/state-folder.ts";
 import { PERSONAL_CAPABILITIES } from "../../services/auth/managed/delegator.ts";
+import { isInheritable } from "../../shared/user-services/server/access.ts";
 import { type ActorPermissions, excessDelegation } from "../../services/auth/authority/envelope.ts";
 import { MAX_PERSONAS, MAX_TOTAL_KIB, parseDefinedPersona } from "../../shared/agents/files/defined-persona.ts";
 import { NOT_FOUND, fallbackProblem } from "../../shared/agents/programs/fallback.ts";
@@ -140,10 +141,14 @@ async function checkPermissions(context: TeamContext, starts: readonly TeamChang
   }
 }
 
-function excessOf(grant: ActorPermissions | undefined, wanted: ActorPermissions): string | undefined {
+function excessOf(
+  grant: (ActorPermissions & { readonly services?: readonly string[] | undefined }) | undefined,
+  wanted: ActorPermissions,
+): string | undefined {
   const personal = wanted.capabilities.find((capability) => PERSONAL_CAPABILITIES.includes(capability));
   if (personal !== undefined) return `the capability ${personal} is for people`;
-  const excess = grant && excessDelegation(grant, wanted);
+  const capabilities = wanted.capabilities.filter((capability) => !isInheritable(capability, grant?.services ?? []));
+  const excess = grant && excessDelegation(grant, { ...wanted, capabilities });
   return excess && `${excess}, which you may not`;
 }
 

@@ -69,6 +69,8 @@ export type SpaceContext = {
   readonly isStrict?: boolean;
   readonly authority: Authority | undefined;
   readonly registration: Registration | undefined;
+  /** Reads actors' grants, which `store` may not. Absent in an open space. */
+  readonly grants?: Pick<LedgerStore, "read">;
   /** Limits the rate of registrations per owner. */
   readonly registrations: Buckets;
   /** Returns a daemon's principal in this space. */
@@ -82,6 +84,12 @@ export type SpaceContext = {
   readonly now: () => number;
   readonly random: RandomBytes;
 };
+
+/** Throws `failed-precondition` in an open space. */
+export function grantsOf({ grants }: Pick<SpaceContext, "grants">): Pick<LedgerStore, "read"> {
+  if (grants !== undefined) return grants;
+  throw wrongMode("an open space does not record lifecycles", "skip the check");
+}
 
 /** Throws `failed-precondition` unless the space uses static credentials. */
 export function staticAuthority(context: SpaceContext): Authority {

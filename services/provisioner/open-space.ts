@@ -4,6 +4,7 @@
  *
  * Invariant: its own credentials and those minted by the trust program are recorded before it serves (§13.1).
  */
+import { brokerLedgerStore } from "../../shared/identity/server/broker-store.ts";
 import { combineWrites } from "../../shared/core/broker/connection/pooled-writes.ts";
 import { randomBytes } from "node:crypto";
 import type { Connection } from "../../shared/core/broker/connection/connect.ts";
@@ -112,12 +113,17 @@ export async function openSpace(scope: SpaceScope, options: ProvisionerOptions):
   const front = await connect("front", await credential("provisioner", identity.front, incarnation));
   // The operator's commands are served on a connection of their own, named `desk`.
   const operatorFront = await connect("desk", await credential("provisioner-desk", identity.front, incarnation));
+  const openGrantReader = async () => {
+    const { nc } = await connect("grants", await credential("ledger-reader", identity.store, {}));
+    return brokerLedgerStore(nc, createWriter({ nc }), space);
+  };
   const context: Omit<SpaceContext, "commits"> = {
     ...base,
     isStrict: options.isStrict,
     purger: () => withReserve(base, () => connectForTask("purger", "history-purger", {})),
     transferCreator: (instanceId) => connectForTask("transfer", "transfer-creator", { instanceId }),
     authority: access.authority && { ...access.authority, cleaner },
+    grants: access.authority?.ledger ?? (await openGrantReader()),
     registration: {
       ledger: access.registration(front),
       accountKey: keys.file.front,

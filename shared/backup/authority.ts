@@ -116,7 +116,7 @@ export async function writeActors(options: AuthorityOptions): Promise<number> {
   );
   const rows = async function* (): AsyncGenerator<() => Promise<unknown>> {
     for (const row of plan.actors) {
-      const { secretDigest: _, parent, ...fields } = row;
+      const { secretDigest: _, secretExpiresAt: _expiry, parent, ...fields } = row;
       const parentUid = parent === undefined ? undefined : uids.get(lifecycleOf(parent));
       const restored: ActorRow = {
         ...fields,

@@ -231,7 +231,7 @@ export const PROFILES = {
     rows: combine(authLedgerRows, sendHeartbeatRows, delegationRecordRows, obligationDrainRows),
   }),
   "ledger-reader": built<HolderScope>({
-    summary: "reads the ledger rows that decide a login, and those of workflow runs",
+    summary: "reads the ledger rows that decide a login, those of workflow runs, and for the provisioner, grants",
     accounts: [Store],
     trusted: true,
     lifeSeconds: CredentialLifetime.Host,

@@ -309,9 +309,9 @@ test("W131S.03 revoking the hosting actor disconnects its service", async () => 
 const cotal = (...args: string[]) => runCommand([...args, "--state", space.state, "--server", space.url]);
 
 /** Returns the login of a program that has only the secret. It never asks for an ID token. */
-async function issueSecret({ me }: Session, actor: string, name: string): Promise<SessionOptions> {
+async function issueSecret({ me }: Session, actor: string, name: string, ...flags: string[]): Promise<SessionOptions> {
   const file = join(space.state, name);
-  const { code, out, err } = await cotal("actor", "secret", `${me.principal.owner}.${actor}`, "--out", file);
+  const { code, out, err } = await cotal("actor", "secret", `${me.principal.owner}.${actor}`, "--out", file, ...flags);
   expect({ code, err }).toMatchObject({ code: 0 });
   expect(statSync(file).mode & 0o777).toBe(0o600);
   const { secret } = JSON.parse(readFileSync(file, "utf8")) as { secret: string };
@@ -356,6 +356,32 @@ test("W131S.32 a service with a secret needs no sign-in, and ends when the secre
   await expect(connect(second)).rejects.toThrow(/revoked|secret/);
   await expect(read()).rejects.toMatchObject({ code: "unavailable" });
   await expect.poll(listed).toContain(" not answering ");
+});
+
+test("W131S.32 a service stops when its secret expires, and a new secret needs no new approval", async () => {
+  const owner = await approver("finn");
+  onTestFinished(owner.close);
+  const endpoint = await assigned("expiring", owner);
+  const { owner: token } = owner.me.principal;
+  const listed = async () => (await cotal("actor", "list", "--owner", token)).out;
+  const lasting = await issueSecret(owner, "notes", "lasting.secret", "--expires-in", "90d");
+  const proposed = hostAs(lasting, endpoint, "v1");
+  await approvalsOf(owner).approve(await proposed.approval);
+  await (await proposed.started).drain();
+  await callAuth("actor-grant", { owner: token, actor: "notes", allowSubscribe: [], add: true });
+  expect(await listed()).toContain("active (secret expires ");
+
+  const brief = await issueSecret(owner, "notes", "brief.secret", "--expires-in", "12s");
+  const { closed } = await hostAs(brief, endpoint, "v2").started;
+  expect((await closed)?.message).toContain("expired at");
+  expect(await failure(connect(brief))).toMatchObject({ code: "unauthenticated" });
+  expect(await listed()).toContain("active (secret expired ");
+
+  await hostAs(await issueSecret(owner, "notes", "endless.secret"), endpoint, "v3").started;
+  expect(await listed()).not.toContain("secret");
+  expect(await codeOf(callAuth("actor-grant", { owner: token, actor: "notes", secretLifetimeMs: 5000 }))).toBe(
+    "bad-request",
+  );
 });
 
 test("W131S.32 revoking a person disconnects the service that has a secret of theirs", async () => {

@@ -22,6 +22,7 @@ import {
   ActorAnswer,
   ActorListAnswer,
   ActorRevokeAnswer,
+  MAX_SECRET_LIFETIME_MS,
   NOT_ACTIVE_DETAIL,
   type NarrowingProgress,
   RetireLifecycleAnswer,
@@ -33,6 +34,7 @@ import { newAgentSecret } from "../../../shared/daemon/managed-identities.ts";
 import { writePrivateInSharedFolder } from "../../../shared/identity/keys/folder.ts";
 import { patternArgument } from "../../messaging/channel-names.ts";
 import { Exit, UsageError, argument, parseCommaList, collectList } from "../../core/exit.ts";
+import { lifetimeOption } from "../../core/json-argument.ts";
 import { adminCredentials } from "../identity.ts";
 import { withClient } from "../../core/connection/operator.ts";
 import type { Item, Output } from "../../core/output/output.ts";
@@ -55,7 +57,7 @@ type PermissionOptions = {
   readonly capability?: string[];
 };
 type GrantOptions = PermissionOptions & { readonly name?: string; readonly add?: boolean };
-type SecretOptions = PermissionOptions & { readonly out: string };
+type SecretOptions = PermissionOptions & { readonly out: string; readonly expiresIn?: number };
 type ListOptions = { readonly owner?: string };
 type RetireOptions = { readonly uid?: string };
 
@@ -92,8 +94,14 @@ export function registerActor(program: Command): void {
         "Let an actor run while its owner is signed out, with a new secret that replaces any earlier one. " +
           "Omitted permissions are removed.",
       )
-      .addHelpText("after", examples("actor secret notes --out notes.secret")),
-  ).requiredOption("--out <file>", "new file to write, for withSecret of cotal/signed-in");
+      .addHelpText("after", examples("actor secret notes --out notes.secret --expires-in 90d")),
+  )
+    .requiredOption("--out <file>", "new file to write, for withSecret of cotal/signed-in")
+    .option(
+      "--expires-in <duration>",
+      "how long the secret works, such as 12h or 90d (default: until revoked)",
+      lifetimeOption("--expires-in"),
+    );
   handle<SecretOptions>(secret, issueSecret);
   const narrow = addPermissionOptions(
     actor
@@ -156,6 +164,11 @@ async function issueSecret(invocation: Invocation<SecretOptions>, who = ""): Pro
   const { options, out, target: getTarget } = invocation;
   const { role, ...permissions } = parsePermissions(out, options);
   argument(() => grantedCapabilities(permissions.capabilities ?? []));
+  if ((options.expiresIn ?? 0) > MAX_SECRET_LIFETIME_MS) {
+    throw new UsageError("--expires-in is longer than ten years", {
+      next: "omit it for a secret that does not expire",
+    });
+  }
   const file = resolve(options.out);
   if (existsSync(file)) throw new UsageError(`${file} already exists`, { next: "remove it, or choose another file" });
   await withActor(invocation, who, async (actorId, callAuth) => {
@@ -164,7 +177,14 @@ async function issueSecret(invocation: Invocation<SecretOptions>, who = ""): Pro
     const content: SecretFile = { space: getTarget().space, ...actorId, secret };
     writePrivateInSharedFolder(file, JSON.stringify(content));
     const parent = principal(actorId.owner, OWN_ACTOR);
-    const grant = { ...actorId, ...permissions, role: role ?? undefined, parent, secretDigest };
+    const grant = {
+      ...actorId,
+      ...permissions,
+      role: role ?? undefined,
+      parent,
+      secretDigest,
+      secretLifetimeMs: options.expiresIn,
+    };
     const { actor, narrowing } = await callAuth("actor-grant", grant, ActorAnswer).catch((thrown: unknown) => {
       rmSync(file);
       throw thrown;
@@ -178,7 +198,12 @@ async function issueSecret(invocation: Invocation<SecretOptions>, who = ""): Pro
     });
     printActor(out, "granted", actor, who);
     if (narrowing?.copies === "pending") warnPendingCopies(out);
-    out.item({ kind: "secret", file }, `Wrote ${file}. To end it, run: cotal actor revoke ${oneLine(who)}`);
+    const { secretExpiresAt: expiresAt } = actor;
+    const expiry = expiresAt === undefined ? "" : ` It expires at ${new Date(expiresAt).toISOString()}.`;
+    out.item(
+      { kind: "secret", file, expiresAt },
+      `Wrote ${file}.${expiry} To end it, run: cotal actor revoke ${oneLine(who)}`,
+    );
   });
 }
 
@@ -391,7 +416,20 @@ function toJson(kind: string, grant: PublicActor): Item {
   const { owner, actor, name, state, lifecycleUid, allowSubscribe, allowPublish, role, capabilities, parent } = grant;
   const item = { kind, principal: `${owner}.${actor}`, name, state, uid: lifecycleUid, actorKind: grant.kind };
   const permissions = { allowSubscribe, allowPublish, capabilities, ...(role === undefined ? {} : { role }) };
-  return { ...item, ...permissions, ...(parent === undefined ? {} : { parent: dotForm(parent) }) };
+  const { inheritedCapabilities, secretExpiresAt } = grant;
+  return {
+    ...item,
+    ...permissions,
+    inheritedCapabilities,
+    secretExpiresAt,
+    ...(parent === undefined ? {} : { parent: dotForm(parent) }),
+  };
+}
+
+function stateText({ state, secretExpiresAt }: PublicActor): string {
+  if (state !== "active" || secretExpiresAt === undefined) return state;
+  const verb = secretExpiresAt <= Date.now() ? "expired" : "expires";
+  return `${state} (secret ${verb} ${new Date(secretExpiresAt).toISOString()})`;
 }
 
 function actorTable(actors: readonly PublicActor[], label: PeerLabels["label"]): string[] {
@@ -400,11 +438,11 @@ function actorTable(actors: readonly PublicActor[], label: PeerLabels["label"]):
     ["actor", "state", "reads", "posts to", "role", "capabilities"],
     actors.map((grant) => [
       label({ id: dotForm(grant), name: grant.name }),
-      grant.state,
+      stateText(grant),
       cell(grant.allowSubscribe),
       cell(grant.allowPublish),
       grant.role ?? "-",
-      cell(grant.capabilities),
+      cell([...grant.capabilities, ...(grant.inheritedCapabilities ?? []).map((name) => `${name} (inherited)`)]),
     ]),
   );
 }

@@ -22,7 +22,11 @@ import {
   principal,
   checkName,
 } from "../../../shared/core/contract/principals.ts";
-import { CapabilityName, grantedCapabilities } from "../../../shared/endpoints/contract/wire/capabilities.ts";
+import {
+  CapabilityName,
+  grantedCapabilities,
+  sortedCapabilities,
+} from "../../../shared/endpoints/contract/wire/capabilities.ts";
 import { ActorRow, actorKey } from "../../../shared/identity/rows/actors.ts";
 import { narrowAcl } from "./acl.ts";
 import { activationRequestFor } from "./activation.ts";
@@ -167,7 +171,6 @@ export async function grantOnce(
       "choose another name, or revoke it first",
     );
   }
-  const { secretDigest = existing?.secretDigest } = grant;
   const row = withDeveloperCapabilities(deps.developer, {
     v: 1,
     ...who,
@@ -177,7 +180,8 @@ export async function grantOnce(
     name: checkName(grant.name === who.actor ? await defaultName(deps.ledger, who) : grant.name),
     ...normalisePermissions({ ...grant, capabilities: grantedCapabilities(grant.capabilities) }),
     ...(await parentOf(deps, grant, who)),
-    ...(secretDigest === undefined ? {} : { secretDigest }),
+    ...inheritedField(grant.inheritedCapabilities),
+    ...secretOf(deps, grant, existing),
     at: deps.now(),
   });
   const violation = await delegationViolation(deps.ledger, row);
@@ -197,6 +201,25 @@ export async function grantOnce(
   if (existing === undefined) return { actor: row, narrowed: undefined };
   const narrowed = await applyToAcl(deps, row);
   return { actor: row, narrowed: excessPermission(row, existing) === undefined ? undefined : narrowed };
+}
+
+/** Omits an empty list, so that earlier versions can read the row. */
+const inheritedField = (list: readonly string[] = []): Pick<ActorRow, "inheritedCapabilities"> =>
+  list.length === 0 ? {} : { inheritedCapabilities: sortedCapabilities(list) };
+
+/** A grant without a new secret keeps the existing one, and its expiry. */
+function secretOf(
+  { now }: AuthorityDeps,
+  { secretDigest, secretLifetimeMs }: Grant,
+  existing: ActorRow | undefined,
+): Pick<ActorRow, "secretDigest" | "secretExpiresAt"> {
+  if (secretDigest !== undefined) {
+    return { secretDigest, ...(secretLifetimeMs !== undefined && { secretExpiresAt: now() + secretLifetimeMs }) };
+  }
+  if (secretLifetimeMs !== undefined) throw badRequest("only a new secret can have a lifetime", "set secretDigest");
+  if (existing?.secretDigest === undefined) return {};
+  const { secretExpiresAt } = existing;
+  return { secretDigest: existing.secretDigest, ...(secretExpiresAt !== undefined && { secretExpiresAt }) };
 }
 
 /** Narrows the ACL row to `row`. `instances` lists the other principals to disconnect along with the actor. */
@@ -238,10 +261,12 @@ async function narrowOnce(
 ): Promise<GrantResult & { readonly narrowed: NarrowedAcl }> {
   const found = await requireActive(deps, who);
   const { role = found.value.role, ...overrides } = lists;
+  const { role: _, inheritedCapabilities = [], ...rest } = found.value;
+  const inherited = inheritedCapabilities.filter((name) => overrides.capabilities?.includes(name) ?? true);
   const next: ActorPermissions = {
     allowSubscribe: overrides.allowSubscribe ?? found.value.allowSubscribe,
     allowPublish: overrides.allowPublish ?? found.value.allowPublish,
-    capabilities: overrides.capabilities ?? found.value.capabilities,
+    capabilities: overrides.capabilities?.filter((name) => !inherited.includes(name)) ?? found.value.capabilities,
     // An empty string removes the role.
     ...(role === undefined || role === "" ? {} : { role }),
   };
@@ -253,8 +278,7 @@ async function narrowOnce(
       "to add permissions, use cotal actor grant",
     );
   }
-  const { role: _, ...rest } = found.value;
-  const row: ActorRow = { ...rest, ...normalisePermissions(next), at: deps.now() };
+  const row: ActorRow = { ...rest, ...normalisePermissions(next), ...inheritedField(inherited), at: deps.now() };
   await deps.assertPermissionsFitJwt(row);
   await writeRow(deps, who, found, row);
   return { actor: row, narrowed: await applyToAcl(deps, row) };

@@ -113,7 +113,10 @@ export type Grant = Principal &
     readonly add?: boolean | undefined;
     /** The delegating actor. It must be active and hold every permission in this grant. */
     readonly parent?: Principal | undefined;
+    readonly inheritedCapabilities?: readonly string[] | undefined;
     readonly secretDigest?: string | undefined;
+    /** How long the secret in `secretDigest` works. */
+    readonly secretLifetimeMs?: number | undefined;
   };
 
 export type ListedActors = {

@@ -39,8 +39,7 @@ import type {
 } from "./authority-type.ts";
 import { readChatGrant } from "./chat/check-chat.ts";
 import { type ViewDeps, viewRefusal } from "./views.ts";
-import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
-import { CallerPolicyRow } from "../../../shared/user-services/rows.ts";
+import { directCommands, inheritedCommands } from "../../../shared/user-services/server/access.ts";
 import { upToEntries } from "../../../shared/core/cache-limit.ts";
 
 type CheckDeps = ViewDeps;
@@ -121,12 +120,12 @@ async function decide(
   // These claims become parts of keys. One that contains a dot could address another actor's row.
   if (!valid) return reject(ErrorCode.Unauthenticated, "the bearer's identity claims are malformed");
   const who = { owner, actor };
-  const [row, root, head, gate, policy] = await Promise.all([
+  const [row, root, head, gate, direct] = await Promise.all([
     CHAT_ACTOR.test(actor) ? readChatGrant(deps, act) : readActor(ledger, who),
     readRow(ledger, "auth", ledgerKey.cred(uid, credentialId), CredentialRow),
     readRow(ledger, "records", ledgerKey.head(who), HeadRow),
     readRow(ledger, "auth", ledgerKey.gate(uid), GateRow),
-    ledger.read("records", recordKey("servicepolicy", { uid })),
+    directCommands(ledger, uid),
     assertOrdinaryUid(uid),
   ]);
   const rejection =
@@ -143,18 +142,10 @@ async function decide(
   const viewRejection = await viewRefusal(deps, act, row.value);
   if (viewRejection !== undefined) return viewRejection;
   const allowed = await allowedCommands(deps, act, row.value);
-  const serviceCommands = commandsOfPolicy(policy);
+  const ofServices = [...direct, ...(await inheritedCommands(ledger, row.value))];
+  const serviceCommands = ofServices.length === 0 ? undefined : ofServices;
   const snapshot = { act, actorRevision: row.revision, rows };
   return { ok: true, actor: row.value, allowed, serviceCommands, rootExpires: root.value.exp, snapshot };
-}
-
-/**
- * A caller policy lists the commands of user-owned services that their owners let this actor call. A damaged one allows
- * nothing, and does not prevent the login.
- */
-function commandsOfPolicy(policy: RawRow): AllowedCommands["commands"] | undefined {
-  if (policy.kind !== "value") return undefined;
-  return CallerPolicyRow.safeParse(policy.value).data?.grants.map((grant) => ({ ...grant, scatter: false }));
 }
 
 const NO_COMMANDS: AllowedCommands = { commands: [], serves: false };

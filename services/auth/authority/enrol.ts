@@ -91,7 +91,7 @@ async function enrolOnce(
   const { ledger } = deps;
   const found = (await readActor(ledger, who)) ?? (await createRow());
   await assertGranted(deps, found.value, who, signIn.by);
-  if (signIn.by === "agent") assertSecret(found.value, signIn.secret);
+  if (signIn.by === "agent") assertSecret(found.value, signIn.secret, deps.now());
   const row = signIn.by === "person" ? await namePerson(ledger, found, signIn.profile) : found;
   const { lifecycleUid: uid } = row.value;
   const credentialId = rootOf(uid, await ensureActive(deps, row, who));
@@ -193,23 +193,34 @@ const noGrant = (who: Principal): CotalError =>
 
 /** Verifies the secret of an agent launched by a manager (§10). All failures look alike, to hide which actors exist. */
 export async function verifyAgentSecret(
-  { ledger }: Pick<AuthorityDeps, "ledger">,
+  { ledger, now }: Pick<AuthorityDeps, "ledger" | "now">,
   who: Principal,
   secret: string,
 ): Promise<void> {
   const row = (await readActor(ledger, principal(who.owner, who.actor)))?.value;
   if (row === undefined) throw invalidAgentSecret();
-  assertSecret(row, secret);
+  assertSecret(row, secret, now());
 }
 
 /** The operator can give a secret to an unattended actor, such as a trigger's. A person always needs the provider. */
 export const mayHaveSecret = ({ kind, actor }: Pick<ActorRow, "kind" | "actor">): boolean =>
   kind === "managed" || actor !== PERSON_ACTOR;
 
-function assertSecret(row: ActorRow, secret: string): void {
+/** In Unix seconds, like the expiry of a bearer. */
+export const secretExpiry = ({ secretExpiresAt = Infinity }: ActorRow): number => Math.ceil(secretExpiresAt / 1000);
+
+/** Only a caller that has the right secret learns that it has expired. */
+function assertSecret(row: ActorRow, secret: string, now: number): void {
   const given = createHash("sha256").update(secret).digest();
   const expected = Buffer.from(mayHaveSecret(row) ? (row.secretDigest ?? "") : "", "hex");
   if (expected.length !== given.length || !timingSafeEqual(expected, given)) throw invalidAgentSecret();
+  const expires = secretExpiry(row);
+  if (now < expires * 1000) return;
+  throw notExecuted(
+    ErrorCode.Unauthenticated,
+    `the secret of ${dotForm(row)} expired at ${new Date(expires * 1000).toISOString()}`,
+    "ask the operator for a new one: cotal actor secret",
+  );
 }
 
 const invalidAgentSecret = (): CotalError =>

@@ -11,6 +11,7 @@
  * 4. A bearer never outlives its root credential, `MAX_BEARER_SECONDS`, or what its view depends on: the attach session
  *    of a `session-caller`, or the ID token of a `dm-reader`.
  */
+import { secretExpiry } from "../authority/enrol.ts";
 import { CotalError, ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { type Principal, type RandomBytes, dotForm, principal } from "../../../shared/core/contract/principals.ts";
 import type { ExchangeAnswer } from "../../../shared/identity/contract/exchange.ts";
@@ -266,6 +267,7 @@ async function issueBearer(
   const exp = Math.min(
     iat + MAX_BEARER_SECONDS,
     rootExpires,
+    signIn.by === "agent" ? secretExpiry(actor) : Infinity,
     dmReader?.expires ?? Infinity,
     claim.view === View.SessionCaller ? claim.session.exp : Infinity,
   );
@@ -285,6 +287,7 @@ async function issueBearer(
     throw new CotalError(checked.code, checked.reason, { next: "ask the operator of the space: cotal actor list" });
   }
   const { allowSubscribe, allowPublish, capabilities, role } = actor;
+  const services = checked.serviceCommands && [...new Set(checked.serviceCommands.map(({ endpoint }) => endpoint))];
   const body: ExchangeAnswer = {
     bearer: signed,
     expiresAt: exp,
@@ -292,7 +295,7 @@ async function issueBearer(
     lifecycleUid: uid,
     sentinel,
     ...(servers === undefined ? {} : { servers: [...servers] }),
-    ...(claim.view === undefined ? { grant: { allowSubscribe, allowPublish, capabilities, role } } : {}),
+    ...(claim.view === undefined ? { grant: { allowSubscribe, allowPublish, capabilities, role, services } } : {}),
   };
   return { status: 200, body };
 }

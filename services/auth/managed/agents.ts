@@ -14,10 +14,16 @@ import type { Row } from "../../../shared/identity/server/store.ts";
 import type { AgentEnrolArgs, AgentRef, EnrolledAgent } from "../../../shared/identity/contract/managed-identities.ts";
 import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { type Principal, dotForm, principal } from "../../../shared/core/contract/principals.ts";
-import { CapabilityName, grantedCapabilities } from "../../../shared/endpoints/contract/wire/capabilities.ts";
+import {
+  CapabilityName,
+  containsCapability,
+  endpointCapabilities,
+  grantedCapabilities,
+} from "../../../shared/endpoints/contract/wire/capabilities.ts";
 import { ActorRow, actorKey } from "../../../shared/identity/rows/actors.ts";
 import { CHAT_PARENT } from "../../../shared/identity/rows/chat-sessions.ts";
 import { isRunActor, runActor } from "../../../shared/identity/rows/runs.ts";
+import { commandsOfActor, isInheritable } from "../../../shared/user-services/server/access.ts";
 import { readActor } from "../authority/actor-reads.ts";
 import { grantOnce, revokeIfCurrent } from "../authority/actors.ts";
 import { type AuthorityDeps, retryLedgerConflicts } from "../authority/dependencies.ts";
@@ -69,7 +75,7 @@ export async function enrolAgent(
   if (args.actor === CHAT_PARENT) {
     throw notExecuted(ErrorCode.Conflict, `the name ${args.actor} is reserved for people`, "choose another name");
   }
-  const lists = delegatedLists(spawner, args);
+  const lists = delegatedLists(spawner, await servicesOf(deps, spawner.parent, args), args);
   const { parent } = spawner;
   const agent = { owner: parent.owner, actor: args.actor, secretDigest: args.secretDigest };
   const found = await readActor(deps.ledger, agent);
@@ -135,19 +141,33 @@ async function resolveSpawner({ ledger }: AuthorityDeps, spawner: AgentEnrolArgs
   return { parent: starter, limit: lists };
 }
 
+/** The user-owned services that the parent may call. They are looked up only if the agent asks for an endpoint. */
+async function servicesOf({ ledger }: AuthorityDeps, parent: ActorRow, args: AgentEnrolArgs): Promise<string[]> {
+  if (endpointCapabilities(args.capabilities).length === 0) return [];
+  const commands = await commandsOfActor(ledger, parent);
+  return commands.map(({ endpoint }) => endpoint);
+}
+
 /** Returns the new agent's permissions. Throws if the spawner may not delegate them. */
-function delegatedLists({ parent, limit }: Spawner, args: AgentEnrolArgs): ActorPermissions {
+function delegatedLists(
+  { parent, limit }: Spawner,
+  services: readonly string[],
+  args: AgentEnrolArgs,
+): ActorPermissions & { readonly inheritedCapabilities: readonly string[] } {
   const { actor, allowSubscribe, allowPublish, role } = args;
   const personal = args.capabilities.find((capability) => PERSONAL_CAPABILITIES.includes(capability));
   if (personal !== undefined) {
     throw denied(`an agent cannot have the capability ${personal}, which is for people`, "remove it from the persona");
   }
   // Pass on `assign-roles`, so that an agent that may spawn can use the same personas as its spawner.
-  const inherited = args.capabilities.includes(Spawn) && limit.capabilities.includes(AssignRoles) ? [AssignRoles] : [];
-  const capabilities = grantedCapabilities([...args.capabilities, ...inherited]);
+  const implied = args.capabilities.includes(Spawn) && limit.capabilities.includes(AssignRoles) ? [AssignRoles] : [];
+  const wanted = grantedCapabilities([...args.capabilities, ...implied]);
+  const isHeld = (name: string): boolean => limit.capabilities.some((held) => containsCapability(held, name));
+  const inheritedCapabilities = wanted.filter((name) => !isHeld(name) && isInheritable(name, services));
+  const capabilities = wanted.filter((name) => !inheritedCapabilities.includes(name));
   const lists = { allowSubscribe, allowPublish, role, capabilities };
   const excess = excessDelegation(limit, lists);
-  if (excess === undefined) return lists;
+  if (excess === undefined) return { ...lists, inheritedCapabilities };
   throw denied(
     `cannot spawn ${actor}: ${excess}, which its spawner ${dotForm(parent)} may not`,
     `remove that from the persona, or ask the operator for it; giving a role needs the capability ${AssignRoles}`,

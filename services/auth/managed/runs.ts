@@ -3,6 +3,7 @@
  *
  * Invariants
  * 1. A run may do only what both its ceiling and its starter's current grant allow.
+ *    It may also call the user-owned services that its starter may call now.
  * 2. Admission only reserves a UID. The first login activates the lifecycle, which has no inbox.
  * 3. A login checks the run again after recording its credential, so no credential is returned after a retirement.
  */
@@ -30,6 +31,9 @@ import { AclRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import { type RunCeiling, RunGrantRow, runActor, runGrantKey } from "../../../shared/identity/rows/runs.ts";
 import { signerFor } from "../../../shared/daemon/keys.ts";
 import { mintUser } from "../../../shared/profiles/jwt.ts";
+import { isCode } from "../../../shared/core/broker/errors.ts";
+import { ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { commandsOfActor } from "../../../shared/user-services/server/access.ts";
 import type { AuthKeys } from "../keys.ts";
 import { activationRequestFor } from "../authority/activation.ts";
 import type { AuthorityDeps } from "../authority/dependencies.ts";
@@ -112,7 +116,8 @@ export async function requireRun(ledger: LedgerStore, actor: string) {
 export async function logInRun(deps: RunDeps, args: RunLoginArgs): Promise<RunLoginAnswer> {
   const { ledger, space, keys } = deps;
   const { runId, takeoverId, userKey, inboxNonce } = args;
-  const { run, starter, lists } = await requireRun(ledger, runActor(runId));
+  const admitted = await requireRun(ledger, runActor(runId));
+  const { run } = admitted;
   const holder = { principal: principal(run.owner, run.actor), uid: run.uid };
   // Recording the credential ends with a compare-and-set on the gate, which fails if these rows have changed.
   const lifecycle = operationStore(ledger);
@@ -128,33 +133,45 @@ export async function logInRun(deps: RunDeps, args: RunLoginArgs): Promise<RunLo
   const lifeSeconds = limitLifetime(CredentialLifetime.OneShot);
   const expires = Math.floor(deps.now() / 1000) + lifeSeconds;
   const scope = { space, holder, inboxNonce };
-  const { jwt } = await mintUser<"agent" | "run-journal">({
-    // A `takeoverId` requests a credential for the run's journal. Without one, the run acts in the front account.
-    ...(takeoverId === undefined
-      ? await prepareFrontLogin({ ...deps, ledger: lifecycle }, scope, lists, starter.kind === "managed")
-      : { ...signerFor(keys, "store"), profile: "run-journal", scope: { ...scope, runId }, limits: UNLIMITED }),
-    userKey,
-    expires,
-  });
+  // A `takeoverId` requests a credential for the run's journal. Without one, the run acts in the front account.
+  const { jwt } =
+    takeoverId === undefined
+      ? await mintForFront({ ...deps, ledger: lifecycle }, scope, admitted, { userKey, expires })
+      : await mintUser({
+          ...signerFor(keys, "store"),
+          profile: "run-journal",
+          scope: { ...scope, runId },
+          limits: UNLIMITED,
+          userKey,
+          expires,
+        });
   await recordRootCredential(lifecycle, { ...holder, credentialId: userKey, expires });
   if ((await readRun(ledger, run.actor))?.value.state !== "active") throw runEnded();
   return { ...holder.principal, uid: run.uid, jwt, lifeSeconds };
 }
 
 /** The role is left out: it limits what the run's agents may hold, and the run itself takes no requests. */
-async function prepareFrontLogin(
+async function mintForFront(
   deps: RunDeps,
   holderScope: HolderScope,
-  granted: RunCeiling,
-  startedByAgent: boolean,
-) {
+  { starter, lists: granted }: Awaited<ReturnType<typeof requireRun>>,
+  key: { readonly userKey: string; readonly expires: number },
+): Promise<{ readonly jwt: string }> {
   const { role: _, ...lists } = granted;
-  const [{ commands }] = await Promise.all([
+  const [{ commands }, ofServices] = await Promise.all([
     resolveCapabilities(deps.ledger, lists.capabilities),
-    syncAcl(deps, holderScope, lists, startedByAgent),
+    commandsOfActor(deps.ledger, starter),
+    syncAcl(deps, holderScope, lists, starter.kind === "managed"),
   ]);
-  const scope = { ...holderScope, ...lists, commands, serves: false };
-  return { ...signerFor(deps.keys, "front"), profile: "agent", scope, limits: deps.limits() } as const;
+  const mint = (allowed: typeof commands) => {
+    const scope = { ...holderScope, ...lists, commands: allowed, serves: false };
+    return mintUser({ ...signerFor(deps.keys, "front"), profile: "agent", scope, limits: deps.limits(), ...key });
+  };
+  return mint([...commands, ...ofServices]).catch((error: unknown) => {
+    // The JWT is too large. The owner of a service must not be able to prevent a login.
+    if (isCode(error, ErrorCode.ResourceExhausted)) return mint(commands);
+    throw error;
+  });
 }
 
 /** Other daemons check mediated reads and capabilities against this row. */

@@ -10,6 +10,9 @@ import { recordFilter, recordKey } from "../../../shared/endpoints/rows/record-k
 import { HeadRow } from "../../../shared/identity/rows/ledger.ts";
 import { type ServiceArgs, type ServiceCaller, isApproved } from "../../../shared/user-services/contract.ts";
 import { CallerPolicyRow, type Proposal } from "../../../shared/user-services/rows.ts";
+import { commandsOfCaller } from "../../../shared/user-services/server/access.ts";
+import type { LifecycleRef } from "../../../shared/identity/rows/runs.ts";
+import { grantsOf } from "../context.ts";
 import { type ServiceContext, recordsOf, scanRows, withStatuses } from "./store.ts";
 
 type Grants = CallerPolicyRow["grants"];
@@ -21,12 +24,16 @@ const MAX_FROM_ONE_OWNER = 24;
 /** The limits count subjects: a targeted command needs one for each of its modes, and any other command needs one. */
 const subjectCount = (grants: Grants): number => grants.reduce((sum, { modes }) => sum + (modes?.length ?? 1), 0);
 
-const commandsIn = (grants: Grants, endpoint: string): string[] =>
+const commandsIn = (grants: readonly Pick<Grants[number], "endpoint" | "command">[], endpoint: string): string[] =>
   grants.filter((grant) => grant.endpoint === endpoint).map(({ command }) => command);
 
-export async function allowedCommands(context: ServiceContext, endpoint: string, uid: string): Promise<string[]> {
-  const row = await recordsOf(context).read(recordKey("servicepolicy", { uid }), CallerPolicyRow);
-  return commandsIn(row?.value.grants ?? [], endpoint);
+/** Includes the commands that the caller inherits. */
+export async function allowedCommands(
+  context: ServiceContext,
+  endpoint: string,
+  caller: LifecycleRef,
+): Promise<string[]> {
+  return [...new Set(commandsIn(await commandsOfCaller(grantsOf(context), caller), endpoint))];
 }
 
 async function activeUid(context: ServiceContext, actor: Principal): Promise<string | undefined> {

@@ -116,7 +116,7 @@ async function view(context: ServiceContext, host: Caller, args: ServiceArgs<"vi
   const [{ endpoint }, { caller }] = [proposal, args];
   const [granted, commands] = await Promise.all([
     callerView(context, host, { endpoint, caller }),
-    allowedCommands(context, endpoint, caller.uid),
+    allowedCommands(context, endpoint, caller),
   ]);
   return { view: { ...granted, commands } };
 }

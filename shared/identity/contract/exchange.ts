@@ -71,6 +71,8 @@ export const ExchangeAnswer = z.looseObject({
       allowPublish: z.array(z.string()),
       capabilities: z.array(z.string()),
       role: z.string().optional(),
+      /** The user-owned services whose owners let it call them. Absent if there are none. */
+      services: z.array(z.string()).optional(),
     })
     .optional(),
 });

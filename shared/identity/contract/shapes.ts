@@ -1,5 +1,6 @@
 /** Request and response schemas of the `auth` endpoint (§9, §10). */
 import { z } from "zod";
+import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
 import {
   DERIVED_OWNER_TOKEN,
   HOLDER_HASH,
@@ -19,6 +20,9 @@ import { added } from "../../endpoints/contract/schema/added.ts";
 const token = z.string().regex(PRINCIPAL_TOKEN);
 const { allowSubscribe, allowPublish, role } = actorPermissionFields;
 
+/** Ten years. */
+export const MAX_SECRET_LIFETIME_MS = 3650 * 86_400_000;
+
 /** Creates an actor, or replaces the permissions of an active one. */
 export const ActorGrantArgs = z.strictObject({
   /** An owner token, or the identity that the service derives the token from. */
@@ -36,6 +40,8 @@ export const ActorGrantArgs = z.strictObject({
   secretDigest: ActorRow.shape.secretDigest,
   /** Adds to an active grant instead of replacing it. */
   add: added(2, z.boolean()),
+  /** How long the new secret works. Without it, the secret does not expire. */
+  secretLifetimeMs: added(3, z.int().min(1000).max(MAX_SECRET_LIFETIME_MS)),
 });
 export type ActorGrantArgs = z.infer<typeof ActorGrantArgs>;
 
@@ -55,7 +61,11 @@ export type ActorNarrowArgs = z.infer<typeof ActorNarrowArgs>;
 export const NOT_ACTIVE_DETAIL = "ai.cotal.lifecycle.not-active";
 
 /** An actor row without its secret digest. */
-export const PublicActor = z.looseObject(ActorRow.omit({ secretDigest: true }).shape);
+export const PublicActor = z.looseObject({
+  ...ActorRow.omit({ secretDigest: true }).shape,
+  inheritedCapabilities: unlisted(ActorRow.shape.inheritedCapabilities.unwrap()),
+  secretExpiresAt: unlisted(ActorRow.shape.secretExpiresAt.unwrap()),
+});
 export type PublicActor = z.infer<typeof PublicActor>;
 
 /** Cleanup of copies that the actor may no longer read: `pending` until the delivery service deletes them (`swept`). */

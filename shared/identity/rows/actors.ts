@@ -59,11 +59,18 @@ export const ActorRow = z.strictObject({
   ...actorPermissionFields,
   /** The delegating actor and lifecycle, whose permissions this actor cannot exceed. */
   parent: parent.optional(),
+  /**
+   * Capabilities of a managed agent that its parent does not hold. They cover only the commands that owners of services
+   * allow the parent. They are kept apart from `capabilities`, which allow their commands unconditionally.
+   */
+  inheritedCapabilities: StoredCapabilities.optional(),
   /** SHA-256 of the secret of a managed agent or an unattended actor, lowercase hex. */
   secretDigest: z
     .string()
     .regex(/^[0-9a-f]{64}$/)
     .optional(),
+  /** When the secret expires, in epoch milliseconds. Without it, the secret works until it is replaced or revoked. */
+  secretExpiresAt: count.optional(),
   /** Epoch milliseconds of the last change. */
   at: count,
 });

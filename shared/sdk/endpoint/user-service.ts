@@ -9,6 +9,7 @@ import { RegisterAnswer } from "../../spaces/contract/provisioner-shapes.ts";
 import { type CotalError, ErrorCode, badRequest, notExecuted } from "../../core/contract/errors.ts";
 import type { Contract } from "../../endpoints/contract/schema/contract.ts";
 import { ServiceStatus, ServiceView, isApproved } from "../../user-services/contract.ts";
+import { isRunActor } from "../../identity/rows/runs.ts";
 import type { Guard } from "../../endpoints/server/handlers.ts";
 import { type ViewOf, trustedView } from "./trusted-view.ts";
 
@@ -116,7 +117,10 @@ function callerChecks(
       throw notExecuted(ErrorCode.Unavailable, `${endpoint} cannot check your permissions`, "try again shortly");
     }
     if (!current.admits(command, undefined)) {
-      const next = `ask its owner to run cotal service allow ${endpoint} ${context.from}`;
+      const who = isRunActor(context.caller.principal.actor)
+        ? "ACTOR, for the actor that started this run"
+        : context.from;
+      const next = `ask its owner to run cotal service allow ${endpoint} ${who}`;
       throw notExecuted(ErrorCode.PermissionDenied, `you may not call ${endpoint} ${command}`, next);
     }
     await hosted.guard?.(command, args, context);
