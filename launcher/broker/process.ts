@@ -37,7 +37,9 @@ export function launchBroker(options: BrokerProcessOptions): Promise<Child> {
       new CotalError(
         ErrorCode.FailedPrecondition,
         `the broker exited with ${describeChildExit(end)}: ${lastLines(log, 1).join(" ")}`,
-        { next: `read ${log}; if the port is taken, choose another with --port` },
+        {
+          next: `read ${log}; if the port is taken, choose another with --port, or for WebSocket with COTAL_BROKER_WEBSOCKET`,
+        },
       ),
   });
 }

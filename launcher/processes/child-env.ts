@@ -2,6 +2,7 @@
 import { timingsEnv } from "../../shared/core/async/timings.ts";
 import { LIFETIME_LIMIT } from "../../shared/core/keys/lifetimes.ts";
 import { STRICT_VARIABLE } from "../../shared/core/strict.ts";
+import { WEB_ORIGINS_VARIABLE } from "../../shared/identity/contract/web-origins.ts";
 import { assetPath } from "../program-path.ts";
 
 const CACHE = assetPath("node_modules/.cache/cotal");
@@ -22,10 +23,17 @@ export const SLEEP_VARIABLE = "COTAL_SLEEP";
 
 const FLOOD_SETTING = /^COTAL_(?:FLOOD_RESPONSE|[A-Z]+_REQUEST_RATE)$/;
 
+const WEBSOCKET_SETTINGS: ReadonlySet<string> = new Set([
+  "COTAL_BROKER_WEBSOCKET",
+  WEB_ORIGINS_VARIABLE,
+  "COTAL_AUTH_CLIENT_SERVERS",
+  "COTAL_AUTH_REGISTER_AT_BROKER",
+]);
+
 /**
  * Drops `NODE_OPTIONS` and `COTAL_*`, which are meant for the CLI. Keeps the limit on credential lifetimes, strict
- * mode, the choices about desktop notifications, sleep and syncing, and the settings for clients that send too many
- * requests.
+ * mode, the choices about desktop notifications, sleep, syncing and WebSocket, and the settings for clients that
+ * send too many requests.
  */
 const isInherited = (name: string): boolean =>
   name === LIFETIME_LIMIT.variable ||
@@ -33,6 +41,7 @@ const isInherited = (name: string): boolean =>
   name === DESKTOP_VARIABLE ||
   name === SLEEP_VARIABLE ||
   name === "COTAL_BROKER_SYNC" ||
+  WEBSOCKET_SETTINGS.has(name) ||
   FLOOD_SETTING.test(name) ||
   (!name.startsWith("COTAL_") && name !== "NODE_OPTIONS");
 

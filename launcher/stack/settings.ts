@@ -8,6 +8,7 @@ import { type DaemonName, daemonVariable } from "../../shared/identity/keys/daem
 import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 import type { AuthMode } from "../../shared/core/contract/space-settings.ts";
 import { trustPaths } from "../../shared/identity/keys/folder.ts";
+import { WEB_ORIGINS_VARIABLE } from "../../shared/identity/contract/web-origins.ts";
 import { assertNoCaseVariant } from "../../shared/identity/keys/space-case.ts";
 import { storedAuthMode } from "../../shared/identity/keys/space-file.ts";
 import { DEFAULT_PORT, knownSpaces, launcherPaths, readSavedSettings } from "../state/state-folder.ts";
@@ -86,6 +87,8 @@ export function daemonEnv(
     ...env,
     COTAL_AUTH_LOOPBACK_FILE: launcherPaths(state).exchangeFile("{space}"),
     COTAL_AUTH_DEV_ISSUER: "true",
+    // It is meant for the broker, which also accepts the value `off`. A local space has no public exchange.
+    [WEB_ORIGINS_VARIABLE]: "",
     // Signing in creates the actor, so it needs no grant beforehand.
     COTAL_AUTH_POLICY: "auto",
   };

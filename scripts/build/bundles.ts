@@ -15,6 +15,9 @@ export const ROOT = join(import.meta.dirname, "..", "..");
 
 const COMMON = { cwd: ROOT, platform: "node", transform: { target: "node20" } } as const;
 
+/** Imported only for a WebSocket address. It looks for optional native modules, which a bundle cannot resolve. */
+const WEBSOCKET = "ws";
+
 /** Modules that are slow to load and that most commands import without using. */
 const RARELY_USED = [
   "ajv/dist/2020.js",
@@ -52,7 +55,7 @@ export async function bundleCli(dir: string): Promise<string[]> {
     ...COMMON,
     input: { "cli/main": "./cli/main.ts" },
     // Large, and imported only when a proxy is configured.
-    external: ["undici"],
+    external: ["undici", WEBSOCKET],
     plugins: [lazyImports(RARELY_USED), lazyShapes()],
     output: { ...CACHEABLE, dir, entryFileNames: "cli/bundle-[hash].cjs", codeSplitting: false },
   });
@@ -66,6 +69,7 @@ export async function bundleServices(dir: string): Promise<string[]> {
   const bundle = await build({
     ...COMMON,
     input: Object.fromEntries(files.map((file) => [file.replace(/\.ts$/, ""), `./${file}`])),
+    external: [WEBSOCKET],
     plugins: [lazyImports(RARELY_USED), lazyShapes(), asciiComments],
     output: {
       ...CACHEABLE,
@@ -119,7 +123,7 @@ export async function bundleConsole(dir: string): Promise<string[]> {
     ...COMMON,
     input: { "console/server/main": "./console/server/main.ts" },
     // Only a checkout imports Vite.
-    external: ["undici", "vite"],
+    external: ["undici", "vite", WEBSOCKET],
     output: { dir, codeSplitting: false },
   });
   return [web as RolldownOutput, server].flatMap(inputFiles);

@@ -58,6 +58,7 @@ export const EXAMPLE_HOLDERS: { readonly [Name in BuiltProfile]: ScopeOf<Name> }
   "dm-reader": alice,
   "remote-manager": remoteManager,
   "control-manager": remoteManager,
+  "environment-bootstrap": holder(`manager_bootstrap_${LAPTOP}`, LAPTOP),
   service: {
     ...holder("svc_instanceinstanceinstancein", "instanceinstanceinstancein"),
     endpoint: "com.example.echo",

@@ -33,7 +33,7 @@ const EXCHANGE_RESPONSES = {
   },
   400: refusal("The body is malformed, has an unknown field, or names another space."),
   401: refusal("The ID token, the agent's secret or the access secret is not valid."),
-  403: refusal("The actor or the view is not permitted, or the request has an Origin header."),
+  403: refusal("The actor or the view is not permitted, or the request has an Origin header that is not allowed."),
   429: { description: "Too many requests.", headers: RETRY_AFTER, content: json("RateLimit", "Refusal") },
   503: { ...refusal("The service is busy or not ready. Try again."), headers: RETRY_AFTER },
   ...OTHER,
@@ -93,7 +93,7 @@ export function exchangeOpenApi() {
       version: "1",
       description:
         "The routes with which a client signs in; see docs/guides/build-a-client.md. " +
-        `Bodies are JSON of at most ${MAX_BODY_BYTES} bytes. Query strings and Origin headers are refused. ` +
+        `Bodies are JSON of at most ${MAX_BODY_BYTES} bytes. Query strings are refused, and so are origins that are not in COTAL_WEB_ORIGINS. ` +
         "The routes for chat sessions, managers and retirement are not described here.",
     },
     paths: PATHS,

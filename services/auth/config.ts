@@ -12,7 +12,8 @@ import { TLS_SETTING } from "./edge/tls-settings.ts";
 import { DEFAULT_MAX_KEY_AGE_SECONDS } from "./edge/issuer-keys.ts";
 import { DEFAULT_PROBES } from "./edge/probing-budget.ts";
 import { DEFAULT_WINDOW } from "./edge/selection-windows.ts";
-import { LISTENER_SETTING, type PublicEntry, networks, publicEntries } from "./public-listeners.ts";
+import { LISTENER_SETTING, type PublicEntry, networks, publicEntries, webOrigins } from "./public-listeners.ts";
+import { REGISTER_AT_BROKER_VARIABLE } from "./managers/registration.ts";
 import { DEFAULT_MAX_STURDY_DAYS } from "../../shared/delegation/contract/handles.ts";
 
 const perMinute = wholeNumber(1, 1_000_000);
@@ -63,6 +64,13 @@ export const authConfig = defineDaemonConfig("auth", DEFAULT_LIMITS, {
     default: DEFAULT_MAX_STURDY_DAYS,
     doc: "Maximum lifetime of a capability handle, in days.",
     example: "7",
+  }),
+  registerAtBroker: setting({
+    env: REGISTER_AT_BROKER_VARIABLE,
+    schema: onOff,
+    default: false,
+    doc: "Let a person with `supervise` register a remote manager through the broker, without reaching the loopback exchange.",
+    example: "true",
   }),
   chatSlots: setting({
     env: "COTAL_AUTH_CHAT_SLOTS",
@@ -226,6 +234,12 @@ export const authConfig = defineDaemonConfig("auth", DEFAULT_LIMITS, {
     schema: networks.optional(),
     doc: "Addresses and networks of proxies whose X-Forwarded-For header is trusted. If unset, the header is ignored.",
     example: "10.0.0.0/8,192.0.2.7",
+  }),
+  webOrigins: setting<readonly string[] | undefined>({
+    env: "COTAL_WEB_ORIGINS",
+    schema: webOrigins.optional(),
+    doc: "Origins of the web pages that may use the public exchange and the broker's WebSocket listener. If unset, none.",
+    example: "https://app.example.com",
   }),
   clientServers: setting<readonly string[] | undefined>({
     env: "COTAL_AUTH_CLIENT_SERVERS",

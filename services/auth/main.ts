@@ -36,6 +36,7 @@ void runSpaceDaemon("auth", authConfig, (context) => {
       },
       chat: { slotsPerOwner: values.chatSlots, onSweep },
       maxHandleDays: values.maxHandleDays,
+      registerAtBroker: values.registerAtBroker,
       evidence: evidence(space),
       edge: { ...edge(space), onChat },
       onElection: claim(space),

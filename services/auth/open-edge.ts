@@ -12,6 +12,7 @@ import type { Chat } from "./authority/chat/chat.ts";
 import { delegatedLogin } from "./delegation/admission.ts";
 import { DELEGATED_PROFILE } from "./delegation/dependencies.ts";
 import { type ResolveLogin, admitByKey } from "./edge/key-admission.ts";
+import { admitEnvironmentLogin } from "./edge/environment-admission.ts";
 import { watchFullStore } from "./edge/full-store.ts";
 
 export type EdgeSettings = ListenerSettings & {
@@ -73,7 +74,8 @@ export async function openEdge(source: EdgeSource): Promise<OpenEdge> {
     ...admission,
     nc: callout.nc,
     by: { account: file.auth, signer: keys.authSigner, curves: keys.curves },
-    admitInstance: (request) => admitByKey(request, admission, resolveLogin),
+    admitInstance: (request) =>
+      admitByKey(request, admission, resolveLogin) ?? admitEnvironmentLogin(request, admission),
     maxInFlight: connects,
     onEvent: onCallout,
   });

@@ -234,7 +234,7 @@ function routesOf(source: Source, listener: ListenerKind, idp: IdentityProvider)
     ...(primary === undefined
       ? []
       : registrationRoutes({ space, ownerSecret, idp, authority, limits, budget, ...primary }, listener)),
-    signInRoute(source.idp, listener === ListenerKind.Loopback),
+    signInRoute(source.idp, listener === ListenerKind.Loopback, clientServers),
   ];
 }
 

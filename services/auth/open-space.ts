@@ -56,6 +56,7 @@ export type OpenSpaceOptions = ElectionOptions & {
   readonly chat: { readonly slotsPerOwner: number };
   readonly edge: EdgeSettings;
   readonly maxHandleDays?: number;
+  readonly registerAtBroker?: boolean;
   readonly onAuthorities: AuthoritySample;
 };
 
@@ -66,7 +67,7 @@ export type AuthSpace = OpenedSpace & {
 
 export async function openSpace(scope: SpaceScope, options: OpenSpaceOptions): Promise<AuthSpace> {
   const { space, connect } = scope;
-  const { roles } = options;
+  const { roles, registerAtBroker = false } = options;
   const keys = readAuthKeys(scope.keysPattern, space);
   // The service writes the ledger under a second identity, separate from `me`, which serves and calls endpoints.
   const ledgerIdentity = { principal: daemonPrincipal(keys.ownerSecret, space, "auth_ledger"), uid: keys.ledgerUid };
@@ -139,7 +140,13 @@ export async function openSpace(scope: SpaceScope, options: OpenSpaceOptions): P
     scope.onStop(managed.stop);
     const handlers = {
       ...authHandlers(authority, createForwardingHandlers(chatDeps), managed.handlers, keys.ownerSecret),
-      ...startAuthorities(scope, { ...primaryDeps, authority }, keys, options.onAuthorities, source.calls),
+      ...startAuthorities(
+        scope,
+        { ...primaryDeps, authority, registerAtBroker },
+        keys,
+        options.onAuthorities,
+        source.calls,
+      ),
       ...startPruning(
         { ...authorityDeps, store: store.nc },
         (cause) => options.onResume({ kind: "failed", cause }),

@@ -11,6 +11,7 @@ import { list } from "../../shared/daemon/process/settings.ts";
 import { EVERY_SPACE } from "../../shared/daemon/spaces.ts";
 import { badRequest } from "../../shared/core/contract/errors.ts";
 import { SPACE_TOKEN } from "../../shared/core/contract/grammar.ts";
+import { WEB_ORIGINS_FORM, parseWebOrigins } from "../../shared/identity/contract/web-origins.ts";
 import type { TlsFiles } from "../../shared/daemon/http/tls.ts";
 import { TLS_SETTING } from "./edge/tls-settings.ts";
 import { ADDED_SPACES, withAddedSpaces } from "../../shared/identity/keys/added-spaces.ts";
@@ -28,6 +29,7 @@ export type PublicListener = {
   readonly port: number;
   readonly tls?: TlsFiles;
   readonly proxies: readonly string[];
+  readonly origins?: readonly string[] | undefined;
 };
 
 export type PublicEntry = { readonly space?: string; readonly host: string; readonly port: number };
@@ -55,6 +57,13 @@ export const networks: z.ZodType<readonly string[]> = list.refine((texts) => tex
   error: "expected IP addresses or networks such as 10.0.0.0/8",
 });
 
+export const webOrigins: z.ZodType<readonly string[]> = list.transform((texts, context) => {
+  const origins = parseWebOrigins(texts.join(","));
+  if (origins !== undefined) return origins;
+  context.addIssue({ code: "custom", message: `expected ${WEB_ORIGINS_FORM}` });
+  return z.NEVER;
+});
+
 function isNetwork(text: string): boolean {
   const [address = "", bits, extra] = text.split("/");
   const version = isIP(address);
@@ -72,6 +81,7 @@ export type PublicSettings = {
   readonly publicTlsKey: string | undefined;
   readonly publicPlain: boolean;
   readonly publicProxies: readonly string[] | undefined;
+  readonly webOrigins?: readonly string[] | undefined;
 };
 
 /** Throws `bad-request` if the settings conflict. */
@@ -85,7 +95,7 @@ export function publicListeners(settings: PublicSettings): (space: string) => Pu
     if (listener === undefined) return undefined;
     const expand = (pattern: string): string => pattern.replaceAll("{space}", space);
     const tls = files === undefined ? {} : { tls: { cert: expand(files.cert), key: expand(files.key) } };
-    return { ...listener, ...tls, proxies };
+    return { ...listener, ...tls, proxies, origins: settings.webOrigins };
   };
 }
 

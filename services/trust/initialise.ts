@@ -49,7 +49,7 @@ import { withTrustLock, withInitialiserLock } from "./lock.ts";
 import { ROUTE_PINGS, operatorConfigText } from "./server-config.ts";
 import { ADDED_FILE, addedPort, addedSpaces } from "../../shared/identity/keys/added-spaces.ts";
 import { assertCanJoinCluster, assertCanRunAlone, recordCluster } from "./broker-stores.ts";
-import { clientPingText, syncOverrideText } from "./broker-settings.ts";
+import { clientPingText, syncOverrideText, webSocketText } from "./broker-settings.ts";
 import { recoverKeys } from "./key-copy/copy.ts";
 import { parseSecret } from "../../shared/identity/keys/daemon-folder.ts";
 
@@ -103,7 +103,10 @@ async function initBroker(): Promise<void> {
   const systemAccount = String(jsonObject(systemJwt.split(".")[1] ?? "")?.["sub"]);
   writePrivate(
     join(VOLUMES.broker, "operator.conf"),
-    operatorConfigText({ operatorJwt, systemAccount, systemJwt }) + clientPingText() + syncOverrideText(VOLUMES.state),
+    operatorConfigText({ operatorJwt, systemAccount, systemJwt }) +
+      clientPingText() +
+      syncOverrideText(VOLUMES.state) +
+      webSocketText(),
   );
   if (brokers.length > 1) writePrivate(clusterFile, clusterText(brokers));
 }

@@ -84,7 +84,7 @@ import {
 } from "./system-account.ts";
 import { signSpaceAccounts } from "./space-accounts.ts";
 import { beginBrokerRotation, finishBrokerRotation, pendingRotationStep } from "./broker-rotation.ts";
-import { resolveSyncMode } from "./broker-settings.ts";
+import { resolveSyncMode, resolveWebSocket } from "./broker-settings.ts";
 import { recreateLostStreams, setUpStreams } from "./streams.ts";
 import { recordStreams, streamNames } from "../../shared/spaces/stream-record.ts";
 import { readMembership, removeMember } from "./membership.ts";
@@ -146,6 +146,7 @@ async function init(options: Options): Promise<object> {
     pidFile: join(folder, "nats-server.pid"),
     maxPayload: MAX_PAYLOAD,
     sync: resolveSyncMode(stateDir),
+    webSocket: resolveWebSocket(stateDir),
     unlimitedConsumers: options["unlimited-consumers"] === true,
     ...(trust === undefined
       ? {}

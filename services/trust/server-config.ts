@@ -10,11 +10,14 @@ export type ServerConfig = {
   readonly pidFile: string;
   readonly maxPayload: number;
   readonly sync?: SyncMode;
+  readonly webSocket?: WebSocketConfig | undefined;
   /** Removes the default limit of 1,000 consumers per stream. Brokers before 2.15 reject the setting. */
   readonly unlimitedConsumers?: boolean;
   /** Omitted for an open broker, which has no authentication. */
   readonly trust?: OperatorConfig;
 };
+
+export type WebSocketConfig = { readonly port: number; readonly origins: readonly string[] };
 
 export type OperatorConfig = {
   readonly operatorJwt: string;
@@ -54,6 +57,7 @@ export function serverConfigText(config: ServerConfig): string {
     // Applies when the launcher sets a log file. Without it, rotated logs are never deleted.
     "logfile_max_num: 3",
     `jetstream { store_dir: ${quoted(config.storeDir)}, ${syncConfigText(config.sync ?? DEFAULT_SYNC)}${limits} }`,
+    ...(config.webSocket === undefined ? [] : [webSocketConfigText(config.host, config.webSocket)]),
   ];
   if (config.trust === undefined) return [...common, ""].join("\n");
   return [
@@ -67,6 +71,15 @@ export function serverConfigText(config: ServerConfig): string {
     "}",
     operatorConfigText(config.trust),
   ].join("\n");
+}
+
+/** With an empty list the broker would accept every origin. No page can have this one, because `.invalid` is reserved. */
+const NO_PAGE = "https://none.invalid";
+
+/** The listener has no TLS, which a proxy provides. Clients that send no `Origin` header are always accepted. */
+export function webSocketConfigText(host: string, { port, origins }: WebSocketConfig): string {
+  const allowed = (origins.length === 0 ? [NO_PAGE] : origins).map(quoted).join(", ");
+  return `websocket { listen: ${quoted(`${host}:${port}`)}, no_tls: true, allowed_origins: [${allowed}] }`;
 }
 
 /** The operator settings alone, for inclusion in a custom configuration. */

@@ -18,7 +18,7 @@ export type RemoteHostSettings = {
 
 export type RemoteSettings = {
   readonly space: string;
-  /** `nats://host:port` or `tls://host:port`. */
+  /** `nats://host:port`, `tls://host:port` or a WebSocket URL. */
   readonly server: string;
   /** Absent for a manager that runs no agents. */
   readonly hosting?: RemoteHostSettings;

@@ -173,6 +173,7 @@ export const PROFILES = {
     lifeSeconds: HOUR,
     rows: controlManagerRows,
   }),
+  "environment-bootstrap": view<HolderScope>("registers the manager of one environment", callerRows),
   probe: built<HolderScope>({
     summary: "runs the space checks and nothing else",
     accounts: [Front],

@@ -2,6 +2,7 @@
 import { cpSync, existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { execa } from "execa";
+import { WebSocket } from "ws";
 import { expect, onTestFinished, test } from "vitest";
 import { freePort, startBroker } from "../support/broker/nats-server.ts";
 import { runTrust, sourceFile } from "../support/programs/programs.ts";
@@ -51,15 +52,12 @@ test("a member's data is refused for a single broker, and still starts in a clus
   expect(stdout).toContain("data of a cluster's member");
 });
 
-test.each([
-  [{}, { ping_interval: 120e9, jetstream: { config: { sync_interval: 1e9 } } }],
-  [
-    { COTAL_BROKER_SYNC: "always", COTAL_BROKER_CLIENT_PING: "4s" },
-    { ping_interval: 4e9, jetstream: { config: { sync_always: true } } },
-  ],
-])("Compose's broker applies %j", async (env, expected) => {
+/** Starts a broker as Compose does, and returns its monitoring address. */
+async function startComposeBroker(env: Record<string, string>): Promise<string> {
   const root = newRoot();
   await initialise(root, env);
+  const generated = join(root, "broker", "trust", "operator.conf");
+  writeFileSync(generated, readFileSync(generated, "utf8").replace("0.0.0.0", "127.0.0.1"));
   const monitor = `127.0.0.1:${await freePort()}`;
   const configFile = (port: number): Promise<string> => {
     const file = join(root, "broker", "nats-server.conf");
@@ -71,14 +69,75 @@ test.each([
     return Promise.resolve(file);
   };
   stoppedAfterTest(await startBroker({ configFile }));
+  return monitor;
+}
+
+const acceptsWebSocket = (port: number, origin?: string): Promise<boolean> =>
+  new Promise((resolve) => {
+    const socket = new WebSocket(`ws://127.0.0.1:${port}`, origin === undefined ? {} : { origin });
+    socket.on("error", () => resolve(false)).on("open", () => (socket.terminate(), resolve(true)));
+  });
+
+/** Whether the listener accepts a program, and a page from https://app.example. */
+const webSocketAccess = (port: number): Promise<boolean[]> =>
+  Promise.all([acceptsWebSocket(port), acceptsWebSocket(port, "https://app.example")]);
+
+test.each([
+  ["", false],
+  ["https://other.example", false],
+  ["https://other.example, https://APP.example:443/", true],
+])(
+  "with the origins %j, Compose's WebSocket listener accepts programs, and a page: %s",
+  async (origins, isAccepted) => {
+    const port = await freePort();
+    await startComposeBroker({ COTAL_BROKER_WEBSOCKET: String(port), COTAL_WEB_ORIGINS: origins });
+    expect(await webSocketAccess(port)).toEqual([true, isAccepted]);
+  },
+);
+
+test.each(["*", "https://*.example", "app.example", "https://app.example/page", "null"])(
+  "the origin %s is refused",
+  async (origin) => {
+    const { exitCode, stdout } = await initialise(newRoot(), {
+      COTAL_BROKER_WEBSOCKET: "8080",
+      COTAL_WEB_ORIGINS: origin,
+    });
+    expect([exitCode, stdout]).toEqual([1, expect.stringContaining("COTAL_WEB_ORIGINS")]);
+  },
+);
+
+test("a local broker keeps its WebSocket listener until the setting is off", async () => {
+  const [space, port] = [stoppedAfterTest(await createLocalSpace()), await freePort()];
+  for (const [env, access] of [
+    [{ COTAL_BROKER_WEBSOCKET: String(port), COTAL_WEB_ORIGINS: "https://app.example" }, [true, true]],
+    [{ COTAL_WEB_ORIGINS: "off" }, [true, false]],
+    [{ COTAL_BROKER_WEBSOCKET: "off" }, [false, false]],
+  ] as const) {
+    await space.up(["--auth", "static"], env);
+    expect(await webSocketAccess(port)).toEqual(access);
+    await space.run("down");
+  }
+});
+
+test.each([
+  [{}, { ping_interval: 120e9, jetstream: { config: { sync_interval: 1e9 } } }],
+  [
+    { COTAL_BROKER_SYNC: "always", COTAL_BROKER_CLIENT_PING: "4s" },
+    { ping_interval: 4e9, jetstream: { config: { sync_always: true } } },
+  ],
+])("Compose's broker applies %j", async (env, expected) => {
+  const monitor = await startComposeBroker(env);
   expect(await (await fetch(`http://${monitor}/varz`)).json()).toMatchObject(expected);
 });
 
-test.each(["COTAL_BROKER_SYNC", "COTAL_BROKER_CLIENT_PING"])("an invalid %s is refused", async (name) => {
-  const { exitCode, stdout } = await initialise(newRoot(), { [name]: "true" });
-  expect(exitCode).toBe(1);
-  expect(stdout).toContain(name);
-});
+test.each(["COTAL_BROKER_SYNC", "COTAL_BROKER_CLIENT_PING", "COTAL_BROKER_WEBSOCKET"])(
+  "an invalid %s is refused",
+  async (name) => {
+    const { exitCode, stdout } = await initialise(newRoot(), { [name]: "true" });
+    expect(exitCode).toBe(1);
+    expect(stdout).toContain(name);
+  },
+);
 
 test("a local broker syncs every write until the setting is changed back", async () => {
   const space = stoppedAfterTest(await createLocalSpace());

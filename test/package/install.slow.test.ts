@@ -30,6 +30,7 @@ describe(`installed from ${isTarball ? "a tarball" : "a git URL"}`, () => {
   let project: Project;
   let installed: string;
   let server: string;
+  let webSocket: string;
   const cotal = (...args: string[]) => project.run(join("node_modules", ".bin", "cotal"), ...args);
 
   beforeAll(async () => {
@@ -41,7 +42,10 @@ describe(`installed from ${isTarball ? "a tarball" : "a git URL"}`, () => {
     cpSync(join(import.meta.dirname, "consumer"), project.directory, { recursive: true });
     const port = await freePort();
     server = `127.0.0.1:${port}`;
-    await project.run("npx", "--no", "--", "cotal", "up", "--detach", "--port", String(port));
+    const webSocketPort = await freePort();
+    webSocket = `ws://127.0.0.1:${webSocketPort}`;
+    const up = ["npx", "--no", "--", "cotal", "up", "--detach", "--port", String(port)];
+    await project.run("env", `COTAL_BROKER_WEBSOCKET=${webSocketPort}`, ...up);
   }, 600_000);
 
   afterAll(async () => {
@@ -101,6 +105,12 @@ describe(`installed from ${isTarball ? "a tarball" : "a git URL"}`, () => {
 
   test("a JavaScript program sends and receives", async () => {
     expect(await project.run("node", "messaging.mjs", server)).toBe("dm from alice: hello");
+  });
+
+  test("the SDK and the CLI connect over WebSocket", async () => {
+    expect(await project.run("node", "messaging.mjs", webSocket)).toBe("dm from alice: hello");
+    await cotal("send", "general", "over WebSocket", "--server", webSocket);
+    expect(await cotal("history", "general")).toContain("over WebSocket");
   });
 
   test.runIf(isTarball)(

@@ -44,8 +44,8 @@ import {
 } from "./expected/views.ts";
 import { servingCaller, servingGateway } from "./expected/serving.ts";
 import { journalWriter, runJournal, workflowFront, workflowStore } from "./expected/workflow.ts";
-import { remoteManager } from "./expected/remote-manager.ts";
 import { requestHolder } from "./expected/request-holder.ts";
+import { environmentBootstrap, remoteManager } from "./expected/remote-manager.ts";
 import { streamCreator } from "./expected/stream-creator.ts";
 import { streamMover } from "./expected/stream-mover.ts";
 
@@ -357,6 +357,12 @@ describe("daemons, each with one function", () => {
     const scope = { ...freshHolder(OWNER, "manager"), space: "lab" };
     const credential = await daemonCredential(space, "credential-requester", "front", scope);
     await expectHeld(credential, only(daemonEntrant(who(credential, "lab"), "daemon-credential")));
+  });
+
+  test("W136R.08 environment-bootstrap", async () => {
+    const scope = { ...freshHolder(OWNER, "manager_bootstrap"), space: "lab" };
+    const credential = await daemonCredential(space, "environment-bootstrap", "front", scope);
+    await expectHeld(credential, only(environmentBootstrap(who(credential, "lab"))));
   });
 
   test("W9.14 PF.01 history-purger", async () => {

@@ -1,7 +1,7 @@
 /** `cotal environment`: runs an agent in a Docker container of its own. */
 import { statSync } from "node:fs";
 import { join, resolve } from "node:path";
-import type { Command } from "commander";
+import { type Command, Option } from "commander";
 import { readPersonaFile } from "../../../shared/agents/files/persona-file.ts";
 import { defaultAgentName } from "../../../shared/agents/files/persona.ts";
 import { agentsOf, refOf } from "../../../shared/agents/client/agents.ts";
@@ -13,7 +13,7 @@ import { operatorCredentials, withClient } from "../../core/connection/operator.
 import { withSession } from "../../core/connection/session.ts";
 import type { Target } from "../../core/connection/target.ts";
 import { DOCKER_DEFAULTS, type DockerOptions, containerName, dockerProvider } from "../environments/docker.ts";
-import { allowsPlaintext } from "../environments/exchange.ts";
+import { allowsPlaintext, assertPrivateBroker } from "../environments/exchange.ts";
 import { type EnvironmentHost, createEnvironment, removeEnvironment } from "../environments/lifecycle.ts";
 import { UsageError, argument } from "../../core/exit.ts";
 import { lifetimeOption } from "../../core/json-argument.ts";
@@ -23,7 +23,9 @@ import { isoTimestamp } from "../../core/output/time.ts";
 import { type Invocation, handle } from "../../program.ts";
 
 type CreateOptions = Omit<DockerOptions, "network"> &
-  Partial<Readonly<Record<"name" | "network" | "broker" | "exchange", string>>> & { readonly ttl?: number };
+  Partial<Readonly<Record<"name" | "network" | "broker" | "exchange" | "registerAt", string>>> & {
+    readonly ttl?: number;
+  };
 
 const DEFAULT_TTL_MS = 8 * 3_600_000;
 const LOOPBACK_URL = /^\w+:\/\/(?:127\.|localhost:|\[::1\])/;
@@ -47,6 +49,12 @@ export function registerEnvironment(program: Command): void {
     .option(
       "--exchange <url>",
       "the token exchange's address in that network (default: the one that this command uses)",
+    )
+    .addOption(
+      new Option("--register-at <place>", "where its manager registers (default: exchange)").choices([
+        "exchange",
+        "broker",
+      ]),
     );
   handle<CreateOptions>(creating, create);
   handle(group.command("list").description("List this space's containers."), list);
@@ -76,6 +84,8 @@ async function create(invocation: Invocation<CreateOptions>, given = ""): Promis
   const { target } = sessionOptions;
   const { broker: server = target.server, exchange = exchangeAt(target, exchangeUrl(loginOf(target))).url } = options;
   const plaintext = allowsPlaintext(exchange);
+  const usesBroker = options.registerAt === "broker";
+  if (usesBroker) assertPrivateBroker(server);
   const { network = LOOPBACK_URL.test(server) ? "host" : DOCKER_DEFAULTS.network, ttl: ttlMs = DEFAULT_TTL_MS } =
     options;
   if (network === "host") out.note("The container shares this machine's network, including its loopback ports.");
@@ -84,7 +94,11 @@ async function create(invocation: Invocation<CreateOptions>, given = ""): Promis
     withSession(sessionOptions, (session) => {
       const { space, principal } = session.me;
       const access = { space, server, exchange, plaintext, owner: principal.owner };
-      return createEnvironment({ provider, call }, { persona, agent, ttlMs, access }, agentsOf(session).spawn);
+      return createEnvironment(
+        { provider, call },
+        { persona, agent, ttlMs, access, usesBroker },
+        agentsOf(session).spawn,
+      );
     }),
   );
   const item = { kind: "environment", id, agent, container: containerName(id), expires: isoTimestamp(expires * 1000) };

@@ -4,6 +4,7 @@ import { hostname } from "node:os";
 import { join, resolve } from "node:path";
 import type { Command } from "commander";
 import { launcherPaths } from "../../../launcher/state/state-folder.ts";
+import { isWebSocketAddress } from "../../../shared/core/broker/connection/websocket-address.ts";
 import { addBuiltinEndpoint } from "../../../shared/endpoints/client/builtin-digests.ts";
 import { ErrorCode, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { ID_TOKEN } from "../../../shared/core/contract/grammar.ts";
@@ -28,6 +29,7 @@ import {
   registerAsEnvironment,
   registerAsPerson,
   registerAsPlatform,
+  registerThroughBroker,
 } from "../manager/registration.ts";
 import { examples } from "../../core/output/help.ts";
 import { oneLine, plural, tableWithHeader } from "../../core/output/text.ts";
@@ -49,7 +51,10 @@ export function registerManager(program: Command): void {
       .addHelpText("after", examples("manager --name laptop --register-at http://127.0.0.1:7480"))
       .option("--name <name>", "its name for cotal spawn --on (default: the host name)", parseName)
       .option("--capacity <n>", "maximum number of agents", wholeNumber("--capacity", 0, 500), DEFAULT_CAPACITY)
-      .option("--register-at <url>", "the space's loopback exchange (default: the exchange that you signed in at)"),
+      .option(
+        "--register-at <url>",
+        "the space's loopback exchange, or the word broker (default: broker for a WebSocket server, else the exchange that you signed in at)",
+      ),
     start,
   );
   handle(group.command("list").description("List your remote managers. The operator sees everyone's."), list);
@@ -106,10 +111,13 @@ async function start({ options, out, target: getTarget }: Invocation<StartOption
   // Holds the ID from which the auth service derives the instance ID, so that a restart is the same instance.
   const idFile = join(data, "installation");
   const user = userCredentials(target, options.as ?? OWN_ACTOR);
-  const register = registerAsPerson(user, () => exchangeAt(target, registerAt ?? url), {
-    name,
-    installation: readOrCreateUid(idFile),
-  });
+  const manager = { name, installation: readOrCreateUid(idFile) };
+  // Behind one HTTPS port, the exchange is the public one, which registers no managers.
+  const isBehindProxy = isWebSocketAddress(server) && url !== undefined;
+  const usesBroker = registerAt === undefined ? isBehindProxy : registerAt === "broker";
+  const register = usesBroker
+    ? registerThroughBroker(target, user, manager)
+    : registerAsPerson(user, () => exchangeAt(target, registerAt ?? url), manager);
   // `exchange` is where agents sign in: the token exchange's URL, or the file in which a local space records it.
   const hosting = {
     ...directoriesOf(options),

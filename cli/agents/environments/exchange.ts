@@ -1,4 +1,4 @@
-/** Decides whether an environment's manager may send its secrets to the token exchange without TLS (§13.6). */
+/** Decides whether an environment's manager may send its secrets to the token exchange or the broker without TLS (§13.6). */
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { STRICT_VARIABLE, isStrict } from "../../../shared/core/strict.ts";
 import { isLoopback } from "../../../shared/identity/client/exchange.ts";
@@ -12,5 +12,17 @@ export function allowsPlaintext(exchange: string): boolean {
     ErrorCode.FailedPrecondition,
     `the exchange at ${url.host} is not on this machine, so ${STRICT_VARIABLE} requires TLS`,
     "pass its https address with --exchange",
+  );
+}
+
+/** Throws unless secrets that are sent to this broker travel over TLS, or stay on this machine. */
+export function assertPrivateBroker(server: string): void {
+  const url = server.includes("://") ? server : `nats://${server}`;
+  const { protocol = "", hostname = "" } = URL.canParse(url) ? new URL(url) : {};
+  if (protocol === "tls:" || protocol === "wss:" || isLoopback(hostname)) return;
+  throw notExecuted(
+    ErrorCode.FailedPrecondition,
+    "an environment can register at a broker on another machine only over TLS",
+    "pass its tls:// or wss:// address with --broker",
   );
 }

@@ -35,7 +35,9 @@ export type EnvironmentPlan = {
   readonly agent: string;
   readonly ttlMs: number;
   /** The agent's owner, and the space's addresses as the environment sees them. */
-  readonly access: Omit<BootstrapFile, "v" | "environmentId" | "bootstrapSecret">;
+  readonly access: Omit<BootstrapFile, "v" | "environmentId" | "bootstrapSecret" | "broker">;
+  /** Whether the manager registers over NATS instead of at the token exchange. */
+  readonly usesBroker?: boolean;
 };
 
 type EnvironmentRef = Pick<EnvironmentInfo, "id" | "manager">;
@@ -53,7 +55,7 @@ async function ask({ call }: EnvironmentHost, endpoint: EndpointName, command: s
 /** `spawn` acts as the agent's owner. */
 export async function createEnvironment(
   host: EnvironmentHost,
-  { persona, agent: name, ttlMs, access }: EnvironmentPlan,
+  { persona, agent: name, ttlMs, access, usesBroker = false }: EnvironmentPlan,
   spawn: Agents["spawn"],
 ): Promise<{ readonly id: string; readonly expires: number; readonly agent: AgentInfo }> {
   // The suffix is random, because the id of a removed environment can never be admitted again.
@@ -62,8 +64,11 @@ export async function createEnvironment(
   const { allowSubscribe, allowPublish, role, capabilities = [], env: variables = [] } = persona;
   const agent = { actor: name, allowSubscribe, allowPublish, role, capabilities };
   const terms = { owner: access.owner, environmentId: id, expires, agent };
-  const { instanceId: manager } = Admitted.parse(await ask(host, EndpointName.Auth, "environment-admit", terms));
+  const { instanceId: manager, sentinel } = Admitted.parse(
+    await ask(host, EndpointName.Auth, "environment-admit", terms),
+  );
   try {
+    const broker = usesBroker ? { instanceId: manager, sentinel: sentinel ?? throwTooOld() } : undefined;
     await host.provider.create({ id, manager, agent: name, expires, variables });
     const { secret, secretDigest } = newAgentSecret();
     await ask(host, EndpointName.Auth, "environment-admit", { ...terms, bootstrapDigest: secretDigest });
@@ -72,6 +77,7 @@ export async function createEnvironment(
       ...access,
       environmentId: id,
       bootstrapSecret: secret,
+      broker,
     } satisfies BootstrapFile);
     await host.provider.start(id, { personaName: persona.name, persona: formatPersona(persona), bootstrap });
     await untilRegistered(host, { id, manager });
@@ -85,6 +91,12 @@ export async function createEnvironment(
     await removeEnvironment(host, { id, manager }).catch(() => undefined);
     throw thrown;
   }
+}
+
+function throwTooOld(): never {
+  throw new CotalError(ErrorCode.Unimplemented, "this space's version cannot register an environment at the broker", {
+    next: "upgrade the space, or omit --register-at",
+  });
 }
 
 async function untilRegistered(host: EnvironmentHost, { id, manager }: EnvironmentRef): Promise<void> {

@@ -12,7 +12,7 @@ import {
   invalidResponseError,
   post,
 } from "../../../shared/identity/client/exchange.ts";
-import type { UserCredentials } from "../../../shared/identity/client/identity.ts";
+import type { SessionCredentials, UserCredentials } from "../../../shared/identity/client/identity.ts";
 import { addBuiltinEndpoint } from "../../../shared/endpoints/client/builtin-digests.ts";
 import { readTextFile } from "../../../shared/core/text-file.ts";
 import { CotalError, badRequest } from "../../../shared/core/contract/errors.ts";
@@ -30,6 +30,7 @@ import {
 import { writePrivateInSharedFolder } from "../../../shared/identity/keys/folder.ts";
 import { operatorCredentials, withClient } from "../../core/connection/operator.ts";
 import type { Target } from "../../core/connection/target.ts";
+import { registerWithBootstrapLogin } from "./bootstrap-connection.ts";
 
 const HTTP_GONE = 410;
 
@@ -77,7 +78,27 @@ export function registerAsPerson(
   };
 }
 
+/** Like `registerAsPerson`, but over NATS. Each step signs in, which extends the credential that the manager's depends on. */
+export function registerThroughBroker(
+  target: Target,
+  user: UserCredentials,
+  manager: { readonly name: string; readonly installation: string },
+): Register {
+  return async (request) =>
+    Registration.parse(await askAuth(target, user, "manager-register-own", { ...manager, request }));
+}
+
+function askAuth(target: Target, credentials: SessionCredentials, command: string, args: object): Promise<unknown> {
+  addBuiltinEndpoint(EndpointName.Auth, AUTHORITY_CLUSTER);
+  return withClient(
+    target,
+    credentials,
+    async ({ call }) => (await call(EndpointName.Auth, command, args, { deadlineMs: AUTHORITY_DEADLINE_MS })).data,
+  );
+}
+
 export function registerAsEnvironment(login: EnvironmentLogin): Register {
+  if (login.broker !== undefined) return registerWithBootstrapLogin({ ...login, broker: login.broker });
   const { exchange: url, plaintext = false, space, owner, environmentId, bootstrapSecret, secret } = login;
   const credentials = { space, owner, environmentId, bootstrapSecret, secret };
   return (request) =>
@@ -107,13 +128,8 @@ export function consumeBootstrapFile(file: string, data: string): EnvironmentLog
  * requests go over NATS with the operator's credential.
  */
 export async function registerAsPlatform(target: Target, predecessor?: string): Promise<Register> {
-  addBuiltinEndpoint(EndpointName.Auth, AUTHORITY_CLUSTER);
   const ask = (command: string, args: object): Promise<unknown> =>
-    withClient(
-      target,
-      operatorCredentials(target),
-      async ({ call }) => (await call(EndpointName.Auth, command, args, { deadlineMs: AUTHORITY_DEADLINE_MS })).data,
-    );
+    askAuth(target, operatorCredentials(target), command, args);
   const assignment = Assignment.parse(await ask("platform-assign", { predecessor }));
   return async (request) => Registration.parse(await ask("platform-register", { ...assignment, request }));
 }

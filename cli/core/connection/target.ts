@@ -5,7 +5,12 @@
  * A join link's secret is stored separately from the address and is never printed (§10).
  */
 import { resolve } from "node:path";
-import { type LinkSecret, parseJoinLink } from "../../../shared/identity/contract/join-link.ts";
+import {
+  type LinkSecret,
+  isJoinLink,
+  linkAddress,
+  parseJoinLink,
+} from "../../../shared/identity/contract/join-link.ts";
 import type { AuthMode } from "../../../shared/core/contract/space-settings.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { spaceToken } from "../../../shared/core/contract/subjects.ts";
@@ -36,7 +41,7 @@ export type Target = {
   /** Path of the state directory. */
   readonly state: string;
   readonly space: string;
-  /** `nats://host:port` or `tls://host:port`, without credentials. */
+  /** `nats://host:port`, `tls://host:port` or a WebSocket URL, without credentials. */
   readonly server: string;
   /** True if the server came from `--server` or `COTAL_SERVER` rather than from the state directory. */
   readonly hasExplicitServer: boolean;
@@ -86,7 +91,7 @@ export function resolveTarget(options: CommonOptions): Target {
       ...(auth === undefined ? {} : { auth }),
     };
   }
-  return /^cotals?:/i.test(address) ? fromLink(state, options, address) : fromUrl(state, options, address);
+  return isJoinLink(address) ? fromLink(state, options, address) : fromUrl(state, options, address);
 }
 
 /** An empty `COTAL_SERVER` counts as unset. */
@@ -108,7 +113,7 @@ function fromLink(state: string, options: CommonOptions, text: string): Target {
     });
   }
   assertNoCaseVariant(state, link.space);
-  const server = `${link.tls ? "tls" : "nats"}://${link.server}`;
+  const server = linkAddress(link);
   return {
     state,
     space: link.space,
@@ -122,9 +127,9 @@ function fromLink(state: string, options: CommonOptions, text: string): Target {
 
 function fromUrl(state: string, options: CommonOptions, text: string): Target {
   const server = text.includes("://") ? text : `nats://${text}`;
-  if (!URL.canParse(server) || !/^(?:nats|tls):$/.test(new URL(server).protocol)) {
+  if (!URL.canParse(server) || !/^(?:nats|tls|wss?):$/.test(new URL(server).protocol)) {
     throw new UsageError("--server is neither an address nor a join link", {
-      next: "use the form nats://host:4222, host:4222 or cotal://host:4222/space",
+      next: "use the form nats://host:4222, host:4222, wss://host/path or cotal://host:4222/space",
     });
   }
   const url = new URL(server);

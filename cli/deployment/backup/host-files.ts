@@ -34,6 +34,7 @@ const OVERLAYS = [
   "public",
   "second-space",
   "space-daemons",
+  "websocket",
 ];
 /** These come with Cotal, so a backup's copy would replace that of a newer version. */
 export const SHIPPED_FILES = [

@@ -1,5 +1,6 @@
 /** `cotal join`: connects to a space, appears in its roster, and prints messages from the link's channels. */
 import type { Command } from "commander";
+import { isJoinLink } from "../../../shared/identity/contract/join-link.ts";
 import { type Exit, UsageError, wholeNumber } from "../../core/exit.ts";
 import { memberCredentials } from "../../identity/identity.ts";
 import { defaultChannels, joinAll } from "../join.ts";
@@ -26,7 +27,7 @@ async function join({ options, out, target: getTarget }: Invocation<JoinOptions>
   if (link !== undefined && options.server !== undefined) {
     throw new UsageError("a join link cannot be combined with --server", { next: "use one of them" });
   }
-  if (link !== undefined && !/^cotals?:/i.test(link)) {
+  if (link !== undefined && !isJoinLink(link)) {
     throw new UsageError("the argument is not a join link", {
       next: "use a link such as cotal://host:4222/space?channel=general, or read a channel with cotal tail --channel NAME",
     });

@@ -48,6 +48,7 @@ import { notificationFindings, triggerFindings } from "../../webhooks/doctor.ts"
 import { readTriggers } from "../../webhooks/triggers/store.ts";
 import { isRenewalOverdue } from "../../../shared/core/keys/lifetimes.ts";
 import { deploymentOf } from "../../../shared/core/keys/deployment.ts";
+import { WEBSOCKET_CHECK, websocketFindings } from "./websocket.ts";
 import { BROKER_CHECK, type BrokerFaults, findBrokerFaults } from "./broker-faults.ts";
 
 export type Diagnosis = {
@@ -117,6 +118,11 @@ export async function diagnose(
     { name: "broker limits", needs: ["auth"], run: (at) => checkServers(at, hasBrokerFault) },
     { name: "operator credential", needs: ["auth"], run: checkOperatorCredential },
     { name: "sign-in", needs: ["broker", "sign-in"], run: signIn },
+    {
+      name: WEBSOCKET_CHECK,
+      needs: ["sign-in"],
+      run: async (at) => (everyService ? websocketFindings(at) : undefined),
+    },
     { name: "lifecycles", needs: ["broker", "sign-in", "operator"], run: checkLifecycles },
     { name: "workflows", needs: ["broker", "sign-in", "operator"], ...viaDaemon("workflow", workflowFindings) },
     { name: "agents", needs: ["broker", "sign-in", "operator"], ...viaDaemon("manager", managers) },

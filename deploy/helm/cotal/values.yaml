@@ -38,6 +38,8 @@ exchange:
   tlsSecret: ""
   # The networks of trusted proxies. Without `tlsSecret`, they must terminate TLS.
   proxies: []
+  # The origins of the web pages that may sign in and connect, such as https://app.example.com.
+  webOrigins: []
   service: { type: ClusterIP, annotations: {} }
 
 broker:
@@ -54,6 +56,8 @@ broker:
   clientPing: ""
   # Set to false on a cluster with fewer than three nodes.
   requireSeparateNodes: true
+  # Adds a WebSocket listener on port 8080, without TLS, for an ingress that terminates TLS.
+  webSocket: false
   # A Secret of type kubernetes.io/tls, for client connections.
   tlsSecret: ""
   service: { type: ClusterIP, annotations: {} }

@@ -32,7 +32,7 @@ export type CalloutOptions = AdmissionOptions & {
   readonly nc: NatsConnection;
   /** The auth account, and its keys for decrypting requests and signing responses. */
   readonly by: Responder;
-  /** Decides on a client that logs in by key (`key-admission.ts`). `undefined` leaves it to the bearer check. */
+  /** Decides on a client that logs in by key, or as an environment. `undefined` leaves it to the bearer check. */
   readonly admitInstance?: (request: CalloutRequest) => Promise<Verdict> | undefined;
   readonly maxInFlight: number;
   readonly onEvent: (event: CalloutEvent) => void;

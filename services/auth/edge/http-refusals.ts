@@ -29,8 +29,8 @@ export const NO_ROUTE = notExecuted({
 export const NO_ORIGIN = notExecuted({
   code: PermissionDenied,
   reason: "origin",
-  error: "browser requests are not allowed",
-  next: "use a client that does not send an Origin header",
+  error: "browser requests are not allowed from this origin",
+  next: "use a client that does not send an Origin header, or use the public exchange from an origin in COTAL_WEB_ORIGINS",
 });
 export const NO_QUERY = notExecuted({
   code: BadRequest,

@@ -5,7 +5,7 @@
  * Invariants
  * 1. A loopback listener listens only on a loopback address or inside its container, and its guarded routes require the
  *    access secret. A public listener has none and relies on the caller's credential.
- * 2. Both listeners reject any request with an `Origin` header, because it comes from a browser.
+ * 2. A request with an `Origin` header comes from a browser. Only a public listener accepts it, from a listed origin.
  * 3. Bodies are JSON of at most 64 KiB. Query strings are rejected to keep tokens out of URLs.
  * 4. Every response is built here, including for unknown routes and invalid HTTP, and none echoes the request.
  * 5. The peer address is the socket's. `X-Forwarded-For` is honoured only from a configured proxy.
@@ -20,6 +20,7 @@ import { ListenerKind } from "../../../shared/endpoints/contract/wire/views.ts";
 import type { BearerKey } from "../../../shared/identity/keys/bearer.ts";
 import { type HttpServer, httpServer } from "../../../shared/daemon/http/server.ts";
 import type { TlsEvent, TlsFiles } from "../../../shared/daemon/http/tls.ts";
+import { admitOrigin, isPreflight } from "./cors.ts";
 import { TLS_SETTING } from "./tls-settings.ts";
 import {
   MAX_BODY_BYTES,
@@ -58,6 +59,8 @@ export type ListenerAccess =
       readonly tls?: TlsFiles;
       /** Addresses and networks whose `X-Forwarded-For` is trusted. */
       readonly proxies: readonly string[];
+      /** The origins of the web pages that may call it. Default: none. */
+      readonly origins?: readonly string[] | undefined;
       readonly onTls: (event: TlsEvent) => void;
     };
 
@@ -169,9 +172,11 @@ function get(path: string, handle: HttpRoute["handle"]): HttpRoute {
 
 function registerHooks(app: FastifyInstance, { kind, onEvent }: ListenerOptions): void {
   const secretDigest = kind.listener === ListenerKind.Loopback ? digest(kind.accessSecret) : undefined;
+  const origins = kind.listener === ListenerKind.Public ? (kind.origins ?? []) : [];
   app.addHook("onRequest", async (request, reply) => {
-    const refusal = screenRequest(request, secretDigest);
+    const refusal = admitOrigin(request, reply, origins) ? screenRequest(request, secretDigest) : NO_ORIGIN;
     if (refusal !== undefined) await send(reply, refusal);
+    else if (isPreflight(request)) await reply.code(204).send();
   });
   app.addHook("onResponse", (request, reply, done) => {
     const reason = reasons.get(reply);
@@ -188,7 +193,6 @@ function registerHooks(app: FastifyInstance, { kind, onEvent }: ListenerOptions)
 }
 
 function screenRequest(request: FastifyRequest, secretDigest: Buffer | undefined): RouteResponse | undefined {
-  if (request.headers.origin !== undefined) return NO_ORIGIN;
   if (request.url.includes("?")) return NO_QUERY;
   if (secretDigest === undefined || !isGuarded(request.routeOptions.config)) return undefined;
   const given = request.headers[ExchangeHeader.AccessSecret];

@@ -72,11 +72,16 @@ export function admitByKey(
       ? options.limits.chargePrincipal({ owner: claimed.owner, actor: claimed.userKey })
       : options.limits.chargeHost(request.client.host);
   if (exceeded !== undefined) return Promise.resolve({ kind: "deny", denial: denials.limited(exceeded) });
-  return admit(request, options, () => resolve(options, claimed)).catch((cause: unknown) => ({
-    kind: "deny",
-    denial: denialOf(cause),
-    cause,
-  }));
+  return admitLogin(request, options, () => resolve(options, claimed));
+}
+
+/** Mints and records the login that `resolve` returns, or denies it if `resolve` throws. */
+export function admitLogin(
+  request: CalloutRequest,
+  options: KeyAdmissionOptions,
+  resolve: () => Promise<KeyLogin>,
+): Promise<Verdict> {
+  return admit(request, options, resolve).catch((cause: unknown) => ({ kind: "deny", denial: denialOf(cause), cause }));
 }
 
 function claimOf({
@@ -84,11 +89,17 @@ function claimOf({
   client: { nonce },
 }: CalloutRequest): ClaimedIdentity | undefined {
   if (auth_token !== undefined || jwt === undefined || sig === undefined || !nonce) return undefined;
+  const claimed = readSentinel(jwt);
+  if (claimed === undefined) return undefined;
+  return verifyNative(claimed.userKey, Buffer.from(nonce), Buffer.from(sig, "base64")) ? claimed : undefined;
+}
+
+/** Verifies only the sentinel's own signature, and not that the client holds its key. */
+export function readSentinel(jwt: string): ClaimedIdentity | undefined {
   const verified = verifiedClaims(Buffer.from(jwt), MAX_SENTINEL_BYTES, ACCOUNT_NKEY);
   if (!verified.ok) return undefined;
   const claims = SentinelClaims.safeParse(verified.claims).data;
-  if (claims === undefined || !verifyNative(claims.sub, Buffer.from(nonce), Buffer.from(sig, "base64")))
-    return undefined;
+  if (claims === undefined) return undefined;
   const tag = (prefix: string): string =>
     claims.nats.tags.find((text) => text.startsWith(prefix))?.slice(prefix.length) ?? "";
   const instanceId = tag("uid:");

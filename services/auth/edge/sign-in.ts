@@ -15,11 +15,12 @@ export type SignInSource = {
   readonly unrestricted?: boolean;
 };
 
-/** Responds with an empty object if the space has no identity provider. */
-export function signInRoute(idp: SignInSource | undefined, isLoopback = false): HttpRoute {
+/** Without an identity provider, the response has at most the broker's addresses. */
+export function signInRoute(idp: SignInSource | undefined, isLoopback = false, servers?: readonly string[]): HttpRoute {
   // An ID token's audience is the client ID (OIDC Core, section 2).
   const body: SignInAnswer =
     idp === undefined ? {} : { issuer: idp.issuer, clientId: idp.audience, scopes: [...idp.scopes], ...idp.login };
   if (isLoopback && idp?.unrestricted === true) body.unrestricted = true;
+  if (servers !== undefined) body.servers = [...servers];
   return { method: "GET", path: ExchangePath.SignIn, guarded: false, handle: () => ({ status: 200, body }) };
 }

@@ -10,15 +10,24 @@ import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts"
 import { type Call, callBuiltin } from "../../../shared/endpoints/client/caller.ts";
 import { PROVISIONER_CLUSTER } from "../../../shared/spaces/contract/provisioner.ts";
 import { revokeAuthority } from "./operations.ts";
+import { createKeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
 import { readLogin } from "../../../shared/identity/server/instances/login.ts";
 import { instanceReplacedError } from "../../../shared/identity/server/instances/keys.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { AuthorityRow, isInForce } from "../../../shared/identity/rows/authorities.ts";
 import { recordFilter } from "../../../shared/endpoints/rows/record-kinds.ts";
-import { AUTHORITY_CLUSTER, type CheckArgs } from "../../../shared/identity/contract/authorities.ts";
+import {
+  AUTHORITY_CLUSTER,
+  type CheckArgs,
+  type Registration,
+  type RegistrationStep,
+} from "../../../shared/identity/contract/authorities.ts";
 import { type HandlerTable, handlersOf } from "../../../shared/endpoints/server/handlers.ts";
 import { type SpaceScope, stopSignal } from "../../../shared/daemon/scope.ts";
 import { instanceSentinel } from "../../../shared/profiles/instance-jwt.ts";
+import { newKey } from "../../../shared/core/keys/keys.ts";
+import { BOOTSTRAP_PROFILE } from "../../../shared/identity/contract/bootstrap-login.ts";
+import { sentinelUser } from "../../../shared/identity/keys/sentinel.ts";
 import { platformOwner } from "../../../shared/identity/keys/owner.ts";
 import { requireInstance } from "../edge/instance-admission.ts";
 import type { AuthKeys } from "../keys.ts";
@@ -28,8 +37,14 @@ import type { Authority } from "../authority/authority-type.ts";
 import { type AuthorityDeps, assertPrimary } from "../authority/dependencies.ts";
 import { registrationDeps } from "../authority/instances.ts";
 import type { AuthoritySample } from "../telemetry/authorities.ts";
-import { admitEnvironment, bindAgent } from "./environments.ts";
-import { type RegistrationDeps, assignPlatform, registerManager, registerPlatform } from "./registration.ts";
+import { admitEnvironment, assertBootstrapCaller, bindAgent } from "./environments.ts";
+import {
+  type RegistrationDeps,
+  assignPlatform,
+  registerManager,
+  registerOwnManager,
+  registerPlatform,
+} from "./registration.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
 
 type CheckDeps = AuthorityDeps & { readonly authority: Pick<Authority, "check"> };
@@ -38,7 +53,7 @@ const SWEEP_MS = pollInterval(15_000);
 
 export function startAuthorities(
   scope: SpaceScope,
-  authorityDeps: CheckDeps,
+  authorityDeps: CheckDeps & Pick<RegistrationDeps, "registerAtBroker">,
   keys: AuthKeys,
   onSample: AuthoritySample,
   calls: () => Call | undefined,
@@ -57,19 +72,36 @@ export function startAuthorities(
     if (!deps.isReservedOwner(principal.owner)) throw denied("only the operator may do this", "ask the operator");
     return assertPrimary(deps).then(run);
   };
+  const enqueue = createKeyedTaskQueue();
+  const logged = ({ kind }: RegistrationStep, registration: Registration): Registration => {
+    const { instanceId, owner, epoch } = registration;
+    if (kind === "activate") log.info("A remote manager has registered", { instanceId, owner, epoch });
+    return registration;
+  };
   void sweepUntilStopped(scope, deps, onSample);
   return handlersOf(AUTHORITY_CLUSTER, {
     "manager-register": async (args, { caller }) => {
       const key = `${args.owner} ${args.family === "manager-service" ? args.installation : args.environmentId}`;
-      const registration = await forEdge(caller, key, () => registerManager(deps, args));
-      const { instanceId, owner, epoch } = registration;
-      if (args.request.kind === "activate") log.info("A remote manager has registered", { instanceId, owner, epoch });
-      return registration;
+      return logged(args.request, await forEdge(caller, key, () => registerManager(deps, args)));
+    },
+    "manager-register-own": async (args, { caller }) => {
+      const register = (): Promise<Registration> =>
+        assertPrimary(deps).then(() => registerOwnManager(deps, caller, args));
+      return logged(args.request, await enqueue(caller.principal.owner, register));
+    },
+    "environment-register": async (args, { caller }) => {
+      assertBootstrapCaller(caller, args.environmentId);
+      const request = { ...args, family: "environment-manager", owner: caller.principal.owner } as const;
+      const register = (): Promise<Registration> => assertPrimary(deps).then(() => registerManager(deps, request));
+      return logged(args.request, await enqueue(caller.uid, register));
     },
     "manager-check": (args, { caller }) =>
       forManager(caller, args.instanceId, () => checkRemoteManager(authorityDeps, args)),
     "environment-admit": (args, { caller }) =>
-      forOperator(caller, async () => ({ instanceId: (await admitEnvironment(deps, args)).instanceId })),
+      forOperator(caller, async () => {
+        const { owner, instanceId } = await admitEnvironment(deps, args);
+        return { instanceId, sentinel: bootstrapSentinel(keys, owner, instanceId, args.expires) };
+      }),
     "platform-assign": ({ predecessor }, { caller }) => forOperator(caller, () => assignPlatform(deps, predecessor)),
     "platform-register": (args, { caller }) => forOperator(caller, () => registerPlatform(deps, args)),
     "authority-revoke": async ({ instanceId }, { caller, from }) => {
@@ -77,6 +109,17 @@ export function startAuthorities(
       log.info("Revoked an instance authority", { instanceId, by: from });
       return {};
     },
+  });
+}
+
+/** Nobody keeps this sentinel's key, because the environment proves who it is with its secrets. */
+function bootstrapSentinel({ file, authSigner }: AuthKeys, owner: string, instanceId: string, expires: number): string {
+  return sentinelUser({
+    account: file.auth,
+    signer: authSigner,
+    userKey: newKey("user").publicKey,
+    nowSeconds: nowSeconds(),
+    holder: { tags: [`profile:${BOOTSTRAP_PROFILE}`, `owner:${owner}`, `uid:${instanceId}`], expires },
   });
 }
 

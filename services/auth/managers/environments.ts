@@ -19,6 +19,8 @@ import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contrac
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { type AuthorityRow, authorityKey } from "../../../shared/identity/rows/authorities.ts";
 import type { AdmitArgs, CheckArgs, RegisterArgs } from "../../../shared/identity/contract/authorities.ts";
+import type { Caller } from "../../../shared/core/contract/principals.ts";
+import { bootstrapCaller } from "../../../shared/identity/contract/bootstrap-login.ts";
 import { denied } from "../managed/delegator.ts";
 import type { AuthorityDeps } from "../authority/dependencies.ts";
 import { excessPermission, normalisePermissions } from "../authority/envelope.ts";
@@ -72,12 +74,24 @@ export async function authenticateEnvironment(deps: AuthorityDeps, proof: Enviro
   const { managerDigest } = proof;
   const ref = await requireBootstrap(deps.ledger, proof);
   const found = await requireAuthority(deps, ref);
-  if (found.value.managerDigest === managerDigest) return ref;
-  if (found.value.managerDigest !== undefined)
-    throw notExecuted(ErrorCode.Conflict, "another manager has used the bootstrap file", NEXT);
-  if ((found.value.bootstrap?.expires ?? 0) * 1000 <= deps.now()) throw denied("the bootstrap file has expired", NEXT);
-  await update(deps, found, { managerDigest });
+  assertMayUseBootstrap(found.value, managerDigest, deps.now());
+  if (found.value.managerDigest === undefined) await update(deps, found, { managerDigest });
   return ref;
+}
+
+/** Throws unless this manager has already used the bootstrap file, or the file is still unused and valid. */
+export function assertMayUseBootstrap(authority: AuthorityRow, managerDigest: string, nowMs: number): void {
+  if (authority.managerDigest === managerDigest) return;
+  if (authority.managerDigest !== undefined)
+    throw notExecuted(ErrorCode.Conflict, "another manager has used the bootstrap file", NEXT);
+  if ((authority.bootstrap?.expires ?? 0) * 1000 <= nowMs) throw denied("the bootstrap file has expired", NEXT);
+}
+
+/** Throws unless the caller logged in with the bootstrap file of this environment. */
+export function assertBootstrapCaller({ principal, uid }: Caller, environmentId: string): void {
+  const expected = bootstrapCaller(principal.owner, refOf(principal.owner, environmentId).instanceId);
+  if (uid === expected.uid && principal.actor === expected.principal.actor) return;
+  throw denied(`only the manager of the environment ${environmentId} may register it`, NEXT);
 }
 
 /**

@@ -23,11 +23,13 @@ import { Scope } from "../../../shared/endpoints/contract/wire/views.ts";
 import type { InstanceLogin } from "../../../shared/identity/rows/logins.ts";
 import type {
   Assignment,
+  OwnRegisterArgs,
   PlatformArgs,
   RegisterArgs,
   Registration,
   RegistrationStep,
 } from "../../../shared/identity/contract/authorities.ts";
+import type { Caller } from "../../../shared/core/contract/principals.ts";
 import { denied, requireDelegator } from "../managed/delegator.ts";
 import type { AuthorityDeps } from "../authority/dependencies.ts";
 import { registrationDeps } from "../authority/instances.ts";
@@ -35,10 +37,14 @@ import { authenticateEnvironment } from "./environments.ts";
 
 export type RegistrationDeps = AuthorityDeps & {
   readonly platformOwner: string;
+  /** Whether the operator lets people register managers over NATS. */
+  readonly registerAtBroker: boolean;
   readonly sentinel: (login: InstanceLogin) => string;
   /** Publishes the manager's contract and writes its service record. Returns the record's revision. */
   readonly register: (instanceId: string, epoch: number) => Promise<number>;
 };
+
+export const REGISTER_AT_BROKER_VARIABLE = "COTAL_AUTH_REGISTER_AT_BROKER";
 
 const endpoint = EndpointName.Manager;
 
@@ -55,6 +61,27 @@ export async function registerManager(deps: RegistrationDeps, args: RegisterArgs
     throw notExecuted(ErrorCode.Expired, "this manager is not registered", "prepare again");
   }
   return runStep(deps, ref, request, { owner, actor, uid: grant.lifecycleUid });
+}
+
+/**
+ * Registers a manager of the person who calls over NATS. The operator must allow it, because `supervise` alone is
+ * otherwise not enough: the person must also reach the loopback exchange.
+ */
+export async function registerOwnManager(
+  deps: RegistrationDeps,
+  { principal, uid }: Caller,
+  args: OwnRegisterArgs,
+): Promise<Registration> {
+  if (!deps.registerAtBroker) {
+    throw denied(
+      "this space lets a manager register only at its loopback exchange",
+      `ask the operator to set ${REGISTER_AT_BROKER_VARIABLE}=true, or forward that port with ssh -L and pass --register-at URL`,
+    );
+  }
+  const { owner, actor } = principal;
+  // A connection of an earlier actor with this name must not act for the present one.
+  await requireDelegator(deps.ledger, { owner, actor, uid }, Scope.Supervise);
+  return registerManager(deps, { ...args, family: "manager-service", owner, actor });
 }
 
 function platformRef({ platformOwner: owner }: RegistrationDeps, revision: number): AuthorityRef {

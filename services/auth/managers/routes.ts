@@ -2,7 +2,7 @@
  * The HTTP routes at which managers register (§13.6). They authenticate the caller and forward to the primary.
  *
  * Invariants
- * 1. A person's manager registers only on the loopback listener, as the specification requires.
+ * 1. Over HTTP, a person's manager registers only on the loopback listener, as the specification requires.
  * 2. Neither route needs the access secret (`guarded: false`). A manager that was given it could also sign in as the
  *    development issuer's user.
  */
@@ -129,5 +129,5 @@ const LOOPBACK_ONLY = refuse({
   code: ErrorCode.PermissionDenied,
   reason: "view-face",
   error: "a manager can register only at the space's loopback exchange",
-  next: "forward its port with ssh -L, and pass --register-at URL; see docs/guides/remote-manager.md",
+  next: "forward its port with ssh -L and pass --register-at URL, or pass --register-at broker if the space allows it; see docs/guides/remote-manager.md",
 });

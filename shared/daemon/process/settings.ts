@@ -62,9 +62,9 @@ export function urlOf(...schemes: readonly [string, ...string[]]): z.ZodType<str
   });
 }
 
-const BROKER_SCHEMES: ReadonlySet<string> = new Set(["nats:", "tls:"]);
+const BROKER_SCHEMES: ReadonlySet<string> = new Set(["nats:", "tls:", "ws:", "wss:"]);
 
-/** Addresses of a broker: `host:port`, `nats://…` or `tls://…`, separated by commas. */
+/** Addresses of a broker: `host:port`, `nats://…`, `tls://…`, `ws://…` or `wss://…`, separated by commas. */
 export const brokerAddresses: z.ZodType<readonly string[]> = schemaFrom(
   "addresses such as nats://host:4222, separated by commas",
   (value) => {

@@ -17,7 +17,7 @@ export type CallerProfile =
   | ("agent" | "observer" | "admin" | "operator" | "probe")
   | ("channel-writer" | "channel-purger" | "purger" | "deployer")
   | ("provisioner" | "registrar" | "auth-server" | "auth-edge" | "delivery" | "workflow" | "serving")
-  | ("supervisor" | "remote-manager" | "daemon-entrant" | "credential-requester");
+  | ("supervisor" | "remote-manager" | "environment-bootstrap" | "daemon-entrant" | "credential-requester");
 
 export type CallerName =
   | CallerProfile

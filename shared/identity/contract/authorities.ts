@@ -2,6 +2,7 @@
 import { z } from "zod";
 import { HOLDER_SECRET, DERIVED_OWNER_TOKEN, PRINCIPAL_TOKEN, USER_NKEY } from "../../core/contract/grammar.ts";
 import { defineBuiltinCluster, write } from "../../endpoints/contract/builtin.ts";
+import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import { RequestedCapabilities } from "../../endpoints/contract/wire/capabilities.ts";
 import { AuthorityRow, EnvironmentAgent } from "../rows/authorities.ts";
@@ -56,6 +57,10 @@ export type Registration = z.infer<typeof Registration>;
 const user = { actor, installation: instanceId, name, request: RegistrationStep };
 export const ManagerRequest = z.strictObject({ space: z.string(), idToken: z.string().min(1), ...user });
 
+/** The same request over NATS, where the subject says who the caller is. */
+const OwnRegisterArgs = z.strictObject({ installation: instanceId, name, request: RegistrationStep });
+export type OwnRegisterArgs = z.infer<typeof OwnRegisterArgs>;
+
 const environment = { owner, environmentId: name, request: RegistrationStep };
 /**
  * `bootstrapSecret` comes from the `BootstrapFile`, and the manager generates `secret`. The first request registers
@@ -79,6 +84,8 @@ export const BootstrapFile = z.strictObject({
   owner,
   environmentId: name,
   bootstrapSecret: secret,
+  /** If set, the manager registers over NATS, and only its agent uses the exchange. */
+  broker: z.strictObject({ instanceId, sentinel: z.string() }).optional(),
 });
 export type BootstrapFile = z.infer<typeof BootstrapFile>;
 
@@ -113,7 +120,15 @@ export const AdmitArgs = z.strictObject({
   bootstrapDigest: digest.optional(),
 });
 export type AdmitArgs = z.infer<typeof AdmitArgs>;
-export const Admitted = z.object({ instanceId });
+/** With `sentinel` and the bootstrap secret, the environment's manager can log in to call `environment-register`. */
+export const Admitted = z.object({ instanceId, sentinel: unlisted(z.string()) });
+
+const EnvironmentArgs = z.strictObject({
+  environmentId: name,
+  bootstrapDigest: digest,
+  managerDigest: digest,
+  request: RegistrationStep,
+});
 
 /**
  * The instance id under which a hosting platform may register its control manager, which reports status but runs no
@@ -127,9 +142,11 @@ export type PlatformArgs = z.infer<typeof PlatformArgs>;
 export const AUTHORITY_CLUSTER = defineBuiltinCluster({
   endpoint: EndpointName.Auth,
   urn: "ai.cotal.instance-authority.v1",
-  revision: 1,
+  revision: 2,
   commands: [
     write("manager-register", RegisterArgs, Registration, { callers: ["auth-edge", "auth-server"] }),
+    write("manager-register-own", OwnRegisterArgs, Registration, { callers: ["cap:supervise"] }),
+    write("environment-register", EnvironmentArgs, Registration, { callers: ["environment-bootstrap"] }),
     write("manager-check", CheckArgs, AuthorityRow, { callers: ["supervisor"] }),
     write("environment-admit", AdmitArgs, Admitted, { callers: ["operator"] }),
     write("platform-assign", z.strictObject({ predecessor }), Assignment, { callers: ["operator"] }),

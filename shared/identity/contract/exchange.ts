@@ -106,7 +106,7 @@ export type LocalExchangeFile = z.infer<typeof LocalExchangeFile>;
 /** The development issuer's response. */
 export const DevToken = z.looseObject({ idToken: CompactToken });
 
-/** The space's identity provider. All fields are absent if it has none. */
+/** The space's identity provider. Its fields are absent if the space has none. */
 export const SignInAnswer = z.looseObject({
   issuer: z.string().max(512).optional(),
   clientId: z.string().min(1).max(256).optional(),
@@ -118,6 +118,8 @@ export const SignInAnswer = z.looseObject({
   clientSecret: z.string().max(512).optional(),
   /** Set, on the loopback exchange only, if every user of the issuer can create actors. */
   unrestricted: z.boolean().optional(),
+  /** Broker addresses, if the service knows them. */
+  servers: ExchangeAnswer.shape.servers,
 });
 export type SignInAnswer = z.infer<typeof SignInAnswer>;
 

@@ -1,5 +1,6 @@
 /**
- * Join links (§10): `cotal://[token@]host[:port]/space[?channel=a,b]`, or `cotals://` for TLS.
+ * Join links (§10): `cotal://[token@]host[:port]/space[?channel=a,b]`, or `cotals://` for TLS. For WebSocket, Cotal adds
+ * `cotal+ws://` and `cotal+wss://`, in which the WebSocket's path comes before the space: `cotal+wss://host/nats/main`.
  *
  * Invariants
  * 1. A secret never appears in `server`, and errors never quote a part of the link that might contain one.
@@ -11,6 +12,7 @@ import { channelPattern } from "../../core/contract/channels.ts";
 import { spaceToken } from "../../core/contract/subjects.ts";
 
 export const DEFAULT_PORT = 4222;
+const WEBSOCKET_PORTS: Readonly<Record<string, number>> = { "cotal+ws": 80, "cotal+wss": 443 };
 
 export type LinkSecret =
   | { readonly kind: "token"; readonly token: string }
@@ -22,13 +24,15 @@ export type JoinLink = {
   readonly server: string;
   readonly space: string;
   readonly tls: boolean;
+  /** Set if the broker is reached over WebSocket: the path of its URL, such as `/nats` or `/`. */
+  readonly webSocketPath?: string;
   readonly channels: readonly string[];
   readonly secret?: LinkSecret;
 };
 
 /** The userinfo extends to the last `@` before the path. Matching takes linear time. */
 const LINK =
-  /^(?<scheme>cotals?):\/\/(?:(?<userinfo>[^/?#\s\\]*)@)?(?<host>\[[0-9A-Fa-f:.]{2,45}\]|[A-Za-z0-9][A-Za-z0-9._-]{0,252})(?::(?<port>\d{1,5}))?\/(?<space>[^/?#\s\\@]+)(?:\?(?<query>[^#\s\\]*))?$/;
+  /^(?<scheme>cotals?|cotal\+wss?):\/\/(?:(?<userinfo>[^/?#\s\\]*)@)?(?<host>\[[0-9A-Fa-f:.]{2,45}\]|[A-Za-z0-9][A-Za-z0-9._-]{0,252})(?::(?<port>\d{1,5}))?(?<path>(?:\/(?!\.\.?\/)[\w.~-]{1,128}){0,16})\/(?<space>[^/?#\s\\@]+)(?:\?(?<query>[^#\s\\]*))?$/;
 
 /**
  * Parses a join link; throws `bad-request`.
@@ -36,26 +40,37 @@ const LINK =
  */
 export function parseJoinLink(text: string): JoinLink {
   const groups = LINK.exec(text.trim())?.groups;
-  const { scheme, userinfo, host, port, space, query } = groups ?? {};
-  if (scheme === undefined || host === undefined || space === undefined) {
+  const { scheme, userinfo, host, port, path = "", space, query } = groups ?? {};
+  const isWebSocket = scheme === "cotal+ws" || scheme === "cotal+wss";
+  if (scheme === undefined || host === undefined || space === undefined || (path !== "" && !isWebSocket)) {
     throw badRequest(
       "invalid join link",
-      "write cotal://host:4222/space?channel=general, and percent-encode @ : / ? # in a secret and # in a channel",
+      "write cotal://host:4222/space?channel=general or cotal+wss://host/path/space, and percent-encode @ : / ? # in a secret and # in a channel",
     );
   }
   if (!URL.canParse(`http://${host}`)) throw badRequest("the join link's host is neither a name nor an address");
   const secret = userinfo === undefined ? undefined : linkSecret(userinfo);
   return {
-    server: `${host.toLowerCase()}:${portNumber(port)}`,
+    server: `${host.toLowerCase()}:${portNumber(port, scheme)}`,
     space: spaceToken(decode(space, "space")),
-    tls: scheme === "cotals",
+    tls: scheme === "cotals" || scheme === "cotal+wss",
+    ...(isWebSocket && { webSocketPath: path || "/" }),
     channels: channelList(query ?? ""),
     ...(secret === undefined ? {} : { secret }),
   };
 }
 
-function portNumber(text: string | undefined): number {
-  if (text === undefined) return DEFAULT_PORT;
+/** Whether the text is meant as a join link. It may still be invalid. */
+export const isJoinLink = (text: string): boolean => /^cotal(?:s|\+wss?)?:/i.test(text);
+
+/** Returns the broker's URL. */
+export function linkAddress({ server, tls, webSocketPath }: JoinLink): string {
+  if (webSocketPath === undefined) return `${tls ? "tls" : "nats"}://${server}`;
+  return `${tls ? "wss" : "ws"}://${server}${webSocketPath}`;
+}
+
+function portNumber(text: string | undefined, scheme: string): number {
+  if (text === undefined) return WEBSOCKET_PORTS[scheme] ?? DEFAULT_PORT;
   const port = Number(text);
   if (port < 1 || port > 65_535) throw badRequest("the join link's port is not between 1 and 65535");
   return port;
@@ -92,7 +107,13 @@ function decode(text: string, field: string): string {
  * Formats a link for sharing. It never includes a secret.
  * @example const link = formatJoinLink({ server: "localhost:4222", space: "main", tls: false, channels: ["general"] });
  */
-export function formatJoinLink(link: Pick<JoinLink, "server" | "space" | "tls" | "channels">): string {
+export function formatJoinLink(
+  link: Pick<JoinLink, "server" | "space" | "tls" | "channels" | "webSocketPath">,
+): string {
   const query = link.channels.length === 0 ? "" : `?channel=${link.channels.join(",")}`;
+  if (link.webSocketPath !== undefined) {
+    const path = link.webSocketPath.replace(/\/$/, "");
+    return `${link.tls ? "cotal+wss" : "cotal+ws"}://${link.server}${path}/${link.space}${query}`;
+  }
   return `${link.tls ? "cotals" : "cotal"}://${link.server}/${link.space}${query}`;
 }

@@ -2,7 +2,7 @@
 import type { ReconnectPolicy } from "../../core/broker/connection/connect.ts";
 import type { TlsOptions } from "@nats-io/transport-node";
 import { badRequest } from "../../core/contract/errors.ts";
-import { type JoinLink, parseJoinLink } from "../../identity/contract/join-link.ts";
+import { type JoinLink, linkAddress, parseJoinLink } from "../../identity/contract/join-link.ts";
 import type { SessionEvent } from "../../messaging/client/events.ts";
 import type { IdentityOptions, SessionCredentials } from "../../identity/client/identity.ts";
 import type { CardOptions } from "../../messaging/client/presence/presence.ts";
@@ -10,7 +10,10 @@ import type { Limits } from "../../messaging/client/limits.ts";
 
 /** Options for `connect`. Give either `servers` or `link`. */
 export type SessionOptions = {
-  /** Broker addresses as `host:port`. One is enough to discover the rest of a cluster. */
+  /**
+   * Broker addresses as `host:port`. One is enough to discover the rest of a cluster. For WebSocket, give URLs such as
+   * `wss://host/nats`; only those are then used.
+   */
   readonly servers?: readonly string[];
   /** A join link (§10) in place of `servers` and `space`. */
   readonly link?: string;
@@ -51,7 +54,8 @@ export type Target = {
 
 export function resolveTarget(options: SessionOptions): Target {
   const link = options.link === undefined ? undefined : parseJoinLink(options.link);
-  const servers = link === undefined ? options.servers : [link.server];
+  const servers =
+    link === undefined ? options.servers : [link.webSocketPath === undefined ? link.server : linkAddress(link)];
   if (servers === undefined || servers.length === 0) {
     throw badRequest("no server was given", 'pass servers: ["host:4222"], or a join link');
   }

@@ -22,6 +22,7 @@ const overlays = readdirSync(join(ROOT, "deploy")).filter((name) =>
     "public.yml",
     "second-space.yml",
     "space-daemons.yml",
+    "websocket.yml",
   ].includes(name),
 );
 const compose = [
@@ -43,7 +44,7 @@ test.each(Object.entries(ALIASES))("%s is read if %s is unset", (alias, name) =>
 test("A.05 .env.example lists exactly the variables that compose files read", () => {
   const read = found(/\$\{(COTAL_[A-Z_]+)/g, compose).filter((name) => !(name in ALIASES));
   const documented = found(/^#?(COTAL_[A-Z_]+)=/gm, textOf(".env.example"));
-  expect(overlays.length).toBe(8);
+  expect(overlays.length).toBe(9);
   expect(documented.toSorted()).toEqual(read.toSorted());
   expect(textOf(".env.example").match(/^(?!#|$).*/gm)).toEqual(["COTAL_IDP_REQUIRED_CLAIMS=email=*@example.invalid"]);
 });

@@ -53,6 +53,8 @@ const COMMANDS = [
   "manager-check",
   "platform-assign",
   "platform-register",
+  "manager-register-own",
+  "environment-register",
   "environment-admit",
   "authority-revoke",
   "describe",

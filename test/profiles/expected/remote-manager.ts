@@ -34,3 +34,28 @@ export function remoteManager(who: Who, runsAgents: boolean): Expected {
     ],
   };
 }
+
+/** An environment's manager before it has registered. */
+export function environmentBootstrap(who: Who): Expected[] {
+  const others = [
+    "auth.actor-grant",
+    "auth.authority-revoke",
+    "auth.environment-admit",
+    "auth.manager-check",
+    "auth.manager-register",
+    "auth.manager-register-own",
+    "auth.platform-assign",
+    "auth.platform-register",
+    "manager.relay",
+    "manager.spawn",
+    "provisioner.register",
+  ];
+  return [
+    {
+      account: "front",
+      must: [...callerMust(who), ...callsOf("auth", who, "environment-register")],
+      deny: callerDeny(who),
+      mustNot: pub(...others.map((at) => `cotal.${who.space}.ep.one.${at}.${caller(who)}.${NONCE}`)),
+    },
+  ];
+}

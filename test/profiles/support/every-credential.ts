@@ -87,6 +87,7 @@ export async function mintProfileCredentials(space: TestSpace, profile: BuiltPro
     case "purger":
     case "deployer":
     case "dm-reader":
+    case "environment-bootstrap":
       return daemon(profile, lab);
     case "manager-caller":
       return daemon(profile, { ...lab, managerInstanceId: MANAGER, capabilities: ["spawn"] });

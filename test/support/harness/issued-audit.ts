@@ -26,6 +26,7 @@ import { newKey } from "../../../shared/core/keys/keys.ts";
 import { inboxHash } from "../../../services/auth/authority/inbox-claim.ts";
 import { type DataRecorder, recordData } from "./printed.ts";
 import { connectStoreObserver } from "../spaces/store-observer.ts";
+import type { AuthorityRow } from "../../../shared/identity/rows/authorities.ts";
 import { runActor, runGrantKey } from "../../../shared/identity/rows/runs.ts";
 
 export type IssuedAudit = {
@@ -148,9 +149,11 @@ async function rowsOf(state: string, url: string, space: string): Promise<Rows> 
           DELEGATED_VIEWS.has(row.view) && isUserKey(row.connId.split("_")[1] ?? "") ? "delegated" : row.connId;
         // A manager that no actor hosts has no root credential. Its own credential is named after its key.
         const isUnhosted = row.connId.startsWith(row.lifecycleUid) && row.view?.endsWith("-manager") === true;
-        const root = isUnhosted
+        const credential = isUnhosted
           ? `epcred.manager.${row.connId.replace("_", ".")}`
           : `cred.${row.lifecycleUid}.${row.credentialId}`;
+        // The digest of a bootstrap secret is recorded in its environment's authority, not in a credential row.
+        const root = row.view === "environment-bootstrap" ? `bootstrap.${row.lifecycleUid}` : credential;
         evidence.push({ key, connId, root });
       },
     );
@@ -158,6 +161,12 @@ async function rowsOf(state: string, url: string, space: string): Promise<Rows> 
       [`${bucket}epcred.manager.>`, `${bucket}epgate.manager.>`],
       ({ subject }) => void keys.add(subject.slice(bucket.length)),
     );
+    const records = createScanner(store, { stream: `KV_cotal_records_${space}`, consumer: "issued_audit" });
+    await records.scan([`$KV.cotal_records_${space}.authority.>`], ({ data }) => {
+      if (data.length === 0) return;
+      const { instanceId, bootstrap } = JSON.parse(new TextDecoder().decode(data)) as AuthorityRow;
+      if (bootstrap !== undefined) keys.add(`bootstrap.${instanceId}`);
+    });
   } finally {
     await store.close();
   }

@@ -41,6 +41,9 @@ COTAL_AUTH_FACE_FILE: /tmp/exchange-{space}.json
 COTAL_AUTH_PUBLIC: {{ include "cotal.listeners" (list . 8443) }}
 COTAL_AUTH_PUBLIC_PROXIES: {{ join "," .Values.exchange.proxies | quote }}
 COTAL_AUTH_PUBLIC_PLAIN: {{ not .Values.exchange.tlsSecret }}
+{{- with .Values.exchange.webOrigins }}
+COTAL_WEB_ORIGINS: {{ join "," . | quote }}
+{{- end }}
 {{- end }}
 {{- if .Values.exchange.tlsSecret }}
 COTAL_AUTH_PUBLIC_TLS_CERT: /tls/tls.crt

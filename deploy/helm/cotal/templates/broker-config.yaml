@@ -19,6 +19,14 @@ data:
     {{- with .Values.broker.clientPing }}
     ping_interval: {{ quote . }}
     {{- end }}
+    {{- if .Values.broker.webSocket }}
+    websocket {
+      listen: "0.0.0.0:8080"
+      no_tls: true
+      # An empty list would allow every origin.
+      allowed_origins: {{ .Values.exchange.webOrigins | default (list "https://none.invalid") | toJson }}
+    }
+    {{- end }}
     {{- if .Values.broker.tlsSecret }}
     tls {
       cert_file: "/tls/tls.crt"

@@ -43,6 +43,9 @@ spec:
     {{- include "cotal.rule" (list "from" (list $pods.broker) (list 6222)) }}
     {{- include "cotal.rule" (list "from" (list $allPods) (list 4222)) }}
     {{- include "cotal.rule" (list "from" $policy.clients (list 4222)) }}
+    {{- if $.Values.broker.webSocket }}
+    {{- include "cotal.rule" (list "from" $policy.clients (list 8080)) }}
+    {{- end }}
     {{- else if eq $name "auth-edge" }}
     {{- include "cotal.rule" (list "from" $loopbackPeers $loopbackPorts) }}
     {{- include "cotal.rule" (list "from" $policy.clients $publicPorts) }}

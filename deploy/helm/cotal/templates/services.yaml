@@ -38,6 +38,9 @@ spec:
 {{- $loopbackPorts := include "cotal.spacePorts" (list . 7480) | fromJsonArray }}
 {{- $publicPorts := include "cotal.spacePorts" (list . 8443) | fromJsonArray }}
 {{- include "cotal.service" (list . "broker" "broker" (list 4222) .Values.broker.service) }}
+{{- if .Values.broker.webSocket }}
+{{- include "cotal.service" (list . "websocket" "broker" (list 8080) $internal) }}
+{{- end }}
 {{- include "cotal.service" (list . "serving" "serving" (list 7580) $internal) }}
 {{- include "cotal.service" (list . "auth-edge" "auth-edge" $loopbackPorts $internal) }}
 {{- if include "cotal.hasConsole" . }}

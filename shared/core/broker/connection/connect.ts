@@ -5,9 +5,10 @@
  * 1. The reply inbox prefix is set before anything is sent (§10).
  * 2. `closed` resolves with a `CotalError`, or with `undefined` after our own `drain` or `close`. The caller owns the
  *    connection and must watch `closed`.
- * 3. Retries use capped, jittered backoff. Three failures are final under any policy: an unsupported broker version, an
- *    oversized CONNECT line, and `reconnect.denials` consecutive rejected logins. With a credential provider, the
- *    provider decides when rejections end an established connection (`credential-provider.ts`).
+ * 3. Retries use capped, jittered backoff. These failures are final under any policy: an unsupported broker version, an
+ *    oversized CONNECT line, `reconnect.denials` consecutive rejected logins, and, for the first connection, an address
+ *    that speaks another protocol. With a credential provider, the provider decides when rejections end an established
+ *    connection (`credential-provider.ts`).
  * 4. A status event is emitted only after the change that it reports has happened.
  */
 import { type ConnectionOptions, type NatsConnection, connect } from "@nats-io/transport-node";
@@ -29,7 +30,7 @@ import {
 import { type ReconnectBackoff, createReconnectBackoff } from "./reconnect-delay.ts";
 import { enablePooledWrites } from "./pooled-writes.ts";
 import { enableFastRequests } from "./requests.ts";
-import { tlsOptions } from "./tls.ts";
+import { transportOptions } from "./transport.ts";
 import { monitorConnection } from "./monitor.ts";
 import { type ReconnectHold, type CredentialProvider, createReconnectHold } from "./credential-provider.ts";
 import { type Failover, MAX_UNANSWERED_PINGS, createFailover } from "./failover.ts";
@@ -70,11 +71,10 @@ export async function openConnection(options: ConnectOptions): Promise<Connectio
 function natsOptions(options: ConnectOptions, auth: TrackedAuthenticator, hold: ReconnectHold): ConnectionOptions {
   const { reconnect } = options;
   return {
-    servers: [...options.servers],
+    ...transportOptions(options, options.timeoutMs ?? DEFAULT_CONNECT_TIMEOUT_MS),
     name: options.name,
     inboxPrefix: options.inboxPrefix,
     authenticator: auth.authenticate,
-    timeout: options.timeoutMs ?? DEFAULT_CONNECT_TIMEOUT_MS,
     pingInterval: options.pingMs ?? (options.servers.length > 1 ? CLUSTER_PING_MS : PING_MS),
     maxPingOut: MAX_UNANSWERED_PINGS,
     reconnect: reconnect.kind !== "single",
@@ -83,7 +83,6 @@ function natsOptions(options: ConnectOptions, auth: TrackedAuthenticator, hold: 
     // We count rejected logins ourselves, because nats.js does not reset its count after a success.
     ignoreAuthErrorAbort: true,
     noAsyncTraces: true,
-    ...tlsOptions(options),
   };
 }
 
@@ -95,6 +94,8 @@ async function connectWithRetries(
   failover: Failover,
 ): Promise<NatsConnection> {
   const { reconnect, signal, credentialProvider } = options;
+  // Throws for an invalid address, which no retry can fix.
+  const common = natsOptions(options, auth, hold);
   let denials = 0;
   for (;;) {
     if (signal?.aborted === true) throw cancelled(options.name);
@@ -103,7 +104,7 @@ async function connectWithRetries(
       await credentialProvider?.ready(signal);
       const firstPass = limitToOnePass(options, auth, hold);
       const nc = await connect({
-        ...natsOptions(options, auth, hold),
+        ...common,
         reconnectDelayHandler: firstPass.waitMs,
         reconnectToServer: (pool) => {
           hold.onAttempt();

@@ -40,7 +40,7 @@ export type ConnectionStatus =
   | { readonly type: "closed"; readonly error?: CotalError };
 
 export type ConnectOptions = {
-  /** `host:port` or `nats://host:port`, `tls://host:port`. */
+  /** `host:port`, `nats://host:port` or `tls://host:port`; or only `ws://` and `wss://` URLs, which may have a path. */
   readonly servers: readonly string[];
   readonly authenticator?: Authenticator;
   /** Fetches credentials asynchronously. It is closed when the connection closes or fails to open. */

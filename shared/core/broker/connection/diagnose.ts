@@ -6,7 +6,7 @@
  * the original length is dropped, twice, the length is the cause.
  */
 import { AuthorizationError, TimeoutError, type TlsOptions, connect } from "@nats-io/transport-node";
-import { tlsOptions } from "./tls.ts";
+import { transportOptions } from "./transport.ts";
 import { connectBytes } from "./authenticator.ts";
 
 export type ProbeTarget = {
@@ -31,13 +31,7 @@ export async function isLineTooLong(target: ProbeTarget, bytes: number): Promise
 /** A rejected login counts as answered, because the server read the line. */
 async function probe(target: ProbeTarget, name: string): Promise<"answered" | "dropped" | "silent"> {
   try {
-    const nc = await connect({
-      servers: [...target.servers],
-      name,
-      reconnect: false,
-      timeout: target.timeoutMs,
-      ...tlsOptions(target),
-    });
+    const nc = await connect({ ...transportOptions(target, target.timeoutMs), name, reconnect: false });
     await nc.close();
     return "answered";
   } catch (thrown) {

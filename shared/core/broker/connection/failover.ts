@@ -11,6 +11,7 @@
 import type { Socket } from "node:net";
 import type { NatsConnection, Server } from "@nats-io/transport-node";
 import type { ConnectOptions } from "./connection.ts";
+import { isWebSocketAddress } from "./websocket-address.ts";
 
 /** How long a server that has failed is tried last. */
 const AVOID_MS = 60_000;
@@ -32,6 +33,8 @@ type KnownCluster = {
   readonly failedAt: Map<string, number>;
   /** The addresses that the latest server with peers advertised. */
   advertised: readonly string[];
+  /** Over WebSocket, a server lists only the peers that have such a listener, so a short list shows no fault. */
+  readonly listsAllPeers: boolean;
 };
 
 /** By the configured servers. */
@@ -51,7 +54,11 @@ export function createFailover(
   { servers, reconnect }: Pick<ConnectOptions, "servers" | "reconnect">,
   loginCount: () => number,
 ): Failover {
-  const cluster: KnownCluster = clusters.get(servers.join()) ?? { failedAt: new Map(), advertised: [] };
+  const cluster: KnownCluster = clusters.get(servers.join()) ?? {
+    failedAt: new Map(),
+    advertised: [],
+    listsAllPeers: !servers.some(isWebSocketAddress),
+  };
   clusters.set(servers.join(), cluster);
   const avoid = (address: string): void => void cluster.failedAt.set(address, performance.now());
   const isAvoided = (address: string): boolean =>
@@ -153,8 +160,8 @@ function createPeerCheck(nc: NatsConnection, cluster: KnownCluster, leave: () =>
  * A server that has lost its peers advertises only itself, with one address for each network interface. One that has
  * never had a peer advertises nothing, but so does every server of a cluster with `no_advertise`.
  */
-function isCutOff({ info }: NatsConnection, { advertised }: KnownCluster): boolean {
-  if (info?.cluster === undefined) return false;
+function isCutOff({ info }: NatsConnection, { advertised, listsAllPeers }: KnownCluster): boolean {
+  if (info?.cluster === undefined || !listsAllPeers) return false;
   const addresses = info.connect_urls?.length ?? 0;
   if (addresses === 1) return true;
   return advertised.length > 0 && addresses * MIN_CLUSTER_SIZE <= advertised.length;

@@ -9,6 +9,8 @@ import { CotalError, ErrorCode, Outcome, loginTimeoutError, notExecuted } from "
 import type { TrackedAuthenticator } from "./authenticator.ts";
 import type { ConnectOptions, ReconnectPolicy } from "./connection.ts";
 import { isLineTooLong } from "./diagnose.ts";
+import { httpPortError } from "./http-port.ts";
+import { isWebSocketAddress } from "./websocket-address.ts";
 import { fromNats } from "../errors.ts";
 import { assertBrokerVersion } from "./minimum-version.ts";
 
@@ -68,9 +70,21 @@ export async function explainConnectFailure(
   if (isBearerDenial && auth.sinceLoginMs() >= CALLOUT_TIMEOUT_MS) {
     return loginTimeoutError("connect: login timed out at the broker", LOGIN_TIMEOUT_ADVICE);
   }
+  const wrongPort = reachedConnect ? undefined : await explainSilence(thrown, options.servers);
+  if (wrongPort !== undefined) return wrongPort;
   const error = connectError(thrown, options.timeoutMs ?? DEFAULT_CONNECT_TIMEOUT_MS);
   if (error.code === ErrorCode.Unauthenticated || !reachedConnect) return error;
   return (await controlLineError(options, auth)) ?? error;
+}
+
+/** Checks a single address that sent no greeting. With several, trying the next one soon matters more. */
+async function explainSilence(
+  thrown: unknown,
+  [server, ...others]: readonly string[],
+): Promise<CotalError | undefined> {
+  const wasSilent = thrown === undefined || thrown instanceof TimeoutError;
+  if (!wasSilent || server === undefined || others.length > 0 || isWebSocketAddress(server)) return undefined;
+  return httpPortError(server);
 }
 
 /** The broker passes logins with an unknown key to the auth service, so either one can cause a login timeout. */
