@@ -20,7 +20,7 @@ groups:
           runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalDaemonMissing
         # Each daemon has a check for each of its spaces. Every space needs the first three daemons, and one in which
-        # users sign in also needs the other four.
+        # users sign in, or that one of the other four serves, also needs those four.
         expr: |
           group by (job, space) (label_replace(
             (

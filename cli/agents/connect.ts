@@ -2,8 +2,9 @@
 import { type Agents, agentsOf } from "../../shared/agents/client/agents.ts";
 import type { Session } from "../../shared/sdk/session/types.ts";
 import { memberCredentials } from "../identity/identity.ts";
+import { CapabilityName } from "../../shared/endpoints/contract/wire/capabilities.ts";
 import { type CliSessionOptions, withSession } from "../core/connection/session.ts";
-import { requireUserAuth } from "../core/connection/target.ts";
+import { requireAuthentication } from "../core/connection/target.ts";
 import { Exit } from "../core/exit.ts";
 import type { Output } from "../core/output/output.ts";
 import type { Invocation } from "../program.ts";
@@ -18,9 +19,9 @@ export async function withAgents<T>(
 export async function agentSessionOptions(invocation: Invocation<object>): Promise<CliSessionOptions> {
   const { options, out } = invocation;
   const target = invocation.target();
-  requireUserAuth(target, "managed agents", "connect an agent yourself with cotal mcp");
+  requireAuthentication(target, "managed agents", "connect an agent yourself with cotal mcp");
   const credentials = await memberCredentials(target, options, out);
-  return { target, credentials, out, isLongRunning: false };
+  return { target, credentials, out, isLongRunning: false, capability: CapabilityName.Spawn };
 }
 
 /** Warns about each manager that is missing from a listing, and returns the command's exit code. */

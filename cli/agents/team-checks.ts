@@ -1,5 +1,6 @@
 /** Finds what would make `cotal team up` fail, before it stops an agent or changes a persona. */
 import { join } from "node:path";
+import { mintedGrant } from "../identity/minted-capabilities.ts";
 import { readIfThere } from "../../shared/core/files.ts";
 import { launcherPaths } from "../../launcher/state/state-folder.ts";
 import { PERSONAL_CAPABILITIES } from "../../services/auth/managed/delegator.ts";
@@ -130,7 +131,8 @@ async function checkNames({ session, agents, target }: TeamContext, starts: read
 
 async function checkPermissions(context: TeamContext, starts: readonly TeamChange[]): Promise<void> {
   const { target, credentials, session } = context;
-  const grant = credentials.kind === "user" ? (await exchangeOnce(target, credentials.actor)).grant : undefined;
+  const grant =
+    credentials.kind === "user" ? (await exchangeOnce(target, credentials.actor)).grant : mintedGrant(credentials);
   for (const { name, persona: file, text = "" } of starts) {
     const { persona } = parsePersona(text, `${file}.md`);
     const wanted = { ...persona, capabilities: grantedCapabilities(persona.capabilities ?? []) };

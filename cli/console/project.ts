@@ -60,7 +60,7 @@ export function openProject(
   target: Target,
   credentials: Credentials,
 ): ((request: ProjectRequest) => Promise<unknown>) | undefined {
-  const directory = target.auth === "user" && isLocal(target) ? localWorkspace(target) : undefined;
+  const directory = target.auth !== "open" && isLocal(target) ? localWorkspace(target) : undefined;
   if (directory === undefined) return undefined;
   return async ({ name, args }) => {
     if (!Object.hasOwn(HANDLERS, name))

@@ -13,7 +13,7 @@ import { basename, dirname, join, resolve } from "node:path";
 import { CotalError, ErrorCode, Outcome, systemCode } from "../../shared/core/contract/errors.ts";
 import { MintAnswer, type MintArgs } from "../../shared/spaces/contract/provisioner-shapes.ts";
 import { formatCreds, parseCreds } from "../../shared/identity/keys/creds.ts";
-import { readOrCreateKey, writePrivate } from "../../shared/identity/keys/folder.ts";
+import { readOrCreateKey, writePrivate, writePrivateInSharedFolder } from "../../shared/identity/keys/folder.ts";
 import { type SigningKey, keyFromSeed } from "../../shared/core/keys/keys.ts";
 import { agentsFolder, withCredentialLock, pendingFolder } from "./stored-credentials.ts";
 import type { CommandClient } from "../core/connection/operator.ts";
@@ -76,7 +76,7 @@ export async function renewInto(
     key,
     readOnlyProfile === undefined ? agentRenewalRequest(view, identity) : { profile: readOnlyProfile, ...identity },
   );
-  withCredentialLock(target, () => writePrivate(file, formatCreds(jwt, key)));
+  withCredentialLock(target, () => writePrivateInSharedFolder(file, formatCreds(jwt, key)));
   return { ...minted, file };
 }
 

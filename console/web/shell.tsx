@@ -84,9 +84,9 @@ function View({ section, rest: [id, name], me, approvals }: ViewProps): VNode {
         Reload the page to try again.
       </Empty>
     );
-  if (me.auth !== "user" && (section === "agents" || section === "runs")) {
+  if (me.auth === "open" && (section === "agents" || section === "runs")) {
     return (
-      <Empty icon={section} title="This needs a space with sign-in">
+      <Empty icon={section} title="This needs a space with authentication">
         This space's auth mode is {me.auth}. Start another with <code>cotal up --state DIR</code>.
       </Empty>
     );

@@ -82,3 +82,8 @@ export function predatesProjects({ manager, daemons }: StackRecord): boolean {
 export function liveChildren(record: StackRecord): ChildRecord[] {
   return record.children.filter((child) => isAlive(child.process));
 }
+
+/** Whether each project gets a space of its own. A credentials file belongs to one space, so that needs sign-in. */
+export function addsProjectSpaces(stack: StackRecord | undefined): boolean {
+  return stack?.auth === "user" && stack.manager !== undefined && stack.manager.workspace === undefined;
+}

@@ -47,7 +47,7 @@ import { programPath } from "../program-path.ts";
 import { managerEnv, stopRemainingAgents } from "./managed-agents.ts";
 import { managerStart } from "./manager-start.ts";
 import { superviseNotifier } from "./notifier.ts";
-import { assignProjects, spaceOfDirectory } from "../state/project-spaces.ts";
+import { assignProjects, assignWorkspaces, spaceOfDirectory } from "../state/project-spaces.ts";
 import { spaceOfCheck } from "../processes/readyz.ts";
 import { removeLocalSpace } from "./remove-space.ts";
 import { forgetSleep, holdOtherSpaces } from "./sleep.ts";
@@ -193,8 +193,8 @@ async function bringUp(options: StackOptions, children: Supervised[], recorder: 
   const loadNext = (): void => {
     const name = daemons.find((each) => !loading.has(each));
     if (name === undefined) return;
-    // The others get their credentials from the auth service, and would only poll it.
-    const issuer = name === "provisioner" ? undefined : loading.get("auth");
+    // With sign-in, the others get their credentials from the auth service, and would only poll it.
+    const issuer = name === "provisioner" || auth !== "user" ? undefined : loading.get("auth");
     const released = accountsReady.promise.then(() => issuer && waitSettled(issuer, ISSUER_WAIT_MS));
     loading.set(name, startDaemon(name, released, loadNext));
   };
@@ -209,10 +209,12 @@ async function bringUp(options: StackOptions, children: Supervised[], recorder: 
     await initialised;
     return found;
   });
+  const worksInProjects = manager !== undefined && manager.workspace === undefined;
   const space =
-    manager !== undefined && manager.workspace === undefined
+    worksInProjects && auth === "user"
       ? assignProjects(state, manager.directory, requested)
       : (requested ?? spaceOfDirectory(state, ".")?.space ?? DEFAULT_SPACE);
+  if (worksInProjects && auth === "static") assignWorkspaces(state, manager.directory, space);
   recorder.begin({
     v: 1,
     phase: "starting",

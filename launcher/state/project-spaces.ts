@@ -108,6 +108,19 @@ export function assignProjects(state: string, directory: string, requested: stri
   return started ?? spaceOfDirectory(state, here)?.space ?? claimSpace(state, here);
 }
 
+/**
+ * Like `assignProjects`, for a launcher with static spaces. Their agents work in the project in which they last ran, or
+ * else in the one that contains `directory`. No space becomes a project's default, so commands still choose `main`.
+ */
+export function assignWorkspaces(state: string, directory: string, started: string): void {
+  const here = findProject(directory) ?? realPath(directory);
+  for (const space of new Set([...knownSpaces(state), started])) {
+    const record = projectOf(state, space);
+    if (record?.isDefault === true && existsSync(record.directory)) continue;
+    updateProject(state, space, newRecord(earlierProject(state, space, here)));
+  }
+}
+
 /** Gives a space that is about to be restored back to the project that contains `directory`, if it is named after it. */
 export function recordRestoredSpace(state: string, space: string, directory: string): void {
   const project = findProject(directory);

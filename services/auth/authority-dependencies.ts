@@ -42,6 +42,7 @@ export type AuthoritySettings = Pick<
 >;
 
 export type AuthoritySource = AuthoritySettings & {
+  readonly isStatic?: boolean;
   readonly space: string;
   readonly store: Pick<Connection, "nc" | "inboxPrefix" | "maxPayload">;
   readonly ledger: LedgerStore;
@@ -91,6 +92,7 @@ export function createAuthorityDeps(source: AuthoritySource): AuthorityDeps {
     actorsPerOwner,
     localManager,
     developer: source.developer,
+    isStatic: source.isStatic,
     frontAccount: keys.file.front,
     // A lifecycle's head records the daemon that activated it as `managerInstance`. Here that is the auth service.
     managerInstance: keys.uid,

@@ -174,6 +174,13 @@ export const authConfig = defineDaemonConfig("auth", DEFAULT_LIMITS, {
     doc: "Signs in a single user without authentication, on the loopback exchange only. For local development.",
     example: "true",
   }),
+  spaceAuth: setting({
+    env: "COTAL_SPACE_AUTH",
+    schema: oneOf(["user", "static"]),
+    default: "user",
+    doc: "With `static`, the service starts without an identity provider, and then cannot serve a space with sign-in. Compose and Helm also create new spaces in this auth mode.",
+    example: "static",
+  }),
   exchangeFile: setting({
     env: "COTAL_AUTH_LOOPBACK_FILE",
     alias: "COTAL_AUTH_FACE_FILE",

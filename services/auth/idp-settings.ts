@@ -16,11 +16,11 @@ export function idpSettings(values: AuthValues): ListenerSettings["idp"] {
   if (issuer === undefined || audience === undefined) {
     if (issuer !== undefined) throw badRequest("COTAL_IDP_ISSUER is set, but COTAL_IDP_AUDIENCE is not", SET_BOTH);
     if (audience !== undefined) throw badRequest("COTAL_IDP_AUDIENCE is set, but COTAL_IDP_ISSUER is not", SET_BOTH);
-    // A process that runs only the primary serves no token exchange, so it needs no provider.
-    if (values.devIssuer || values.roles === "primary") return undefined;
+    // A process that runs only the primary serves no token exchange, so it needs no provider. Nor do static spaces.
+    if (values.devIssuer || values.roles === "primary" || values.spaceAuth === "static") return undefined;
     throw badRequest(
       "cannot authenticate users: there is no identity provider",
-      `${SET_BOTH}; for local development, set COTAL_AUTH_DEV_ISSUER=true`,
+      `${SET_BOTH}; for local development, set COTAL_AUTH_DEV_ISSUER=true; if every space is static, set COTAL_SPACE_AUTH=static`,
     );
   }
   for (const address of [issuer, ...(jwks === undefined ? [] : [jwks])]) checkAddress(address);

@@ -38,6 +38,7 @@ import {
   type DmReaderVerifier,
   type IdentityProvider,
   type IdpOptions,
+  ProofFault,
   createDmReaderVerifier,
   createIdentityProvider,
 } from "./edge/idp.ts";
@@ -64,6 +65,8 @@ export type ListenerSettings = {
         })
     | undefined;
   readonly devIssuer: boolean;
+  /** Set in a static space, where only managed agents use the exchange. Every ID token is refused. */
+  readonly isStatic?: boolean;
   /** Path of the file that gives local programs the URL and access secret of the loopback listener. */
   readonly exchangeFile: string;
   readonly loopbackListener: LoopbackListener;
@@ -247,7 +250,11 @@ type Providers = {
   readonly routes: readonly HttpRoute[];
 };
 
-async function createProviders({ idp, devIssuer, keys, space, onDevIssuer }: ListenerSource): Promise<Providers> {
+const NO_SIGN_IN: IdentityProvider = { verify: () => Promise.resolve({ ok: false, fault: ProofFault.WrongIssuer }) };
+
+async function createProviders(source: ListenerSource): Promise<Providers> {
+  const { idp, devIssuer, keys, space, onDevIssuer } = source;
+  if (source.isStatic === true) return { forLoopback: () => NO_SIGN_IN, forPublic: () => NO_SIGN_IN, routes: [] };
   const configured = idp === undefined ? undefined : createIdentityProvider({ ...idp, now: Date.now });
   const forPublic = (): IdentityProvider => configured ?? throwNoProvider(devIssuer);
   if (!devIssuer) return { forLoopback: forPublic, forPublic, routes: [] };

@@ -48,6 +48,7 @@ import { serviceAuthorityHandlers } from "./managed/services.ts";
 import { readWorkLimits } from "../../shared/daemon/retention.ts";
 import { startPruning } from "./managed/prune.ts";
 import { createRetirer } from "./managed/retirer.ts";
+import { refuseSignInCommands, withoutSignIn } from "./static-space.ts";
 import { fenced } from "./authority/fence.ts";
 
 export type OpenSpaceOptions = ElectionOptions & {
@@ -89,6 +90,8 @@ export async function openSpace(scope: SpaceScope, options: OpenSpaceOptions): P
     await applyUpgrades(scope, connectForTask, steps);
   });
   const limits = await loadConnectionLimits(store.nc, scope);
+  const { isStatic } = limits;
+  const edgeSettings = isStatic ? withoutSignIn(options.edge) : options.edge;
 
   const authAccount = { account: Account.Auth, accountKey: keys.file.auth, signer: keys.authSigner };
   const calloutLogin = await credential("auth-callout", { ...authAccount, user: keys.calloutUser, holder: me }, {});
@@ -104,7 +107,8 @@ export async function openSpace(scope: SpaceScope, options: OpenSpaceOptions): P
   const call = daemonCalls(front, space, me);
   const source: AuthoritySource = {
     ...options.authority,
-    developer: options.edge.devIssuer ? developerPrincipal(keys, space) : undefined,
+    isStatic,
+    developer: edgeSettings.devIssuer ? developerPrincipal(keys, space) : undefined,
     space,
     store,
     ledger,
@@ -138,7 +142,7 @@ export async function openSpace(scope: SpaceScope, options: OpenSpaceOptions): P
       async () => (await readWorkLimits(store.nc, space)).agentsPerOwner,
     );
     scope.onStop(managed.stop);
-    const handlers = {
+    const everyHandler = {
       ...authHandlers(authority, createForwardingHandlers(chatDeps), managed.handlers, keys.ownerSecret),
       ...startAuthorities(
         scope,
@@ -160,6 +164,7 @@ export async function openSpace(scope: SpaceScope, options: OpenSpaceOptions): P
         writeSession: sessionWriter(space, () => connectForTask("sessions", "session-writer", {})),
       }),
     };
+    const handlers = isStatic ? refuseSignInCommands(everyHandler) : everyHandler;
     const recordIssued = issuedRecorder(scope, ledger);
     const deps = { scope, identity, store, ledger, daemonLedger, writer, scanners, chatDeps, handlers, recordIssued };
     claim = await runElection(options, deps);
@@ -170,7 +175,7 @@ export async function openSpace(scope: SpaceScope, options: OpenSpaceOptions): P
   if (roles.edge) {
     const bearer = { issuer: keys.file.issuer, audience: bearerAudience(space), signer: keys.bearer };
     edge = await openEdge({
-      ...options.edge,
+      ...edgeSettings,
       space,
       keys,
       authority,

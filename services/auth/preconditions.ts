@@ -71,6 +71,8 @@ export async function assertClocksAgree(nc: NatsConnection, space: string, now: 
 }
 
 export type CachedConnectionLimits = {
+  /** Whether the space's members use credentials files. A space never changes its auth mode. */
+  readonly isStatic: boolean;
   /** The limits for a new client connection. */
   readonly agent: () => ConnectionLimits;
   /** Throws if the settings cannot be read. */
@@ -81,6 +83,7 @@ export type CachedConnectionLimits = {
 export async function loadConnectionLimits(nc: NatsConnection, hooks: Hooks): Promise<CachedConnectionLimits> {
   let settings = await waitFor(hooks, notSetUp(hooks.space), () => findSettings(nc, hooks.space));
   return {
+    isStatic: settings.auth === "static",
     agent: () => settings.limits.agent,
     refresh: async () => {
       settings = await readSettings(nc, hooks.space);

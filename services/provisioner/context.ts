@@ -30,6 +30,8 @@ export type Authority = {
   readonly settleObligation?: Settle;
   /** Reads a raw gate row over the ledger connection, because `SpaceContext.store` may not read that bucket. */
   readonly gate: GateReader;
+  /** Closes a principal's connections. Returns whether the delivery service confirmed that. */
+  readonly endConnections: (who: Principal) => Promise<boolean>;
   /** Opens a connection that can delete only this lifecycle's resources. */
   readonly cleaner: (target: {
     readonly principal: { readonly owner: string; readonly actor: string };

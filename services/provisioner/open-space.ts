@@ -18,6 +18,8 @@ import { OPEN_OWNER, dotForm, principal } from "../../shared/core/contract/princ
 import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
 import type { AuthMode } from "../../shared/core/contract/space-settings.ts";
 import { createBuckets } from "../../shared/endpoints/server/token-buckets.ts";
+import { daemonCalls } from "../../shared/daemon/calls.ts";
+import { disconnectViaDelivery } from "../../shared/daemon/evictions.ts";
 import { connectStore } from "../../shared/daemon/heartbeat.ts";
 import { createIdentity } from "../../shared/daemon/identity.ts";
 import { joinOpenSpace, leaseInstance, summarise } from "../../shared/daemon/join.ts";
@@ -94,7 +96,8 @@ export async function openSpace(scope: SpaceScope, options: ProvisionerOptions):
   });
 
   // If users sign in, ledger writes go through the auth service. In a static space, the provisioner makes them itself.
-  const access = auth === "user" ? accessThroughAuth(scope, identity) : await directAccess(scope, identity, keys);
+  const access =
+    auth === "user" ? accessThroughAuth(scope, identity) : await directAccess(scope, identity, keys, options.isStrict);
   const { incarnation } = await leaseInstance(scope, store, me, await identity.begin(access.ledger));
   const connectForTask = taskConnector(scope, identity, access.ledger);
   const upgrades = drift.filter((difference) => isUpgrade(space, difference));
@@ -117,13 +120,14 @@ export async function openSpace(scope: SpaceScope, options: ProvisionerOptions):
     const { nc } = await connect("grants", await credential("ledger-reader", identity.store, {}));
     return brokerLedgerStore(nc, createWriter({ nc }), space);
   };
+  const call = daemonCalls(front, space, me);
   const context: Omit<SpaceContext, "commits"> = {
     ...base,
     isStrict: options.isStrict,
     purger: () => withReserve(base, () => connectForTask("purger", "history-purger", {})),
     transferCreator: (instanceId) => connectForTask("transfer", "transfer-creator", { instanceId }),
-    authority: access.authority && { ...access.authority, cleaner },
     grants: access.authority?.ledger ?? (await openGrantReader()),
+    authority: access.authority && { ...access.authority, cleaner, endConnections: disconnectViaDelivery(() => call) },
     registration: {
       ledger: access.registration(front),
       accountKey: keys.file.front,

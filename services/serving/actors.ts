@@ -6,6 +6,7 @@ import type { AuthMode } from "../../shared/core/contract/space-settings.ts";
 import { containsCapability } from "../../shared/endpoints/contract/wire/capabilities.ts";
 import { ActorRow, actorKey } from "../../shared/identity/rows/actors.ts";
 import { AclRow, ledgerKey } from "../../shared/identity/rows/ledger.ts";
+import { isRunActor } from "../../shared/identity/rows/runs.ts";
 
 export type ActiveActor = {
   readonly lifecycleUid: string;
@@ -42,10 +43,15 @@ async function readGrantedActor(ledger: Ledger, who: Principal): Promise<ActiveA
     : undefined;
 }
 
-/** A static space stores no grants, so the capabilities come from the lifecycle's ACL row. */
+/** A credential from an earlier version has no stored grant, so the capabilities come from the lifecycle's ACL row. */
 async function readMintedActor(ledger: Ledger, who: Principal): Promise<ActiveActor | undefined> {
-  const head = await readHead(ledger, who);
+  const [grant, head] = await Promise.all([
+    readRow(ledger, "auth", actorKey.actor(who), ActorRow),
+    readHead(ledger, who),
+  ]);
   if (head?.value.state !== "active") return undefined;
+  const isManaged = grant?.value.kind === "managed" && grant.value.lifecycleUid === head.value.lifecycleUid;
+  if (isManaged || isRunActor(who.actor)) return undefined;
   const { lifecycleUid, processEpoch } = head.value;
   const acl = await readRow(ledger, "acl", ledgerKey.acl(who, lifecycleUid), AclRow);
   return acl && { lifecycleUid, processEpoch, capabilities: acl.value.capabilities ?? [] };

@@ -1,5 +1,5 @@
 /**
- * Creates the sentinel and the keys that only the auth service has, for a space where users sign in.
+ * Creates the keys that only the auth service has and, for a space where users sign in, the sentinel.
  *
  * Invariant: each is generated once. Later runs change nothing, and reject damaged files.
  */
@@ -18,9 +18,10 @@ import {
 import { newKey } from "../../shared/core/keys/keys.ts";
 import { assertSentinelOf, sentinelUser } from "../../shared/identity/keys/sentinel.ts";
 import { curveKeyFromSeed, newCurveKey } from "../../shared/core/keys/xkey.ts";
+import type { KeyedAuthMode } from "../../shared/identity/keys/space-file.ts";
 import type { SpaceTrust } from "./space-trust.ts";
 
-/** True if users sign in to this space. */
+/** False for a static space that an earlier version created, until its accounts are next updated. */
 export function hasAuthTrust(state: string, space: string): boolean {
   return existsSync(join(trustPaths(state).auth(space), AuthFile.AuthSigner));
 }
@@ -37,8 +38,23 @@ export function ensureAuthTrust(state: string, trust: SpaceTrust) {
   return { users: [user.publicKey], xkey: curve.publicKey, signers: [authSigner.publicKey] };
 }
 
-/** Writes the sentinel, then `space.json`, which lets the auth service open the space. */
-export function publishAuth(state: string, { space, keys }: SpaceTrust, nowSeconds: number): void {
+/** Writes `space.json`, which lets the auth service open the space. */
+export function publishAuth(state: string, trust: SpaceTrust, auth: KeyedAuthMode, nowSeconds: number): void {
+  const { space, keys } = trust;
+  if (auth === "user") publishSentinel(state, trust, nowSeconds);
+  const file: AuthSpaceFile = {
+    v: 1,
+    space,
+    auth: keys.auth.publicKey,
+    front: keys.front.publicKey,
+    store: keys.store.publicKey,
+    issuer: bearerIssuer(space, keys.auth.publicKey),
+  };
+  ensureFileText(join(trustPaths(state).auth(space), AuthFile.Space), JSON.stringify(file));
+}
+
+/** The CLI recognises a space with sign-in by this file. Agents get their sentinel from the token exchange. */
+function publishSentinel(state: string, { space, keys }: SpaceTrust, nowSeconds: number): void {
   const paths = trustPaths(state);
   const signer = readOrCreateKey(join(paths.auth(space), AuthFile.AuthSigner), "account");
   const account = keys.auth.publicKey;
@@ -52,15 +68,6 @@ export function publishAuth(state: string, { space, keys }: SpaceTrust, nowSecon
   );
   const copyPath = operatorSentinelPath(state, space);
   if (copyPath !== undefined) writePrivate(copyPath, sentinel);
-  const file: AuthSpaceFile = {
-    v: 1,
-    space,
-    auth: account,
-    front: keys.front.publicKey,
-    store: keys.store.publicKey,
-    issuer: bearerIssuer(space, account),
-  };
-  ensureFileText(join(paths.auth(space), AuthFile.Space), JSON.stringify(file));
 }
 
 /**

@@ -8,7 +8,7 @@
  */
 import { join } from "node:path";
 import { KeyFile } from "../../shared/identity/keys/daemon-folder.ts";
-import { type DaemonName, daemonsFor, hasSigningKeys } from "../../shared/identity/keys/daemons.ts";
+import { DAEMON_NAMES, type DaemonName, daemonsFor, hasSigningKeys } from "../../shared/identity/keys/daemons.ts";
 import { ensureFileText, readOrCreateKey, readOrCreateUid, trustPaths } from "../../shared/identity/keys/folder.ts";
 import type { DaemonSpaceFile } from "../../shared/identity/keys/space-file.ts";
 import { hasAuthTrust } from "./auth-trust.ts";
@@ -16,7 +16,7 @@ import type { SpaceTrust } from "./space-trust.ts";
 
 /** A space's daemons that have signing keys. Works before its `space.json` files are written. */
 export const signingDaemons = (state: string, space: string): DaemonName[] =>
-  daemonsFor(hasAuthTrust(state, space) ? "user" : "static").filter(hasSigningKeys);
+  DAEMON_NAMES.filter((name) => hasSigningKeys(name) && (name !== "auth" || hasAuthTrust(state, space)));
 
 /** Reads or creates the files of a daemon with signing keys. Returns the public signing keys. */
 export function ensureKeyFolder(state: string, { space, ownerSecret }: SpaceTrust, daemon: DaemonName) {

@@ -51,6 +51,7 @@ import { ADDED_FILE, addedPort, addedSpaces } from "../../shared/identity/keys/a
 import { assertCanJoinCluster, assertCanRunAlone, recordCluster } from "./broker-stores.ts";
 import { clientPingText, syncOverrideText, webSocketText } from "./broker-settings.ts";
 import { recoverKeys } from "./key-copy/copy.ts";
+import { storedAuthMode } from "../../shared/identity/keys/space-file.ts";
 import { parseSecret } from "../../shared/identity/keys/daemon-folder.ts";
 
 const { values, positionals } = parseArgs({
@@ -172,18 +173,26 @@ function linkFolders(name: string): void {
 
 function initSpace(name: string, port: number): void {
   linkFolders(name);
-  runTrust("space", "--space", name, "--server", SERVER.split(",")[0] ?? "");
-  // The rest sets up sign-in. A static space has no sentinel and needs none of it.
-  if (!existsSync(statePaths.sentinel(name))) return;
+  // An existing space keeps its mode.
+  const modeOption = storedAuthMode(VOLUMES.state, name) === undefined ? ["--auth", newSpaceMode()] : [];
+  runTrust("space", "--space", name, "--server", SERVER.split(",")[0] ?? "", ...modeOption);
   const accessSecret = readOrCreateFile(
     join(VOLUMES.keys, "auth", name, ACCESS_SECRET_FILE),
     () => randomBytes(32).toString("base64url"),
     parseAccessSecret,
   );
+  // The rest sets up sign-in. A static space has no sentinel and needs none of it.
+  if (!existsSync(statePaths.sentinel(name))) return;
   // Create the development issuer's key here, because the auth service mounts its folder read-only.
   if (process.env["COTAL_AUTH_DEV_ISSUER"] === "true") loadOrCreateDevIssuer(statePaths.auth(name));
   const exchange = { url: `http://127.0.0.1:${port}`, capability: accessSecret };
   writePrivate(join(VOLUMES.desk, "run", `exchange-${name}.json`), JSON.stringify(exchange));
+}
+
+function newSpaceMode(): string {
+  const mode = process.env["COTAL_SPACE_AUTH"] || "user";
+  if (mode === "user" || mode === "static") return mode;
+  throw badRequest(`COTAL_SPACE_AUTH is ${JSON.stringify(mode)}`, "use static or user");
 }
 
 async function recover([keyFile = ""]: readonly string[]): Promise<void> {

@@ -178,11 +178,11 @@ async function space(options: Options): Promise<object> {
       connections: text(options["connections"]),
     });
     const auth = authMode(options["auth"], storedAuthMode(stateDir, name));
-    if (auth === "user") ensureAuthTrust(stateDir, spaceTrust);
+    ensureAuthTrust(stateDir, spaceTrust);
     await pushSpace(stateDir, name, connection);
     const isRecorded = await setUpStreams(stateDir, spaceTrust, { server, serverCount });
     await ensureCredentials(stateDir, spaceTrust, auth, now);
-    if (hasAuthTrust(stateDir, name)) publishAuth(stateDir, spaceTrust, now);
+    publishAuth(stateDir, spaceTrust, auth, now);
     publishKeyFolders(stateDir, spaceTrust, auth);
     publishSpace(stateDir, spaceTrust, auth);
     return { kind: "space-trust", space: name, ...(!isRecorded && { hasUnrecordedStreams: true }) };
@@ -276,7 +276,7 @@ async function rotate(options: Options): Promise<object> {
     // The sentinel is reissued below only if it is missing, and the old one would fail once the rotation finishes.
     rmSync(trustPaths(stateDir).sentinel(name), { force: true });
     await ensureCredentials(stateDir, spaceTrust, auth, now);
-    if (hasAuthTrust(stateDir, name)) publishAuth(stateDir, spaceTrust, now);
+    if (hasAuthTrust(stateDir, name)) publishAuth(stateDir, spaceTrust, auth, now);
     return { kind: "rotated", space: name, keys };
   });
 }
@@ -339,7 +339,7 @@ async function restore(options: Options): Promise<object> {
   return withSystemConnection(required(options, "server"), trust, async (connection) => {
     await assertServers(connection);
     const spaceTrust = ensureSpaceTrust(stateDir, name);
-    if (auth === "user") ensureAuthTrust(stateDir, spaceTrust);
+    ensureAuthTrust(stateDir, spaceTrust);
     await pushSpace(stateDir, name, connection);
     const credential = await mintBackupCredential(stateDir, spaceTrust, auth, "restore", now);
     return { kind: "restore-trust", space: name, phase, ...credential };

@@ -143,11 +143,12 @@ export async function enrolAll(options: AuthorityOptions): Promise<void> {
 }
 
 async function enrol({ nc, ledger, manifest, random, now }: AuthorityOptions, enrolment: Enrolment): Promise<void> {
-  const { principal, uid } = enrolment;
+  const { principal, uid, isManaged } = enrolment;
   await activate(
     ledger,
     {
-      opId: restoredOp(manifest.auth, uid),
+      // A managed agent signs in at the auth service in either mode, and no credentials file may adopt its lifecycle.
+      opId: restoredOp(isManaged === true ? "user" : manifest.auth, uid),
       principal,
       requestDigest: canonicalDigest({ principal: dotForm(principal), uid }),
       managerInstance: "restore",

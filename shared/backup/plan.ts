@@ -22,6 +22,8 @@ export type Enrolment = {
   /** The UID in the backup, which the restore retires. */
   readonly previousUid: string;
   readonly uid: string;
+  /** Set for a managed agent. */
+  readonly isManaged?: true;
   readonly acl: AclRow;
   /** The read list's sequence in the backed-up bucket. */
   readonly aclSeq: number;
@@ -82,9 +84,9 @@ export async function planRestore(
     resumeSeqs.set(name, resumeSeq);
     if (part === "task") roles.push(name);
   }
-  const granted = new Set(
-    actors.filter(({ state }) => state === "active").map((row) => lifecycleKey(row, row.lifecycleUid)),
-  );
+  const grants = new Map(actors.map((row) => [lifecycleKey(row, row.lifecycleUid), row]));
+  // A static credential from an earlier version has no stored grant.
+  const stateWithoutGrant = manifest.auth === "static" ? "active" : "revoked";
   const enrolled = new Map<string, Enrolment>();
   for (const head of heads) {
     const { lifecycleUid: previousUid } = head;
@@ -97,12 +99,21 @@ export async function planRestore(
       head.owner !== daemonOwner &&
       !CHAT_ACTOR.test(head.actor) &&
       gates.get(ledgerKey.gate(previousUid)) === "open" &&
-      (manifest.auth === "static" || granted.has(oldLifecycle));
+      (grants.get(oldLifecycle)?.state ?? stateWithoutGrant) === "active";
     // `durables` says that the lifecycle has an inbox.
     if (!isActive || list?.row.durables !== true || dmNext === undefined || dlvNext === undefined) continue;
     const principal = { owner: head.owner, actor: head.actor };
     const uid = newUidInSameGroup(principal, oldLifecycle, manifest.groups, random);
-    enrolled.set(oldLifecycle, { principal, previousUid, uid, acl: list.row, aclSeq: list.seq, dmNext, dlvNext });
+    enrolled.set(oldLifecycle, {
+      principal,
+      previousUid,
+      uid,
+      acl: list.row,
+      aclSeq: list.seq,
+      dmNext,
+      dlvNext,
+      ...(grants.get(oldLifecycle)?.kind === "managed" && { isManaged: true }),
+    });
   }
   return { enrolled, heads, actors, roles };
 }

@@ -1,6 +1,6 @@
 /**
- * Records a service's credentials (§13.1). Each space has one ledger writer: the auth service if users sign in,
- * otherwise the provisioner. Every other service sends it requests and holds no connection that could write the ledger.
+ * Records a service's credentials (§13.1). Each space has one ledger writer for them: the auth service if users
+ * sign in, otherwise the provisioner. Services other than these two hold no connection that could write the ledger.
  */
 import type { Connection } from "../core/broker/connection/connect.ts";
 import type { BuiltProfile } from "../profiles/matrix.ts";

@@ -58,6 +58,7 @@ export function ledgerRows(scope: HolderScope): Row[] {
     ...["gate", "cred", "stage", ...SOURCE_FAMILIES, ...SERVING_FAMILIES].map((family) =>
       pub(store, kvKey(bucket.auth, `${family}.>`), "§13.1 ledger rows"),
     ),
+    pub(store, kvKey(bucket.auth, actorKey.allActors), "store and revoke the grant of a minted credential"),
     ...["uid", "lifecycle", "frontier"].map((family) =>
       pub(store, kvKey(bucket.records, `${family}.>`), "§13.1 reservation, head, frontier"),
     ),

@@ -38,5 +38,5 @@ test("without sign-in, me is a label, and is refused where only a user makes sen
   expect(await space.json("endpoint", "assign", "com.example.a", "--owner", "me")).toMatchObject([{ owner }]);
   expect(await addAnchor(space)).toMatchObject([{ owner: "me" }]);
   expect((await space.run("actor", "list", "--owner", "me")).err).toContain("credential files instead of sign-in");
-  expect((await space.run("run", "schedule", "delete", "x", "--owner", "me")).err).toContain("auth mode user");
+  expect((await space.run("run", "schedule", "delete", "x", "--owner", "me")).err).toContain("instead of sign-in");
 });

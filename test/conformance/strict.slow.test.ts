@@ -9,7 +9,7 @@ import { startMembers } from "./support/members.ts";
 const STRICT = { COTAL_STRICT: "true" };
 const SHOP = "com.example.shop";
 
-test("W133.02 W131.07 a strict static space requires digests, and refuses a takeover", async () => {
+test("W133.02 W131.07 a strict static space requires digests, and allows a takeover only after a drain", async () => {
   const space = await startMembers({ auth: "static", env: STRICT });
   onTestFinished(space.stop);
   await space.call("endpoint-assign", { endpoint: SHOP, owner: space.owner });
@@ -44,6 +44,13 @@ test("W133.02 W131.07 a strict static space requires digests, and refuses a take
   const worker = await startWorker(session, { endpoint: SHOP, pool: pack }, async (what) => `packed ${what}`);
   space.defer(worker.drain);
   expect(await (await session.submit(SHOP, "pack", "box")).result()).toBe("packed box");
+
+  await host.drain();
+  const successor = await hostEndpoint(login, { ...hosted, instanceId: host.instanceId });
+  space.defer(successor.drain);
+  expect(successor).toMatchObject({ instanceId: host.instanceId, epoch: 2 });
+  const third = hostEndpoint(login, { ...hosted, instanceId: host.instanceId });
+  await expect(third).rejects.toMatchObject({ code: "failed-precondition", outcome: "not-executed" });
 });
 
 test("W9.23 W9.24 a strict manager with execution none refuses work on agents instead of forwarding it", async () => {

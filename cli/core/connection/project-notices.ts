@@ -1,6 +1,6 @@
 /** Tells the user when a command reaches agents that work outside the current project. */
 import { existsSync } from "node:fs";
-import { runningStack } from "../../../launcher/stack/record.ts";
+import { addsProjectSpaces, runningStack } from "../../../launcher/stack/record.ts";
 import { projectOf, projectSpaces, spaceOfDirectory } from "../../../launcher/state/project-spaces.ts";
 import { findProject, realPath, searchPath } from "../../../launcher/state/project.ts";
 import { isBeingRemoved } from "../../../shared/identity/keys/folder.ts";
@@ -72,8 +72,7 @@ export function projectTable(projects: readonly ListedProject[]): string[] {
 /** Warns if a project that has no space yet falls back to the space of another. */
 export function warnOfOtherProject(out: Output, options: CommonOptions, { state, space }: Target): void {
   if (choosesSpace(options)) return;
-  const manager = runningStack(state)?.manager;
-  if (manager === undefined || manager.workspace !== undefined) return;
+  if (!addsProjectSpaces(runningStack(state))) return;
   const other = projectOf(state, space)?.directory;
   if (other === undefined || findProject(".") === undefined || spaceOfDirectory(state, ".") !== undefined) return;
   warn(

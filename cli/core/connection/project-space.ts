@@ -2,7 +2,7 @@
 import { existsSync } from "node:fs";
 import { storedAgents } from "../../../launcher/stack/managed-agents.ts";
 import { unusedSettings } from "../../../launcher/stack/manager-start.ts";
-import { runningStack } from "../../../launcher/stack/record.ts";
+import { addsProjectSpaces, runningStack } from "../../../launcher/stack/record.ts";
 import { claimSpace, projectOf, spaceOfDirectory, updateProject } from "../../../launcher/state/project-spaces.ts";
 import { findProject } from "../../../launcher/state/project.ts";
 import { knownSpaces } from "../../../launcher/state/state-folder.ts";
@@ -18,12 +18,12 @@ import { waitForSpace } from "./wait-for-space.ts";
 const RESTART = "run cotal down, then cotal up here; that restarts the agents of every project";
 
 /**
- * Makes sure that the current project has a space, which `resolveTarget` then selects. Does nothing if the broker runs
- * no agents in projects. Repeating it completes an interrupted call. Returns whether it added the space.
+ * Makes sure that the current project has a space, which `resolveTarget` then selects. Does nothing if the broker gives
+ * projects no spaces. Repeating it completes an interrupted call. Returns whether it added the space.
  */
 export async function addProjectSpace(state: string, out: Output): Promise<boolean> {
   const stack = runningStack(state);
-  if (stack?.manager === undefined || stack.manager.workspace !== undefined) return false;
+  if (stack === undefined || !addsProjectSpaces(stack)) return false;
   const project = findProject(".");
   const own = spaceOfDirectory(state, ".");
   if (own !== undefined && !existsSync(own.record.directory)) {

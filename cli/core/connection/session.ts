@@ -13,6 +13,7 @@ import type { Session } from "../../../shared/sdk/session/types.ts";
 import { isExchangeError } from "../../../shared/identity/client/exchange.ts";
 import type { SessionCredentials } from "../../../shared/identity/client/identity.ts";
 import { type CotalError, ErrorCode, isTimeout, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { withMintAdvice } from "../../identity/minted-capabilities.ts";
 import type { Output } from "../output/output.ts";
 import { withConnectAdvice, rejectedLoginError, wakeTarget } from "./connect.ts";
 import type { Target } from "./target.ts";
@@ -28,6 +29,8 @@ export type CliSessionOptions = {
   /** Whether a login that times out is repeated for minutes. */
   readonly waitsIfSlow?: boolean;
   readonly role?: string;
+  /** The capability that the command usually needs. It only improves the advice of a refusal. */
+  readonly capability?: string;
 };
 
 /** Attempts at the first connection. Total time is limited too, because one attempt can hang for seconds. */
@@ -49,9 +52,9 @@ export async function withSession<T>(options: CliSessionOptions, run: (session: 
     return await run(session);
   } catch (thrown) {
     const error = toCotalError(thrown);
-    throw error.code === ErrorCode.Unauthenticated
-      ? rejectedLoginError(options.target, options.credentials, error)
-      : thrown;
+    const { target, credentials, capability } = options;
+    if (error.code === ErrorCode.Unauthenticated) throw rejectedLoginError(target, credentials, error);
+    throw (capability === undefined ? undefined : withMintAdvice(error, credentials, capability)) ?? thrown;
   } finally {
     await session.drain();
   }

@@ -11,6 +11,8 @@ import {
   linkAddress,
   parseJoinLink,
 } from "../../../shared/identity/contract/join-link.ts";
+import { unlessFailing } from "../../../shared/core/files.ts";
+import { storedAuthMode } from "../../../shared/identity/keys/space-file.ts";
 import type { AuthMode } from "../../../shared/core/contract/space-settings.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { spaceToken } from "../../../shared/core/contract/subjects.ts";
@@ -77,6 +79,14 @@ function localSpace(state: string, options: CommonOptions): string {
 }
 
 export function resolveTarget(options: CommonOptions): Target {
+  const target = locateSpace(options);
+  if (target.auth !== "user") return target;
+  // A broker with sign-in can also host static spaces. `cotal doctor` reports a damaged file.
+  return { ...target, auth: unlessFailing(() => storedAuthMode(target.state, target.space)) ?? target.auth };
+}
+
+/** Like `resolveTarget`, but `auth` is the mode of the local broker, which a new space gets by default. */
+export function locateSpace(options: CommonOptions): Target {
   const state = stateOf(options);
   if (options.space !== undefined) assertNoCaseVariant(state, spaceOf(options));
   const address = options.server ?? serverOf(process.env);
@@ -160,12 +170,22 @@ function localAuthMode(state: string, server: string): { readonly auth?: AuthMod
   return localAddresses.includes(server) ? { auth: remembered.auth } : {};
 }
 
-/** Throws if the space is known to have no sign-in. `features` is a plural noun, and `alternative` an instruction. */
-export function requireUserAuth({ auth }: Pick<Target, "auth">, features: string, alternative?: string): void {
+/** Throws if the space is known to have no sign-in. `features` is a plural noun. */
+export function requireUserAuth({ auth }: Pick<Target, "auth">, features: string): void {
   if (auth === undefined || auth === "user") return;
   throw notExecuted(
     ErrorCode.FailedPrecondition,
     `${features} need the auth mode user, but this space uses ${auth}`,
-    `start another space with cotal up --state DIR${alternative === undefined ? "" : `, or ${alternative}`}`,
+    "start another space with cotal up --state DIR",
+  );
+}
+
+/** Throws if the space is known to be open. `features` is a plural noun, and `alternative` an instruction. */
+export function requireAuthentication({ auth }: Pick<Target, "auth">, features: string, alternative: string): void {
+  if (auth !== "open") return;
+  throw notExecuted(
+    ErrorCode.FailedPrecondition,
+    `${features} need the auth mode user or static, but this space uses open`,
+    `start another space with cotal up --state DIR, or ${alternative}`,
   );
 }

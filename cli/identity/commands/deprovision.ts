@@ -9,6 +9,7 @@ import { OWNER_LABEL, PRINCIPAL_TOKEN } from "../../../shared/core/contract/gram
 import { type Principal, dotForm } from "../../../shared/core/contract/principals.ts";
 import { resolveFromRoster } from "../../../shared/messaging/client/presence/roster.ts";
 import { DeprovisionAnswer, Done } from "../../../shared/spaces/contract/provisioner-shapes.ts";
+import { deploymentOf } from "../../../shared/core/keys/deployment.ts";
 import { trustPaths } from "../../../shared/identity/keys/folder.ts";
 import { TrustCommand, runTrust } from "../../../launcher/processes/trust-program.ts";
 import { adminCredentials } from "../identity.ts";
@@ -19,6 +20,9 @@ import { readFullRoster } from "../../messaging/roster.ts";
 import { isOwnSpace } from "../sign-in.ts";
 import type { Target } from "../../core/connection/target.ts";
 import { plural } from "../../core/output/text.ts";
+
+/** Includes confirming that the agents which it spawned are disconnected. */
+const COMPLETE_MS = 30_000;
 
 export function registerDeprovision(program: Command): void {
   const command = program
@@ -31,7 +35,7 @@ async function deprovision({ options, out, target: getTarget }: Invocation<objec
   const target = getTarget();
   if (target.auth === "open") throw openSpaceError();
   // Check first: without the operator key the removal could start but not finish, leaving the name unusable.
-  if (!existsSync(trustPaths(target.state).operatorKey)) throw missingOperatorKey(target.state);
+  if (!existsSync(trustPaths(target.state).operatorKey)) throw missingOperatorKey(target);
   const credentials = await adminCredentials(target, options, out);
   if (isOwnSpace(target)) throw signInSpaceError(target.space);
   await withClient(target, credentials, async (client) => {
@@ -71,7 +75,7 @@ async function revokeAtBroker({ state, space, server }: Target, users: readonly 
 /** Deletes the agent's data. An operator that has just revoked itself is disconnected, and needs a new credential. */
 async function complete(target: Target, client: CommandClient, principal: string, args: object): Promise<void> {
   if (principal !== dotForm(client.me)) {
-    await client.ask("deprovision-complete", args, Done);
+    await client.ask("deprovision-complete", args, Done, COMPLETE_MS);
     return;
   }
   const { state, space, server } = target;
@@ -91,11 +95,13 @@ function deleteStoredCredentials(target: Target, principal: string): string[] {
   return files;
 }
 
-function missingOperatorKey(state: string): CotalError {
+function missingOperatorKey({ state, space }: Target): CotalError {
   return notExecuted(
     ErrorCode.FailedPrecondition,
     `cannot deprovision from ${state}: it does not contain the operator key`,
-    "run this on the machine where the space was created",
+    deploymentOf(state) === "compose"
+      ? `run docker compose run --rm --no-deps spaces cotal deprovision --state /state --server nats://broker:4222 --space ${space} WHO`
+      : "run this on the machine where the space was created",
   );
 }
 

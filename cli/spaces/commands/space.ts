@@ -16,7 +16,7 @@ import { type CommandClient, withClient } from "../../core/connection/operator.t
 import type { Output } from "../../core/output/output.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { waitForSpace } from "../../core/connection/wait-for-space.ts";
-import { type Target, resolveTarget } from "../../core/connection/target.ts";
+import { type Target, locateSpace } from "../../core/connection/target.ts";
 import { oneLine, table } from "../../core/output/text.ts";
 import { addSpaceAdvice } from "../../core/connection/connect.ts";
 import { trustPaths } from "../../../shared/identity/keys/folder.ts";
@@ -52,7 +52,7 @@ async function addSpace({ options, out }: Invocation<AddOptions>, name = ""): Pr
     const message = `Using ${space} for ${oneLine(name)}: space names contain only letters, digits, _ and -`;
     out.notice({ kind: "notice", about: "renamed", message }, message);
   }
-  const target = { ...resolveTarget(options), space };
+  const target = { ...locateSpace(options), space };
   assertNoCaseVariant(target.state, space);
   const auth = options.open === true ? "open" : (options.auth ?? target.auth ?? "user");
   // Without --auth, an existing space keeps its mode.
@@ -98,7 +98,7 @@ function assertCompatibleMode({ auth: brokerAuth, state }: Target, auth: AuthMod
   if (auth === "user" && brokerAuth === "static") {
     reject(
       ErrorCode.FailedPrecondition,
-      `cannot add a space with sign-in: the broker in ${state} runs without the auth service`,
+      `cannot add a space with sign-in: the broker in ${state} was started with --auth static`,
       "start a separate broker with cotal up --auth user --state DIR --port N",
     );
   }

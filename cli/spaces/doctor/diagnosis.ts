@@ -103,7 +103,8 @@ export async function diagnose(
     operator: credentials === undefined,
     user: credentials?.kind === "user",
   };
-  const managers = (client: CommandClient): Promise<Results> => managerFindings(client, checkOwn);
+  const managers = (client: CommandClient): Promise<Results> =>
+    managerFindings(client, has["sign-in"] ? checkOwn : undefined);
   const signIn: Check["run"] = (at) =>
     checkSignIn(at, credentials).catch((thrown) => Promise.reject(withEdgeAdvice(at, thrown)));
   const all: readonly Check[] = [
@@ -124,8 +125,8 @@ export async function diagnose(
       run: async (at) => (everyService ? websocketFindings(at) : undefined),
     },
     { name: "lifecycles", needs: ["broker", "sign-in", "operator"], run: checkLifecycles },
-    { name: "workflows", needs: ["broker", "sign-in", "operator"], ...viaDaemon("workflow", workflowFindings) },
-    { name: "agents", needs: ["broker", "sign-in", "operator"], ...viaDaemon("manager", managers) },
+    { name: "workflows", needs: ["broker", "auth", "operator"], ...viaDaemon("workflow", workflowFindings) },
+    { name: "agents", needs: ["broker", "auth", "operator"], ...viaDaemon("manager", managers) },
     { name: "agents", needs: ["broker", "sign-in", "user"], run: async () => (await checkOwn?.())?.findings },
     { name: "space", needs: ["broker"], run: (at) => checkSpace(at, credentials ?? operatorCredentials(at)) },
     {

@@ -1,12 +1,13 @@
 /** Connects a command to the workflow host. */
 import { runsOf } from "../../../shared/workflows/client/runs.ts";
 import type { Runs } from "../../../shared/workflows/client/types.ts";
+import { CapabilityName } from "../../../shared/endpoints/contract/wire/capabilities.ts";
 import type { Session } from "../../../shared/sdk/session/types.ts";
 import { checkedWorkspace, noteOtherTeams } from "../../agents/project.ts";
 import { memberCredentials } from "../../identity/identity.ts";
 import { operatorCredentials, withClient } from "../../core/connection/operator.ts";
 import { withSession } from "../../core/connection/session.ts";
-import { requireUserAuth } from "../../core/connection/target.ts";
+import { requireAuthentication } from "../../core/connection/target.ts";
 import { oneLine } from "../../core/output/text.ts";
 import type { Invocation } from "../../program.ts";
 import { actorCredentials } from "../../identity/actor-secret.ts";
@@ -25,13 +26,14 @@ export async function withRuns<T>(
 ): Promise<T> {
   const { options, out } = invocation;
   const target = invocation.target();
-  requireUserAuth(target, "workflows", "try the program with cotal run simulate");
+  requireAuthentication(target, "workflows", "try the program with cotal run simulate");
   if (options.operator === true)
     return withClient(target, operatorCredentials(target), (client) => use(runsOf(client), client));
   const member = await memberCredentials(target, options, out);
   const credentials = member.kind === "user" ? actorCredentials(target, member.actor) : member;
-  return withSession({ target, credentials, out, isLongRunning, waitsIfSlow }, (session) =>
-    unlessSpaceIsRemoved(target, () => use(runsOf(session), session, session)),
+  return withSession(
+    { target, credentials, out, isLongRunning, waitsIfSlow, capability: CapabilityName.Run },
+    (session) => unlessSpaceIsRemoved(target, () => use(runsOf(session), session, session)),
   );
 }
 

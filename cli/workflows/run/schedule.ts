@@ -12,7 +12,7 @@ import { examples } from "../../core/output/help.ts";
 import type { Item } from "../../core/output/output.ts";
 import { oneLine, tableWithHeader } from "../../core/output/text.ts";
 import { isoTimestamp, withIsoTimestamps } from "../../core/output/time.ts";
-import { ME, signedInOwner } from "../../identity/sign-in.ts";
+import { ME, assertUsesSignIn, signedInOwner } from "../../identity/sign-in.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { budgetOption, formatBudget } from "./budget.ts";
 import { type OperatorFlag, OPERATOR_OPTION, inProject, withProjectRuns, withRuns } from "./connect.ts";
@@ -102,6 +102,7 @@ async function list(invocation: Invocation<OperatorFlag>): Promise<void> {
 
 async function remove(invocation: Invocation<{ owner?: string }>, name = ""): Promise<void> {
   const { owner } = invocation.options;
+  if (owner === ME) assertUsesSignIn(invocation.target());
   const deleted = await withRuns(invocation, async (runs) =>
     runs.deleteSchedule(name, { owner: owner === ME ? await signedInOwner(invocation.target()) : owner }),
   );

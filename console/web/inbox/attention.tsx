@@ -41,8 +41,8 @@ type Props = Parent & { me: Me; approvals: Live<Result<"approvals">> };
 
 export function AttentionProvider({ me, approvals, children }: Props): VNode {
   const activity = useActivitySource(me);
-  // Only a space with sign-in has runs and managed agents.
-  const hasWork = me.auth === "user";
+  // An open space has no runs or managed agents.
+  const hasWork = me.auth !== "open";
   const runs = useLive<Runs | null>(
     "",
     async (previous) => (hasWork ? loadRuns(previous) : null),

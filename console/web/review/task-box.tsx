@@ -12,7 +12,7 @@ import { type Uploaded, uploadFiles } from "./upload.ts";
 
 export function TaskBox({ me }: { me: Me }): VNode | null {
   const { data: project, error } = useQuery("project", {}, []);
-  if (me.auth !== "user") return null;
+  if (me.auth === "open") return null;
   if (project === null) return <RepositoryTaskBox />;
   return <TaskForm project={project} problem={project === undefined ? error : undefined} />;
 }

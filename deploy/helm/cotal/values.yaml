@@ -22,8 +22,10 @@ storageClass: ""
 nodeSelector: {}
 tolerations: []
 
-# Set either `issuer` and `audience`, or `devIssuer`.
+# Set either `issuer` and `audience`, or `devIssuer`, or `mode: static`.
 auth:
+  # The auth mode of new spaces. A `static` space uses credentials files, and ignores both kinds of issuer.
+  mode: user
   issuer: ""
   audience: ""
   # For trials: anyone who can run commands in the trust pod is the space's only user.

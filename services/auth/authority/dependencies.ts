@@ -30,6 +30,8 @@ export type LedgerPage = {
 export type AuthorityDeps = {
   readonly space: string;
   readonly ledger: LedgerStore;
+  /** Set in a static space, where the provisioner activates and retires every actor but managed agents and runs. */
+  readonly isStatic?: boolean | undefined;
   /** Identity key of the account that clients connect to. */
   readonly frontAccount: string;
   /** Whether this process believes that it is the primary (`claim.ts`). */

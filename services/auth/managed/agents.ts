@@ -11,6 +11,7 @@
 import { eachPage } from "../../../shared/core/async/each-page.ts";
 import { isCode, isConflict, isStoreFull } from "../../../shared/core/broker/errors.ts";
 import type { Row } from "../../../shared/identity/server/store.ts";
+import { readHead } from "../../../shared/identity/server/transitions.ts";
 import type { AgentEnrolArgs, AgentRef, EnrolledAgent } from "../../../shared/identity/contract/managed-identities.ts";
 import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { type Principal, dotForm, principal } from "../../../shared/core/contract/principals.ts";
@@ -86,6 +87,7 @@ export async function enrolAgent(
       (excessPermission(found.value, lists) ?? excessPermission(lists, found.value)) === undefined;
     if (!isRetry) throw nameInUse(agent);
   } else if (found?.value.secretDigest !== agent.secretDigest) {
+    if (await isMinted(deps, agent, found?.value)) throw nameInUse(agent);
     const grant = { ...agent, ...lists, name: args.name ?? args.actor, kind: "managed", parent } as const;
     await withinQuota(agent.owner, () => grantOnce(deps, grant, found)).catch(async (error: unknown) => {
       if (isConflict(error) && (await readActor(deps.ledger, agent)) === undefined) {
@@ -174,6 +176,17 @@ function delegatedLists(
   );
 }
 
+/**
+ * Whether a credentials file holds the name. An older file has no grant to show that, and a revoked one keeps the name
+ * until `cotal deprovision` has had the broker reject its key.
+ */
+async function isMinted(deps: AuthorityDeps, who: Principal, row: ActorRow | undefined): Promise<boolean> {
+  if (deps.isStatic !== true) return false;
+  const head = (await readHead(deps.ledger, who))?.value;
+  if (head === undefined || head.state === "retired") return false;
+  return row?.kind !== "managed" || row.lifecycleUid !== head.lifecycleUid;
+}
+
 function isEnrolment(row: Row<ActorRow> | undefined, { secretDigest }: AgentRef): row is Row<AgentRow> {
   if (row?.value.kind !== "managed" || row.value.parent === undefined) return false;
   return row.value.secretDigest === undefined || row.value.secretDigest === secretDigest;
@@ -196,5 +209,5 @@ const nameInUse = (who: Principal) =>
   notExecuted(
     ErrorCode.Conflict,
     `the name ${who.actor} is in use by another of your actors`,
-    "choose another name, or free it with cotal despawn or cotal actor revoke",
+    "choose another name, or free it with cotal despawn or cotal actor revoke (cotal deprovision, in a static space)",
   );

@@ -21,7 +21,13 @@ export async function requireDelegator(
   capability: string,
 ): Promise<Row<ActorRow>> {
   const row = await readActor(ledger, who);
-  if (row?.value.state !== "active" || (who.uid !== undefined && who.uid !== row.value.lifecycleUid)) {
+  if (row === undefined) {
+    throw denied(
+      `${dotForm(who)} has no stored grant`,
+      "ask the operator to renew its credentials file with cotal mint --renew FILE (with sign-in: cotal actor grant)",
+    );
+  }
+  if (row.value.state !== "active" || (who.uid !== undefined && who.uid !== row.value.lifecycleUid)) {
     throw denied(`${dotForm(who)} is no longer granted`);
   }
   if (!row.value.capabilities.includes(capability))

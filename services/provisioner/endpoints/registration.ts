@@ -43,6 +43,7 @@ import { closeCommits } from "./current-instance.ts";
 import { assertCustomEndpointName } from "./endpoint-names.ts";
 import { checkGovernanceHead, updateGovernanceHead } from "./governance.ts";
 import { readSubmittedContract, type SubmittedContract } from "./submitted-contract.ts";
+import { assertTakeoverAllowed } from "./strict-takeover.ts";
 import { assertKeepsTraits } from "../delegation/traits.ts";
 import { AuthorityRow, authorityKey } from "../../../shared/identity/rows/authorities.ts";
 import { describeReserved } from "../../../shared/endpoints/contract/schema/descriptor.ts";
@@ -55,7 +56,7 @@ export async function registerService(
   assertCustomEndpointName(endpoint);
   // `registration` holds the ledger and signing key. An open space has neither.
   const { registration } = context;
-  if (requestedId !== undefined) assertTakeoverAllowed(context);
+  if (requestedId !== undefined) await assertTakeoverAllowed(context, { endpoint, instanceId: requestedId, userKey });
   enforceRateLimit(context, owner);
   const published = artifactFetcher(context);
   const spec = specOf(endpoint, owner, [...new Set(clusterDigests)]);
@@ -92,16 +93,6 @@ export async function registerService(
   await registration.ledger.open({ ...pending, endpoint, registrationRevision });
   const mintInput = { endpoint, host: { owner, actor, uid }, userKey, commands, instanceId, epoch };
   return { ...answer, credential: await recordAndMint(context, registration, mintInput) };
-}
-
-/** §13.1 forbids a takeover that cannot revoke its predecessor. The refusal comes first, so that one keeps serving. */
-function assertTakeoverAllowed({ isStrict, settings: { auth } }: SpaceContext): void {
-  if (isStrict !== true || auth === "user") return;
-  throw notExecuted(
-    ErrorCode.FailedPrecondition,
-    "a space without sign-in cannot revoke an instance's credential, so strict mode allows no takeover",
-    "omit the instance ID to register a new instance",
-  );
 }
 
 /** Sets `activation` for a virtual endpoint: one that has only pools, and so needs no running instance. */

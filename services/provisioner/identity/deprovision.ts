@@ -1,7 +1,7 @@
 /**
  * Retires a lifecycle in a static space (§13.1). `deprovision` freezes it in the ledger. The trust program then revokes
- * its keys at the broker. Finally, `deprovision-complete` deletes its resources with a credential limited to that
- * lifecycle.
+ * its keys at the broker. Finally, `deprovision-complete` disconnects the agents that it spawned, and deletes its
+ * resources with a credential limited to that lifecycle.
  */
 import { frontiersOf, removeLifecycleResources } from "../../../shared/messaging/server/lifecycle-cleanup.ts";
 import { beginRetirement, completeRetirement } from "../../../shared/identity/server/lifecycle/retirement.ts";
@@ -17,6 +17,7 @@ import type {
 import { staticOwner } from "../../../shared/identity/keys/owner.ts";
 import { type SpaceContext, staticAuthority } from "../context.ts";
 import { isDaemon } from "../../../shared/identity/server/lifecycle/daemon-lifecycle.ts";
+import { assertNotManaged, disconnectDelegates, revokeGrant } from "./grants.ts";
 import type { z } from "zod";
 
 export async function deprovision(
@@ -26,7 +27,9 @@ export async function deprovision(
   const { keys, ledger } = staticAuthority(context);
   const target = resolvePrincipal(keys.ownerSecret, args);
   if (isDaemon(keys.ownerSecret, context.space, target)) throw cannotRetireDaemon(target);
+  await assertNotManaged(ledger, target);
   const { uid, opId, users } = await beginRetirement(ledger, target, `retire-${generateNonce(context.random)}`);
+  await revokeGrant(ledger, target, uid, context.now());
   // `users` are the NATS user keys to revoke. Add those of the endpoint instances that this lifecycle hosts.
   const hosted = (await hostedLogins(ledger, uid, context.now())).map(({ userKey }) => userKey);
   return { principal: dotForm(target), uid, opId, users: [...users, ...hosted] };
@@ -44,6 +47,16 @@ function cannotRetireDaemon(target: Principal): CotalError {
   });
 }
 
+function notDisconnected(target: Principal): CotalError {
+  return new CotalError(
+    ErrorCode.Unavailable,
+    `cannot confirm that the agents of ${dotForm(target)} were disconnected`,
+    {
+      next: "run cotal deprovision again when the delivery service is running",
+    },
+  );
+}
+
 export async function deprovisionComplete(
   context: SpaceContext,
   args: z.infer<typeof DeprovisionCompleteArgs>,
@@ -53,6 +66,8 @@ export async function deprovisionComplete(
   const { space, store, writer } = context;
   const streams = await frontiersOf(store, space);
   const cleanUp = async (): Promise<void> => {
+    await revokeGrant(authority.ledger, target, args.uid, context.now());
+    if (!(await disconnectDelegates(authority, target.owner, args.uid))) throw notDisconnected(target);
     const cleaner = await authority.cleaner({ principal: target, uid: args.uid });
     try {
       await removeLifecycleResources(store, cleaner.nc, writer, { space, principal: target, uid: args.uid });

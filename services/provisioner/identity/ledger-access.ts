@@ -37,7 +37,7 @@ import { RegistrationStatus } from "../../../shared/endpoints/rows/instances.ts"
 type LedgerAccess = {
   readonly ledger: DaemonLedger;
   /** Present only with direct access. */
-  readonly authority?: Omit<Authority, "cleaner">;
+  readonly authority?: Omit<Authority, "cleaner" | "endConnections">;
   /** Adds the credentials that the trust program minted to the ledger. Does nothing if the auth service writes it. */
   readonly recordIssued: () => Promise<void>;
   /**
@@ -74,6 +74,7 @@ export async function directAccess(
   scope: SpaceScope,
   identity: Identity,
   keys: ProvisionerKeys,
+  isStrict: boolean,
 ): Promise<LedgerAccess> {
   const { space } = scope;
   const holder = { principal: daemonPrincipal(keys.ownerSecret, space, "ledger"), uid: keys.ledgerUid };
@@ -100,7 +101,7 @@ export async function directAccess(
         accountKey: keys.file.front,
         barrier: expiryBarrier({
           evictAndVerify: evictViaDelivery(() => call, scan),
-          staysOut: (credential) => staysOut(ledger, credential),
+          staysOut: (credential) => staysOut(ledger, credential, isStrict),
           now: Date.now,
         }),
         gatePage: (cursor) => gatePage(new Bucket(nc, auth), cursor),
@@ -115,17 +116,18 @@ export async function directAccess(
 
 /**
  * Whether the instance reported that it stopped, or that it confirms its epoch on every connection. Only its own
- * credential can report a status for its epoch.
+ * credential can report a status for its epoch. Strict mode does not rely on the second report.
  */
 async function staysOut(
   ledger: LedgerStore,
   { endpoint, lifecycleUid: instanceId, processEpoch }: EndpointCredentialRow,
+  isStrict: boolean,
 ): Promise<boolean> {
   const key = recordKey("svc", { endpoint, instanceId }, "status");
   const status = (await readRow(ledger, "records", key, RegistrationStatus))?.value;
   if (status === undefined || status.epoch < processEpoch) return false;
   // A later epoch is stored only after the barrier has passed, here by a takeover that was then interrupted.
-  return status.epoch > processEpoch || status.state === "stopped" || status.confirmsEpoch === true;
+  return status.epoch > processEpoch || status.state === "stopped" || (!isStrict && status.confirmsEpoch === true);
 }
 
 async function gatePage(auth: Bucket, cursor: number | undefined): Promise<GatePage> {

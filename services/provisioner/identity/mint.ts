@@ -7,7 +7,8 @@
  * 2. The operation ID derives from the user key, so a retry after a crash reaches the same lifecycle and no other
  *    caller can take it over.
  * 3. The caller sends only its public key, never the seed.
- * 4. Capabilities are resolved to commands at every mint, so a renewal includes newly registered commands.
+ * 4. An agent's whole grant is stored, because it limits the managed agents and runs that it starts (`grants.ts`).
+ * 5. Capabilities are resolved to commands at every mint, so a renewal includes newly registered commands.
  */
 import { ensureLifecycleDurables, ensureRoleQueue } from "../../../shared/messaging/server/lifecycle-durables.ts";
 import { Account } from "../../../shared/core/contract/permission-row.ts";
@@ -35,6 +36,8 @@ import { AclRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import { mintUser } from "../../../shared/profiles/jwt.ts";
 import { staticOwner, systemOwner } from "../../../shared/identity/keys/owner.ts";
 import { type Authority, type SpaceContext, staticAuthority } from "../context.ts";
+import type { ActorRow } from "../../../shared/identity/rows/actors.ts";
+import { assertNotManaged, storeGrant } from "./grants.ts";
 import type { z } from "zod";
 
 type Profile = MintArgs["profile"];
@@ -75,10 +78,12 @@ export async function mint(
   // Mint and discard a JWT with placeholder IDs, so that oversized permissions fail before anything is written.
   const sizeCheckIds = { uid: generateLifecycleUid(context.random), inboxNonce: generateNonce(context.random) };
   await mintJwt(context, authority, { ...plan, resolved }, sizeCheckIds, expires);
+  await assertNotManaged(authority.ledger, plan.principal);
 
   const activated =
     (await adoptRestoredLifecycle(context, authority, plan)) ??
     (await activateLifecycle(context, authority, managerInstance, plan));
+  if (plan.profile === "agent") await storeGrant(authority, grantOf(context, plan, activated.uid));
   await recordRootCredential(authority.ledger, {
     principal: plan.principal,
     uid: activated.uid,
@@ -217,6 +222,22 @@ async function createAclRow(context: SpaceContext, plan: Plan, uid: string, read
     outcome: Outcome.NotExecuted,
     next: "mint under another actor",
   });
+}
+
+function grantOf({ now }: SpaceContext, plan: Plan, uid: string): ActorRow {
+  return {
+    v: 1,
+    ...plan.principal,
+    lifecycleUid: uid,
+    state: "active",
+    kind: "interactive",
+    name: plan.name,
+    allowSubscribe: [...(plan.reads ?? [])],
+    allowPublish: [...plan.posts],
+    ...(plan.role === undefined ? {} : { role: plan.role }),
+    capabilities: [...(plan.capabilities ?? [])],
+    at: now(),
+  };
 }
 
 function aclRow({ now }: SpaceContext, plan: Plan, reads: readonly string[]): AclRow {

@@ -2,7 +2,7 @@
 import { type Principal, dotForm } from "./principals.ts";
 
 /** Capabilities that do nothing in a static space. */
-const NEEDS_SIGN_IN: ReadonlySet<string> = new Set(["spawn", "run", "review", "supervise"]);
+const NEEDS_SIGN_IN: ReadonlySet<string> = new Set(["supervise"]);
 
 export function grantAdvice(who: Principal, option: "capability" | "subscribe" | "publish", value: string): string {
   const flag = `--${option} ${/^[\w.,:@-]+$/.test(value) ? value : `'${value}'`}`;

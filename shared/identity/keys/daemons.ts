@@ -34,8 +34,8 @@ const TABLE = {
   },
   auth: {
     title: "auth service",
-    purpose: "sign-in, using the development issuer",
-    modes: ["user"],
+    purpose: "sign-in, and the identities of agents and runs",
+    modes: ["user", "static"],
     // With less, objects of logins in progress survive into V8's long-lived heap, which frees them late.
     semiSpaceMib: 8,
     containers: ["auth-plane", "auth-edge"],
@@ -50,7 +50,7 @@ const TABLE = {
   workflow: {
     title: "workflow host",
     purpose: "durable workflow runs",
-    modes: ["user"],
+    modes: ["user", "static"],
     semiSpaceMib: 16,
     containers: ["workflow"],
     issuedProfiles: ["workflow", "journal-writer", "run-pruner"],
@@ -66,7 +66,7 @@ const TABLE = {
   manager: {
     title: "manager",
     purpose: "starts and supervises agents",
-    modes: ["user"],
+    modes: ["user", "static"],
     semiSpaceMib: 4,
     containers: ["manager"],
     issuedProfiles: ["supervisor", "transfer-reader"],

@@ -8,6 +8,7 @@ import { resolveTarget, requireUserAuth } from "../../../cli/core/connection/tar
 import { ownIdentity } from "../../../shared/daemon/process/process-identity.ts";
 import { writeStackRecord } from "../../../launcher/stack/record.ts";
 import { defaultState, prepareState, writeSavedSettings } from "../../../launcher/state/state-folder.ts";
+import { trustPaths, writePrivate } from "../../../shared/identity/keys/folder.ts";
 import { refusal } from "../../support/refusal.ts";
 
 let state: string;
@@ -38,6 +39,13 @@ describe("the server", () => {
       children: [],
     });
     expect(resolveTarget({ state }).server).toBe("nats://127.0.0.1:5001");
+  });
+
+  test("the auth mode is the space's, where it differs from the broker's", () => {
+    writeSavedSettings(state, { v: 1, port: 4999, auth: "user" });
+    const file = join(trustPaths(state).provisioner("lab"), "space.json");
+    writePrivate(file, JSON.stringify({ v: 1, front: "F", store: "S", auth: "static" }));
+    expect(["lab", "main"].map((space) => resolveTarget({ state, space }).auth)).toEqual(["static", "user"]);
   });
 
   test("an external server address implies no auth mode", () => {

@@ -190,12 +190,8 @@ test("killing the broker sends one alert, and doctor's advice restores it", asyn
   expect(await project.of("delivery")).toHaveLength(2);
 });
 
-test("a static space has alerts only for the daemons that it needs", async () => {
-  // A restore is the documented way to get one.
-  const trust = "docker compose run --rm -T --no-deps spaces node services/trust";
-  await project.shell(`${trust}/initialise.ts folders fixed
-    ${trust}/main.ts space --state /state --server nats://broker:4222 --space fixed --auth static
-    deploy/add-space fixed`);
+test("a static space has an alert only for the daemon that is missing", async () => {
+  await project.shell("COTAL_SPACE_AUTH=static deploy/add-space fixed");
   const ids = await idsOf("serving");
   await (await kill(ids)).expectAlert("CotalDaemonMissing serving fixed");
   const missing = async () => (await criticalAlerts()).filter(({ space }) => space === "fixed").map(({ job }) => job);

@@ -32,7 +32,7 @@ beforeAll(async () => {
   for (const daemon of signingDaemons(state, "main")) ensureKeyFolder(state, trust, daemon);
   await ensureRequesterCredentials(state, trust, "user", nowSeconds());
   await ensureSystemCredentials(state, trust, await ensureBrokerTrust(state), "user", nowSeconds());
-  publishAuth(state, trust, nowSeconds());
+  publishAuth(state, trust, "user", nowSeconds());
   publishKeyFolders(state, trust, "user");
   publishSpace(state, trust, "user");
 });

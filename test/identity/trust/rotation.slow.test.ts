@@ -55,7 +55,7 @@ describe.concurrent("A.07 rotation of signing keys", () => {
   test("old keys stay valid until the rotation is finished", async () => {
     const old = await space.mint({ actor: "old", subscribe: ["general"] });
     const before = signer();
-    expect(await keys("rotate")).toMatchObject({ kind: "rotated", keys: 4 });
+    expect(await keys("rotate")).toMatchObject({ kind: "rotated", keys: 7 });
     expect(signer()).not.toBe(before);
     await enters(old);
     // A daemon that was not restarted still works with its old keys.
@@ -67,7 +67,7 @@ describe.concurrent("A.07 rotation of signing keys", () => {
     const fresh = await space.mint({ actor: "fresh", subscribe: ["general"] });
     await enters(fresh);
     await enters(old);
-    expect(await keys("finish")).toMatchObject({ kind: "rotation-finished", keys: 4 });
+    expect(await keys("finish")).toMatchObject({ kind: "rotation-finished", keys: 7 });
     expect(await failure(enters(old))).toMatchObject({ code: "unauthenticated" });
     await enters(fresh);
     const later = await space.mint({ actor: "later", subscribe: ["general"] });

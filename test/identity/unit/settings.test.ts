@@ -40,6 +40,7 @@ describe("identity providers", () => {
     expect(idpOf(IDP)).toMatchObject({ issuer: "https://login.example.com", audience: "cotal" });
     expect(idpOf({ COTAL_AUTH_DEV_ISSUER: "true" })).toBeUndefined();
     expect(idpOf({ COTAL_AUTH_ROLES: "primary" })).toBeUndefined();
+    expect(idpOf({ COTAL_SPACE_AUTH: "static" })).toBeUndefined();
   });
 
   test.each([

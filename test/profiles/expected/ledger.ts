@@ -12,6 +12,8 @@ export function ledger(who: Who): Expected[] {
         ...sub(`_INBOX_${who.connId}.>`),
         ...own.flatMap((stream) => pub(`$JS.API.STREAM.INFO.${stream}`, `$JS.API.STREAM.MSG.GET.${stream}`)),
         ...pub(`$KV.cotal_auth_${s}.gate.>`, `$KV.cotal_auth_${s}.cred.>`, `$KV.cotal_auth_${s}.stage.>`),
+        // The grants of minted credentials.
+        ...pub(`$KV.cotal_auth_${s}.actor.>`),
         // Handle gates and redemptions, endpoint ownership, and instance gates and credentials.
         ...["srcgate", "bysrc", "servicename", "epgate", "epcred", "eplogin"].flatMap((family) =>
           pub(`$KV.cotal_auth_${s}.${family}.>`),
@@ -53,7 +55,7 @@ export function ledger(who: Who): Expected[] {
           .filter((stream) => !own.includes(stream) && stream !== `EPF_${s}`)
           .flatMap((stream) => pub(`$JS.API.STREAM.INFO.${stream}`, `$JS.API.STREAM.MSG.GET.${stream}`)),
         ...pub(`$JS.API.STREAM.INFO.EPF_${s}`),
-        ...pub(...["svcop", "plane", "actor", "natkey", "uid"].map((family) => `$KV.cotal_auth_${s}.${family}.x`)),
+        ...pub(...["svcop", "plane", "rungrant", "natkey", "uid"].map((family) => `$KV.cotal_auth_${s}.${family}.x`)),
         ...pub(
           ...["goal", "oblig", "policy", "svc", "govern", "lease", "gate", "cred"].map(
             (family) => `$KV.cotal_records_${s}.${family}.x`,

@@ -646,6 +646,7 @@ describe("the daemons' profiles", () => {
         "pub $KV.cotal_auth_main.gate.>",
         "pub $KV.cotal_auth_main.cred.>",
         "pub $KV.cotal_auth_main.stage.>",
+        "pub $KV.cotal_auth_main.actor.>",
         "pub $KV.cotal_auth_main.srcgate.>",
         "pub $KV.cotal_auth_main.bysrc.>",
         "pub $KV.cotal_auth_main.servicename.>",

@@ -9,6 +9,7 @@ import type { NatsConnection } from "@nats-io/transport-node";
 import { type Account } from "../../../shared/core/contract/permission-row.ts";
 import { type BuiltProfile, type ScopeOf } from "../../../shared/profiles/matrix.ts";
 import { generateLifecycleUid, generateNonce, principal } from "../../../shared/core/contract/principals.ts";
+import { AuthFile } from "../../../shared/identity/keys/auth-folder.ts";
 import { type Credential } from "../../../shared/identity/keys/creds.ts";
 import { ProvisionerFile, readOrCreateKey, trustPaths } from "../../../shared/identity/keys/folder.ts";
 import { mintUser } from "../../../shared/profiles/jwt.ts";
@@ -53,7 +54,9 @@ export async function daemonCredential<Name extends BuiltProfile>(
   account: Account,
   scope: ScopeOf<Name>,
 ): Promise<Credential> {
-  const user = newKey("user");
+  // In the auth account, the broker sends any other key to the callout.
+  const calloutKey = join(trustPaths(space.state).auth(scope.space), AuthFile.CalloutUser);
+  const user = account === "auth" ? readOrCreateKey(calloutKey, "user") : newKey("user");
   const { jwt } = await mintUser({
     profile,
     scope,

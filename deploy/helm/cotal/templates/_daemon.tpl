@@ -29,6 +29,7 @@ NODE_EXTRA_CA_CERTS: /etc/cotal/ca.crt
 COTAL_AUTH_ROLES: {{ trimPrefix "auth-" $name }}
 COTAL_AUTH_POLICY: {{ if .Values.auth.issuer }}granted{{ else }}auto{{ end }}
 COTAL_AUTH_DEV_ISSUER: {{ .Values.auth.devIssuer }}
+COTAL_SPACE_AUTH: {{ .Values.auth.mode | default "user" }}
 COTAL_IDP_ISSUER: {{ quote .Values.auth.issuer }}
 COTAL_IDP_AUDIENCE: {{ quote .Values.auth.audience }}
 {{- end }}

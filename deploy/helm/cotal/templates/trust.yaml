@@ -50,6 +50,7 @@ spec:
             - { name: COTAL_BROKERS, value: {{ join "," $brokers | quote }} }
             - { name: COTAL_REPLICAS, value: {{ (.Values.daemons.provisioner.env).COTAL_REPLICAS | default .Values.env.COTAL_REPLICAS | default 3 | quote }} }
             - { name: COTAL_SERVERS, value: {{ include "cotal.brokerUrl" . | quote }} }
+            - { name: COTAL_SPACE_AUTH, value: {{ .Values.auth.mode | default "user" | quote }} }
             - { name: COTAL_AUTH_DEV_ISSUER, value: {{ quote .Values.auth.devIssuer }} }
             {{- with .Values.env.COTAL_MAX_CREDENTIAL_SECONDS }}
             - { name: COTAL_MAX_CREDENTIAL_SECONDS, value: {{ int64 . | quote }} }

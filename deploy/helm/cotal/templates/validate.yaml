@@ -1,7 +1,7 @@
 {{- /* Rejects combinations of values that cannot work. values.schema.json checks single values. */}}
 {{- $auth := .Values.auth }}
-{{- if not (or $auth.issuer $auth.devIssuer) }}
-{{- fail "there is no identity provider: set auth.issuer and auth.audience, or auth.devIssuer=true for a trial" }}
+{{- if not (or $auth.issuer $auth.devIssuer (eq ($auth.mode | default "user") "static")) }}
+{{- fail "there is no identity provider: set auth.issuer and auth.audience, auth.mode=static for credentials files, or auth.devIssuer=true for a trial" }}
 {{- end }}
 {{- if ne (empty $auth.issuer) (empty $auth.audience) }}
 {{- fail "auth.issuer and auth.audience must be set together" }}
