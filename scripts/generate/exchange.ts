@@ -94,7 +94,7 @@ export function exchangeOpenApi() {
       description:
         "The routes with which a client signs in; see docs/guides/build-a-client.md. " +
         `Bodies are JSON of at most ${MAX_BODY_BYTES} bytes. Query strings are refused, and so are origins that are not in COTAL_WEB_ORIGINS. ` +
-        "The routes for chat sessions, managers and retirement are not described here.",
+        "The routes for chat sessions, managers, retirement and closing sessions are not described here.",
     },
     paths: PATHS,
     components: {

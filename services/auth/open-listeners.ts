@@ -46,6 +46,7 @@ import { managerInstances } from "./edge/manager-instances.ts";
 import { retireLifecycleRoute } from "./edge/retire-route.ts";
 import { createProbingBudget } from "./edge/probing-budget.ts";
 import { type WindowSize, createSelectionWindows } from "./edge/selection-windows.ts";
+import { sessionCloseRoutes } from "./edge/session-close.ts";
 import { type SignInSource, signInRoute } from "./edge/sign-in.ts";
 import type { AuthKeys } from "./keys.ts";
 import type { ActorAdministration, Authority } from "./authority/authority-type.ts";
@@ -97,7 +98,7 @@ export type ListenerSource = ListenerSettings & {
   readonly keys: ListenerKeys;
   readonly authority: Authority & Pick<ActorAdministration, "retireRevoked">;
   readonly chat: Chat;
-  /** Without it, managers cannot register. */
+  /** Without it, managers cannot register, and sessions cannot be closed here. */
   readonly primary?: Pick<RegistrationRouteOptions, "call" | "ledger">;
   readonly limits: ConnectLimits;
   readonly fullStore?: FullStore;
@@ -237,6 +238,12 @@ function routesOf(source: Source, listener: ListenerKind, idp: IdentityProvider)
     ...(primary === undefined
       ? []
       : registrationRoutes({ space, ownerSecret, idp, authority, limits, budget, ...primary }, listener)),
+    ...(primary === undefined
+      ? []
+      : sessionCloseRoutes(
+          { space, bearer: { ...scope, keys: keys.bearerKeys }, authority, limits, budget, call: primary.call },
+          listener,
+        )),
     signInRoute(source.idp, listener === ListenerKind.Loopback, clientServers),
   ];
 }

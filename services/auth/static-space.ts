@@ -24,6 +24,7 @@ const SERVED: ReadonlySet<string> = new Set([
   "session-signer",
   "session-open",
   "session-close",
+  "session-close-forwarded",
   "actor-list",
   "operation-list",
 ]);

@@ -72,7 +72,7 @@ export type SpaceContext = {
   readonly authority: Authority | undefined;
   readonly registration: Registration | undefined;
   /** Reads actors' grants, which `store` may not. Absent in an open space. */
-  readonly grants?: Pick<LedgerStore, "read">;
+  readonly grants?: Pick<LedgerStore, "read"> | undefined;
   /** Limits the rate of registrations per owner. */
   readonly registrations: Buckets;
   /** Returns a daemon's principal in this space. */

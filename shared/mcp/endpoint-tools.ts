@@ -65,7 +65,7 @@ export const ENDPOINT_TOOLS: readonly Tool[] = [
       const input = parseArguments(args);
       // With a goal, `command` selects whether to cancel it, resume it or only wait for it.
       if (goal !== "") return continueGoal(session.goals.open(endpoint, goal), command, input, signal);
-      const options = target === "" ? {} : { target: await resolveCallTarget(session, target) };
+      const options = target === "" ? {} : { target: await resolveCallTarget(session, endpoint, command, target) };
       const submitted = await submitIfAction(session, endpoint, command, input, options);
       if (submitted !== undefined) return awaitGoal(submitted, signal);
       const { data } = await session.endpoints.call(endpoint, command, input, options);
@@ -90,10 +90,20 @@ function parseArguments(text: string): unknown {
   throw badRequest(`args has a number at offset ${offset} that is too large to send exactly`, "write it as a string");
 }
 
-async function resolveCallTarget(session: Session, target: string): Promise<CallTarget> {
+/** The modes in which a capability lets a caller name another actor, widest first. */
+const PEER_MODES = [AuthzMode.Owner, AuthzMode.Ledger, AuthzMode.Child] as const;
+
+async function resolveCallTarget(
+  session: Session,
+  endpoint: string,
+  command: string,
+  target: string,
+): Promise<CallTarget> {
   if (target === AuthzMode.Self) return { mode: AuthzMode.Self };
   const peer = await session.resolve(withoutAtSign(target));
   const lifecycleUid = (await session.roster()).find(({ id }) => id === dotForm(peer))?.lifecycleUid;
   if (lifecycleUid === undefined) throw badRequest("the target is not online", "choose a peer from cotal_roster");
-  return { mode: AuthzMode.Owner, owner: peer.owner, actor: peer.actor, lifecycleUid };
+  const { modes = [] } = (await session.endpoints.resolve(endpoint, command)).command;
+  const mode = PEER_MODES.find((one) => modes.includes(one)) ?? AuthzMode.Owner;
+  return { mode, owner: peer.owner, actor: peer.actor, lifecycleUid };
 }

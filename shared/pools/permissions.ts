@@ -31,7 +31,9 @@ export function poolOwnerRows({ space }: HolderScope): Row[] {
     jsApi.messageDelete(epw),
   ];
   // A `reserved` row lists the submissions that count against a pool's capacity while they are being decided.
-  const rows = [recordFilter("lease", "status"), recordFilter("reserved")].map((key) => kvKey(bucket.records, key));
+  const rows = [recordFilter("lease", "status"), recordFilter("leasecall"), recordFilter("reserved")].map((key) =>
+    kvKey(bucket.records, key),
+  );
   return [
     ...workerCommandFilters(space).map((filter) => queueSub(front, filter, JOURNAL_QUEUE, "§13.5 answer workers")),
     ...describeFilters(space).map((filter) =>

@@ -61,8 +61,17 @@ export const LeaseRow = Origin.extend({
   leaseDeadline: count,
   /** Lets any provisioner acknowledge the delivery. Workers never see it. */
   ackSubject: z.string().optional(),
+  /** The key of the `lease` call that it was granted to. */
+  callKey: z.string().optional(),
 });
 export type LeaseRow = z.infer<typeof LeaseRow>;
+
+/** The items that were delivered for one `lease` call. The broker removes the row after the pool's `leaseMs`. */
+export const LeaseCallRow = z.object({
+  v: z.literal(1),
+  items: z.array(z.object({ item: z.string(), ackSubject: z.string() })),
+});
+export type LeaseCallRow = z.infer<typeof LeaseCallRow>;
 
 /** An item's result. `worker` is present only if a worker committed it. */
 export const WorkFact = Origin.extend({ ...GoalOutcome.shape, ...leaseFields, ts: count });

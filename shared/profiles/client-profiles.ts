@@ -8,7 +8,7 @@
  * 2. Every permission applies to the front account. Clients cannot reach the store account.
  * 3. Every publish grant fixes the sender tokens to the holder's, so senders cannot be forged (§3).
  * 4. A capability that names an endpoint grants only commands of user-defined endpoints. Targeted commands are limited
- *    to the `self` and `owner` modes (§13.2).
+ *    to the modes `self`, `owner`, `child` and `ledger`, and to actors of the holder's owner (§13.2).
  */
 import { AuthzMode, DESCRIBE, Route, type TargetBlock, endpointSubjects } from "../endpoints/contract/wire/grammar.ts";
 import { ProbedService, spaceSubjects } from "../core/contract/subjects.ts";
@@ -95,10 +95,12 @@ export function agentRows(scope: AgentScope): Row[] {
   ];
 }
 
-/** Builds the target part of a subject, for the only two modes that a capability can grant (invariant 4). */
+/** Builds the target part of a subject, for the only modes that a capability can grant (invariant 4). */
 const TARGETS: Partial<Record<AuthzMode, (owner: string) => TargetBlock>> = {
   [AuthzMode.Self]: () => ({ mode: AuthzMode.Self }),
   [AuthzMode.Owner]: (owner) => ({ mode: AuthzMode.Owner, owner }),
+  [AuthzMode.Child]: (owner) => ({ mode: AuthzMode.Child, owner }),
+  [AuthzMode.Ledger]: (owner) => ({ mode: AuthzMode.Ledger, owner }),
 };
 
 /** One target per grantable mode. `[undefined]` stands for a command that takes no target. */

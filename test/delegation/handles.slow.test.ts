@@ -5,6 +5,8 @@ import { execa } from "execa";
 import fc from "fast-check";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { signedIn } from "../../cli/signed-in.ts";
+import { exchangeAt, exchangeOnce } from "../../cli/identity/sign-in.ts";
+import { LocalExchangeFile } from "../../shared/identity/contract/exchange.ts";
 import { deferred } from "../../shared/core/async/deferred.ts";
 import { type Connection, openConnection } from "../../shared/core/broker/connection/connect.ts";
 import { type Session, connect, openEndpointSession } from "../../shared/sdk/index.ts";
@@ -424,6 +426,37 @@ describe("a custom endpoint's sessions", () => {
     await dave.call("auth", "session-close", { sessionId });
     await Promise.all([holder.closed, serving.closed]);
     await expect(joinAs("holder")).rejects.toMatchObject({ code: "unauthenticated" });
+  });
+
+  test("W136H.10 a party or the operator closes a session at the exchange, and nobody else", async () => {
+    const location = { state: space.state, space: "main" };
+    const { url, capability } = LocalExchangeFile.parse(exchangeAt(location, undefined));
+    const post = async (path: string, body: object, headers = {}): Promise<number> => {
+      const request = { headers: { "content-type": "application/json", ...headers }, method: "POST" };
+      return (await fetch(`${url}${path}`, { ...request, body: JSON.stringify({ space: "main", ...body }) })).status;
+    };
+    const bearerOf = async (actor: string) => (await exchangeOnce(location, actor)).bearer;
+    const [ofDave, ofBob] = [await bearerOf("dave"), await bearerOf("bob")];
+    const first = await openEndpointSession(dave, STREAMS, "echo");
+    const second = await openEndpointSession(dave, STREAMS, "echo");
+
+    const sessionId = first.id;
+    const forged = `${ofDave.split(".").slice(0, 2).join(".")}.${ofBob.split(".")[2]}`;
+    expect(await post("/session-close", { sessionId, bearer: ofBob })).toBe(403);
+    expect(await post("/session-close", { sessionId, bearer: forged })).toBe(401);
+    expect(await post("/session-close", { sessionId })).toBe(400);
+    expect(await post("/operator/session-close", { sessionId })).toBe(401);
+    await expect(bob.call("auth", "session-close-forwarded", { sessionId })).rejects.toMatchObject(DENIED);
+    await first.send("still open");
+    expect((await first[Symbol.asyncIterator]().next()).value).toMatchObject({ message: "still open" });
+
+    expect(await post("/session-close", { sessionId, bearer: ofDave })).toBe(200);
+    await expect(first.send("late")).rejects.toMatchObject({ code: "unavailable" });
+    await second.send("unaffected");
+    expect(await post("/operator/session-close", { sessionId: second.id }, { "x-cotal-capability": capability })).toBe(
+      200,
+    );
+    await expect(second.send("late")).rejects.toMatchObject({ code: "unavailable" });
   });
 
   test("a user-owned service cannot offer one", async () => {

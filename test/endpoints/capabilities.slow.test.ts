@@ -118,14 +118,20 @@ describe("static credentials", () => {
     const stranger = personOf(await space.mint({ actor: "stranger", owner: "others" }));
     const prober = createProber(await space.connect(requester));
     const echo = (command: string, who = me) => address("one", "com_example_echo", command, who);
-    const valid = [echo("say"), echo("stop.self"), echo(`stop.owner.${me.owner}`), echo("describe")];
+    const valid = [
+      echo("say"),
+      echo("stop.self"),
+      ...["owner", "child", "ledger"].map((mode) => echo(`stop.${mode}.${me.owner}`)),
+      echo("describe"),
+    ];
     expect(await prober.refused(valid)).toEqual([]);
     const wrong = [
       ...["say", "stop.self", `stop.owner.${me.owner}`].map((command) =>
         address("one", "com_example_job", command, me),
       ),
       ...["log", "stop", "say.self", `stop.owner.${stranger.owner}`, "stop.owner.*"].map((command) => echo(command)),
-      ...["any", "child", "ledger"].map((mode) => echo(`stop.${mode}.${me.owner}`)),
+      echo(`stop.any.${me.owner}`),
+      ...["child", "ledger"].flatMap((mode) => [echo(`stop.${mode}.${stranger.owner}`), echo(`stop.${mode}.*`)]),
       ...["handle", "exact"].map((mode) => echo(`stop.${mode}.${caller(me)}`)),
       ...[sibling, stranger, { ...me, uid: sibling.uid }].flatMap((who) => [
         echo("say", who),

@@ -199,11 +199,6 @@ describe("targets", () => {
     await expect(note({ ...aimAt(caller), actor: "known" })).resolves.toBeDefined();
     expect((await failure(note(aimAt(caller)))).code).toBe(ErrorCode.NotFound);
   });
-
-  test.each(["child", "ledger"] as const)("the mode %s still needs a host's own check", async (mode) => {
-    const clusters = [{ ...ECHO, commands: ECHO.commands.map((command) => ({ ...command, modes: [mode] })) }];
-    expect((await failure(start("a", { clusters }))).message).toContain("requires checkTarget");
-  });
 });
 
 describe("W132.13 a call that is bound to one incarnation", () => {

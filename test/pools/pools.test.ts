@@ -11,7 +11,9 @@ import { parseJson } from "../../shared/core/contract/json.ts";
 import { type Lease, TakeAnswer, VerdictsAnswer } from "../../shared/pools/contract/commands.ts";
 import { poolDurable, poolSubjects } from "../../shared/pools/contract/subjects.ts";
 import { aborted, collect } from "../support/endpoints/jobs-endpoint.ts";
-import { runJournal } from "../support/endpoints/journal.ts";
+import { workerCommands } from "../../services/provisioner/pools/worker-commands.ts";
+import type { EndpointRequestSubject } from "../../shared/endpoints/contract/wire/grammar.ts";
+import { openJournal, runJournal } from "../support/endpoints/journal.ts";
 import {
   POOL_ENDPOINT as endpoint,
   type PoolEndpoint,
@@ -27,7 +29,9 @@ import { RETENTION_CLUSTER } from "../../shared/spaces/contract/retention.ts";
 import { storedSubjects } from "../support/spaces/stored-work.ts";
 
 const POOLS = [
-  ...["shared", "large", "manual", "edited", "corrupt", "pruned"].map((name) => textPool(name, { leaseMs: 600_000 })),
+  ...["shared", "large", "manual", "edited", "corrupt", "pruned", "repeated"].map((name) =>
+    textPool(name, { leaseMs: 600_000 }),
+  ),
   textPool("short", { leaseMs: 1000, maxAttempts: 2 }),
   textPool("renewed", { leaseMs: 8000 }),
   textPool("small", { capacity: 5 }),
@@ -122,6 +126,36 @@ test("W135.04 W135.05 W135.06 only the holder of the exact lease commits, and re
   expect(await (await submit("manual", "text", "once")).status()).toMatchObject({ data: "first" });
   await expect(goal.cancel()).rejects.toMatchObject({ code: "failed-precondition" });
   await expectDepth("manual", 0);
+});
+
+test("W135.04 a repeated lease is the same from two provisioners, and uses no other item", async () => {
+  const opened = await Promise.all([openJournal(space), openJournal(space)]);
+  for (const { close } of opened) onTestFinished(close);
+  const [first, second] = opened.map(({ journal }) => workerCommands(journal));
+  const leaseAt = async (provisioner: typeof first, worker: Session, key: string, max = 2) => {
+    const { principal, uid } = worker.me;
+    const subject = { endpoint, command: "lease", ...principal, uid } as EndpointRequestSubject;
+    return TakeAnswer.parse(await provisioner?.(subject, { pool: "repeated", key, max, waitMs: 200 }, "id")).leases;
+  };
+  for (const text of ["a", "b", "c", "d", "e", "f"]) await submit("repeated", text);
+  await expectDepth("repeated", 6);
+
+  const leases = await leaseAt(first, ann, "in-turn");
+  expect(leases).toHaveLength(2);
+  expect(await leaseAt(second, ann, "in-turn")).toEqual(leases);
+  expect(await take(ann, { pool: "repeated", key: "in-turn" })).toEqual(leases);
+
+  const [one, other] = await Promise.all([leaseAt(first, ann, "at-once"), leaseAt(second, ann, "at-once")]);
+  expect(one).toHaveLength(2);
+  expect(other).toEqual(one);
+
+  // The same key gives another worker none of those leases, and the race has cost the other items no attempt.
+  const rest = [await takeOne(bob, "repeated"), ...(await leaseAt(second, bob, "in-turn", 1))];
+  expect(rest.map(({ attempt }) => attempt)).toEqual([1, 1]);
+  expect(new Set([...leases, ...one, ...rest].map(({ item }) => item)).size).toBe(6);
+
+  expect(await commit(ann, "repeated", leases[0] ?? {}, "done")).toBe("succeeded");
+  expect(await leaseAt(second, ann, "in-turn")).toEqual(leases.slice(1));
 });
 
 test("W135.04 W135.05 an expired lease cannot commit, before or after reassignment, and attempts are limited", async () => {
@@ -251,7 +285,7 @@ test("PC.01 a virtual endpoint has only pools, and a revision can change their c
   await submit("small", "");
   const filter = "svc.com_example_pools.*.spec";
   const specs = await collect(allRows(await space.store(), "cotal_records_main", { filter, limit: 9 }));
-  expect(specs.map(({ data }) => parseJson(data)).at(-1)).toMatchObject({ activation: { capacity: 60 } });
+  expect(specs.map(({ data }) => parseJson(data)).at(-1)).toMatchObject({ activation: { capacity: 6 * POOLS.length } });
 });
 
 test(

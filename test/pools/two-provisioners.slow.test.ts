@@ -1,3 +1,4 @@
+import { randomUUID } from "node:crypto";
 import { expect, onTestFinished, test } from "vitest";
 import { POOL_ENDPOINT, poolEndpoint, textPool } from "../support/endpoints/pool-endpoint.ts";
 import { startSpace } from "../support/spaces/space.ts";
@@ -17,4 +18,27 @@ test("a larger capacity applies at once, also on the provisioner that did not re
     await pools.register(capacity, [textPool("small", { capacity })]);
     await submit();
   }
+});
+
+test("W135.04 a repeated lease returns the same lease from either provisioner, also after a restart", async () => {
+  const space = await startSpace();
+  onTestFinished(space.stop);
+  await space.anotherProvisioner();
+  const pools = await poolEndpoint(space, [textPool("jobs", { leaseMs: 600_000 })]);
+  space.defer(pools.close);
+  const worker = await pools.openWorker("ann");
+  for (const text of ["first", "second"]) await pools.caller.submit(POOL_ENDPOINT, "jobs", text);
+  const lease = async (key: string) => (await worker.call(POOL_ENDPOINT, "lease", { pool: "jobs", key })).data;
+
+  const first = await lease("repeated");
+  expect(first).toMatchObject({ leases: [{ args: "first" }] });
+  // The broker chooses the provisioner for each call.
+  for (let repeat = 0; repeat < 16; repeat += 1) expect(await lease("repeated")).toEqual(first);
+  await space.provisioner.kill();
+  await space.provisioner.restart();
+  expect(await lease("repeated")).toEqual(first);
+  // A call returns nothing if the broker redelivers the leased item to it.
+  await expect
+    .poll(() => lease(randomUUID()), { timeout: 30_000 })
+    .toMatchObject({ leases: [{ args: "second", attempt: 1 }] });
 });

@@ -1,6 +1,6 @@
 /** `cotal handle`: lends rights to another actor, and uses or revokes them. */
 import { existsSync } from "node:fs";
-import type { Command } from "commander";
+import { type Command, Option } from "commander";
 import {
   type Handles,
   type LendOptions,
@@ -13,6 +13,7 @@ import { type HandleCommand, type HandleGrant, MAX_CHAIN_BYTES } from "../../../
 import { memberCredentials } from "../../identity/identity.ts";
 import { operatorCredentials, withClient } from "../../core/connection/operator.ts";
 import { withSession } from "../../core/connection/session.ts";
+import { AuthzMode } from "../../../shared/endpoints/contract/wire/modes.ts";
 import { requireUserAuth } from "../../core/connection/target.ts";
 import { UsageError, collectList } from "../../core/exit.ts";
 import { jsonArgument, lifetimeOption } from "../../core/json-argument.ts";
@@ -27,6 +28,8 @@ import { parseDotForm } from "../../../shared/core/contract/principals.ts";
 import { isInSubtree } from "../../../shared/delegation/contract/handle-rights.ts";
 import { artifactRefused } from "../../../shared/delegation/contract/refusals.ts";
 
+const LENT_MODES = [AuthzMode.Owner, AuthzMode.Child, AuthzMode.Ledger] as const;
+
 type Options = {
   readonly to: string;
   readonly command?: string[];
@@ -35,6 +38,7 @@ type Options = {
   readonly ttl?: number;
   readonly live?: boolean;
   readonly target?: string;
+  readonly mode?: (typeof LENT_MODES)[number];
   readonly uid?: string;
 };
 
@@ -48,6 +52,9 @@ export function registerHandle(program: Command): void {
   handle<Options>(
     withLendOptions(group.command("issue <endpoint>").description("Print a handle for commands that you may call."))
       .option("--target <who>", "whom targeted commands may act on: OWNER, or OWNER.ACTOR with --uid")
+      .addOption(
+        new Option("--mode <mode>", "target mode to lend, with --target OWNER (default: owner)").choices(LENT_MODES),
+      )
       .option("--uid <uid>", "lifecycle UID of that actor"),
     issue,
   );
@@ -128,7 +135,11 @@ function issue(invocation: Invocation<Options>, endpoint = ""): Promise<void> {
   return lend(invocation, [{ endpoint: endpointName(endpoint), instanceId, commands, reads }]);
 }
 
-function withTarget(name: string, { target, uid }: Options): HandleCommand {
+function withTarget(name: string, { target, uid, mode }: Options): HandleCommand {
+  if (mode !== undefined) {
+    if (uid === undefined && target?.includes(".") === false) return { name, targetOwner: target, authz: mode };
+    throw new UsageError("--mode needs --target OWNER, without --uid");
+  }
   if (uid === undefined && !target?.includes("."))
     return target === undefined ? { name } : { name, targetOwner: target };
   const who = parseDotForm(target ?? "");

@@ -33,6 +33,7 @@ export function startDelegation(scope: SpaceScope, deps: DelegationDeps): Handle
   void sweepUntilStopped(deps, log, stopSignal(scope));
   // Rejects every caller but the manager daemon, and runs calls with the same key (second argument) one at a time.
   const forManager = restrictTo(deps, EndpointName.Manager);
+  const forEdge = restrictTo(deps, EndpointName.Auth);
   const keyFor = createHandleKeys(deps);
   const sessionKeyFor = createSessionKeys(deps);
   const enqueueOffer = createKeyedTaskQueue();
@@ -65,6 +66,12 @@ export function startDelegation(scope: SpaceScope, deps: DelegationDeps): Handle
       await closeSession(deps, caller, sessionId, servedBy);
       return {};
     },
+    // Without a party, this closes as the auth service, which like the operator may close any session.
+    "session-close-forwarded": ({ sessionId, party }, { caller }) =>
+      forEdge(caller, sessionId, async () => {
+        await closeSession(deps, party === undefined ? caller : { principal: party, uid: party.uid }, sessionId);
+        return {};
+      }),
     "handle-issue": async (args, { caller, from }) => {
       await admit(caller, "issue handles");
       const handle = await issue(deps, keyFor, caller, args);

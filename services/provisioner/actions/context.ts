@@ -35,6 +35,8 @@ export type JournalOptions = FactWriter & {
   readonly self: Incarnation;
   /** True in an open space, which has no authentication. */
   readonly isOpen: boolean;
+  /** Reads actors' grants, for the target mode `child`. */
+  readonly grants?: Pick<LedgerStore, "read"> | undefined;
   /** Refuses a reserved command without digests, which is how released clients send it. */
   readonly requiresDigests?: boolean;
   readonly hooks: JournalHooks;

@@ -9,6 +9,11 @@
  */
 import { createFact } from "../../../shared/actions/server/facts.ts";
 import { leaderGet } from "../../../shared/core/broker/storage/reads.ts";
+import { notAChild } from "../../../shared/endpoints/contract/target-check.ts";
+import type { BodyTarget } from "../../../shared/endpoints/contract/wire/envelope.ts";
+import { AuthzMode } from "../../../shared/endpoints/contract/wire/modes.ts";
+import { grantsOf } from "../context.ts";
+import { isChildOf } from "../endpoints/target-modes.ts";
 import { admitSubmission, recordDecision, retiredTarget } from "../../../shared/actions/server/submissions.ts";
 import { digestOf } from "../../../shared/core/contract/canonical.ts";
 import { CotalError, ErrorCode, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
@@ -110,6 +115,12 @@ async function record(
   return decision;
 }
 
+/** The mode `ledger` needs no such check, because `authorize` reads the ledger for every submission. */
+async function isExcludedByChildMode(journal: Journal, { ref, address }: Valid, target: BodyTarget): Promise<boolean> {
+  if (address.target?.mode !== AuthzMode.Child || journal.isOpen) return false;
+  return !(await isChildOf(grantsOf(journal), { principal: ref, uid: ref.uid }, target));
+}
+
 /** Returns the acceptance to store, or the reason to reject. */
 async function admit(journal: Journal, valid: Valid, { data }: Submission): Promise<AcceptanceFact | CotalError> {
   const { ref, target, request } = valid;
@@ -121,6 +132,7 @@ async function admit(journal: Journal, valid: Valid, { data }: Submission): Prom
   }
   const refusal = presentsHandle(request.auth) ? await handleRefusal(journal, valid.address, request.auth) : undefined;
   if (refusal !== undefined) return refusal;
+  if (target !== undefined && (await isExcludedByChildMode(journal, valid, target))) return notAChild(target);
   const overQuota = await quotaRefusal(journal, ref);
   if (overQuota !== undefined) return overQuota;
   const fact = acceptanceOf(valid, { revision, epoch: journal.self.epoch });

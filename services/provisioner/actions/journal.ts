@@ -46,6 +46,7 @@ export function serveJournal(
     store: store.nc,
     writer: createWriter({ nc: store.nc }),
     isOpen: context.settings.auth === "open",
+    grants: context.grants,
     requiresDigests: context.isStrict === true,
     self,
     hooks,

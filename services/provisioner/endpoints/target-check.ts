@@ -1,5 +1,6 @@
 /**
- * `target-check`: tells an endpoint's host whether an actor's lifecycle is current (§13.2).
+ * `target-check`: tells an endpoint's host whether an actor's lifecycle is current, and decides the modes `child`
+ * and `ledger` for it (§13.2).
  *
  * Invariants
  * 1. Only an actor that may host the endpoint can ask, and it never learns a lifecycle UID.
@@ -17,21 +18,30 @@ import { brokerLedgerStore } from "../../../shared/identity/server/broker-store.
 import { targetRevision } from "../../../shared/actions/server/submissions.ts";
 import { readHead } from "../../../shared/identity/server/transitions.ts";
 import { ProposalsRow } from "../../../shared/user-services/rows.ts";
-import type { SpaceContext } from "../context.ts";
+import { AuthzMode } from "../../../shared/endpoints/contract/wire/modes.ts";
+import { type SpaceContext, grantsOf } from "../context.ts";
+import { isAllowedNow, isChildOf } from "./target-modes.ts";
 import { notOwner } from "./caller-view.ts";
 
 export async function targetCheck(
   context: SpaceContext,
   host: Caller,
-  { endpoint, target }: TargetCheckArgs,
+  { endpoint, target, call }: TargetCheckArgs,
 ): Promise<TargetCheckAnswer> {
   if (context.settings.auth === "open") {
     throw notExecuted(ErrorCode.FailedPrecondition, "an open space does not record lifecycles", "skip the check");
   }
   if (!(await mayHost(context, host, endpoint))) throw notOwner(endpoint);
   const ledger = brokerLedgerStore(context.store, context.writer, context.space);
-  if ((await targetRevision(ledger, target)) !== undefined) return { state: "current" };
-  return { state: (await readHead(ledger, target))?.value.state === "active" ? "stale" : "unmapped" };
+  if ((await targetRevision(ledger, target)) === undefined) {
+    return { state: (await readHead(ledger, target))?.value.state === "active" ? "stale" : "unmapped" };
+  }
+  if (call === undefined) return { state: "current" };
+  const { uid, ...principal } = call.caller;
+  const allowed = await (call.mode === AuthzMode.Child
+    ? isChildOf(grantsOf(context), { principal, uid }, target)
+    : isAllowedNow(context, { principal, uid }, { endpoint, command: call.command }));
+  return { state: "current", allowed };
 }
 
 /** The host of a user-owned service has no `serve` capability, but is named in the service's proposal. */

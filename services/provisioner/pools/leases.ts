@@ -7,9 +7,7 @@
  * 3. A renewal or commit needs the current token, the same worker and a deadline that has not passed.
  * 4. A commit that passed that check is stored before the next lease is handed out, or not at all.
  */
-import type { Msg } from "@nats-io/transport-node";
 import type { LRUCache } from "lru-cache";
-import { shortAckSubject } from "../../../shared/core/contract/ack-subject.ts";
 import { AckBody, nakBody } from "../../../shared/core/contract/broker-subjects.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import type { PoolSettings } from "../../../shared/endpoints/contract/schema/documents.ts";
@@ -36,75 +34,86 @@ const scopeOf = ({ pool }: WorkerCall): CommitScope => ({ endpoint: pool.ref.end
 const deadlineFor = ({ settings }: WorkerCall, workExpiry: number): number =>
   Math.min(Date.now() + settings.leaseMs, workExpiry);
 
-/** Leases a delivered item. Returns `undefined` if it has ended or is leased already. */
-export async function grantLease(call: WorkerCall, message: Msg): Promise<Lease | undefined> {
+/** A queued item, and the subject that acknowledges its delivery. */
+export type DeliveredItem = { readonly subject: string; readonly data: Uint8Array; readonly ackSubject: string };
+
+/**
+ * Leases a delivered item, or returns the lease that the same call already has on it. Returns `undefined` if the item
+ * has ended, another call has leased it, or this call's lease has expired.
+ */
+export async function grantLease(
+  call: WorkerCall,
+  delivered: DeliveredItem,
+  callKey: string,
+): Promise<Lease | undefined> {
   const { pool, worker } = call;
-  const key = pool.subjects.keyOf(message.subject);
-  const item = await pool.readItem(message);
+  const { ackSubject } = delivered;
+  const key = pool.subjects.keyOf(delivered.subject);
+  const item = await pool.readItem(delivered);
   if (item === undefined) return undefined;
   const { v, fingerprint, sourceSeq, acceptedAt, workExpiry, correlation, request } = item;
   if (Date.now() >= workExpiry) return void (await pool.withdraw(key, item, EXPIRED));
-  const ackSubject = shortAckSubject(message.reply ?? "");
-  const tryLease = async (before?: StoredLease): Promise<Lease | undefined> => {
+  const tryLease = async (before?: StoredLease): Promise<LeaseRow | undefined> => {
     const [fencingToken, leaseDeadline] = [(before?.row.fencingToken ?? 0) + 1, deadlineFor(call, workExpiry)];
-    const row = {
-      v,
-      fingerprint,
-      sourceSeq,
-      acceptedAt,
-      workExpiry,
-      correlation,
-      worker,
-      fencingToken,
-      leaseDeadline,
-      ackSubject,
-    };
+    const origin = { v, fingerprint, sourceSeq, acceptedAt, workExpiry, correlation };
+    const row = { ...origin, worker, fencingToken, leaseDeadline, ackSubject, callKey };
     if (!(await pool.writeLease(key, row, before))) return undefined;
     call.granted.set(pool.subjects.lease(key), row);
-    return {
-      item: key,
-      sourceSeq,
-      fencingToken,
-      attempt: fencingToken,
-      worker,
-      leaseDeadline,
-      args: request.args,
-      ...traceOf(request.correlation),
-    };
+    return row;
   };
+  const toLease = ({ fencingToken, leaseDeadline }: LeaseRow): Lease => ({
+    item: key,
+    sourceSeq,
+    fencingToken,
+    attempt: fencingToken,
+    worker,
+    leaseDeadline,
+    args: request.args,
+    ...traceOf(request.correlation),
+  });
   // Without `before` the lease row is created, which fails if the item already has one.
   const first = await tryLease();
-  if (first !== undefined) return first;
-  const expired = await findExpiredLease(call, key, ackSubject);
-  const next = expired && (await tryLease(expired));
-  if (next === undefined) return undefined;
+  if (first !== undefined) return toLease(first);
+
+  const isOfThisCall = (row: LeaseRow): boolean =>
+    row.callKey === callKey && row.ackSubject === ackSubject && row.worker?.lifecycleUid === worker.lifecycleUid;
+  const [last, result] = await Promise.all([pool.readLease(key), pool.readResult(key)]);
+  if (last === undefined) return undefined;
+  let row: LeaseRow | undefined = last.row;
+  if (!isOfThisCall(last.row)) {
+    if (!(await mayLeaseAgain(call, key, ackSubject, last.row, result))) return undefined;
+    // If the write fails, a repeat of this call may have made it.
+    row = (await tryLease(last)) ?? (await pool.readLease(key))?.row;
+  }
+  if (row === undefined || !isOfThisCall(row) || row.leaseDeadline <= Date.now()) return undefined;
   await pool.journal.commits.close(scopeOf(call));
-  if ((await pool.readResult(key)) === undefined) return next;
+  if ((await pool.readResult(key)) === undefined) return toLease(row);
   pool.journal.store.publish(ackSubject, AckBody.Ack);
   return undefined;
 }
 
 /**
- * Returns the item's last lease if another may follow it. Otherwise it acknowledges an item that has ended, delays one
+ * Whether another lease may follow the item's last one. Otherwise it acknowledges an item that has ended, delays one
  * that is still leased, or fails one that has no attempts left.
  */
-async function findExpiredLease(
+async function mayLeaseAgain(
   { pool, settings }: WorkerCall,
   key: string,
   ackSubject: string,
-): Promise<StoredLease | undefined> {
+  last: LeaseRow,
+  result: WorkFact | undefined,
+): Promise<boolean> {
   const { store, hooks } = pool.journal;
-  const [last, result] = await Promise.all([pool.readLease(key), pool.readResult(key)]);
-  if (last === undefined) return undefined;
-  const { leaseDeadline, fencingToken } = last.row;
+  const { leaseDeadline, fencingToken } = last;
   const leftMs = leaseDeadline - Date.now();
   if (result !== undefined || leftMs > 0) {
     store.publish(ackSubject, result === undefined ? nakBody(leftMs) : AckBody.Ack);
-    return undefined;
+    return false;
   }
   hooks.onLeaseExpired();
-  if (fencingToken < settings.maxAttempts) return last;
-  return void (await pool.withdraw(key, last.row, outOfAttempts(fencingToken)));
+  if (fencingToken < settings.maxAttempts) return true;
+  await pool.withdraw(key, last, outOfAttempts(fencingToken));
+  return false;
 }
 
 const outOfAttempts = (attempts: number): GoalOutcome => ({

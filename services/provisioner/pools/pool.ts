@@ -163,9 +163,14 @@ export class Pool {
     return result;
   }
 
+  /** The item's message, while it is queued. */
+  readEntry(key: string): Promise<StoredEntry | undefined> {
+    return leaderLast(this.journal.store, this.journal.names.epw, this.subjects.item(key));
+  }
+
   async #dequeue(key: string): Promise<void> {
     const { store, names } = this.journal;
-    const entry = await leaderLast(store, names.epw, this.subjects.item(key));
+    const entry = await this.readEntry(key);
     if (entry !== undefined) await deleteMessage(store, names.epw, entry.seq);
   }
 }

@@ -10,36 +10,24 @@ import {
   CommitOneArgs,
   type Verdict,
   RenewArgs,
-  type TakeAnswer,
   TakeArgs,
 } from "../../../shared/pools/contract/commands.ts";
 import { WorkerCommand, workerCapability } from "../../../shared/pools/contract/subjects.ts";
 import { readArgs } from "../../../shared/endpoints/server/payloads.ts";
 import { type Journal, authorize } from "../actions/context.ts";
-import { type WorkerCall, commitResult, grantLease, renewLease } from "./leases.ts";
+import { leaseItems } from "./lease-calls.ts";
+import { type WorkerCall, commitResult, renewLease } from "./leases.ts";
 import { Pool } from "./pool.ts";
-import { pullItems, readDepth, createAcknowledger } from "./queue.ts";
+import { createAcknowledger } from "./queue.ts";
 
-/** Replies kept so that a retry with the same `key` gets the same leases. Each can hold up to 256 KiB. */
-const MAX_REMEMBERED_ANSWERS = 64;
 /** Granted leases are cached, which saves a read when their results are committed. */
 const MAX_REMEMBERED_LEASES = 2048;
 
 export function workerCommands(
   journal: Journal,
 ): (subject: EndpointRequestSubject, args: unknown, id: string) => Promise<unknown> {
-  const recent = new LRUCache<string, Promise<TakeAnswer>>({ max: MAX_REMEMBERED_ANSWERS });
   const granted: WorkerCall["granted"] = new LRUCache({ max: MAX_REMEMBERED_LEASES });
   const acknowledge = createAcknowledger(journal.store);
-
-  const take = async (call: WorkerCall, args: TakeArgs, id: string): Promise<TakeAnswer> => {
-    // The depth is not needed, but reading it throws if the consumer's settings were changed.
-    await readDepth(journal.store, call.pool.consumer);
-    const key = [call.pool.ref.endpoint, args.pool, call.worker.id, call.worker.lifecycleUid, args.key ?? id].join(" ");
-    const answer = recent.get(key) ?? leaseItems(call, args);
-    recent.set(key, answer, { ttl: Math.ceil(call.settings.leaseMs / 2), noUpdateTTL: true });
-    return answer;
-  };
 
   return async (subject, input, id) => {
     const schema = subject.command === WorkerCommand.Commit ? commitSchema(input) : leaseSchema(input);
@@ -47,7 +35,7 @@ export function workerCommands(
     const call = { ...(await authorizeWorker(journal, subject, args.pool)), granted, acknowledge };
     if ("results" in args) return { verdicts: await Promise.all(args.results.map((each) => commitResult(call, each))) };
     if ("renew" in args) return { verdicts: await Promise.all(args.renew.map((each) => renewLease(call, each))) };
-    return "outcome" in args ? commitOne(call, args) : take(call, args, id);
+    return "outcome" in args ? commitOne(call, args) : leaseItems(call, args, args.key ?? id);
   };
 }
 
@@ -76,12 +64,4 @@ async function authorizeWorker(
   const settings = await pool.settings();
   if (settings !== undefined) return { pool, settings, worker: factCaller(subject) };
   throw notExecuted(ErrorCode.NotFound, `${endpoint} has no pool ${name}`, "register it first; see cotal pool");
-}
-
-async function leaseItems(call: WorkerCall, args: TakeArgs): Promise<TakeAnswer> {
-  const { store, hooks } = call.pool.journal;
-  const messages = await pullItems(store, call.pool.consumer, args);
-  // An item that fails is redelivered, and must not cost the worker the other leases.
-  const leases = await Promise.all(messages.map((message) => grantLease(call, message).catch(hooks.onFault)));
-  return { leases: leases.filter((lease) => lease !== undefined), leaseMs: call.settings.leaseMs };
 }

@@ -4,7 +4,7 @@ import { COMMAND_TOKEN, USER_NKEY } from "../../core/contract/grammar.ts";
 import { defineBuiltinCluster, read, write } from "../../endpoints/contract/builtin.ts";
 import { dotForm } from "../../core/contract/principals.ts";
 import { type TargetBlock, blockTokens } from "../../endpoints/contract/wire/modes.ts";
-import type { LifecycleRef } from "../../identity/rows/runs.ts";
+import { LifecycleRef } from "../../identity/rows/runs.ts";
 import { EndpointName, isEndpointName } from "../../endpoints/contract/wire/names.ts";
 import { Anchor, UnixSeconds } from "./anchors.ts";
 import { Handle, HandleHolder, MAX_CHAIN_BYTES } from "./handles.ts";
@@ -33,7 +33,14 @@ const SessionOfferAnswer = SessionOpenAnswer.extend({ grant: SessionGrant });
 export type SessionOfferAnswer = z.infer<typeof SessionOfferAnswer>;
 
 /** With `servedBy`, the session is closed only if that instance serves it. */
-const SessionCloseArgs = z.strictObject({ sessionId: SessionId, servedBy: SessionGrant.shape.instanceId.optional() });
+export const SessionCloseArgs = z.strictObject({
+  sessionId: SessionId,
+  servedBy: SessionGrant.shape.instanceId.optional(),
+});
+
+/** `party` is who asked at the exchange. Without it, the operator did. */
+export const ForwardedCloseArgs = z.strictObject({ sessionId: SessionId, party: LifecycleRef.optional() });
+export type ForwardedCloseArgs = z.infer<typeof ForwardedCloseArgs>;
 
 export const IssueArgs = z.strictObject({
   to: HandleHolder.shape.id,
@@ -71,7 +78,7 @@ export const ListAnswer = z.object({ handles: z.array(ListedHandle) });
 export const DELEGATION_CLUSTER = defineBuiltinCluster({
   endpoint: EndpointName.Auth,
   urn: "ai.cotal.delegation.v1",
-  revision: 2,
+  revision: 3,
   commands: [
     // Certifies a manager's key as a trust anchor, so that the manager can sign session grants with it.
     write("session-signer", z.strictObject({ publicKey: userKey }), Anchor, { callers: ["supervisor"] }),
@@ -79,6 +86,8 @@ export const DELEGATION_CLUSTER = defineBuiltinCluster({
     // Signs and redeems a grant for the host of a custom endpoint.
     write("session-offer", SessionOfferArgs, SessionOfferAnswer, { callers: ["cap:serve"] }),
     write("session-close", SessionCloseArgs, Empty, { callers: ["agent", "operator", "supervisor"] }),
+    // An edge requests this from the primary, for a caller that it has authenticated.
+    write("session-close-forwarded", ForwardedCloseArgs, Empty, { callers: ["auth-edge", "auth-server"] }),
     write("handle-issue", IssueArgs, IssueAnswer, { callers: ["agent"] }),
     write("handle-redeem", z.strictObject({ handle, userKey }), RedeemAnswer, { callers: ["agent"] }),
     write("handle-revoke", RevokeArgs, Empty, { callers: ["agent", "operator"] }),

@@ -113,10 +113,9 @@ function lendCommand(
   const target = targetOf(command) ?? (modes.length > 0 ? { mode: AuthzMode.Self } : undefined);
   if (target !== undefined && !modes.includes(target.mode)) return `it does not accept the target mode ${target.mode}`;
   if (target !== undefined && target.mode !== AuthzMode.Self) {
-    // The issuer can lend only what it could do itself in `owner` mode: act on actors of its own owner. It may lend
-    // that for all of those actors (`owner` mode) or for one of them (`handle` mode).
-    const isModeAllowed =
-      modes.includes(AuthzMode.Owner) && (target.mode === AuthzMode.Owner || target.mode === AuthzMode.Handle);
+    // The issuer can lend only the modes that a capability gives it, for actors of its own owner. With the mode `owner`,
+    // it may also lend the command for one of those actors (`handle` mode).
+    const isModeAllowed = target.mode !== AuthzMode.Handle || modes.includes(AuthzMode.Owner);
     if (!isModeAllowed || target.owner !== issuer.owner) return "the issuer may not act on this target";
   }
   return { endpoint, instanceId, command: command.name, target, journal, capability };

@@ -81,6 +81,8 @@ export const RECORD_KINDS = Object.freeze({
     status: "provisioner",
     reader: "daemon",
   },
+  /** The items of one `lease` call by the worker `uid`, for its repeats. The row has a TTL. */
+  leasecall: { tokens: ["endpoint", "pool", "uid", "id"], ...permanent, writer: "provisioner", reader: "daemon" },
   /** The submissions that have been promised a slot in a pool. */
   reserved: { tokens: ["endpoint", "pool"], ...permanent, writer: "provisioner", reader: "daemon" },
   /** The results and goal statuses that one provisioner is writing for an endpoint's instances or workers. */

@@ -48,7 +48,7 @@ export type Responder = {
   /** Looks up which commands a caller may use; `undefined` if the lookup fails. */
   readonly view: (caller: Caller) => Promise<TrustedView | undefined>;
   /** Throws if the target actor's lifecycle is no longer current. Called just before the arguments are parsed. */
-  readonly checkTarget: (target: BodyTarget, caller: Caller, mode?: AuthzMode) => Promise<void>;
+  readonly checkTarget: (target: BodyTarget, caller: Caller, mode?: AuthzMode, command?: string) => Promise<void>;
   /** Throws unless the capability handle in a request allows it. If unset, requests with a handle are refused. */
   readonly checkHandle?: ((subject: EndpointRequestSubject, handle: string) => Promise<void>) | undefined;
   /** A local check before every handler. */
@@ -151,7 +151,7 @@ async function run(
   const { request, caller, target } = checked;
   const end = performance.now() + (request.deadlineMs ?? DEFAULT_DEADLINE_MS);
   if (target !== undefined) {
-    await responder.checkTarget(target, caller, mode);
+    await responder.checkTarget(target, caller, mode, compiled.declaration.name);
     if (performance.now() >= end) throw deadlinePassed();
   }
   const args = await parseArgs(compiled, request.args);

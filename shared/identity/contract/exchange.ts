@@ -19,6 +19,8 @@ export const ExchangePath = {
   DevToken: "/dev/token",
   SignIn: "/sign-in",
   RetireLifecycle: "/retire-lifecycle",
+  SessionClose: "/session-close",
+  OperatorSessionClose: "/operator/session-close",
 } as const;
 
 /** Under this prefix, `ExchangePath.Exchange` accepts only an agent's secret and needs no access secret. */

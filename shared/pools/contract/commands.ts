@@ -36,7 +36,7 @@ export type Lease = z.infer<typeof Lease>;
 
 /**
  * Arguments of `lease` for new items. A retry with the same `key`, by default the request's id, gets the same leases
- * while they are remembered.
+ * for the pool's `leaseMs`, unless they have ended.
  */
 export const TakeArgs = z.strictObject({
   pool,

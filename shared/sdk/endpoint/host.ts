@@ -37,7 +37,8 @@ import type { HandlerTable, ServedEvent } from "../../endpoints/server/serve.ts"
 import { activeTracer, startTracing } from "../../core/tracing/tracer.ts";
 import { newKey } from "../../core/keys/keys.ts";
 import { type Incarnation, openIncarnation } from "./incarnation.ts";
-import { assertDefaultCheckSuffices, defaultTargetCheck } from "./target-check.ts";
+import type { AuthzMode } from "../../endpoints/contract/wire/modes.ts";
+import { defaultTargetCheck } from "./target-check.ts";
 import { assertNoSessions, serveSessions } from "./sessions.ts";
 import { trustedView } from "./trusted-view.ts";
 import { type Checkpoints, createCheckpoints } from "../../checkpoints/client/checkpoints.ts";
@@ -68,9 +69,9 @@ export type HostedEndpoint = ReceiptOptions & {
   readonly publicDescriptor?: boolean;
   /**
    * Throws to reject a target. It replaces the default check of calls, which asks the provisioner whether the target's
-   * lifecycle is current. The modes `child` and `ledger` require it.
+   * lifecycle is current, and whether the modes `child` and `ledger` allow it. `mode` is not passed for an action.
    */
-  readonly checkTarget?: (target: BodyTarget, caller: Caller) => Promise<void>;
+  readonly checkTarget?: (target: BodyTarget, caller: Caller, mode?: AuthzMode) => Promise<void>;
   /** Runs before every handler, with parsed arguments. Throw to reject the request. */
   readonly guard?: Guard;
   /** Maximum concurrent requests (default 256). */
@@ -125,7 +126,6 @@ export async function hostEndpoint(options: SessionOptions, hosted: HostedEndpoi
   const contract = compileUserContract(hosted.clusters);
   assertEnforceable(contract, hosted);
   if (hosted.service !== undefined) assertNoSessions(contract);
-  if (hosted.checkTarget === undefined) assertDefaultCheckSuffices(contract);
   await startTracing(hosted.endpoint, (error) => hosted.onTrouble?.(error));
   const onServiceEvent = hosted.service && reportLostLogin(hosted);
   const session = await connect({

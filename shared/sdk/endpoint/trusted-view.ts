@@ -88,7 +88,12 @@ export function trustedView(options: TrustedViewOptions): ViewOf {
 type EndpointCapability = Extract<Capability, { kind: "endpoint" }>;
 
 /** A capability lets a caller act only on itself or on other actors of its owner. */
-const ALLOWED_MODES: ReadonlySet<AuthzMode> = new Set([AuthzMode.Self, AuthzMode.Owner]);
+const ALLOWED_MODES: ReadonlySet<AuthzMode> = new Set([
+  AuthzMode.Self,
+  AuthzMode.Owner,
+  AuthzMode.Child,
+  AuthzMode.Ledger,
+]);
 
 function viewFromCapabilities(
   { endpoint, contract }: TrustedViewOptions,

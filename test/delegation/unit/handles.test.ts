@@ -99,7 +99,9 @@ test.for<[string, Partial<Handle>]>([
   ["malformed", { grants: grantsOf({ name: "stop", authz: "owner" }) }],
   ["malformed", { grants: [{ endpoint: "auth", commands: [{ name: "actor-grant" }] }] }],
   ["out-of-scope", { grants: [{ endpoint: "com.example.bank", commands: [{ name: "say" }] }] }],
-  ["widened", { grants: grantsOf({ ...stop, authz: "child" }) }],
+  ["accepted", { grants: grantsOf({ ...stop, authz: "child" }) }],
+  ["widened", { grants: grantsOf({ ...stop, authz: "ledger" }) }],
+  ["widened", { grants: grantsOf({ ...stop, authz: "child", targetOwner: OTHER_OWNER }) }],
   ["widened", { grants: grantsOf({ ...stop, targetOwner: OTHER_OWNER }) }],
   ["expired", { grants: grantsOf({ ...stop, targetActor: "bob", targetLifecycleUid: INSTANCES[0] }) }],
 ])("W136H.01 W136H.04 a correctly signed handle is %s with %j", async ([reason, change]) => {

@@ -213,6 +213,7 @@ describe("the kinds of records", () => {
       "taskwork id.kind.token manager daemon false",
       "goal endpoint.owner.actor.uid.goalId provisioner/provisioner daemon false",
       "lease endpoint.pool.owner.actor.uid.id provisioner/provisioner daemon false",
+      "leasecall endpoint.pool.uid.id provisioner daemon false",
       "reserved endpoint.pool provisioner daemon false",
       "resultlog endpoint.token.id provisioner daemon false",
       "statelog endpoint.token.id state-writer daemon false",

@@ -23,6 +23,8 @@ import {
   untrustedMustNot,
 } from "./kit.ts";
 
+const OWNER_MODES = ["owner", "child", "ledger"];
+
 export const SCOPE = { subscribe: ["general", "team.>", "ops.*"], publish: ["general", "ops.*"], role: "reviewer" };
 export const CAPABILITIES = ["com.example.echo@all", "serve"];
 
@@ -68,14 +70,14 @@ export function agent(who: Who): Expected[] {
           "goals",
         ),
         ...callsOf("com_example_echo", who, "say"),
-        ...["say", "describe", "stop.self", `stop.owner.${who.owner}`].flatMap((command) =>
-          pub(`cotal.${s}.ep.inst.com_example_echo.*.${command}.${caller(who)}.*`),
+        ...["say", "describe", "stop.self", ...OWNER_MODES.map((mode) => `stop.${mode}.${who.owner}`)].flatMap(
+          (command) => pub(`cotal.${s}.ep.inst.com_example_echo.*.${command}.${caller(who)}.*`),
         ),
         ...sub(`cotal.${s}.epe.com_example_echo.*.*.ev.>`),
         ...pub(
           `cotal.${s}.ep.all.com_example_echo.say.${caller(who)}.*`,
           `cotal.${s}.ep.one.com_example_echo.stop.self.${caller(who)}.*`,
-          `cotal.${s}.ep.one.com_example_echo.stop.owner.${who.owner}.${caller(who)}.*`,
+          ...OWNER_MODES.map((mode) => `cotal.${s}.ep.one.com_example_echo.stop.${mode}.${who.owner}.${caller(who)}.*`),
         ),
         ...pub(`$JS.API.CONSUMER.MSG.NEXT.DM_${s}.dm_${dash(who)}`, `$JS.ACK.DM_${s}.dm_${dash(who)}.>`),
         ...pub(`$JS.API.CONSUMER.MSG.NEXT.DLV_${s}.dlv_${dash(who)}`, `$JS.ACK.DLV_${s}.dlv_${dash(who)}.>`),
@@ -226,8 +228,12 @@ function beyondItsCapability(who: Who): Line[] {
     echo(`stop.${me}`),
     echo(`stop.owner.${stranger.owner}.${me}`),
     echo(`stop.owner.*.${me}`),
-    ...["any", "child", "ledger"].map((mode) => echo(`stop.${mode}.${who.owner}.${me}`)),
-    ...["any", "ledger"].map((mode) => echo(`stop.${mode}.*.${me}`)),
+    echo(`stop.any.${who.owner}.${me}`),
+    ...["child", "ledger"].flatMap((mode) => [
+      echo(`stop.${mode}.${stranger.owner}.${me}`),
+      echo(`stop.${mode}.${who.owner}.${caller(sibling)}`),
+    ]),
+    ...["any", "child", "ledger"].map((mode) => echo(`stop.${mode}.*.${me}`)),
     ...["handle", "exact"].flatMap((mode) => [echo(`stop.${mode}.${target}.${me}`), echo(`stop.${mode}.${me}.${me}`)]),
     echo(`stop.*.${me}`),
     // Another principal or lifecycle.

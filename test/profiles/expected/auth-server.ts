@@ -45,6 +45,7 @@ const COMMANDS = [
   "session-open",
   "session-offer",
   "session-close",
+  "session-close-forwarded",
   "handle-issue",
   "handle-redeem",
   "handle-revoke",
@@ -60,7 +61,7 @@ const COMMANDS = [
   "describe",
 ];
 /** Commands forwarded to the primary. */
-const ASKED = ["enrol", "chat-open", "manager-register"];
+const ASKED = ["enrol", "chat-open", "manager-register", "session-close-forwarded"];
 
 export function authServer(who: Who): Expected[] {
   const { space: s, stranger } = who;

@@ -55,7 +55,16 @@ describe("PD.06 W132.08 W10.05 a granted command", () => {
     ]);
   });
 
-  test.each(["any", "child", "ledger", "handle", "exact"] as const)("no capability grants mode %s", (mode) => {
+  test.each(["child", "ledger"] as const)(
+    "mode %s is granted for the holder's own owner, and no other mode",
+    (mode) => {
+      expect(added([{ ...say, modes: [mode], scatter: true }])).toEqual([
+        `${one}.say.${mode}.${principal.owner}.<me>.*`,
+      ]);
+    },
+  );
+
+  test.each(["any", "handle", "exact"] as const)("no capability grants mode %s", (mode) => {
     expect(added([{ ...say, modes: [mode], scatter: true }])).toEqual([]);
     expect(added([{ ...say, modes: [mode, "self"] }])).toEqual([`${one}.say.self.<me>.*`]);
   });
@@ -64,7 +73,12 @@ describe("PD.06 W132.08 W10.05 a granted command", () => {
     const inst = "front pub cotal.main.ep.inst.com_example_echo.*";
     const stop = { ...say, command: "stop", modes: Object.values(AuthzMode) };
     expect(added([say, stop], false, true)).toEqual(
-      ["say", "describe", "stop.self", `stop.owner.${principal.owner}`].map((command) => `${inst}.${command}.<me>.*`),
+      [
+        "say",
+        "describe",
+        "stop.self",
+        ...["owner", "child", "ledger"].map((mode) => `stop.${mode}.${principal.owner}`),
+      ].map((command) => `${inst}.${command}.<me>.*`),
     );
     expect(added([{ ...say, modes: ["any"] }], false, true)).toEqual([]);
   });
@@ -89,7 +103,7 @@ describe("PD.06 W132.08 W10.05 a granted command", () => {
     },
   );
 
-  test("no head yields another wildcard, another owner or a mode besides self and owner", () => {
+  test("no head yields another wildcard, another owner or the modes any, handle and exact", () => {
     const commands = fc.array(
       fc.record(
         {
@@ -103,7 +117,7 @@ describe("PD.06 W132.08 W10.05 a granted command", () => {
       { maxLength: 6 },
     );
     const valid = new RegExp(
-      `^front pub cotal\\.main\\.ep\\.(one|all)\\.(com_example_echo|org_x)\\.(say|stop)\\.(self\\.|owner\\.${principal.owner}\\.)?<me>\\.\\*$`,
+      `^front pub cotal\\.main\\.ep\\.(one|all)\\.(com_example_echo|org_x)\\.(say|stop)\\.(self\\.|(owner|child|ledger)\\.${principal.owner}\\.)?<me>\\.\\*$`,
     );
     fc.assert(
       fc.property(commands, (list) => {

@@ -19,9 +19,9 @@ export const AuthzMode = {
   Owner: "owner",
   /** Anyone's actor: for operators only. */
   Any: "any",
-  /** An actor that the caller spawned. The handler verifies this on every call. */
+  /** An agent that the caller spawned, or a run that it started. The host verifies this on every call. */
   Child: "child",
-  /** A target that the authorization ledger allows. The handler reads the ledger on every call. */
+  /** An actor of the caller's owner, if the ledger still allows the caller this command. It is read on every call. */
   Ledger: "ledger",
   /** One specific lifecycle, over which the caller was delegated authority through a handle. */
   Handle: "handle",
