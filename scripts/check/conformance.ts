@@ -11,7 +11,7 @@
  * 4. A row has a known status. A rule that is met has a test, and any status but "conforms" has a reason in its notes.
  * 5. The totals are those of the rows, counted apart for the rules that come from a specification's text.
  * 6. A rule without a test in CI's fixed part or in a slice is not met, and its Coverage cell says so.
- * 7. A rule is listed once in the rows `| KIND | Meaning | RULES |`, unless it is met.
+ * 7. A rule is listed once in the rows `| CAUSE | Explanation | RULES |`, unless it is met.
  */
 import { isFullRunOnly } from "../test/schedule.ts";
 import { RULE_ID, type TitledRules, titledRules } from "./titles.ts";
@@ -25,7 +25,17 @@ const MET: readonly string[] = ["conforms", "strict only", "feature absent"];
 const STATUSES: readonly string[] = [...MET, "partial", "deviates", "not implemented"];
 /** Matches the rules from the text of the wire specification, such as W9.12, and of Serving, such as S.05. */
 const FROM_SPECIFICATION = /^[WS]/;
-const KINDS: readonly string[] = ["internal", "safer", "left open", "gap"];
+const CAUSES: readonly string[] = [
+  "client isolation",
+  "fewer credentials",
+  "grants",
+  "service registration",
+  "manager registration",
+  "availability and limits",
+  "workflow language",
+  "missing text",
+  "not built",
+];
 const FILE_NAME = /(?:[\w.-]+\/)+[\w.-]+\.[a-z]+/g;
 
 type Row = { readonly id: string; readonly line: number; readonly cells: readonly string[] };
@@ -57,7 +67,7 @@ export function checkConformance(tree: Tree): Finding {
     problems.push(...rowProblems.map((problem) => `${location} ${problem}`));
   }
   problems.push(...required.filter((id) => !seen.has(id)).map((id) => `${TABLE}: ${id} is required and has no row`));
-  problems.push(...checkTotals(rows, allRows), ...checkKinds(rows, allRows));
+  problems.push(...checkTotals(rows, allRows), ...checkCauses(rows, allRows));
   return { problems, note: `${rows.length} rules, ${untested} not tested` };
 }
 
@@ -81,12 +91,12 @@ function checkTotals(rules: readonly Row[], allRows: readonly Row[]): string[] {
   });
 }
 
-function checkKinds(rules: readonly Row[], allRows: readonly Row[]): string[] {
-  const listed = allRows.filter(({ id }) => KINDS.includes(id)).flatMap(({ cells }) => cells[2]?.match(RULE_ID) ?? []);
+function checkCauses(rules: readonly Row[], allRows: readonly Row[]): string[] {
+  const listed = allRows.filter(({ id }) => CAUSES.includes(id)).flatMap(({ cells }) => cells[2]?.match(RULE_ID) ?? []);
   return rules.flatMap(({ id, line, cells }) => {
     const count = listed.filter((other) => other === id).length;
     const expected = MET.includes(cells[1] ?? "") ? 0 : 1;
-    return count === expected ? [] : [`${TABLE}:${line}: ${id} is listed under ${count} kinds instead of ${expected}`];
+    return count === expected ? [] : [`${TABLE}:${line}: ${id} is listed under ${count} causes instead of ${expected}`];
   });
 }
 

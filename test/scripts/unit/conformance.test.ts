@@ -14,8 +14,8 @@ function totalsOf(rows: string) {
   return `${byStatus.join("")}${line("total", count("| W99."))}\n`;
 }
 
-const kindsOf = (rows: string) =>
-  `| gap | | ${[...new Set(rows.match(/W99\.\d+(?= \| (?!conforms|strict only|feature absent))/g))].join(", ")} |`;
+const causesOf = (rows: string) =>
+  `| not built | | ${[...new Set(rows.match(/W99\.\d+(?= \| (?!conforms|strict only|feature absent))/g))].join(", ")} |`;
 
 // These ids belong to no section, so the real check ignores them.
 function check(
@@ -23,11 +23,11 @@ function check(
   tests: string,
   owed: readonly string[] = [],
   totals = totalsOf(rows),
-  kinds = kindsOf(rows),
+  causes = causesOf(rows),
 ) {
   return checkConformance(
     memoryTree({
-      "docs/appendix/conformance.md": `${totals}${HEAD}${rows}\n${kinds}`,
+      "docs/appendix/conformance.md": `${totals}${HEAD}${rows}\n${causes}`,
       "docs/appendix/required-rules.json": JSON.stringify(owed),
       [TEST]: tests,
       "test/unit/b.test.ts": "",
@@ -175,12 +175,12 @@ describe("conformance", () => {
   });
 
   test.each([
-    ["deviates", "", "0 kinds instead of 1"],
-    ["deviates", "| safer | | W99.01 |\n| gap | | W99.01 |", "2 kinds instead of 1"],
-    ["conforms", "| internal | | W99.01 |", "1 kinds instead of 0"],
-  ])("refuses a rule that %s with the kinds %j", (status, kinds, problem) => {
+    ["deviates", "", "0 causes instead of 1"],
+    ["deviates", "| client isolation | | W99.01 |\n| not built | | W99.01 |", "2 causes instead of 1"],
+    ["conforms", "| grants | | W99.01 |", "1 causes instead of 0"],
+  ])("refuses a rule that %s with the causes %j", (status, causes, problem) => {
     const row = `| W99.01 | ${status} | asks | all | ${TEST} | why |`;
-    expect(check(row, `test("W99.01 holds", () => {});`, [], totalsOf(row), kinds).problems).toEqual([
+    expect(check(row, `test("W99.01 holds", () => {});`, [], totalsOf(row), causes).problems).toEqual([
       expect.stringContaining(problem),
     ]);
   });
