@@ -131,6 +131,26 @@ declare namespace Cotal {
   /** "flaky" failed and then passed. "unconfirmed" exited with 0, but ran no tests or may have tested other code. */
   type CheckStatus = "passed" | "failed" | "flaky" | "unconfirmed" | "cannot-run";
 
+  /** Lines of a file after the change, including both ends. */
+  type LineRange = { readonly first: number; readonly last: number };
+
+  /** Which of the added or edited lines ran. Comments, types, declarations and tests do not count. */
+  type CheckLines = {
+    /** How many lines were measured, and how many of those ran. */
+    readonly total: number;
+    readonly ran: number;
+    readonly notRun: readonly { readonly path: string; readonly ranges: readonly LineRange[] }[];
+    /** The changed files without data, and what else is known. With `ranges`, only those lines lack data. */
+    readonly notMeasured: readonly {
+      readonly path: string;
+      readonly use: "loaded" | "read" | "unread" | "noticed" | "unnoticed" | "unknown";
+      readonly ranges?: readonly LineRange[];
+    }[];
+    readonly moreNotMeasured: number;
+    /** Why measuring failed. */
+    readonly problems?: readonly string[];
+  };
+
   /** How the tests ended on one commit. */
   type CheckRun = {
     readonly status: CheckStatus;
@@ -148,6 +168,7 @@ declare namespace Cotal {
       /** The check still succeeded with these files broken. */
       readonly unnoticed: { readonly count: number; readonly paths: readonly string[] };
     };
+    readonly lines?: CheckLines;
     /** True for a base commit that has tests if the command succeeded without using any of them. */
     readonly readsNoTests?: boolean;
     /** True if an earlier step ran the tests on these files. */

@@ -11,6 +11,7 @@ import { type Options, readTask } from "./do/input.ts";
 import { reportToIssue } from "./do/issue.ts";
 import type { Delivery, Job, Next, Outcome, RoundStart, Work } from "./do/job.ts";
 import { askToLand, land } from "./do/landing.ts";
+import { askAboutLinesNotRun } from "./do/lines.ts";
 import { acceptMessages, heedUser } from "./do/messages.ts";
 import { outputForPlan } from "./do/part-of-plan.ts";
 import { prepare } from "./do/prepare.ts";
@@ -72,6 +73,8 @@ async function takeRound(job: Job, start: RoundStart): Promise<Outcome> {
 
   const dispute = await settleReproduced(job, tested.change);
   if (dispute !== undefined) return dispute;
+  const aboutLines = askAboutLinesNotRun(job, tested.change);
+  if (aboutLines !== undefined) return aboutLines;
   const review = await reviewChange(job, tested.change);
   const objection = objectionOf(job, review, tested.change) ?? (await runOwnStep(job, tested.change));
   if (objection !== undefined) return objection;
@@ -79,6 +82,9 @@ async function takeRound(job: Job, start: RoundStart): Promise<Outcome> {
   const fullyTested = await finishTesting(job, tested.change);
   if (fullyTested.kind === "setback") return fullyTested;
   const { change } = fullyTested;
+  // With quick checks, lines are measured only now.
+  const aboutAllLines = askAboutLinesNotRun(job, change);
+  if (aboutAllLines !== undefined) return aboutAllLines;
 
   const refusal = (await heedUser(job)) ?? (await askToLand(job, change, review)) ?? (await heedUser(job));
   if (refusal !== undefined) return refusal;

@@ -66,6 +66,8 @@ export type Job = Omit<Workplace, "pullRequest"> & {
   restoredTestsInRound: number | null;
   /** The files about which the coder has got a blocking opinion, since the last review that had none. */
   filesWithOpinions: string[];
+  /** Whether the coder has been told which changed lines no test ran. */
+  knowsLinesNotRun: boolean;
   /** Set once the run follows its pull request. */
   pullRequest: FollowedPullRequest | null;
 };
@@ -142,6 +144,7 @@ export function newJob(workplace: Workplace, reviewer: Cotal.Agent, rounds: numb
     ),
     restoredTestsInRound: null,
     filesWithOpinions: [],
+    knowsLinesNotRun: false,
     pullRequest: null,
   };
 }

@@ -6,6 +6,11 @@ import { PersonaFields } from "./persona.ts";
 import { type YamlFile, omitEmpty } from "./yaml-file.ts";
 
 const { command, env, turnTimeout } = PersonaFields.shape;
+const ReportPath = z.string().min(1).max(1000);
+const Coverage = z.union(
+  [z.stringbool(), ReportPath.transform((path) => [path]), z.array(ReportPath).min(1).max(50)],
+  "expected false, or the path of a coverage report, or a list of up to 50 paths",
+);
 const TeamCommand = z.strictObject({
   command: command.unwrap(),
   /** Whether the command may run again after an interruption. */
@@ -16,6 +21,8 @@ const TeamCommand = z.strictObject({
   parallel: z.stringbool("expected true or false").optional(),
   /** Whether, as the command `teardown`, it runs by itself whenever a worktree is given up. */
   automatic: z.stringbool("expected true or false").optional(),
+  /** As a check: false not to measure which changed lines run, or the coverage reports that the command writes. */
+  coverage: Coverage.optional(),
   /** In milliseconds. */
   timeout: turnTimeout,
   env,

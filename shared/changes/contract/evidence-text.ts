@@ -3,6 +3,7 @@
  * so it may use only the workflow language.
  */
 import type { ChangeFinding, CheckReads, CheckRun, Evidence, TestEvidence } from "./evidence.ts";
+import { lineFacts } from "./lines-text.ts";
 import { printable } from "./printable.ts";
 import { describeReview } from "./review-text.ts";
 import type { Verdict } from "./review.ts";
@@ -55,21 +56,26 @@ function filesText({ count, paths }: CheckReads["unnoticed"]): string {
   return `${named.join(", ")}${count > named.length ? ` and ${count - named.length} more` : ""}`;
 }
 
-/** Says which changed files the check did not use, and how that was observed. */
-function readFacts({ status, reads }: CheckRun): Fact[] {
+/** Says which changed files the check did not use, unless the facts about lines already do. */
+function readFacts({ status, reads, lines }: CheckRun): Fact[] {
   if (reads === undefined) return [];
+  const isCodeCovered = lines !== undefined && lines.total + lines.notMeasured.length > 0;
+  const named = (lines?.notMeasured ?? []).map(({ path }) => path);
+  const hasOthers = reads.unnoticed.paths.some((path) => !named.includes(path));
+  const none = { count: 0, paths: [] };
   const lists = [
-    ["Changed source that the check never read (by access times)", reads.unreadSource],
+    ["Changed source that the check never read (by access times)", isCodeCovered ? none : reads.unreadSource],
     ["Changed tests that the check never read (by access times)", reads.unreadTests],
-    ["Broken in a scratch copy, and the check still succeeded", reads.unnoticed],
+    ["Broken in a scratch copy, and the check still succeeded", hasOthers ? reads.unnoticed : none],
   ] as const;
   const warnings = lists.flatMap(([title, files]): Fact | [] =>
     files.count === 0 ? [] : { tone: "warn", text: `${title}: ${filesText(files)}` },
   );
-  if (warnings.length > 0 || status === "unconfirmed") return warnings;
+  if (warnings.length > 0 || status === "unconfirmed" || isCodeCovered) return warnings;
+  if (lines !== undefined) return [{ tone: "good", text: "The change adds or edits no executable line." }];
   const text = reads.observedBy.includes("broken-files")
-    ? "The check fails in a scratch copy when the changed code or its tests are broken. It may not have run every changed line."
-    : "The check read the changed code and tests (by access times). It may not have run every changed line.";
+    ? "The check fails in a scratch copy when the changed files are broken. It may not have run every changed line."
+    : "The changed files were read during the check (by access times). It may not have run every changed line.";
   return [{ tone: "good", text }];
 }
 
@@ -81,6 +87,7 @@ export function comparisonFacts({ before, after, changedTests }: TestEvidence): 
   const tone = hasFailed || before.status === "passed" ? "good" : "warn";
   const text = `${when}: ${hasFailed ? `failed${countsText(before.counts)}` : checkFact(before).text}`;
   return [
+    ...(after?.lines === undefined ? [] : lineFacts(after.lines)),
     { tone, text },
     ...(changedTests === undefined ? [] : [CHANGED_TESTS[changedTests]]),
     ...(after === undefined ? [] : readFacts(after)),

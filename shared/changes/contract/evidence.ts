@@ -4,8 +4,8 @@ import { z } from "zod";
 /**
  * - `passed`: the command exited with 0, and nothing suggests that it tested other code or nothing at all.
  * - `flaky`: it failed, and then passed on the same files.
- * - `unconfirmed`: it exited with 0, but ran no tests, skipped or filtered some, did not use the changed code or its
- *   tests, or may have used the code in your checkout.
+ * - `unconfirmed`: it exited with 0, but ran no tests, skipped or filtered some, ran none of the changed lines, did not
+ *   use the changed code or its tests, or may have used the code in your checkout.
  * - `cannot-run`: a program that it needs is missing.
  */
 export const CheckStatus = z.enum(["passed", "failed", "flaky", "unconfirmed", "cannot-run"]);
@@ -27,6 +27,37 @@ export const CheckReads = z.object({
 });
 export type CheckReads = z.infer<typeof CheckReads>;
 
+/** Lines of a file after the change. They count from 1, and the range includes both ends. */
+export const LineRange = z.object({ first: z.int(), last: z.int() });
+export type LineRange = z.infer<typeof LineRange>;
+
+/**
+ * What is known about a changed file whose lines were not measured.
+ *
+ * - `loaded`: a process of the check compiled it in order to run it.
+ * - `read`, `unread`: whether anything read it during the check, by its access time.
+ * - `noticed`, `unnoticed`: whether the check failed when the file was broken in a scratch copy.
+ */
+export const FileUse = z.enum(["loaded", "read", "unread", "noticed", "unnoticed", "unknown"]);
+export type FileUse = z.infer<typeof FileUse>;
+
+/** Which of the added or edited lines ran during a check. Comments, types, declarations and tests do not count. */
+export const CheckLines = z.object({
+  /** How many of those lines were measured. */
+  total: z.int(),
+  /** How many of `total` ran. */
+  ran: z.int(),
+  /** The measured lines that did not run, for up to 50 files with up to 20 ranges each. */
+  notRun: z.array(z.object({ path: z.string(), ranges: z.array(LineRange) })),
+  /** Up to 50 changed files without data. With `ranges`, only those lines of the file lack data. */
+  notMeasured: z.array(z.object({ path: z.string(), use: FileUse, ranges: z.array(LineRange).optional() })),
+  /** How many more such files there are. */
+  moreNotMeasured: z.int(),
+  /** Why measuring failed, such as a report that the check did not write. */
+  problems: z.array(z.string()).optional(),
+});
+export type CheckLines = z.infer<typeof CheckLines>;
+
 /** How the tests ended on one commit. */
 export const CheckRun = z.object({
   status: CheckStatus,
@@ -42,6 +73,8 @@ export const CheckRun = z.object({
   output: z.string(),
   /** Present for a change if the command succeeded, and its use of code or tests was observed. */
   reads: CheckReads.optional(),
+  /** Present for a change to code if the command succeeded. */
+  lines: CheckLines.optional(),
   /** True for a base commit that has tests if the command succeeded without using any of them. */
   readsNoTests: z.boolean().optional(),
   /** True if an earlier step ran the tests on these files. */

@@ -19,6 +19,7 @@ const IMPORTED_FOLDERS = ["workflows/do", "workflows/lib"];
 const IMPORTED_FILES = [
   "shared/core/contract/shorten.ts",
   "shared/changes/contract/forge-text.ts",
+  "shared/changes/contract/lines-text.ts",
   "shared/changes/contract/printable.ts",
   "shared/changes/contract/review-text.ts",
 ];

@@ -19,7 +19,7 @@ const MISSING = [
 const LAST_LINES = 8;
 
 const NO_TESTS =
-  /^(?:[#ℹ] pass 0|running 0 tests|Ran 0 tests| *0 passing|No test(?:s|s were| files) found|\[INFO\] (?:Tests are skipped|No tests to run))\b|\[no test(?: files|s to run)\]|\bno tests ran\b|^[= ]*\d+ skipped in |^ *Tests:? +\d+ skipped(?:, \d+ total| \(\d+\))$/m;
+  /^(?:[#ℹ] pass 0|running 0 tests|Ran 0 tests| *0 passing|No test(?:s|s were| files) found|\[INFO\] (?:Tests are skipped|No tests to run))\b|\[no test(?: files|s to run)\]|^\t\S+\t\tcoverage: |\bno tests ran\b|^[= ]*\d+ skipped in |^ *Tests:? +\d+ skipped(?:, \d+ total| \(\d+\))$/m;
 const SOME_TESTS =
   /^(?:[#ℹ] pass|Ran) [1-9]|^ok +\t(?!.*no tests to run)|\b[1-9]\d* pass(?:ed|ing)\b|^--- PASS|\bTests run: [1-9]/m;
 

@@ -14,6 +14,8 @@ import type { TeamCommand } from "../../../../shared/agents/files/team-commands.
 import { isWithin } from "../../../../shared/core/paths.ts";
 import { type Report, missingProgram, ranNoTests, readReport, readResults } from "./check-output.ts";
 import { excerptOfFailure, excerptOfSuccess } from "./excerpt.ts";
+import { type Measurement, measureLines } from "./lines/measure.ts";
+import type { LineTarget } from "./lines/recording.ts";
 import { showingOutput } from "./live-output.ts";
 import { type Reads, type Watch, recordReads } from "./observe/access-times.ts";
 import { createCheckQueue } from "../worktrees/check-queue.ts";
@@ -41,7 +43,12 @@ export type FullRun = z.infer<typeof FullRun>;
 
 /** What a command that succeeded did. `reads` is absent if no file was watched, or access times are not recorded. */
 export type Observation = { readonly reads: Reads | undefined; readonly report: Report };
-export type CheckResult = { readonly run: FullRun; readonly observation?: Observation | undefined };
+export type CheckResult = {
+  readonly run: FullRun;
+  readonly observation?: Observation | undefined;
+  /** Present if the request had `lines`, and the command started. */
+  readonly measurement?: Measurement | undefined;
+};
 
 const NO_FILES: Watch = { files: [], renewed: [], unrelated: [] };
 
@@ -50,6 +57,8 @@ export type CheckRequest = {
   readonly signal: AbortSignal;
   /** The files whose reads to record. */
   readonly watch?: Watch | undefined;
+  /** The lines to measure. */
+  readonly lines?: LineTarget | undefined;
   /** How much of the end of each output stream to return. */
   readonly streamCharacters?: number;
   /** Stores what a repeated setup or the tests changed, and returns the checkout with it. */
@@ -66,14 +75,14 @@ export const hasPassed = ({ status }: CheckRun): boolean => status !== "failed" 
 function runTests(
   tools: Tools,
   checkout: Copy,
-  { command, signal, watch = NO_FILES }: CheckRequest,
+  { command, signal, watch = NO_FILES, lines }: CheckRequest,
   singleRun: Variables,
-): Promise<{ readonly result: ExecResult; readonly reads?: Reads }> {
+): Promise<{ readonly result: ExecResult; readonly reads?: Reads; readonly measurement?: Measurement | undefined }> {
   return inTurn(checkout.repository, command.parallel === true, async () => {
     const isInferred = tools.commands.find("setup") === undefined;
     const failedBuild = isInferred ? await buildBeforeCheck(await siteOf(tools, checkout, { signal })) : undefined;
     if (failedBuild !== undefined) return { result: failedBuild };
-    return recordReads(tools.git, checkout.path, watch, (variables) =>
+    const runCommand = (variables: Variables): Promise<ExecResult> =>
       showingOutput(checkout.path, (onOutput) =>
         tools.commands.run(command, commandDirectory(tools, checkout), {
           signal,
@@ -81,8 +90,11 @@ function runTests(
           keepBytes: SEARCHED_BYTES,
           onOutput,
         }),
-      ),
+      );
+    const { result, measurement } = await measureLines(tools, checkout, { command, target: lines }, (forLines) =>
+      recordReads(tools.git, checkout.path, watch, (forReads) => runCommand({ ...forLines, ...forReads })),
     );
+    return { ...result, measurement };
   });
 }
 
@@ -107,16 +119,16 @@ async function attemptCheck(tools: Tools, given: Copy, request: CheckRequest): P
     const run = { status: "failed", reason: "the dependencies cannot be installed", output: error.message } as const;
     return { run, outage: outageOf(error) };
   }
-  const { result, reads } = await runTests(tools, checkout, request, variables);
+  const { result, reads, measurement } = await runTests(tools, checkout, request, variables);
   onSetup({ installed: await digestInstalled(checkout) });
   const run = await describeRun(tools, checkout, request, result, error);
   if (!result.ok) {
     // Go, Cargo and Maven download as part of the test command. A test that ran may print anything.
     const ownOutage = (run.counts ?? run.failures) === undefined ? findRegistryOutage(result) : undefined;
-    return { run, outage: outageOf(error) ?? ownOutage };
+    return { run, measurement, outage: outageOf(error) ?? ownOutage };
   }
   const report = readReport(commandLine(request.command), `${result.stdout}\n${result.stderr}`);
-  return { run, observation: { reads, report } };
+  return { run, measurement, observation: { reads, report } };
 }
 
 /** `error` is that of a setup that has never succeeded in this checkout. */

@@ -10,13 +10,13 @@ import type { CheckRun, TestEvidence } from "../../../../shared/changes/contract
 import type { TeamCommand } from "../../../../shared/agents/files/team-commands.ts";
 import { keepStart } from "../../../../shared/core/contract/shorten.ts";
 import { type BaseResult, forgetResult, readBaseResult, readChangeResult, saveResult } from "./stored-results.ts";
-import type { Watch } from "./observe/access-times.ts";
+import { failedMeasurement, planLines } from "./lines/measure.ts";
 import { type ConfirmRequest, confirmBase, confirmChange } from "./observe/confirm.ts";
 import { type Plan, planForBase, planForChange } from "./observe/plan.ts";
 import { findRunner } from "./runner.ts";
 import { editedEntries } from "../setup/installed.ts";
 import { workspaceEnvironment } from "../processes/environment.ts";
-import { type CheckResult, type FullRun, commandLine, hasPassed, runCheck } from "./check.ts";
+import { type CheckRequest, type CheckResult, type FullRun, commandLine, hasPassed, runCheck } from "./check.ts";
 import { commitFilesOf } from "../worktrees/add-files.ts";
 import { commandDirectory, restoreCheckout } from "../worktrees/checkouts.ts";
 import { saveEdits } from "../worktrees/saved-edits.ts";
@@ -28,6 +28,8 @@ import type { Worktrees } from "../worktrees/worktrees.ts";
 
 const MAX_FAILURES = 30;
 const MAX_NAME_CHARACTERS = 150;
+const FAILS_WHEN_MEASURED =
+  "the check failed twice while measured, and passed without; if it is not flaky, give its command coverage: false";
 
 export type TestRequest = {
   readonly base: string;
@@ -105,13 +107,22 @@ function confirmRequest({ worktrees, record, command, signal }: Context, plan: P
   return { tools: worktrees.tools, original: worktrees.recordAt(record.path), command, signal, plan };
 }
 
-async function testTwiceIfFailing(context: Context, { watch }: Plan): Promise<CheckResult> {
-  const first = await testFiles(context, { watch });
-  if (first.run.status !== "failed" || first.run.exitCode === undefined) return first;
-  const { run, observation } = await testFiles(context, { watch });
-  if (!hasPassed(run)) return first;
-  const reason = run.reason ?? "they failed, and then passed when run again";
-  return { run: { ...first.run, status: "flaky", reason }, observation };
+/** A second run is never measured, so measuring cannot be what makes a check fail. */
+async function testTwiceIfFailing(context: Context, plan: Plan): Promise<CheckResult> {
+  const { watch } = plan;
+  const lines = context.command.coverage === false ? undefined : await planLines(plan, context.base);
+  const first = await testFiles(context, { watch, lines });
+  const wasMeasured = (first.measurement?.languages.size ?? 0) > 0;
+  const hasFailedByItself = first.run.status === "failed" && first.run.exitCode !== undefined;
+  if (hasPassed(first.run) || (!hasFailedByItself && !wasMeasured)) return first;
+
+  const second = await testFiles(context, { watch, lines: wasMeasured ? undefined : lines });
+  if (!hasPassed(second.run)) return wasMeasured ? second : first;
+  // Only a third run tells a flaky test from one that the measurement disturbs.
+  const last = wasMeasured ? await testFiles(context, { watch, lines }) : second;
+  if (!hasPassed(last.run)) return { ...second, measurement: failedMeasurement(FAILS_WHEN_MEASURED) };
+  const reason = last.run.reason ?? "they failed, and then passed when run again";
+  return { ...last, run: { ...first.run, status: "flaky", reason } };
 }
 
 /** Makes a run fit in the result of a step. */
@@ -186,7 +197,7 @@ function commandForOnly(
 /** Tests the commit, or the base with `only` these files of the commit. */
 function testFiles(
   context: Context,
-  { only, watch }: { readonly only?: readonly string[]; readonly watch?: Watch },
+  { only, watch, lines }: Pick<CheckRequest, "watch" | "lines"> & { readonly only?: readonly string[] },
 ): Promise<CheckResult & Pick<BaseResult, "outputs">> {
   const { worktrees, base, commit, command, signal } = context;
   const { tools, records } = worktrees;
@@ -208,6 +219,7 @@ function testFiles(
     const result = await runCheck(tools, current(), {
       command,
       watch,
+      lines,
       signal,
       onSetup: (change) => records.save(current(), change),
     });

@@ -7,12 +7,14 @@
  *    its files are broken in a scratch copy.
  * 3. If the scratch copy gives no answer, the requirement is missed.
  * 4. A reason states only what was observed.
+ * 5. Where lines were measured, they decide. Reads and scratch copies are only for files without such data.
  */
 import { parse, relative } from "node:path";
-import type { CheckReads } from "../../../../../shared/changes/contract/evidence.ts";
+import type { CheckReads, FileUse } from "../../../../../shared/changes/contract/evidence.ts";
 import { printable } from "../../../../../shared/changes/contract/printable.ts";
 import type { CheckResult, FullRun, Observation } from "../check.ts";
 import { skipsNewTests } from "../filters.ts";
+import { type LineTotals, describeLines, totalsOf } from "../lines/summary.ts";
 import { findRunner } from "../runner.ts";
 import { commandDirectory } from "../../worktrees/checkouts.ts";
 import { isGoOrRust, languageOf } from "./file-kinds.ts";
@@ -31,7 +33,7 @@ export type ConfirmRequest = Omit<ScratchRequest, "revision"> & {
   /** The runner's counts on the base commit. */
   readonly countsBefore?: FullRun["counts"];
 };
-type Context = ConfirmRequest & Observation & { readonly loadsWhatItReads: boolean };
+type Context = ConfirmRequest & Observation & Pick<CheckResult, "measurement"> & { readonly loadsWhatItReads: boolean };
 
 /** `reaction` is absent if the files were not broken. */
 type Finding = {
@@ -45,30 +47,74 @@ const MAX_PATH_CHARACTERS = 200;
 /** The start of `test_parse` and the end of `parse-tests`. */
 const TEST_AFFIX = /^tests?[_-]?|[_-]?tests?$/g;
 
-/** Adds what the check read to its result, which becomes `unconfirmed` if it missed a requirement. */
-export async function confirmChange(request: ConfirmRequest, { run, observation }: CheckResult): Promise<FullRun> {
+/** Adds what the check used to its result, which becomes `unconfirmed` if it missed a requirement. */
+export async function confirmChange(request: ConfirmRequest, checked: CheckResult): Promise<FullRun> {
   const { plan, tools, original, command } = request;
+  const { run, observation, measurement } = checked;
   if (observation === undefined || plan.watch.files.length === 0) return run;
   const runner = findRunner(command, original.path, commandDirectory(tools, original));
-  const context = { ...request, ...observation, loadsWhatItReads: runner?.loadsWhatItReads === true };
+  const context = { ...request, ...observation, measurement, loadsWhatItReads: runner?.loadsWhatItReads === true };
+  const code = plan.requirements.find(({ kind }) => kind === "code")?.files ?? [];
+  const totals = totalsOf(measurement, code);
 
+  const hasRunNothing = totals.ran === 0 && totals.notRun > 0 && totals.unmeasured.length === 0;
+  const isSettled = run.status === "unconfirmed" || hasRunNothing;
   const open: Finding[] = [];
-  for (const requirement of run.status === "unconfirmed" ? [] : plan.requirements)
+  for (const requirement of isSettled ? [] : requirementsAfterMeasuring(plan, totals))
     if (!(await isMet(context, requirement))) open.push({ requirement, wasRead: wasRead(context, requirement) });
   // Only so many are tried, and a file that was not read is the greater doubt.
-  const findings = await withReactions(
-    request,
-    open.toSorted((a, b) => Number(a.wasRead) - Number(b.wasRead)),
-  );
+  const required = open.toSorted((a, b) => Number(a.wasRead) - Number(b.wasRead));
+  const optional = isSettled || totals.ran === 0 ? [] : await doubtfulReads(context, totals.unmeasured);
+  const findings = await withReactions(request, [...required, ...optional]);
 
+  const reads = describeReads(context, findings);
+  const lines =
+    code.length === 0 ? undefined : describeLines(measurement, code, (path) => useOf(context, findings, path));
+  const reason =
+    hasRunNothing && run.status !== "unconfirmed"
+      ? "none of the changed lines ran"
+      : findDoubt(context, run, findings.slice(0, required.length));
+  if (reason === undefined) return { ...run, reads, lines };
+  const flaky = run.status === "flaky" ? "; it also failed once" : "";
+  return { ...run, reads, lines, status: "unconfirmed", reason: `${reason}${flaky}` };
+}
+
+/** A changed line that ran shows that the check used the changed code. If none did, only unmeasured files can show it. */
+function requirementsAfterMeasuring({ requirements }: Plan, { ran, notRun, unmeasured }: LineTotals): Requirement[] {
+  return requirements.flatMap((requirement): Requirement | [] => {
+    if (requirement.kind !== "code" || ran + notRun === 0) return requirement;
+    return ran > 0 ? [] : { kind: "code", files: unmeasured };
+  });
+}
+
+/**
+ * Returns the unmeasured files that may only have been linted, so that they are not mistaken for tested ones. A change
+ * whose tests are known to test it is not worth more runs.
+ */
+async function doubtfulReads(context: Context, unmeasured: readonly string[]): Promise<Finding[]> {
+  if (context.known !== undefined) return [];
+  const files: string[] = [];
+  for (const path of unmeasured.filter((each) => context.reads?.files.has(each) === true))
+    if (!(await isMet(context, { kind: "code", files: [path] }))) files.push(path);
+  return files.length === 0 ? [] : [{ requirement: { kind: "code", files }, wasRead: true }];
+}
+
+function findDoubt(context: Context, run: FullRun, findings: readonly Finding[]): string | undefined {
   const missed =
     findings.find(({ reaction }) => reaction === "unnoticed") ??
     findings.find(({ reaction }) => reaction === undefined);
-  const reason = missed === undefined ? doubtLeftOutTests(context, run) : reasonFor(context, missed);
-  const reads = describeReads(context, findings);
-  if (reason === undefined) return { ...run, reads };
-  const flaky = run.status === "flaky" ? "; it also failed once" : "";
-  return { ...run, reads, status: "unconfirmed", reason: `${reason}${flaky}` };
+  return missed === undefined ? doubtLeftOutTests(context, run) : reasonFor(context, missed);
+}
+
+/** Says what was observed about this one file. If several were broken together, any of them may have been noticed. */
+function useOf({ reads, measurement }: Context, findings: readonly Finding[], path: string): FileUse {
+  if (measurement?.loaded.has(path) === true) return "loaded";
+  const finding = findings.find(({ requirement }) => requirement.files.includes(path));
+  if (finding?.reaction === "unnoticed") return "unnoticed";
+  if (finding?.reaction === "noticed" && finding.requirement.files.length === 1) return "noticed";
+  if (reads?.files.has(path) === true) return "read";
+  // The check may have used it in a form that was built before it started.
+  return reads === undefined || (finding?.reaction === "noticed" && !finding.wasRead) ? "unknown" : "unread";
 }
 
 /** A file that the check loaded may have tests that it left out. That is no doubt if others are known to test the change. */
@@ -107,8 +153,9 @@ const wasRead = ({ reads }: Observation, { files }: Requirement): boolean =>
   files.some((path) => reads?.files.has(path) === true);
 
 async function isMet(context: Context, requirement: Requirement): Promise<boolean> {
-  const { plan, reads, known } = context;
+  const { plan, reads, known, measurement } = context;
   const { kind, files } = requirement;
+  if (files.some((path) => measurement?.loaded.has(path) === true)) return true;
   // With several changed tests, it is not known which of them failed on the base commit.
   const hasFailedOnBase = kind === "code" || (kind === "test" && plan.tests.length === 1);
   if (known === "tests-fail-without-change" && hasFailedOnBase && wasRead(context, requirement)) return true;
@@ -142,7 +189,7 @@ function isAmongPrograms(names: ReadonlySet<string>, path: string): boolean {
 
 /** Whether the read of a file shows that the check compiled or loaded it, and for a test also ran its program. */
 async function showsUse(context: Context, path: string, isTest: boolean): Promise<boolean> {
-  const { plan, report, known, loadsWhatItReads } = context;
+  const { plan, report, known, measurement, loadsWhatItReads } = context;
   const isReported = async (): Promise<boolean> =>
     (await reportedNames(plan.project, path)).some((name) => report.testedPackages.has(name));
   switch (languageOf(path)) {
@@ -151,6 +198,8 @@ async function showsUse(context: Context, path: string, isTest: boolean): Promis
     case "ruby":
     case "perl":
     case "php":
+      // No measured process loaded it, so something else read it, such as an editor.
+      if (measurement?.languages.has(languageOf(path)) === true) return false;
       // Linters, type checkers and Jest's index read files that no test loads.
       return loadsWhatItReads || known === "confirmed-before";
     case "go":
@@ -191,7 +240,7 @@ function namesOf(requirement: Requirement): { readonly all: string; readonly non
   return { all, none: `read none of ${all}` };
 }
 
-function describeReads({ plan, reads }: Context, findings: readonly Finding[]): CheckReads | undefined {
+function describeReads({ plan, reads, measurement }: Context, findings: readonly Finding[]): CheckReads | undefined {
   const filesWith = (wanted: Reaction): string[] =>
     findings.flatMap(({ requirement: { kind, files }, reaction }) =>
       reaction === wanted && (kind === "code" || kind === "test") ? files : [],
@@ -200,7 +249,8 @@ function describeReads({ plan, reads }: Context, findings: readonly Finding[]): 
   const noticed = new Set(
     findings.some((each) => each.reaction === "noticed" && !each.wasRead) ? filesWith("noticed") : [],
   );
-  const isUnread = (path: string): boolean => reads !== undefined && !reads.files.has(path) && !noticed.has(path);
+  const wasUsed = (path: string): boolean => noticed.has(path) || measurement?.loaded.has(path) === true;
+  const isUnread = (path: string): boolean => reads !== undefined && !reads.files.has(path) && !wasUsed(path);
   const observedBy: CheckReads["observedBy"] = [
     ...(reads === undefined ? [] : ["access-times" as const]),
     ...(findings.some(({ reaction }) => reaction !== undefined) ? ["broken-files" as const] : []),

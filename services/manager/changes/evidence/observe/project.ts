@@ -74,8 +74,8 @@ export async function readProject(revision: Revision, changed: readonly string[]
   const isGoTest = (path: string): boolean => kinds.get(path) === "test" && languageOf(path) === "go";
   const hasRust = paths.some((path) => languageOf(path) === "rust");
   const changesGoOrRust = changed.some(isGoOrRust);
-  const withTests = hasRust ? await search(revision, RUST_TEST, ["*.rs"]) : [];
-  const withCondition = changesGoOrRust ? await search(revision, BUILD_CONDITION, ["*.go", "*.rs"]) : [];
+  const withTests = hasRust ? await searchFiles(revision, RUST_TEST, ["*.rs"]) : [];
+  const withCondition = changesGoOrRust ? await searchFiles(revision, BUILD_CONDITION, ["*.go", "*.rs"]) : [];
   return {
     ...revision,
     kinds,
@@ -86,7 +86,12 @@ export async function readProject(revision: Revision, changed: readonly string[]
   };
 }
 
-async function search({ git, repository, commit }: Revision, pattern: string, globs: string[]): Promise<string[]> {
+/** Lists the files among `globs` in which a line matches an extended regular expression. */
+export async function searchFiles(
+  { git, repository, commit }: Revision,
+  pattern: string,
+  globs: string[],
+): Promise<string[]> {
   const args = ["grep", "-z", "-l", "--no-color", "-E", "-e", pattern, commit, "--", ...globs];
   return (await git.list(repository, args, { isQuery: true })).map((entry) => entry.slice(`${commit}:`.length));
 }

@@ -1,0 +1,109 @@
+/** Measures Go with the profiles of `go test`. `scripts/go-wrapper.sh` asks for them. */
+import { basename, dirname, join } from "node:path";
+import { findProgram } from "../../../../../shared/changes/setup/files.ts";
+import { readScript } from "../../../../../shared/core/scripts.ts";
+import { forEachLine } from "../../processes/stream-text.ts";
+import { readFile, reportedNames, searchFiles } from "../observe/project.ts";
+import {
+  type Events,
+  type FileLines,
+  type Recorder,
+  type Recording,
+  contentOf,
+  divideLines,
+  inLanguage,
+  writeFile,
+} from "./recording.ts";
+
+/** Such as `example.com/app/sum.go:3.24,5.2 1 0`: a file, a block's start and end, its statements and its count. */
+const BLOCK = /^(.+):(\d+)\.(\d+),(\d+)\.(\d+) (\d+) (\d+)$/;
+/** A string, a character or a comment. Strings are matched so that `//` in one does not start a comment. */
+const LITERAL_OR_COMMENT = /"(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\\n])*'|`[^`]*`|\/\/.*|\/\*[\s\S]*?\*\//g;
+/** A part of a line with nothing to run, such as `} else {`. */
+const NO_CODE = /^(?:[\s{}(),;]|else\b)*$/;
+/** For `git grep`. A test that builds a program, or starts itself again, runs code of which no profile knows. */
+const STARTS_GO_PROGRAM = String.raw`"go", *"(build|run|install)"|Command(Context)?\(.*os\.Args\[0\]|os\.Executable\(\)`;
+
+/** Lines and columns count from 1, and a column is a byte. */
+type Block = { readonly start: readonly [number, number]; readonly end: readonly [number, number]; hasRun: boolean };
+
+export async function recordGo(recording: Recording): Promise<Recorder | undefined> {
+  const { project, folder, environment, changedLines } = recording;
+  const packages = new Map<string, string>();
+  for (const path of inLanguage("go", changedLines.keys())) {
+    const [name] = await reportedNames(project, path);
+    if (name !== undefined) packages.set(path, name);
+  }
+  if (packages.size === 0 || findProgram(environment, "go") === undefined) return undefined;
+
+  const wrappers = join(folder, "wrapper-of-go");
+  const wrapper = readScript("services/manager/changes/evidence/lines/scripts/go-wrapper.sh");
+  await writeFile(recording, join(wrappers, "go"), wrapper);
+  await writeFile(recording, join(wrappers, "packages"), [...new Set(packages.values())].join(","));
+  return { language: "go", variables: { PATH: wrappers }, collect: (events) => collect(recording, events, packages) };
+}
+
+/** `packages` has the import path of each changed file's package. */
+async function collect(
+  recording: Recording,
+  events: Events,
+  packages: ReadonlyMap<string, string>,
+): Promise<Map<string, FileLines>> {
+  const { project, changedLines } = recording;
+  const nameOf = (path: string): string => `${packages.get(path)}/${basename(path)}`;
+  const blocks = new Map([...packages.keys()].map((path) => [nameOf(path), new Map<string, Block>()]));
+  await readProfiles(recording, "all", blocks);
+  const hasNarrowProfile = await readProfiles(recording, "own", blocks);
+  const startsPrograms = (await searchFiles(project, STARTS_GO_PROGRAM, ["*_test.go"])).length > 0;
+
+  const files = new Map<string, FileLines>();
+  for (const [path, importPath] of packages) {
+    const own = [...(blocks.get(nameOf(path))?.values() ?? [])];
+    if (own.length === 0) continue;
+    const code = codeLines(await readFile(project, path));
+    const blocksOn = (line: number): Block[] => own.filter((block) => hasCodeOn(block, line, code[line - 1] ?? ""));
+    const executable = (changedLines.get(path) ?? []).filter((line) => blocksOn(line).length > 0);
+    const ran = new Set(executable.filter((line) => blocksOn(line).some(({ hasRun }) => hasRun)));
+    const mayRunElsewhere = hasNarrowProfile && (await isImported(recording, path, importPath));
+    files.set(path, divideLines(executable, ran, !startsPrograms && !mayRunElsewhere && !events.unobserved.has("go")));
+  }
+  return files;
+}
+
+/** Adds to the blocks of each file, and returns whether there was a profile. The wrapper names the two scopes. */
+async function readProfiles(
+  recording: Recording,
+  scope: "all" | "own",
+  blocks: ReadonlyMap<string, Map<string, Block>>,
+): Promise<boolean> {
+  let hasProfile = false;
+  await forEachLine(contentOf(recording, join(recording.folder, `go-${scope}.*`)), (text) => {
+    hasProfile = true;
+    const [, name = "", ...numbers] = BLOCK.exec(text) ?? [];
+    const [startLine = 0, startColumn = 0, endLine = 0, endColumn = 0, statements = 0, count = 0] = numbers.map(Number);
+    const known = blocks.get(name);
+    if (known === undefined || statements === 0) return;
+    // Each test program lists the block again.
+    const key = `${startLine}.${startColumn}`;
+    const hasRun = count > 0 || known.get(key)?.hasRun === true;
+    known.set(key, { start: [startLine, startColumn], end: [endLine, endColumn], hasRun });
+  });
+  return hasProfile;
+}
+
+/** Whether the tests of another package could run this one. */
+async function isImported({ project }: Recording, path: string, importPath: string): Promise<boolean> {
+  const importers = await searchFiles(project, `"${importPath}"`, ["*.go"]);
+  return importers.some((importer) => dirname(importer) !== dirname(path));
+}
+
+/** Returns the lines with one character for each byte, and with spaces for comments. */
+function codeLines(source: string): string[] {
+  const blankComment = (text: string): string => (text.startsWith("/") ? text.replaceAll(/[^\n]/g, " ") : text);
+  return Buffer.from(source).toString("latin1").replaceAll(LITERAL_OR_COMMENT, blankComment).split("\n");
+}
+
+function hasCodeOn({ start, end }: Block, line: number, text: string): boolean {
+  if (line < start[0] || line > end[0]) return false;
+  return !NO_CODE.test(text.slice(line === start[0] ? start[1] - 1 : 0, line === end[0] ? end[1] - 1 : undefined));
+}

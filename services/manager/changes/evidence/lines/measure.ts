@@ -1,0 +1,124 @@
+/**
+ * Measures which changed lines run during a check.
+ *
+ * Invariants
+ * 1. A line is `notRun` only if a measured process had its file, and nothing suggests that another process ran it.
+ * 2. Nothing in the checkout is edited, and the project's own coverage gets the data that it would get otherwise.
+ * 3. A measurement that fails is reported as a problem, and never changes the result of the check.
+ */
+import { delimiter, join } from "node:path";
+import type { TeamCommand } from "../../../../../shared/agents/files/team-commands.ts";
+import { printable } from "../../../../../shared/changes/contract/printable.ts";
+import { GIT_DIFF } from "../../../../../shared/changes/contract/workspace.ts";
+import type { Variables } from "../../../../../shared/changes/setup/site.ts";
+import { scratchOf } from "../../../../../shared/changes/worktrees/folder.ts";
+import type { Copy } from "../../../sandbox/worktree.ts";
+import { workspaceEnvironment } from "../../processes/environment.ts";
+import { changedLineParser } from "../../processes/git-patch.ts";
+import { GitError, unlessGitFails } from "../../processes/git.ts";
+import { type Producer, forEachLine } from "../../processes/stream-text.ts";
+import { type Tools, commandDirectory } from "../../worktrees/checkouts.ts";
+import { worktreeEnvironment } from "../../worktrees/environment.ts";
+import type { Language } from "../observe/file-kinds.ts";
+import type { Plan } from "../observe/plan.ts";
+import { readEvents } from "./events.ts";
+import { recordGo } from "./go.ts";
+import { recordJavaScript } from "./javascript.ts";
+import { recordPython } from "./python.ts";
+import type { LineTarget, LinesByFile, Recorder, Recording } from "./recording.ts";
+import { expectReports } from "./reports.ts";
+
+/** Files past these limits are not measured. */
+const MAX_FILES = 300;
+const MAX_LINES_PER_FILE = 5000;
+
+export type Measurement = {
+  readonly files: LinesByFile;
+  /** The files that a measured process compiled in order to run them. */
+  readonly loaded: ReadonlySet<string>;
+  /** The languages for which the check got variables or wrappers. */
+  readonly languages: ReadonlySet<Language>;
+  readonly problems: readonly string[];
+};
+
+export const failedMeasurement = (problem: string): Measurement => ({
+  files: new Map(),
+  loaded: new Set(),
+  languages: new Set(),
+  problems: [problem],
+});
+
+/** Lists the changed lines from `base` to the plan's commit. Returns nothing if the patch is too large to read. */
+export async function planLines({ project, source, watch }: Plan, base: string): Promise<LineTarget | undefined> {
+  const { git, repository, commit } = project;
+  const paths = source.filter((path) => project.kinds.get(path) === "source").slice(0, MAX_FILES);
+  const changedLines = new Map(paths.map((path): [string, number[]] => [path, []]));
+  const options = ["--unified=0", "--inter-hunk-context=0", "--find-renames", "--submodule=short"];
+  const patch: Producer = (stream) => git.run(repository, [...GIT_DIFF, ...options, base, commit, "--"], stream);
+  const parse = changedLineParser(paths);
+  const addLine = (text: string): void => {
+    const { path = "", line = 0, isAdded = false } = parse(text) ?? {};
+    const count = isAdded ? changedLines.get(path)?.push(line) : undefined;
+    if (count !== undefined && count > MAX_LINES_PER_FILE) changedLines.delete(path);
+  };
+  const target = { project, changedLines, watched: watch.files };
+  return paths.length === 0 ? target : forEachLine(patch, addLine).then(() => target, unlessGitFails);
+}
+
+type Measured<T> = { readonly result: T; readonly measurement?: Measurement };
+
+/** `run` must give the command the variables. */
+export async function measureLines<T>(
+  tools: Tools,
+  checkout: Copy,
+  { command, target }: { readonly command: TeamCommand; readonly target: LineTarget | undefined },
+  run: (variables: Variables) => Promise<T>,
+): Promise<Measured<T>> {
+  if (target === undefined) return { result: await run({}) };
+  const { git } = tools;
+  const folder = join(scratchOf(checkout.path), "lines");
+  const environment = worktreeEnvironment(workspaceEnvironment(command.env ?? []), checkout);
+  const recording: Recording = { ...target, git, checkout, folder, environment };
+  const reports = typeof command.coverage === "object" ? command.coverage : [];
+  const readReports = expectReports(recording, commandDirectory(tools, checkout), reports);
+
+  const recorders: Recorder[] = [];
+  const collect = async (): Promise<Measurement> => {
+    const reported = await readReports();
+    const events = recorders.length === 0 ? undefined : await readEvents(recording);
+    const files = new Map(reported.files);
+    for (const recorder of recorders)
+      for (const [path, lines] of events ? await recorder.collect(events) : []) files.set(path, lines);
+    const languages = new Set(recorders.map(({ language }) => language));
+    return { files, loaded: events?.loaded ?? new Set(), languages, problems: reported.problems };
+  };
+
+  try {
+    const failure = await startRecorders(recording, recorders).catch(asFailedMeasurement);
+    const result = await run(failure === undefined ? variablesOf(recorders) : {});
+    return { result, measurement: failure ?? (await collect().catch(asFailedMeasurement)) };
+  } finally {
+    for (const { stop } of recorders) await stop?.().catch(unlessGitFails);
+  }
+}
+
+/** The folder stays after the check, because a process that outlives the check may start another. */
+async function startRecorders(recording: Recording, recorders: Recorder[]): Promise<undefined> {
+  const { git, checkout, folder } = recording;
+  await git.program(checkout.path, ["rm", "-rf", folder], { isReadOnly: true });
+  for (const start of [recordJavaScript, recordPython, recordGo]) {
+    const recorder = await start(recording);
+    if (recorder !== undefined) recorders.push(recorder);
+  }
+}
+
+function asFailedMeasurement(thrown: unknown): Measurement {
+  if (!(thrown instanceof GitError)) throw thrown;
+  return failedMeasurement(printable(thrown.message, 300));
+}
+
+function variablesOf(recorders: readonly Recorder[]): Variables {
+  const all = Object.fromEntries(recorders.flatMap(({ variables }) => Object.entries(variables)));
+  const directories = recorders.flatMap(({ variables }) => variables["PATH"] ?? []);
+  return directories.length === 0 ? all : { ...all, PATH: directories.join(delimiter) };
+}

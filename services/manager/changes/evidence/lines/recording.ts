@@ -1,0 +1,85 @@
+/** What the code for each language gets and returns when the lines of a check are measured. */
+import type { Variables } from "../../../../../shared/changes/setup/site.ts";
+import { shellScript } from "../../../../../shared/core/scripts.ts";
+import type { Copy } from "../../../sandbox/worktree.ts";
+import type { Git } from "../../processes/git.ts";
+import type { Producer } from "../../processes/stream-text.ts";
+import { type Language, languageOf } from "../observe/file-kinds.ts";
+import type { Project } from "../observe/project.ts";
+
+/** What to measure. */
+export type LineTarget = {
+  readonly project: Project;
+  /** The numbers of the added or edited lines of each changed source file. */
+  readonly changedLines: ReadonlyMap<string, readonly number[]>;
+  /** The files, including tests, of which it matters whether a process loaded them. */
+  readonly watched: readonly string[];
+};
+
+/** The changed executable lines of one file. A file whose change has none has three empty lists. */
+export type FileLines = {
+  readonly ran: readonly number[];
+  readonly notRun: readonly number[];
+  /** They did not run in a measured process, but may have in another. */
+  readonly unseen: readonly number[];
+};
+
+/** A file without data has no entry. */
+export type LinesByFile = ReadonlyMap<string, FileLines>;
+
+export type Recording = LineTarget & {
+  readonly git: Git;
+  readonly checkout: Copy;
+  /** An empty folder outside the checkout, which the check may write. */
+  readonly folder: string;
+  /** What the check would get without the measurement. */
+  readonly environment: Variables;
+};
+
+/** `scripts/record-lines.cjs` and the other scripts report these, and `events.ts` adds them up. */
+export type Events = {
+  readonly loaded: ReadonlySet<string>;
+  /** The lines that a process would have reported if they had run. */
+  readonly watched: ReadonlyMap<string, ReadonlySet<number>>;
+  readonly ran: ReadonlyMap<string, ReadonlySet<number>>;
+  /** The files that a process loaded in a way that cannot be measured. */
+  readonly missed: ReadonlySet<string>;
+  /** The languages of which the check started a process that is not measured. */
+  readonly unobserved: ReadonlySet<string>;
+};
+
+/** Measures one language. */
+export type Recorder = {
+  readonly language: Language;
+  /** `PATH` has only a directory to put first. */
+  readonly variables: Variables;
+  readonly collect: (events: Events) => LinesByFile | Promise<LinesByFile>;
+  /** Removes what the recorder wrote outside its folder. */
+  readonly stop?: () => Promise<void>;
+};
+
+export const inLanguage = (language: Language, paths: Iterable<string>): string[] =>
+  [...paths].filter((path) => languageOf(path) === language);
+
+/** `isComplete` says that every process which could run these lines was measured. */
+export function divideLines(executable: Iterable<number>, ran: ReadonlySet<number>, isComplete: boolean): FileLines {
+  const sorted = [...new Set(executable)].toSorted((a, b) => a - b);
+  const others = sorted.filter((line) => !ran.has(line));
+  return {
+    ran: sorted.filter((line) => ran.has(line)),
+    notRun: isComplete ? others : [],
+    unseen: isComplete ? [] : others,
+  };
+}
+
+/** Files are written and read with the check's rights, because the check can replace them with links. */
+export async function writeFile({ git, checkout }: Recording, path: string, input: string): Promise<void> {
+  const script = shellScript("services/manager/changes/evidence/lines/scripts/write-file.sh", path);
+  await git.program(checkout.path, script, { input, isReadOnly: true });
+}
+
+/** A file that is missing, or is not a regular file, is empty. */
+export function contentOf({ git, checkout }: Recording, ...paths: readonly string[]): Producer {
+  const script = shellScript("services/manager/changes/evidence/lines/scripts/read-files.sh", ...paths);
+  return (stream) => git.program(checkout.path, script, { ...stream, isReadOnly: true });
+}

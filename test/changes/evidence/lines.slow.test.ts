@@ -1,0 +1,241 @@
+/** Measures lines with Node.js, Vitest, Python's own runner and coverage reports. */
+import { execFileSync } from "node:child_process";
+import { existsSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { describe, expect, test } from "vitest";
+import { TESTS_SANDBOX } from "../../agents/support/sandbox.ts";
+import { expectMarkedLines, measure, text } from "../support/lines.ts";
+import { openProject } from "../support/setup.ts";
+import { shell } from "../support/workspace-fixture.ts";
+
+const MODULES = join(import.meta.dirname, "../../../node_modules");
+const OLD = { "sum.js": "exports.sum = (a, b) => a + b;\n" };
+const NEW = {
+  "sum.js": text(
+    "exports.sum = (a, b) => {",
+    "  if (a < 0) {",
+    "    throw new Error( // not run",
+    '      "negative", // not run',
+    "    );",
+    "  }",
+    "  if (false) missing(); else b += 0;",
+    "  return a + b;",
+    "  missing(); // not run",
+    "};",
+  ),
+};
+const CALL = 'require("./sum.js").sum(1, 2);';
+
+describe("Node.js", () => {
+  const LOAD = 'require("./sum.js"); const { spawn, execFileSync } = require("child_process");';
+  const WAIT = `${CALL} console.log(); setInterval(() => {}, 1000);`;
+  test.for([
+    ["node --test", "node --test", { "sum.test.js": CALL }],
+    [
+      "a server that is killed",
+      "node test.js",
+      {
+        "server.js": WAIT,
+        "test.js": `${LOAD} const child = spawn("node", ["server.js"]); child.stdout.on("data", () => child.kill(9));`,
+      },
+    ],
+    [
+      "a child with an empty environment",
+      "node test.js",
+      { "cli.js": CALL, "test.js": `${LOAD} execFileSync(process.execPath, ["cli.js"], { env: {} });` },
+    ],
+    [
+      "a worker that is terminated",
+      "node test.js",
+      {
+        "worker.js": `${CALL} require("worker_threads").parentPort.postMessage(1); setInterval(() => {}, 1000);`,
+        "test.js": `${LOAD} const worker = new (require("worker_threads").Worker)("./worker.js"); worker.on("message", () => worker.terminate());`,
+      },
+    ],
+    [
+      "a script that replaces NODE_OPTIONS",
+      "npm test",
+      { "package.json": '{"scripts":{"test":"NODE_OPTIONS=--no-warnings node test.js"}}', "test.js": CALL },
+    ],
+  ] as const)("%s", async ([, script, files]) => {
+    const result = await measure(script, { ...OLD, ...files }, NEW);
+    expectMarkedLines(result, NEW, 4);
+  });
+
+  test("the project's own coverage is the same as without measuring", async () => {
+    const script = "node --test --experimental-test-coverage --test-reporter=lcov >../own.info";
+    const result = await measure(script, { ...OLD, "sum.test.js": CALL }, NEW);
+    expectMarkedLines(result, NEW);
+    const measured = readFileSync(join(result.folder, "own.info"), "utf8");
+    execFileSync("sh", ["-c", script], { cwd: join(result.folder, "fix") });
+    expect(measured).toContain("SF:sum.js");
+    expect(measured).toBe(readFileSync(join(result.folder, "own.info"), "utf8"));
+  });
+
+  test("a file that only the linter reads is not vouched for by a tested one", async () => {
+    const files = { ...OLD, "tool.js": "console.log(1);\n", "test.js": CALL };
+    const changed = { "sum.js": "exports.sum = (a, b) => b + a;\n", "tool.js": 'require("./missing.js");\n' };
+    const { lines, shown } = await measure("cat *.js >/dev/null && node test.js", files, changed);
+    expect(lines).toMatchObject({ total: 1, ran: 1, notRun: [], notMeasured: [{ path: "tool.js", use: "unnoticed" }] });
+    expect(shown.slice(1, 3)).toEqual([
+      "  1 of 1 measured line ran.",
+      "  Not measured: tool.js (the check still succeeds when this is broken in a scratch copy)",
+    ]);
+  });
+
+  test("an editor that reads an untested file during the check does not confirm it", async () => {
+    const editor = 'require("fs").readFileSync("tool.js");';
+    const files = { ...OLD, "tool.js": "console.log(1);\n", "sum.test.js": `${CALL} ${editor}` };
+    const { after } = await measure("node --test", files, { "tool.js": "missing();\n" });
+    expect(after).toMatchObject({ status: "unconfirmed", lines: { notMeasured: [{ use: "unnoticed" }] } });
+  });
+
+  test("a check with a linter needs no scratch copy", async () => {
+    const script = "echo >>../runs; cat *.js >/dev/null; node test.js";
+    const result = await measure(script, { ...OLD, "test.js": CALL }, NEW);
+    expectMarkedLines(result, NEW);
+    expect(result.runs()).toBe(2);
+  });
+
+  test("a check that measuring disturbs still passes, and a flaky one is still flaky", async () => {
+    const strict = { ...OLD, "test.js": `${CALL} process.exitCode = /record/.test(process.env.NODE_OPTIONS) ? 1 : 0;` };
+    expect((await measure("node test.js", strict, NEW)).after).toMatchObject({
+      status: "passed",
+      lines: { total: 0, problems: [expect.stringContaining("coverage: false")] },
+    });
+    const failsOnce = "if grep -q negative sum.js && mkdir ../failed; then exit 1; fi; node test.js";
+    const { after } = await measure(failsOnce, { ...OLD, "test.js": CALL }, NEW);
+    expect(after).toMatchObject({ status: "flaky", lines: { ran: 4 } });
+  });
+
+  test("coverage: false turns it off", async () => {
+    const command = shell(
+      'test -z "${NODE_OPTIONS##*record*}" -a -n "$NODE_OPTIONS" && mkdir ../measured; node test.js',
+    );
+    const off = await measure("", { ...OLD, "test.js": CALL }, NEW, { test: { command, coverage: false } });
+    expect(off.after).toMatchObject({ status: "passed", lines: { total: 0, notMeasured: [{ path: "sum.js" }] } });
+    const on = await measure("", { ...OLD, "test.js": CALL }, NEW, { test: command });
+    expect([off, on].map(({ folder }) => existsSync(join(folder, "measured")))).toEqual([false, true]);
+  });
+
+  test.runIf(TESTS_SANDBOX)("lines are measured in a sandbox", async () => {
+    const sample = { files: { ...OLD, "test.js": CALL }, check: "node test.js", tools: [], install: "true" };
+    const worktree = await (await openProject({ ...sample, fix: NEW, breaking: {} })).createWorktree("confined", true);
+    expect(await worktree.check(NEW)).toMatchObject({ status: "passed", lines: { ran: 4, total: 7 } });
+  });
+});
+
+describe("TypeScript", () => {
+  const changed = {
+    "sum.ts": text(
+      "export const ZERO: number = 0;",
+      "export interface Options {",
+      "  readonly factor: number;",
+      "}",
+      "export function sum(",
+      "  a: number,",
+      "  b: number,",
+      "): number {",
+      "  const options: Options = {",
+      "    factor: 1,",
+      "  };",
+      "  for (const each of [] as number[]) {",
+      "    a += each; // not run",
+      "  }",
+      "  const twice = (value: number): number =>",
+      "    value * 2; // not run",
+      "  return (a + b) * options.factor + (twice.length - 1);",
+      "}",
+      "export class Unused {",
+      "  size = 1; // not run",
+      "}",
+    ),
+  };
+  const old = {
+    "sum.ts": "export const sum = (a: number, b: number) => a + b;\n",
+    "package.json": '{"type":"module"}',
+  };
+  const vitest = `node ${MODULES}/vitest/vitest.mjs run --globals`;
+  const suite = { "sum.test.ts": 'import { sum } from "./sum.ts";\ntest("sum", () => expect(sum(1, 2)).toBe(3));\n' };
+
+  test.for([
+    ["Node.js strips the types", "node test.ts", { "test.ts": 'import { sum } from "./sum.ts";\nsum(1, 2);\n' }],
+    ["Vitest", vitest, suite],
+    ["Vitest with threads", `${vitest} --pool=threads`, suite],
+    [
+      "compiled with source maps",
+      `${MODULES}/.bin/tsc sum.ts --outDir dist --sourceMap --target es2022 && node test.js`,
+      { "test.js": 'import { sum } from "./dist/sum.js";\nsum(1, 2);\n', ".gitignore": "dist\n" },
+    ],
+  ] as const)("%s", async ([, script, files]) => {
+    expectMarkedLines(await measure(script, { ...old, ...files }, changed), changed, 5);
+  });
+});
+
+describe("Python", () => {
+  const files = {
+    "calc.py": "def add(a, b):\n    return a + b\n",
+    "test_calc.py": text(
+      "import unittest, calc",
+      "class Test(unittest.TestCase):",
+      "    def test(self): calc.add(1, 2)",
+    ),
+  };
+  const changed = {
+    "calc.py": text(
+      "import os",
+      "def add(a, b):",
+      '    """Adds."""',
+      "    if (a < 0",
+      "            or b < 0):",
+      "        # Negative numbers.",
+      "        return 1 // 0  # not run",
+      "    return sum([",
+      "        a, b,",
+      "    ])",
+    ),
+  };
+
+  test.for(["python3 -m unittest", "PYTHONPATH=. python3 -m unittest"])("%s", async (script) => {
+    const project = { ...files, "pyproject.toml": '[tool.other]\nname = "calc"\n' };
+    expectMarkedLines(await measure(script, project, changed), changed, 4);
+  });
+
+  test("a new function that nothing calls is not confirmed", async () => {
+    const view = `${files["calc.py"]}@staticmethod\ndef delete_all(rows):\n    rows.clear()\n    return missing\n`;
+    expect((await measure("python3 -m unittest", files, { "calc.py": view })).after).toMatchObject({
+      status: "unconfirmed",
+      lines: { ran: 0, notRun: [{ path: "calc.py", ranges: [{ first: 5, last: 6 }] }] },
+    });
+  });
+});
+
+describe("a report that the check writes", () => {
+  const files = { "src/main/sum.sh": "echo 3\n", "tests/sum.sh": "sh src/main/sum.sh\n", ".gitignore": "out\n" };
+  const changed = { "src/main/sum.sh": text("# Adds.", "true ||", "  false # not run") };
+  const withReport = (write: string) => ({
+    test: { command: shell(`sh tests/sum.sh; ${write}`), coverage: "out/report" },
+  });
+  const REPORTS = {
+    LCOV: "TN:\r\nSF:$PWD/src/main/sum.sh\r\nDA:2,1\r\nDA:3,0\r\nend_of_record\r\n",
+    Cobertura: `<?xml version='1.0'?><coverage><sources><source>$PWD/src</source></sources><class filename='main/sum.sh'><line number='2' hits='4'/><line number='3' hits='0'/></class></coverage>`,
+    JaCoCo: `<!DOCTYPE report PUBLIC '-//JACOCO//DTD Report 1.1//EN' 'report.dtd'><report><package name='main'><sourcefile name='sum.sh'><line nr='2' mi='1' ci='2'/><line nr='3' mi='2' ci='0'/></sourcefile></package></report>`,
+  };
+
+  test.for(Object.entries(REPORTS))("%s", async ([, report]) => {
+    const commands = withReport(`mkdir -p out; echo "${report}" >out/report`);
+    expectMarkedLines(await measure("", files, changed, commands), changed, 1);
+  });
+
+  test.for([
+    ["is left from an earlier run", `mkdir out && echo "${REPORTS.LCOV}" >out/report; true`, "did not write"],
+    ["is cut off", `mkdir -p out; echo "${REPORTS.Cobertura.slice(0, -8)}" >out/report`, "not valid XML"],
+    ["has another format", "mkdir -p out; echo '{}' >out/report", "not LCOV, Cobertura or JaCoCo"],
+  ] as const)("one that %s calls no line not run", async ([, write, problem]) => {
+    const { after } = await measure("", files, changed, withReport(write));
+    expect(after).toMatchObject({
+      status: "passed",
+      lines: { notRun: [], problems: [expect.stringContaining(problem)] },
+    });
+  });
+});
