@@ -306,8 +306,9 @@ describe("doctor, the stores and the limits", () => {
     mkdirSync(join(keys, "store-signer.nk"));
     const started = await cli(space.upArgs("--detach", "--json"));
     expect([started.code, started.items()[0]?.kind]).toEqual([0, "ready"]);
-    expect(started.err).toContain("lab");
     expect((await space.run("send", "general", "main goes on", "--as", "alice")).code).toBe(0);
+    // Other spaces open only after `up` has returned.
+    await expect.poll(async () => (await space.run("doctor")).code, { timeout: 120_000 }).toBe(5);
     const doctor = await space.run("doctor", "--json");
     expect(doctor.code).toBe(5);
     expect(doctor.items()).toContainEqual(

@@ -33,6 +33,31 @@ const IN_CLI_TESTS: readonly Difference[] = [
   },
   {
     releases: BOTH,
+    file: "test/endpoints/cli-endpoints.*",
+    kind: "addition",
+    reason: "`groups-set` has the new argument `automatic`, so one of the provisioner's digests is new.",
+    edits: [
+      [
+        'clusterDigests: builtinContract("provisioner").clusterDigests',
+        'clusterDigests: expect.toSatisfy((today) => builtinContract("provisioner").clusterDigests.filter((each) => !today.includes(each)).length === 1)',
+      ],
+    ],
+  },
+  {
+    releases: BOTH,
+    file: "test/cli/faults.*",
+    kind: "text for people",
+    reason: "`up` returns before other spaces open, so `doctor` reports a broken one, instead of a warning of `up`.",
+    edits: [
+      [
+        'expect(started.err).toContain("lab");',
+        `expect(started.err).not.toContain("lab");
+        await expect.poll(async () => (await space.run("doctor")).code, { timeout: 120_000 }).toBe(5);`,
+      ],
+    ],
+  },
+  {
+    releases: BOTH,
     file: "test/cli/mistakes.*",
     kind: "corrected result",
     reason: "A space whose streams are lost used to start empty and look healthy. It now waits for the operator.",

@@ -1,0 +1,45 @@
+import { utimesSync } from "node:fs";
+import { expect, test } from "vitest";
+import { SLEEP_AFTER_MS } from "../../launcher/state/space-use.ts";
+import { launcherPaths } from "../../launcher/state/state-folder.ts";
+import { textsOf, withDaemons } from "../support/programs/cli.ts";
+import {
+  CHECKOUT,
+  type Cli,
+  NEWEST_RELEASE,
+  POLL,
+  cliAt,
+  hasRelease,
+  installRelease,
+  last,
+  scratchDirectory,
+} from "./release.ts";
+
+const sleepingIn = async (cli: Cli) => (await last(cli, "status"))?.["sleeping"] ?? [];
+
+test.runIf(hasRelease)(
+  `a space that slept under ${NEWEST_RELEASE} wakes with its messages after an upgrade`,
+  async () => {
+    const home = scratchDirectory();
+    const release = await installRelease(NEWEST_RELEASE);
+    const app = cliAt(release, home);
+    await app.up(withDaemons());
+    await app.json("space", "add", "lab");
+    await app.json("send", "general", "before", "--as", "alice", "--space", "lab");
+    const longAgo = new Date(Date.now() - 2 * SLEEP_AFTER_MS);
+    // The launcher may record the use above later, so its time is set back at each poll.
+    const leaveUnused = () => {
+      utimesSync(launcherPaths(app.state).used("lab"), longAgo, longAgo);
+      return sleepingIn(app);
+    };
+    await expect.poll(leaveUnused, { ...POLL, timeout: 120_000 }).toEqual(["lab"]);
+    await app.json("down");
+
+    const upgraded = cliAt(CHECKOUT, home);
+    await upgraded.up(withDaemons());
+    expect(await sleepingIn(upgraded)).toEqual(["lab"]);
+    expect(textsOf(await upgraded.json("history", "general", "--space", "lab"))).toEqual(["before"]);
+    expect(await sleepingIn(upgraded)).toEqual([]);
+  },
+  600_000,
+);
