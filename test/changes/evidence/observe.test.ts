@@ -8,8 +8,9 @@ test("a check that skips a changed test is not confirmed, and one that runs it i
   const { change, edit, check } = checkedProject("sh tests/add.sh", files);
 
   const skipped = await change({ "add.sh": "echo 4\n", "tests/slow.sh": "false\n" });
-  expect(describeEvidence(skipped.evidence, undefined).slice(0, 4)).toEqual([
+  expect(describeEvidence(skipped.evidence, undefined).slice(0, 5)).toEqual([
     expect.stringMatching(/^Tests: NOT CONFIRMED .*: the check never read the changed test tests\/slow.sh$/),
+    "  Not measured: add.sh (this was read during the check, which does not show that it ran)",
     "  Before the change: passed",
     "  The changed tests could not be told apart from what already failed or did not run.",
     "  Changed tests that the check never read (by access times): tests/slow.sh",

@@ -27,6 +27,8 @@ const MAPPINGS_PER_STATEMENT = 30;
 const WRAPPER = /^(?:\(\{"Object\.<anonymous>":function\([^)]*\)\{|'use strict';async \([^)]*\)=>\{\{)/;
 /** What Node.js writes in the place of a type that it strips. */
 const INSTEAD_OF_TYPE = /[\s;()]/;
+/** `node --check` compiles a file without running it. */
+const ONLY_CHECKS_SYNTAX = process.execArgv.some((option) => option === "--check" || option === "-c");
 const LAST_COLUMN = 2 ** 30;
 
 const written = new Set();
@@ -195,7 +197,7 @@ function onScript(script) {
   const { url, sourceMapURL } = script;
   const scriptFile = absolutePath(url);
   const own = pathInCheckout(scriptFile);
-  if (own === undefined || `/${own}`.includes("/node_modules/")) return;
+  if (own === undefined || ONLY_CHECKS_SYNTAX || `/${own}`.includes("/node_modules/")) return;
   const map = sourceMapURL ? readSourceMap(sourceMapURL, scriptFile) : undefined;
   for (const file of new Set([own, ...(map?.sources ?? [])])) {
     if (!watched.has(file)) continue;
