@@ -14,6 +14,7 @@ import { largeDiff, largeRepository, manyTasks, smallTask } from "./changes/grow
 import { idle } from "./space/idle.ts";
 import { idleAgainstRelease } from "./space/idle-release.ts";
 import { land } from "./changes/land.ts";
+import { lines } from "./changes/lines.ts";
 import { type Report, TABLE_HEAD, tableRow } from "./support/line.ts";
 import { live } from "./live/live.ts";
 import { load } from "./load/load.ts";
@@ -66,6 +67,7 @@ const BENCHES: Readonly<Record<string, (report: Report) => Promise<void>>> = {
   land,
   plan,
   prepare,
+  lines,
   cli,
   console: consoleBench,
   workflow,

@@ -2,6 +2,8 @@
 import { readFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { durationOption, parseUserJson } from "../../cli/core/json-argument.ts";
+import { changedStatements } from "../../services/manager/changes/evidence/lines/javascript-statements.ts";
+import { reportParser } from "../../services/manager/changes/evidence/lines/report-formats.ts";
 import { parseClaimRule, satisfiesRule } from "../../services/auth/edge/claim-rules.ts";
 import { parseAnswer } from "../../services/manager/runner/turns/answers.ts";
 import { nextTick } from "../../services/workflow/commands/schedules.ts";
@@ -148,6 +150,21 @@ export const USER_TARGETS: Targets = {
     ],
     regressions: QUADRATIC_MARKDOWN,
     parse: ({ text }) => readTaskFile(text, "tasks.md"),
+  },
+  "changed-statements": {
+    seeds: ["export const add = (a: number): number => {\n  if (a < 0) return f<A>(a);\n};\n"],
+    refusal: "returned",
+    parse: ({ text }) => changedStatements("add.ts", text, [1, 2, 3]),
+  },
+  "coverage-report": {
+    seeds: ["SF:a.c\nDA:1,0\n", '<report><sourcefile name="A.java"><line nr="1" ci="0"/></sourcefile></report>'],
+    refusal: Error,
+    parse: ({ text }) => {
+      const parser = reportParser(() => undefined);
+      for (const line of text.split("\n")) parser.write(line);
+      parser.end();
+      return true;
+    },
   },
   team: { seeds: [TEAM], parse: ({ file }) => readTeamFile(file) },
   workflow: {

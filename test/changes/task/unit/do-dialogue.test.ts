@@ -66,6 +66,33 @@ describe("a coder's question", () => {
   });
 });
 
+describe("changed lines that did not run", () => {
+  const passed = { status: "passed", output: "" };
+  const tested = (ran: number) => {
+    const notRun = ran === 3 ? [] : [{ path: "login.ts", ranges: [{ first: 40, last: 41 }] }];
+    const lines = { total: 3, ran, notRun, notMeasured: [], moreNotMeasured: 0 };
+    return { result: { evidence: { tests: { command: "t", before: passed, after: { ...passed, lines } } } } };
+  };
+
+  test("reach the coder once, and then the reviewer with the coder's explanation", async () => {
+    const explains = { result: { status: "done", note: "Only a full disk gets there." } };
+    const { prompts, result } = await simulate({ test: tested(1), code: [DONE, explains] });
+    expect(prompts("code")).toEqual([expect.any(String), expect.stringContaining("login.ts:40-41")]);
+    expect(prompts("review")).toEqual([expect.stringMatching(/1 of 3 changed lines ran. Not run: login.ts:40-41/)]);
+    expect(prompts("review")[0]).toContain("Only a full disk");
+    expect(result).toMatchObject({ output: { landed: true } });
+  });
+
+  test("cost no turn if all ran, and none of the three that the coder has for real problems", async () => {
+    expect((await simulate({ test: tested(3) })).prompts("code")).toHaveLength(1);
+    const failed = (tree: string) => ({
+      result: { evidence: { tree, tests: { command: "t", before: passed, after: { status: "failed", output: "" } } } },
+    });
+    const { prompts, names } = await simulate({ test: [tested(1), failed("a"), failed("b"), tested(1)] });
+    expect([prompts("code").length, names.includes("decide")]).toEqual([4, false]);
+  });
+});
+
 describe("edits by hand", () => {
   const EDITED = { result: { commit: "2".repeat(40) } };
   const OPENED = { result: { approved: false, edited: true } };

@@ -1,0 +1,106 @@
+/** `lines`: a check that measures which changed lines run, against the same check with `coverage: false`. */
+import { mkdtempSync, realpathSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { openTestWorkspace } from "../../changes/support/workspace.ts";
+import { type Files, createRepository, writeFiles } from "../../support/changes/repository.ts";
+import { type Report, benchLine } from "../support/line.ts";
+import { inTurn, timed } from "../support/rounds.ts";
+
+const ROUNDS = 3;
+const TEST_FILES = 10;
+/** Each test file calls the changed function this often, on a record that it has encoded and decoded. */
+const CALLS = 20_000;
+const VITEST = join(import.meta.dirname, "../../../node_modules/vitest/vitest.mjs");
+
+type Suite = {
+  readonly command: readonly string[];
+  readonly tests: Files;
+  /** Each version edits a line that runs, and one that never does. */
+  readonly source: (version: number) => Files;
+};
+
+const testFiles = (file: (index: number) => readonly [path: string, text: string]): Files =>
+  Object.fromEntries(Array.from({ length: TEST_FILES }, (_, index) => file(index)));
+
+const javascript = (command: readonly string[], testImport: string): Suite => ({
+  command,
+  tests: testFiles((index) => [
+    `price${index}.test.mjs`,
+    `${testImport}import { price } from "./price.mjs";
+     test("prices", () => { for (let i = 0; i < ${CALLS}; i++) price(JSON.parse(JSON.stringify({ count: i, name: "a" }))); });`,
+  ]),
+  source: (version) => ({
+    "price.mjs": `export function price(item) {\n  if (item.count < 0)\n    return -${version};\n  return item.count * ${version};\n}\n`,
+  }),
+});
+
+const SUITES: Readonly<Record<string, Suite>> = {
+  "node --test": javascript(["node", "--test"], 'import { test } from "node:test";\n'),
+  Vitest: javascript([VITEST, "run", "--globals"], ""),
+  Python: {
+    command: ["python3", "-m", "unittest"],
+    tests: testFiles((index) => [
+      `test_price${index}.py`,
+      `import json, unittest\nfrom price import price\nclass Prices(unittest.TestCase):\n    def test(self):
+        for i in range(${CALLS}): price(json.loads(json.dumps({"count": i, "name": "a"})))\n`,
+    ]),
+    source: (version) => ({
+      "price.py": `def price(item):\n    if item["count"] < 0:\n        return -${version}\n    return item["count"] * ${version}\n`,
+    }),
+  },
+  Go: {
+    command: ["go", "test", "./..."],
+    tests: {
+      "go.mod": "module example.com/shop\ngo 1.22\n",
+      ...testFiles((index) => [
+        `price${index}_test.go`,
+        `package shop\nimport ("encoding/json"; "testing")\nfunc TestPrices${index}(t *testing.T) {
+         for i := range ${CALLS} { var item Item; text, _ := json.Marshal(Item{i}); json.Unmarshal(text, &item); Price(item) } }\n`,
+      ]),
+    },
+    source: (version) => ({
+      "price.go": `package shop\ntype Item struct{ Count int }\nfunc Price(item Item) int {\n\tif item.Count < 0 {\n\t\treturn -${version}\n\t}\n\treturn item.Count * ${version}\n}\n`,
+    }),
+  },
+};
+
+export async function lines(report: Report): Promise<void> {
+  for (const [name, suite] of Object.entries(SUITES)) {
+    const { ours, bare } = await compare(suite);
+    const metric = { metric: name, unit: "ms", aim: "at most 1.3×", note: "bare: the same step with coverage: false" };
+    report(benchLine("lines", metric, ours, bare), metric);
+  }
+}
+
+async function compare({ command, tests, source }: Suite) {
+  await using cleanup = new AsyncDisposableStack();
+  const root = realpathSync(mkdtempSync(join(tmpdir(), "cotal-bench-")));
+  cleanup.defer(() => rmSync(root, { recursive: true, force: true }));
+  const commands = { measured: { command }, plain: { command, coverage: false } };
+  let version = 1;
+  createRepository(join(root, "repository"), {
+    "cotal.yaml": JSON.stringify({ commands }),
+    ".gitignore": "node_modules\n",
+    ...tests,
+    ...source(version),
+  });
+  const workspace = openTestWorkspace(root);
+  cleanup.defer(workspace.close);
+  const worktree = await workspace.create("task");
+
+  // The discarded first round also tests the base commit.
+  const check = (name: keyof typeof commands): Promise<number> => {
+    writeFiles(worktree, source((version += 1)));
+    return timed(async () => {
+      const { after } = (await workspace.diff("task", "Edit", { squash: true, check: name })).evidence?.tests ?? {};
+      const expected = name === "measured" ? 2 : 0;
+      if (after?.status !== "passed" || after.lines?.total !== expected) throw new Error(JSON.stringify(after));
+    });
+  };
+  return inTurn(
+    ROUNDS,
+    () => check("measured"),
+    () => check("plain"),
+  );
+}
