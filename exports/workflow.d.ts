@@ -280,6 +280,12 @@ declare namespace Cotal {
     readonly checked?: boolean;
     /** How `check` ended after the rebase, if `checked`: "passed" or "unconfirmed". */
     readonly tests?: CheckStatus;
+    /** What to install in the checkout that has the branch. Present if the change landed there and edits dependencies. */
+    readonly checkoutNeeds?: readonly {
+      readonly files: readonly string[];
+      readonly directory: string;
+      readonly command: readonly string[];
+    }[];
     /** The Git hook that caused "check-failed". */
     readonly hook?: string;
     /** Present if nothing was pushed, because the pull request has been merged or closed. */

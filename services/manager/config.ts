@@ -26,7 +26,7 @@ const SETTINGS = {
   worktreeRoot: setting<string | undefined>({
     env: "COTAL_MANAGER_WORKTREES",
     schema: line.optional(),
-    doc: "Where Git worktrees are created. It must be outside the repository and the state directory. The default is `cotal/worktrees` in `XDG_DATA_HOME` (`~/.local/share`), or with `COTAL_MANAGER_HOMES` the directory `.worktrees` beside that one.",
+    doc: "Where Git worktrees are created. It must be outside the repository and the state directory. The default is `cotal/worktrees` in `XDG_DATA_HOME` (`~/.local/share`), or with `COTAL_MANAGER_HOMES` the directory `.worktrees` beside that one. If neither of those is set, a project that uses Express gets `~/cotal-worktrees`.",
     example: "/srv/worktrees",
   }),
   project: setting<string | undefined>({

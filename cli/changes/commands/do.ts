@@ -2,6 +2,7 @@
 import { type Command, Option } from "commander";
 import { z } from "zod";
 import { agentsOf } from "../../../shared/agents/client/agents.ts";
+import { describeCheckoutNeeds } from "../../../shared/changes/contract/checkout-needs.ts";
 import { checkFact } from "../../../shared/changes/contract/evidence-text.ts";
 import { CheckStatus } from "../../../shared/changes/contract/evidence.ts";
 import { LandResult } from "../../../shared/changes/contract/workspace.ts";
@@ -150,7 +151,16 @@ export async function doTask(
 /** Succeeds only if the run's output says that the change landed or was pushed. */
 export function reportEnd(out: Output, run: Run, branch: string | undefined): Exit {
   const { log: _log, ...fields } = run;
-  const { landed, commit = "", url, takenOver, pushed, tested, tests } = Outcome.safeParse(run.output).data ?? {};
+  const {
+    landed,
+    commit = "",
+    url,
+    takenOver,
+    pushed,
+    tested,
+    tests,
+    checkoutNeeds,
+  } = Outcome.safeParse(run.output).data ?? {};
   if (run.state === "completed" && (landed === true || (url ?? pushed) !== undefined)) {
     const on = pushed ? ` on ${pushed.branch}, and pushed it` : branch === undefined ? "" : ` on ${branch}`;
     const withUrl = `${landed === true ? "Merged" : takenOver ? "Updated" : "Opened"} the pull request ${url}`;
@@ -159,7 +169,12 @@ export function reportEnd(out: Output, run: Run, branch: string | undefined): Ex
     const result = tests && tests !== "passed" ? checkFact({ status: tests, output: "" }).text : undefined;
     const caveat = result && out.style("yellow", `Its tests did not pass: ${result}.`);
     const last = caveat ?? (tested === false ? "No tests were run." : undefined);
-    out.item(runItem(fields), out.style("green", oneLine(done)), ...(last === undefined ? [] : [last]));
+    out.item(
+      runItem(fields),
+      out.style("green", oneLine(done)),
+      ...(last === undefined ? [] : [last]),
+      ...describeCheckoutNeeds(checkoutNeeds),
+    );
     return Exit.Done;
   }
   if (run.state === "failed" && run.error !== undefined) {

@@ -1,4 +1,5 @@
 /** Prints a plan as a table, once or live. */
+import { describeCheckoutNeeds } from "../../../shared/changes/contract/checkout-needs.ts";
 import { titleOf } from "../../../shared/changes/contract/plan.ts";
 import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import { formatCost } from "../../agents/format.ts";
@@ -54,7 +55,7 @@ export function printBoard(out: Output, board: Board): void {
   for (const task of tasks) out.item(taskItem(task));
   const isDelivered = integrationBranch === undefined || delivery?.landed === true;
   const notLanded = tasks.filter(({ state }) => (state === "landed" ? !isDelivered : state !== "accepted"));
-  const lines = [...tableOf(out, tasks), ...footerOf(board)];
+  const lines = [...tableOf(out, tasks), ...footerOf(board), ...describeCheckoutNeeds(delivery?.checkoutNeeds)];
   const isProposed = delivery?.url !== undefined;
   const missing = notLanded.filter(({ state }) => state !== "landed" || !isProposed);
   if (run.endedAt !== undefined && missing.length > 0) {

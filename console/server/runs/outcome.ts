@@ -2,6 +2,7 @@
 import { LRUCache } from "lru-cache";
 import { mayBeDeclined, wasDeclined } from "../../../shared/workflows/contract/declined.ts";
 import { Feedback } from "../../../shared/changes/contract/forge.ts";
+import { describeCheckoutNeeds } from "../../../shared/changes/contract/checkout-needs.ts";
 import { LandResult } from "../../../shared/changes/contract/workspace.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
 import type { Session } from "../../../shared/sdk/index.ts";
@@ -107,7 +108,10 @@ function endOfPullRequest({ kind, result }: RunStep): Landing | undefined {
 function attemptOf({ state, result, error }: RunStep): Landing {
   const land = LandResult.safeParse(result).data;
   if (land === undefined) return { hasFailed: true, text: `Landing was not confirmed: ${error?.message ?? state}` };
-  if (land.landed) return { hasFailed: false, text: `Landed ${land.commit?.slice(0, 12) ?? ""}`.trim() };
+  if (land.landed) {
+    const landed = `Landed ${land.commit?.slice(0, 12) ?? ""}`.trim();
+    return { hasFailed: false, text: [landed, ...describeCheckoutNeeds(land.checkoutNeeds)].join(". ") };
+  }
   if (land.url !== undefined)
     return { hasFailed: false, text: `${land.takenOver ? "Updated" : "Opened"} the pull request ${land.url}` };
   return { hasFailed: true, text: `Not landed: ${land.detail ?? land.reason}` };

@@ -1,5 +1,5 @@
 /** Opens a manager's workspace, with its worktrees, commands and jobs. */
-import { join } from "node:path";
+import { delimiter, join } from "node:path";
 import type { Log } from "../../../shared/daemon/process/log.ts";
 import type { AgentUsers } from "../host/users.ts";
 import { realPath } from "../../../shared/agents/sandbox/mounts.ts";
@@ -31,6 +31,8 @@ export type WorkspaceSettings = ForgeSettings & {
   readonly personas: string;
   /** The directory for worktrees. */
   readonly worktreeRoot: string;
+  /** Replaces it for some projects, unless the user chose it. See `worktrees/location.ts`. */
+  readonly visibleRoot?: string | undefined;
   readonly acceptedGitSettings?: string | undefined;
   readonly isolation?: "all" | "untrusted" | undefined;
   readonly minFreeMib?: number | undefined;
@@ -56,8 +58,9 @@ export function openWorkspace(settings: WorkspaceSettings): {
     installedCommandFile(data, name),
   );
   const root = realPath(settings.worktreeRoot);
+  const visibleRoot = settings.visibleRoot && realPath(settings.visibleRoot);
   const shellOf: Tools["shellOf"] = (persona) => readShell(data, persona);
-  const git = new Git(run, root, recent);
+  const git = new Git(run, visibleRoot === undefined ? root : `${root}${delimiter}${visibleRoot}`, recent);
   const onRequest = settings.telemetry?.forgeAnswered;
   const remotes = new Remotes({ ...settings, isolatesAgents: users !== undefined, onRequest }, git, run);
   const reservations: Reservations = new Reservations({ ...settings, root }, () => teardownPolicy(tools).command);
@@ -76,6 +79,7 @@ export function openWorkspace(settings: WorkspaceSettings): {
     workspace,
     data,
     root,
+    visibleRoot,
     shellOf,
     copies,
     spares,

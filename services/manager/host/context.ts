@@ -1,6 +1,6 @@
 /** What the code that hosts agents depends on. */
 import { join, resolve } from "node:path";
-import { defaultWorktreeRoot } from "../../../shared/changes/worktrees/folder.ts";
+import { defaultWorktreeRoot, visibleWorktreeRoot } from "../../../shared/changes/worktrees/folder.ts";
 import type { ConnectOptions } from "../../../shared/core/broker/connection/connect.ts";
 import type { CheckpointRequest, Checkpoints } from "../../../shared/checkpoints/client/checkpoints.ts";
 import type { Log } from "../../../shared/daemon/process/log.ts";
@@ -17,7 +17,7 @@ import { type AgentUsers, agentUsers } from "./users.ts";
 import { type Staging, UPLOADS, openStaging } from "../transfers/staging.ts";
 import type { ForgeSettings } from "../changes/forge/settings.ts";
 import type { Jobs } from "../changes/jobs.ts";
-import { openWorkspace } from "../changes/open.ts";
+import { type WorkspaceSettings, openWorkspace } from "../changes/open.ts";
 import type { Waits } from "../changes/waits/waits.ts";
 import type { Worktrees } from "../changes/worktrees/worktrees.ts";
 import type { SandboxPlace } from "../sandbox/place.ts";
@@ -108,13 +108,18 @@ export function hostContext(
     users,
     usageLimits: new UsageLimits(),
     place: { data, personas, workspace: settings.workspace, forgeTokenFile: settings.forgeTokenFile },
-    ...openWorkspace({ ...settings, ...rest, users, worktreeRoot: worktreeRootOf(settings) }),
+    ...openWorkspace({ ...settings, ...rest, users, ...worktreeRootsOf(settings) }),
     catalog: createCatalog([join(data, "personas"), personas], rest.state, settings),
   };
 }
 
-function worktreeRootOf({ worktreeRoot, homes }: HostSettings): string {
-  if (homes === undefined) return worktreeRoot ?? defaultWorktreeRoot(process.env);
+function worktreeRootsOf({
+  worktreeRoot,
+  homes,
+}: HostSettings): Pick<WorkspaceSettings, "worktreeRoot" | "visibleRoot"> {
+  if (worktreeRoot !== undefined) return { worktreeRoot };
+  if (homes === undefined)
+    return { worktreeRoot: defaultWorktreeRoot(process.env), visibleRoot: visibleWorktreeRoot(process.env) };
   // Git and the agents run as other users, who cannot enter the manager's home.
-  return worktreeRoot ?? resolve(homes, "../.worktrees");
+  return { worktreeRoot: resolve(homes, "../.worktrees") };
 }

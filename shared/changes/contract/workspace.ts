@@ -9,6 +9,7 @@ import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import { added } from "../../endpoints/contract/schema/added.ts";
 import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
 import { MoveAnswer, MoveArgs, ReserveAnswer, ReserveArgs } from "./assignments.ts";
+import { CheckoutNeed } from "./checkout-needs.ts";
 import { CheckStatus, Evidence } from "./evidence.ts";
 import * as forge from "./forge.ts";
 import { LabelsAnswer, LabelsArgs } from "./labels.ts";
@@ -213,6 +214,8 @@ export const LandResult = z.object({
   checked: z.boolean().optional(),
   /** How `check` ended after the rebase, if `checked`: `passed` or `unconfirmed`. */
   tests: unlisted(CheckStatus),
+  /** What to install in the checkout that has the branch. Present if the change landed there and edits dependencies. */
+  checkoutNeeds: unlisted(z.array(CheckoutNeed)),
   /** Why the change is not on the branch. */
   reason: z
     .enum(["conflict", "check-failed", "dirty-checkout", "no-base", "base-moved", "no-changes", "pull-request"])

@@ -12,6 +12,8 @@ const MAX_MANIFEST_BYTES = 1024 * 1024;
 /** A path in vendored code or a sample, such as `examples/app/package.json`. */
 const SAMPLES = /(?:^|\/)(?:node_modules|vendor|third_party|testdata|_*fixtures?_*|examples?|templates?)\//;
 
+export const isSample = (path: string): boolean => SAMPLES.test(path);
+
 export const withoutFinalSlash = (path: string): string => (path.endsWith("/") ? path.slice(0, -1) : path);
 
 export function tryRealPath(path: string): string | undefined {

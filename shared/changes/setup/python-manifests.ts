@@ -85,13 +85,18 @@ export function lockedPackages(root: string, lockfile: string): LockedPackage[] 
   return entries.map(([name, { version }]) => ({ name, version: version?.replace("==", "") }));
 }
 
-/** Returns the parts of a project's manifests that say what must be installed, for comparison. */
-export function declaredDependencies(root: string, project: string): unknown[] {
-  const { project: standard, tool, "dependency-groups": groups } = readPyproject(root, project);
+/** Returns the parts of a `pyproject.toml` that say what must be installed, for comparison. */
+export function dependenciesInPyproject(text: string): unknown[] {
+  const { project: standard, tool, "dependency-groups": groups } = Pyproject.parse(parseToml(text));
   return [
     groups,
     ...["dependencies", "optional-dependencies"].map((key) => standard?.[key]),
     ...["dependencies", "dev-dependencies", "group"].map((key) => tool?.poetry?.[key]),
-    parseToml(readText(root, join(project, "Pipfile"))),
   ];
 }
+
+/** Returns the same for all of a project's manifests. */
+export const declaredDependencies = (root: string, project: string): unknown[] => [
+  ...dependenciesInPyproject(readText(root, join(project, "pyproject.toml"))),
+  parseToml(readText(root, join(project, "Pipfile"))),
+];

@@ -21,6 +21,11 @@ export function defaultWorktreeRoot({ XDG_DATA_HOME: data = "" }: NodeJS.Process
   return join(isAbsolute(data) ? data : join(homedir(), ".local/share"), "cotal/worktrees");
 }
 
+/** Where the worktrees of a project go that cannot work below a hidden directory. There is none if the user chose a place. */
+export function visibleWorktreeRoot({ XDG_DATA_HOME: data = "" }: NodeJS.ProcessEnv): string | undefined {
+  return isAbsolute(data) ? undefined : join(homedir(), "cotal-worktrees");
+}
+
 export function worktreeFolder(root: string, repository: string): string {
   const name = basename(repository).replaceAll(/[^\w-]/g, "_");
   return join(root, `${name.slice(0, 40)}-${digestHex(digestOf(repository)).slice(0, 10)}`);

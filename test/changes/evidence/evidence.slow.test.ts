@@ -34,14 +34,23 @@ describe("the tests of a change", () => {
     expect([git(path, "rev-parse", "HEAD"), git(path, "status", "--porcelain")]).toEqual([commit, ""]);
   });
 
-  test("run once on a base commit, until the commit changes or a later task's tests fail", async () => {
-    const { repository, check, change, runs } = project();
+  test("run once on a base commit, until the commit changes or a much later task's tests fail", async () => {
+    const { repository, folder, worktrees, check, change, runs } = project();
     expect((await check("first")).evidence?.tests?.before).toEqual({ status: "passed", output: "" });
     expect((await check("second")).evidence?.tests?.before).toMatchObject({ status: "passed", reused: true });
     expect(runs()).toBe(1);
-    expect((await change(NEW_TEST, "second")).evidence?.tests?.before).toEqual({ status: "passed", output: "" });
-    // The failure, its rerun and the base.
-    expect(runs()).toBe(4);
+    expect((await change(NEW_TEST, "second")).evidence?.tests).toMatchObject({
+      before: { reused: true },
+      after: { status: "failed" },
+    });
+    // The failure and its rerun.
+    expect(runs()).toBe(3);
+
+    await check("later");
+    worktrees.records.save(worktrees.recordAt(join(folder, "later")), { createdAt: Date.now() + 3_600_000 });
+    expect((await change(NEW_TEST, "later")).evidence?.tests?.before).toEqual({ status: "passed", output: "" });
+    // The same, and the base.
+    expect(runs()).toBe(6);
     commitFiles(repository, NEW_TEST);
     expect((await check("third")).evidence?.tests?.before).toMatchObject({ status: "failed" });
   });

@@ -107,6 +107,47 @@ describe("a Cargo workspace whose root is a package", () => {
   });
 });
 
+describe("tests without a file name that says so", () => {
+  test("a C++ suite named xmltest.cpp runs on the base commit", async () => {
+    const add = (expression: string) => ({ "xml.cpp": `int add(int a, int b) { return ${expression}; }\n` });
+    const suite = (failure: string) => ({
+      "xmltest.cpp": lines("int add(int, int);", `int main() { return ${failure}; }`),
+    });
+    const files = { ...add("a - b"), ...suite("add(1, 0) != 1"), ".gitignore": "/suite\n" };
+    const { change } = checkedProject("c++ -o suite xml.cpp xmltest.cpp && ./suite", files);
+    const { evidence } = await change({ ...add("a + b"), ...suite("add(1, 2) != 3") });
+    expect(evidence?.tests).toMatchObject({ after: { status: "passed" }, changedTests: "fail" });
+  });
+
+  const library = (expression: string, ...checks: string[]) => ({
+    "src/lib.rs": lines(
+      "//! Sums.",
+      "#[cfg(test)]",
+      "mod tests {",
+      "  use super::{add};",
+      `  #[test] fn braces() { assert_eq!((r#"}"}"#.len(), '}', add(1, 0)), (3, '}', 1)); } // }`,
+      ...checks.map((check) => `  #[test] fn adds() { assert!(${check}); }`),
+      "}",
+      `pub fn add(a: i32, b: i32) -> i32 { ${expression} }`,
+    ),
+  });
+  const inNewModule = {
+    "src/lib.rs": `${library("a + b")["src/lib.rs"]}mod more;\n`,
+    "src/more.rs": lines("#[test]", "fn more() { assert_eq!(crate::add(1, 2), 3); }"),
+  };
+  test.each<[string, Files, string]>([
+    ["a test of the fix", library("a + b", "add(1, 2) == 3"), "fail"],
+    ["a test that proves nothing", library("a + b", "add(2, 0) == 2"), "pass"],
+    ["no new test", library("a + b"), "none"],
+    ["a test in a new module", inNewModule, "unknown"],
+  ])("a Rust source file has %s", async (_, changed, changedTests) => {
+    const manifest = lines("[package]", 'name = "sum"', 'version = "1.0.0"', 'edition = "2021"');
+    const files = { ...library("a - b"), "Cargo.toml": manifest, ".gitignore": "target/\nCargo.lock\n" };
+    const { evidence } = await checkedProject("cargo test --lib", files).change(changed);
+    expect(evidence?.tests).toMatchObject({ after: { status: "passed" }, changedTests });
+  });
+});
+
 describe("Go", () => {
   const add = (expression: string) => ({
     "sum/add.go": lines("package sum", `func Add(a, b int) int { return ${expression} }`),
@@ -129,6 +170,7 @@ describe("Go", () => {
     ["only imports the changed package", ".", add("a - b"), unconfirmed("changed package sum")],
     ["leaves out a test with a build tag", "./...", tagged("integration", "true"), unconfirmed("sum/more_test.go")],
     ["filters out the test of the change", "-run One ./...", add("a - b"), { status: "unconfirmed" }],
+    ["selects every test with -run", "-run . ./...", add("b + a"), { status: "passed" }],
     ["runs a test with a build tag", "./...", tagged("!integration", "false"), { status: "passed" }],
   ])("%s", async (_, packages, changed, after) => {
     expect((await testsOf(`go test ${packages}`, files, changed))?.after).toMatchObject(after);
@@ -201,5 +243,14 @@ describe("Maven", () => {
     ["compiles an integration test without running it", javaTest("SumIT", 4), unconfirmed("SumIT.java broken")],
   ])("%s", async (_, changed, after) => {
     expect((await testsOf("mvn -B test", files, changed))?.after).toMatchObject(after);
+  });
+
+  test("shows the test that failed, and not its general advice", async () => {
+    const { check } = checkedProject("mvn -B test", { ...files, ...add("a - b") });
+    const { output = "", failures } = (await check()).evidence?.tests?.before ?? {};
+    expect(failures).toEqual([expect.stringContaining("adds")]);
+    expect(output.split("\n")[0]).toMatch(/adds.*<<< FAILURE!/);
+    expect(output.split("\n").slice(-8).join("\n")).toContain("expected:<3> but was:<-1>");
+    expect(output).not.toMatch(/Re-run Maven|Help 1/);
   });
 });

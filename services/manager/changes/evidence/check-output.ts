@@ -112,7 +112,10 @@ const COUNTS = {
   dese: "skipped",
   filt: "skipped",
 } as const;
-/** How Go, pytest, unittest, Cargo, Node, Jest, Vitest and Mocha name a test that failed. */
+/** Such as `[ERROR] AddTest.adds -- Time elapsed: 0.01 s <<< FAILURE!`, but not the same line for its whole class. */
+export const MAVEN_FAILED_TEST =
+  /^(?:\[ERROR\] )?(?!\[ERROR\]|Tests run:)(\S.{0,250}?)(?: --| ) Time elapsed: [^<]{1,30}<<< (?:FAILURE|ERROR)!$/;
+/** How Go, pytest, unittest, Cargo, Node, Jest, Vitest, Mocha and Maven name a test that failed. */
 const FAILURES = [
   /^\s*--- FAIL: (\S+)/,
   /^FAIL\t(\S+ \[\w+ failed\])/,
@@ -124,6 +127,7 @@ const FAILURES = [
   /^\s*● (?!Console$)(.+)/,
   /^ FAIL {2}(.+)/,
   /^ {4,}\d+\) (.+)/,
+  MAVEN_FAILED_TEST,
 ];
 
 /** Returns the counts and the names of failed tests, as far as a known test runner printed them. */

@@ -25,6 +25,7 @@ import { type SetupOutcome, refreshSetup, siteOf } from "../setup/prepare.ts";
 import type { Variables } from "../../../../shared/changes/setup/site.ts";
 import type { Copy } from "../../sandbox/worktree.ts";
 import { buildBeforeCheck, describeBuildFailure, findLeaks, isBuildFailure, planSingleRun } from "../setup/index.ts";
+import { adviceAboutPath } from "../worktrees/location.ts";
 import type { Preparation } from "../worktrees/records.ts";
 import { findRegistryOutage, outageOf } from "../waits/registry.ts";
 
@@ -159,16 +160,21 @@ async function describeRun(
     return describeBuildFailure(result, output);
   if (result.stopped !== undefined) return { status: "failed", reason: `stopped (${result.stopped})`, output };
   const missing = missingProgram(result.stderr) ?? missingProgram(result.stdout);
-  if ((missing === undefined && !NOT_STARTED.includes(result.exitCode ?? 0)) || isToBeWritten(tools, checkout, missing))
+  if (
+    (missing === undefined && !NOT_STARTED.includes(result.exitCode ?? 0)) ||
+    isToBeWritten(tools, checkout, missing)
+  ) {
+    const advice = await adviceAboutPath(tools.git, checkout);
     return {
       status: "failed",
-      reason: `exit code ${result.exitCode}`,
+      reason: `exit code ${result.exitCode}${advice === undefined ? "" : `; ${advice}`}`,
       exitCode: result.exitCode ?? undefined,
       counts,
       failures,
       isPartial: [result.stdout, result.stderr].some((text) => Buffer.byteLength(text) > SEARCHED_BYTES),
       output,
     };
+  }
   const remedy = `install it, or declare a command setup in cotal.yaml that does; list ignored files that the tests need in .worktreeinclude`;
   return {
     status: "cannot-run",

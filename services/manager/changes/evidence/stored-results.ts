@@ -12,7 +12,14 @@ import { FullRun } from "./check.ts";
 const RETENTION_MS = 7 * 86_400_000;
 
 /** `worktree` is the path in which the tests ran, and `outputs` what they left there. Version 2 did not observe reads. */
-const BaseResult = z.object({ v: z.literal(3), run: FullRun, worktree: z.string(), outputs: z.array(z.string()) });
+const BaseResult = z.object({
+  v: z.literal(3),
+  run: FullRun,
+  worktree: z.string(),
+  outputs: z.array(z.string()),
+  /** When the run ended. Earlier releases did not store that. */
+  at: z.number().optional(),
+});
 export type BaseResult = z.infer<typeof BaseResult>;
 
 const ChangeResult = z.object({ v: z.literal(1), tests: TestEvidence });

@@ -10,6 +10,8 @@ import type { CheckRun, TestEvidence } from "../../../../shared/changes/contract
 import type { TeamCommand } from "../../../../shared/agents/files/team-commands.ts";
 import { keepStart } from "../../../../shared/core/contract/shorten.ts";
 import { type BaseResult, forgetResult, readBaseResult, readChangeResult, saveResult } from "./stored-results.ts";
+import type { AddedFile } from "../../../../shared/changes/contract/review.ts";
+import { findInlineTests } from "./inline-tests.ts";
 import { failedMeasurement, planLines } from "./lines/measure.ts";
 import { type ConfirmRequest, confirmBase, confirmChange } from "./observe/confirm.ts";
 import { type Plan, planForBase, planForChange } from "./observe/plan.ts";
@@ -17,7 +19,7 @@ import { findRunner } from "./runner.ts";
 import { editedEntries } from "../setup/installed.ts";
 import { workspaceEnvironment } from "../processes/environment.ts";
 import { type CheckRequest, type CheckResult, type FullRun, commandLine, hasPassed, runCheck } from "./check.ts";
-import { commitFilesOf } from "../worktrees/add-files.ts";
+import { commitFiles, commitFilesOf } from "../worktrees/add-files.ts";
 import { commandDirectory, restoreCheckout } from "../worktrees/checkouts.ts";
 import { saveEdits } from "../worktrees/saved-edits.ts";
 import { compareFailures, doubtLostTests, doubtPrintedFailures, failsAsBefore } from "./compare-runs.ts";
@@ -28,6 +30,8 @@ import type { Worktrees } from "../worktrees/worktrees.ts";
 
 const MAX_FAILURES = 30;
 const MAX_NAME_CHARACTERS = 150;
+/** A base run this long before a worktree was created says as much as one in that worktree. */
+const RECENT_MS = 5 * 60_000;
 const FAILS_WHEN_MEASURED =
   "the check failed twice while measured, and passed without; if it is not flaky, give its command coverage: false";
 
@@ -84,13 +88,16 @@ async function testCommit(context: Context): Promise<TestEvidence> {
   const result = await testTwiceIfFailing(context, plan);
   if (!hasPassed(result.run)) {
     // The machine may have changed since an earlier task, in which case the failure is not the coder's.
-    if (before.reused === true) before = await testBase(context, "none");
+    if (before.reused === true) before = await testBase(context, "recent-success");
     const runs = { before: shortened(before), after: shortened(result.run) };
     return { command, ...runs, failsAsBefore: failsAsBefore(before, result.run) };
   }
 
-  const onBase = await testChangedTests(context, before, plan, result);
-  const known = onBase === "fail" ? "tests-fail-without-change" : undefined;
+  const ofFiles = await testChangedTests(context, before, plan, result);
+  const onBase = await withInlineTests(context, before, plan, ofFiles);
+  // A failure of inline tests does not show that a changed test file ran.
+  const hasFailed = ofFiles === "fail" || (ofFiles === "none" && onBase === "fail");
+  const known = hasFailed ? "tests-fail-without-change" : undefined;
   const run = doubtPrintedFailures(before, doubtLostTests(before.counts, result.run));
   const request: ConfirmRequest = { ...confirmRequest(context, plan), known, countsBefore: before.counts };
   const after = await confirmChange(request, { ...result, run });
@@ -133,17 +140,20 @@ function shortened({ isPartial: _isPartial, failures, ...run }: FullRun): CheckR
 }
 
 /** `reuse` says which stored results will do. */
-async function testBase(context: Context, reuse: "any" | "unless-failed" | "none"): Promise<FullRun> {
+async function testBase(context: Context, reuse: "any" | "unless-failed" | "recent-success"): Promise<FullRun> {
   const { worktrees, record, base, paths } = context;
   const { data, git } = worktrees.tools;
   const shared = conditionsOf(context);
   // Once an agent has worked here, the result may depend on its ignored files, and holds only for this worktree.
   const own = [...shared, record.path];
-  let result = reuse === "none" ? undefined : (readBaseResult(data, own) ?? readBaseResult(data, shared));
-  if (result === undefined || (reuse === "unless-failed" && !hasPassed(result.run))) {
+  const willDo = ({ run, at = 0 }: BaseResult): boolean =>
+    reuse === "any" || (hasPassed(run) && (reuse === "unless-failed" || at >= record.createdAt - RECENT_MS));
+  let result = readBaseResult(data, own) ?? readBaseResult(data, shared);
+  if (result === undefined || !willDo(result)) {
     const plan = await planForBase({ git, repository: record.repository, commit: base });
     const { outputs, ...checked } = await testFiles(context, { only: [], watch: plan.watch });
-    result = { v: 3, worktree: record.path, outputs, run: await confirmBase(confirmRequest(context, plan), checked) };
+    const run = await confirmBase(confirmRequest(context, plan), checked);
+    result = { v: 3, worktree: record.path, outputs, run, at: Date.now() };
     forgetResult(data, own);
     const isUntouched = paths.length === 0 && record.hasHadAgent !== true;
     if (result.run.status !== "cannot-run") saveResult(data, isUntouched ? shared : own, result);
@@ -175,7 +185,26 @@ async function testChangedTests(
     // Any other failure may come from the selection, as when too little of the code is covered.
     if (run.status === "failed" && run.failures !== undefined) return "fail";
   }
-  const run = doubtPrintedFailures(before, (await testFiles(context, { only })).run);
+  return resultOnBase(before, await testFiles(context, { only }));
+}
+
+/** Unless `ofFiles` settles it, also runs the changed tests that are inside source files on the base commit. */
+async function withInlineTests(
+  context: Context,
+  before: FullRun,
+  plan: Plan,
+  ofFiles: ResultOnBase,
+): Promise<ResultOnBase> {
+  if (ofFiles !== "none" && ofFiles !== "pass") return ofFiles;
+  const inline = await findInlineTests(plan.project, context.base);
+  if (inline === undefined) return ofFiles;
+  if (inline.files.length === 0 || (!hasPassed(before) && before.failures === undefined)) return "unknown";
+  const result = resultOnBase(before, await testFiles(context, { only: [], added: inline.files }));
+  return result === "pass" && inline.isIncomplete ? "unknown" : result;
+}
+
+function resultOnBase(before: FullRun, checked: CheckResult): ResultOnBase {
+  const run = doubtPrintedFailures(before, checked.run);
   if (run.status === "passed") return "pass";
   if (run.status !== "failed" || run.exitCode === undefined || compareFailures(before, run) !== "new") return "unknown";
   return run.failures !== undefined || (run.counts?.failed ?? 0) > 0 ? "fail" : "command-fails";
@@ -194,10 +223,18 @@ function commandForOnly(
   return findRunner(command, record.path, commandDirectory(worktrees.tools, record))?.only(files);
 }
 
-/** Tests the commit, or the base with `only` these files of the commit. */
+/** Tests the commit, or the base with `only` these files of the commit and the `added` ones. */
 function testFiles(
   context: Context,
-  { only, watch, lines }: Pick<CheckRequest, "watch" | "lines"> & { readonly only?: readonly string[] },
+  {
+    only,
+    added,
+    watch,
+    lines,
+  }: Pick<CheckRequest, "watch" | "lines"> & {
+    readonly only?: readonly string[];
+    readonly added?: readonly AddedFile[];
+  },
 ): Promise<CheckResult & Pick<BaseResult, "outputs">> {
   const { worktrees, base, commit, command, signal } = context;
   const { tools, records } = worktrees;
@@ -215,6 +252,7 @@ function testFiles(
     await moveFiles(git, path, aside, "aside");
     if (start !== commit) await restoreCheckout(git, current(), start);
     if (only !== undefined && only.length > 0) await commitFilesOf(git, path, commit, only);
+    if (added !== undefined) await commitFiles(git, path, added);
     const ignored = new Set(await listIgnored(git, path));
     const result = await runCheck(tools, current(), {
       command,

@@ -19,6 +19,7 @@ import type { Tools } from "../worktrees/checkouts.ts";
 import { fitPaths } from "../worktrees/diff.ts";
 import { type Git, GitError, unlessGitFails, withWorktreeList } from "../processes/git.ts";
 import { checkRebased } from "./check-rebased.ts";
+import { findCheckoutNeeds } from "./checkout-needs.ts";
 import { signCommits } from "./signing.ts";
 import { openPullRequest } from "../forge/pull-request.ts";
 import { pushTarget } from "../forge/push.ts";
@@ -90,7 +91,19 @@ export async function land(worktrees: Worktrees, record: WorktreeRecord, request
   if (result.landed) await worktrees.tryRelease(record);
   // Its agent may now be asked to merge the target.
   else await worktrees.tools.clones?.refresh(record).catch(unlessGitFails);
-  return result;
+  if (!result.landed || result.pushed !== undefined) return result;
+  // The change has landed, so this must not fail the step.
+  const checkoutNeeds = await needsOfCheckout(git, { repository, target }, change).catch(unlessGitFails);
+  return checkoutNeeds === undefined || checkoutNeeds.length === 0 ? result : { ...result, checkoutNeeds };
+}
+
+async function needsOfCheckout(
+  git: Git,
+  { repository, target }: Target,
+  change: LandArgs["change"],
+): Promise<LandResult["checkoutNeeds"]> {
+  const checkout = await checkoutOf(git, repository, target);
+  return checkout === undefined ? undefined : findCheckoutNeeds(git, checkout, change);
 }
 
 /** With `parents`, the result is one commit on them. An earlier release stored what it pushed as `landing`. */

@@ -116,7 +116,7 @@ export class Git {
   #lastIndex: { readonly output: string; readonly listing: IndexListing } | undefined;
   #lastTree: { readonly commit: string; readonly files: readonly TreeFile[] } | undefined;
 
-  /** `root` is the directory for worktrees. */
+  /** `root` is the directory for worktrees. Several are separated as in `PATH`. */
   constructor(run: RunProcess, root: string, recent = new RecentReads(), shell?: Shell) {
     this.recent = recent;
     this.#run = run;

@@ -36,6 +36,11 @@ function rootOf(site: Site): string | undefined {
   return around.find(isWorkspace) ?? around[0];
 }
 
+export function usesExternalCrates(site: Site): boolean {
+  const root = rootOf(site);
+  return root !== undefined && hasExternalCrates(site, root);
+}
+
 /** Cargo locks and unpacks in its home. The downloaded crates never change, so links to them are enough. */
 async function seedHome(site: Site, to: string): Promise<string[]> {
   const from = userDirectory(site, "CARGO_HOME", ".cargo");
@@ -65,9 +70,7 @@ export const cargo: Ecosystem = {
   async install(site) {
     const lockfiles = packages(site).map((directory) => join(directory, "Cargo.lock"));
     const steps = await copyIgnored(site, "cargo", lockfiles);
-    const root = rootOf(site);
-    if (root === undefined || findProgram(site.shell, "cargo") === undefined) return { steps };
-    if (!hasExternalCrates(site, root)) return { steps };
+    if (findProgram(site.shell, "cargo") === undefined || !usesExternalCrates(site)) return { steps };
     const { ok } = await site.run(["cargo", "fetch", "--locked"], { variables: { CARGO_NET_RETRY: "0" } });
     return { steps: [...steps, ok ? "Ran cargo fetch" : "Could not fetch all crates"] };
   },

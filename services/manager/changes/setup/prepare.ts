@@ -11,6 +11,7 @@ import { workspaceEnvironment } from "../processes/environment.ts";
 import { listExtraFiles, toolDirectoryOf } from "../worktrees/extra-files.ts";
 import { splitFields } from "../processes/git-output.ts";
 import { gitCommand } from "../processes/git.ts";
+import { reuseCargoBuild, storeCargoBuild } from "./cargo-builds.ts";
 import { digestInstalled, editedEntries } from "./installed.ts";
 import type { Copy } from "../../sandbox/worktree.ts";
 import { cacheVariables, copyFromCheckout, dependencyDigest, forgetSetup, installDependencies } from "./index.ts";
@@ -77,10 +78,31 @@ export async function prepareCheckout(
   await addSubmodules(tools.git, checkout.repository, checkout.path);
   const copied = await copyFiles(tools, checkout, options);
   const { preparation, error } = await runSetup(tools, checkout, options, [], copied);
-  if (error === undefined || tools.commands.find("setup") === undefined) return preparation;
+  if (error === undefined) return withEarlierBuild(tools, checkout, options, preparation);
+  if (tools.commands.find("setup") === undefined) return preparation;
   if (options.hasWork !== true) throw error;
   // With an empty digest, each check runs the setup again, and fails until that succeeds.
   return { ...preparation, dependencies: "" };
+}
+
+/** This follows the setup, because a build is not among the installed files, which must stay unchanged. */
+async function withEarlierBuild(
+  tools: Tools,
+  checkout: Copy,
+  options: SiteOptions,
+  preparation: Preparation,
+): Promise<Preparation> {
+  const { variables, setup = [] } = preparation;
+  if (variables?.["CARGO_TARGET_DIR"] === undefined) return preparation;
+  const reused = await reuseCargoBuild(await siteOf(tools, checkout, options), variables);
+  return { ...preparation, setup: [...setup, ...reused] };
+}
+
+/** Keeps what the tests of a base commit have compiled, for later checkouts. No agent may be working in this one. */
+export async function storeBuild(tools: Tools, checkout: Copy, options: SiteOptions): Promise<void> {
+  const isShareable = checkout.untrusted === undefined && tools.clones?.has(checkout.path) !== true;
+  if (isShareable && checkout.variables?.["CARGO_TARGET_DIR"] !== undefined)
+    await storeCargoBuild(await siteOf(tools, checkout, options), checkout.variables);
 }
 
 async function copyFiles(tools: Tools, checkout: Copy, options: SiteOptions): Promise<string[]> {

@@ -29,6 +29,8 @@ export type Tools = {
   readonly workspace: string;
   readonly data: string;
   readonly root: string;
+  /** Replaces `root` for some projects. See `location.ts`. */
+  readonly visibleRoot: string | undefined;
   readonly shellOf: (persona: string) => Shell | undefined;
   /** The temporary checkouts that exist now. */
   readonly copies: Set<Copy>;

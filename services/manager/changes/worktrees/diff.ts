@@ -29,6 +29,7 @@ import { addPushedWork } from "../forge/pull-request.ts";
 import { readDestination, takeOverPullRequest } from "../forge/published.ts";
 import { newestOf } from "../forge/fetch.ts";
 import { type Signer, signCommits } from "../landing/signing.ts";
+import { storeBuild } from "../setup/prepare.ts";
 import { testChange } from "../evidence/test-evidence.ts";
 import { importCommit, syncBranch } from "../isolation/transfer.ts";
 
@@ -185,14 +186,19 @@ async function signBranch(
   if (signed !== unsigned) await git.run(repository, ["update-ref", `refs/heads/${branch}`, signed, unsigned]);
 }
 
-function testWork(
+async function testWork(
   worktrees: Worktrees,
   record: WorktreeRecord,
   { change: { base, commit }, paths }: Described,
   command: TeamCommand,
   { signal }: DiffRequest,
 ): Promise<Tests> {
-  return testChange(worktrees, record, { base, commit, paths, command, signal });
+  const tests = await testChange(worktrees, record, { base, commit, paths, command, signal });
+  // A command that was stopped may have left half a file.
+  const hasFinished = tests.before.status === "passed" || tests.before.exitCode !== undefined;
+  if (paths.length === 0 && hasFinished && !worktrees.hasAgent(record.path))
+    await storeBuild(worktrees.tools, worktrees.recordAt(record.path), { signal });
+  return tests;
 }
 
 /** Stores what landing compares its own test run with, and what a pull request quotes. */

@@ -1,9 +1,9 @@
 /** Checkouts that exist for a part of one step, such as the check of a rebased change. */
 import { join } from "node:path";
-import { worktreeFolder } from "../../../../shared/changes/worktrees/folder.ts";
 import type { Copy } from "../../sandbox/worktree.ts";
 import { prepareCheckout } from "../setup/prepare.ts";
 import { type Tools, addCheckout, discardCheckout } from "./checkouts.ts";
+import { chooseFolder } from "./location.ts";
 import type { Preparation } from "./records.ts";
 
 export type TemporaryRequest = {
@@ -24,7 +24,7 @@ export async function withTemporaryCheckout<T>(
   task: (checkout: Copy) => Promise<T>,
 ): Promise<T> {
   const { reservations, teardowns, copies } = tools;
-  const usual = join(worktreeFolder(tools.root, repository), name);
+  const usual = join(await chooseFolder(tools, repository), name);
   const isLeftOver = ![...copies].some(({ path }) => path === usual) && !teardowns.hasFailed(usual);
   if (isLeftOver) await teardowns.runBriefly(usual);
   // A checkout stays until its teardown has succeeded.

@@ -10,7 +10,7 @@
  * 6. A directory is not removed until its teardown has succeeded. See `resources/give-up.ts`.
  */
 import { existsSync, readdirSync } from "node:fs";
-import { join, relative } from "node:path";
+import { dirname, join, relative } from "node:path";
 import type { Log } from "../../../../shared/daemon/process/log.ts";
 import { createKeyedTaskQueue } from "../../../../shared/identity/server/keyed-queue.ts";
 import type { DiffArgs, RemovedWorktree } from "../../../../shared/changes/contract/workspace.ts";
@@ -20,6 +20,7 @@ import { type Tools, addCheckout, discardCheckout, isCommitted, packObjects, res
 import { type Git, withWorktreeList } from "../processes/git.ts";
 import { listIgnored, moveFiles } from "./extra-files.ts";
 import { wrapHooks } from "./hooks.ts";
+import { chooseFolder } from "./location.ts";
 import { newestOf } from "../forge/fetch.ts";
 import { prepareCheckout } from "../setup/prepare.ts";
 import { worktreeFolder } from "../../../../shared/changes/worktrees/folder.ts";
@@ -117,8 +118,8 @@ export class Worktrees {
     await this.tools.remotes.prepare();
     const query = ["rev-parse", "--show-toplevel", "--show-prefix", "--verify", "HEAD"];
     const [repository = "", prefix = ""] = (await git.run(directory, query, { next: NEEDS_REPOSITORY })).split("\n");
-    const known = this.records.find({ worktree: name, run }).find((each) => each.repository === repository);
-    const path = known?.path ?? this.#choosePath(repository, name, run);
+    const known = await this.#findKnown(repository, name, run);
+    const path = known?.path ?? this.#choosePath(await chooseFolder(this.tools, repository), repository, name, run);
     const cwd = join(path, prefix);
     if (known !== undefined && (await git.tipOf(repository, known.branch)) !== undefined) {
       if (sandbox !== undefined) assertSeparable(known);
@@ -134,16 +135,33 @@ export class Worktrees {
   }
 
   /**
+   * Returns a worktree's record. That of a deleted one is dropped if the location for worktrees has changed, so that a name
+   * which is used again, as by the trial run of `cotal do`, gets the new location.
+   */
+  async #findKnown(repository: string, name: string, run: string | undefined): Promise<WorktreeRecord | undefined> {
+    const find = (): WorktreeRecord | undefined =>
+      this.records.find({ worktree: name, run }).find((each) => each.repository === repository);
+    const known = find();
+    const isUnneeded = known?.state === "deleted" && run === undefined && (known.landed ?? known.landing) === undefined;
+    if (!isUnneeded || dirname(known.path) === (await chooseFolder(this.tools, repository))) return known;
+    // Another step may have created it again meanwhile.
+    if (find() === known && !this.isInUse(known.path)) this.records.forget(known.path);
+    return find();
+  }
+
+  /**
    * Names the directory of a worktree that has no record. The name has only letters, digits, `_` and `-`, because tools
    * give other characters a meaning: TypeScript takes a directory with a dot for a file.
    */
-  #choosePath(repository: string, name: string, run: string | undefined): string {
-    const folder = worktreeFolder(this.tools.root, repository);
-    // A manager of an earlier release may have created the worktree in this workspace.
-    const earlier = join(folder, `${run}.${name}`);
+  #choosePath(folder: string, repository: string, name: string, run: string | undefined): string {
+    const directory = run === undefined ? name : `${run}--${name}`;
+    // Another manager of this workspace, or one of an earlier release, may have created the worktree.
+    const defaultFolder = worktreeFolder(this.tools.root, repository);
+    const earlier = join(defaultFolder, `${run}.${name}`);
     if (run !== undefined && existsSync(join(earlier, ".git"))) return earlier;
+    const isInDefaultFolder = existsSync(join(defaultFolder, directory, ".git"));
     // Names can contain the separator, so another worktree may have this path.
-    const usual = join(folder, run === undefined ? name : `${run}--${name}`);
+    const usual = join(isInDefaultFolder ? defaultFolder : folder, directory);
     let path = usual;
     for (let number = 2; this.records.get(path) !== undefined; number += 1) path = `${usual}-${number}`;
     return path;

@@ -10,6 +10,7 @@ test.each([
   "error[E0308]: mismatched types",
   "panic: runtime error: index out of range",
   "thread 'adds' panicked at src/lib.rs:2:1:",
+  "[ERROR] AddTest.adds -- Time elapsed: 0.012 s <<< FAILURE!",
   "E       assert 3 == 4",
 ])("a long excerpt starts with %s, and keeps the end", (error) => {
   const lines = excerptOfFailure([`${NOISE}${error}\n${NOISE}the end`, ""], 4000).split("\n");

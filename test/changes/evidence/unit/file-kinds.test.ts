@@ -2,11 +2,11 @@ import { expect, test } from "vitest";
 import { hasOnlyTypes, isManifest, kindOf } from "../../../../services/manager/changes/evidence/observe/file-kinds.ts";
 
 const KINDS = {
-  test: "a.test.ts test/parse.js tests/test_a.py a_test.go tests/parse.rs src/tests.rs src/test/java/ATest.java spec/a_spec.rb t/a.t",
+  test: "a.test.ts test/parse.js tests/test_a.py a_test.go tests/parse.rs src/tests.rs src/test/java/ATest.java spec/a_spec.rb t/a.t xmltest.cpp testxml.c smoketest.js",
   "test-support":
     "scripts/test.sh tests/conftest.py test/helpers/a.js test/fixtures/a.test.js __snapshots__/a.snap testdata/a_test.go tests/a.h tests/common/mod.rs tests/.env tests/words.txt",
   source:
-    "src/a.ts bin/tool a.zig src/latest.js src/main/java/KeySpec.java test/server.go src/history.js docs/build.py lib/rack/test/cookie.rb .github/scripts/release.js",
+    "latest.py contest.js latest.cpp contests.c shortest.cc hittest.cpp testament.c src/selftest.c backtest.py src/a.ts bin/tool a.zig src/latest.js src/main/java/KeySpec.java test/server.go src/history.js docs/build.py lib/rack/test/cookie.rb .github/scripts/release.js",
   types: "index.d.ts a.pyi",
   data: "templates/a.html schema.sql locales/en.json data/words.txt",
   settings:

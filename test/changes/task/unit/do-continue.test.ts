@@ -64,3 +64,16 @@ test.each([
   reportEnd(out as never, run as never, "main");
   expect(last).toContain(text);
 });
+
+test("a task that landed says what the checkout needs, also in JSON", () => {
+  const checkoutNeeds = [{ files: ["web/package.json"], directory: "web", command: ["npm", "install"] }];
+  const run = { runId: "r1", state: "completed", output: { landed: true, commit: "a".repeat(40), checkoutNeeds } };
+  const printed: unknown[] = [];
+  const out = { style: (_: string, text: string) => text, item: (...all: unknown[]) => printed.push(...all) };
+  reportEnd(out as never, run as never, "main");
+  expect(printed).toMatchObject([
+    { output: { checkoutNeeds } },
+    "Landed aaaaaaaaaaaa on main.",
+    "The change edits web/package.json, so run this in web: npm install",
+  ]);
+});

@@ -1,6 +1,6 @@
 /** Tells from a file's path what it is to a project's tests. */
 import { basename, extname } from "node:path";
-import { isShipped, isTestFile } from "../test-files.ts";
+import { hasJoinedTestName, isShipped, isTestFile } from "../test-files.ts";
 
 /**
  * - `test`: code that a test runner runs.
@@ -73,7 +73,7 @@ export const extensionOf = (path: string): string => extname(path).slice(1).toLo
 export const isTypeTest = (path: string): boolean => TYPE_TEST.test(path);
 
 /** Whether the name alone says that the file is a test, as opposed to its directory. */
-export const hasTestName = (path: string): boolean => TEST_NAME.test(basename(path));
+export const hasTestName = (path: string): boolean => TEST_NAME.test(basename(path)) || hasJoinedTestName(path);
 
 /** A manifest among fixtures or tests belongs to them, and is not a package of the project. */
 export const isManifest = (path: string): boolean => MANIFEST.test(basename(path)) && !isAmongTests(path);

@@ -1,18 +1,8 @@
 /** Gives a worktree a Python environment that has the user's packages, but the worktree's copy of the project. */
 import { dirname, join, relative } from "node:path";
-import { z } from "zod";
-import {
-  digestFiles,
-  enclosing,
-  isInCheckout,
-  nearestOf,
-  trackedFiles,
-  tryRealPath,
-} from "../../../../../shared/changes/setup/files.ts";
-import { needsInstallation } from "../../../../../shared/changes/setup/python-manifests.ts";
+import { enclosing, isInCheckout, nearestOf, tryRealPath } from "../../../../../shared/changes/setup/files.ts";
 import {
   type Module,
-  PYTHON_FILES,
   activeEnvironment,
   isVirtualEnvironment,
   modulesOf,
@@ -22,29 +12,12 @@ import {
   virtualEnvironmentIn,
 } from "../../../../../shared/changes/setup/python-project.ts";
 import type { Setup, Site } from "../../../../../shared/changes/setup/site.ts";
-import { keepStart } from "../../../../../shared/core/contract/shorten.ts";
 import { tryListFolder } from "../../../../../shared/core/files.ts";
 import { DECLARE_SETUP, copyIgnored, ignoreDirectories, once, requireSuccess } from "../run.ts";
 import { FIX_ENVIRONMENT, createOverlay, mirrorEnvironment, shellInterpreter } from "./environments.ts";
 import { USE_ACTIVE_ENVIRONMENT, hasLockfile, installLocked, managedEnvironment, managedProject } from "./managers.ts";
-import { installCommand, resultOf, runPython } from "./run.ts";
-
-/** Returns the step. A failure is only reported, because the tests may not need what is missing. */
-async function pipInstall(site: Site, python: string, project: string, args: string[], what: string): Promise<string> {
-  const installer = await installCommand(site, python);
-  const { ok } = await site.run([...installer, ...args], { cwd: join(site.path, project) });
-  return `${ok ? "Installed" : "Could not install"} ${what}`;
-}
-
-async function installMissing(site: Site, python: string, project: string): Promise<string[]> {
-  const steps = needsInstallation(site.path, project)
-    ? [await pipInstall(site, python, project, ["--editable", "."], "the project")]
-    : [];
-  const listed = await runPython(site, python, "list-missing", {}, { cwd: join(site.path, project) });
-  const missing = z.array(z.string()).catch([]).parse(resultOf(listed));
-  if (missing.length === 0) return steps;
-  return [...steps, await pipInstall(site, python, project, ["--", ...missing], keepStart(missing.join(", "), 200))];
-}
+import { installMissing } from "./missing.ts";
+import { runPython } from "./run.ts";
 
 /** Lists what installing a project writes beside its source. */
 function generatedFiles(site: Site, projects: readonly string[], modules: readonly Module[]): string[] {
@@ -120,15 +93,20 @@ export async function installPython(site: Site): Promise<Partial<Setup>> {
     const result = await runPython(site, python, "put-source-first", settings);
     if (environment === main) requireSuccess(result, python, FIX_ENVIRONMENT);
   }
+  // A project in a subdirectory may have an environment of its own.
+  for (const path of mirrored) {
+    const [project, environment] = [dirname(path), join(site.path, path)];
+    if (!own.includes(path))
+      steps.push(...(await installMissing(site, { project, environment, original: join(site.repository, path) })));
+  }
   if (main === undefined) return { steps };
 
   const project = nearestOf(site, projects);
-  const files = trackedFiles(site, PYTHON_FILES);
-  const isCurrent = hasEnvironment && digestFiles(site.path, files) === digestFiles(site.repository, files);
+  const original = elsewhere ?? (nearest && join(site.repository, nearest));
   if (managed !== undefined) Object.assign(variables, USE_ACTIVE_ENVIRONMENT);
   if (managed !== undefined && hasLockfile(site, managed))
     steps.push(await installLocked(site, managed, main, !hasEnvironment));
-  else if (uv === undefined && project !== undefined && !isCurrent)
-    steps.push(...(await installMissing(site, join(main, "bin/python"), project)));
+  else if (uv === undefined && project !== undefined)
+    steps.push(...(await installMissing(site, { project, environment: main, original })));
   return { steps, variables: { ...variables, VIRTUAL_ENV: main, PATH: join(main, "bin") } };
 }

@@ -18,7 +18,7 @@ const NAME_SEPARATORS = /[-_.]+/g;
 /** What does not make another release: the zeros in `2024.07.04` and `1.2.0`, and the build in `2.1+cpu`. */
 const INSIGNIFICANT = /\b0+(?=\d)|(?:\.0+)+(?=\+|$)|\+.*/g;
 
-const normalName = (name: string): string => name.toLowerCase().replaceAll(NAME_SEPARATORS, "-");
+export const normalName = (name: string): string => name.toLowerCase().replaceAll(NAME_SEPARATORS, "-");
 const isSameRelease = (a: string, b: string): boolean =>
   a.replaceAll(INSIGNIFICANT, "") === b.replaceAll(INSIGNIFICANT, "");
 
