@@ -169,6 +169,8 @@ declare namespace Cotal {
       readonly unnoticed: { readonly count: number; readonly paths: readonly string[] };
     };
     readonly lines?: CheckLines;
+    /** The result of each suite, if the command has `suites`. */
+    readonly suites?: readonly (Pick<CheckRun, "status" | "reason" | "counts"> & { readonly command: string })[];
     /** True for a base commit that has tests if the command succeeded without using any of them. */
     readonly readsNoTests?: boolean;
     /** True if an earlier step ran the tests on these files. */
@@ -184,6 +186,10 @@ declare namespace Cotal {
     readonly failsAsBefore?: boolean;
     /** How the tests end on `base` with only the change's test files added. */
     readonly changedTests?: "fail" | "pass" | "none" | "unknown";
+    /** The test commands of the project's CI that the check does not run. `source` is the CI file. */
+    readonly alsoInCi?: readonly { readonly command: string; readonly source: string }[];
+    /** If `before` did not work: the ignored files that the workspace has and the worktree lacks. */
+    readonly notCopied?: { readonly count: number; readonly paths: readonly string[] };
   };
 
   type ChangeFinding = {

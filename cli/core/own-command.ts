@@ -4,6 +4,7 @@ import { basename, delimiter, dirname, join, resolve } from "node:path";
 import { readIfThere } from "../../shared/core/files.ts";
 import { ancestors } from "../../launcher/state/project.ts";
 import { parseJson } from "../../shared/core/contract/json.ts";
+import { shellQuote } from "../../shared/core/shell-quote.ts";
 
 type Start = { readonly script?: string | undefined; readonly path?: string | undefined };
 
@@ -38,8 +39,4 @@ function isFoundByNpx(directory: string): boolean {
   if (manifest === undefined || !existsSync(join(dirname(manifest), "cli", "bin.js"))) return false;
   const parsed = parseJson(readIfThere(manifest) ?? "");
   return typeof parsed === "object" && parsed !== null && "name" in parsed && parsed.name === "cotal";
-}
-
-export function shellQuote(text: string): string {
-  return /^[\w./@:+-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
 }

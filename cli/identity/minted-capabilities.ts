@@ -4,7 +4,7 @@ import { CapabilityName } from "../../shared/endpoints/contract/wire/capabilitie
 import type { SessionCredentials } from "../../shared/identity/client/identity.ts";
 import { readCredsFile } from "../../shared/identity/keys/creds.ts";
 import type { CredentialView } from "../../shared/identity/keys/user-jwt.ts";
-import { shellQuote } from "../core/own-command.ts";
+import { shellQuote } from "../../shared/core/shell-quote.ts";
 
 /** Most runs spawn agents, and most personas have a role. */
 const TEAM_CAPABILITIES = [CapabilityName.Spawn, CapabilityName.AssignRoles];

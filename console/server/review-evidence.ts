@@ -14,7 +14,7 @@ import {
   comparisonFacts,
   findingFacts,
 } from "../../shared/changes/contract/evidence-text.ts";
-import type { CheckStatus, TestEvidence } from "../../shared/changes/contract/evidence.ts";
+import type { CheckLines, CheckStatus, TestEvidence } from "../../shared/changes/contract/evidence.ts";
 import { findingLine, findingTone, outcomeOf, sameProgramText } from "../../shared/changes/contract/review-text.ts";
 import type { Verdict } from "../../shared/changes/contract/review.ts";
 import { Change, ExecResult } from "../../shared/changes/contract/workspace.ts";
@@ -27,6 +27,8 @@ type Entry = Fact & { readonly output?: string };
 export type Finding = { readonly tone: Tone; readonly title: string; readonly entries: readonly Entry[] };
 export type Evidence = {
   readonly tests: Finding;
+  /** The changed lines that the last check did not run. */
+  readonly notRun: CheckLines["notRun"];
   readonly verdict: Finding;
   /** What the manager found in the change, such as a secret. */
   readonly warnings: readonly Fact[];
@@ -116,6 +118,7 @@ export function evidenceOf(steps: readonly RunStep[], change: Change, input?: un
   const isDoubtful = tests.tone !== "good" && ![NO_TESTS, UNKNOWN].includes(tests.title);
   return {
     tests,
+    notRun: observed.findLast((each) => each.tests?.after !== undefined)?.tests?.after?.lines?.notRun ?? [],
     verdict,
     warnings,
     objections: [

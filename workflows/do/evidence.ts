@@ -1,5 +1,6 @@
 /** Decides what the manager's evidence about a change means for the task. */
-import { endOf } from "../lib/text.ts";
+import { notCopiedText } from "../../shared/changes/contract/check-text.ts";
+import { endOf, paragraphs } from "../lib/text.ts";
 import type { Change } from "../lib/worktrees.ts";
 import { type Setback, setback, setbackForUser } from "./job.ts";
 
@@ -45,7 +46,7 @@ export function failedTests(
   if (tests.failsAsBefore === true && !passedInPullRequest) {
     return setbackForUser(
       `the tests fail, as they did before the change (${checkLabel})`,
-      `${output}\n\n${WORKTREE_HINT}`,
+      paragraphs(output, tests.notCopied === undefined ? "" : notCopiedText(tests.notCopied), WORKTREE_HINT),
       change,
     );
   }

@@ -61,6 +61,7 @@ export function registerDo(program: Command): void {
     .option("--fallback <agent>", "a preset or persona that continues if the coder's or reviewer's quota ends")
     .option("--check <command>", "the tests: a command of cotal.yaml, or a shell command (default: the project's)")
     .addOption(new Option("--reconfigure", "ask again how to set up and test this project").conflicts("check"))
+    .option("--no-coverage", "do not measure which changed lines the tests run")
     .option(
       "--sandbox",
       "confine the agents and the tests to the task's worktree, so that they may use tools without asking",

@@ -46,6 +46,7 @@ export const reviewerOptions = (): Option[] => [
   ...modelOptions().filter(({ long }) => long?.startsWith("--reviewer")),
   new Option("--fallback <agent>", "a preset or persona that continues if the reviewer's quota ends"),
   new Option("--check <command>", "the tests: a command of cotal.yaml, or a shell command (default: the project's)"),
+  new Option("--no-coverage", "do not measure which changed lines the tests run"),
   new Option("--sandbox", "confine the reviewer and the tests, so that the reviewer needs no approvals"),
   new Option("--permissions <mode>", "what happens when the reviewer wants to use a tool, as for cotal do").choices([
     "ask",

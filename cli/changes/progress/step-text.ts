@@ -6,6 +6,7 @@
  */
 import { stripVTControlCharacters } from "node:util";
 import { agentLabel } from "../../../shared/agents/contract/persona-label.ts";
+import { notCopiedText } from "../../../shared/changes/contract/check-text.ts";
 import { checkFact } from "../../../shared/changes/contract/evidence-text.ts";
 import type { CheckRun } from "../../../shared/changes/contract/evidence.ts";
 import { TestTrials, Verdict } from "../../../shared/changes/contract/review.ts";
@@ -186,7 +187,8 @@ function describeDiff(name: string, { evidence, files }: Change): StepText | und
     const prepared = "Prepared the worktree";
     if (tests === undefined) return { state: "info", text: prepared, detail: setup.join("; ") || undefined };
     const before = describeTests(`${prepared}. Tests before the change`, tests.before);
-    return { ...before, detail: [setup.join("; "), before.detail].filter(Boolean).join("\n") || undefined };
+    const notCopied = tests.notCopied && `${notCopiedText(tests.notCopied)} To copy one, list it in .worktreeinclude.`;
+    return { ...before, detail: [setup.join("; "), before.detail, notCopied].filter(Boolean).join("\n") || undefined };
   }
   if (tests?.after !== undefined) return describeTests(label, tests.after);
   if (tests !== undefined) return describeTests(`${label} before the change`, tests.before);

@@ -88,7 +88,8 @@ export async function prepareReview(
 
   if (chosen.reviewer === author) out.note(sameProgramText(author));
 
-  const request = { check: options.check, budget, coder: { ...reviewer, program: chosen.reviewer } };
+  const { check, coverage } = options;
+  const request = { check, coverage, budget, coder: { ...reviewer, program: chosen.reviewer } };
   const { check: tests, setup } = await chooseTests(context, local, request);
   const input = {
     // Lists of runs show this.

@@ -4,6 +4,7 @@ import { dirname, join } from "node:path";
 import { z } from "zod";
 import { launcherPaths } from "../../../launcher/state/state-folder.ts";
 import { installedCommandFile } from "../../../shared/agents/files/command-files.ts";
+import type { TeamCommand } from "../../../shared/agents/files/team-commands.ts";
 import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { readIfThere } from "../../../shared/core/files.ts";
@@ -15,6 +16,8 @@ const PackageAnswer = z.object({
   path: z.string(),
   /** Null if the user said that there are no tests. */
   check: z.string().nullable(),
+  /** Present if the user chose several commands. `check` is then the script that joins them. */
+  suites: z.array(z.string()).optional(),
   /** False if Cotal found and verified the command without asking. */
   isChosen: z.boolean(),
   /** What the project's manifests suggested at the time. */
@@ -43,20 +46,34 @@ export function saveAnswer(target: Target, path: string, answer: PackageAnswer |
   declareSetup(target, setup);
 }
 
-function declare(target: Target, name: string, script: string): void {
-  const commands = { [name]: { command: ["sh", "-c", script], repeatable: true } };
-  writePrivate(commandFile(target, name), JSON.stringify({ commands }));
+export const commandOf = (script: string, suites?: readonly string[]): TeamCommand => ({
+  command: ["sh", "-c", script],
+  ...(suites !== undefined && { suites: [...suites] }),
+  repeatable: true,
+});
+
+function declare(target: Target, name: string, { command, timeout, ...others }: TeamCommand): void {
+  const entry = {
+    ...(others.suites === undefined && { command }),
+    ...others,
+    ...(timeout !== undefined && { timeout: `${Math.ceil(timeout / 1000)}s` }),
+  };
+  writePrivate(commandFile(target, name), JSON.stringify({ commands: { [name]: entry } }));
 }
 
-/** Returns the name by which the manager runs a shell command. Runs with different commands never share a file. */
-export function declareCheck(target: Target, script: string): string {
-  const name = `do-check-${digestHex(digestOf(script)).slice(0, 12)}`;
-  declare(target, name, script);
+/**
+ * Returns the name by which the manager runs a command. Runs with different commands never share a file. With `coverage`
+ * false, the manager does not measure which lines the command runs.
+ */
+export function declareCheck(target: Target, given: TeamCommand, coverage = true): string {
+  const command = coverage ? given : { ...given, coverage };
+  const name = `do-check-${digestHex(digestOf(JSON.stringify(command))).slice(0, 12)}`;
+  declare(target, name, command);
   return name;
 }
 
 /** Without a script, the manager infers the setup. A `setup` in `cotal.yaml` comes before either. */
 export function declareSetup(target: Target, script: string | undefined): void {
   if (script === undefined) rmSync(commandFile(target, "setup"), { force: true });
-  else declare(target, "setup", script);
+  else declare(target, "setup", commandOf(script));
 }

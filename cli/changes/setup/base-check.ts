@@ -2,13 +2,18 @@
 import { randomBytes } from "node:crypto";
 import type { Agents } from "../../../shared/agents/client/agents.ts";
 import { checkFact } from "../../../shared/changes/contract/evidence-text.ts";
+import type { TestEvidence } from "../../../shared/changes/contract/evidence.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
 import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { warn } from "../../core/connection/project-notices.ts";
 import type { Output } from "../../core/output/output.ts";
 
 /** `text` completes "because". `mayKeep` is false if a task would stop at once with these commands. */
-export type Doubt = { readonly text: string; readonly output: string; readonly mayKeep: boolean };
+export type Doubt = Pick<TestEvidence, "notCopied"> & {
+  readonly text: string;
+  readonly output: string;
+  readonly mayKeep: boolean;
+};
 
 /** Always the same, so that the next check removes a worktree that an interrupted one left. */
 const WORKTREE = "cotal-do-base-check";
@@ -28,10 +33,10 @@ export async function checkBase(
     : `${WORKTREE}-${randomBytes(4).toString("hex")}`;
   try {
     const { evidence } = await agents.diff({ worktree, persona, check: name });
-    const before = evidence?.tests?.before;
+    const { before, notCopied } = evidence?.tests ?? {};
     if (before === undefined || before.status === "passed" || before.status === "flaky") return undefined;
     const text = `before any change, the tests are: ${checkFact(before, label).text}`;
-    return { text, output: before.output, mayKeep: before.status !== "cannot-run" };
+    return { text, output: before.output, mayKeep: before.status !== "cannot-run", notCopied };
   } catch (thrown) {
     if (!isCode(thrown, ErrorCode.FailedPrecondition)) throw thrown;
     return { text: "the worktree cannot be prepared", output: toCotalError(thrown).message, mayKeep: false };

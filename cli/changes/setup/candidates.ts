@@ -1,13 +1,19 @@
 /** Collects the commands that might set up and test a project, from everything in it that names some. */
-import { join, normalize, relative } from "node:path";
+import { join, relative } from "node:path";
 import { upwards } from "../../../shared/changes/setup/files.ts";
+import { type ProjectScript, projectScripts } from "../../../shared/changes/setup/project-scripts.ts";
+import {
+  type ShellCommand,
+  commandsIn,
+  inDirectory,
+  isSetupCommand,
+  testToolOf,
+} from "../../../shared/changes/setup/shell-commands.ts";
+import { taskRunnerTests } from "../../../shared/changes/setup/task-runners.ts";
 import { isWithin } from "../../../shared/core/paths.ts";
-import { shellQuote } from "../../core/own-command.ts";
 import { type ManifestTests, manifestTests } from "./manifest-tests.ts";
 import { packageAt } from "./package.ts";
-import { type ProjectScript, projectScripts } from "./project-scripts.ts";
-import { type ShellCommand, commandsIn, isSetupCommand, testToolOf } from "./shell-commands.ts";
-import { taskRunnerTests } from "./task-runners.ts";
+import { testsInSubfolders } from "./subfolders.ts";
 
 /** `command` runs in the project's root. `source` is the file that suggested it. */
 export type Candidate = { readonly command: string; readonly source: string };
@@ -19,27 +25,34 @@ export type Candidates = {
   readonly usualCheck: string | undefined;
   readonly checks: readonly Candidate[];
   readonly setups: readonly Candidate[];
-  /** Whether they name different kinds of tests, such as `npm test` and `pytest`. */
+  /** Whether they name different kinds of tests, such as `npm test` and `pytest`, or the tests of several packages. */
   readonly disagree: boolean;
 };
 
 /** Each must have a key of its own in the question. */
-const MAX_CANDIDATES = 8;
+const MAX_CANDIDATES = 9;
 /** The tools that build and test whatever a hand-written task of the same project may leave out. */
 const BUILD_SYSTEMS = new Set(["cmake", "meson"]);
 
 /** `directory` is where the user is. If that is in one of the project's packages, the commands test that package. */
 export function findCandidates(project: string, directory = project, shell = process.env): Candidates {
   const { packagePath, usual } = nearestPackage(project, directory, shell);
+  const below = packagePath === "" ? testsInSubfolders(project, usual, shell) : [];
+  // Each package is a kind of tests of its own.
+  const ofPackages = below.map(({ path, tests }) => ({
+    ...fromRoot(project, path, tests),
+    tool: `${tests.tool} ${path}`,
+  }));
+  const inferred = [...usual, ...ofPackages];
   const scripts = projectScripts(project);
   const named = commandsOf(scripts).filter((each) => packagePath === "" || each.directory === packagePath);
   const namedChecks = named.flatMap(({ command, ...candidate }) => {
     const tool = testToolOf(command);
     // `make test` in CI runs whatever the Makefile's task does.
-    const ownTool = usual.find((each) => each.command === candidate.text)?.tool ?? tool;
+    const ownTool = inferred.find((each) => each.command === candidate.text)?.tool ?? tool;
     return ownTool === undefined ? [] : { command: candidate.text, source: candidate.source, tool: ownTool };
   });
-  const checks = [...usual, ...namedChecks];
+  const checks = [...inferred, ...namedChecks];
   const setups = named.filter(({ command }) => isSetupCommand(command));
   return {
     packagePath,
@@ -79,26 +92,16 @@ function fromRoot(project: string, packagePath: string, tests: ManifestTests): M
   return { tool: tests.tool, source: join(packagePath, tests.source), command: inDirectory(directory, tests.command) };
 }
 
-function inDirectory(directory: string, command: string): string {
-  return directory === "" ? command : `cd ${shellQuote(directory)} && ${command}`;
-}
-
 type NamedCommand = { command: ShellCommand; text: string; source: string; directory: string };
 
 /** Leaves out what cannot run as it is written: a command with one of CI's variables, or with a placeholder. */
 function commandsOf(scripts: readonly ProjectScript[]): NamedCommand[] {
-  const named: NamedCommand[] = [];
-  for (const { source, script, directory: start } of scripts) {
-    let directory = start;
-    for (const command of commandsIn(script)) {
-      const [program, argument] = command.words;
-      if (program === "cd" && argument !== undefined) directory = join(directory, argument);
-      if (/[$<]/.test(directory + command.text)) continue;
-      const path = normalize(join(directory, ".")).replace(/^\.$|\/$/, "");
-      named.push({ command, text: inDirectory(path, command.text), source, directory: path });
-    }
-  }
-  return named;
+  return scripts.flatMap(({ source, script, directory: start }) =>
+    commandsIn(script, start).flatMap((command) => {
+      const { directory, text } = command;
+      return /[$<]/.test(directory + text) ? [] : { command, text: inDirectory(directory, text), source, directory };
+    }),
+  );
 }
 
 /** Removes repeats, and keeps the first of each kind of tests before any variants, so that every kind is offered. */

@@ -5,9 +5,9 @@ import { choosePackageManager, readManifest, workspaceRoot } from "../../../shar
 import { isObject, parseJson } from "../../../shared/core/contract/json.ts";
 import { tryListFolder } from "../../../shared/core/files.ts";
 import { parseToml } from "../../../shared/core/toml.ts";
-import { shellQuote } from "../../core/own-command.ts";
+import { shellQuote } from "../../../shared/core/shell-quote.ts";
 import { type Package, hasFile } from "./package.ts";
-import { pythonTests } from "./python-tests.ts";
+import { djangoTests, pythonTests } from "./python-tests.ts";
 
 /** `tool` names the kind of tests, as `testToolOf` does. The command runs in `directory`, or else in the package. */
 export type ManifestTests = {
@@ -121,6 +121,7 @@ const ECOSYSTEMS: readonly Ecosystem[] = [
   { tool: "cargo", manifests: ["Cargo.toml"], tests: cargoTests },
   { tool: "go", manifests: ["go.mod"], tests: () => "go test ./..." },
   PYTHON,
+  { tool: "python", manifests: ["manage.py"], tests: djangoTests },
   { tool: "maven", manifests: ["pom.xml"], tests: mavenTests },
   { tool: "gradle", manifests: ["build.gradle", "build.gradle.kts", "gradlew"], tests: gradleTests },
   { tool: "cmake", manifests: ["CMakeLists.txt"], tests: cmakeTests },

@@ -11,7 +11,7 @@ import {
 } from "../../../shared/changes/setup/python-project.ts";
 import { tryListFolder } from "../../../shared/core/files.ts";
 import { keysAndStrings } from "../../../shared/core/toml.ts";
-import { shellQuote } from "../../core/own-command.ts";
+import { shellQuote } from "../../../shared/core/shell-quote.ts";
 import type { Package } from "./package.ts";
 
 const PYTEST_SETTINGS = ["setup.cfg", "tox.ini", "requirements.txt", "requirements-dev.txt"];
@@ -29,7 +29,38 @@ function environmentTool(around: Package["around"], shell: Package["shell"]): st
   return ENVIRONMENT_TOOLS.find(({ program, file }) => isUsed(file) && findProgram(shell, program))?.program;
 }
 
-export function pythonTests({ directory, around, shell }: Package): string | undefined {
+type Interpreter = {
+  /** The command line that starts it. */
+  readonly python: string;
+  /** Whether it is not the one on `PATH`, so that a plain `pytest` would be another environment's. */
+  readonly needsPrefix: boolean;
+  readonly environment: string | undefined;
+  /** The directory of the project's `uv.lock`, if it uses uv. */
+  readonly uv: string | undefined;
+};
+
+function interpreterOf({ directory, around, shell }: Package): Interpreter {
+  const uv = around.find((each) => usesUv(each, shell));
+  const runner = uv === undefined ? environmentTool(around, shell) : "uv";
+  const active = activeEnvironment(shell);
+  const [inactive] = around.flatMap((each) => {
+    const name = virtualEnvironmentIn(each);
+    return name === undefined || active !== undefined ? [] : join(each, name);
+  });
+  let python = findProgram(shell, "python3") === undefined ? "python" : "python3";
+  if (inactive !== undefined) python = shellQuote(relative(directory, join(inactive, "bin/python")));
+  if (runner !== undefined) python = `${runner} run python`;
+  return { python, needsPrefix: (inactive ?? runner) !== undefined, environment: active ?? inactive, uv };
+}
+
+const isDjangoProject = (directory: string): boolean => /django/i.test(readText(directory, "manage.py"));
+
+export function djangoTests(found: Package): string | undefined {
+  return isDjangoProject(found.directory) ? `${interpreterOf(found).python} manage.py test` : undefined;
+}
+
+export function pythonTests(found: Package): string | undefined {
+  const { directory, shell } = found;
   const tests = ["tests", "test", "."]
     .map((folder) => ({ folder, files: tryListFolder(join(directory, folder)).filter((name) => TEST_FILE.test(name)) }))
     .find(({ files }) => files.length > 0);
@@ -38,29 +69,22 @@ export function pythonTests({ directory, around, shell }: Package): string | und
     keysAndStrings(readPyproject(directory, ".")).some((text) => NAMES_PYTEST.test(text)) ||
     PYTEST_SETTINGS.some((name) => NAMES_PYTEST.test(readText(directory, name)));
   if (!wantsPytest && tests === undefined) return undefined;
+  const texts = tests?.files.map((name) => readText(directory, join(tests.folder, name))) ?? [];
+  // Without a plugin for pytest, only `manage.py` gives such tests their settings and database.
+  if (!wantsPytest && isDjangoProject(directory) && texts.some((text) => /\bdjango\b/.test(text))) return undefined;
 
-  const uv = around.find((each) => usesUv(each, shell));
-  const runner = uv === undefined ? environmentTool(around, shell) : "uv";
-  const active = activeEnvironment(shell);
-  const [inactive] = around.flatMap((each) => {
-    const name = virtualEnvironmentIn(each);
-    return name === undefined || active !== undefined ? [] : join(each, name);
-  });
-  const environment = active ?? inactive;
+  const { python, needsPrefix, environment, uv } = interpreterOf(found);
   const isLocked = uv !== undefined && lockedPackages(uv, "uv.lock").some(({ name }) => name === "pytest");
   const hasPytest =
     environment === undefined
       ? findProgram(shell, "pytest") !== undefined
       : existsSync(join(environment, "bin/pytest"));
-  let python = findProgram(shell, "python3") === undefined ? "python" : "python3";
-  if (inactive !== undefined) python = shellQuote(relative(directory, join(inactive, "bin/python")));
-  if (runner !== undefined) python = `${runner} run python`;
 
-  const isUnittest = tests?.files.every((name) => /\bunittest\b/.test(readText(directory, join(tests.folder, name))));
-  if (tests !== undefined && isUnittest === true && !wantsPytest && !(uv === undefined ? hasPytest : isLocked)) {
+  const isUnittest = texts.every((text) => /\bunittest\b/.test(text));
+  if (tests !== undefined && isUnittest && !wantsPytest && !(uv === undefined ? hasPytest : isLocked)) {
     const isFound = tests.folder === "." || existsSync(join(directory, tests.folder, "__init__.py"));
     return `${python} -m unittest${isFound ? "" : ` discover -s ${tests.folder}`}`;
   }
   if (uv !== undefined) return "uv run pytest";
-  return hasPytest && inactive === undefined && runner === undefined ? "pytest" : `${python} -m pytest`;
+  return hasPytest && !needsPrefix ? "pytest" : `${python} -m pytest`;
 }

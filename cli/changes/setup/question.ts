@@ -1,5 +1,7 @@
 /** Asks the person at the terminal how to set up and test the project, until an answer works on its last commit. */
 import { agentsOf } from "../../../shared/agents/client/agents.ts";
+import { joinSuites } from "../../../shared/agents/files/team-commands.ts";
+import { notCopiedText } from "../../../shared/changes/contract/check-text.ts";
 import { keepEnd, keepStart } from "../../../shared/core/contract/shorten.ts";
 import type { BudgetOption } from "../../../shared/workflows/contract/budget.ts";
 import { UsageError } from "../../core/exit.ts";
@@ -7,17 +9,26 @@ import type { Output } from "../../core/output/output.ts";
 import { indented, oneLine } from "../../core/output/text.ts";
 import { readKey, readLine } from "../../workflows/run/keyboard.ts";
 import type { Context } from "../task/task.ts";
-import { declareCheck, declareSetup } from "./answers.ts";
+import { commandOf, declareCheck, declareSetup } from "./answers.ts";
 import { askAgent } from "./ask-agent.ts";
 import { type Doubt, checkBase } from "./base-check.ts";
 import type { Candidate, Candidates } from "./candidates.ts";
+import { includeFiles } from "./include-file.ts";
 
-/** `check` is null for no tests. Without `setup`, the manager infers one. */
-export type Commands = { readonly check: string | null; readonly setup: string | undefined };
+export type Commands = {
+  /** Null for no tests. */
+  readonly check: string | null;
+  /** Present if `check` joins several commands. */
+  readonly suites?: string[] | undefined;
+  /** Without it, the manager infers one. */
+  readonly setup: string | undefined;
+};
 
 export type QuestionSettings = BudgetOption & {
   readonly context: Context;
+  readonly project: string;
   readonly candidates: Candidates;
+  readonly coverage: boolean | undefined;
   /** The coder's stored persona, and its name for people. */
   readonly persona: string;
   readonly coderName: string;
@@ -38,15 +49,15 @@ const NEVER = new AbortController().signal;
 
 /** Returns why the commands do not work on the last commit, or nothing if they do. */
 export async function verify(
-  { context, persona }: QuestionSettings,
-  { check, setup }: Commands,
+  { context, persona, coverage }: QuestionSettings,
+  { check, suites, setup }: Commands,
 ): Promise<Doubt | undefined> {
   if (check === null) return { text: "no test command is chosen", output: "", mayKeep: false };
   context.out.note(`Trying the tests on your last commit: ${oneLine(check)}`);
   declareSetup(context.target, setup);
   return checkBase(agentsOf(context.session), context.out, {
     persona,
-    name: declareCheck(context.target, check),
+    name: declareCheck(context.target, commandOf(check, suites), coverage),
     label: check,
   });
 }
@@ -61,6 +72,7 @@ export async function askUntilVerified(
   while (true) {
     const { out } = settings.context;
     out.lines("", `How should Cotal test this project? It asks because ${oneLine(doubt.text)}.`, ...outputLines(doubt));
+    if (doubt.notCopied !== undefined) out.lines(oneLine(notCopiedText(doubt.notCopied)));
     const choice = await pick(out, choicesFor(settings, commands, doubt), "Test with: ");
     const next = await choice.choose();
     if (next === undefined) continue;
@@ -104,8 +116,17 @@ function typed(question: string, choose: (command: string) => Commands): Choice 
 }
 
 function choicesFor(settings: QuestionSettings, current: Commands, doubt: Doubt): Choice[] {
-  const withCheck = (check: string | null): Commands => ({ ...current, check });
-  const choices: Choice[] = [...numbered(settings.candidates.checks, withCheck), typed("Test command: ", withCheck)];
+  const withCheck = (check: string | null): Commands => ({ setup: current.setup, check });
+  const { checks } = settings.candidates;
+  const choices = numbered(checks, withCheck);
+  if (checks.length > 1)
+    choices.push({ key: "m", text: "several of these", choose: () => chooseSuites(settings, current) });
+  choices.push(typed("Test command: ", withCheck));
+  const { paths = [] } = doubt.notCopied ?? {};
+  if (paths.length > 0) {
+    const text = "copy ignored files from your checkout, and try again";
+    choices.push({ key: "c", text, choose: async () => ((await copyIgnored(settings, paths)) ? current : undefined) });
+  }
   if (doubt.mayKeep) {
     const text = `keep ${current.check}, for example because the task is to make it pass`;
     choices.unshift({ key: "k", text, isFinal: true, choose: () => current });
@@ -123,6 +144,43 @@ function choicesFor(settings: QuestionSettings, current: Commands, doubt: Doubt)
     { key: "n", text: "no tests", isFinal: true, choose: () => withCheck(null) },
   );
   return choices;
+}
+
+/** Asks for the numbers of some `items`. Returns those items in the order given, or none after an empty answer. */
+async function pickSeveral(out: Output, items: readonly string[]): Promise<string[]> {
+  while (true) {
+    const answer = (await readLine("Which? Type numbers such as 1 2, or all: ", NEVER)) ?? "";
+    if (answer.toLowerCase() === "all") return [...items];
+    const words = answer.split(/[\s,]+/).filter((word) => word !== "");
+    const picked = words.flatMap((word) => items[Number(word) - 1] ?? []);
+    if (picked.length === words.length) return [...new Set(picked)];
+    out.lines(`Use numbers from 1 to ${items.length}, or press Enter to go back.`);
+  }
+}
+
+async function chooseSuites(
+  { context, candidates }: QuestionSettings,
+  { setup }: Commands,
+): Promise<Commands | undefined> {
+  const suites = await pickSeveral(
+    context.out,
+    candidates.checks.map(({ command }) => command),
+  );
+  const [first] = suites;
+  if (first === undefined) return undefined;
+  return suites.length === 1 ? { check: first, setup } : { check: joinSuites(suites), suites, setup };
+}
+
+/** Returns whether the user picked any. The files may hold secrets, so none is copied unless it is picked. */
+async function copyIgnored(
+  { context: { out }, project }: QuestionSettings,
+  paths: readonly string[],
+): Promise<boolean> {
+  out.lines("The agents can read what you copy.", ...paths.map((path, index) => `  [${index + 1}] ${oneLine(path)}`));
+  const picked = await pickSeveral(out, paths);
+  if (picked.length === 0) return false;
+  out.lines(`Added to ${oneLine(includeFiles(project, picked))}, so every new worktree gets a copy.`);
+  return true;
 }
 
 async function chooseSetup(

@@ -16,12 +16,12 @@ import { TEAM_FILE, readTeamCommands } from "../../../shared/agents/files/team-f
 import { ID_TOKEN } from "../../../shared/core/contract/grammar.ts";
 import type { BudgetOption } from "../../../shared/workflows/contract/budget.ts";
 import { UsageError } from "../../core/exit.ts";
-import { shellQuote } from "../../core/own-command.ts";
+import { shellQuote } from "../../../shared/core/shell-quote.ts";
 import { readKey } from "../../workflows/run/keyboard.ts";
 import { personaDirectory } from "../task/agents.ts";
 import { canAsk } from "../task/confirm.ts";
 import type { Context } from "../task/task.ts";
-import { type PackageAnswer, declareCheck, declareSetup, readAnswers, saveAnswer } from "./answers.ts";
+import { type PackageAnswer, commandOf, declareCheck, declareSetup, readAnswers, saveAnswer } from "./answers.ts";
 import type { Doubt } from "./base-check.ts";
 import { type Candidates, findCandidates } from "./candidates.ts";
 import { type QuestionSettings, type Commands, askUntilVerified, verify } from "./question.ts";
@@ -45,6 +45,8 @@ type Request = BudgetOption & {
   readonly check?: string | undefined;
   /** Whether to ask again, even if there is an earlier answer. */
   readonly reconfigure?: boolean | undefined;
+  /** With false, the checks do not measure which changed lines run. */
+  readonly coverage?: boolean | undefined;
   readonly coder: { readonly persona: string; readonly program: string; readonly isScripted: boolean };
 };
 
@@ -54,27 +56,40 @@ export async function chooseTests(context: Context, project: string | undefined,
   const wanted = request.check ?? "test";
   if (project === undefined) {
     if (request.reconfigure === true) throw cannotReconfigure("this space's manager is not on this machine");
+    if (request.coverage === false) {
+      throw new UsageError("--no-coverage needs a manager on this machine", {
+        next: `give the command coverage: false in the manager's ${TEAM_FILE}`,
+      });
+    }
     return { check: commandOfOtherManager(wanted), quickChecks: [] };
   }
   const declared = declaredCommands(context, project);
+  const ofDeclared = (name: string, command: TeamCommand): TestCommand => ({
+    // The file is the project's, so this task gets a copy of the command.
+    name: request.coverage === false ? declareCheck(target, command, false) : name,
+    label: labelOf(command),
+  });
   const quickChecks = [...declared].flatMap(([name, command]) =>
-    command.quick && name !== wanted ? describe(name, command) : [],
+    command.quick && name !== wanted ? ofDeclared(name, command) : [],
   );
   // An interrupted question may have left the setup that it was trying.
   const { setup: remembered } = readAnswers(target);
   declareSetup(target, remembered);
   const mayChooseSetup = !declared.has("setup");
   const setup = mayChooseSetup ? remembered : undefined;
-  const ofScript = (script: string): TestCommand => ({ name: declareCheck(target, script), label: script });
+  const ofScript = (script: string, suites?: readonly string[]): TestCommand => ({
+    name: declareCheck(target, commandOf(script, suites), request.coverage),
+    label: script,
+  });
 
   const own = declared.get(wanted);
   if (own !== undefined && request.reconfigure === true) throw cannotReconfigure(`${TEAM_FILE} has the command test`);
-  if (own !== undefined) return { check: describe(wanted, own), quickChecks, setup };
+  if (own !== undefined) return { check: ofDeclared(wanted, own), quickChecks, setup };
   if (request.check !== undefined) return { check: ofScript(request.check), quickChecks, setup };
 
   const found = await findCommands(context, project, request, mayChooseSetup);
   return {
-    check: found.check === null ? undefined : ofScript(found.check),
+    check: found.check === null ? undefined : ofScript(found.check, found.suites),
     quickChecks,
     setup: mayChooseSetup ? found.setup : undefined,
     isForPackage: found.isForPackage,
@@ -98,16 +113,16 @@ function declaredCommands({ target }: Context, project: string): Map<string, Tea
   return new Map(existing.toReversed().flatMap((file) => [...readTeamCommands(file)]));
 }
 
-function describe(name: string, { command }: TeamCommand): TestCommand {
+function labelOf({ command }: TeamCommand): string {
   const [program, option, script] = command;
   const isScript = command.length === 3 && program === "sh" && option === "-c" && script !== undefined;
-  return { name, label: isScript ? script : command.map(shellQuote).join(" ") };
+  return isScript ? script : command.map(shellQuote).join(" ");
 }
 
 async function findCommands(
   context: Context,
   project: string,
-  { coder, reconfigure = false, budget }: Request,
+  { coder, reconfigure = false, budget, coverage }: Request,
   mayChooseSetup: boolean,
 ): Promise<Commands & { readonly isForPackage: boolean }> {
   const candidates = findCandidates(realPath(project), realPath(context.directory ?? project));
@@ -116,7 +131,7 @@ async function findCommands(
   const { setup, packages } = readAnswers(context.target);
   const earlier = packages.find(({ path }) => path === packagePath);
   if (earlier !== undefined && stillHolds(earlier, candidates) && !reconfigure)
-    return { check: earlier.check, setup, isForPackage };
+    return { check: earlier.check, suites: earlier.suites, setup, isForPackage };
 
   const usual = { check: candidates.usualCheck ?? null, setup };
   const isInteractive = canAsk(context);
@@ -124,9 +139,10 @@ async function findCommands(
   // Nobody pays for the scripted agent, so its demonstration starts at once.
   if (!isInteractive || (coder.isScripted && !reconfigure)) return { ...usual, isForPackage };
 
-  const settings = { context, candidates, persona: coder.persona, coderName: coder.program, mayChooseSetup, budget };
+  const { persona, program: coderName } = coder;
+  const settings = { context, project, candidates, persona, coderName, mayChooseSetup, budget, coverage };
   try {
-    return { ...(await settleCommands(settings, project, usual, reconfigure)), isForPackage };
+    return { ...(await settleCommands(settings, usual, reconfigure)), isForPackage };
   } catch (thrown) {
     declareSetup(context.target, setup);
     throw thrown;
@@ -138,17 +154,13 @@ function stillHolds(earlier: PackageAnswer, { usualCheck }: Candidates): boolean
   return (earlier.isChosen && earlier.check !== null) || earlier.usualCheck === usualCheck;
 }
 
-async function settleCommands(
-  settings: QuestionSettings,
-  project: string,
-  usual: Commands,
-  reconfigure: boolean,
-): Promise<Commands> {
-  const { context, candidates } = settings;
+async function settleCommands(settings: QuestionSettings, usual: Commands, reconfigure: boolean): Promise<Commands> {
+  const { context, project, candidates } = settings;
   const path = candidates.packagePath;
   const doubt = doubtBeforeTrying(candidates, reconfigure) ?? (await verify(settings, usual));
   const commands = doubt === undefined ? usual : await askUntilVerified(settings, usual, doubt);
-  const answer = { path, check: commands.check, isChosen: doubt !== undefined, usualCheck: candidates.usualCheck };
+  const { check, suites } = commands;
+  const answer = { path, check, suites, isChosen: doubt !== undefined, usualCheck: candidates.usualCheck };
   saveAnswer(context.target, path, answer, commands.setup);
   if (doubt === undefined) return commands;
   context.out.lines("Cotal will remember this. To choose again, add --reconfigure.");
@@ -166,11 +178,11 @@ function doubtBeforeTrying({ usualCheck, disagree, checks }: Candidates, reconfi
 }
 
 async function offerToWrite(context: Context, file: string, commands: Commands, withSetup: boolean): Promise<void> {
-  const { check, setup } = commands;
+  const { check, suites, setup } = commands;
   if (check === null) return;
   const question = `Also write it to ${TEAM_FILE}, for your team? [w] write  [Enter] no: `;
   if ((await readKey(question, ["w", "n", "\r"], new AbortController().signal)) !== "w") return;
-  addCommands(file, { ...(withSetup && setup !== undefined && { setup }), test: check });
+  addCommands(file, { ...(withSetup && setup !== undefined && { setup }), test: suites ?? check });
   // From now on the file decides, also if the user edits it or deletes these commands.
   saveAnswer(context.target, "", undefined);
   context.out.lines(`Wrote ${file}.`);

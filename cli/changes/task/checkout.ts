@@ -11,6 +11,16 @@ const READ_FROM_CHECKOUT = [".cotal", "cotal.yaml", ".worktreeinclude", "do.js",
 const git = (cwd: string, ...args: string[]): string =>
   spawnSync("git", ["--no-optional-locks", ...args], { cwd, encoding: "utf8" }).stdout?.trim() ?? "";
 
+export const rootOfCheckout = (directory: string): string =>
+  git(directory, "rev-parse", "--show-toplevel") || directory;
+
+/** Returns those of the `paths` that Git ignores. */
+export function ignoredAmong(directory: string, paths: readonly string[]): string[] {
+  if (paths.length === 0) return [];
+  const options = { cwd: directory, encoding: "utf8", input: paths.join("\0") } as const;
+  return spawnSync("git", ["check-ignore", "-z", "--stdin"], options).stdout?.split("\0") ?? [];
+}
+
 /** Returns the branch on which a change would land. */
 export function requireBranch(directory: string): string {
   const refuse = (problem: string, next: string): Error =>

@@ -36,6 +36,7 @@ const Chosen = z.object({
   reviewer: z.string(),
   fallback: z.string().optional(),
   check: z.string().optional(),
+  coverage: z.literal(false).optional(),
   permissions: z.enum(["ask", "allow", "deny"]).optional(),
   model: ModelSetting,
   effort: ModelSetting,
@@ -214,6 +215,7 @@ export function optionsOf({ session, target }: Context, { run, input }: Task, gi
     isConfined: before.isConfined,
     untrusted: input.untrusted,
     ...(check !== undefined && { check }),
+    ...((given.coverage === false || before.coverage === false) && { coverage: false }),
     permissions,
     fallback,
     sandbox:

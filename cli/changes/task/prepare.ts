@@ -107,6 +107,7 @@ export async function prepareTask(
   const found = await chooseTests(isFromRoot ? { ...context, directory: local } : context, local, {
     check: givenCheck,
     reconfigure,
+    coverage: options.coverage,
     budget,
     coder,
   });
@@ -125,6 +126,7 @@ export async function prepareTask(
     isConfined: options.isConfined,
     fallback,
     check,
+    ...(options.coverage === false && { coverage: false }),
     permissions,
     sandbox,
     isSandboxed: coder.isSandboxed,
@@ -169,6 +171,7 @@ export async function prepareTask(
     // The CLI cannot read the commands of such a manager.
     ...(local === undefined ? [["quick checks", "skipped if there are any, because the manager is not local"]] : []),
     ["tests", tests?.label ?? "none found, so the change will not be tested; name them with --check"],
+    ...(options.coverage === false ? [["coverage", "not measured"]] : []),
     ...(coder.isSandboxed
       ? [["sandbox", reviewer.isSandboxed ? "the agents and the tests" : "the coder and the tests"]]
       : []),

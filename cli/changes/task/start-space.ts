@@ -6,7 +6,8 @@ import { addProjectSpace, warnOfUnusedSettings } from "../../core/connection/pro
 import { type CommonOptions, choosesSpace, resolveTarget } from "../../core/connection/target.ts";
 import type { Output } from "../../core/output/output.ts";
 import { oneLine } from "../../core/output/text.ts";
-import { ownCommand, shellQuote } from "../../core/own-command.ts";
+import { ownCommand } from "../../core/own-command.ts";
+import { shellQuote } from "../../../shared/core/shell-quote.ts";
 
 /** Returns false if `cotal up` failed, after printing its error. Does nothing if the options name a server. */
 export async function startSpace(

@@ -18,6 +18,8 @@ export type TaskOptions = AgentOptions &
     readonly repository?: string | undefined;
     readonly check?: string;
     readonly reconfigure?: boolean;
+    /** With false, the checks do not measure which changed lines run. */
+    readonly coverage?: boolean | undefined;
     readonly pr?: boolean;
     readonly follow?: boolean;
     readonly attempts?: number | undefined;

@@ -16,7 +16,7 @@ import { examples } from "../../core/output/help.ts";
 import type { Output } from "../../core/output/output.ts";
 import { indented, oneLine } from "../../core/output/text.ts";
 import { formatAge, withIsoTimestamps } from "../../core/output/time.ts";
-import { shellQuote } from "../../core/own-command.ts";
+import { shellQuote } from "../../../shared/core/shell-quote.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { namesFor } from "../../../shared/messaging/client/presence/people.ts";
 import type { Session } from "../../../shared/sdk/session/types.ts";

@@ -1,6 +1,6 @@
 /** The hook events, replies and settings of each supported client. */
 import { isObject } from "../../../shared/core/contract/json.ts";
-import { shellQuote } from "../../core/own-command.ts";
+import { shellQuote } from "../../../shared/core/shell-quote.ts";
 
 export type HookClient = {
   /** Where the settings go, relative to the user's project unless it starts with `~`. */

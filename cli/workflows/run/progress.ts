@@ -17,7 +17,7 @@ import { Exit } from "../../core/exit.ts";
 import type { Item, Output } from "../../core/output/output.ts";
 import { indented, oneLine } from "../../core/output/text.ts";
 import { formatAge, isoTimestamp, withIsoTimestamps } from "../../core/output/time.ts";
-import { shellQuote } from "../../core/own-command.ts";
+import { shellQuote } from "../../../shared/core/shell-quote.ts";
 import { budgetLines, budgetQuestionLines } from "./budget.ts";
 import { heldAgentsPrinter } from "./held-agents.ts";
 import { type RunContext, questionAsker, takesKey } from "./questions.ts";

@@ -55,9 +55,10 @@ export const REVIEW = {
     const result = ReviewOutput.extend({ change: Change }).safeParse(output).data;
     if (result === undefined) return null;
     const { passed, summary, problems, change, review } = result;
-    const { tests, verdict, warnings } = evidenceOf(steps, change, undefined, review ?? undefined);
+    const { tests, notRun, verdict, warnings } = evidenceOf(steps, change, undefined, review ?? undefined);
     const [owner] = startedBy.split(".");
-    return { passed, summary, problems, tests, verdict, warnings, change, owner, findings: review?.findings ?? [] };
+    const findings = review?.findings ?? [];
+    return { passed, summary, problems, tests, notRun, verdict, warnings, change, owner, findings };
   }),
   patch: procedure(
     z.object({ change: ChangeRef, owner: z.string().optional() }),

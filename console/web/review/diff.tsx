@@ -1,6 +1,7 @@
 /** One file of a diff, with syntax colours. Long lines wrap, so that nothing is out of sight to the right. */
 import type { ComponentChildren, VNode } from "preact";
 import { useMemo } from "preact/hooks";
+import type { CheckLines, LineRange } from "../../../shared/changes/contract/evidence.ts";
 import type { Token } from "../ui/code-tokens.ts";
 import { useTokens } from "../ui/code.tsx";
 import type { Parent } from "../ui/elements.tsx";
@@ -10,9 +11,23 @@ import { Revealed } from "./revealed.tsx";
 
 /** A row is a line's position in its file's diff. */
 type Below = (row: number) => ComponentChildren;
-type Props = Parent & { file: FileDiff; id?: string; limit?: number; below?: Below; onComment?: (row: number) => void };
+/** The lines of a change that its tests did not run. */
+export type NotRun = Readonly<CheckLines["notRun"]> | undefined;
+type Props = Parent & {
+  file: FileDiff;
+  id?: string;
+  limit?: number;
+  below?: Below;
+  onComment?: (row: number) => void;
+  notRun?: NotRun;
+};
 
 const SIGNS = { added: "+", removed: "−", context: " ", remark: "" };
+
+const NO_RANGES: readonly LineRange[] = [];
+
+const rangesOf = (notRun: NotRun, file: FileDiff): readonly LineRange[] =>
+  notRun?.find(({ path }) => path === file.path)?.ranges ?? NO_RANGES;
 
 const withoutCr = ({ text }: Line): string => text.replace(/\r$/, "");
 
@@ -33,7 +48,8 @@ export function Counts({ added, removed }: { added: number; removed: number }): 
   );
 }
 
-export function FileMarks({ file }: { file: FileDiff }): VNode {
+export function FileMarks({ file, notRun }: { file: FileDiff; notRun: NotRun }): VNode {
+  const hasLinesNotRun = rangesOf(notRun, file).length > 0;
   return useMemo(
     () => (
       <span class="marks">
@@ -41,16 +57,17 @@ export function FileMarks({ file }: { file: FileDiff }): VNode {
         {file.hunks.flat().some((line) => line.kind === "added" && hasHidden(withoutCr(line))) && (
           <span class="badge warn">hidden characters</span>
         )}
+        {hasLinesNotRun && <span class="badge warn">lines not run</span>}
         {file.unshown && <span class="badge warn">not shown</span>}
         {file.hunks.length > 0 && <Counts added={countLines(file, "added")} removed={countLines(file, "removed")} />}
       </span>
     ),
-    [file],
+    [file, hasLinesNotRun],
   );
 }
 
 /** Shows the first `limit` lines, and then `children`. */
-export function FileView({ file, id, limit = Infinity, below, onComment, children }: Props): VNode {
+export function FileView({ file, id, limit = Infinity, below, onComment, notRun, children }: Props): VNode {
   const language = file.path.split(/[./]/).at(-1) ?? "";
   const hunks = useMemo(() => {
     let end = 0;
@@ -67,12 +84,19 @@ export function FileView({ file, id, limit = Infinity, below, onComment, childre
     <div class="diff" id={id} onClick={open} onKeyDown={moveFocus}>
       <div class="file-head">
         <FileName file={file} />
-        <FileMarks file={file} />
+        <FileMarks file={file} notRun={notRun} />
       </div>
       {file.facts.length > 0 && <p class="file-note">{file.facts.join(" ")}</p>}
       {file.unshown && <p class="file-note notice warn">{file.unshown}</p>}
       {hunks.map((hunk) => (
-        <Hunk key={hunk.start} {...hunk} language={language} below={below} takesComments={onComment !== undefined} />
+        <Hunk
+          key={hunk.start}
+          {...hunk}
+          language={language}
+          notRun={rangesOf(notRun, file)}
+          below={below}
+          takesComments={onComment !== undefined}
+        />
       ))}
       {children}
     </div>
@@ -92,11 +116,12 @@ type HunkProps = {
   start: number;
   lines: readonly Line[];
   language: string;
+  notRun: readonly LineRange[];
   below: Below | undefined;
   takesComments: boolean;
 };
 
-function Hunk({ start, lines, language, below, takesComments }: HunkProps): VNode {
+function Hunk({ start, lines, language, notRun, below, takesComments }: HunkProps): VNode {
   const side = (name: "before" | "after"): string =>
     lines.flatMap((line) => (line[name] === undefined ? [] : withoutCr(line))).join("\n");
   const [oldText, newText] = useMemo(() => [side("before"), side("after")] as const, [lines]);
@@ -107,15 +132,23 @@ function Hunk({ start, lines, language, below, takesComments }: HunkProps): VNod
     return lines.map((line, index) => {
       const old = line.before === undefined ? undefined : before.next().value;
       const tokens = (line.after === undefined ? old : after.next().value) ?? [{ text: line.text }];
-      return renderLine(line, tokens, takesComments ? start + index : undefined);
+      const { after: number = 0 } = line;
+      const isNotRun = notRun.some(({ first, last }) => first <= number && number <= last);
+      return renderLine(line, tokens, takesComments ? start + index : undefined, isNotRun);
     });
-  }, [lines, oldTokens, newTokens, takesComments]);
+  }, [lines, oldTokens, newTokens, takesComments, notRun]);
   return <div class="hunk">{rows.map((row, index) => [row, below?.(start + index)])}</div>;
 }
 
-function renderLine({ kind, text, before, after }: Line, tokens: readonly Token[], row: number | undefined): VNode {
+function renderLine(
+  { kind, text, before, after }: Line,
+  tokens: readonly Token[],
+  row: number | undefined,
+  isNotRun: boolean,
+): VNode {
   const numbers = [<span data-number={before} />, <span data-number={after} />];
-  const label = after === undefined ? `Comment on removed line ${before}` : `Comment on line ${after}`;
+  const action = after === undefined ? `Comment on removed line ${before}` : `Comment on line ${after}`;
+  const label = isNotRun ? `${action}, which the tests did not run` : action;
   const isChanged = kind === "added" || kind === "removed";
   return (
     <div class="line" data-line={kind}>
@@ -139,6 +172,7 @@ function renderLine({ kind, text, before, after }: Line, tokens: readonly Token[
           isChanged && /[ \t]$/.test(text) && <span class="ending">trailing space</span>
         )}
       </span>
+      {isNotRun && <span class="badge warn not-run">not run</span>}
     </div>
   );
 }

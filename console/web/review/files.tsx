@@ -3,7 +3,7 @@ import type { VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { ReviewFinding } from "../../../shared/changes/contract/review.ts";
 import { type Comment, placeOf, quoteOf } from "./comments.ts";
-import { FileMarks, FileName, FileView } from "./diff.tsx";
+import { FileMarks, FileName, FileView, type NotRun } from "./diff.tsx";
 import { LineFinding, findingsByRow } from "./line-findings.tsx";
 import { type FileDiff, countLines } from "./patch.ts";
 
@@ -20,6 +20,7 @@ type Props = {
   comments: readonly Comment[];
   onComments: (comments: Comment[]) => void;
   findings: readonly ReviewFinding[];
+  notRun: NotRun;
 };
 
 /** The lines that have a comment or a finding are always among the first ones shown. */
@@ -37,7 +38,7 @@ export function firstLimits(
   });
 }
 
-export function Files({ files, limits, onLimits, comments, onComments, findings }: Props): VNode {
+export function Files({ files, limits, onLimits, comments, onComments, findings, notRun }: Props): VNode {
   const [focused, setFocused] = useState<string>();
   const view = (file: FileDiff, index: number): VNode => {
     const own = new Map(comments.filter((each) => each.file === index).map((each) => [each.row, each]));
@@ -60,7 +61,15 @@ export function Files({ files, limits, onLimits, comments, onComments, findings 
     const limit = limits[index] ?? 0;
     const rest = countLines(file) - limit;
     return (
-      <FileView key={index} id={`file-${index}`} file={file} limit={limit} below={below} onComment={open}>
+      <FileView
+        key={index}
+        id={`file-${index}`}
+        file={file}
+        limit={limit}
+        below={below}
+        onComment={open}
+        notRun={notRun}
+      >
         {rest > 0 && (
           <div class="file-note notice warn row">
             <span class="grow">Lines not shown yet: {rest.toLocaleString()}</span>
@@ -78,7 +87,7 @@ export function Files({ files, limits, onLimits, comments, onComments, findings 
         {files.map((file, index) => (
           <button key={index} onClick={() => document.getElementById(`file-${index}`)?.scrollIntoView()}>
             <FileName file={file} />
-            <FileMarks file={file} />
+            <FileMarks file={file} notRun={notRun} />
           </button>
         ))}
       </div>

@@ -39,7 +39,7 @@ function Report(reviewed: Reviewed): VNode {
   );
 }
 
-function Diff({ change, owner, findings }: Reviewed): VNode {
+function Diff({ change, owner, findings, notRun }: Reviewed): VNode {
   const patch = useLive(
     change.commit,
     async (previous?: Result<"patch">) => previous ?? call("patch", { change, owner }),
@@ -57,7 +57,7 @@ function Diff({ change, owner, findings }: Reviewed): VNode {
         const below = (row: number): VNode[] =>
           (found.get(row) ?? []).map((finding) => <LineFinding finding={finding} />);
         return (
-          <FileView key={file.path} file={file} limit={limit} below={below}>
+          <FileView key={file.path} file={file} limit={limit} below={below} notRun={notRun}>
             {countLines(file) > limit && (
               <p class="file-note notice warn">Lines not shown: {(countLines(file) - limit).toLocaleString()}</p>
             )}

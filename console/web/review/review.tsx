@@ -78,6 +78,7 @@ export function Review({ item, runId, draft, onDraft }: ReviewProps): VNode {
               limits={limits}
               onLimits={setLimits}
               findings={findings}
+              notRun={review.data?.notRun}
               comments={draft.comments}
               onComments={(comments) => onDraft({ ...draft, comments })}
             />

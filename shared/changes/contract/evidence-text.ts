@@ -3,6 +3,7 @@
  * so it may use only the workflow language.
  */
 import type { ChangeFinding, CheckReads, CheckRun, Evidence, TestEvidence } from "./evidence.ts";
+import { alsoInCiText } from "./check-text.ts";
 import { lineFacts } from "./lines-text.ts";
 import { printable } from "./printable.ts";
 import { describeReview } from "./review-text.ts";
@@ -51,6 +52,13 @@ export function checkFact({ status, reason, counts }: CheckRun, command?: string
   return { tone, text: reason === undefined ? what : `${what}: ${printable(reason, 300)}` };
 }
 
+function suiteFacts({ suites = [] }: CheckRun): Fact[] {
+  return suites.map((suite) => {
+    const { tone, text } = checkFact({ ...suite, output: "" }, suite.command);
+    return { tone, text: `Suite: ${text}` };
+  });
+}
+
 function filesText({ count, paths }: CheckReads["unnoticed"]): string {
   const named = paths.slice(0, MAX_NAMED_FILES).map((path) => printable(path));
   return `${named.join(", ")}${count > named.length ? ` and ${count - named.length} more` : ""}`;
@@ -80,14 +88,16 @@ function readFacts({ status, reads, lines }: CheckRun): Fact[] {
 }
 
 /** The facts about the tests, other than their result on the change itself. */
-export function comparisonFacts({ before, after, changedTests }: TestEvidence): Fact[] {
+export function comparisonFacts({ before, after, changedTests, alsoInCi = [] }: TestEvidence): Fact[] {
   const when = before.reused === true ? "Before the change, as recorded earlier" : "Before the change";
   // A check that was stopped, or never started, does not show that a test failed.
   const hasFailed = before.status === "failed" && (before.exitCode !== undefined || before.reason === undefined);
   const tone = hasFailed || before.status === "passed" ? "good" : "warn";
   const text = `${when}: ${hasFailed ? `failed${countsText(before.counts)}` : checkFact(before).text}`;
   return [
+    ...(after === undefined ? [] : suiteFacts(after)),
     ...(after?.lines === undefined ? [] : lineFacts(after.lines)),
+    ...(alsoInCi.length === 0 ? [] : [{ tone: "warn", text: alsoInCiText(alsoInCi) } as const]),
     { tone, text },
     ...(changedTests === undefined ? [] : [CHANGED_TESTS[changedTests]]),
     ...(after === undefined ? [] : readFacts(after)),

@@ -58,6 +58,18 @@ export const CheckLines = z.object({
 });
 export type CheckLines = z.infer<typeof CheckLines>;
 
+const TestCounts = z.object({ passed: z.number(), failed: z.number(), skipped: z.number() });
+
+/** How one of a command's `suites` ended. Its status does not say whether it tested the change. */
+export const SuiteRun = z.object({
+  command: z.string(),
+  status: CheckStatus,
+  /** Why the status is not `passed`. */
+  reason: z.string().optional(),
+  counts: TestCounts.optional(),
+});
+export type SuiteRun = z.infer<typeof SuiteRun>;
+
 /** How the tests ended on one commit. */
 export const CheckRun = z.object({
   status: CheckStatus,
@@ -66,7 +78,9 @@ export const CheckRun = z.object({
   /** Present if the command itself ran and failed. */
   exitCode: z.int().optional(),
   /** What the test runner reported, if Cotal knows its format. */
-  counts: z.object({ passed: z.number(), failed: z.number(), skipped: z.number() }).optional(),
+  counts: TestCounts.optional(),
+  /** The result of each suite, if the command has `suites` and they were started. */
+  suites: z.array(SuiteRun).optional(),
   /** The names of up to 30 tests that failed, if Cotal knows the runner's format. */
   failures: z.array(z.string()).optional(),
   /** The end of what the command printed, after its first error if it is long. For `flaky`, that of the run that failed. */
@@ -97,6 +111,10 @@ export const TestEvidence = z.object({
    * that no test file was added or edited, and `unknown` that the run shows nothing. Absent if `after` did not pass.
    */
   changedTests: z.enum(["fail", "pass", "none", "unknown"]).optional(),
+  /** Up to 20 test commands of the project's CI that the check does not run. `source` is the CI file. */
+  alsoInCi: z.array(z.object({ command: z.string(), source: z.string() })).optional(),
+  /** If `before` failed or could not run: the ignored files that the workspace has and the worktree lacks. */
+  notCopied: FileList.optional(),
 });
 export type TestEvidence = z.infer<typeof TestEvidence>;
 

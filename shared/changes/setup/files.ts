@@ -10,7 +10,7 @@ import type { Site, Variables } from "./site.ts";
 export const MAX_LOCKFILE_BYTES = 32 * 1024 * 1024;
 const MAX_MANIFEST_BYTES = 1024 * 1024;
 /** A path in vendored code or a sample, such as `examples/app/package.json`. */
-const SAMPLES = /(?:^|\/)(?:node_modules|vendor|third_party|testdata|_*fixtures?_*|examples?|templates?)\//;
+export const SAMPLES = /(?:^|\/)(?:node_modules|vendor|third_party|testdata|_*fixtures?_*|examples?|templates?)\//;
 
 export const isSample = (path: string): boolean => SAMPLES.test(path);
 

@@ -62,7 +62,11 @@ export function reviewCases(): void {
   beforeAll(() => {
     // The tests wait while the file `hold` exists.
     const script = `touch ${inRoot("testing")}; while [ -e ${inRoot("hold")} ]; do echo testing; sleep 0.1; done; echo all good`;
-    const commands = { test: { command: ["sh", "-c", script], repeatable: true }, write: ["cp", "-R"] };
+    const commands = {
+      test: { command: ["sh", "-c", script], repeatable: true },
+      write: ["cp", "-R"],
+      unit: [process.execPath, "sign.test.js"],
+    };
     createRepository(space.workspace, { "cotal.yaml": JSON.stringify({ commands }) });
   });
 
@@ -212,6 +216,30 @@ export function reviewCases(): void {
       await expectAccessible();
     },
   );
+
+  test("marks the changed lines that did not run, and names the tests that only CI runs", async () => {
+    writeFiles(inRoot("lines"), {
+      "sign.js": "exports.sign = (n) => {\n  if (n < 0) {\n    return -1;\n  }\n  return 1;\n};\n",
+      "sign.test.js": 'require("./sign.js").sign(1);\n\n// The third line of another file.\n',
+      ".gitlab-ci.yml": "e2e:\n  script: npm run test:e2e\n",
+    });
+    const source = `await cotal.exec("write", { name: "write", worktree: "lines", args: [cotal.input, "."] });
+      const change = await cotal.diff("lines", { name: "change", check: "unit" });
+      await checkpoint("accept", "Land it?", { change });`;
+    const { runId } = await space.runs.start({ source, input: `${inRoot("lines")}/.` });
+    await expect.poll(() => waitingOf(runId), PATIENT).toHaveLength(1);
+    await page.goto("/approvals");
+    await page.getByRole("link", { name: "Review change" }).click();
+    await expectText(page, ".result.good", /Not run: sign\.js:3.*Also in your CI, but not run: npm run test:e2e/);
+    await expectText(page, ".file-list button:has-text('lines not run')", "sign.js");
+    const marked = page.locator(".line", { has: page.getByText("not run", { exact: true }) });
+    expect(await marked.locator(".text").allTextContents()).toEqual(["    return -1;"]);
+    expect(await marked.getByText("not run").isVisible()).toBe(true);
+    expect(await page.getByRole("button", { name: "Comment on line 3, which the tests did not run" }).count()).toBe(1);
+    await expectAccessible();
+    await click(page, "Approve");
+    expect(await space.runs.result(runId)).toMatchObject({ state: "completed" });
+  });
 
   test("says what it has not shown of a change, and asks before approving that", async () => {
     writeFiles(inRoot("odd"), {

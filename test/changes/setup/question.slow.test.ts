@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { timingsEnv } from "../../../shared/core/async/timings.ts";
 import { freePort } from "../../support/broker/nats-server.ts";
-import { commitFiles, createRepository, git } from "../../support/changes/repository.ts";
+import { commitFiles, createRepository, git, writeFiles } from "../../support/changes/repository.ts";
 import { cli } from "../../support/programs/cli.ts";
 import { programFile } from "../../support/programs/programs.ts";
 import { startTerminal } from "../../support/programs/terminal.ts";
@@ -51,7 +51,6 @@ beforeAll(async () => {
     Makefile: "test:\n\t@echo demo\n",
     "sum.sh": "echo $(($1 + $2))\n",
     "tests/sum.test.sh": 'test "$(sh sum.sh 1 2)" = "$(cat expected.txt)"\n',
-    "web/package.json": JSON.stringify({ scripts: { test: "exit 1" } }),
   });
   const { code, err } = await cli(["up", "--detach", "--port", String(space.port)], { cwd, env });
   if (code !== 0) throw new Error(`up failed: ${err}`);
@@ -78,6 +77,7 @@ test("a check that reads no tests is asked about before any coder starts, and an
 });
 
 test("the answer is remembered, also without a terminal, and a package has its own", async () => {
+  commitFiles(cwd, { "web/package.json": JSON.stringify({ scripts: { test: "exit 1" } }) });
   const started = async (directory: string) => {
     const { out } = await cli([...TASK, "--detach"], { cwd: directory, env });
     await cli(["run", "cancel", /Started run (\S+)\./.exec(out)[1]], { cwd, env });
@@ -102,4 +102,25 @@ test("--reconfigure asks again, the answer can go to cotal.yaml, and quick check
   );
   const again = await cli([...TASK, "--reconfigure"], { cwd, env });
   expect(again).toMatchObject({ code: 2, err: expect.stringContaining("cotal.yaml has the command test") });
+});
+
+test("several suites can be picked, and an ignored file that one of them needs can be copied", async () => {
+  commitFiles(cwd, {
+    "cotal.yaml": "",
+    ".gitignore": ".env\nprivate.txt\n",
+    Makefile: `test:\n\t${SETUP} && ${CHECK}\n`,
+    "web/package.json": JSON.stringify({ scripts: { test: "test -f ../.env" } }),
+  });
+  writeFiles(cwd, { ".env": "", "private.txt": "" });
+  const terminal = startTask(["--reconfigure"]);
+  expect(await terminal.press("Test with: ", "m")).toContain("[2] cd web && npm test  (from web/package.json)");
+  await terminal.press("or all: ", "1 7\r");
+  expect(await terminal.press("or all: ", "1, 2\r")).toContain("Use numbers from 1 to 2");
+  expect(await terminal.press("Test with: ", "c")).toMatch(/FAILED[^]*the worktree lacks: \.env, private\.txt\./);
+  await terminal.press("or all: ", "1\r");
+  await terminal.press("[Enter] no: ", "w");
+  expect(await terminal.answer("y")).toMatch(/Suite: passed \(make test\)\n +Suite: passed \(cd web && npm test\)/);
+  expect(await terminal.exitCode()).toBe(0);
+  expect(readFileSync(join(cwd, ".worktreeinclude"), "utf8")).toBe("/.env\n");
+  expect(readFileSync(join(cwd, "cotal.yaml"), "utf8")).toMatch(/suites:\n +- make test\n +- cd web && npm test\n/);
 });

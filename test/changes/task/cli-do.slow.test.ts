@@ -7,6 +7,7 @@ import { execaSync } from "execa";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { EDIT_OPTION } from "../../../shared/agents/programs/programs.ts";
 import { timingsEnv } from "../../../shared/core/async/timings.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
 import { cli } from "../../support/programs/cli.ts";
 import { PLANNED_PERSONA, plannedTask } from "../../support/agents/coding-agent.ts";
 import { freePort } from "../../support/broker/nats-server.ts";
@@ -34,7 +35,7 @@ function inTerminal(...args: string[]): Terminal {
 
 beforeAll(async () => {
   mkdirSync(bin);
-  for (const name of ["git", "sh", "rm", "mkdir", "mv", "chmod", "grep", "xargs", "awk"]) {
+  for (const name of ["git", "sh", "rm", "mkdir", "mv", "chmod", "grep", "xargs", "awk", "cat"]) {
     symlinkSync(execaSync("which", [name]).stdout, join(bin, name));
   }
   createRepository(cwd);
@@ -274,7 +275,8 @@ test("tests that cannot run stop the task before any agent starts", async () => 
 });
 
 test("a suite that fails on main is asked about after one round, and retry uses the user's fix", async () => {
-  writeFiles(cwd, { ...PLANNED_PERSONA, ".git/info/exclude": "planned.md" });
+  writeFiles(cwd, { ...PLANNED_PERSONA, ".git/info/exclude": "planned.md\nlocal.json", "local.json": "" });
+  onTestFinished(() => rmSync(join(cwd, "local.json")));
   const terminal = inTerminal(
     ...plannedTask({ turns: [{ "sum.txt": "4" }] }),
     "--check",
@@ -283,6 +285,7 @@ test("a suite that fails on main is asked about after one round, and retry uses 
   expect(await terminal.next("[l] later: ")).toMatch(
     /fail, as they did before[^]*unrelated[^]*Tests: FAILED[^]*\[a\] land anyway/,
   );
+  expect(terminal.screen()).toMatch(/lacks: local\.json\. To copy[^]*as they did before[^]*lacks: local\.json\./);
   const repaired = commitFiles(cwd, { repaired: "" });
   terminal.type("r");
   expect(await terminal.answer("y")).toContain("Tests: passed");
@@ -364,6 +367,40 @@ test("a follow-up continues the attempt that was shown last, after a note has ch
   const next = inTerminal("do", "--continue", "Finish\nPLAN {}");
   await next.answer("y");
   expect([await next.exitCode(), git(cwd, "diff", "--name-only", "HEAD~")]).toEqual([0, "attempt-2.txt"]);
+});
+
+test("--json has the lines that did not run and CI's other tests, and --no-coverage measures nothing", async () => {
+  const sign = (...body: string[]) => `exports.sign = (n) => {\n${body.join("\n")}\n  return 1;\n};\n`;
+  writeFiles(cwd, { ...PLANNED_PERSONA, ".git/info/exclude": "planned.md" });
+  commitFiles(cwd, {
+    "sign.js": sign(),
+    "sign.test.js": 'require("./sign.js").sign(1);\n',
+    ".gitlab-ci.yml": "e2e:\n  script: npm run test:e2e\n",
+  });
+  const task = plannedTask({ turns: [{ "sign.js": sign("  if (n < 0) {", "    return -1;", "  }") }] });
+  const testsOf = async (...flags: string[]) => {
+    const terminal = inTerminal(...task, "--json", ...flags);
+    await terminal.next('"name":"accept"');
+    const items = terminal
+      .raw()
+      .split("\n")
+      .flatMap((line) => parseJson(line) ?? []);
+    await cotal("run", "cancel", items[0].runId);
+    return items.findLast(({ name }) => name === "test").result.evidence.tests;
+  };
+  const script = `${process.execPath} sign.test.js`;
+  expect(await testsOf("--check", script)).toMatchObject({
+    after: { status: "passed", lines: { notRun: [{ path: "sign.js", ranges: [{ first: 3, last: 3 }] }] } },
+    alsoInCi: [{ command: "npm run test:e2e", source: ".gitlab-ci.yml" }],
+  });
+  const unmeasured = { after: { lines: { total: 0, notMeasured: [{ path: "sign.js" }] } } };
+  expect(await testsOf("--check", script, "--no-coverage")).toMatchObject(unmeasured);
+
+  writeFiles(cwd, {
+    "cotal.yaml": JSON.stringify({ commands: { test: { command: script.split(" "), timeout: "5m" } } }),
+  });
+  onTestFinished(() => rmSync(join(cwd, "cotal.yaml")));
+  expect(await testsOf("--no-coverage")).toMatchObject(unmeasured);
 });
 
 test("an edited do.js of 0.3.0 still lands a task, and options that it would ignore are refused", async () => {

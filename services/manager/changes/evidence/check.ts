@@ -18,6 +18,7 @@ import { type Measurement, measureLines } from "./lines/measure.ts";
 import type { LineTarget } from "./lines/recording.ts";
 import { showingOutput } from "./live-output.ts";
 import { type Reads, type Watch, recordReads } from "./observe/access-times.ts";
+import { combineRuns, joinResults, suitesOf } from "./suites.ts";
 import { createCheckQueue } from "../worktrees/check-queue.ts";
 import { type Tools, commandDirectory } from "../worktrees/checkouts.ts";
 import { digestInstalled } from "../setup/installed.ts";
@@ -70,7 +71,16 @@ export type CheckRequest = {
 export const commandLine = ({ command }: TeamCommand): string =>
   (command.length === 3 && command[0] === "sh" && command[1] === "-c" ? command.slice(2) : command).join(" ");
 
-export const hasPassed = ({ status }: CheckRun): boolean => status !== "failed" && status !== "cannot-run";
+export const hasPassed = ({ status }: Pick<CheckRun, "status">): boolean =>
+  status !== "failed" && status !== "cannot-run";
+
+type Execution = {
+  readonly result: ExecResult;
+  /** The result of each suite, or else only that of the command. Empty if the build failed. */
+  readonly parts: readonly { readonly command: TeamCommand; readonly result: ExecResult }[];
+  readonly reads?: Reads;
+  readonly measurement?: Measurement | undefined;
+};
 
 /** Builds what the tests need, and runs them. Only the command's own reads are recorded. */
 function runTests(
@@ -78,24 +88,26 @@ function runTests(
   checkout: Copy,
   { command, signal, watch = NO_FILES, lines }: CheckRequest,
   singleRun: Variables,
-): Promise<{ readonly result: ExecResult; readonly reads?: Reads; readonly measurement?: Measurement | undefined }> {
+): Promise<Execution> {
   return inTurn(checkout.repository, command.parallel === true, async () => {
     const isInferred = tools.commands.find("setup") === undefined;
     const failedBuild = isInferred ? await buildBeforeCheck(await siteOf(tools, checkout, { signal })) : undefined;
-    if (failedBuild !== undefined) return { result: failedBuild };
+    if (failedBuild !== undefined) return { result: failedBuild, parts: [] };
+    const parts: Execution["parts"][number][] = [];
     const runCommand = (variables: Variables): Promise<ExecResult> =>
-      showingOutput(checkout.path, (onOutput) =>
-        tools.commands.run(command, commandDirectory(tools, checkout), {
-          signal,
-          variables: { ...singleRun, ...variables },
-          keepBytes: SEARCHED_BYTES,
-          onOutput,
-        }),
-      );
+      showingOutput(checkout.path, async (onOutput) => {
+        const options = { signal, variables: { ...singleRun, ...variables }, keepBytes: SEARCHED_BYTES, onOutput };
+        for (const suite of suitesOf(command))
+          parts.push({
+            command: suite,
+            result: await tools.commands.run(suite, commandDirectory(tools, checkout), options),
+          });
+        return joinResults(parts.map(({ result }) => result));
+      });
     const { result, measurement } = await measureLines(tools, checkout, { command, target: lines }, (forLines) =>
       recordReads(tools.git, checkout.path, watch, (forReads) => runCommand({ ...forLines, ...forReads })),
     );
-    return { ...result, measurement };
+    return { ...result, parts, measurement };
   });
 }
 
@@ -111,7 +123,10 @@ type Attempt = CheckResult & { readonly outage?: string | undefined };
 
 async function attemptCheck(tools: Tools, given: Copy, request: CheckRequest): Promise<Attempt> {
   const { signal, onSetup } = request;
-  const { refusal, variables } = planSingleRun(await siteOf(tools, given, { signal }), request.command.command);
+  const site = await siteOf(tools, given, { signal });
+  const plans = suitesOf(request.command).map(({ command }) => planSingleRun(site, command));
+  const refusal = plans.find((plan) => plan.refusal !== undefined)?.refusal;
+  const variables: Variables = Object.fromEntries(plans.flatMap((plan) => Object.entries(plan.variables)));
   if (refusal !== undefined) return { run: { status: "cannot-run", reason: refusal, output: "" } };
   const { preparation, error } = await refreshSetup(tools, given, { signal });
   const checkout = Object.keys(preparation).length === 0 ? given : onSetup(preparation);
@@ -120,9 +135,12 @@ async function attemptCheck(tools: Tools, given: Copy, request: CheckRequest): P
     const run = { status: "failed", reason: "the dependencies cannot be installed", output: error.message } as const;
     return { run, outage: outageOf(error) };
   }
-  const { result, reads, measurement } = await runTests(tools, checkout, request, variables);
+  const { result, parts, reads, measurement } = await runTests(tools, checkout, request, variables);
   onSetup({ installed: await digestInstalled(checkout) });
-  const run = await describeRun(tools, checkout, request, result, error);
+  const hasSuites = request.command.suites !== undefined && parts.length > 0;
+  const run = hasSuites
+    ? await describeSuites(tools, checkout, request, parts, error)
+    : await describeRun(tools, checkout, request, result, error);
   if (!result.ok) {
     // Go, Cargo and Maven download as part of the test command. A test that ran may print anything.
     const ownOutage = (run.counts ?? run.failures) === undefined ? findRegistryOutage(result) : undefined;
@@ -130,6 +148,24 @@ async function attemptCheck(tools: Tools, given: Copy, request: CheckRequest): P
   }
   const report = readReport(commandLine(request.command), `${result.stdout}\n${result.stderr}`);
   return { run, measurement, observation: { reads, report } };
+}
+
+async function describeSuites(
+  tools: Tools,
+  checkout: Copy,
+  request: CheckRequest,
+  parts: Execution["parts"],
+  error: SetupOutcome["error"],
+): Promise<FullRun> {
+  // Only the output of the suites that failed is shown, if any did.
+  const shown = parts.filter(({ result }) => !result.ok).length || parts.length;
+  const streamCharacters = Math.floor((request.streamCharacters ?? STREAM_CHARACTERS) / shown);
+  const runs = [];
+  for (const { command, result } of parts) {
+    const run = await describeRun(tools, checkout, { ...request, command, streamCharacters }, result, error);
+    runs.push({ ...run, command: commandLine(command) });
+  }
+  return combineRuns(runs);
 }
 
 /** `error` is that of a setup that has never succeeded in this checkout. */

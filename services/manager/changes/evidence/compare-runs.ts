@@ -4,7 +4,7 @@ import { type FullRun, hasPassed } from "./check.ts";
 
 /** Whether a failed run has a failure that `before` did not have. */
 export function compareFailures(before: FullRun, after: FullRun): "old" | "new" | "unknown" {
-  if (hasPassed(before)) return "new";
+  if (hasPassed(before) || hasNewlyFailedSuite(before, after)) return "new";
   if (before.isPartial === true || after.isPartial === true) return "unknown";
   const [known, found] = [occurrences(before), occurrences(after)];
   const hasMore = (after.counts?.failed ?? 0) > (before.counts?.failed ?? Infinity);
@@ -12,6 +12,14 @@ export function compareFailures(before: FullRun, after: FullRun): "old" | "new" 
   if (found.size === 0 && known.size > 0) return "new";
   // Two tests can share a name, but a runner can also print one name twice.
   return [...found].some(([name, count]) => count > (known.get(name) ?? 0)) ? "unknown" : "old";
+}
+
+/** A suite may fail without naming a test, while another one names the same tests as before. */
+function hasNewlyFailedSuite(before: FullRun, { suites = [] }: FullRun): boolean {
+  return suites.some((suite, index) => {
+    const earlier = before.suites?.[index];
+    return earlier !== undefined && hasPassed(earlier) && !hasPassed(suite);
+  });
 }
 
 /** Without the names of failed tests, only the same output suggests the same failure. */

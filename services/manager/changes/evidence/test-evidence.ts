@@ -15,6 +15,7 @@ import { findInlineTests } from "./inline-tests.ts";
 import { failedMeasurement, planLines } from "./lines/measure.ts";
 import { type ConfirmRequest, confirmBase, confirmChange } from "./observe/confirm.ts";
 import { type Plan, planForBase, planForChange } from "./observe/plan.ts";
+import { flakySuites } from "./suites.ts";
 import { findRunner } from "./runner.ts";
 import { editedEntries } from "../setup/installed.ts";
 import { workspaceEnvironment } from "../processes/environment.ts";
@@ -129,7 +130,7 @@ async function testTwiceIfFailing(context: Context, plan: Plan): Promise<CheckRe
   const last = wasMeasured ? await testFiles(context, { watch, lines }) : second;
   if (!hasPassed(last.run)) return { ...second, measurement: failedMeasurement(FAILS_WHEN_MEASURED) };
   const reason = last.run.reason ?? "they failed, and then passed when run again";
-  return { ...last, run: { ...first.run, status: "flaky", reason } };
+  return { ...last, run: { ...first.run, status: "flaky", reason, suites: flakySuites(first.run) } };
 }
 
 /** Makes a run fit in the result of a step. */

@@ -4,8 +4,8 @@ import { type SyntaxNode, forEachChild, parse } from "unbash";
 
 export type Words = readonly string[];
 
-const SHELLS = ["sh", "bash", "dash", "zsh"];
-const PACKAGE_MANAGERS = ["npm", "pnpm", "yarn", "bun"];
+export const SHELLS = ["sh", "bash", "dash", "zsh"];
+export const PACKAGE_MANAGERS = ["npm", "pnpm", "yarn", "bun"];
 /** An option that selects the scripts of other packages, such as `--workspace=app` or `--filter`. */
 const SELECTS_PACKAGE = /^(?:-[wrCF]|-ws|--(?:workspaces?|prefix|filter|recursive|cwd|dir))(?:=|$)/;
 const MAX_COMMANDS = 200;
@@ -53,7 +53,7 @@ export function commandsRunBy(
 }
 
 /** Reads `npm run unit -- --ci` as the script `unit` with the argument `--ci`. */
-function scriptCall(words: Words): { name: string; args: Words } | undefined {
+export function scriptCall(words: Words): { name: string; args: Words } | undefined {
   const start = words.findIndex((word) => PACKAGE_MANAGERS.includes(basename(word)));
   if (start < 0) return undefined;
   const [tool = "", ...rest] = words.slice(start);

@@ -2,7 +2,8 @@
  * The step `cotal.diff`: commits the work in a worktree, and describes it as a change. `diff` shows the sequence, in
  * which each option turns on one function. `Worktrees.use` has created and prepared the worktree before.
  */
-import { ChangeFinding, type Evidence } from "../../../../shared/changes/contract/evidence.ts";
+import { relative } from "node:path";
+import { ChangeFinding, type Evidence, type TestEvidence } from "../../../../shared/changes/contract/evidence.ts";
 import {
   type Change,
   type DiffArgs,
@@ -18,11 +19,14 @@ import { type Producer, readTextRange } from "../processes/stream-text.ts";
 import type { WorktreeRecord } from "./records.ts";
 import { type Worktrees, targetTip } from "./worktrees.ts";
 import { commitFiles } from "./add-files.ts";
-import { packObjects } from "./checkouts.ts";
+import { commandDirectory, packObjects } from "./checkouts.ts";
 import { commitAsOne, commitStaged, mergeHeadOf, moveOnto, resetTo } from "./commit.ts";
 import { takeSaved } from "./saved-edits.ts";
 import { stageWork } from "./stage.ts";
 import { listIgnored, preparedFinder } from "./extra-files.ts";
+import { findNotCopied } from "./not-copied.ts";
+import { findAlsoInCi } from "../evidence/ci/also-in-ci.ts";
+import { hasPassed } from "../evidence/check.ts";
 import { findInChange } from "../evidence/findings.ts";
 import { describeEvidence } from "../../../../shared/changes/contract/evidence-text.ts";
 import { addPushedWork } from "../forge/pull-request.ts";
@@ -191,14 +195,36 @@ async function testWork(
   record: WorktreeRecord,
   { change: { base, commit }, paths }: Described,
   command: TeamCommand,
-  { signal }: DiffRequest,
+  { signal, check }: DiffRequest,
 ): Promise<Tests> {
   const tests = await testChange(worktrees, record, { base, commit, paths, command, signal });
   // A command that was stopped may have left half a file.
   const hasFinished = tests.before.status === "passed" || tests.before.exitCode !== undefined;
   if (paths.length === 0 && hasFinished && !worktrees.hasAgent(record.path))
     await storeBuild(worktrees.tools, worktrees.recordAt(record.path), { signal });
-  return tests;
+  const notCopied = hasPassed(tests.before) ? undefined : await findNotCopied(worktrees.tools.git, record);
+  if (tests.after === undefined || check === undefined) return { ...tests, notCopied };
+  return { ...tests, notCopied, alsoInCi: await notRunOfCi(worktrees, worktrees.recordAt(record.path), commit, check) };
+}
+
+/** Records that `check` has run, because a quick check may run what a later check of the same files leaves out. */
+async function notRunOfCi(
+  { tools, records }: Worktrees,
+  record: WorktreeRecord,
+  commit: string,
+  check: string,
+): Promise<TestEvidence["alsoInCi"]> {
+  const { git, commands } = tools;
+  const { repository, path, checks } = record;
+  const tree = await git.treeOf(repository, commit);
+  const names = [...new Set([check, ...(checks?.tree === tree ? checks.names : [])])];
+  records.save(record, { checks: { tree, names } });
+  const directory = relative(path, commandDirectory(tools, record)) || ".";
+  return findAlsoInCi(
+    { git, repository, commit },
+    names.flatMap((name) => commands.find(name) ?? []),
+    directory,
+  );
 }
 
 /** Stores what landing compares its own test run with, and what a pull request quotes. */

@@ -103,6 +103,8 @@ export const WorktreeRecord = Worktree.extend({
   refused: z.object({ commit: z.string(), refusal: HookRefusal }).optional(),
   /** How the command `check` ended on the last change that `diff` tested. `counts` are its base's if it has none. */
   tested: CheckRun.pick({ status: true, counts: true }).extend({ tree: z.string(), check: z.string() }).optional(),
+  /** The names of the commands that have run as checks on the last tree that `diff` tested. */
+  checks: z.object({ tree: z.string(), names: z.array(z.string()) }).optional(),
   /** Set while the directory holds something other than this commit, such as test output. It has no other work then. */
   restoreTo: z.string().optional(),
   /** The ignored files that were moved to its scratch directory meanwhile. */

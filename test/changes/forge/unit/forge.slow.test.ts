@@ -313,3 +313,21 @@ test("without a forge, a pull request's branch is only pushed, and plain landing
   expect(git(server, "rev-parse", "main", "cotal/fix")).toBe(`${change.base}\n${change.commit}`);
   await expect(check({ via: "pr" })).rejects.toThrow("has commits that are not in");
 });
+
+test("a pull request names the lines that did not run, and the tests that only CI runs", async () => {
+  const sign = (body: string) => `exports.sign = (n) => {\n${body}  return 1;\n};\n`;
+  const { root, settings, github } = await newForge({
+    "cotal.yaml": JSON.stringify({ commands: { test: shell("node test.js") } }),
+    ".gitlab-ci.yml": "e2e:\n  script: npm run test:e2e\n",
+    "sign.js": sign(""),
+    "test.js": 'require("./sign.js").sign(1);\n',
+  });
+  const { start, edit, land } = openForgeWorkspace(root, settings);
+  await start();
+  await land(await edit({ "sign.js": sign("  if (n < 0) {\n    return -1;\n  }\n") }, { check: "test" }), {
+    via: "pr",
+  });
+  expect(github.list("/pulls")[0]["body"]).toContain(
+    "1 of 2 changed lines ran. Not run: sign.js:3\n  Also in your CI, but not run: npm run test:e2e",
+  );
+});

@@ -4,9 +4,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { findCandidates } from "../../../../cli/changes/setup/candidates.ts";
+import { includeFiles } from "../../../../cli/changes/setup/include-file.ts";
 import { addCommands } from "../../../../cli/changes/setup/team-file.ts";
 import { readTeamCommands } from "../../../../shared/agents/files/team-file.ts";
-import { type Files, writeFiles } from "../../../support/changes/repository.ts";
+import { type Files, createRepository, git, writeFiles } from "../../../support/changes/repository.ts";
 
 function directoryWith(files: Files): string {
   const directory = mkdtempSync(join(tmpdir(), "cotal-candidates-"));
@@ -28,6 +29,7 @@ const manifest = (script: string): Files => ({ "package.json": JSON.stringify({ 
 
 const locks = { ...manifest("jest"), "yarn.lock": "", "package-lock.json": "" };
 const declared = { "package.json": JSON.stringify({ packageManager: "pnpm@10.0.0", scripts: { test: "jest" } }) };
+const DJANGO = { "manage.py": "from django.core.management import execute_from_command_line" };
 const venv = { ".venv/pyvenv.cfg": "", ".venv/bin/python": "" };
 
 test.each<[Files, string[], string | undefined]>([
@@ -55,6 +57,10 @@ test.each<[Files, string[], string | undefined]>([
   [{ "pytest.ini": "", "poetry.lock": "" }, ["poetry", "pytest"], "poetry run python -m pytest"],
   [{ "Cargo.toml": '[package]\nname = "a" # [workspace]' }, [], "cargo test"],
   [{ "Cargo.toml": '[package]\nname = "a"\n[workspace]\nmembers = ["b"]' }, [], "cargo test --workspace"],
+  [{ ...DJANGO, "shop/tests.py": "", ...venv }, [], ".venv/bin/python manage.py test"],
+  [{ ...DJANGO, "tests/test_a.py": "from django.test import TestCase" }, ["pytest"], "python manage.py test"],
+  [{ ...DJANGO, "pytest.ini": "" }, ["pytest"], "pytest"],
+  [{ "manage.py": "from flask import Flask" }, [], undefined],
   [{ "pom.xml": "", mvnw: "" }, [], "./mvnw test"],
   [{ ...manifest("jest"), Gemfile: "", "spec/models/a_spec.rb": "" }, [], "bundle exec rspec"],
   [{ Gemfile: "", Rakefile: "Rake::TestTask.new", "test/test_a.rb": "" }, [], "bundle exec rake test"],
@@ -124,4 +130,46 @@ test.each([
   expect(commands.get("test")).toMatchObject({ command: ["sh", "-c", script], repeatable: true });
   expect(commands.has("lint")).toBe(text.includes("lint"));
   expect(readFileSync(file, "utf8").includes("# Our team")).toBe(text.includes("# Our team"));
+});
+
+test("packages in subfolders are offered, unless they are samples, ignored or tested from the root", () => {
+  const tested = manifest("jest")["package.json"];
+  const project = directoryWith({});
+  createRepository(project, {
+    "package.json": JSON.stringify({ workspaces: ["packages/*"], scripts: { test: "npm test -ws" } }),
+    "backend/manage.py": DJANGO["manage.py"],
+    ...Object.fromEntries(["apps/web", "packages/a", "examples/b"].map((path) => [`${path}/package.json`, tested])),
+  });
+  writeFiles(project, { ".gitignore": "tmp\n", "tmp/package.json": tested });
+  expect(findCandidates(project, project, {})).toMatchObject({
+    usualCheck: "npm test",
+    disagree: true,
+    checks: [
+      { command: "npm test" },
+      { command: "cd backend && python manage.py test", source: "backend/manage.py" },
+      { command: "cd apps/web && npm test" },
+    ],
+  });
+});
+
+test("suites are written to cotal.yaml, which refuses them beside a command", () => {
+  const file = join(directoryWith({}), "cotal.yaml");
+  addCommands(file, { test: ["pytest", "cd web && npm test"] });
+  expect(readTeamCommands(file).get("test")).toMatchObject({
+    suites: ["pytest", "cd web && npm test"],
+    command: ["sh", "-c", "( pytest ) && ( cd web && npm test )"],
+  });
+  const read = (entry: string) => () =>
+    readTeamCommands(join(directoryWith({ "cotal.yaml": `commands:\n  test: ${entry}` }), "cotal.yaml"));
+  expect(read("{ command: [make], suites: [pytest] }")).toThrow("either command or suites");
+  expect(read("{ suites: [[npm, test]] }")).toThrow("a list of 1 to 20 shell commands");
+});
+
+test("a file that is added to .worktreeinclude matches only itself, and the earlier lines stay", () => {
+  const project = directoryWith({});
+  createRepository(project);
+  writeFiles(project, { ".worktreeinclude": "\uFEFFold\r\nlast", last: "", "#[a] ": "", "#a": "", "b/#[a] ": "" });
+  includeFiles(project, ["#[a] "]);
+  const included = git(project, "ls-files", "-z", "--others", "--ignored", "--exclude-from=.worktreeinclude");
+  expect(included.split("\0")).toEqual(["#[a] ", "last", ""]);
 });

@@ -1,9 +1,16 @@
 /** Finds the commands in a shell script, and recognises those that run tests or install dependencies. */
-import { basename } from "node:path";
+import { basename, join } from "node:path";
 import { type SyntaxNode, forEachChild, parse } from "unbash";
+import { shellQuote } from "../../core/shell-quote.ts";
 
-/** `text` is as it was written. `words` are its program and arguments, without assignments such as `CI=1`. */
-export type ShellCommand = { readonly text: string; readonly words: readonly string[] };
+export type ShellCommand = {
+  /** As it was written. */
+  readonly text: string;
+  /** Its program and arguments, without assignments such as `CI=1`. */
+  readonly words: readonly string[];
+  /** Where it runs, after the script's `cd` commands. It is "." for the root of the project. */
+  readonly directory: string;
+};
 
 const MAX_SCRIPT_LENGTH = 20_000;
 
@@ -17,8 +24,8 @@ const PYTHON_MODULE = /^(?:python[\d.]* (?:-\S+ )*?)?-m /;
 const TEST_COMMANDS: readonly (readonly [tool: string, pattern: RegExp])[] = [
   // `npm test`, `pnpm -r test`, `yarn run test:unit`
   ["node", /^(?:npm|pnpm|yarn|bun) (?:-\S+ )*(?:run )?test\b/],
-  ["node", /^(?:jest|vitest|mocha|ava|node --test)(?: |$)/],
-  ["python", /^(?:pytest|unittest|tox|nox)(?: |$)|^(?:python[\d.]* )?manage\.py test\b/],
+  ["node", /^(?:jest|vitest|mocha|ava|node --test|playwright test|cypress run)(?: |$)/],
+  ["python", /^(?:pytest|unittest|tox|nox)(?: |$)|^(?:python[\d.]* (?:-\S+ )*)?(?:\S*\/)?manage\.py test\b/],
   // `cargo +stable test`
   ["cargo", /^cargo (?:\+\S+ )?(?:test|nextest)\b/],
   ["go", /^(?:go test|gotestsum)\b/],
@@ -46,28 +53,46 @@ const TEST_COMMANDS: readonly (readonly [tool: string, pattern: RegExp])[] = [
 const SETUP_COMMAND =
   /^(?:npm ci|(?:npm|pnpm|yarn|bun|pip3?|uv pip|poetry|pdm|pipenv|bundle|composer) install|uv sync|mix deps\.get|(?:make|just) (?:setup|deps|bootstrap))\b/;
 
-export function commandsIn(script: string): ShellCommand[] {
+/** Lists a script's commands in the order in which they are written. `start` is the directory in which it begins. */
+export function commandsIn(script: string, start = "."): ShellCommand[] {
   if (script.length > MAX_SCRIPT_LENGTH) return [];
-  const commands: (ShellCommand & { readonly position: number })[] = [];
-  const nodes: SyntaxNode[] = [parse(script)];
-  for (const node of nodes) {
-    if (node.type !== "Command") forEachChild(node, (child) => nodes.push(child));
-    else if (node.name !== undefined) {
+  const commands: ShellCommand[] = [];
+  const pending: { node: SyntaxNode; shell: { directory: string } }[] = [
+    { node: parse(script), shell: { directory: resolveDirectory(".", start) } },
+  ];
+  for (let next = pending.pop(); next !== undefined; next = pending.pop()) {
+    const { node } = next;
+    // A `cd` between parentheses ends with them.
+    const shell = node.type === "Subshell" ? { ...next.shell } : next.shell;
+    if (node.type !== "Command") {
+      const children: SyntaxNode[] = [];
+      forEachChild(node, (child) => void children.push(child));
+      pending.push(...children.toReversed().map((child) => ({ node: child, shell })));
+    } else if (node.name !== undefined) {
       const args = node.args.map((arg) => (arg.type === "Word" ? arg.value : arg.text));
       const text = script.slice(node.pos, node.end).replaceAll(/\s*\\\n\s*/g, " ");
-      commands.push({ text, words: [node.name.value, ...args], position: node.pos });
+      if (node.name.value === "cd") shell.directory = resolveDirectory(shell.directory, args[0] ?? ".");
+      else commands.push({ text, words: [node.name.value, ...args], directory: shell.directory });
     }
   }
-  return commands.toSorted((a, b) => a.position - b.position).map(({ text, words }) => ({ text, words }));
+  return commands;
+}
+
+/** Returns `path` as seen from `directory`, without a final slash. */
+export const resolveDirectory = (directory: string, path: string): string => join(directory, path, ".");
+
+/** Returns a command line that runs `command` in a directory of the project. */
+export function inDirectory(directory: string, command: string): string {
+  return ["", "."].includes(directory) ? command : `cd ${shellQuote(directory)} && ${command}`;
 }
 
 /** Returns, for example, `pytest -q` for `.venv/bin/python -m pytest -q`. */
-function plainForm({ words: [program = "", ...args] }: ShellCommand): string {
+export function plainForm({ words: [program = "", ...args] }: Pick<ShellCommand, "words">): string {
   return [basename(program), ...args].join(" ").replace(WRAPPERS, "").replace(PYTHON_MODULE, "");
 }
 
 /** Returns the kind of tests that a command runs, such as "python", or undefined if it is not known to run any. */
-export function testToolOf(command: ShellCommand): string | undefined {
+export function testToolOf(command: Pick<ShellCommand, "words">): string | undefined {
   const plain = plainForm(command);
   return TEST_COMMANDS.find(([, pattern]) => pattern.test(plain))?.[0];
 }

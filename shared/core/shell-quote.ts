@@ -1,0 +1,4 @@
+/** Writes a text as one word of a shell command. */
+export function shellQuote(text: string): string {
+  return /^[\w./@:+-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
+}
