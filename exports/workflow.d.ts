@@ -247,6 +247,8 @@ declare namespace Cotal {
     readonly text: string;
     readonly test?: AddedFile;
     readonly trial?: TestTrial;
+    /** What the reviewer decided when it was shown its test's result. Absent if it was not asked. */
+    readonly decision?: "confirm" | "repair" | "withdraw" | "none";
   };
 
   type Verdict = {
@@ -255,6 +257,8 @@ declare namespace Cotal {
     readonly findings?: readonly ReviewFinding[];
     /** Set if the reviewer is the same agent program as the coder. */
     readonly sameProgram?: string;
+    /** False if the reviewer says that it could not review the change. Absent if it does not say. */
+    readonly reviewed?: boolean;
   };
 
   type PullRequestOptions = {

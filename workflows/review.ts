@@ -39,7 +39,8 @@ function assertReviewable({ files, evidence: { tests } }: Change): void {
 async function askReviewer(input: Input, pull: Pull | null, change: Change): Promise<Cotal.Verdict> {
   const reviewer = await spawn(input.reviewer, { name: "reviewer", worktree: WORKTREE });
   cotal.defer(() => cotal.despawn(reviewer), { name: "agent" });
-  const prompt = outsideReviewPrompt(change, { task: input.purpose, pull, checkLabel: input.checkLabel });
+  const mayRunCode = pull === null || pull.isOwn || input.isTrusted;
+  const prompt = outsideReviewPrompt(change, { task: input.purpose, pull, checkLabel: input.checkLabel, mayRunCode });
   return review(reviewer, prompt, { change, check: input.check });
 }
 
@@ -61,6 +62,6 @@ try {
   problems.push(`The reviewer gave no answer: ${firstLineOf(asStepError(error).message, 500)}`);
 }
 
-const conclusion = conclude(change.evidence, verdict, input.isScripted);
+const conclusion = conclude(change.evidence, verdict, input);
 const published = await finishReport(report, { change, verdict, conclusion }, problems);
 cotal.output({ ...conclusion, change, review: verdict, ...(pull === null ? {} : { pull }), ...published, problems });

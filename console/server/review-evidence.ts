@@ -49,6 +49,7 @@ const TITLES: Readonly<Record<CheckStatus, string>> = {
   "cannot-run": "Could not run",
 };
 const NO_TESTS = "No tests were run";
+const NOT_REVIEWED = "Not reviewed";
 const UNKNOWN = "Unknown";
 const SCRIPTED = "[scripted] ";
 
@@ -123,7 +124,7 @@ export function evidenceOf(steps: readonly RunStep[], change: Change, input?: un
     warnings,
     objections: [
       ...(isDoubtful ? [`Tests: ${tests.title.toLowerCase()}.`] : []),
-      ...(verdict.tone === "bad" ? ["The reviewer asked for changes."] : []),
+      ...(verdict.tone === "bad" ? [objectionOf(verdict)] : []),
       ...(warnings.length > 1 ? [`The change has ${warnings.length} warnings.`] : warnings.map(({ text }) => text)),
     ],
     message: observed.at(-1)?.message ?? textOf(commit?.input, "message"),
@@ -131,6 +132,9 @@ export function evidenceOf(steps: readonly RunStep[], change: Change, input?: un
     previousNote: textOf(before.findLast((step) => changeOf(step)?.worktree === change.worktree)?.result, "note"),
   };
 }
+
+const objectionOf = ({ title }: Finding): string =>
+  title === NOT_REVIEWED ? "The reviewer could not review the change." : "The reviewer asked for changes.";
 
 /** Of steps that repeat each other, keeps the last. */
 const latest = (steps: readonly RunStep[]): RunStep[] => [
@@ -203,13 +207,17 @@ function verdictEntry({ approved, ...rest }: Record<string, unknown>, agent: str
 function passedReview(review: Verdict, overruled: readonly Entry[]): Finding {
   const { feedback, findings = [], sameProgram } = review;
   const outcome = outcomeOf(review);
-  const own = verdictEntry({ approved: outcome !== "changes-requested", feedback }, "The reviewer");
+  const own = verdictEntry(
+    { approved: outcome === "approved" || outcome === "not-reproduced", feedback },
+    "The reviewer",
+  );
   const summary = reviewFinding([own, ...overruled]);
   const entries = [
     ...summary.entries,
     ...findings.map((finding) => ({ tone: findingTone(finding), text: findingLine(finding) })),
     ...(sameProgram === undefined ? [] : [{ tone: "warn" as const, text: sameProgramText(sameProgram) }]),
   ];
+  if (outcome === "not-reviewed") return { tone: "bad", title: NOT_REVIEWED, entries };
   const isDismissed = outcome === "not-reproduced" && summary.tone === "good";
   return isDismissed ? { tone: "warn", title: "No objection upheld", entries } : { ...summary, entries };
 }
@@ -217,6 +225,6 @@ function passedReview(review: Verdict, overruled: readonly Entry[]): Finding {
 function reviewFinding(entries: readonly Entry[]): Finding {
   const tone = entries.length === 0 ? "warn" : worstOf(entries);
   const isPartial = entries.some((entry) => entry.tone === "good");
-  const titles = { good: "Approved", bad: "Changes requested", warn: isPartial ? "Partly reviewed" : "Not reviewed" };
+  const titles = { good: "Approved", bad: "Changes requested", warn: isPartial ? "Partly reviewed" : NOT_REVIEWED };
   return { tone, title: titles[tone], entries };
 }

@@ -56,8 +56,15 @@ function decide(lines: readonly string[]): Step {
   return { say: "isAnswer" in step ? (step.args["text"] ?? "") : "Done." };
 }
 
+/** A workflow's text of several lines follows its JSON line, between two markers. */
+function blockAfter(lines: readonly string[], index: number): string {
+  const start = lines[index + 2] ?? "";
+  if (!start.startsWith("----- BEGIN TEXT ")) return "";
+  return lines.slice(index + 3, lines.indexOf(start.replace("BEGIN", "END"), index)).join("\n");
+}
+
 function answer(lines: readonly string[], index: number): Step {
-  const { from, name, text: body = "", schema } = JSON.parse(lines[index] ?? "") as Line;
+  const { from, name, text: body = blockAfter(lines, index), schema } = JSON.parse(lines[index] ?? "") as Line;
   if (schema !== undefined) {
     const value = Object.fromEntries(Object.entries(schema).map(([field, type]) => [field, SAMPLES[type]]));
     return { tool: "cotal_answer", args: { value: JSON.stringify(value) } };

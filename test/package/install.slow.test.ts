@@ -67,7 +67,9 @@ describe(`installed from ${isTarball ? "a tarball" : "a git URL"}`, () => {
     expect(sources.filter((file) => !/^(?:dist\/workflows|examples)\//.test(file)).toSorted()).toEqual([
       "dist/shared/changes/contract/evidence-text.ts",
       "dist/shared/changes/contract/forge-text.ts",
+      "dist/shared/changes/contract/lines-text.ts",
       "dist/shared/changes/contract/printable.ts",
+      "dist/shared/changes/contract/review-answer.ts",
       "dist/shared/changes/contract/review-text.ts",
       "dist/shared/core/contract/shorten.ts",
     ]);

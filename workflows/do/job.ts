@@ -51,7 +51,7 @@ export type Job = Omit<Workplace, "pullRequest"> & {
   /** The coder's latest turn. */
   work: Work;
   /** The summaries of all its turns, because a later turn usually describes only its correction. */
-  summary: string;
+  readonly summaries: string[];
   /** What the user has decided since the task began, such as the answers to the coder's questions. For the reviewer. */
   readonly decisions: string[];
   /** Whether the user has edited the change since the coder's last turn, and has not approved the result yet. */
@@ -133,7 +133,7 @@ export function newJob(workplace: Workplace, reviewer: Cotal.Agent, rounds: numb
     // The signal with the index 0 is from `acceptMessages`.
     inbox: { nextIndex: 1, unread: [], steered: [], isInterrupted: false, unfinished: "" },
     work: { status: "done" },
-    summary: "",
+    summaries: [],
     decisions: [],
     hasNewHandEdits: false,
     rounds,
@@ -153,7 +153,12 @@ export function recordWork(job: Job, work: Work): void {
   job.work = work;
   job.inbox.steered.push(...(work.steered ?? []));
   job.hasNewHandEdits = false;
-  job.summary = endOf(`${job.summary}\n\n${summaryOf(work)}`.trim(), MAX_SUMMARY_LENGTH);
+  job.summaries.push(summaryOf(work));
+}
+
+/** The end of all the coder's summaries, as one text. */
+export function joinedSummaries({ summaries }: Job): string {
+  return endOf(summaries.join("\n\n").trim(), MAX_SUMMARY_LENGTH);
 }
 
 export function summaryOf(work: Work): string {

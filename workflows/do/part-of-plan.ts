@@ -1,7 +1,7 @@
 /** What a task does differently when it works for a plan, which is then its parent run. */
 import { asStepError } from "../lib/errors.ts";
 import type { Task } from "./input.ts";
-import type { Job } from "./job.ts";
+import { type Job, joinedSummaries } from "./job.ts";
 
 /** Tells the plan whether the task waits for the user, so that another task can use its place meanwhile. */
 export async function reportToPlan({ partOfPlan }: Task, state: "working" | "needs-you"): Promise<void> {
@@ -15,6 +15,7 @@ export async function reportToPlan({ partOfPlan }: Task, state: "working" | "nee
 }
 
 /** The id shows the plan that the task landed where it was told to. Tasks that depend on it get the summary. */
-export function outputForPlan({ task, summary }: Job): { partOfPlan?: string; summary?: string } {
-  return task.partOfPlan === null ? {} : { partOfPlan: task.partOfPlan.id, summary };
+export function outputForPlan(job: Job): { partOfPlan?: string; summary?: string } {
+  const { partOfPlan } = job.task;
+  return partOfPlan === null ? {} : { partOfPlan: partOfPlan.id, summary: joinedSummaries(job) };
 }

@@ -1,8 +1,8 @@
 /** All the text that the agents of a task get. A project's `do.js` can edit each prompt with the option `prompts`. */
 import { alsoInCiText } from "../../shared/changes/contract/check-text.ts";
 import { lineFacts, notRunText } from "../../shared/changes/contract/lines-text.ts";
-import { findingLine, isOpen } from "../../shared/changes/contract/review-text.ts";
-import { MAX_TESTS } from "../lib/findings.ts";
+import { findingLine, isBlockingBug, isOpen } from "../../shared/changes/contract/review-text.ts";
+import { howToReview } from "../lib/review-rules.ts";
 import { endOf, excerptOf, paragraphs } from "../lib/text.ts";
 import type { Change } from "../lib/worktrees.ts";
 import type { Options, Task } from "./input.ts";
@@ -12,6 +12,8 @@ type PromptName = keyof NonNullable<Options["prompts"]>;
 /** A prompt must stay below 131,072 characters. */
 const MAX_MESSAGES_LENGTH = 60_000;
 const MAX_DECISIONS_LENGTH = 20_000;
+const MAX_SUMMARIES_LENGTH = 24_000;
+const MAX_GOAL_LENGTH = 16_000;
 const MAX_FILES_NOT_RUN = 50;
 
 function withProjectEdit(task: Task, name: PromptName, prompt: string): string {
@@ -139,19 +141,23 @@ function updateMessageRequest({ author }: Task): string {
   );
 }
 
-/** `summary` is the coder's. `feedback` is what people and checks have said about the pull request, or empty. */
+/** `summaries` are the coder's. `feedback` is what people and checks have said about the pull request, or empty. */
 export function reviewerPrompt(
   task: Task,
   change: Change,
-  summary: string,
+  summaries: readonly string[],
   feedback: string,
   decisions: readonly string[],
 ): string {
   const { earlier } = task;
   // A change that includes earlier work must also fulfil the earlier task.
   const wholeTask = earlier.change === undefined ? task.text : `${earlier.task}\n\nFollow-up: ${task.text}`;
+  const goal = task.partOfPlan?.goal;
   const prompt = paragraphs(
     `Review a change for this task: ${wholeTask}`,
+    goal === undefined
+      ? ""
+      : `The task is one part of a plan, whose other tasks do the rest of this goal: ${excerptOf(goal, MAX_GOAL_LENGTH)}`,
     feedback === "" ? "" : `It must also address this feedback on its pull request:\n${feedback}`,
     decisions.length === 0
       ? ""
@@ -159,8 +165,8 @@ export function reviewerPrompt(
     `Read it with: git diff ${change.base} ${change.commit}`,
     `Tests: ${testsText(task, change)}${linesText(change)}${ciText(change)}`,
     `Warnings: ${endOf(JSON.stringify(change.evidence.findings), 2000)}`,
-    `The coder reports: ${summary}`,
-    howToReview(task.checkLabel),
+    summariesText(summaries),
+    howToReview(task.checkLabel, true),
   );
   return withProjectEdit(task, "reviewer", prompt);
 }
@@ -172,9 +178,11 @@ export function outsideReviewPrompt(
     readonly task: string;
     readonly pull: { readonly title: string; readonly body: string } | null;
     readonly checkLabel: string | null;
+    /** False for code that nobody trusts yet. */
+    readonly mayRunCode: boolean;
   },
 ): string {
-  const { task, pull, checkLabel } = about;
+  const { task, pull, checkLabel, mayRunCode } = about;
   const { base, commit, evidence } = change;
   const quotation = pull === null ? "" : JSON.stringify({ title: pull.title, description: pull.body });
   return paragraphs(
@@ -183,24 +191,16 @@ export function outsideReviewPrompt(
     `Read it with: git diff ${base} ${commit}\nIts commit messages: git log ${base}..${commit}`,
     `Tests: ${evidence.tests?.after?.status ?? "not run"}${linesText(change)}${ciText(change)}`,
     `Warnings: ${endOf(JSON.stringify(evidence.findings), 2000)}`,
-    howToReview(checkLabel),
+    howToReview(checkLabel, mayRunCode),
   );
 }
 
-function howToReview(checkLabel: string | null): string {
-  const aboutTests =
-    'If you can prove a bug, also give its finding "test": {"path": PATH, "code": TEXT}. That is a whole new test file, ' +
-    `which ${checkLabel} runs, and which fails until the bug is fixed. Assert only what the task or the project requires. ` +
-    `Cotal runs up to ${MAX_TESTS} such tests, and a finding whose test passes or does not build is dismissed.`;
-  return paragraphs(
-    "Check that the change is correct, that it does nothing beyond its purpose, and that it follows the project's " +
-      "conventions. Do not edit files: your edits are discarded. Approve unless something must be fixed, and keep your " +
-      "feedback short.",
-    'Besides approved and feedback, give your answer the field "findings", which lists each problem as ' +
-      '{"file": PATH, "line": NUMBER, "severity": "blocking" or "minor", "text": TEXT}. Paths start at the root of the ' +
-      "repository, and lines are numbered as after the change.",
-    checkLabel === null ? "" : aboutTests,
-  );
+/** A later round usually describes only its correction, so the reviewer gets the summaries of all. */
+function summariesText(summaries: readonly string[]): string {
+  if (summaries.length <= 1) return `The coder reports: ${summaries[0] ?? "(no summary)"}`;
+  const length = Math.floor(MAX_SUMMARIES_LENGTH / summaries.length);
+  const rounds = summaries.map((summary, index) => `Round ${index + 1}: ${excerptOf(summary, length)}`);
+  return paragraphs("The coder reports:", ...rounds);
 }
 
 /** What the coder must address after a review. */
@@ -214,7 +214,7 @@ export function objectionsText({ feedback, findings = [] }: Cotal.Verdict): stri
   const aboutTests =
     "The reviewer's tests are now in your directory, and will land with your fix. If a test asserts something that the " +
     "task does not require, delete its file and say why in your summary. The user then decides.";
-  return paragraphs(feedback, ...described, open.some(({ status }) => status === "reproduced") ? aboutTests : "");
+  return paragraphs(feedback, ...described, open.some((finding) => isBlockingBug(finding)) ? aboutTests : "");
 }
 
 export function keptTestText(path: string): string {

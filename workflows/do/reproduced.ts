@@ -5,7 +5,7 @@
  * Invariant: a finding is `fixed` only while the reviewer's own version of its test passes, whatever the coder has done to
  * the file.
  */
-import { findingLine } from "../../shared/changes/contract/review-text.ts";
+import { findingLine, isBlockingBug } from "../../shared/changes/contract/review-text.ts";
 import { tryOrExplain } from "../lib/findings.ts";
 import { endOf, excerptOf, paragraphs } from "../lib/text.ts";
 import { type Change, addFiles } from "../lib/worktrees.ts";
@@ -16,11 +16,11 @@ import { askAboutChange } from "./questions.ts";
 const KEEP = "keep the test";
 const DROP = "drop the test";
 
-/** Remembers the findings that a review has reproduced. One that the user has overruled stays so. */
+/** Remembers the blocking bugs that a review has reproduced. One that the user has overruled stays so. */
 export function recordReproduced(job: Job, findings: readonly Cotal.ReviewFinding[]): void {
   for (const finding of findings) {
-    const { status, test } = finding;
-    if (status !== "reproduced" || test === undefined) continue;
+    const { test } = finding;
+    if (!isBlockingBug(finding) || test === undefined) continue;
     const earlier = job.reproduced.find((each) => each.test.path === test.path);
     if (earlier?.finding.status === "overruled" && earlier.test.code === test.code) continue;
     job.reproduced = [...job.reproduced.filter((each) => each !== earlier), { finding, test, isAdded: false }];

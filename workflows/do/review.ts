@@ -1,9 +1,9 @@
 /** The stage "review": the reviewer reads the change, and then the project's own step runs. */
-import { isBlockingOpinion, outcomeOf } from "../../shared/changes/contract/review-text.ts";
+import { isBlockingBug, isBlockingOpinion, outcomeOf } from "../../shared/changes/contract/review-text.ts";
 import { explained, review } from "../lib/findings.ts";
 import { endOf } from "../lib/text.ts";
 import { type Change, discardLaterEdits } from "../lib/worktrees.ts";
-import { type Job, type Setback, setback, setbackForUser, summaryOf } from "./job.ts";
+import { type Job, type Setback, setback, setbackForUser } from "./job.ts";
 import { objectionsText, reviewerPrompt } from "./prompts.ts";
 import { recordReproduced } from "./reproduced.ts";
 
@@ -12,13 +12,13 @@ const MAX_FEEDBACK_LENGTH = 8000;
 /** The verdict also lists what earlier reviews have reproduced. */
 export async function reviewChange(job: Job, change: Change): Promise<Cotal.Verdict> {
   const { task, reviewer, coderName } = job;
-  const prompt = reviewerPrompt(task, change, summaryOf(job.work), job.pullRequest?.feedback ?? "", job.decisions);
+  const prompt = reviewerPrompt(task, change, job.summaries, job.pullRequest?.feedback ?? "", job.decisions);
   const given = await review(reviewer, prompt, { change, check: task.check });
   const verdict = task.reviewerName === coderName ? { ...given, sameProgram: coderName } : given;
 
   recordReproduced(job, verdict.findings ?? []);
-  if (job.reproduced.length === 0) return verdict;
-  const others = (explained(verdict).findings ?? []).filter(({ status }) => status !== "reproduced");
+  if (job.reproduced.length === 0 || verdict.reviewed === false) return verdict;
+  const others = (explained(verdict).findings ?? []).filter((finding) => !isBlockingBug(finding));
   return { ...verdict, findings: [...job.reproduced.map(({ finding }) => finding), ...others] };
 }
 
@@ -27,6 +27,9 @@ export async function reviewChange(job: Job, change: Change): Promise<Cotal.Verd
  * for ever, so the user decides after that.
  */
 export function objectionOf(job: Job, verdict: Cotal.Verdict, change: Change): Setback | undefined {
+  // The coder can do nothing about that.
+  if (verdict.reviewed === false)
+    return { ...setbackForUser("the reviewer could not review the change", verdict.feedback, change), review: verdict };
   const { findings = [] } = verdict;
   const files = findings.filter((finding) => isBlockingOpinion(finding)).map(({ file = "" }) => file);
   const isRepeated = files.some((file) => job.filesWithOpinions.includes(file));
@@ -34,7 +37,7 @@ export function objectionOf(job: Job, verdict: Cotal.Verdict, change: Change): S
   if (outcomeOf(verdict) !== "changes-requested") return undefined;
 
   const details = objectionsText(verdict);
-  if (findings.some(({ status }) => status === "reproduced"))
+  if (findings.some((finding) => isBlockingBug(finding)))
     return { ...setback("the reviewer's test fails", details, change), review: verdict };
   if (isRepeated)
     return { ...setbackForUser("the reviewer still objects, without a test", details, change), review: verdict };

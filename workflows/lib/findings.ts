@@ -1,6 +1,16 @@
-/** Asks a reviewer for its findings, and runs the tests that it attaches to them. */
+/**
+ * Asks a reviewer for its findings, runs the tests that it attaches to them, and decides what those show.
+ *
+ * Invariants
+ * 1. A test that passes on the base and fails on the change reproduces its finding. The reviewer is shown any other result.
+ * 2. Only a test that passes, or the reviewer's own withdrawal, weakens a finding.
+ */
+import { hasReviewed } from "../../shared/changes/contract/review-answer.ts";
+import { isBlockingBug } from "../../shared/changes/contract/review-text.ts";
 import { asStepError } from "./errors.ts";
-import { endOf, startOf } from "./text.ts";
+import { MAX_TESTS, decisionsPrompt } from "./review-rules.ts";
+import { type Decision, notRun, readDecision, readFindings } from "./reviewer-answers.ts";
+import { endOf, firstLineOf, startOf } from "./text.ts";
 import { type Change, type Check, discardLaterEdits, tryTests } from "./worktrees.ts";
 
 type Finding = Cotal.ReviewFinding;
@@ -8,32 +18,30 @@ type Finding = Cotal.ReviewFinding;
 export type Subject = { readonly change: Change; readonly check: Check };
 
 const MAX_FEEDBACK_LENGTH = 8000;
-const MAX_TEXT_LENGTH = 2000;
-const MAX_PATH_LENGTH = 1024;
-const MAX_FINDINGS = 20;
-/** Each may need several runs of the whole check. */
-export const MAX_TESTS = 5;
+const OVER_LIMIT = `only ${MAX_TESTS} tests are run`;
 
-/** Models use many words for these. Any other severity is blocking, so that no objection is lost. */
-const MINOR_SEVERITIES = ["minor", "nit", "low", "info", "suggestion", "non-blocking"];
-const TEXT_FIELDS = ["text", "message", "description"];
-/** Such as `./` in `./test/sum.test.js`. */
-const CURRENT_DIRECTORY = /^\.\//;
-
-/** The schema has no `findings`, so that a reviewer which gives only a verdict keeps working. */
+/** The schema has no `findings` and no `reviewed`, so that a reviewer which gives only a verdict keeps working. */
 export async function review(reviewer: Cotal.Agent, prompt: string, subject: Subject): Promise<Cotal.Verdict> {
   const schema = { approved: "boolean", feedback: "string" } as const;
   const answer = await ask(reviewer, { name: "review", prompt, schema, attempts: 3 });
   await discardLaterEdits(subject.change.worktree, subject.change);
-  const verdict = { approved: answer.approved, feedback: endOf(answer.feedback, MAX_FEEDBACK_LENGTH) };
-  const findings = readFindings((answer as Record<string, unknown>)["findings"]);
-  return findings.length === 0 ? verdict : explained({ ...verdict, findings: await tryFindings(findings, subject) });
+  const reviewed = hasReviewed(answer);
+  const verdict = {
+    approved: answer.approved,
+    feedback: endOf(answer.feedback, MAX_FEEDBACK_LENGTH),
+    ...(reviewed === undefined ? {} : { reviewed }),
+  };
+  const listed = (answer as Record<string, unknown>)["findings"];
+  const findings = readFindings(listed);
+  if (findings.length === 0) return Array.isArray(listed) ? { ...verdict, findings } : verdict;
+  if (reviewed === false) return { ...verdict, findings };
+  return explained({ ...verdict, findings: await settleFindings(reviewer, findings, subject) });
 }
 
 /** A refusal that none of its findings accounts for is an opinion of its own. */
 export function explained(verdict: Cotal.Verdict): Cotal.Verdict {
   const { approved, findings = [] } = verdict;
-  const isExplained = findings.some(({ severity, status }) => severity === "blocking" || status === "reproduced");
+  const isExplained = findings.some((finding) => finding.severity === "blocking" || isBlockingBug(finding));
   if (approved || isExplained) return verdict;
   const refusal: Finding = {
     status: "opinion",
@@ -43,82 +51,88 @@ export function explained(verdict: Cotal.Verdict): Cotal.Verdict {
   return { ...verdict, findings: [...findings, refusal] };
 }
 
-const isRecord = (value: unknown): value is Record<string, unknown> =>
-  typeof value === "object" && value !== null && !Array.isArray(value);
-const isText = (value: unknown): value is string => typeof value === "string" && value.trim() !== "";
-const pathOf = (text: string): string => startOf(text.trim().replace(CURRENT_DIRECTORY, ""), MAX_PATH_LENGTH - 1);
+async function settleFindings(reviewer: Cotal.Agent, given: readonly Finding[], subject: Subject): Promise<Finding[]> {
+  const tried = await tryFindings(given, subject);
+  if (subject.check === null) return tried;
+  const decided = await askAbout(reviewer, tried, tried.filter(isInDoubt), { ...subject, mayRepair: true });
 
-function readFindings(given: unknown): Finding[] {
-  if (given === undefined || given === null || given === "") return [];
-  const all = listIn(given).map((each) => readFinding(each));
-  if (all.length <= MAX_FINDINGS) return all;
-  const isBlocking = ({ severity }: Finding): boolean => severity === "blocking";
-  const worstFirst = [...all.filter((each) => isBlocking(each)), ...all.filter((each) => !isBlocking(each))];
-  const rest = worstFirst.slice(MAX_FINDINGS);
-  const severity = rest.some((each) => isBlocking(each)) ? "blocking" : "minor";
-  const text = `The reviewer has ${rest.length} more findings, which are only in its answer.`;
-  return [...worstFirst.slice(0, MAX_FINDINGS), { status: "opinion", severity, text }];
+  const repaired = await tryFindings(decided, subject);
+  // A repaired test can be as wrong as the first, and a right test of new code cannot pass on the base.
+  const failing = repaired.filter((each) => each.decision === "repair" && hasFailed(each) && isInDoubt(each));
+  return askAbout(reviewer, repaired, failing, { ...subject, mayRepair: false });
 }
 
-/** Some models write a list as JSON text, or a single finding without a list. */
-function listIn(given: unknown): unknown[] {
-  if (Array.isArray(given)) return given;
-  if (typeof given !== "string") return [given];
+const hasFailed = ({ trial }: Finding): boolean => trial?.result === "fails" || trial?.result === "does-not-build";
+
+/** Whether the reviewer can learn something from the result of a finding's test. */
+const isInDoubt = ({ trial }: Finding): boolean =>
+  trial !== undefined && trial.onBase !== "passes" && trial.reason !== OVER_LIMIT;
+
+/** Shows the reviewer the results of the tests of `shown`, and returns `all` with its decisions applied. */
+async function askAbout(
+  reviewer: Cotal.Agent,
+  all: Finding[],
+  shown: readonly Finding[],
+  { change, mayRepair }: Subject & { readonly mayRepair: boolean },
+): Promise<Finding[]> {
+  if (shown.length === 0) return all;
+  let decisions: readonly unknown[] = [];
   try {
-    const parsed: unknown = JSON.parse(given);
-    return Array.isArray(parsed) ? parsed : [given];
-  } catch {
-    return [given];
+    const prompt = decisionsPrompt(shown, mayRepair);
+    const answer = await ask(reviewer, { name: "confirm", prompt, schema: { decisions: "array" }, attempts: 2 });
+    decisions = answer.decisions;
+  } catch (error) {
+    log(`The reviewer decided nothing about its tests' results: ${firstLineOf(asStepError(error).message, 300)}`);
   }
+  await discardLaterEdits(change.worktree, change);
+  return all.map((finding) =>
+    shown.includes(finding)
+      ? withDecision(finding, readDecision(decisions, shown.indexOf(finding) + 1), mayRepair)
+      : finding,
+  );
 }
 
-/** A finding of an unexpected shape is shown as it was written. */
-function readFinding(given: unknown): Finding {
-  const fields = isRecord(given) ? given : { text: given };
-  const { file, severity, test } = fields;
-  const text = TEXT_FIELDS.map((name) => fields[name]).find((value) => isText(value)) ?? JSON.stringify(given);
-  const line = Number(fields["line"]);
-  const isMinor = isText(severity) && MINOR_SEVERITIES.includes(severity.trim().toLowerCase());
-  return {
-    status: "opinion",
-    severity: isMinor ? "minor" : "blocking",
-    ...(isText(file) ? { file: pathOf(file) } : {}),
-    ...(isText(file) && Number.isSafeInteger(line) && line > 0 ? { line } : {}),
-    text: startOf(String(text), MAX_TEXT_LENGTH),
-    ...readTest(test),
-  };
+function withDecision(finding: Finding, { kind: decision, repair, isNewCode }: Decision, mayRepair: boolean): Finding {
+  const { test: _test, trial, ...withoutTest } = finding;
+  if (decision === "withdraw") return { ...finding, status: "not-reproduced", decision };
+  if (decision === "repair") return { ...withoutTest, status: "opinion", decision, ...(mayRepair ? repair : {}) };
+  if (decision === "none" || trial === undefined) return { ...finding, decision };
+  // A bug that shows only sometimes is still a bug, but its test cannot tell when it is fixed.
+  if (trial.result === "flaky") return { ...finding, status: "opinion", decision };
+  if (!hasFailed(finding)) return { ...finding, decision };
+  const confirmed: Cotal.TestTrial = { ...trial, result: "fails", ...(isNewCode ? { onBase: "unknown" } : {}) };
+  return { ...finding, status: "reproduced", trial: confirmed, decision };
 }
 
-function readTest(test: unknown): Pick<Finding, "test" | "trial"> {
-  if (test === undefined || test === null || test === "") return {};
-  const { path, code } = isRecord(test) ? test : { path: null, code: null };
-  return isText(path) && isText(code)
-    ? { test: { path: pathOf(path), code } }
-    : { trial: notRun("it lacks a path or code") };
-}
-
-const notRun = (reason: string): Cotal.TestTrial => ({ result: "not-run", reason, output: "" });
-
+/** Runs the tests that have no result yet, starting with those of blocking findings. */
 async function tryFindings(findings: readonly Finding[], { change, check }: Subject): Promise<Finding[]> {
-  const attached = findings.flatMap(({ test }) => test ?? []);
-  const firstWithPath = (path: string): Cotal.AddedFile | undefined => attached.find((test) => test.path === path);
+  const untried = findings.filter(({ trial }) => trial === undefined);
+  const testsOf = (wanted: Finding["severity"]): Cotal.AddedFile[] =>
+    untried.flatMap(({ severity, test }) => (severity === wanted && test !== undefined ? [test] : []));
+  // The tests of reproduced findings land together, so each needs a path of its own.
+  const reproduced = findings.flatMap(({ status, test }) =>
+    status === "reproduced" && test !== undefined ? [test] : [],
+  );
+  const attached = [...testsOf("blocking"), ...testsOf("minor")];
+  const firstWithPath = (path: string): Cotal.AddedFile | undefined =>
+    [...reproduced, ...attached].find((test) => test.path === path);
   const tests = attached.filter((test) => firstWithPath(test.path) === test).slice(0, MAX_TESTS);
   const trials = await tryOrExplain(change, check, tests, { onBase: true });
 
   return findings.map((finding) => {
     const { test } = finding;
-    if (test === undefined) return finding;
+    if (test === undefined || finding.trial !== undefined) return finding;
     const index = tests.findIndex(({ path, code }) => path === test.path && code === test.code);
-    const isRepeated = firstWithPath(test.path)?.code !== test.code;
-    const reason = isRepeated ? "another finding's test has the same path" : `only ${MAX_TESTS} tests are run`;
-    const trial = trials[index] ?? notRun(reason);
+    const isRepeated = firstWithPath(test.path) !== test;
+    const trial = trials[index] ?? notRun(isRepeated ? "another finding's test has the same path" : OVER_LIMIT);
     return { ...finding, status: statusOf(trial), trial };
   });
 }
 
+/** The status that a finding has unless its reviewer decides otherwise. */
 function statusOf({ result }: Cotal.TestTrial): Finding["status"] {
   if (result === "fails") return "reproduced";
-  return result === "not-run" ? "opinion" : "not-reproduced";
+  return result === "passes" || result === "flaky" ? "not-reproduced" : "opinion";
 }
 
 /** Returns one trial for each test. If the step fails, as with a manager of an earlier release, none has run. */

@@ -27,6 +27,13 @@ export function firstLineOf(text: string, maxLength = Infinity): string {
   return keepStart(text.split("\n")[0] ?? "", maxLength);
 }
 
+/** Puts a text in a Markdown code block that the text cannot end. */
+export function fenced(text: string): string {
+  const longest = (text.match(/`+/g) ?? []).reduce((length, ticks) => Math.max(length, ticks.length), 2);
+  const fence = "`".repeat(longest + 1);
+  return `${fence}\n${text}\n${fence}`;
+}
+
 /** Joins the parts that are not empty, with a blank line between them. */
 export function paragraphs(...parts: readonly string[]): string {
   return parts.filter((part) => part !== "").join("\n\n");

@@ -48,6 +48,7 @@ function assignmentOf(plan: Plan, base: Change, task: PlanTask): Assignment {
       id: task.id,
       ...(isIssue === true ? { issue: Number(task.id) } : {}),
       context: contextOf(plan, task),
+      goal: plan.input.goal,
       // Even if the user switches branches meanwhile, every task lands on the same one.
       from: { worktree: base.worktree, run: run().id, use: isIntegrated ? "branch" : "target" },
       integrationBranch: isIntegrated ? base.branch : null,

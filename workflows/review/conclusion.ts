@@ -1,5 +1,6 @@
-/** Decides whether a reviewed change passes. Only what Cotal observed counts against it, and never an opinion. */
-import { isBlockingOpinion, outcomeOf } from "../../shared/changes/contract/review-text.ts";
+/** Decides whether a reviewed change passes. An opinion counts against it only in a strict review. */
+import { isBlockingBug, isBlockingOpinion, outcomeOf } from "../../shared/changes/contract/review-text.ts";
+import type { Input } from "./input.ts";
 
 export type Conclusion = { readonly passed: boolean; readonly summary: string };
 
@@ -13,16 +14,17 @@ const TEST_PROBLEMS: Readonly<Record<Cotal.CheckStatus, string | null>> = {
 
 const counted = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? "" : "s"}`;
 
-export function conclude(evidence: Cotal.Evidence, verdict: Cotal.Verdict | null, isScripted: boolean): Conclusion {
-  const problems = problemsOf(evidence, verdict);
+export function conclude(evidence: Cotal.Evidence, verdict: Cotal.Verdict | null, input: Input): Conclusion {
+  const problems = [...problemsOf(evidence, verdict), ...(input.isStrict ? strictProblemsOf(verdict, input) : [])];
   if (problems.length > 0) return { passed: false, summary: `Not passed: ${problems.join("; ")}.` };
-  if (isScripted)
+  if (input.isScripted)
     return {
       passed: true,
       summary: "The tests passed, but no model reviewed the change: the reviewer is the scripted agent.",
     };
   const caveats = caveatsOf(evidence, verdict);
-  const passed = "The tests passed, and no problem was reproduced";
+  const problem = countOlderBugs(verdict) > 0 ? "new problem" : "problem";
+  const passed = `The tests passed, and no ${problem} was reproduced`;
   return {
     passed: true,
     summary: caveats.length === 0 ? `${passed}.` : `${passed}, but read ${caveats.join(" and ")}.`,
@@ -31,23 +33,51 @@ export function conclude(evidence: Cotal.Evidence, verdict: Cotal.Verdict | null
 
 function problemsOf({ tests, findings }: Cotal.Evidence, verdict: Cotal.Verdict | null): string[] {
   const has = (wanted: Cotal.ChangeFinding["kind"]): boolean => findings.some(({ kind }) => kind === wanted);
-  const reproduced = (verdict?.findings ?? []).filter(({ status }) => status === "reproduced").length;
+  const reproduced = (verdict?.findings ?? []).filter((finding) => isBlockingBug(finding)).length;
   return [
     tests?.after === undefined ? "no tests were run" : TEST_PROBLEMS[tests.after.status],
     reproduced > 0 ? `the reviewer reproduced ${counted(reproduced, "problem")}` : null,
     has("secret") ? "the change may have a secret" : null,
     has("conflict-marker") ? "the change has conflict markers" : null,
-    verdict === null ? "the reviewer gave no answer" : null,
+    whyNotReviewed(verdict),
   ].flatMap((problem) => problem ?? []);
+}
+
+function whyNotReviewed(verdict: Cotal.Verdict | null): string | null {
+  if (verdict === null) return "the reviewer gave no answer";
+  const { approved, reviewed, findings } = verdict;
+  if (reviewed === false) return "the reviewer could not review the change";
+  // A reviewer that has a list of findings, and has read the change, would put its reason there.
+  const isUnexplained = reviewed === undefined && !approved && findings?.length === 0;
+  return isUnexplained ? "the reviewer neither approved nor found a problem" : null;
+}
+
+function strictProblemsOf(verdict: Cotal.Verdict | null, { isScripted }: Input): string[] {
+  if (isScripted) return ["no model reviewed the change, because the reviewer is the scripted agent"];
+  const opinions = countBlockingOpinions(verdict);
+  return opinions > 0 ? [`the reviewer has ${counted(opinions, "blocking opinion")}`] : [];
+}
+
+/** A refusal without findings is one. */
+function countBlockingOpinions(verdict: Cotal.Verdict | null): number {
+  if (verdict === null || outcomeOf(verdict) !== "changes-requested") return 0;
+  const { findings = [] } = verdict;
+  return findings.length === 0 ? 1 : findings.filter((finding) => isBlockingOpinion(finding)).length;
+}
+
+function countOlderBugs(verdict: Cotal.Verdict | null): number {
+  return (verdict?.findings ?? []).filter((finding) => finding.status === "reproduced" && !isBlockingBug(finding))
+    .length;
 }
 
 /** What a person should read although the change passes. */
 function caveatsOf({ tests, findings, moreFindings }: Cotal.Evidence, verdict: Cotal.Verdict | null): string[] {
   const warnings = findings.length + moreFindings + Number(tests?.changedTests === "pass");
-  const opinions = (verdict?.findings ?? []).filter((finding) => isBlockingOpinion(finding)).length;
-  const isRefused = verdict !== null && outcomeOf(verdict) === "changes-requested";
+  const opinions = countBlockingOpinions(verdict);
+  const olderBugs = countOlderBugs(verdict);
   return [
     warnings > 0 ? counted(warnings, "warning") : null,
-    isRefused ? counted(Math.max(opinions, 1), "blocking opinion") : null,
+    opinions > 0 ? counted(opinions, "blocking opinion") : null,
+    olderBugs > 0 ? counted(olderBugs, "minor, older bug") : null,
   ].flatMap((caveat) => caveat ?? []);
 }

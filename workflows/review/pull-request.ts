@@ -22,6 +22,8 @@ const STATUS_NAME = "cotal/review";
 const COMMENT_KEY = "review";
 /** GitHub allows 140 characters. */
 const MAX_DESCRIPTION_LENGTH = 139;
+/** A comment can have 32,768 characters. Quoting adds some, and the evidence needs room too. */
+const MAX_FINDINGS_LENGTH = 20_000;
 const DEADLINE = "45m";
 
 export async function readPull({ pull }: Input): Promise<Pull | null> {
@@ -86,11 +88,12 @@ function commentText({ change, verdict, conclusion }: Result): string {
   // Each line starts with Cotal's own words, so none can end the code block.
   const evidence = describeEvidence({ ...change.evidence, message: undefined } as Evidence, undefined).join("\n");
   const [outcome = "", ...findings] = verdict === null ? [] : describeReview(verdict);
+  const length = Math.floor(MAX_FINDINGS_LENGTH / Math.max(1, findings.length));
   return paragraphs(
     `**${conclusion.summary}**`,
     `Cotal tested and reviewed ${change.commit}.`,
     `\`\`\`text\n${withoutClosing(evidence)}\n\`\`\``,
-    quoteForForge([outcome, "", ...findings.map((line) => `- ${line.trim()}`)].join("\n")),
+    quoteForForge([outcome, "", ...findings.map((line) => `- ${startOf(line.trim(), length)}`)].join("\n")),
     `Details: \`cotal run show ${run().id}\``,
   );
 }

@@ -54,6 +54,7 @@ export const reviewerOptions = (): Option[] => [
     "deny",
   ]),
   new Option("--trust", "accept that someone else's pull request runs with your rights, without a sandbox"),
+  new Option("--strict", "also fail for a blocking opinion of the reviewer, or if no model reviewed the change"),
   budgetOption(),
   new Option("--no-defaults", "ignore the options under do in cotal.yaml"),
 ];

@@ -9,6 +9,7 @@ import { agentLabel } from "../../../shared/agents/contract/persona-label.ts";
 import { notCopiedText } from "../../../shared/changes/contract/check-text.ts";
 import { checkFact } from "../../../shared/changes/contract/evidence-text.ts";
 import type { CheckRun } from "../../../shared/changes/contract/evidence.ts";
+import { hasReviewed } from "../../../shared/changes/contract/review-answer.ts";
 import { TestTrials, Verdict } from "../../../shared/changes/contract/review.ts";
 import { Change, ExecResult, LandResult } from "../../../shared/changes/contract/workspace.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
@@ -65,6 +66,7 @@ const AGENT_ACTIVITIES: Readonly<Record<string, string>> = {
   "ask message": "writing the commit message",
   "ask find-rule": "checking your note for a lasting rule",
   "ask review": "reviewing",
+  "ask confirm": "reading the results of its tests",
   "ask propose": "planning",
 };
 
@@ -140,9 +142,16 @@ function describeTurn(step: RunStep): StepText {
 
 function describeAnswer(step: RunStep): StepText | undefined {
   if (step.name === "message" || step.name === "find-rule") return undefined;
+  if (step.name === "confirm") return { state: "info", text: `${roleOf(step)} read the results of its tests` };
   if (step.name === "propose") return { state: "info", text: `${roleOf(step)} proposed tasks` };
   const verdict = step.name === "review" ? Verdict.safeParse(step.result).data : undefined;
   if (verdict === undefined) return { state: "info", text: `${roleOf(step)} answered` };
+  if (isObject(step.result) && hasReviewed(step.result) === false)
+    return {
+      state: "warning",
+      text: `${roleOf(step)} could not review the change`,
+      detail: textIn(verdict, "feedback"),
+    };
   // Whether the findings count is known only once their tests have run.
   const findings = isObject(step.result) && Array.isArray(step.result["findings"]) ? step.result["findings"].length : 0;
   if (findings > 0) {

@@ -29,7 +29,7 @@ export function fixTask(
   { runId, isTrusted }: { readonly runId: string; readonly isTrusted: boolean },
 ): { readonly text: string; readonly options: TaskOptions } | undefined {
   const isRefused = review !== null && outcomeOf(review) === "changes-requested";
-  if (review === null || (passed && !isRefused)) return undefined;
+  if (review === null || review.reviewed === false || (passed && !isRefused)) return undefined;
   const { after } = change.evidence?.tests ?? {};
   const evidence = describeEvidence(change.evidence && { ...change.evidence, message: undefined }, undefined);
   const text = [

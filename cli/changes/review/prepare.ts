@@ -24,6 +24,8 @@ export type ReviewOptions = Omit<TaskOptions, "pr" | "fix"> & {
   /** What the change is meant to do. */
   readonly task?: string | undefined;
   readonly comment?: boolean | undefined;
+  /** Makes a blocking opinion fail the review. */
+  readonly strict?: boolean | undefined;
   /** Lets someone else's pull request run without a sandbox. */
   readonly trust?: boolean | undefined;
 };
@@ -98,6 +100,7 @@ export async function prepareReview(
     purpose: options.task ?? "",
     reviewer: reviewer.persona,
     isScripted: reviewer.isScripted,
+    isStrict: options.strict === true,
     check: tests?.name ?? null,
     checkLabel: tests?.label ?? null,
     ...(subject.commits && { commits: { base: subject.commits.base, commit: subject.commits.commit } }),

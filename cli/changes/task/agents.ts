@@ -49,7 +49,7 @@ const PRESETS = PRESET_NAMES.filter((name) => !COMMAND_PRESETS.some((other) => o
 const EDIT_WORKTREE = { decision: "allow", tool: "edit", path: "**" } as const;
 const INSTRUCTIONS = {
   coder: "You implement changes in this project. Keep each change small, and summarise what you did.",
-  reviewer: "You review changes in this project. Name the file and line of each problem. Do not edit files.",
+  reviewer: "You review changes in this project. Name the file and line of each problem. Do not fix it yourself.",
   planner: "You split goals into small tasks for coders in this project. You only read files.",
 };
 

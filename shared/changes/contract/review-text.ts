@@ -17,10 +17,12 @@ const ON_BASE: Readonly<Record<NonNullable<TestTrial["onBase"]>, string>> = {
   unknown: "its test does not run on the base",
 };
 
-const NOT_REPRODUCED: Readonly<Partial<Record<TestTrial["result"], string>>> = {
+const TEST_RESULTS: Readonly<Record<TestTrial["result"], string>> = {
+  fails: "its test fails, but may be wrong",
   passes: "its test passes",
   flaky: "its test is flaky",
   "does-not-build": "its test does not build",
+  "not-run": "its test was not run",
 };
 
 const inOneLine = (text: string): string => keepStart(text.replaceAll(WHITESPACE, " ").trim(), MAX_TEXT_LENGTH, "…");
@@ -28,9 +30,12 @@ const inOneLine = (text: string): string => keepStart(text.replaceAll(WHITESPACE
 export const isBlockingOpinion = ({ status, severity }: ReviewFinding): boolean =>
   status === "opinion" && severity === "blocking";
 
+/** Whether a finding is reproduced, and is not just a minor bug that the base has too. */
+export const isBlockingBug = ({ status, severity, trial }: ReviewFinding): boolean =>
+  status === "reproduced" && (severity === "blocking" || trial?.onBase !== "fails");
+
 /** Whether a finding still counts against the change. */
-export const isOpen = (finding: ReviewFinding): boolean =>
-  finding.status === "reproduced" || isBlockingOpinion(finding);
+export const isOpen = (finding: ReviewFinding): boolean => isBlockingBug(finding) || isBlockingOpinion(finding);
 
 export function findingTone(finding: ReviewFinding): "good" | "warn" | "bad" {
   if (isOpen(finding)) return "bad";
@@ -38,14 +43,28 @@ export function findingTone(finding: ReviewFinding): "good" | "warn" | "bad" {
 }
 
 /** Such as `Not reproduced (its test passes)`. */
-export function statusText({ status, severity, trial }: ReviewFinding): string {
-  if (status === "reproduced")
-    return trial?.onBase === undefined ? "REPRODUCED" : `REPRODUCED (${ON_BASE[trial.onBase]})`;
-  if (status === "not-reproduced") return `Not reproduced (${NOT_REPRODUCED[trial?.result ?? "passes"]})`;
+export function statusText(finding: ReviewFinding): string {
+  const { status, severity, trial, decision } = finding;
+  if (status === "reproduced") return reproducedText(finding);
+  if (status === "not-reproduced" && decision === "withdraw") return "Withdrawn by the reviewer";
+  if (status === "not-reproduced") return `Not reproduced (${TEST_RESULTS[trial?.result ?? "passes"]})`;
   if (status === "fixed") return "Reproduced, and fixed";
   if (status === "overruled") return "Reproduced, but the user overruled it";
   const opinion = severity === "blocking" ? "Blocking opinion" : "Opinion";
-  return trial?.reason === undefined ? opinion : `${opinion} (its test was not run: ${inOneLine(trial.reason)})`;
+  return trial === undefined ? opinion : `${opinion} (${trialText(trial)})`;
+}
+
+function reproducedText(finding: ReviewFinding): string {
+  const { trial, decision } = finding;
+  if (trial?.onBase === undefined) return "REPRODUCED";
+  const label = isBlockingBug(finding) ? "REPRODUCED" : "Minor, older bug";
+  const doubt = decision === "none" ? "; the reviewer did not confirm that the test is right" : "";
+  return `${label} (${ON_BASE[trial.onBase]}${doubt})`;
+}
+
+/** Such as `its test is flaky`. */
+function trialText({ result, reason }: TestTrial): string {
+  return reason === undefined ? TEST_RESULTS[result] : `${TEST_RESULTS[result]}: ${inOneLine(reason)}`;
 }
 
 /** One line, such as `Opinion: src/sum.js:3: The name is unclear.` */
@@ -56,7 +75,8 @@ export function findingLine(finding: ReviewFinding): string {
 }
 
 /** What the review amounts to. A finding's test outweighs the reviewer's own conclusion, in both directions. */
-export function outcomeOf({ approved, findings = [] }: Verdict): "approved" | "changes-requested" | "not-reproduced" {
+export function outcomeOf({ approved, reviewed, findings = [] }: Verdict): keyof typeof OUTCOMES {
+  if (reviewed === false) return "not-reviewed";
   if (findings.some((finding) => isOpen(finding))) return "changes-requested";
   if (approved) return "approved";
   const isSettled = findings.some(({ status }) => status === "not-reproduced" || status === "overruled");
@@ -67,6 +87,7 @@ const OUTCOMES = {
   approved: "approved",
   "changes-requested": "CHANGES REQUESTED",
   "not-reproduced": "asked for changes, but no objection was upheld",
+  "not-reviewed": "NOT REVIEWED",
 };
 
 export const sameProgramText = (program: string): string =>

@@ -10,7 +10,8 @@ export type AddedFile = z.infer<typeof AddedFile>;
  *
  * - `fails`: it failed three times, and the change's own tests do not explain that.
  * - `flaky`: it failed, and then passed.
- * - `does-not-build`: it has a syntax error, or uses a module or a name that the change lacks.
+ * - `does-not-build`: it failed with what looks like a syntax error, or a module or a name that the change lacks. With
+ *   `onBase`, a test that passes on the base never has this result.
  * - `not-run`: nothing is known, for the given `reason`.
  */
 export const TestTrial = z.object({
@@ -20,7 +21,7 @@ export const TestTrial = z.object({
   output: z.string(),
   /** Whether the change already has a file at the test's path. */
   isInChange: z.boolean().optional(),
-  /** How a test that `fails` ends on the change's base, if that was asked. */
+  /** How a test that `fails` or `does-not-build` ends on the change's base, if that was asked. */
   onBase: z.enum(["fails", "passes", "unknown"]).optional(),
 });
 export type TestTrial = z.infer<typeof TestTrial>;
@@ -32,8 +33,8 @@ export type TestTrials = z.infer<typeof TestTrials>;
 /**
  * A reviewer's objection to a change, with what running its test showed.
  *
- * - `reproduced`: its test fails on the change.
- * - `not-reproduced`: its test passes, is flaky or does not build.
+ * - `reproduced`: its test fails on the change. Unless it passes on the base, `decision` says whether that was confirmed.
+ * - `not-reproduced`: its test passes or is flaky, or the reviewer withdrew it.
  * - `opinion`: it has no test, or one that could not be run.
  * - `fixed`: it was reproduced in an earlier round, and its test passes now.
  * - `overruled`: it was reproduced, and the user decided that its test is wrong.
@@ -46,6 +47,8 @@ export const ReviewFinding = z.object({
   text: z.string(),
   test: AddedFile.optional(),
   trial: TestTrial.optional(),
+  /** What the reviewer decided when it was shown its test's result. Absent if it was not asked. */
+  decision: z.enum(["confirm", "repair", "withdraw", "none"]).optional(),
 });
 export type ReviewFinding = z.infer<typeof ReviewFinding>;
 
@@ -57,5 +60,7 @@ export const Verdict = z.object({
   findings: z.array(ReviewFinding).readonly().optional().catch(undefined),
   /** Set if the reviewer is the same agent program as the coder. */
   sameProgram: z.string().optional().catch(undefined),
+  /** False if the reviewer says that it could not review the change. Absent if it does not say. */
+  reviewed: z.boolean().optional().catch(undefined),
 });
 export type Verdict = z.infer<typeof Verdict>;

@@ -22,6 +22,7 @@ const IMPORTED_FILES = [
   "shared/changes/contract/forge-text.ts",
   "shared/changes/contract/lines-text.ts",
   "shared/changes/contract/printable.ts",
+  "shared/changes/contract/review-answer.ts",
   "shared/changes/contract/review-text.ts",
 ];
 /** The files outside `workflows` that any built-in workflow imports. They are written in the workflow language. */

@@ -53,6 +53,21 @@ test.each([
   expect(await nextText()).toMatch(new RegExp(`^So far\n.*stopped early.*${why}`));
 });
 
+test("an answer of 100 kB is whole, and a longer one is refused for its size", async () => {
+  const answerWith = async (feedback: string) => {
+    const turn = await workflowTurn({ schema: { feedback: "string" } });
+    await agent.tool("cotal_answer", { value: { feedback } });
+    turn.end("Done.");
+    return turn.result;
+  };
+  const feedback = "x".repeat(100_000);
+  expect(await answerWith(feedback)).toMatchObject({ status: "answered", value: { feedback } });
+  expect(await answerWith(feedback + feedback)).toMatchObject({
+    status: "unanswered",
+    note: expect.stringContaining("the answer is over 131072 bytes"),
+  });
+});
+
 test.each([
   ["200,000 characters", "x".repeat(200_000), false],
   ["2 MB", "x".repeat(2_000_000), true],

@@ -25,7 +25,7 @@ describe("a reviewer's test", () => {
     const { tryTests, folder } = await changed("node --test", PROJECT, PARTIAL_FIX);
     const old = named("empty", "assert.equal(median([]), 0)");
     const trials = await tryTests([...Object.values(TESTS), old], { onBase: true });
-    expect(resultsOf(trials)).toEqual(["fails passes", "passes", "flaky", "does-not-build", "fails fails"]);
+    expect(resultsOf(trials)).toEqual(["fails passes", "passes", "flaky", "does-not-build unknown", "fails fails"]);
     expect(trials[0]).toMatchObject({ output: expect.stringContaining("11 == 10"), isInChange: false });
     expect(git(join(folder, "fix"), "status", "--porcelain", "--ignored")).toBe("");
     expect(existsSync(join(folder, "fix+trial"))).toBe(false);
@@ -60,12 +60,29 @@ describe("a reviewer's test", () => {
     },
   );
 
-  test("is not a reproduction if only a linter in the test command rejects it", async () => {
+  const QUIETLY = "(for file in test/*.js; do node $file || exit 1; done) >/dev/null 2>&1";
+  test.each([
+    ["is Node's", "node --test"],
+    ["prints nothing", QUIETLY],
+    [
+      "prints a summary like Bun's",
+      `${QUIETLY}; code=$?; echo " $code fail"; echo "Ran 2 tests across 2 files."; exit $code`,
+    ],
+    [
+      "prefixes its lines like pnpm -r",
+      `${QUIETLY}; code=$?; echo "app test: Tests  $code failed | 1 passed"; exit $code`,
+    ],
+  ])("fails if it passes on the base, even for lack of an export, with a runner that %s", async (_how, script) => {
+    const files = { ...PROJECT, "median.js": `${PROJECT["median.js"]}export const mean = () => 1;\n` };
+    const { tryTests } = await changed(script, files, PARTIAL_FIX);
+    const trials = await tryTests([TESTS.broken, TESTS.true], { onBase: true });
+    expect(resultsOf(trials)).toEqual(["fails passes", "fails passes"]);
+  });
+
+  test("fails on the base too if a linter in the test command rejects it, and has the linter's output", async () => {
     const { tryTests } = await changed("! grep -r '[-]1' test && node --test", PROJECT, PARTIAL_FIX);
-    expect(resultsOf(await tryTests([TESTS.false, TESTS.true]))).toEqual([
-      expect.stringMatching(/^not-run.*linter/),
-      "fails",
-    ]);
+    const trials = await tryTests([TESTS.false], { onBase: true });
+    expect(trials).toMatchObject([{ onBase: "fails", output: expect.stringContaining(TESTS.false.path) }]);
   });
 
   test("cannot be a file of the product, replace a file or leave the checkout", async () => {

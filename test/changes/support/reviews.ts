@@ -52,7 +52,7 @@ export const FOUR_RESULTS = [
   "REPRODUCED (its test passes on the base): median.js:2: A true objection.",
   "Not reproduced (its test passes): median.js:2: A false objection.",
   "Not reproduced (its test is flaky): median.js:2: A flaky objection.",
-  "Not reproduced (its test does not build): median.js:2: A broken objection.",
+  "Blocking opinion (its test does not build): median.js:2: A broken objection.",
 ];
 
 /** Everything that a user has in a checkout: its files, its index, its settings, its refs and its worktrees. */

@@ -87,6 +87,13 @@ const IN_CLI_TESTS: readonly Difference[] = [
     ],
   },
   {
+    releases: [FIFTH_RELEASE],
+    file: "test/changes/review/cli-review.slow.test.ts",
+    kind: "corrected result",
+    reason: "A reviewer's test that does not build no longer dismisses its finding, which stays an opinion.",
+    edits: [["[...FOUR_RESULTS, ", '[...FOUR_RESULTS.slice(0, 3), "Blocking opinion (its test does not build)", ']],
+  },
+  {
     releases: FOURTH,
     file: DO,
     kind: "corrected result",

@@ -110,3 +110,10 @@ test.each([
 ])("after %s, approving needs a confirmation of %j", (names, objections) => {
   expect(evidence(names, { approved: true, feedback: "Fine" }).objections).toEqual(objections);
 });
+
+test("a review that did not happen needs a confirmation, although its answer approves", () => {
+  expect(evidence("turn passed restore", { approved: true, feedback: "Denied", reviewed: false })).toMatchObject({
+    verdict: { tone: "bad", title: "Not reviewed" },
+    objections: ["The reviewer could not review the change."],
+  });
+});

@@ -5,6 +5,7 @@
 //   beforeMessage: a shell script that runs before each of those
 //   reviews:  for each review, its answer, or a shell script. That can write the answer to the file $ANSWER, and
 //             otherwise it approves if the script succeeds.
+//   decisions: for each time that the reviewer is shown its tests' results, its list of decisions
 //   commands: its answer when it is asked for the project's `setup` and `check`
 //   reply:    its final text for any other question, which it then answers without a tool
 //   memory:   the start of the paths of files in which each conversation outlasts the process
@@ -56,6 +57,7 @@ async function takeTurn({ sessionId, prompt }) {
   if (schema?.commitMessage && plan.beforeMessage) run(plan.beforeMessage);
   if (schema?.commitMessage) await answer({ commitMessage: plan.messages.shift() ?? "fix: correct the sum" });
   else if (schema?.check) await answer(JSON.parse(process.argv[2]).commands);
+  else if (schema?.decisions) await answer({ decisions: plan.decisions?.shift() ?? [] });
   else if (schema && plan.reply) finalText = plan.reply;
   else if (schema) await answer(review(plan.reviews.shift() ?? ":"));
   else if (typeof plan.turns[0] === "string") run(plan.turns.shift());

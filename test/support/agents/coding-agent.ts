@@ -2,7 +2,13 @@
 import { join } from "node:path";
 import type { Files } from "../changes/repository.ts";
 
-export type Plan = { turns?: (Files | string)[]; messages?: string[]; reviews?: (string | object)[]; memory?: string };
+export type Plan = {
+  turns?: (Files | string)[];
+  messages?: string[];
+  reviews?: (string | object)[];
+  decisions?: object[][];
+  memory?: string;
+};
 
 const command = [process.execPath, join(import.meta.dirname, "coding-agent.mjs")];
 

@@ -2,6 +2,9 @@
  * Tells a test that does not build from one that fails. A test does not build if it has a syntax error, or uses a module
  * or a name that does not exist. The same errors in the code under test are real failures, so where a language finds
  * them only at run time, the file in which they occur decides.
+ *
+ * This is a guess from text, so it never dismisses a reviewer's finding. It keeps one attempt from ranking lower because it
+ * lacks another's names, and keeps a broken test from counting as proof if its reviewer cannot be asked about it.
  */
 import { basename } from "node:path";
 import { plainText } from "./check-output.ts";

@@ -63,10 +63,6 @@ export function ranNoTests(output: string): boolean {
 const COUNTED_FAILURES =
   /\b(?:Failures|Errors): [1-9]|\d (?:assertions|examples?), (?:0 failures, )?[1-9]\d* (?:failure|error)|\b[1-9]\d* tests failed/;
 
-/** Whether a known test runner says that it ran tests. */
-export const ranTests = (output: string): boolean =>
-  [SOME_TESTS, C_TESTS].some((each) => each.test(startsOfLines(output)));
-
 /** Whether a known test runner says that a test failed. */
 export function namesFailedTest({ failures, counts, output }: CheckRun): boolean {
   return failures !== undefined || (counts?.failed ?? 0) > 0 || COUNTED_FAILURES.test(startsOfLines(output));

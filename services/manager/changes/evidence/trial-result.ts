@@ -1,7 +1,6 @@
 /** Decides what one run shows about a test that was added to a commit, by comparing it with a run without that test. */
 import type { TestTrial } from "../../../../shared/changes/contract/review.ts";
 import { countBuildErrors } from "./build-errors.ts";
-import { namesFailedTest, ranTests } from "./check-output.ts";
 import { type CheckResult, type FullRun, hasPassed } from "./check.ts";
 import { compareFailures, doubtPrintedFailures } from "./compare-runs.ts";
 import { excerptOfFailure } from "./excerpt.ts";
@@ -14,9 +13,14 @@ export type Comparison = {
   readonly files: readonly string[];
   /** Whether the runner was given these files by name. */
   readonly isSelected: boolean;
+  /** Whether the files have made the same check fail on another commit, which shows that it uses them. */
+  readonly hasFailedElsewhere: boolean;
 };
 
 export const notRun = (reason: string): TestTrial => ({ result: "not-run", reason, output: "" });
+
+/** Whether the command failed because of the test. The two results differ only in what the output looks like. */
+export const hasFailed = ({ result }: TestTrial): boolean => result === "fails" || result === "does-not-build";
 
 export function resultOfRun(checked: CheckResult, comparison: Comparison): TestTrial {
   const { run } = checked;
@@ -28,13 +32,6 @@ export function resultOfRun(checked: CheckResult, comparison: Comparison): TestT
   if (countBuildErrors(run.output, files) > countBuildErrors(control.output, files))
     return { result: "does-not-build", output };
 
-  // A linter in the same command may only dislike the new file.
-  if (ranTests(control.output) && !namesFailedTest(run))
-    return {
-      ...notRun("the test command fails without naming a failed test, as when a linter rejects the file"),
-      output,
-    };
-
   const failures = compareFailures(control, run);
   if (failures === "new") return { result: "fails", output };
   if (failures === "old" && hasMorePassed(control, run)) return { result: "passes", output: "" };
@@ -42,13 +39,15 @@ export function resultOfRun(checked: CheckResult, comparison: Comparison): TestT
 }
 
 /** A test that the check never ran has not passed. */
-function resultOfSuccess({ run, observation }: CheckResult, { control, files, isSelected }: Comparison): TestTrial {
+function resultOfSuccess({ run, observation }: CheckResult, comparison: Comparison): TestTrial {
+  const { control, files, isSelected, hasFailedElsewhere } = comparison;
   const { status, reason = status, counts } = doubtPrintedFailures(control, run);
   if (status !== "passed") return notRun(reason);
   if ((counts?.skipped ?? 0) > (control.counts?.skipped ?? 0)) return notRun("the test runner skipped it");
   const reads = observation?.reads;
-  const wasRead = reads?.isSelective === true && files.some((path) => reads.files.has(path));
-  const hasRun = isSelected || hasMorePassed(control, run) || wasRead;
+  const mayHaveRead = reads === undefined || files.some((path) => reads.files.has(path));
+  const isUsed = mayHaveRead && (hasFailedElsewhere || reads?.isSelective === true);
+  const hasRun = isSelected || hasMorePassed(control, run) || isUsed;
   return hasRun ? { result: "passes", output: "" } : notRun("nothing shows that the test command runs that file");
 }
 

@@ -5,6 +5,7 @@
  * Invariants
  * 1. The check first runs without the added tests, so that neither an old failure nor the checkout is blamed on them.
  * 2. A test `fails` only if it fails every time.
+ * 3. A test that passes on the base and fails on the change `fails`, whatever its output looks like.
  */
 import { basename, normalize } from "node:path";
 import type { TeamCommand } from "../../../../shared/agents/files/team-commands.ts";
@@ -22,7 +23,7 @@ import { type CheckResult, type FullRun, runCheck } from "./check.ts";
 import { kindOf } from "./observe/file-kinds.ts";
 import { findRunner } from "./runner.ts";
 import { isTestFile } from "./test-files.ts";
-import { notRun, resultOfRun } from "./trial-result.ts";
+import { hasFailed, notRun, resultOfRun } from "./trial-result.ts";
 
 /** A test that fails half of the time still passes for a reproduction once in eight times. */
 const RUNS_OF_FAILURE = 3;
@@ -33,7 +34,9 @@ type Context = { readonly tools: Tools; readonly record: WorktreeRecord; readonl
 
 /** The files of one test, and the function that commits them in a checkout. */
 type Test = { readonly files: readonly string[]; readonly addTo: (checkout: string) => Promise<void> };
-type Scratch = Context & { readonly copy: Copy; readonly commit: string; readonly control: FullRun };
+/** Which of the change's two commits is checked out. */
+type Side = "commit" | "base";
+type Scratch = Context & { readonly copy: Copy; readonly side: Side; readonly control: FullRun };
 
 export async function tryTests(tools: Tools, record: WorktreeRecord, request: Request): Promise<TestTrials> {
   const context = { tools, record, request };
@@ -45,15 +48,16 @@ export async function tryTests(tools: Tools, record: WorktreeRecord, request: Re
   for (const test of given)
     tests.push("from" in test ? await testOfChange(context, test.from) : attachedTest(context, test, inChange));
 
-  const onChange = await runAll(context, change.commit, tests.filter(isTest), RUNS_OF_FAILURE);
-  const failing = [...onChange].flatMap(([test, { result }]) => (result === "fails" ? [test] : []));
-  const before = await runAll(context, change.base, onBase ? failing : [], 1);
+  const onChange = await runAll(context, "commit", tests.filter(isTest));
+  const failing = [...onChange].flatMap(([test, trial]) => (hasFailed(trial) ? [test] : []));
+  const before = await runAll(context, "base", onBase ? failing : []);
 
   const trials = tests.map((test): TestTrial => {
     if (!isTest(test)) return test;
     const { result } = before.get(test) ?? {};
     return {
       ...(onChange.get(test) ?? notRun("it was not tried")),
+      ...(result === "passes" && { result: "fails" }),
       isInChange: test.files.every((path) => inChange.has(path)),
       ...(result !== undefined && { onBase: result === "fails" || result === "passes" ? result : "unknown" }),
     };
@@ -78,22 +82,18 @@ async function testOfChange({ tools, record }: Context, { base, commit }: Change
   return { files, addTo: (checkout) => commitFilesOf(tools.git, checkout, commit, files) };
 }
 
-async function runAll(
-  context: Context,
-  commit: string,
-  tests: readonly Test[],
-  runsOfFailure: number,
-): Promise<Map<Test, TestTrial>> {
+async function runAll(context: Context, side: Side, tests: readonly Test[]): Promise<Map<Test, TestTrial>> {
   const { tools, record, request } = context;
   const trials = new Map<Test, TestTrial>();
   if (tests.length === 0) return trials;
   const name = `${basename(record.path)}+trial`;
+  const commit = request.change[side];
   try {
     await withTemporaryCheckout(tools, { original: record, name, commit }, async (copy) => {
       await prepareTemporary(tools, copy, request.signal);
       const { run: control } = await check(context, copy, tools.commands.require(request.check));
-      const scratch = { ...context, copy, commit, control };
-      for (const test of tests) trials.set(test, await runOne(scratch, test, runsOfFailure));
+      const scratch = { ...context, copy, side, control };
+      for (const test of tests) trials.set(test, await runOne(scratch, test));
     });
   } catch (thrown) {
     // The setup failed, as it may on a base that lacks the change's dependencies.
@@ -104,9 +104,9 @@ async function runAll(
   return trials;
 }
 
-async function runOne(scratch: Scratch, test: Test, runsOfFailure: number): Promise<TestTrial> {
-  const { tools, copy, commit } = scratch;
-  await discardChanges(tools.git, copy.path, commit);
+async function runOne(scratch: Scratch, test: Test): Promise<TestTrial> {
+  const { tools, request, copy, side } = scratch;
+  await discardChanges(tools.git, copy.path, request.change[side]);
   try {
     await test.addTo(copy.path);
   } catch (thrown) {
@@ -115,10 +115,12 @@ async function runOne(scratch: Scratch, test: Test, runsOfFailure: number): Prom
   }
 
   const { trial: first, repeat } = await firstRun(scratch, test);
-  if (first.result !== "fails") return first;
-  for (let run = 2; run <= runsOfFailure; run += 1) {
+  // A build error becomes a failure only through a comparison with the base.
+  const mayBeFailure = request.onBase === true ? hasFailed(first) : first.result === "fails";
+  if (side === "base" || !mayBeFailure) return first;
+  for (let run = 2; run <= RUNS_OF_FAILURE; run += 1) {
     const again = await repeat();
-    if (again.result !== "fails") return again.result === "passes" ? { ...first, result: "flaky" } : again;
+    if (!hasFailed(again)) return again.result === "passes" ? { ...first, result: "flaky" } : again;
   }
   return first;
 }
@@ -128,11 +130,12 @@ async function firstRun(
   scratch: Scratch,
   { files }: Test,
 ): Promise<{ trial: TestTrial; repeat: () => Promise<TestTrial> }> {
-  const { tools, request, copy, control } = scratch;
+  const { tools, request, copy, side, control } = scratch;
   const whole = tools.commands.require(request.check);
   const runWith = async (command: TeamCommand): Promise<[CheckResult, TestTrial]> => {
     const checked = await check(scratch, copy, command, files);
-    return [checked, resultOfRun(checked, { control, files, isSelected: command !== whole })];
+    const comparison = { control, files, isSelected: command !== whole, hasFailedElsewhere: side === "base" };
+    return [checked, resultOfRun(checked, comparison)];
   };
   const repeater = (command: TeamCommand) => async (): Promise<TestTrial> => (await runWith(command))[1];
 

@@ -23,6 +23,8 @@ export type Conversations = {
   /** Whether the program accepts messages during a prompt. */
   readonly canSteer: boolean;
   readonly takesImages: boolean;
+  /** See `Driver.isModel`. */
+  readonly isModel: boolean;
   /** Whether the repository's instructions are in its system prompt, which outlasts the shortening of a conversation. */
   readonly takesSystemPrompt: boolean;
   /** Reopens the conversation if possible, and otherwise starts one. Returns its session id. */
@@ -47,7 +49,11 @@ export async function initialize(
   usage: UsageMeter,
 ): Promise<Conversations> {
   const { launch, command, preset, transcript, status } = context;
-  const { agentCapabilities, _meta: meta } = await agent.request("initialize", {
+  const {
+    agentCapabilities,
+    agentInfo,
+    _meta: meta,
+  } = await agent.request("initialize", {
     protocolVersion: PROTOCOL_VERSION,
     clientCapabilities: {
       ...(preset.clientMeta !== undefined && { _meta: preset.clientMeta }),
@@ -67,6 +73,8 @@ export async function initialize(
   return {
     takesSystemPrompt,
     canSteer: at(meta, "steering", "supported") === true,
+    // The vendors' programs introduce themselves. A script that stands in for one may parse its prompts.
+    isModel: preset.isModel === true && Boolean(agentInfo),
     takesImages: agentCapabilities?.promptCapabilities?.image === true,
     open: async (sessionId) => {
       const params: NewSessionRequest = {

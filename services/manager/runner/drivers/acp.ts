@@ -147,7 +147,7 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
     throw notExecuted(ErrorCode.FailedPrecondition, `cannot start ${launch.access.name}: ${message}`, next);
   };
 
-  const { open, close, canSteer, takesImages, takesSystemPrompt } = (conversations = await initialize(
+  const { open, close, canSteer, takesImages, takesSystemPrompt, isModel } = (conversations = await initialize(
     context,
     agent,
     usage,
@@ -231,6 +231,7 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
     activity: () => (current?.isPrompted === true ? current.updates.activity() : NO_ACTIVITY),
     recentWork: () => (current?.isPrompted === true ? current.updates.recentWork() : undefined),
     hasWorked: () => hasWorked,
+    isModel,
     steer: canSteer ? steer : undefined,
     prompt: (text, files = []) => {
       attached = { files };

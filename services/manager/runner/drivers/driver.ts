@@ -53,6 +53,8 @@ export type Steered = "refused" | "cut-short" | { readonly wasHandled: () => boo
 export type Driver = {
   /** Runs one turn, whose text has the paths of `files`. Never rejects. */
   readonly prompt: (text: string, files?: readonly AttachedFile[]) => Promise<PromptResult>;
+  /** Whether the prompts are known to go to a language model, and not to a program that parses them. */
+  readonly isModel?: boolean;
   /** Asks the agent to end its turn early. */
   readonly cancel: () => void;
   /** Absent if the program's silence ends its turn. */

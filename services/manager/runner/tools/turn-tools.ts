@@ -5,8 +5,8 @@ import { QUESTION_LIMITS } from "../../../../shared/agents/contract/questions.ts
 import { ErrorCode, badRequest, notExecuted } from "../../../../shared/core/contract/errors.ts";
 import type { TurnOutcome, WorkflowTurn } from "../control/protocol.ts";
 import { fitAnswer } from "../long-text.ts";
-import { parseAnswer } from "../turns/answers.ts";
 import { questionsIn, withQuestions } from "../turns/questions.ts";
+import { workflowKey } from "../turns/workflow.ts";
 import type { ToolHost } from "./tool-agent.ts";
 
 export function turnTools(started: Promise<ToolHost>): Tool[] {
@@ -63,11 +63,13 @@ export function turnTools(started: Promise<ToolHost>): Tool[] {
           .preprocess((value) => (typeof value === "string" ? value : JSON.stringify(value)), z.string())
           .describe("A JSON object, as text, with the fields of the question's schema"),
       }),
-      run: ({ value }) =>
-        settle(({ schema }) => {
+      run: async ({ value }) => {
+        const { workflows } = await started;
+        return settle(({ id, schema }) => {
           if (schema === undefined) throw badRequest("this turn is not a question", "end it with a summary");
-          return { status: "answered", value: parseAnswer(value, schema) };
-        }),
+          return workflows.readAnswer(workflowKey(id), value, schema);
+        });
+      },
     }),
   ];
 }

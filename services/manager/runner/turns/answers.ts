@@ -3,11 +3,14 @@ import { fieldType, parseJson } from "../../../../shared/core/contract/json.ts";
 import { type Json, nonJsonPath } from "../../../../shared/core/contract/canonical.ts";
 import { badRequest } from "../../../../shared/core/contract/errors.ts";
 
-const MAX_ANSWER_BYTES = 32 * 1024;
+/** Half of what a step's result can have, so that a workflow can add to an answer and still return it. */
+const MAX_ANSWER_BYTES = 128 * 1024;
 
 /** Throws an error that names each field that is missing or has the wrong type. */
 export function parseAnswer(text: string, schema: Readonly<Record<string, string>>): Record<string, Json> {
-  if (Buffer.byteLength(text) > MAX_ANSWER_BYTES) throw badRequest(`the answer is over ${MAX_ANSWER_BYTES} bytes`);
+  const bytes = Buffer.byteLength(text);
+  if (bytes > MAX_ANSWER_BYTES)
+    throw badRequest(`the answer is over ${MAX_ANSWER_BYTES} bytes (it has ${bytes})`, "give a shorter answer");
   const next = `call cotal_answer with an object that has these fields and types: ${JSON.stringify(schema)}`;
   const value = parseJson(text);
   if (value === undefined) throw badRequest("the answer is not valid JSON", next);

@@ -1,4 +1,4 @@
-/** Everything that the runner itself says to a model. Text from peers appears only inside JSON lines. */
+/** Everything that the runner itself says to a model. Text from peers appears only in JSON lines and text blocks. */
 import { jsonLine } from "../../../../shared/mcp/format.ts";
 import type { AttachedFile, Launch, WorkflowTurn } from "../control/protocol.ts";
 
@@ -67,7 +67,8 @@ export const denialLine = (call: string, from: string | undefined, note: string)
 
 /**
  * Agent programs replace `@path` in a prompt with that file, without asking. This writes `@` and the characters in
- * `also` as JSON escapes in the prompt's JSON lines, which hold all text from peers.
+ * `also` as JSON escapes in the prompt's JSON lines, which hold all text from peers
+ * except that of `withTextBlock`, which does the same itself.
  */
 export function withoutMentions(prompt: string, also = ""): string {
   const special = new RegExp(`[@${also}]`, "g");

@@ -28,6 +28,7 @@ import { isPerson, sendAutomatic, sendRefusal } from "./replies.ts";
 import { DEFAULT_STALL_MS, formatDuration, watchForStall } from "./stall.ts";
 import { type Steering, createSteering } from "./steering.ts";
 import type { Exchange, Input, Request, Store } from "./store.ts";
+import { withTextBlock } from "./text-block.ts";
 import type { WorkflowTurns } from "./workflow.ts";
 
 export type TurnContext = RunnerContext & {
@@ -220,7 +221,7 @@ export class Turn {
     const text = [
       ...(this.#earlierFailures === undefined ? [] : [Heading.Retry]),
       ...(posts.length === 0 ? [] : [Heading.Posts, ...posts]),
-      ...this.inputs.flatMap((input) => (isPost(input) ? [] : [input.heading, ...input.lines])),
+      ...this.inputs.flatMap((input) => (isPost(input) ? [] : [input.heading, ...this.#linesOf(input)])),
     ].join("\n");
     this.#phase = "prompting";
     const result = this.#driver.prompt(text, this.#context.workflows.filesOf(this.key));
@@ -238,6 +239,11 @@ export class Turn {
       clearTimeout(this.#timer);
       permissions.withdrawAll();
     });
+  }
+
+  #linesOf({ kind, lines }: Input): readonly string[] {
+    if (kind !== "workflow" || this.#driver.isModel !== true) return lines;
+    return lines.map((line) => withTextBlock(line, this.#context.preset.expands));
   }
 
   #watchForStall(): (() => void) | undefined {

@@ -24,6 +24,8 @@ const AMBIGUOUS: TurnOutcome = {
   note: "the answer is ambiguous, because it has other text besides the object; call cotal_answer",
 };
 
+type Schema = NonNullable<WorkflowTurn["schema"]>;
+
 export type WorkflowTurns = {
   readonly submit: (turn: WorkflowTurn) => Promise<TurnResult>;
   readonly get: (key: string) => WorkflowTurn | undefined;
@@ -33,6 +35,8 @@ export type WorkflowTurns = {
    * An unanswered ask with attempts left is retried. `stoppedEarly` says why the agent did not finish.
    */
   readonly settleWithText: (key: string, text: string, stoppedEarly?: string) => void;
+  /** Checks the argument of `cotal_answer`. If it throws, and no other answer follows, that error is the result's note. */
+  readonly readAnswer: (key: string, text: string, schema: Schema) => TurnOutcome;
   /** Adds what one prompt has used to the result. This and `settle` do nothing unless `key` names an open turn. */
   readonly count: (key: string, usage: Usage) => void;
   /** Lists a person's messages in the result, as read by the agent. */
@@ -45,6 +49,8 @@ type OpenTurn = {
   files: AttachedFile[];
   attempts: number;
   wasAmbiguous?: boolean;
+  /** Why the last call of `cotal_answer` was refused. */
+  refusal?: string;
   steered?: string[];
 } & ReturnType<typeof deferred<TurnResult>>;
 
@@ -104,12 +110,21 @@ export function createWorkflowTurns(
     settleWithText: (key, text, stoppedEarly) => {
       const waiting = open.get(key);
       if (waiting === undefined) return;
-      const outcome = outcomeOf(waiting.turn, text, stoppedEarly);
+      const outcome = outcomeOf(waiting, text, stoppedEarly);
       // The first ambiguous answer is free, because most are only a right answer with a remark.
       if (outcome === AMBIGUOUS && waiting.wasAmbiguous !== true) waiting.wasAmbiguous = true;
       else waiting.attempts += 1;
       if (outcome.status !== "unanswered" || waiting.attempts >= (waiting.turn.attempts ?? 1)) settle(key, outcome);
       else enqueue(key, waiting, outcome.note);
+    },
+    readAnswer: (key, text, schema) => {
+      try {
+        return { status: "answered", value: parseAnswer(text, schema) };
+      } catch (thrown) {
+        const waiting = open.get(key);
+        if (waiting !== undefined) waiting.refusal = toCotalError(thrown).message;
+        throw thrown;
+      }
     },
     count: (key, usage) => {
       if (!open.has(key)) return;
@@ -126,14 +141,18 @@ export function createWorkflowTurns(
 }
 
 /** Only an ask has a `schema`. Its answer is the JSON object in the text. */
-function outcomeOf({ schema }: WorkflowTurn, text: string, stoppedEarly: string | undefined): TurnOutcome {
+function outcomeOf({ turn, refusal }: OpenTurn, text: string, stoppedEarly: string | undefined): TurnOutcome {
+  const { schema } = turn;
   if (stoppedEarly !== undefined) {
     const note = `The agent stopped early: ${stoppedEarly}.`;
     if (schema !== undefined) return { status: "unanswered", note };
     return { status: "blocked", note: fitAnswer(`${note}\n\n${text}`.trim()) };
   }
   if (schema === undefined) return { status: "done", note: fitAnswer(text) || NO_ANSWER };
-  if (objectIn(text) === "") return { status: "unanswered", note: "the turn ended without a valid cotal_answer call" };
+  if (objectIn(text) === "") {
+    const why = refusal === undefined ? "" : `: ${refusal}`;
+    return { status: "unanswered", note: `the turn ended without a valid cotal_answer call${why}` };
+  }
   if (isAmbiguous(text, schema)) return AMBIGUOUS;
   try {
     return { status: "answered", value: parseAnswer(objectIn(text), schema) };

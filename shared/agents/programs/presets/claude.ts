@@ -24,6 +24,7 @@ const GLOB_CHARACTER = /[\\*?[\]{}()!+@|]/g;
 
 export const claude: Preset = {
   driver: "acp",
+  isModel: true,
   passes: ["model", "tools"],
   asks: { mode: "default", whenAllowed: { auto: "default" } },
   configure: ({ persona: { model } }) => ({ env: model === undefined ? {} : { ANTHROPIC_MODEL: model } }),

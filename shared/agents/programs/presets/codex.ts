@@ -39,6 +39,7 @@ const inCodexHome = (env: Environment, file: string): string => configPath(env, 
 
 export const codex: Preset = {
   driver: "acp",
+  isModel: true,
   asks: { mode: ASKING_MODE, whenAllowed: { agent: "workspace-write" }, whenSandboxed: "agent-full-access" },
   expands: "$",
   clientMeta: {

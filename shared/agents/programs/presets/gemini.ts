@@ -38,6 +38,7 @@ const modelFlag = ({ model }: Persona): string[] => (model === undefined ? [] : 
 
 export const gemini: Preset = {
   driver: "acp",
+  isModel: true,
   toolsHint: "run gemini in the agent's directory and trust the folder, or set GEMINI_CLI_TRUST_WORKSPACE=true",
   passes: ["model"],
   asks: { mode: "default" },
@@ -71,6 +72,7 @@ export const gemini: Preset = {
 
 export const qwen: Preset = {
   driver: "acp",
+  isModel: true,
   passes: ["model"],
   asks: { mode: "default" },
   hidesEarlyStops: true,

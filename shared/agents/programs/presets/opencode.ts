@@ -29,6 +29,7 @@ function ownInstructions(setup: AgentSetup): OwnInstructions {
 
 export const opencode: Preset = {
   driver: "acp",
+  isModel: true,
   passes: ["model", "instructions"],
   asks: {},
   hidesEarlyStops: true,

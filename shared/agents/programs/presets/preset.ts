@@ -84,6 +84,8 @@ export type Preset = {
   readonly warnings?: (setup: AgentSetup) => string[];
   /** Whether the program reports a refusal or a token limit as a turn that ended normally, without a final text. */
   readonly hidesEarlyStops?: boolean;
+  /** Set if the program passes its prompts to a language model, without parsing them. */
+  readonly isModel?: true;
   /** Characters besides `@` that make the program expand a word of its prompt. */
   readonly expands?: string;
 };

@@ -131,6 +131,8 @@ test("a task that the user accepts without a change lets its dependents start, b
     .filter(({ entry }) => entry.kind === "child")
     .map(({ input }) => input.input.partOfPlan.context);
   expect(contexts[1]).toContain("The user accepted this task without a change.");
+  const { goal, context } = steps.find(({ entry }) => entry.kind === "child").input.input.partOfPlan;
+  expect(context).toBe(`Do only this task. Other coders do the rest of the goal: ${goal}`);
   const alone = await simulate(tasks.slice(0, 1), { taskSource });
   expect(alone.output).toEqual({ landed: false, tasks: [{ id: "a", state: "accepted" }] });
 });

@@ -16,6 +16,10 @@ const trials = (...all) => ({
     trials: all.map((each) => ({ output: "11 == 10", ...(typeof each === "string" ? { result: each } : each) })),
   },
 });
+const decides = (...all) => ({ result: { decisions: all.map((each, index) => ({ finding: index + 1, ...each })) } });
+const FAILS_ON_BOTH = trials({ result: "fails", onBase: "fails" });
+const MINOR = { ...findingWith("true"), severity: "minor" };
+const NOT_REVIEWED = { result: { approved: false, feedback: "I could not review this: every tool call was denied" } };
 const ABSENT_AND_FAILING = trials({ result: "fails", isInChange: false });
 
 async function simulate(program, script: object, input: object) {
@@ -49,19 +53,17 @@ describe("in a task", () => {
     expect(result).toMatchObject({ output: { rounds: 2 } });
   });
 
-  test.each(["passes", "flaky", "does-not-build"])(
-    "a test that %s costs no round, and is not an approval",
-    async (how) => {
-      const { result, shown } = await task({ review: answers(findingWith("false")), "try-tests": trials(how) });
-      expect(result).toMatchObject({ output: { landed: true, rounds: 1 } });
-      expect(shown()).toMatch(/^Review: asked for changes, but no objection was upheld.*\n {2}Not reproduced/);
-    },
-  );
+  test.each(["passes", "flaky"])("a test that %s costs no round, and is not an approval", async (how) => {
+    const { result, shown } = await task({ review: answers(findingWith("false")), "try-tests": trials(how) });
+    expect(result).toMatchObject({ output: { landed: true, rounds: 1 } });
+    expect(shown()).toMatch(/^Review: asked for changes, but no objection was upheld.*\n {2}Not reproduced/);
+  });
 
   test.each([
     ["has no test", answers(OPINION), {}],
     ["comes with an approval", { result: { approved: true, feedback: "", findings: [OPINION] } }, {}],
     ["has a test that could not be run", answers(findingWith("true")), { "try-tests": { error: "too old" } }],
+    ["has a test that does not build", answers(findingWith("true")), { "try-tests": trials("does-not-build") }],
     ["has an unknown shape", answers({ problem: "It leaks", severity: "P0" }), {}],
     ["is text", { result: { approved: false, feedback: "", findings: "It leaks" } }, {}],
     ["is only a refusal beside minor findings", answers({ ...OPINION, severity: "Nit" }), {}],
@@ -70,6 +72,32 @@ describe("in a task", () => {
     expect([inputs("code").length, inputs("accept")]).toEqual([2, []]);
     expect(result).toMatchObject({ error: { message: expect.stringContaining("still objects") } });
     expect(shown("decide")).toMatch(/CHANGES REQUESTED[^]*Blocking opinion/);
+  });
+
+  test("a minor bug that the base has too costs no round, and its test does not land", async () => {
+    const review = { result: { approved: true, feedback: "Good to merge.", findings: [MINOR] } };
+    const script = { review, "try-tests": FAILS_ON_BOTH, confirm: decides({ decision: "confirm" }) };
+    const { result, inputs, shown } = await task(script);
+    expect([result.output.rounds, inputs("add-tests")]).toEqual([1, []]);
+    expect(shown()).toMatch(/^Review: approved. Good to merge.\n {2}Minor, older bug/);
+  });
+
+  test("a review that did not happen goes to the person, and not to the coder", async () => {
+    const { inputs, shown } = await task({ review: NOT_REVIEWED, decide: { result: { approved: false } } });
+    expect([inputs("code").length, inputs("accept")]).toEqual([1, []]);
+    expect(shown("decide")).toMatch(/^Review: NOT REVIEWED/);
+  });
+
+  test("the reviewer gets every round's summary, the plan's goal, the rules and a way to try its test", async () => {
+    const code = ["First", "Second"].map((word) => ({
+      result: { status: "done", note: `${word} ${"x".repeat(3000)}` },
+    }));
+    const from = { worktree: "base", run: "plan", use: "target" };
+    const partOfPlan = { id: "a", context: "", goal: "Add statistics", from, integrationBranch: null };
+    const { inputs } = await task({ code, review: [answers(OPINION), APPROVAL] }, { partOfPlan });
+    expect(inputs("review")[1].prompt).toMatch(
+      /goal: Add statistics[^]*Round 1: First[^]*Round 2: Second[^]*passes on the base[^]*To try a test yourself/,
+    );
   });
 
   test("a reviewer that gives only a verdict gets all the rounds", async () => {
@@ -130,8 +158,8 @@ describe("a review of a pull request", () => {
     base: "0".repeat(40),
     commit: "1".repeat(40),
   };
-  const review = async (script: object) => {
-    const input = { pull: { number: 2 }, comment: true, status: true };
+  const review = async (script: object, more = {}) => {
+    const input = { pull: { number: 2 }, comment: true, status: true, ...more };
     const run = await simulate(
       REVIEW,
       { "pull-request": { result: PULL }, comment: { result: { url: "C" } }, ...script },
@@ -153,11 +181,84 @@ describe("a review of a pull request", () => {
     [{ test: tested("flaky") }, "failure", "flaky"],
     [{ test: tested("passed", [{ kind: "secret", path: "a" }]) }, "failure", "secret"],
     [{ review: { error: "no quota" } }, "failure", "gave no answer"],
+    [{ review: NOT_REVIEWED }, "failure", "could not review"],
+    [
+      { review: { result: { approved: true, feedback: "Kein Zugriff.", reviewed: false } } },
+      "failure",
+      "could not review",
+    ],
+    [{ review: answers() }, "failure", "neither approved nor found"],
+    [{ review: { result: { ...refusal(), reviewed: true } } }, "success", "1 blocking opinion"],
+    [{ review: { result: { approved: false, feedback: "Too clever." } } }, "success", "1 blocking opinion"],
+    [{ review: { result: { approved: true, feedback: "I could not review the image." } } }, "success", "no problem"],
   ])("with %j sets the status %s, and says %s", async (script, state, summary) => {
     const { result, states, inputs } = await review(script);
     expect(result.output).toMatchObject({ passed: state === "success", summary: expect.stringContaining(summary) });
     expect([states, inputs("comment").length, inputs("remove").length]).toEqual([["pending", state], 1, 1]);
     expect(inputs("test")[0].untrusted).toBe("confined");
+  });
+
+  test.each([
+    [{}, {}, true],
+    [{ review: { result: { approved: true, feedback: "", findings: [{ ...OPINION, severity: "minor" }] } } }, {}, true],
+    [{ review: answers(OPINION) }, {}, false],
+    [{ review: { result: { approved: false, feedback: "No." } } }, {}, false],
+    [{}, { isScripted: true }, false],
+  ])("that is strict, with %j and %j, passes: %s", async (script, input, passed) => {
+    expect((await review(script, { isStrict: true, ...input })).result.output.passed).toBe(passed);
+  });
+
+  const CONFIRM = { decision: "confirm" };
+  const REPAIR = { decision: "repair", test: TESTS.flaky };
+  const REGRESSION = trials({ result: "fails", onBase: "passes" });
+  const UNBUILT = trials({ result: "does-not-build", onBase: "unknown" });
+  test.each([
+    ["passes on the base", [REGRESSION], [], "REPRODUCED (its test passes on the base)"],
+    ["is confirmed", [FAILS_ON_BOTH], [CONFIRM], "REPRODUCED (its test fails on the base too)"],
+    ["looks unbuilt, but is confirmed", [UNBUILT], [CONFIRM], "REPRODUCED (its test does not run on the base)"],
+    ["gets no clear decision", [FAILS_ON_BOTH], [{ decision: "maybe" }], "the reviewer did not confirm"],
+    ["is withdrawn", [FAILS_ON_BOTH], [{ decision: "withdraw" }], "Withdrawn by the reviewer"],
+    ["is given up", [FAILS_ON_BOTH], [{ decision: "repair" }], "Blocking opinion: median"],
+    ["is repaired", [UNBUILT, REGRESSION], [REPAIR], "REPRODUCED (its test passes on the base)"],
+    ["passes once repaired", [FAILS_ON_BOTH, trials("passes")], [REPAIR], "Not reproduced (its test passes)"],
+    ["is repaired, and then confirmed", [UNBUILT, FAILS_ON_BOTH], [REPAIR, CONFIRM], "REPRODUCED"],
+    ["is repaired twice", [UNBUILT, UNBUILT], [REPAIR, REPAIR], "Blocking opinion: median"],
+    ["did not run, but is confirmed", [trials("not-run")], [CONFIRM], "Blocking opinion (its test was not run)"],
+    ["passes, but is confirmed", [trials("passes")], [CONFIRM], "Not reproduced"],
+    ["is flaky, but is confirmed", [trials("flaky")], [CONFIRM], "Blocking opinion (its test is flaky)"],
+  ])("judges a finding whose test %s", async (_title, tried, decisions, expected) => {
+    const confirm = [...decisions, {}].map((each) => decides(each));
+    const { result, inputs } = await review({ review: answers(findingWith("true")), "try-tests": tried, confirm });
+    expect(describeReview(result.output.review)[1]).toContain(expected);
+    expect([inputs("try-tests").length, inputs("confirm").length]).toEqual([tried.length, decisions.length]);
+  });
+
+  test("shows the reviewer its test's output in a block, and does not tell it to run someone else's code", async () => {
+    const tried = trials({ result: "fails", onBase: "fails", output: "```\nTypeError" });
+    const { inputs } = await review({ review: answers(findingWith("true")), "try-tests": tried });
+    expect(inputs("confirm")[0].prompt).toContain("It fails on the base too.\nIt printed:\n````\n```\nTypeError\n````");
+    expect(inputs("review")[0].prompt).not.toContain("To try a test yourself");
+    expect((await review({}, { isTrusted: true })).inputs("review")[0].prompt).toContain("To try a test yourself");
+  });
+
+  test("fails for a minor bug in new code, although its test fails on the base too", async () => {
+    const script = {
+      review: { result: { approved: true, feedback: "", findings: [MINOR] } },
+      "try-tests": FAILS_ON_BOTH,
+    };
+    const passes = async (newCode: boolean) =>
+      (await review({ ...script, confirm: decides({ ...CONFIRM, newCode }) })).result.output.passed;
+    expect([await passes(true), await passes(false)]).toEqual([false, true]);
+  });
+
+  test("has each of forty long findings in a comment that the forge accepts", async () => {
+    const findings = Array.from({ length: 40 }, (_, index) => ({
+      ...OPINION,
+      line: index + 1,
+      text: "x ".repeat(550),
+    }));
+    const { body } = (await review({ review: answers(...findings) })).inputs("comment")[0].args;
+    expect([body.match(/Blocking opinion: a.js/g).length, body.length < 32_768]).toEqual([40, true]);
   });
 
   test("says so if the scripted agent stood in for a reviewer", async () => {
