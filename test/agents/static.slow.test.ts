@@ -1,5 +1,5 @@
 /** Managed agents and workflow runs in a space whose members use credentials files. */
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
@@ -150,17 +150,24 @@ test("another owner's file can neither see nor stop the agents and the run", asy
   expect(await agentPids(lead)).toHaveLength(2);
 });
 
-test("after a restore, the parent's new file has the stored agents as children", { tags: "long" }, async () => {
+test("after a restore, the agents start again and the run continues", { tags: "long" }, async () => {
   const [backup, file] = [join(folder, "backup"), join(folder, "restored.creds")];
   await space.json("backup", "main", backup);
   const restored = await createLocalSpace();
   onTestFinished(restored.stop);
   await restored.json("restore", backup, "--port", String(restored.port));
   await restored.run("down");
+  cpSync(launcherPaths(space.state).managed("main"), launcherPaths(restored.state).managed("main"), { recursive: true });
   await restored.up(UP);
   const [minted] = await restored.json("mint", ...LEAD, ...LEAD_CAPABILITIES, "--out", file);
   const { actors } = ActorListAnswer.parse(await restored.call("actor-list", {}, { endpoint: "auth" }));
   expect(actors.find(({ actor }) => actor === "scribe")?.parent?.lifecycleUid).toBe(minted?.["uid"]);
+
+  const asLead = (...args: string[]) => restored.json(...args, "--creds", file);
+  await expect.poll(() => asLead("ps"), POLL).toMatchObject([{ state: "idle" }, { state: "idle" }]);
+  await asLead("run", "resume", runId);
+  await expect.poll(() => asLead("run", "answer", runId), POLL).toBeDefined();
+  await expect.poll(() => asLead("run", "list"), POLL).toContainEqual(expect.objectContaining({ runId, state: "completed" }));
 });
 
 test("PI.03 deprovisioning the parent stops its agents and its run", async () => {

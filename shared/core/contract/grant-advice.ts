@@ -9,6 +9,7 @@ export function grantAdvice(who: Principal, option: "capability" | "subscribe" |
   // A run has no grant of its own, and never gets more than its starter had at the start.
   if (/^run_[0-9a-f]{32}$/.test(who.actor))
     return `ask the operator to run cotal actor grant STARTER --add ${flag} for the run's starter, then start a new run`;
-  const inStatic = option === "capability" && NEEDS_SIGN_IN.has(value) ? "" : " (or cotal mint, in a static space)";
+  const needsSignIn = option === "capability" && NEEDS_SIGN_IN.has(value);
+  const inStatic = needsSignIn ? " (it needs a space with sign-in)" : " (or cotal mint, in a static space)";
   return `ask the operator to run this${inStatic}: cotal actor grant ${dotForm(who)} --add ${flag}`;
 }
