@@ -14,7 +14,7 @@ const MAX_MESSAGES_LENGTH = 60_000;
 const MAX_DECISIONS_LENGTH = 20_000;
 const MAX_SUMMARIES_LENGTH = 24_000;
 const MAX_GOAL_LENGTH = 16_000;
-const MAX_FILES_NOT_RUN = 50;
+const MAX_FILES_NOT_RUN = 30;
 
 function withProjectEdit(task: Task, name: PromptName, prompt: string): string {
   const edit = task.options.prompts?.[name];

@@ -47,9 +47,9 @@ export const CheckLines = z.object({
   total: z.int(),
   /** How many of `total` ran. */
   ran: z.int(),
-  /** The measured lines that did not run, for up to 50 files with up to 20 ranges each. */
+  /** The measured lines that did not run, for up to 30 files with up to 20 ranges each. */
   notRun: z.array(z.object({ path: z.string(), ranges: z.array(LineRange) })),
-  /** Up to 50 changed files without data. With `ranges`, only those lines of the file lack data. */
+  /** Up to 30 changed files without data. With `ranges`, only those lines of the file lack data. */
   notMeasured: z.array(z.object({ path: z.string(), use: FileUse, ranges: z.array(LineRange).optional() })),
   /** How many more such files there are. */
   moreNotMeasured: z.int(),

@@ -34,7 +34,7 @@ const MAX_NAME_CHARACTERS = 150;
 /** A base run this long before a worktree was created says as much as one in that worktree. */
 const RECENT_MS = 5 * 60_000;
 const FAILS_WHEN_MEASURED =
-  "the check failed twice while measured, and passed without; if it is not flaky, give its command coverage: false";
+  "the check failed twice while measured, and passed without; if it is not flaky, use --no-coverage or coverage: false";
 
 export type TestRequest = {
   readonly base: string;

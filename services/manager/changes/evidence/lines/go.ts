@@ -17,8 +17,13 @@ import {
 
 /** Such as `example.com/app/sum.go:3.24,5.2 1 0`: a file, a block's start and end, its statements and its count. */
 const BLOCK = /^(.+):(\d+)\.(\d+),(\d+)\.(\d+) (\d+) (\d+)$/;
-/** A string, a character or a comment. Strings are matched so that `//` in one does not start a comment. */
-const LITERAL_OR_COMMENT = /"(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\\n])*'|`[^`]*`|\/\/.*|\/\*[\s\S]*?\*\//g;
+/**
+ * A string, a character or a comment. Strings are matched so that `//` in one does not start a comment. One without its
+ * end matches too, so that no text is searched twice.
+ */
+const LITERAL_OR_COMMENT = /"(?:\\.|[^"\\\n])*"?|'(?:\\.|[^'\\\n])*'?|`[^`]*`?|\/\/.*|\/\*[\s\S]*?(?:\*\/|$)/g;
+/** Each changed line is compared with each block of its file. */
+const MAX_BLOCKS_PER_FILE = 10_000;
 /** A part of a line with nothing to run, such as `} else {`. */
 const NO_CODE = /^(?:[\s{}(),;]|else\b)*$/;
 /** For `git grep`. A test that builds a program, or starts itself again, runs code of which no profile knows. */
@@ -59,7 +64,7 @@ async function collect(
   const files = new Map<string, FileLines>();
   for (const [path, importPath] of packages) {
     const own = [...(blocks.get(nameOf(path))?.values() ?? [])];
-    if (own.length === 0) continue;
+    if (own.length === 0 || own.length > MAX_BLOCKS_PER_FILE) continue;
     const code = codeLines(await readFile(project, path));
     const blocksOn = (line: number): Block[] => own.filter((block) => hasCodeOn(block, line, code[line - 1] ?? ""));
     const executable = (changedLines.get(path) ?? []).filter((line) => blocksOn(line).length > 0);

@@ -8,7 +8,7 @@ import type { Statement } from "./javascript-statements.ts";
 import { type Events, type FileLines, type Recorder, type Recording, inLanguage, writeFile } from "./recording.ts";
 
 /** Parsing a longer file would keep the manager busy. It is usually a generated one. */
-const MAX_SOURCE_CHARACTERS = 1_000_000;
+const MAX_SOURCE_CHARACTERS = 500_000;
 
 type JavaScriptSettings = {
   readonly checkout: string;

@@ -12,10 +12,11 @@ import { printable } from "../../../../../shared/changes/contract/printable.ts";
 import { GIT_DIFF } from "../../../../../shared/changes/contract/workspace.ts";
 import type { Variables } from "../../../../../shared/changes/setup/site.ts";
 import { scratchOf } from "../../../../../shared/changes/worktrees/folder.ts";
+import { toCotalError } from "../../../../../shared/core/contract/errors.ts";
 import type { Copy } from "../../../sandbox/worktree.ts";
 import { workspaceEnvironment } from "../../processes/environment.ts";
 import { changedLineParser } from "../../processes/git-patch.ts";
-import { GitError, unlessGitFails } from "../../processes/git.ts";
+import { unlessGitFails } from "../../processes/git.ts";
 import { type Producer, forEachLine } from "../../processes/stream-text.ts";
 import { type Tools, commandDirectory } from "../../worktrees/checkouts.ts";
 import { worktreeEnvironment } from "../../worktrees/environment.ts";
@@ -83,20 +84,21 @@ export async function measureLines<T>(
   const readReports = expectReports(recording, commandDirectory(tools, checkout), reports);
 
   const recorders: Recorder[] = [];
-  const collect = async (): Promise<Measurement> => {
+  const collect = async (): Promise<Omit<Measurement, "languages">> => {
     const reported = await readReports();
-    const events = recorders.length === 0 ? undefined : await readEvents(recording);
     const files = new Map(reported.files);
-    for (const recorder of recorders)
-      for (const [path, lines] of events ? await recorder.collect(events) : []) files.set(path, lines);
-    const languages = new Set(recorders.map(({ language }) => language));
-    return { files, loaded: events?.loaded ?? new Set(), languages, problems: reported.problems };
+    if (recorders.length === 0) return { files, loaded: new Set(), problems: reported.problems };
+    const events = await readEvents(recording);
+    for (const recorder of recorders) for (const [path, lines] of await recorder.collect(events)) files.set(path, lines);
+    return { files, loaded: events.loaded, problems: reported.problems };
   };
 
   try {
     const failure = await startRecorders(recording, recorders).catch(asFailedMeasurement);
     const result = await run(failure === undefined ? variablesOf(recorders) : {});
-    return { result, measurement: failure ?? (await collect().catch(asFailedMeasurement)) };
+    const measurement = failure ?? (await collect().catch(asFailedMeasurement));
+    const languages = new Set(failure === undefined ? recorders.map(({ language }) => language) : []);
+    return { result, measurement: { ...measurement, languages } };
   } finally {
     for (const { stop } of recorders) await stop?.().catch(unlessGitFails);
   }
@@ -113,8 +115,7 @@ async function startRecorders(recording: Recording, recorders: Recorder[]): Prom
 }
 
 function asFailedMeasurement(thrown: unknown): Measurement {
-  if (!(thrown instanceof GitError)) throw thrown;
-  return failedMeasurement(printable(thrown.message, 300));
+  return failedMeasurement(printable(toCotalError(thrown).message, 300));
 }
 
 function variablesOf(recorders: readonly Recorder[]): Variables {

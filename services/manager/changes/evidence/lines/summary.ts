@@ -3,7 +3,8 @@ import type { CheckLines, FileUse, LineRange } from "../../../../../shared/chang
 import { printable } from "../../../../../shared/changes/contract/printable.ts";
 import type { Measurement } from "./measure.ts";
 
-const MAX_FILES = 50;
+/** The evidence must fit in the result of a step. */
+const MAX_FILES = 30;
 const MAX_RANGES_PER_FILE = 20;
 const MAX_PATH_CHARACTERS = 200;
 

@@ -3,7 +3,11 @@
 # replace the first one's profile, and the project's own coverage would change.
 own=${0%/*}
 folder=${own%/*}
-PATH=$(printf %s "$PATH" | tr : '\n' | grep -Fxv "$own" | paste -sd: -)
+# A version manager looks for the program on PATH again, and must not find this script.
+PATH=:$PATH:
+while [ "${PATH#*:"$own":}" != "$PATH" ]; do PATH=${PATH%%:"$own":*}:${PATH#*:"$own":}; done
+PATH=${PATH#:}
+PATH=${PATH%:}
 
 unobserved() {
   echo '{"kind":"unobserved","language":"go"}' >>"$folder/events"
