@@ -71,7 +71,10 @@ export async function readChecks(forge: Forge, commit: string): Promise<Checks> 
 
   const { jobs, workflows } = await readRuns(forge, commit);
   const newestWorkflows = newestOfEach(workflows, ({ workflow_id: file }) => file);
-  const newestJobs = newestRunOfEachJob(jobs, workflows);
+  const replaced = workflows.filter((run) => run.conclusion === "cancelled" && !newestWorkflows.includes(run));
+  // A job that waits for the others fails when they are cancelled, so no job of such a run counts.
+  const currentJobs = jobs.filter((job) => !replaced.some((run) => isJobOf(run, job)));
+  const newestJobs = newestRunOfEachJob(currentJobs, workflows);
   const failedJobs = newestJobs
     .filter((job) => FAILED.has(job.conclusion) || wasCancelledAlone(job, jobs, workflows))
     .map((job) => ({ name: job.name, details: () => describeJob(forge, job) }));

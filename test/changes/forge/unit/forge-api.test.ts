@@ -181,6 +181,22 @@ test.each<[string, Run[], string[], string[]?]>([
     [],
   ],
   [
+    "a job that fails because a newer run cancelled the others",
+    [
+      [1, "cancelled", { unit: "cancelled", all: "failure" }],
+      [1, null, { unit: null }],
+    ],
+    [],
+  ],
+  [
+    "a cancelled job that the newer run does not have",
+    [
+      [1, "cancelled", { matrix: "cancelled" }],
+      [1, "success", { "matrix (20)": "success" }],
+    ],
+    [],
+  ],
+  [
     "a failure and then a pass",
     [
       [1, "failure", { unit: "failure" }],
