@@ -3,7 +3,7 @@ import { toCotalError } from "../../../shared/core/contract/errors.ts";
 import { colourDiff } from "../../core/output/diff.ts";
 import type { Output } from "../../core/output/output.ts";
 import { oneLine } from "../../core/output/text.ts";
-import { readKey, readLine } from "../../workflows/run/keyboard.ts";
+import { readKey, readLine, readText } from "../../workflows/run/keyboard.ts";
 import type { TaskClient } from "./client.ts";
 import type { Screen } from "./screen.ts";
 import type { TaskProgress } from "./stage.ts";
@@ -45,7 +45,7 @@ async function chooseTask(tasks: readonly WatchedTask[], out: Output): Promise<W
 }
 
 async function sendMessage(client: TaskClient): Promise<void> {
-  const text = await readLine("Message for the coder (Enter to go back): ", NEVER);
+  const text = await readText("Message for the coder (Enter to go back): ", NEVER);
   if (text) await client.message(text);
 }
 

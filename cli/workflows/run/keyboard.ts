@@ -9,6 +9,8 @@ import { readIfThere } from "../../../shared/core/files.ts";
 
 /** A question appears once no key has been pressed for this long. */
 const QUIET_MS = 300;
+/** Input that follows Enter within this time was pasted with it. */
+const PASTE_MS = 100;
 const CTRL_C = "\u0003";
 const CTRL_D = "\u0004";
 
@@ -90,5 +92,34 @@ export function readLine(question: string, signal: AbortSignal): Promise<string 
       answer = text.trim();
       lines.close();
     });
+  });
+}
+
+/** Like `readLine`, but pasted text may have several lines. If it ends in the middle of one, Enter completes that. */
+export function readText(question: string, signal: AbortSignal): Promise<string | undefined> {
+  quietSince = undefined;
+  const input = createInterface({ input: process.stdin, output: process.stdout, prompt: question, signal });
+  return new Promise((resolve) => {
+    const lines: string[] = [];
+    let isComplete = false;
+    let timer: NodeJS.Timeout | undefined;
+    const finishUnlessTyping = (): void => {
+      isComplete = input.line === "";
+      if (isComplete) input.close();
+    };
+    input.on("line", (line) => {
+      lines.push(line);
+      input.setPrompt("");
+      clearTimeout(timer);
+      // `setImmediate` lets waiting input be read first, if the process was too busy to read it earlier.
+      const count = lines.length;
+      timer = setTimeout(() => setImmediate(() => count === lines.length && finishUnlessTyping()), PASTE_MS);
+    });
+    input.once("SIGINT", interrupt).once("close", () => {
+      clearTimeout(timer);
+      if (!isComplete) process.stdout.write("\n");
+      resolve(isComplete ? lines.join("\n").trim() : undefined);
+    });
+    input.prompt();
   });
 }

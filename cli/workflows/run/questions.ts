@@ -24,7 +24,7 @@ import { answerLines, canApproveAlways } from "../../checkpoints/commands/approv
 import { readDiff } from "../../changes/commands/diff.ts";
 import { type HandTool, type OpenWorktree, worktreeOpener } from "../../changes/task/hand-edit.ts";
 import { isRequestOf, labelAmong } from "./held-agents.ts";
-import { hasKeyboard, readKey, readLine } from "./keyboard.ts";
+import { hasKeyboard, readKey, readText } from "./keyboard.ts";
 
 export type RunContext = {
   readonly runs: Runs;
@@ -244,13 +244,16 @@ export function menuOf({ choices, mayRemember, edit, open }: Omit<Question, "lin
 }
 
 /** Returns undefined if the person leaves the question for later, or `signal` aborts. */
-async function readAnswer(
+export async function readAnswer(
   out: Output,
   question: Question,
   signal: AbortSignal,
 ): Promise<CheckpointResponse | "edit" | undefined> {
   const menu = menuOf(question);
   const labels = [...menu].map(([key, [label]]) => `[${key}] ${label}`);
+  // A question may number its choices.
+  for (const [index, choice] of (question.choices ?? []).entries())
+    menu.set(String(index + 1), [choice, { value: { choice } }]);
   const key = await readKey(out.style("bold", `${labels.join("  ")}: `), [...menu.keys()], signal);
   const picked = menu.get(key ?? "")?.[1];
   if (picked === "editor" || picked === "shell") {
@@ -259,7 +262,7 @@ async function readAnswer(
   }
   if (picked !== "note") return picked;
   for (;;) {
-    const note = await readLine(question.noteLabel, signal);
+    const note = await readText(question.noteLabel, signal);
     if (note === undefined) return undefined;
     // A denial without a note would mean stop.
     if (note === "" && question.choices !== undefined) return readAnswer(out, question, signal);
