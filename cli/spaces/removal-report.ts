@@ -1,5 +1,4 @@
 /** Describes what removing a space would end, and which unlanded work it would leave behind. */
-import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { startTrust } from "../../launcher/processes/trust-program.ts";
@@ -10,6 +9,7 @@ import { isBeingRemoved } from "../../shared/identity/keys/folder.ts";
 import type { OpenWork } from "../../shared/spaces/contract/open-work.ts";
 import type { Output } from "../core/output/output.ts";
 import { oneLine, plural } from "../core/output/text.ts";
+import { NO_SUCH_REVISION, runGit } from "../core/git.ts";
 
 const NOUNS: Readonly<Record<OpenWork["kind"], string>> = {
   agent: "agent",
@@ -22,8 +22,6 @@ const NOUNS: Readonly<Record<OpenWork["kind"], string>> = {
   manager: "remote manager",
 };
 
-/** The exit code of `git rev-parse --quiet --verify`. */
-const NO_SUCH_BRANCH = 1;
 
 type Location = { readonly state: string; readonly space: string; readonly server: string };
 
@@ -78,12 +76,12 @@ function mayHaveBranch(out: Output, { repository, branch }: StoredWorktree): boo
   // The directory of a manager's clone has no `.git`.
   if (![".git", "HEAD"].some((name) => existsSync(join(repository, name)))) return false;
   const args = ["rev-parse", "--quiet", "--verify", `refs/heads/${branch}`];
-  const { status } = spawnSync("git", args, { cwd: repository, stdio: "ignore" });
-  if (status !== 0 && status !== NO_SUCH_BRANCH) {
+  const { status } = runGit(repository, args);
+  if (status !== 0 && status !== NO_SUCH_REVISION) {
     const message = `cannot tell whether the branch ${branch} still exists: Git cannot read ${repository}`;
     out.item({ kind: "unknown-work", message }, oneLine(`Warning: ${message}`));
   }
-  return status !== NO_SUCH_BRANCH;
+  return status !== NO_SUCH_REVISION;
 }
 
 /** A damaged space can still be removed, but must not look as if it had no work. */

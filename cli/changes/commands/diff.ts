@@ -1,5 +1,4 @@
 /** `cotal run diff`: prints a run's change. */
-import { spawnSync } from "node:child_process";
 import type { Command } from "commander";
 import { agentsOf } from "../../../shared/agents/client/agents.ts";
 import { readAllSteps, runsOf } from "../../../shared/workflows/client/runs.ts";
@@ -11,6 +10,7 @@ import type { Target } from "../../core/connection/target.ts";
 import { colourDiff } from "../../core/output/diff.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { withRuns } from "../../workflows/run/connect.ts";
+import { runGitForBytes } from "../../core/git.ts";
 
 type Source = { readonly target: Target; readonly session: Session | undefined; readonly runId: string };
 
@@ -35,7 +35,7 @@ export async function readDiff(
 ): Promise<Buffer> {
   const { base, commit, branch } = change;
   const cwd = localWorkspace(target) ?? ".";
-  const local = spawnSync("git", [...GIT_DIFF, ...options, base, commit, "--"], { cwd, maxBuffer: MAX_DIFF_BYTES });
+  const local = runGitForBytes(cwd, [...GIT_DIFF, ...options, base, commit, "--"], { maxBytes: MAX_DIFF_BYTES });
   if (local.status === 0) return local.stdout;
   const parts: string[] = [];
   try {

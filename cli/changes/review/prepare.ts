@@ -139,6 +139,11 @@ async function findSubject(
     if (local === undefined)
       throw refuse("this space's manager does not have your commits", "open a pull request, and use --pr");
     const commits = findCommits(checkoutOf(local), { ...wanted, state: target.state });
+    const { baseName, newerBaseName } = commits;
+    if (newerBaseName !== undefined) {
+      const problem = `${baseName} is behind ${newerBaseName}, so the review includes commits that are already there`;
+      warn(out, problem, `to leave them out, use --base ${newerBaseName}`);
+    }
     for (const path of commits.dirtySubmodules)
       warn(out, `the uncommitted changes in the submodule ${path} are not reviewed`, "commit them there first");
     return { commits };

@@ -1,15 +1,14 @@
 /** Checks the Git checkout that `cotal do` starts from. It changes nothing there. */
-import { spawnSync } from "node:child_process";
 import { resolve } from "node:path";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { warn } from "../../core/connection/project-notices.ts";
 import type { Output } from "../../core/output/output.ts";
+import { queryGit, whyGitRefuses } from "../../core/git.ts";
 
 /** Cotal reads these from the checkout, so they take effect without being committed. */
 const READ_FROM_CHECKOUT = [".cotal", "cotal.yaml", ".worktreeinclude", "do.js", "review.js"];
 
-const git = (cwd: string, ...args: string[]): string =>
-  spawnSync("git", ["--no-optional-locks", ...args], { cwd, encoding: "utf8" }).stdout?.trim() ?? "";
+const git = (cwd: string, ...args: string[]): string => queryGit(cwd, ...args) ?? "";
 
 export const rootOfCheckout = (directory: string): string =>
   git(directory, "rev-parse", "--show-toplevel") || directory;
@@ -26,6 +25,8 @@ export function requireBranch(directory: string): string {
   const refuse = (problem: string, next: string): Error =>
     notExecuted(ErrorCode.FailedPrecondition, `cannot work in ${resolve(directory)}: ${problem}`, next);
   if (git(directory, "rev-parse", "--verify", "--quiet", "HEAD") === "") {
+    const reason = whyGitRefuses(directory);
+    if (reason !== undefined) throw refuse(reason, "fix that, and try again");
     throw refuse("git finds no repository with a commit there", "run git init if necessary, and commit your files");
   }
   const branch = git(directory, "branch", "--show-current");

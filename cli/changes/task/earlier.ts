@@ -1,5 +1,4 @@
 /** `cotal do --continue`: finds an earlier task, and what a follow-up takes over from it. */
-import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
@@ -27,6 +26,7 @@ import { conversationOf } from "./conversation.ts";
 import { chooseTaskRepository } from "./repository.ts";
 import { type Context, type TaskOptions, WORKFLOW } from "./task.ts";
 import { TurnFiles } from "../../../shared/agents/contract/uploads.ts";
+import { queryGit } from "../../core/git.ts";
 
 const ModelSetting = z.string().regex(MODEL_SETTING).optional();
 
@@ -268,8 +268,8 @@ async function currentWork(
 ): Promise<ChangeRef> {
   if (path === undefined && known !== undefined && project !== undefined && isLocal(target)) {
     // Only the branch is left. The manager would have to prepare a directory for it again.
-    const tip = spawnSync("git", ["rev-parse", "--verify", `refs/heads/${branch}`], { cwd: project, encoding: "utf8" });
-    if (tip.status === 0) return ChangeRef.parse({ ...known, commit: tip.stdout.trim() });
+    const tip = queryGit(project, "rev-parse", "--verify", `refs/heads/${branch}`);
+    if (tip !== undefined) return ChangeRef.parse({ ...known, commit: tip });
   }
   const agents = agentsOf(session);
   const request = { worktree, run, message: "Save unfinished work" };

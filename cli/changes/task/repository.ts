@@ -1,5 +1,4 @@
 /** Chooses the repository of a task, in a space whose managers each have one. */
-import { spawnSync } from "node:child_process";
 import { type Agents, agentsOf } from "../../../shared/agents/client/agents.ts";
 import type { ServedRepository } from "../../../shared/changes/contract/repositories.ts";
 import { repositoriesOfClone } from "../../../shared/changes/forge/clone-remotes.ts";
@@ -12,6 +11,7 @@ import { isCode } from "../../../shared/core/broker/errors.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { confirmDespite } from "./confirm.ts";
 import type { Context } from "./task.ts";
+import { runGit } from "../../core/git.ts";
 
 export type ChosenRepository = { readonly name: string; readonly isOneOfSeveral: boolean };
 
@@ -89,8 +89,7 @@ export async function chooseTaskRepository(
 
 function namesOfClone(directory: string | undefined): string[] {
   if (directory === undefined) return [];
-  const { stdout } = spawnSync("git", ["remote", "--verbose"], { cwd: directory, encoding: "utf8" });
-  return repositoriesOfClone(stdout ?? "").map(({ name }) => name);
+  return repositoriesOfClone(runGit(directory, ["remote", "--verbose"]).stdout).map(({ name }) => name);
 }
 
 /** The personas of other repositories' managers may have the same names, and other programs. */

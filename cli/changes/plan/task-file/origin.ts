@@ -1,11 +1,11 @@
 /** Finds out where a task file is in the repository, and whether the coders' worktrees will have it. */
-import { spawnSync } from "node:child_process";
 import { realpathSync } from "node:fs";
 import { relative, resolve } from "node:path";
 import { LINE_BREAK } from "../checklist/syntax.ts";
 import type { Origin } from "./fit.ts";
+import { runGit } from "../../../core/git.ts";
 
-const git = (...args: string[]): string => spawnSync("git", args, { encoding: "utf8" }).stdout ?? "";
+const git = (...args: string[]): string => runGit(".", args).stdout;
 
 /** Ticks and line endings do not matter, because they change neither the instructions nor the line numbers. */
 const TICKED_BOX = /\[[xX]\]/g;

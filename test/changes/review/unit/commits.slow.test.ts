@@ -2,8 +2,9 @@
 import { mkdtempSync, rmSync, utimesSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { findCommits, hasCheckedOut } from "../../../../cli/changes/review/commits.ts";
+import { requireBranch } from "../../../../cli/changes/task/checkout.ts";
 import { commitFiles, createRepository, git, writeFiles } from "../../../support/changes/repository.ts";
 import { snapshotOf } from "../../support/reviews.ts";
 
@@ -81,4 +82,29 @@ test("a branch may exist only on the remote, and what cannot be reviewed is refu
   git(clone, "switch", "theirs");
   expect(hasCheckedOut(clone, commits)).toBe(true);
   expect(() => hasCheckedOut(clone, { ...commits, commit: "1".repeat(40) })).toThrow("cannot compare your checkout");
+});
+
+test("a named base that is behind its remote is pointed out, until it is updated", () => {
+  const { origin, clone } = newClone();
+  commitFiles(origin, { "theirs.txt": "1" });
+  git(clone, "fetch");
+  git(clone, "switch", "--no-track", "-c", "feature", "origin/main");
+  commitFiles(clone, { "mine.txt": "1" });
+  expect(findCommits(clone, { base: "main" }).newerBaseName).toBe("origin/main");
+  expect(findCommits(clone, { base: "HEAD~2" }).newerBaseName).toBeUndefined();
+  git(clone, "branch", "--force", "main", "origin/main");
+  expect(findCommits(clone, { base: "main" }).newerBaseName).toBeUndefined();
+});
+
+test("a checkout of another user is refused with Git's reason, and only a plain folder with git init", () => {
+  const { clone } = newClone();
+  expect(requireBranch(clone)).toBe("main");
+  expect(() => requireBranch(join(clone, ".."))).toThrow("no repository");
+  onTestFinished(() => void vi.unstubAllEnvs());
+  vi.stubEnv("GIT_TEST_ASSUME_DIFFERENT_OWNER", "1");
+  // The machine's settings may call every directory safe.
+  vi.stubEnv("GIT_CONFIG_GLOBAL", "/dev/null");
+  vi.stubEnv("GIT_CONFIG_NOSYSTEM", "1");
+  for (const start of [() => requireBranch(clone), () => findCommits(clone, {})])
+    expect(start).toThrow(/dubious ownership.*safe\.directory/);
 });
