@@ -22,7 +22,6 @@ const NOUNS: Readonly<Record<OpenWork["kind"], string>> = {
   manager: "remote manager",
 };
 
-
 type Location = { readonly state: string; readonly space: string; readonly server: string };
 
 /** `operatorState` has the space's triggers. In a container, that is not the directory with the keys. */

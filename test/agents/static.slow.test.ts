@@ -157,7 +157,9 @@ test("after a restore, the agents start again and the run continues", { tags: "l
   onTestFinished(restored.stop);
   await restored.json("restore", backup, "--port", String(restored.port));
   await restored.run("down");
-  cpSync(launcherPaths(space.state).managed("main"), launcherPaths(restored.state).managed("main"), { recursive: true });
+  cpSync(launcherPaths(space.state).managed("main"), launcherPaths(restored.state).managed("main"), {
+    recursive: true,
+  });
   await restored.up(UP);
   const [minted] = await restored.json("mint", ...LEAD, ...LEAD_CAPABILITIES, "--out", file);
   const { actors } = ActorListAnswer.parse(await restored.call("actor-list", {}, { endpoint: "auth" }));
@@ -167,7 +169,9 @@ test("after a restore, the agents start again and the run continues", { tags: "l
   await expect.poll(() => asLead("ps"), POLL).toMatchObject([{ state: "idle" }, { state: "idle" }]);
   await asLead("run", "resume", runId);
   await expect.poll(() => asLead("run", "answer", runId), POLL).toBeDefined();
-  await expect.poll(() => asLead("run", "list"), POLL).toContainEqual(expect.objectContaining({ runId, state: "completed" }));
+  await expect
+    .poll(() => asLead("run", "list"), POLL)
+    .toContainEqual(expect.objectContaining({ runId, state: "completed" }));
 });
 
 test("PI.03 deprovisioning the parent stops its agents and its run", async () => {

@@ -45,7 +45,10 @@ export function requireRepository(directory: string): void {
   if (commitOf(directory, "HEAD") !== undefined) return;
   const reason = whyGitRefuses(directory);
   const problem = `cannot review in ${resolve(directory)}: ${reason ?? "git finds no repository with a commit there"}`;
-  throw refusal(problem, reason === undefined ? "run cotal review in a clone of the repository" : "fix that, and try again");
+  throw refusal(
+    problem,
+    reason === undefined ? "run cotal review in a clone of the repository" : "fix that, and try again",
+  );
 }
 
 /** Returns the checkout that the user is in, which may be another Git worktree than the project's, or else the project. */

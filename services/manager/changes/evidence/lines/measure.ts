@@ -89,7 +89,8 @@ export async function measureLines<T>(
     const files = new Map(reported.files);
     if (recorders.length === 0) return { files, loaded: new Set(), problems: reported.problems };
     const events = await readEvents(recording);
-    for (const recorder of recorders) for (const [path, lines] of await recorder.collect(events)) files.set(path, lines);
+    for (const recorder of recorders)
+      for (const [path, lines] of await recorder.collect(events)) files.set(path, lines);
     return { files, loaded: events.loaded, problems: reported.problems };
   };
 
