@@ -31,6 +31,7 @@ describe("Node.js", () => {
   const WAIT = `${CALL} console.log(); setInterval(() => {}, 1000);`;
   test.for([
     ["node --test", "node --test", { "sum.test.js": CALL }],
+    ["a file that Git calls binary", "node test.js", { "test.js": CALL, ".gitattributes": "*.js -diff\n" }],
     [
       "a server that is killed",
       "node test.js",

@@ -9,7 +9,6 @@
 import { delimiter, join } from "node:path";
 import type { TeamCommand } from "../../../../../shared/agents/files/team-commands.ts";
 import { printable } from "../../../../../shared/changes/contract/printable.ts";
-import { GIT_DIFF } from "../../../../../shared/changes/contract/workspace.ts";
 import type { Variables } from "../../../../../shared/changes/setup/site.ts";
 import { scratchOf } from "../../../../../shared/changes/worktrees/folder.ts";
 import { toCotalError } from "../../../../../shared/core/contract/errors.ts";
@@ -32,6 +31,8 @@ import { expectReports } from "./reports.ts";
 /** Files past these limits are not measured. */
 const MAX_FILES = 300;
 const MAX_LINES_PER_FILE = 5000;
+/** `--text` also shows the lines of a file that `.gitattributes` calls binary. */
+const GIT_PATCH = ["diff-tree", "-r", "--patch", "--text", "--unified=0", "--find-renames"];
 
 export type Measurement = {
   readonly files: LinesByFile;
@@ -54,8 +55,7 @@ export async function planLines({ project, source, watch }: Plan, base: string):
   const { git, repository, commit } = project;
   const paths = source.filter((path) => project.kinds.get(path) === "source").slice(0, MAX_FILES);
   const changedLines = new Map(paths.map((path): [string, number[]] => [path, []]));
-  const options = ["--unified=0", "--inter-hunk-context=0", "--find-renames", "--submodule=short"];
-  const patch: Producer = (stream) => git.run(repository, [...GIT_DIFF, ...options, base, commit, "--"], stream);
+  const patch: Producer = (stream) => git.run(repository, [...GIT_PATCH, base, commit, "--"], stream);
   const parse = changedLineParser(paths);
   const addLine = (text: string): void => {
     const { path = "", line = 0, isAdded = false } = parse(text) ?? {};
