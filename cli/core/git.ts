@@ -7,16 +7,17 @@ const MAX_OUTPUT_BYTES = 256 * 2 ** 20;
 /** The exit code of `git rev-parse --quiet --verify` for a name that does not exist. */
 export const NO_SUCH_REVISION = 1;
 
-type Options = { readonly env?: NodeJS.ProcessEnv; readonly maxBytes?: number };
+type Options = { readonly env?: NodeJS.ProcessEnv; readonly input?: string; readonly maxBytes?: number };
 /** `status` is null if Git did not start, or was stopped. */
 export type GitResult = { readonly status: number | null; readonly stdout: string; readonly stderr: string };
 
 export function runGitForBytes(cwd: string, args: readonly string[], options: Options = {}): SpawnSyncReturns<Buffer> {
   const settings = SETTINGS.flatMap((setting) => ["-c", setting]);
-  const { env, maxBytes: maxBuffer = MAX_OUTPUT_BYTES } = options;
+  const { env, input, maxBytes: maxBuffer = MAX_OUTPUT_BYTES } = options;
   return spawnSync("git", ["--no-optional-locks", ...settings, ...args], {
     cwd,
     env: { ...process.env, ...env },
+    input,
     maxBuffer,
   });
 }

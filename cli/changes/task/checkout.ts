@@ -3,7 +3,7 @@ import { resolve } from "node:path";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { warn } from "../../core/connection/project-notices.ts";
 import type { Output } from "../../core/output/output.ts";
-import { queryGit, whyGitRefuses } from "../../core/git.ts";
+import { queryGit, runGit, whyGitRefuses } from "../../core/git.ts";
 
 /** Cotal reads these from the checkout, so they take effect without being committed. */
 const READ_FROM_CHECKOUT = [".cotal", "cotal.yaml", ".worktreeinclude", "do.js", "review.js"];
@@ -16,8 +16,7 @@ export const rootOfCheckout = (directory: string): string =>
 /** Returns those of the `paths` that Git ignores. */
 export function ignoredAmong(directory: string, paths: readonly string[]): string[] {
   if (paths.length === 0) return [];
-  const options = { cwd: directory, encoding: "utf8", input: paths.join("\0") } as const;
-  return spawnSync("git", ["check-ignore", "-z", "--stdin"], options).stdout?.split("\0") ?? [];
+  return runGit(directory, ["check-ignore", "-z", "--stdin"], { input: paths.join("\0") }).stdout.split("\0");
 }
 
 /** Returns the branch on which a change would land. */
