@@ -32,7 +32,7 @@ function connect(login) {
 async function join(exchange, idToken) {
   let login = await signIn(exchange, idToken);
   const renew = async () => (login = await signIn(exchange, idToken).catch(() => login));
-  setInterval(renew, RENEW_MS);
+  setInterval(() => void renew(), RENEW_MS);
   const nc = await connect(() => login);
   nc.subscribe("cotal.main.chat.*.*.general", {
     callback: (_error, message) => {
