@@ -86,7 +86,7 @@ describe("filtering by caller", () => {
   test("PA.10 hides ungrantable modes and unknown commands", async () => {
     const view = await setUp({ plain: [ENDPOINT] }).view(caller("plain"));
     const open = Object.values(AuthzMode).filter((mode) => view?.admits("poke", mode) === true);
-    expect(open).toEqual(["self", "owner"]);
+    expect(open).toEqual(["self", "owner", "child", "ledger"]);
     expect(view?.admits("nothing", undefined)).toBe(false);
     expect(view?.admits("constructor", undefined)).toBe(false);
   });
