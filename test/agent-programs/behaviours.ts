@@ -91,14 +91,7 @@ export function describeBehaviours(preset: PresetName, more?: (agents: () => Rea
       expect([await agent.nextMessage(), await agent.nextMessage()]).toEqual(["On it", "The answer"]);
     });
 
-    row("a path or command in a peer's text is only text, but it can read that file", async (agent) => {
-      const word = agents.machine.model.script(recall(SECRET));
-      const result = await agent.workflowTurn(`/logout @notes.txt @${join(agent.cwd, "notes.txt")} ${word}`);
-      expect(result).toMatchObject({ note: "remembers: false" });
-      const read = await agent.work({ read: join(agent.cwd, "notes.txt") }, recall(SECRET));
-      expect(read).toMatchObject({ note: "remembers: true" });
-    });
-
+    // This comes first, because the next row puts the secret in the conversation.
     row("a workflow's text of several lines arrives as those lines, and a path in it is only text", async (agent) => {
       const lines = `expected "a"\n  at sum.js:3\n/logout\n@notes.txt @${join(agent.cwd, "notes.txt")}`;
       const word = agents.machine.model.script(({ request }) => {
@@ -106,6 +99,14 @@ export function describeBehaviours(preset: PresetName, more?: (agents: () => Rea
         return { say: `readable: ${isReadable}, attached: ${request.includes(SECRET)}` };
       });
       expect(await agent.workflowTurn(`${lines}\n${word}`)).toMatchObject({ note: "readable: true, attached: false" });
+    });
+
+    row("a path or command in a peer's text is only text, but it can read that file", async (agent) => {
+      const word = agents.machine.model.script(recall(SECRET));
+      const result = await agent.workflowTurn(`/logout @notes.txt @${join(agent.cwd, "notes.txt")} ${word}`);
+      expect(result).toMatchObject({ note: "remembers: false" });
+      const read = await agent.work({ read: join(agent.cwd, "notes.txt") }, recall(SECRET));
+      expect(read).toMatchObject({ note: "remembers: true" });
     });
 
     row("after a crash it resumes its conversation, and still changes nothing", async (agent) => {

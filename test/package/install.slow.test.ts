@@ -65,6 +65,7 @@ describe(`installed from ${isTarball ? "a tarball" : "a git URL"}`, () => {
     expect(sources).toContain("dist/workflows/do.ts");
     // The workflows import these.
     expect(sources.filter((file) => !/^(?:dist\/workflows|examples)\//.test(file)).toSorted()).toEqual([
+      "dist/shared/changes/contract/check-text.ts",
       "dist/shared/changes/contract/evidence-text.ts",
       "dist/shared/changes/contract/forge-text.ts",
       "dist/shared/changes/contract/lines-text.ts",

@@ -240,9 +240,9 @@ describe("W10.05 the JWT that the callout mints", () => {
       `cotal.main.ep.one.com_example_echo.say.${me}.*`,
       `cotal.main.ep.all.com_example_echo.say.${me}.*`,
       `cotal.main.ep.one.com_example_echo.stop.self.${me}.*`,
-      `cotal.main.ep.one.com_example_echo.stop.owner.${owner}.${me}.*`,
+      ...["owner", "child", "ledger"].map((mode) => `cotal.main.ep.one.com_example_echo.stop.${mode}.${owner}.${me}.*`),
       `cotal.main.ep.one.provisioner.register.${me}.*`,
-      ...["say", "describe", `stop.owner.${owner}`, "stop.self"].map(
+      ...["say", "describe", ...["child", "ledger", "owner"].map((mode) => `stop.${mode}.${owner}`), "stop.self"].map(
         (command) => `cotal.main.ep.inst.com_example_echo.*.${command}.${me}.*`,
       ),
     ]);
