@@ -11,7 +11,7 @@ const ROUNDS = 3;
 const TEST_FILES = 10;
 /** Each test file calls the changed function this often, on a record that it has encoded and decoded. */
 const CALLS = 20_000;
-const VITEST = join(import.meta.dirname, "../../../node_modules/vitest/vitest.mjs");
+const VITEST = join(import.meta.dirname, "../../../node_modules/.bin/vitest");
 
 type Suite = {
   readonly command: readonly string[];
@@ -95,10 +95,12 @@ async function compare({ command, tests, source }: Suite) {
     return timed(async () => {
       const { after } = (await workspace.diff("task", "Edit", { squash: true, check: name })).evidence?.tests ?? {};
       const expected = name === "measured" ? 2 : 0;
-      if (after?.status !== "passed" || after.lines?.total !== expected) throw new Error(JSON.stringify(after));
+      // A run in a scratch copy would make the plain check look slow.
+      const isOneRun = after?.reads?.observedBy.includes("broken-files") !== true;
+      if (after?.status !== "passed" || after.lines?.total !== expected || !isOneRun) throw new Error(JSON.stringify(after));
     });
   };
-  return inTurn(
+  return await inTurn(
     ROUNDS,
     () => check("measured"),
     () => check("plain"),

@@ -44,7 +44,10 @@ export async function recordGo(recording: Recording): Promise<Recorder | undefin
   const wrappers = join(folder, "wrapper-of-go");
   const wrapper = readScript("services/manager/changes/evidence/lines/scripts/go-wrapper.sh");
   await writeFile(recording, join(wrappers, "go"), wrapper);
-  await writeFile(recording, join(wrappers, "packages"), [...new Set(packages.values())].join(","));
+  // `-coverpkg` makes Go load the packages twice, and a project with one package does not need it.
+  const directories = new Set(inLanguage("go", project.kinds.keys()).map((path) => dirname(path)));
+  if (directories.size > 1)
+    await writeFile(recording, join(wrappers, "packages"), [...new Set(packages.values())].join(","));
   return { language: "go", variables: { PATH: wrappers }, collect: (events) => collect(recording, events, packages) };
 }
 
@@ -57,9 +60,12 @@ async function collect(
   const { project, changedLines } = recording;
   const nameOf = (path: string): string => `${packages.get(path)}/${basename(path)}`;
   const blocks = new Map([...packages.keys()].map((path) => [nameOf(path), new Map<string, Block>()]));
-  await readProfiles(recording, "all", blocks);
-  const hasNarrowProfile = await readProfiles(recording, "own", blocks);
-  const startsPrograms = (await searchFiles(project, STARTS_GO_PROGRAM, ["*_test.go"])).length > 0;
+  const [, hasNarrowProfile, startingTests] = await Promise.all([
+    readProfiles(recording, "all", blocks),
+    readProfiles(recording, "own", blocks),
+    searchFiles(project, STARTS_GO_PROGRAM, ["*_test.go"]),
+  ]);
+  const startsPrograms = startingTests.length > 0;
 
   const files = new Map<string, FileLines>();
   for (const [path, importPath] of packages) {

@@ -40,7 +40,7 @@ export async function recordJavaScript(recording: Recording): Promise<Recorder |
     [join(wrappers, "node")]: readScript("services/manager/changes/evidence/lines/scripts/node-wrapper.sh"),
     [join(wrappers, "option")]: option,
   };
-  for (const [path, text] of Object.entries(files)) await writeFile(recording, path, text);
+  await Promise.all(Object.entries(files).map(([path, text]) => writeFile(recording, path, text)));
 
   const hasNode = findProgram(environment, "node") !== undefined;
   return {

@@ -25,7 +25,7 @@ case " $GOFLAGS $* " in
 *" -cover"* | *" --cover"*) scope=own ;;
 *)
   scope=all
-  set -- "-coverpkg=$(cat "$own/packages")" "$@"
+  [ ! -f "$own/packages" ] || set -- "-coverpkg=$(cat "$own/packages")" "$@"
   ;;
 esac
 profile=$(mktemp "$folder/go-$scope.XXXXXX")
