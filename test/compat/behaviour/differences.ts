@@ -154,6 +154,16 @@ const IN_CLI_TESTS: readonly Difference[] = [
 
 const IN_MANUALS: readonly Difference[] = [
   {
+    releases: [FIFTH_RELEASE],
+    file: "docs/tutorial.md",
+    kind: "text for people",
+    reason: "The evidence counts the changed lines that ran, instead of saying that the check read their file.",
+    edits: [
+      ["    Before the change: failed [", "    1 of 1 changed line ran.\n    Before the change: failed ["],
+      ["    The check …\n", ""],
+    ],
+  },
+  {
     releases: FOURTH,
     file: "README.md",
     kind: "text for people",

@@ -34,7 +34,7 @@ const MAX_NAME_CHARACTERS = 150;
 /** A base run this long before a worktree was created says as much as one in that worktree. */
 const RECENT_MS = 5 * 60_000;
 const FAILS_WHEN_MEASURED =
-  "the check failed twice while measured, and passed without; if it is not flaky, use --no-coverage or coverage: false";
+  "the check failed three times while measured, and passed without; if it is not flaky, use --no-coverage or coverage: false";
 
 export type TestRequest = {
   readonly base: string;
@@ -126,8 +126,9 @@ async function testTwiceIfFailing(context: Context, plan: Plan): Promise<CheckRe
 
   const second = await testFiles(context, { watch, lines: wasMeasured ? undefined : lines });
   if (!hasPassed(second.run)) return wasMeasured ? second : first;
-  // Only a third run tells a flaky test from one that the measurement disturbs.
-  const last = wasMeasured ? await testFiles(context, { watch, lines }) : second;
+  // Only further measured runs tell a flaky test from one that the measurement disturbs.
+  let last = wasMeasured ? await testFiles(context, { watch, lines }) : second;
+  if (!hasPassed(last.run)) last = await testFiles(context, { watch, lines });
   if (!hasPassed(last.run)) return { ...second, measurement: failedMeasurement(FAILS_WHEN_MEASURED) };
   const reason = last.run.reason ?? "they failed, and then passed when run again";
   return { ...last, run: { ...first.run, status: "flaky", reason, suites: flakySuites(first.run) } };
