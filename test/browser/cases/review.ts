@@ -151,6 +151,7 @@ export function reviewCases(): void {
     const round = ["code", "message", "change", "test", "review", "restore", "accept", "edits"];
     const { steps } = await space.runs.steps(runId);
     expect(steps.map(({ name }) => name).filter((name) => name !== "check-messages")).toEqual([
+      "reserve",
       "base",
       "try-to-start",
       "coder",

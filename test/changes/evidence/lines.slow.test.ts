@@ -107,7 +107,8 @@ describe("Node.js", () => {
     const failsOnce = "if grep -q negative sum.js && mkdir ../failed; then exit 1; fi; node test.js";
     const { after } = await measure(failsOnce, { ...OLD, "test.js": CALL }, NEW);
     expect(after).toMatchObject({ status: "flaky", lines: { ran: 4 } });
-    const alternates = "if grep -q negative sum.js && ! rmdir ../failed; then mkdir ../failed; exit 1; fi; node test.js";
+    const alternates =
+      "if grep -q negative sum.js && ! rmdir ../failed; then mkdir ../failed; exit 1; fi; node test.js";
     expect((await measure(alternates, { ...OLD, "test.js": CALL }, NEW)).after?.status).toBe("flaky");
   });
 
