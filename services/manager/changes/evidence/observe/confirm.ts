@@ -72,7 +72,7 @@ export async function confirmChange(request: ConfirmRequest, checked: CheckResul
     code.length === 0 ? undefined : describeLines(measurement, code, (path) => useOf(context, findings, path));
   const reason =
     hasRunNothing && run.status !== "unconfirmed"
-      ? "none of the changed lines ran"
+      ? whyNothingRan(context, run)
       : findDoubt(context, run, findings.slice(0, required.length));
   if (reason === undefined) return { ...run, reads, lines };
   const flaky = run.status === "flaky" ? "; it also failed once" : "";
@@ -97,6 +97,12 @@ async function doubtfulReads(context: Context, unmeasured: readonly string[]): P
   for (const path of unmeasured.filter((each) => context.reads?.files.has(each) === true))
     if (!(await isMet(context, { kind: "code", files: [path] }))) files.push(path);
   return files.length === 0 ? [] : [{ requirement: { kind: "code", files }, wasRead: true }];
+}
+
+/** A filter is the likely cause, and tells the user what to change. */
+function whyNothingRan(context: Context, run: FullRun): string {
+  const leftOut = doubtLeftOutTests(context, run);
+  return `none of the changed lines ran${leftOut === undefined ? "" : `; ${leftOut}`}`;
 }
 
 function findDoubt(context: Context, run: FullRun, findings: readonly Finding[]): string | undefined {
