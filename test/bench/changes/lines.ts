@@ -97,7 +97,8 @@ async function compare({ command, tests, source }: Suite) {
       const expected = name === "measured" ? 2 : 0;
       // A run in a scratch copy would make the plain check look slow.
       const isOneRun = after?.reads?.observedBy.includes("broken-files") !== true;
-      if (after?.status !== "passed" || after.lines?.total !== expected || !isOneRun) throw new Error(JSON.stringify(after));
+      if (after?.status !== "passed" || after.lines?.total !== expected || !isOneRun)
+        throw new Error(JSON.stringify(after));
     });
   };
   return await inTurn(
