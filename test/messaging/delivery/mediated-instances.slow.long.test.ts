@@ -158,15 +158,15 @@ describe("instance numbers", () => {
   test("W132.12 A.03 a number belongs to one process until it stops", async () => {
     const store = await space.store();
     const uid = generateLifecycleUid(randomBytes);
-    // The space's own two hold the first numbers, unless one of them was killed a moment ago.
+    // No workflow host runs here. The numbers of the killed delivery instances could expire during the test.
     const [one, two] = [
-      await takeInstance(store, { space: "main", service: "delivery", uid }, who("a.1")),
-      await takeInstance(store, { space: "main", service: "delivery", uid }, who("a.2")),
+      await takeInstance(store, { space: "main", service: "workflow", uid }, who("a.1")),
+      await takeInstance(store, { space: "main", service: "workflow", uid }, who("a.2")),
     ];
     expect(one.id).not.toBe(two.id);
     expect([one.id, two.id].every((id) => isInstanceOf(uid, id))).toBe(true);
     await one.stop();
-    const three = await takeInstance(store, { space: "main", service: "delivery", uid }, who("a.3"));
+    const three = await takeInstance(store, { space: "main", service: "workflow", uid }, who("a.3"));
     expect(three.id).toBe(one.id);
     await Promise.all([two.stop(), three.stop()]);
   }, 30_000);
