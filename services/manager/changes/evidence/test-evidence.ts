@@ -115,7 +115,7 @@ function confirmRequest({ worktrees, record, command, signal }: Context, plan: P
   return { tools: worktrees.tools, original: worktrees.recordAt(record.path), command, signal, plan };
 }
 
-/** A second run is never measured, so measuring cannot be what makes a check fail. */
+/** A failed run is repeated without the recorders of `lines`, so measuring cannot be what makes a check fail. */
 async function testTwiceIfFailing(context: Context, plan: Plan): Promise<CheckResult> {
   const { watch } = plan;
   const lines = context.command.coverage === false ? undefined : await planLines(plan, context.base);
