@@ -3,7 +3,7 @@ import type { SessionEvent } from "../../shared/messaging/client/events.ts";
 import type { Session } from "../../shared/sdk/session/types.ts";
 import { createBatchInbox } from "../../shared/mcp/inbox.ts";
 import type { Agent } from "../../shared/mcp/tool.ts";
-import { type Freshness, type UnreadReport, unreadLister } from "../../shared/mcp/unread.ts";
+import { type Freshness, type UnreadReport, unreadLister } from "./unread.ts";
 import { containedIn } from "../../shared/core/contract/channels.ts";
 import { toCotalError } from "../../shared/core/contract/errors.ts";
 import { dotForm } from "../../shared/core/contract/principals.ts";

@@ -54,7 +54,6 @@ const EXCEPTIONS: Readonly<Record<string, string>> = {
   "shared/endpoints/client/builtin-digests.ts": "every caller needs the digests of the core daemons' commands",
   "shared/endpoints/server/answer.ts": "any request may present a capability handle",
   "shared/identity/contract/exchange.ts": "the token exchange also accepts the grant of an attach session",
-  "shared/actions/server/consumers.ts": "pools have the same kind of consumer as actions",
   "shared/actions/server/facts.ts": "a goal can be an item of a pool",
 };
 

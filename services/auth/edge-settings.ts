@@ -5,7 +5,7 @@
  */
 import type { Context } from "../../shared/daemon/process/lifecycle.ts";
 import { RESTRICT_SIGN_IN_ADVICE } from "../../shared/identity/contract/exchange.ts";
-import { RequestFault } from "../../shared/identity/keys/callout.ts";
+import { RequestFault } from "./edge/callout-messages.ts";
 import { DEV_ISSUER_NOTICE } from "./dev-issuer.ts";
 import type { Rate } from "../../shared/endpoints/server/token-buckets.ts";
 import { DEFAULT_LIMIT_SIZES, type LimitSizes } from "./edge/connect-limits.ts";

@@ -49,7 +49,7 @@ export function waitForStores(nc: NatsConnection, hooks: Hooks, upgrade: Upgrade
   });
 }
 
-/** Callout requests that appear older than this are ignored (`shared/identity/keys/callout.ts`). */
+/** Callout requests that appear older than this are ignored (`services/auth/edge/callout-messages.ts`). */
 const MAX_AHEAD_MS = 10_000;
 /** If this clock is further behind, other daemons' credentials seem to exceed their lifetime and are rejected. */
 const MAX_BEHIND_MS = 60_000;

@@ -19,7 +19,7 @@ import {
   type ServiceInfo,
 } from "../../shared/serving/contract/commands.ts";
 import { servingKey } from "../../shared/serving/rows/keys.ts";
-import { nextPolicy } from "../../shared/serving/rows/machine.ts";
+import { nextPolicy } from "./processor/machine.ts";
 import {
   type Command,
   type CommandOf,

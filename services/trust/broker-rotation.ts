@@ -14,7 +14,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
 import { nowSeconds } from "../../shared/core/keys/lifetimes.ts";
 import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
-import { systemJwt } from "../../shared/profiles/accounts.ts";
+import { systemJwt } from "./account-jwts.ts";
 import { nextKeyFile } from "../../shared/identity/keys/auth-folder.ts";
 import { readOrCreateKey, trustPaths } from "../../shared/identity/keys/folder.ts";
 import type { SigningKey } from "../../shared/core/keys/keys.ts";

@@ -8,7 +8,7 @@ import { encodeToken } from "../../shared/core/contract/principals.ts";
 import { readOrCreateFile, readOrCreateKey, trustPaths, writePrivate } from "../../shared/identity/keys/folder.ts";
 import { OPERATOR_NKEY } from "../../shared/core/contract/grammar.ts";
 import { jsonObject, verifiedClaims } from "../../shared/core/keys/nats-jwt.ts";
-import { operatorJwt, systemJwt, strictOperatorJwt } from "../../shared/profiles/accounts.ts";
+import { operatorJwt, systemJwt, strictOperatorJwt } from "./account-jwts.ts";
 import { type SigningKey, newKey, type KeyKind } from "../../shared/core/keys/keys.ts";
 import { mintUser } from "../../shared/profiles/jwt.ts";
 import { generateLifecycleUid, generateNonce, principal } from "../../shared/core/contract/principals.ts";

@@ -17,7 +17,7 @@ import { jsApi, sys } from "../../shared/core/contract/broker-subjects.ts";
 import { markClosed } from "../../shared/identity/keys/closed-spaces.ts";
 import { DAEMON_NAMES } from "../../shared/identity/keys/daemons.ts";
 import { readOrCreateKey, trustPaths } from "../../shared/identity/keys/folder.ts";
-import { disabledAccount } from "../../shared/profiles/accounts.ts";
+import { disabledAccount } from "./account-jwts.ts";
 import { ensureBrokerTrust } from "./broker-trust.ts";
 import { assertServers, pushAccount, withSystemConnection } from "./system-account.ts";
 

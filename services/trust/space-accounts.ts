@@ -1,5 +1,5 @@
 /** Signs a space's three account JWTs from its stored keys, limits and revocations. */
-import { spaceAccounts } from "../../shared/profiles/accounts.ts";
+import { spaceAccounts } from "./account-jwts.ts";
 import { accountLimits } from "./account-limits.ts";
 import { ensureAuthTrust } from "./auth-trust.ts";
 import type { BrokerTrust } from "./broker-trust.ts";

@@ -16,7 +16,7 @@ import { Account } from "../../shared/core/contract/permission-row.ts";
 import { profileRows } from "../../shared/profiles/matrix.ts";
 import { generateLifecycleUid, generateNonce, principal } from "../../shared/core/contract/principals.ts";
 import { DEFAULT_LIMITS } from "../../shared/core/contract/space-settings.ts";
-import { type SpaceKeys } from "../../shared/profiles/accounts.ts";
+import { type SpaceKeys } from "./account-jwts.ts";
 import { formatCreds, readCredsFile } from "../../shared/identity/keys/creds.ts";
 import {
   ProvisionerFile,

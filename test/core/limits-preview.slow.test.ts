@@ -2,7 +2,7 @@
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { createCopyLimitReader } from "../../services/delivery/fanout/limit.ts";
-import { previewLimits } from "../../shared/core/broker/streams/limits-preview.ts";
+import { previewLimits } from "../../services/provisioner/messaging/limits-preview.ts";
 import { dlvDurable } from "../../shared/core/contract/names.ts";
 import { LimitsPreviewAnswer } from "../../shared/spaces/contract/provisioner-shapes.ts";
 import { failure } from "../support/refusal.ts";

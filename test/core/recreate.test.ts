@@ -2,7 +2,7 @@
 import { expect, onTestFinished, test } from "vitest";
 import { apiRequest } from "../../shared/core/broker/api.ts";
 import { openConnection } from "../../shared/core/broker/connection/connect.ts";
-import { recreateStream } from "../../shared/core/broker/streams/recreate.ts";
+import { recreateStream } from "../../cli/backup/recreate-stream.ts";
 import { spaceStreams } from "../../shared/core/broker/streams/resources.ts";
 import { jsApi } from "../../shared/core/contract/broker-subjects.ts";
 import { startBroker } from "../support/broker/nats-server.ts";

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import fc from "fast-check";
 import { afterAll, assert, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { deferred } from "../../shared/core/async/deferred.ts";
-import { endpointStateRows } from "../../shared/backup/endpoint-state.ts";
+import { endpointStateRows } from "../../cli/backup/endpoint-state.ts";
 import { directPage } from "../../shared/core/broker/storage/reads.ts";
 import { type Approval, approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
 import { type Session, connect } from "../../shared/sdk/index.ts";

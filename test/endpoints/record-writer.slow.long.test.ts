@@ -33,7 +33,7 @@ import { raw } from "./support/raw-publish.ts";
 import { connectToBroker } from "../support/endpoints/desk.ts";
 import { until } from "../support/until.ts";
 import { LONG_TIMEOUT } from "../support/broker/request-timeout.ts";
-import { recordWriterConsumer } from "../../shared/endpoints/server/consumers.ts";
+import { recordWriterConsumer } from "../../services/provisioner/endpoints/consumers.ts";
 
 const ENDPOINT = "com.example.echo";
 let broker: TestBroker;

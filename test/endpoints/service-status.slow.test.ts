@@ -15,7 +15,7 @@ import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { until } from "../support/until.ts";
 import { LONG_TIMEOUT } from "../support/broker/request-timeout.ts";
 import { EndpointsAnswer } from "../../shared/endpoints/contract/registry.ts";
-import { recordWriterConsumer } from "../../shared/endpoints/server/consumers.ts";
+import { recordWriterConsumer } from "../../services/provisioner/endpoints/consumers.ts";
 import type { Minted } from "../support/spaces/clients.ts";
 
 const ENDPOINT = "com.example.echo";

@@ -19,7 +19,7 @@ import { channelPattern } from "../../shared/core/contract/channels.ts";
 import { isObject, parseJson } from "../../shared/core/contract/json.ts";
 import { parseJoinLink } from "../../shared/identity/contract/join-link.ts";
 import { verifyBearer } from "../../shared/identity/keys/bearer.ts";
-import { readCalloutRequest } from "../../shared/identity/keys/callout.ts";
+import { readCalloutRequest } from "../../services/auth/edge/callout-messages.ts";
 import { formatCreds, parseCreds } from "../../shared/identity/keys/creds.ts";
 import { base64url, signedJwt, verifiedClaims } from "../../shared/core/keys/nats-jwt.ts";
 import { fixedKey } from "../support/identity/fixed-keys.ts";

@@ -15,7 +15,7 @@ import { schemaClosure } from "../../shared/endpoints/contract/schema/closure.ts
 import { DEFAULT_CEILING } from "../../shared/endpoints/contract/schema/declare.ts";
 import { describeFor, readDescriptor } from "../../shared/endpoints/contract/schema/descriptor.ts";
 import { compilePattern } from "../../shared/endpoints/contract/schema/patterns.ts";
-import { schemaChanges } from "../../shared/endpoints/contract/schema/schema-growth.ts";
+import { schemaChanges } from "../../services/provisioner/endpoints/schema-growth.ts";
 import { createValidators } from "../../shared/endpoints/contract/schema/validators.ts";
 import { parseCapability } from "../../shared/endpoints/contract/wire/capabilities.ts";
 import { parseReplySubject, parseRequestSubject } from "../../shared/endpoints/contract/wire/grammar.ts";

@@ -1,4 +1,4 @@
-/** The broker's auth callout behaviour that `shared/identity/keys/callout.ts` relies on. */
+/** The broker's auth callout behaviour that `services/auth/edge/callout-messages.ts` relies on. */
 import { randomBytes } from "node:crypto";
 import {
   AuthorizationError,
@@ -15,7 +15,7 @@ import { compareVersions } from "../../shared/core/broker/connection/minimum-ver
 import { NO_COMMANDS } from "../../shared/profiles/client-profiles.ts";
 import { Account } from "../../shared/core/contract/permission-row.ts";
 import { generateLifecycleUid, generateNonce, principal } from "../../shared/core/contract/principals.ts";
-import { type CalloutRequest, allowResponse, denyResponse } from "../../shared/identity/keys/callout.ts";
+import { type CalloutRequest, allowResponse, denyResponse } from "../../services/auth/edge/callout-messages.ts";
 import { mintUser } from "../../shared/profiles/jwt.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
 import { signedJwt } from "../../shared/core/keys/nats-jwt.ts";

@@ -2,7 +2,7 @@
 import { jetstreamManager } from "@nats-io/jetstream";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { readDepth } from "../../services/provisioner/pools/queue.ts";
-import { poolConsumer } from "../../shared/actions/server/consumers.ts";
+import { poolConsumer } from "../../services/provisioner/actions/consumers.ts";
 import { deferred } from "../../shared/core/async/deferred.ts";
 import { allRows } from "../../shared/core/broker/storage/rows.ts";
 import type { Session } from "../../shared/sdk/index.ts";

@@ -6,7 +6,7 @@ import { leaderGet } from "../../shared/core/broker/storage/reads.ts";
 import { dotForm } from "../../shared/core/contract/principals.ts";
 import { encode } from "../../shared/serving/contract/codec.ts";
 import { PolicyAnswer } from "../../shared/serving/contract/commands.ts";
-import { parseInput } from "../../shared/serving/contract/inputs.ts";
+import { parseInput } from "../../services/serving/processor/inputs.ts";
 import { servingKey } from "../../shared/serving/rows/keys.ts";
 import { type Command, SignedSend } from "../../shared/serving/rows/records.ts";
 import { ServingClient } from "../../shared/serving/index.ts";

@@ -19,7 +19,7 @@ import { spaceNames } from "../../shared/core/contract/names.ts";
 import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
 import { startFanout } from "../support/messaging/fanout.ts";
 import { LONG_TIMEOUT } from "../support/broker/request-timeout.ts";
-import { recordWriterConsumer } from "../../shared/endpoints/server/consumers.ts";
+import { recordWriterConsumer } from "../../services/provisioner/endpoints/consumers.ts";
 import { longOnly } from "../support/harness/long-only.ts";
 
 const AHEAD = 6;

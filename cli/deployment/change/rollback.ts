@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { knownSpaces } from "../../../shared/local/state-folder.ts";
 import { Line, partFile } from "../../../shared/backup/format.ts";
 import { readLines } from "../../../shared/backup/lines.ts";
-import { WORKFLOWS_FILE } from "../../../shared/backup/workflows.ts";
+import { WORKFLOWS_FILE } from "../../backup/workflows.ts";
 import { kvKey } from "../../../shared/core/contract/broker-subjects.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
 import type { Output } from "../../core/output/output.ts";

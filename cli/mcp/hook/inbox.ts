@@ -3,7 +3,7 @@ import { runningStack } from "../../../shared/local/stack-record.ts";
 import { senderFilter } from "../../../shared/agents/files/accept-from.ts";
 import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { deploymentOf } from "../../../shared/core/keys/deployment.ts";
-import type { Freshness, Unread, UnreadReport } from "../../../shared/mcp/unread.ts";
+import type { Freshness, Unread, UnreadReport } from "../unread.ts";
 import { notRunningError } from "../../core/connection/connect.ts";
 import { type CommonOptions, type Target, resolveTarget } from "../../core/connection/target.ts";
 import { hookDirectory } from "./files.ts";

@@ -14,7 +14,7 @@ import { dirname, join } from "node:path";
 import { z } from "zod";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { readIfThere, tryListFolder } from "../../../shared/core/files.ts";
-import type { Unread } from "../../../shared/mcp/unread.ts";
+import type { Unread } from "../unread.ts";
 import { OWN_ACTOR } from "../../../shared/local/sign-in/sign-in.ts";
 import { createHookDirectory, shortHash } from "./files.ts";
 

@@ -11,7 +11,7 @@ import { parseJson } from "../../../shared/core/contract/json.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { tryListFolder } from "../../../shared/core/files.ts";
 import { identify } from "../../../shared/daemon/process/process-identity.ts";
-import { Freshness, UnreadReport } from "../../../shared/mcp/unread.ts";
+import { Freshness, UnreadReport } from "../unread.ts";
 import { createHookDirectory } from "./files.ts";
 
 const TIMEOUT_MS = 10_000;

@@ -9,7 +9,7 @@ import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import { callBuiltin } from "../../../shared/endpoints/client/caller.ts";
 import { type Credentials, identityConnectOptions } from "../../../shared/identity/client/identity.ts";
 import { openIdentity } from "../../../shared/identity/client/user-identity.ts";
-import { type Unread, type UnreadReport, describeTier, describeUnread } from "../../../shared/mcp/unread.ts";
+import { type Unread, type UnreadReport, describeTier, describeUnread } from "../unread.ts";
 import { makeItem } from "../../../shared/messaging/client/inbox/item.ts";
 import { readDelivery } from "../../../shared/messaging/contract/message.ts";
 import type { Session } from "../../../shared/sdk/session/types.ts";

@@ -2,7 +2,7 @@
 import { z } from "zod";
 import { isMentioned } from "../../../shared/core/contract/agent-names.ts";
 import { keepStart } from "../../../shared/core/contract/shorten.ts";
-import { readActiveChannels, readPosts } from "../../../shared/messaging/client/channels/posts.ts";
+import { readActiveChannels, readPosts } from "../read-posts.ts";
 import { peerLabel } from "../../../shared/sdk/index.ts";
 import { MAX_QUERY_LENGTH, type Snippet, createMatcher, termsOf } from "../search-terms.ts";
 import { procedure } from "./procedure.ts";

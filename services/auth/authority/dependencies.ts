@@ -6,7 +6,7 @@ import type { LedgerStore } from "../../../shared/identity/server/store.ts";
 import type { KeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
 import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
 import type { Principal, RandomBytes } from "../../../shared/core/contract/principals.ts";
-import type { Executor } from "../../../shared/identity/server/lifecycle/takeover-stage.ts";
+import type { Executor } from "../ledger/takeover-stage.ts";
 import type { ActorRow, ConnectionTuple } from "../../../shared/identity/rows/actors.ts";
 import type { Liveness } from "./liveness.ts";
 import type { ActorPermissions } from "./envelope.ts";

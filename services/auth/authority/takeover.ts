@@ -4,8 +4,8 @@
  * Invariant: takeovers and retirements of one lifecycle never overlap. A queue ensures this within a process, and the
  * gate between processes.
  */
-import { takeOver, takeoverOpId } from "../../../shared/identity/server/lifecycle/takeover.ts";
-import { stageTakeover } from "../../../shared/identity/server/lifecycle/takeover-stage.ts";
+import { takeOver, takeoverOpId } from "../ledger/takeover.ts";
+import { stageTakeover } from "../ledger/takeover-stage.ts";
 import { readGate, readHead } from "../../../shared/identity/server/transitions.ts";
 import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
 import { NOT_ACTIVE_DETAIL } from "../../../shared/identity/contract/shapes.ts";

@@ -4,7 +4,7 @@
  */
 import type { BuiltProfile } from "../../../shared/profiles/matrix.ts";
 import type { HolderScope } from "../../../shared/core/contract/permission-row.ts";
-import { requireOpenGate } from "../../../shared/identity/server/credentials/derived.ts";
+import { requireOpenGate } from "../ledger/derived-credentials.ts";
 import { connectionNameOf } from "../../../shared/delegation/server/delegations.ts";
 import { readChain } from "../../../shared/delegation/server/handle-access.ts";
 import { readRow } from "../../../shared/identity/server/store.ts";

@@ -26,7 +26,7 @@ import {
   type KnownBearerKey,
   verifyBearer,
 } from "../../../shared/identity/keys/bearer.ts";
-import type { CalloutRequest } from "../../../shared/identity/keys/callout.ts";
+import type { CalloutRequest } from "./callout-messages.ts";
 import { type MintRequest, mintUser } from "../../../shared/profiles/jwt.ts";
 import { InboxInUse, inboxHash } from "../authority/inbox-claim.ts";
 import type { SigningKey } from "../../../shared/core/keys/keys.ts";

@@ -22,7 +22,7 @@ import {
   allowResponse,
   denyResponse,
   readCalloutRequest,
-} from "../../../shared/identity/keys/callout.ts";
+} from "./callout-messages.ts";
 import { type AdmissionOptions, type Verdict, decideAdmission } from "./admission.ts";
 import { type Denial, type DenialReason, denialLine, denials } from "./denials.ts";
 import { setupCommand } from "../../../shared/core/keys/deployment.ts";

@@ -16,7 +16,7 @@ import {
   bootstrapCaller,
   parseBootstrapToken,
 } from "../../../shared/identity/contract/bootstrap-login.ts";
-import type { CalloutRequest } from "../../../shared/identity/keys/callout.ts";
+import type { CalloutRequest } from "./callout-messages.ts";
 import { requireAuthority } from "../../../shared/identity/server/authorities.ts";
 import { rootCredentialId } from "../../../shared/identity/server/credentials/root.ts";
 import { assertMayUseBootstrap } from "../managers/environments.ts";

@@ -16,7 +16,7 @@ import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { ACCOUNT_NKEY, LIFECYCLE_UID, USER_NKEY } from "../../../shared/core/contract/grammar.ts";
 import type { Principal } from "../../../shared/core/contract/principals.ts";
 import { NatkeyRow, actorKey } from "../../../shared/identity/rows/actors.ts";
-import type { CalloutRequest } from "../../../shared/identity/keys/callout.ts";
+import type { CalloutRequest } from "./callout-messages.ts";
 import { type MintRequest, mintUser } from "../../../shared/profiles/jwt.ts";
 import { verifyNative } from "../../../shared/core/keys/keys.ts";
 import { verifiedClaims } from "../../../shared/core/keys/nats-jwt.ts";

@@ -22,7 +22,7 @@ import { ActorRow, actorKey } from "../../../shared/identity/rows/actors.ts";
 import { ActivationStage, CredentialRow, GateRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import { type LifecycleRef, RunGrantRow, runActor, runGrantKey } from "../../../shared/identity/rows/runs.ts";
 import type { AuthorityDeps } from "../authority/dependencies.ts";
-import { takeoverOpId } from "../../../shared/identity/server/lifecycle/takeover.ts";
+import { takeoverOpId } from "../ledger/takeover.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { type HandlerTable, handlersOf } from "../../../shared/endpoints/server/handlers.ts";
 import { readWorkLimits, sweepUntilStopped } from "../../../shared/daemon/retention.ts";

@@ -1,6 +1,6 @@
 /** The checks of a submission that need no I/O (§13.4). */
 import { LRUCache } from "lru-cache";
-import type { PulledMessage } from "../../../shared/core/broker/consumers/drain.ts";
+import type { PulledMessage } from "../drain.ts";
 import { MAX_DEPTH } from "../../../shared/core/contract/canonical.ts";
 import {
   type CotalError,

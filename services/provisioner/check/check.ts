@@ -17,7 +17,7 @@ import { lifecycles } from "./lifecycles.ts";
 import { queues } from "./queues.ts";
 import { rollbacks } from "./rollbacks.ts";
 import { pools } from "./pools.ts";
-import { recordWriterConsumer } from "../../../shared/endpoints/server/consumers.ts";
+import { recordWriterConsumer } from "../endpoints/consumers.ts";
 import { countStopped, readStreamHealth } from "../stream-health.ts";
 import type { CheckpointStore } from "../checkpoints/store.ts";
 import { createWaitingList } from "../checkpoints/waiting.ts";

@@ -1,6 +1,6 @@
 /** Finds pools that no worker is taking items from, and settings under which an item could be lost or run again. */
 import { consumersOf } from "../../../shared/core/broker/consumers/list.ts";
-import { poolConsumer } from "../../../shared/actions/server/consumers.ts";
+import { poolConsumer } from "../actions/consumers.ts";
 import { consumerDrift, streamState } from "../../../shared/core/broker/streams/ensure.ts";
 import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import { MAX_ITEM_EXPIRY_MS } from "../../../shared/endpoints/contract/schema/documents.ts";

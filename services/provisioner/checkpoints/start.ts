@@ -5,7 +5,7 @@
 import type { NatsConnection } from "@nats-io/transport-node";
 import { pollInterval } from "../../../shared/core/async/timings.ts";
 import { alignedDelay, pause, waitAtMost } from "../../../shared/core/async/wait.ts";
-import { type HandlerVerdict, type PulledMessage, drain } from "../../../shared/core/broker/consumers/drain.ts";
+import { type HandlerVerdict, type PulledMessage, drain } from "../drain.ts";
 import type { ConsumerSpec } from "../../../shared/core/broker/consumers/durables.ts";
 import { deleteMessage } from "../../../shared/core/broker/storage/delete.ts";
 import { createWriter } from "../../../shared/core/broker/storage/write.ts";
@@ -20,7 +20,7 @@ import { NO_TIMER_HOOKS, type TimerHooks } from "./telemetry.ts";
 import { type TimerResult, handleFire, handleScheduleRequest } from "./timers.ts";
 import { createWaitingList } from "./waiting.ts";
 import { serviceHandlers } from "../user-services/command.ts";
-import { timerConsumers } from "../../../shared/checkpoints/server/consumers.ts";
+import { timerConsumers } from "./consumers.ts";
 
 const STOP_MS = 500;
 const RECONCILE_MS = pollInterval(5000);

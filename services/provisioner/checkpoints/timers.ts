@@ -11,7 +11,7 @@
  * 4. A fire counts only if the broker's scheduler sent it, its generation is current and the deadline has passed.
  */
 import { putMessage, unlessConflict } from "../../../shared/core/broker/storage/write.ts";
-import type { PulledMessage } from "../../../shared/core/broker/consumers/drain.ts";
+import type { PulledMessage } from "../drain.ts";
 import { deleteMessage } from "../../../shared/core/broker/storage/delete.ts";
 import { leaderGet, leaderLast } from "../../../shared/core/broker/storage/leader.ts";
 import type { CheckpointRef } from "../../../shared/checkpoints/contract/shapes.ts";

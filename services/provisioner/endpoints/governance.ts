@@ -19,10 +19,7 @@ import {
   type SchemaClosure,
   fetchSchemaClosure,
 } from "../../../shared/endpoints/contract/schema/closure.ts";
-import {
-  type ClusterRevision,
-  assertCompatibleCluster,
-} from "../../../shared/endpoints/contract/schema/compatibility.ts";
+import { type ClusterRevision, assertCompatibleCluster } from "./compatibility.ts";
 import { fetchCluster } from "../../../shared/endpoints/contract/schema/resolve.ts";
 import { contractInvalid } from "../../../shared/endpoints/contract/schema/limits.ts";
 import { governedBindings } from "../../../shared/endpoints/contract/schema/traits.ts";

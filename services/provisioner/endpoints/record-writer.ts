@@ -8,12 +8,7 @@
  * 3. Invalid reports are dropped and counted, and never block later ones.
  */
 import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
-import {
-  type Draining,
-  type HandlerVerdict,
-  type PulledMessage,
-  drain,
-} from "../../../shared/core/broker/consumers/drain.ts";
+import { type Draining, type HandlerVerdict, type PulledMessage, drain } from "../drain.ts";
 import { type CotalError, ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
 import {
   type StatusReport,
@@ -25,7 +20,7 @@ import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 import { RegistrationStatus } from "../../../shared/endpoints/rows/instances.ts";
 import type { SpaceContext } from "../context.ts";
 import { isLater } from "../../../shared/core/broker/storage/rollback.ts";
-import { recordWriterConsumer } from "../../../shared/endpoints/server/consumers.ts";
+import { recordWriterConsumer } from "./consumers.ts";
 
 export const RecordResult = {
   Written: "written",

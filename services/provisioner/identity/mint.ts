@@ -29,7 +29,7 @@ import {
   principal,
   checkName,
 } from "../../../shared/core/contract/principals.ts";
-import { channelLists } from "../../../shared/messaging/contract/acl-lists.ts";
+import { channelLists } from "./acl-lists.ts";
 import { grantedCapabilities } from "../../../shared/endpoints/contract/wire/capabilities.ts";
 import type { MintAnswer, MintArgs } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import { AclRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";

@@ -1,7 +1,7 @@
 /** Shows, sets and previews retention limits for chat, direct messages and offline copies (§8). */
 import type { z } from "zod";
 import { historyLimits, setHistoryLimits } from "../../../shared/core/broker/streams/limits.ts";
-import { previewLimits } from "../../../shared/core/broker/streams/limits-preview.ts";
+import { previewLimits } from "./limits-preview.ts";
 import { badRequest } from "../../../shared/core/contract/errors.ts";
 import type { SpaceNames } from "../../../shared/core/contract/names.ts";
 import type {

@@ -10,7 +10,7 @@
 import { entriesAfter } from "../../../shared/core/broker/storage/reads.ts";
 import { putMessage, unlessConflict } from "../../../shared/core/broker/storage/write.ts";
 import type { ConsumerSpec } from "../../../shared/core/broker/consumers/durables.ts";
-import { poolConsumer } from "../../../shared/actions/server/consumers.ts";
+import { poolConsumer } from "../actions/consumers.ts";
 import { createFact, parseEntry, readDecision, readFact } from "../../../shared/actions/server/facts.ts";
 import { deleteMessage } from "../../../shared/core/broker/storage/delete.ts";
 import { type StoredEntry, leaderLast } from "../../../shared/core/broker/storage/leader.ts";

@@ -14,7 +14,7 @@ import { consumersOf } from "../../../shared/core/broker/consumers/list.ts";
 import { isLater } from "../../../shared/core/broker/storage/rollback.ts";
 import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
 import type { SpaceContext } from "../context.ts";
-import { recordWriterConsumer } from "../../../shared/endpoints/server/consumers.ts";
+import { recordWriterConsumer } from "../endpoints/consumers.ts";
 
 export type SpaceStore = Pick<SpaceContext, "space" | "store" | "names" | "subjects">;
 

@@ -12,7 +12,7 @@ import { newInbox } from "../../../shared/core/broker/connection/inbox.ts";
 import { jsApi, parseAck } from "../../../shared/core/contract/broker-subjects.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { Header } from "../../../shared/core/contract/headers.ts";
-import { type Input, parseInput } from "../../../shared/serving/contract/inputs.ts";
+import { type Input, parseInput } from "./inputs.ts";
 import { originOf } from "../../../shared/serving/contract/subjects.ts";
 import type { ServingStore } from "../store.ts";
 

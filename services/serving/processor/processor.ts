@@ -4,7 +4,7 @@
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { Call } from "../../../shared/endpoints/client/caller.ts";
-import type { Input } from "../../../shared/serving/contract/inputs.ts";
+import type { Input } from "./inputs.ts";
 import { type Configuration, MAX_COMMIT_INPUTS } from "../../../shared/serving/rows/records.ts";
 import type { ServingStore } from "../store.ts";
 import type { ProcessorTelemetry } from "../telemetry.ts";

@@ -17,9 +17,9 @@ import { LRUCache } from "lru-cache";
 import { putMessage } from "../../../shared/core/broker/storage/write.ts";
 import { publishBatch } from "../../../shared/core/broker/storage/batch.ts";
 import { encode } from "../../../shared/serving/contract/codec.ts";
-import { type Input, isAdministrative, keysToRead, operationKeyOf } from "../../../shared/serving/contract/inputs.ts";
+import { type Input, isAdministrative, keysToRead, operationKeyOf } from "./inputs.ts";
 import { type Key, recordIn, servingKey } from "../../../shared/serving/rows/keys.ts";
-import { type Proposal, forceTimeout, handleInput } from "../../../shared/serving/rows/machine.ts";
+import { type Proposal, forceTimeout, handleInput } from "./machine.ts";
 import {
   Active,
   type Configuration,

@@ -2,7 +2,7 @@
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { areConcurrent } from "../../../shared/workflows/language/engine/journal.ts";
 import { type JournalEntry, childOf, foldJournal, keyOf } from "../../../shared/workflows/language/index.ts";
-import { type Reuse, findUndos, hasChanged } from "../../../shared/workflows/language/undone.ts";
+import { type Reuse, findUndos, hasChanged } from "./find-undos.ts";
 import type { RunRow } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
 import { readJournal } from "../store/journal-reader.ts";

@@ -1,6 +1,6 @@
 /** Refuses a migration that would change something a second time, unless the caller has accepted that. */
 import type { Orphan, Program, RunState } from "../../../shared/workflows/language/index.ts";
-import { type Repeat, findRepeats } from "../../../shared/workflows/language/repeats.ts";
+import { type Repeat, findRepeats } from "./find-repeats.ts";
 import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
 import { REPEATS_DETAIL, type RepeatedSteps } from "../../../shared/workflows/contract/repeats.ts";

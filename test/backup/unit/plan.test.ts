@@ -11,7 +11,7 @@ import {
   retireBackedUpLifecycles,
   writeActors,
   writeLists,
-} from "../../../shared/backup/authority.ts";
+} from "../../../cli/backup/authority.ts";
 import { type Manifest, parseManifest, sealManifest } from "../../../shared/backup/format.ts";
 import { readLines, writeLines } from "../../../shared/backup/lines.ts";
 import { Line } from "../../../shared/backup/format.ts";

@@ -15,7 +15,7 @@ import { encodeToken, principal } from "../../../shared/core/contract/principals
 import { DEFAULT_LIMITS } from "../../../shared/core/contract/space-settings.ts";
 import { bearerAudience } from "../../../shared/identity/keys/auth-folder.ts";
 import { MAX_BEARER_SECONDS, signBearer } from "../../../shared/identity/keys/bearer.ts";
-import { allowResponse } from "../../../shared/identity/keys/callout.ts";
+import { allowResponse } from "../../../services/auth/edge/callout-messages.ts";
 import { mintUser } from "../../../shared/profiles/jwt.ts";
 import { type SigningKey, newKey } from "../../../shared/core/keys/keys.ts";
 import { ownerToken } from "../../../shared/identity/keys/owner.ts";

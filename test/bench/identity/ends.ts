@@ -14,7 +14,7 @@ import { beginRetirement, completeRetirement } from "../../../shared/identity/se
 import { rootCredentialId } from "../../../shared/identity/server/credentials/root.ts";
 import { scanWithScanners } from "../../../shared/identity/server/scan.ts";
 import type { LedgerStore } from "../../../shared/identity/server/store.ts";
-import { takeOver } from "../../../shared/identity/server/lifecycle/takeover.ts";
+import { takeOver } from "../../../services/auth/ledger/takeover.ts";
 import { type ScannedStore, scannedStream, scannerConsumer } from "../../../shared/core/contract/names.ts";
 import { dotForm, generateLifecycleUid } from "../../../shared/core/contract/principals.ts";
 import { type CredentialRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";

@@ -7,7 +7,7 @@ import * as canonical from "../../../shared/core/contract/canonical.ts";
 import * as channels from "../../../shared/core/contract/channels.ts";
 import * as principals from "../../../shared/core/contract/principals.ts";
 import * as subjects from "../../../shared/core/contract/subjects.ts";
-import { channelLists } from "../../../shared/messaging/contract/acl-lists.ts";
+import { channelLists } from "../../../services/provisioner/identity/acl-lists.ts";
 import * as anycast from "../../../shared/messaging/contract/anycast.ts";
 import * as config from "../../../shared/messaging/contract/channel-config.ts";
 import { parseJoinLink } from "../../../shared/identity/contract/join-link.ts";

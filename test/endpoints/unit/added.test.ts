@@ -8,7 +8,7 @@ import {
 } from "../../../shared/endpoints/client/builtin-digests.ts";
 import { read } from "../../../shared/endpoints/contract/builtin.ts";
 import { added, addedFields } from "../../../shared/endpoints/contract/schema/added.ts";
-import { clusterChanges } from "../../../shared/endpoints/contract/schema/compatibility.ts";
+import { clusterChanges } from "../../../services/provisioner/endpoints/compatibility.ts";
 import { compileContract } from "../../../shared/endpoints/contract/schema/contract.ts";
 import { zodClosure, zodSchema } from "../../../shared/endpoints/contract/schema/zod-schema.ts";
 import { checkDigests } from "../../../shared/endpoints/contract/wire/check-contract.ts";

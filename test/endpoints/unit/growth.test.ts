@@ -7,10 +7,10 @@ import {
   type ClusterRevision,
   assertCompatibleCluster,
   clusterChanges,
-} from "../../../shared/endpoints/contract/schema/compatibility.ts";
+} from "../../../services/provisioner/endpoints/compatibility.ts";
 import { compileContract } from "../../../shared/endpoints/contract/schema/contract.ts";
 import { type ClusterDeclaration, type CommandDeclaration } from "../../../shared/endpoints/contract/schema/declare.ts";
-import { type Side, schemaChanges } from "../../../shared/endpoints/contract/schema/schema-growth.ts";
+import { type Side, schemaChanges } from "../../../services/provisioner/endpoints/schema-growth.ts";
 import { createValidators } from "../../../shared/endpoints/contract/schema/validators.ts";
 import { zodClosure } from "../../../shared/endpoints/contract/schema/zod-schema.ts";
 import { named, present } from "../../support/named.ts";

@@ -7,7 +7,7 @@ import { z } from "zod";
 import { checkArgs, replyViolation } from "../../../shared/endpoints/client/payloads.ts";
 import { jsonLoss } from "../../../shared/core/contract/exact-json.ts";
 import { schemaClosure } from "../../../shared/endpoints/contract/schema/closure.ts";
-import { schemaChanges } from "../../../shared/endpoints/contract/schema/schema-growth.ts";
+import { schemaChanges } from "../../../services/provisioner/endpoints/schema-growth.ts";
 import { createValidators } from "../../../shared/endpoints/contract/schema/validators.ts";
 import { zodClosure } from "../../../shared/endpoints/contract/schema/zod-schema.ts";
 import { parseArgs, parseResult } from "../../../shared/endpoints/server/payloads.ts";

@@ -5,7 +5,7 @@ import { expect } from "vitest";
 import { nowSeconds } from "../../../shared/core/keys/lifetimes.ts";
 import { type BrokerTrust, ensureBrokerTrust, systemCredential } from "../../../services/trust/broker-trust.ts";
 import { connectSystem, pushAccount } from "../../../services/trust/system-account.ts";
-import { systemJwt } from "../../../shared/profiles/accounts.ts";
+import { systemJwt } from "../../../services/trust/account-jwts.ts";
 import { newKey } from "../../../shared/core/keys/keys.ts";
 import { runTrust, sourceFile } from "../../support/programs/programs.ts";
 import type { TestSpace } from "../../support/spaces/space.ts";

@@ -1,8 +1,8 @@
 /** A broker with Cotal's accounts and callout configuration for several spaces. Tests start their own responders. */
 import { join } from "node:path";
 import { type NatsConnection, connect, jwtAuthenticator, tokenAuthenticator } from "@nats-io/transport-node";
-import { operatorJwt, type SpaceKeys, spaceAccounts, systemJwt } from "../../../shared/profiles/accounts.ts";
-import type { Responder } from "../../../shared/identity/keys/callout.ts";
+import { operatorJwt, type SpaceKeys, spaceAccounts, systemJwt } from "../../../services/trust/account-jwts.ts";
+import type { Responder } from "../../../services/auth/edge/callout-messages.ts";
 import { type SigningKey, newKey } from "../../../shared/core/keys/keys.ts";
 import { sentinelUser } from "../../../shared/identity/keys/sentinel.ts";
 import { type CurveKey, newCurveKey } from "../../../shared/core/keys/xkey.ts";

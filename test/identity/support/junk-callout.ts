@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import { createServer } from "@nats-io/nkeys";
 import { sys } from "../../../shared/core/contract/broker-subjects.ts";
 import { Header } from "../../../shared/core/contract/headers.ts";
-import { MAX_REQUEST_BYTES } from "../../../shared/identity/keys/callout.ts";
+import { MAX_REQUEST_BYTES } from "../../../services/auth/edge/callout-messages.ts";
 import { keyFromSeed, newKey } from "../../../shared/core/keys/keys.ts";
 import { signedJwt } from "../../../shared/core/keys/nats-jwt.ts";
 import { newCurveKey } from "../../../shared/core/keys/xkey.ts";

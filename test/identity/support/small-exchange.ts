@@ -12,7 +12,7 @@ import {
   signBearer,
   verifyBearer,
 } from "../../../shared/identity/keys/bearer.ts";
-import { type CalloutRequest, allowResponse, denyResponse } from "../../../shared/identity/keys/callout.ts";
+import { type CalloutRequest, allowResponse, denyResponse } from "../../../services/auth/edge/callout-messages.ts";
 import { mintUser } from "../../../shared/profiles/jwt.ts";
 import type { CalloutSpace } from "./callout-broker.ts";
 import { nowSeconds } from "../../support/broker/callout-responder.ts";

@@ -1,6 +1,6 @@
 /** An exchange that overlaps `cotal actor rotate` must not get a final error, which would end the client's session. */
 import { describe, expect, test } from "vitest";
-import { takeOver, takeoverOpId } from "../../../shared/identity/server/lifecycle/takeover.ts";
+import { takeOver, takeoverOpId } from "../../../services/auth/ledger/takeover.ts";
 import { ListenerKind } from "../../../shared/endpoints/contract/wire/views.ts";
 import { bearerOf, memoryAuth } from "../../support/identity/memory-auth.ts";
 

@@ -11,7 +11,7 @@ import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { builtinContract } from "../../../shared/profiles/builtin-contracts.ts";
 import { type HistoryAnswer, RecordsAnswer } from "../../../shared/messaging/contract/reads-shapes.ts";
-import { readActiveChannels } from "../../../shared/messaging/client/channels/posts.ts";
+import { readActiveChannels } from "../../../console/server/read-posts.ts";
 import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import type { z } from "zod";
 import { failure } from "../../support/refusal.ts";

@@ -1,7 +1,7 @@
 /** Space settings and an agent's three channel lists (§9). */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { channelLists } from "../../../shared/messaging/contract/acl-lists.ts";
+import { channelLists } from "../../../services/provisioner/identity/acl-lists.ts";
 import { contains } from "../../../shared/core/contract/channels.ts";
 import { DEFAULT_LIMITS, SpaceSettings } from "../../../shared/core/contract/space-settings.ts";
 import { patterns } from "../../support/random/arbitraries.ts";

@@ -8,7 +8,7 @@ import {
   type Responder,
   allowResponse,
   readCalloutRequest,
-} from "../../../shared/identity/keys/callout.ts";
+} from "../../../services/auth/edge/callout-messages.ts";
 import type { SigningKey } from "../../../shared/core/keys/keys.ts";
 import { signedJwt } from "../../../shared/core/keys/nats-jwt.ts";
 

@@ -4,7 +4,7 @@ import type { RepositoryArgs, RepositoryInfo } from "../../../../shared/changes/
 import { addressOf, withoutCredential } from "../../../../shared/changes/forge/address.ts";
 import { type Branches, type Forge, isSameName } from "../../../../shared/changes/forge/forge.ts";
 import { repositoryName } from "../../../../shared/changes/forge/repository-name.ts";
-import { HOW_TO_SHOW_TEAMS, hiddenReadingTeams } from "../../../../shared/changes/forge/writers.ts";
+import { HOW_TO_SHOW_TEAMS, hiddenReadingTeams } from "./api/writers.ts";
 import { toCotalError } from "../../../../shared/core/contract/errors.ts";
 import type { HostContext } from "../../host/context.ts";
 import type { Tools } from "../worktrees/checkouts.ts";

@@ -1,6 +1,6 @@
 /** Asks an agent's owner whether it should continue with its persona's `offerFallback`. The manager relays the question. */
 import { randomUUID } from "node:crypto";
-import { describeUsageLimit } from "../../../../shared/agents/contract/usage-limit.ts";
+import { describeUsageLimit } from "./usage-limit-text.ts";
 import type { RunnerContext } from "../context.ts";
 import type { UsageLimit } from "../control/protocol.ts";
 

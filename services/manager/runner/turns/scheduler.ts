@@ -7,7 +7,7 @@
  * 3. No turn starts before the reset time of a usage limit, unless a person lifts it or a fallback is due.
  */
 import { backoffDelay } from "../../../../shared/core/async/backoff.ts";
-import { describeUsageLimit } from "../../../../shared/agents/contract/usage-limit.ts";
+import { describeUsageLimit } from "./usage-limit-text.ts";
 import { toCotalError } from "../../../../shared/core/contract/errors.ts";
 import type { UsageLimit } from "../control/protocol.ts";
 import type { ConditionCode, Driver } from "../drivers/driver.ts";

@@ -1,6 +1,6 @@
 /**
  * A daemon increments its process epoch at each start, by compare-and-set on its head, so two processes never share an
- * epoch (§13.1). Ending another process's epoch requires a takeover (`takeover.ts`).
+ * epoch (§13.1). Ending another process's epoch requires a takeover, which the auth service performs.
  */
 import type { Principal } from "../../../core/contract/principals.ts";
 import { requireHeadTransition, moveHead } from "../transitions.ts";

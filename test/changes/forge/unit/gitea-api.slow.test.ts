@@ -10,7 +10,7 @@ import { commentText } from "../../../../services/manager/changes/forge/issues.t
 import { Forge } from "../../../../shared/changes/forge/forge.ts";
 import { Api } from "../../../../shared/changes/forge/http.ts";
 import { readAddedLabels } from "../../../../shared/changes/forge/label-events.ts";
-import { remarksOn } from "../../../../shared/changes/forge/remarks.ts";
+import { remarksOn } from "../../../../services/manager/changes/forge/api/remarks.ts";
 import { TESTS_GITEA, startGitea } from "../../../support/changes/gitea.ts";
 import { createTeam } from "../../../support/changes/issue-flow.ts";
 import { untrustedText } from "../../support/untrusted-text.ts";

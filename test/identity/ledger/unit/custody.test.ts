@@ -15,7 +15,7 @@ import { restoredOp, adoptRestored } from "../../../../shared/identity/server/li
 import { beginRetirement } from "../../../../shared/identity/server/lifecycle/retirement.ts";
 import { registrationLedger } from "../../../../shared/identity/server/instances/registration.ts";
 import type { LedgerStore } from "../../../../shared/identity/server/store.ts";
-import { takeOver } from "../../../../shared/identity/server/lifecycle/takeover.ts";
+import { takeOver } from "../../../../services/auth/ledger/takeover.ts";
 import { canonicalDigest } from "../../../../shared/core/contract/canonical.ts";
 import { type NativeServiceUid, ReservationRow, serviceActor } from "../../../../shared/identity/rows/reservations.ts";
 import type { AclRow } from "../../../../shared/identity/rows/ledger.ts";

@@ -10,7 +10,7 @@ import { recordRootCredential } from "../../../../shared/identity/server/credent
 import { beginRetirement, completeRetirement } from "../../../../shared/identity/server/lifecycle/retirement.ts";
 import { rootCredentialId } from "../../../../shared/identity/server/credentials/root.ts";
 import type { LedgerStore } from "../../../../shared/identity/server/store.ts";
-import { takeOver } from "../../../../shared/identity/server/lifecycle/takeover.ts";
+import { takeOver } from "../../../../services/auth/ledger/takeover.ts";
 import { CotalError, ErrorCode } from "../../../../shared/core/contract/errors.ts";
 import { CredentialRow, GateRow, HeadRow } from "../../../../shared/identity/rows/ledger.ts";
 import { type MemoryLedger, memoryLedger } from "../../../support/identity/memory-ledger.ts";

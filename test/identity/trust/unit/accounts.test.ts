@@ -2,7 +2,7 @@
 import { type Account, type Activation, type Operator, decode } from "@nats-io/jwt";
 import { describe, expect, test } from "vitest";
 import { SYSTEM_EXPORT, storeExports } from "../../../../shared/core/contract/exports.ts";
-import { type CalloutAccount, operatorJwt, spaceAccounts, systemJwt } from "../../../../shared/profiles/accounts.ts";
+import { type CalloutAccount, operatorJwt, spaceAccounts, systemJwt } from "../../../../services/trust/account-jwts.ts";
 import { newKey } from "../../../../shared/core/keys/keys.ts";
 import { newCurveKey } from "../../../../shared/core/keys/xkey.ts";
 import { failure } from "../../../support/refusal.ts";

@@ -12,7 +12,7 @@ import {
   allowResponse,
   denyResponse,
   readCalloutRequest,
-} from "../../../../shared/identity/keys/callout.ts";
+} from "../../../../services/auth/edge/callout-messages.ts";
 import { keyFromSeed, newKey } from "../../../../shared/core/keys/keys.ts";
 import { type Claims, signedJwt } from "../../../../shared/core/keys/nats-jwt.ts";
 import { SENTINEL_LIFE_SECONDS, sentinelUser } from "../../../../shared/identity/keys/sentinel.ts";

@@ -1,7 +1,7 @@
 /** Which migrations would perform a finished step again. */
 import { expect, test } from "vitest";
 import { compile, planMigration } from "../../../../shared/workflows/language/index.ts";
-import { findRepeats } from "../../../../shared/workflows/language/repeats.ts";
+import { findRepeats } from "../../../../services/workflow/commands/find-repeats.ts";
 import { TestHost } from "../../support/workflow-engine.ts";
 
 const call = (name: string, amount = 1, command = "charge"): string =>
