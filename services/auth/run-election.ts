@@ -155,11 +155,11 @@ async function startPrimaryTasks(
   const sweeper = startChatSweep(createChatSweep(chatDeps, options.chat.onSweep));
   const pruner = startEvidencePruning(pruneDeps);
   const resumer = startResumingRetirements(chatDeps, options.onResume);
-  const inboxSweep = deps.inboxSweep.idleSeconds === 0 ? undefined : startInboxSweep(deps.inboxSweep);
+  const inboxSweep = startInboxSweep(deps.inboxSweep);
   return {
     ended: served.ended,
     stop: async () => {
-      await Promise.all([served.stop(), sweeper.stop(), pruner.stop(), resumer.stop(), inboxSweep?.stop()]);
+      await Promise.all([served.stop(), sweeper.stop(), pruner.stop(), resumer.stop(), inboxSweep.stop()]);
     },
   };
 }

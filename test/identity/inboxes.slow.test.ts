@@ -1,4 +1,7 @@
-/** Inboxes that sleep and wake, with real daemons on one broker. The tests run the sweep themselves. */
+/**
+ * Inboxes that sleep and wake, with real daemons on one broker. Sleeping is off there, so the tests run the sweep
+ * themselves. The daemon's own sweep deletes only consumers at a wrong position.
+ */
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, expect, test } from "vitest";
@@ -66,8 +69,8 @@ async function idleActor(name: string): Promise<Actor> {
   return actor;
 }
 
-async function sweep(): Promise<string[]> {
-  const deps = sweepDeps(store);
+async function sweep(settings = {}): Promise<string[]> {
+  const deps = { ...sweepDeps(store), ...settings };
   await sweepInboxes(deps);
   return deps.events.map(({ kind }) => kind);
 }
@@ -226,7 +229,7 @@ test("a sign-in waits until an interrupted deletion can no longer happen", async
   await expect(putToSleep(sweepDeps(store, { at: 2, when: "before" }), actor, row)).rejects.toThrow(SimulatedCrash);
   const { deletableUntil } = await readInboxRow(store, actor.uid);
   // The successor finishes the deletion, but the first process may only be frozen.
-  expect(await sweep()).toEqual(["slept"]);
+  expect(await sweep()).toEqual(["leftovers-removed"]);
   expect(await readInboxRow(store, actor.uid)).toMatchObject({ state: "asleep", deletableUntil });
 
   await records().update(inboxKey(actor.uid), (stored) => ({ ...stored, deletableUntil: nowSeconds() - 8 }));
@@ -247,15 +250,33 @@ test.each([
 
   const unread = unreadOf(name);
   await until("the wake-up has tried", async () => (await consumersOf(actor)).length === 2);
-  expect(await readInboxRow(store, actor.uid)).toMatchObject({ state: "asleep" });
   await sweep();
   expect(await unread).toEqual(["unread"]);
+});
+
+test("with sleeping turned off, the auth service still replaces a consumer at a wrong position", async () => {
+  const actor = await idleActor("blocked");
+  await sweep();
+  await sender.dm(actor.id, "unread");
+  await createConsumer(store, inboxConsumer("main", actor, "dm", 1));
+  await until("the daemon has deleted it", async () => (await consumersOf(actor)).length === 0, 70_000);
+  expect(await unreadOf("blocked")).toEqual(["unread"]);
+}, 120_000);
+
+test("with sleeping turned off, a sweep deletes no consumer that is at the right position", async () => {
+  const interrupted = await idleActor("interrupted");
+  const row = await records().require(inboxKey(interrupted.uid), InboxRow);
+  const crashing = sweepDeps(store, { at: 2, when: "before" });
+  await expect(putToSleep(crashing, interrupted, row)).rejects.toThrow(SimulatedCrash);
+  await idleActor("idle");
+  expect(await sweep({ idleSeconds: 0 })).toEqual([]);
+  expect((await sweep()).toSorted()).toEqual(["leftovers-removed", "slept"]);
 });
 
 test("doctor still reports the missing consumer of an inbox that is awake", async () => {
   const actor = await idleActor("damaged");
   await deleteConsumer(store, "DLV_main", inboxConsumer("main", actor, "dlv").name);
-  await sweep();
+  expect(await sweep()).toEqual(["missing-consumer"]);
   expect(await isAsleep(store, actor.uid)).toBe(false);
   expect((await space.run("doctor")).out).toContain(`has no dlv_${actor.principal.owner}-damaged`);
   await space.json("actor", "revoke", "damaged");

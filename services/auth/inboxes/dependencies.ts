@@ -9,6 +9,10 @@ export type InboxEvent =
   | { readonly kind: "woken" }
   /** The inbox stays awake, because it has unacknowledged messages or a reader. */
   | { readonly kind: "in-use" }
+  /** The inbox stays awake, because one of its consumers does not exist. `cotal doctor` reports that. */
+  | { readonly kind: "missing-consumer" }
+  /** The inbox was asleep already, but an interrupted deletion or wake-up had left consumers. They have been deleted. */
+  | { readonly kind: "leftovers-removed" }
   /** A retired actor's consumers were left behind, and have been deleted. */
   | { readonly kind: "removed" }
   | { readonly kind: "failed"; readonly cause: unknown };

@@ -37,7 +37,7 @@ const CLEANER_SECONDS = 10;
  */
 export async function putToSleep(deps: SleepDeps, owner: Caller, row: Row<InboxRow>): Promise<void> {
   const asleep = row.value.state === "asleep" ? row.value : await readPositions(deps, owner);
-  if (asleep === undefined) return deps.onEvent({ kind: "in-use" });
+  if (typeof asleep === "string") return deps.onEvent({ kind: asleep });
   const records = bucketOf(deps, "records");
   const key = inboxKey(owner.uid);
   const cleaner = await deps.cleaner(owner, CLEANER_SECONDS);
@@ -48,7 +48,7 @@ export async function putToSleep(deps: SleepDeps, owner: Caller, row: Row<InboxR
     await deleteConsumers(deps, cleaner, owner);
     // This brings back the earlier `deletableUntil`, whose process may only be frozen.
     await records.tryPut(key, asleep, { ifRevision: revision });
-    deps.onEvent({ kind: "slept" });
+    deps.onEvent({ kind: row.value.state === "asleep" ? "leftovers-removed" : "slept" });
   } finally {
     await cleaner.close();
   }
@@ -72,18 +72,21 @@ async function deleteConsumers(deps: SleepDeps, { nc }: Pick<Connection, "nc">, 
   }
 }
 
-/** Returns `undefined` if a consumer is in use, or is missing, which `cotal doctor` reports. */
-async function readPositions(deps: SleepDeps, owner: Caller): Promise<SleepingInbox | undefined> {
-  const read = async (part: InboxPart): Promise<InboxPosition | undefined> => {
+/** Returns the row to store, or the reason why the inbox must stay awake. */
+async function readPositions(deps: SleepDeps, owner: Caller): Promise<SleepingInbox | "in-use" | "missing-consumer"> {
+  const read = (part: InboxPart): Promise<DurableState | undefined> => {
     const { stream, name } = inboxConsumer(deps.space, owner, part);
-    const state = await durableState(deps.store, stream, name);
-    // An auth service of an earlier version issues tokens without changing the row, so look for a reader as well.
-    return state === undefined || state.unacked > 0 || state.openPulls > 0 ? undefined : positionOf(state);
+    return durableState(deps.store, stream, name);
   };
   const [dm, dlv] = await Promise.all([read("dm"), read("dlv")]);
-  if (dm === undefined || dlv === undefined) return undefined;
-  return { v: 1, state: "asleep", dm, dlv, sleptAt: await brokerTimeMs(deps), deletableUntil: 0 };
+  if (dm === undefined || dlv === undefined) return "missing-consumer";
+  if (isInUse(dm) || isInUse(dlv)) return "in-use";
+  const sleptAt = await brokerTimeMs(deps);
+  return { v: 1, state: "asleep", dm: positionOf(dm), dlv: positionOf(dlv), sleptAt, deletableUntil: 0 };
 }
+
+/** An auth service of an earlier version issues tokens without changing the row, so this looks for a reader as well. */
+const isInUse = ({ unacked, openPulls }: DurableState): boolean => unacked > 0 || openPulls > 0;
 
 function positionOf({ deliveredSeq, startSeq, createdAt, deliveredAt, settledAt }: DurableState): InboxPosition {
   return { next: deliveredSeq + 1, startSeq, createdAt, deliveredAt, settledAt };

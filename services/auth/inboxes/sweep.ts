@@ -1,6 +1,9 @@
 /**
  * Finds the inboxes that nobody has been able to read for a while, and puts them to sleep. It lists consumers, so its
  * cost follows the inboxes that are awake. Only the primary runs it, but two sweeps at once would do no harm.
+ *
+ * The sweep also runs while sleeping is turned off, because inboxes may have fallen asleep earlier. It then deletes only
+ * the consumers that prevent such an inbox from waking.
  */
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { repeat } from "../../../shared/core/async/retry.ts";
@@ -12,6 +15,7 @@ import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
 import { nowSeconds } from "../../../shared/core/keys/lifetimes.ts";
+import { recordFilter } from "../../../shared/endpoints/rows/record-kinds.ts";
 import { MAX_BEARER_SECONDS } from "../../../shared/identity/keys/bearer.ts";
 import { ActorRow, actorKey } from "../../../shared/identity/rows/actors.ts";
 import { InboxRow, type SleepingInbox, inboxKey } from "../../../shared/identity/rows/inboxes.ts";
@@ -19,9 +23,10 @@ import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import { INBOX_PARTS, inboxConsumer, inboxOwnerOf } from "../../../shared/messaging/server/inbox-state.ts";
 import { brokerTimeMs } from "./dependencies.ts";
 import { type SleepDeps, putToSleep, removeRetiredInbox } from "./sleep.ts";
+import { hasMisplacedConsumer } from "./wake.ts";
 
 export type SweepDeps = SleepDeps & {
-  /** How long after its last token has expired an inbox sleeps. */
+  /** How long after its last token has expired an inbox sleeps. 0 turns sleeping off. */
   readonly idleSeconds: number;
   /** In a static space, only managed agents use tokens. The others connect with a file, at any time. */
   readonly isStatic: boolean;
@@ -42,7 +47,8 @@ const CLOCK_SKEW_SECONDS = 120;
 export function startInboxSweep(deps: SweepDeps): { readonly stop: () => Promise<void> } {
   const stopping = new AbortController();
   const { signal } = stopping;
-  const delay = pollInterval(Math.min(MAX_INTERVAL_MS, (deps.idleSeconds * 1000) / 2));
+  const halfIdleMs = deps.idleSeconds === 0 ? Infinity : (deps.idleSeconds * 1000) / 2;
+  const delay = pollInterval(Math.min(MAX_INTERVAL_MS, halfIdleMs));
   const onError = (cause: unknown): void => deps.onEvent({ kind: "failed", cause });
   const ended = repeat({ delay, signal, onError }, () => sweepInboxes(deps, signal));
   return {
@@ -55,13 +61,28 @@ export function startInboxSweep(deps: SweepDeps): { readonly stop: () => Promise
 
 /** One pass. The failure of one inbox is reported, and does not stop the others. */
 export async function sweepInboxes(deps: SweepDeps, signal?: AbortSignal): Promise<void> {
+  const isSleepOff = deps.idleSeconds === 0;
+  if (isSleepOff && !(await hasInboxRows(deps))) return;
   const owners = await ownersWithConsumers(deps);
   if (owners.length === 0) return;
   const nowMs = await brokerTimeMs(deps);
   await mapConcurrent(owners, CONCURRENCY, async (owner) => {
     if (signal?.aborted === true) return;
-    await checkInbox(deps, owner, nowMs).catch((cause: unknown) => deps.onEvent({ kind: "failed", cause }));
+    const checked = isSleepOff ? unblockWakeUp(deps, owner) : checkInbox(deps, owner, nowMs);
+    await checked.catch((cause: unknown) => deps.onEvent({ kind: "failed", cause }));
   });
+}
+
+/** A space in which sleeping has always been off has no such rows, so its sweep costs only this request. */
+async function hasInboxRows(deps: SweepDeps): Promise<boolean> {
+  const { rows } = await bucketOf(deps, "records").page({ filter: recordFilter("inbox"), limit: 1, via: "leader" });
+  return rows.length > 0;
+}
+
+async function unblockWakeUp(deps: SweepDeps, owner: Caller): Promise<void> {
+  const row = await bucketOf(deps, "records").read(inboxKey(owner.uid), InboxRow);
+  if (row?.value.state !== "asleep") return;
+  if (await hasMisplacedConsumer(deps, owner, row.value)) await putToSleep(deps, owner, row);
 }
 
 async function ownersWithConsumers({ store, space }: SweepDeps): Promise<Caller[]> {

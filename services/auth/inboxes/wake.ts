@@ -8,7 +8,11 @@
  *    cannot change a consumer that is being read.
  */
 import { retry } from "../../../shared/core/async/retry.ts";
-import { durableState, originMetadata } from "../../../shared/core/broker/consumers/durable-state.ts";
+import {
+  type DurableState,
+  durableState,
+  originMetadata,
+} from "../../../shared/core/broker/consumers/durable-state.ts";
 import { isConflict } from "../../../shared/core/broker/errors.ts";
 import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { isLater } from "../../../shared/core/broker/storage/rollback.ts";
@@ -60,11 +64,23 @@ async function createAtPosition(deps: InboxDeps, owner: Caller, part: InboxPart,
   await writer.effect(() => createConsumer(store, spec, originMetadata(position)));
   // It may have existed already: an interrupted deletion leaves one at this position, and a frozen process at any.
   const found = await durableState(store, spec.stream, spec.name);
-  const isAtPosition =
-    found !== undefined &&
-    Number(found.config["opt_start_seq"] ?? 1) <= position.next &&
-    found.deliveredSeq + 1 >= position.next;
-  if (!isAtPosition) throw notReady(owner, `has a consumer at another position (${spec.name})`);
+  if (found === undefined || !isAtPosition(found, position))
+    throw notReady(owner, `has a consumer at another position (${spec.name})`);
+}
+
+const isAtPosition = ({ config, deliveredSeq }: DurableState, { next }: InboxPosition): boolean =>
+  Number(config["opt_start_seq"] ?? 1) <= next && deliveredSeq + 1 >= next;
+
+/** Whether the inbox has a consumer at a wrong position. It cannot wake until that consumer has been deleted. */
+export async function hasMisplacedConsumer(deps: InboxDeps, owner: Caller, inbox: SleepingInbox): Promise<boolean> {
+  for (const part of INBOX_PARTS) {
+    const { stream, name } = inboxConsumer(deps.space, owner, part);
+    const found = await durableState(deps.store, stream, name);
+    if (found === undefined) continue;
+    const position = validPosition(deps, inbox[part], inbox.sleptAt, await streamState(deps.store, stream));
+    if (!isAtPosition(found, position)) return true;
+  }
+  return false;
 }
 
 /** A lost stream that the operator has replaced uses its sequences again. All its messages are then still to be read. */

@@ -9,14 +9,14 @@ export function inboxTelemetry(
 ): (space: string) => (event: InboxEvent) => void {
   const events = metrics.counter({
     name: `${metrics.prefix}inbox_events_total`,
-    help: "Inboxes that `slept`, were `woken`, stayed awake because they are `in-use`, were `removed` after a retirement, or `failed` to sleep.",
+    help: "Inboxes that `slept`, were `woken`, or `failed` to sleep. An inbox stays awake if it is `in-use`, or has a `missing-consumer`, which `cotal doctor` reports. `leftovers-removed` counts sleeping inboxes whose consumers were deleted after an interruption, and `removed` those of retired actors.",
     labels: ["space", "result"],
   });
   return (space) => (event) => {
     events.inc({ space, result: event.kind });
     if (event.kind !== "failed") return;
     limitLog((dropped) =>
-      log.warn("Could not put an inbox to sleep; retrying", { space, err: event.cause, ...dropped }),
+      log.warn("Inbox sweep failed; retrying", { space, err: event.cause, ...dropped }),
     );
   };
 }

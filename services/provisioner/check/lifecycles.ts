@@ -28,6 +28,8 @@ import {
 
 const PAGE = 500;
 const GATE_CONCURRENCY = 64;
+/** How many members' inboxes are read at once. Only an inbox whose consumers are not listed needs a read. */
+const INBOX_CONCURRENCY = 64;
 /** A gate frozen for this long is reported. The operations that freeze one normally take seconds. */
 const FROZEN_MS = 60_000;
 
@@ -44,8 +46,8 @@ export async function lifecycles(context: SpaceContext, brokerNow: number): Prom
   const usesSignIn = context.authority === undefined;
   for await (const page of eachPage((at) => bucketOf({ store, names }, "acl").page({ limit: PAGE, ...at }))) {
     const members = page.rows.flatMap((row) => (row.kind === "value" ? memberOf(context, row.key, row.data) : []));
-    const expected = await mapConcurrent(members, GATE_CONCURRENCY, (member) =>
-      withListedInbox(context, member, durables),
+    const expected = await mapConcurrent(members, INBOX_CONCURRENCY, (member) =>
+      withoutSleepingConsumers(context, member, durables),
     );
     findings.push(...expected.flatMap((member) => checkDurables(member, durables, usesSignIn)));
     findings.push(...(await checkGates(context, members, brokerNow)));
@@ -64,8 +66,11 @@ async function listDurables({ store, names }: SpaceContext): Promise<Map<string,
   return durables;
 }
 
-/** Leaves out the consumers that are not in the list because the inbox sleeps, or has woken since. */
-async function withListedInbox(
+/**
+ * Returns the member without the consumers that are absent from `listed` only because its inbox was asleep when that list
+ * was made. They would otherwise be reported as missing.
+ */
+async function withoutSleepingConsumers(
   context: SpaceContext,
   member: Member,
   listed: ReadonlyMap<string, DurableState>,
