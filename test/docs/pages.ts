@@ -28,6 +28,13 @@ export const PAGES_BY_SPACE = [
 
 export const readPage = (page: string): string => readFileSync(join(ROOT, page), "utf8");
 
+/** Returns the anchor of a heading, as in a link to it. */
+export const anchorOf = (title: string): string =>
+  title
+    .toLowerCase()
+    .replaceAll(/[^\w -]/g, "")
+    .replaceAll(" ", "-");
+
 /** `mark` is the comment on the line before the block: `not run: REASON` or `run by FILE`. */
 export type MarkedBlock = CodeBlock & { readonly mark: string | undefined };
 

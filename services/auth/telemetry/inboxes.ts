@@ -15,8 +15,6 @@ export function inboxTelemetry(
   return (space) => (event) => {
     events.inc({ space, result: event.kind });
     if (event.kind !== "failed") return;
-    limitLog((dropped) =>
-      log.warn("Inbox sweep failed; retrying", { space, err: event.cause, ...dropped }),
-    );
+    limitLog((dropped) => log.warn("Inbox sweep failed; retrying", { space, err: event.cause, ...dropped }));
   };
 }

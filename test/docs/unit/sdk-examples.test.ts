@@ -3,14 +3,10 @@ import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { exportsOf } from "../../../scripts/generate/declarations.ts";
+import { anchorOf } from "../pages.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..", "..");
 const read = (file) => readFileSync(join(ROOT, file), "utf8");
-const anchorOf = (title) =>
-  title
-    .toLowerCase()
-    .replaceAll(/[^\w -]/g, "")
-    .replaceAll(" ", "-");
 
 /** Returns the code of a comment's `@example`, or of the section that its `@see` names. The package ships `docs/`. */
 function exampleOf(comment) {

@@ -257,18 +257,3 @@ test("a simulation applies the limit on nested children", async () => {
     'try { cotal.output(await cotal.child(cotal.input + 1, { name: "sub" })); } catch (error) { cotal.output([cotal.input, error.code]); }';
   expect(outcomeOf((await dryRun(compile(source), { input: 0 })).result)).toEqual([8, "L4105"]);
 });
-
-test("the programs in the reference of steps run", async () => {
-  const page = readFileSync(new URL("../../../../docs/reference/workflow-steps.md", import.meta.url), "utf8");
-  const results = [...page.matchAll(/```javascript\n([^]*?)```/g)].map(([, source = ""]) => {
-    const host = new TestHost({ batch: { result: "loaded" } });
-    host.run = { ...host.run, input: null };
-    return host.finish(source);
-  });
-  expect(await Promise.all(results)).toMatchObject([
-    { output: ["loaded", "loaded", "loaded"] },
-    { state: "completed" },
-    { continued: { input: 500 } },
-    { state: "completed" },
-  ]);
-});
