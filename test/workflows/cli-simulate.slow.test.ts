@@ -26,11 +26,12 @@ const codeBlocks = (language: string): string[] =>
 test("check reports each file, and fails if any has errors", async () => {
   const bad = join(folder, "bad.js");
   writeFileSync(bad, "\uFEFFlog(b);\r\nsleep('1s');\r\nlog(1);");
-  const { code, out } = await run("check", bad, ...globSync(example("*.js")));
+  const examples = globSync(example("*.js"));
+  const { code, out } = await run("check", bad, ...examples);
   expect(code).toBe(1);
   expect(out).toContain(`${bad}:2:1: error L2013`);
   expect(out).toContain("bad.js has 2 errors.");
-  expect(out.match(/ is valid\./g)).toHaveLength(3);
+  expect(out.match(/ is valid\./g)).toHaveLength(examples.length);
 });
 
 test("check counts warnings, and applies the standard language on request", async () => {
