@@ -2,7 +2,7 @@
 import { LRUCache } from "lru-cache";
 import { z } from "zod";
 import { MANAGER_CLUSTER } from "../../shared/agents/contract/manager.ts";
-import { Subject } from "../../shared/changes/contract/subject.ts";
+import { Subject } from "../../shared/workflows/contract/subject.ts";
 import type { Approval } from "../../shared/checkpoints/client/approvals.ts";
 import { type Call, callBuiltin } from "../../shared/endpoints/client/caller.ts";
 import { EndpointName } from "../../shared/endpoints/contract/wire/names.ts";

@@ -14,7 +14,7 @@ import type { OperatorReport } from "../../cli/console/messages.ts";
 import { authorOfIdToken } from "../../shared/local/sign-in/sign-in.ts";
 import type { Author } from "../../shared/changes/contract/forge.ts";
 import { isCode } from "../../shared/core/broker/errors.ts";
-import type { Attachment } from "../../shared/agents/client/index.ts";
+import type { Attachment } from "../../shared/sdk/agents/index.ts";
 import { type CotalError, type Session, type SessionCredentials, connect } from "../../shared/sdk/index.ts";
 import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 import type { ConsoleSettings } from "./config.ts";

@@ -1,1 +1,1 @@
-export * from "../../shared/agents/client/index.ts";
+export * from "../../shared/sdk/agents/index.ts";

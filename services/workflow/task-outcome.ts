@@ -1,7 +1,7 @@
 /** Reports the end of a run, and for a task of `cotal do` also its outcome, rounds and cost. */
 import { z } from "zod";
 import { isTaskRun } from "../../shared/changes/contract/task.ts";
-import { type StepOutline, mayBeDeclined, wasDeclined } from "../../shared/workflows/contract/declined.ts";
+import { type StepOutline, mayBeDeclined, wasDeclined } from "../../shared/changes/contract/declined.ts";
 import { type JournalEntry, foldJournal } from "../../shared/workflows/language/index.ts";
 import { type RunEnd, type RunRow, summariseRun } from "../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "./context.ts";

@@ -6,7 +6,7 @@ import { signedInAuthor } from "../../shared/local/sign-in/sign-in.ts";
 import { signedIn } from "../../shared/local/signed-in.ts";
 import { INBOX } from "../../console/server/api/inbox.ts";
 import { REVIEW } from "../../console/server/api/review.ts";
-import { agentsOf } from "../../shared/agents/client/index.ts";
+import { agentsOf } from "../../shared/sdk/agents/index.ts";
 import { Line, partFile } from "../../shared/backup/format.ts";
 import { readLines } from "../../shared/backup/lines.ts";
 import { loadOrCreateDevIssuer } from "../../shared/identity/keys/dev-issuer.ts";

@@ -11,7 +11,7 @@ import { randomBytes } from "node:crypto";
 import { formatPersona } from "../../../shared/agents/files/persona-file.ts";
 import type { Persona } from "../../../shared/agents/files/persona.ts";
 import { pause } from "../../../shared/core/async/wait.ts";
-import type { AgentInfo, Agents } from "../../../shared/agents/client/index.ts";
+import type { AgentInfo, Agents } from "../../../shared/sdk/agents/index.ts";
 import { addBuiltinEndpoint } from "../../../shared/endpoints/client/builtin-digests.ts";
 import type { Call } from "../../../shared/endpoints/client/caller.ts";
 import { CotalError, ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";

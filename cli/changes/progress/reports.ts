@@ -12,7 +12,7 @@ import { toCotalError } from "../../../shared/core/contract/errors.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
 import { readAllSteps } from "../../../shared/workflows/client/runs.ts";
 import type { Runs } from "../../../shared/workflows/client/types.ts";
-import { questionIn } from "../../../shared/workflows/contract/question.ts";
+import { questionIn } from "../../../shared/changes/contract/question.ts";
 import type { RunStep } from "../../../shared/workflows/contract/shapes.ts";
 
 /** `text` is the agent's, so it is neither evidence nor safe to print as it is. */

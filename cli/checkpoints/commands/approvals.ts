@@ -1,6 +1,6 @@
 /** `cotal approvals`, `approve` and `deny`: list and answer the checkpoints that wait for a person. */
 import type { Command } from "commander";
-import { type Subject, describeSubject } from "../../../shared/changes/contract/subject.ts";
+import { type Subject, describeSubject } from "../../../shared/workflows/contract/subject.ts";
 import { createSubjectFinder } from "../subjects.ts";
 import { type Approval, type Approvals, approvalsOf, choicesOf } from "../../../shared/checkpoints/client/approvals.ts";
 import { chosen, listChoices } from "../../../shared/checkpoints/contract/choices.ts";

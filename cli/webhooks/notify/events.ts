@@ -6,7 +6,7 @@
  */
 import { z } from "zod";
 import type { AgentInfo } from "../../../shared/agents/contract/manager-shapes.ts";
-import { type Subject, describeSubject } from "../../../shared/changes/contract/subject.ts";
+import { type Subject, describeSubject } from "../../../shared/workflows/contract/subject.ts";
 import { type Approval, choicesOf } from "../../../shared/checkpoints/client/approvals.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
 import { keepStart } from "../../../shared/core/contract/shorten.ts";

@@ -2,7 +2,7 @@
 import { z } from "zod";
 import { Author, IssueRef } from "../../../shared/changes/contract/forge.ts";
 import { MergeGroup } from "../../../shared/changes/contract/review-run.ts";
-import { Subject as RunSubject } from "../../../shared/changes/contract/subject.ts";
+import { Subject as RunSubject } from "../../../shared/workflows/contract/subject.ts";
 import { MARKER } from "../../../shared/changes/forge/forge.ts";
 import { keepStart } from "../../../shared/core/contract/shorten.ts";
 

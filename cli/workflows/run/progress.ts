@@ -3,12 +3,12 @@ import { agentLabel, personaLabel } from "../../../shared/agents/contract/person
 import { pause } from "../../../shared/core/async/wait.ts";
 import { readAllSteps } from "../../../shared/workflows/client/runs.ts";
 import { keepStart } from "../../../shared/core/contract/shorten.ts";
-import { describeSubject } from "../../../shared/changes/contract/subject.ts";
+import { describeSubject } from "../../../shared/workflows/contract/subject.ts";
 import { describeChange } from "../../../shared/changes/contract/change-summary.ts";
 import { checkFact } from "../../../shared/changes/contract/evidence-text.ts";
 import { Change, ExecResult, LandResult } from "../../../shared/changes/contract/workspace.ts";
 import { choicesIn } from "../../../shared/checkpoints/contract/choices.ts";
-import { questionIn, questionSummary } from "../../../shared/workflows/contract/question.ts";
+import { questionIn, questionSummary } from "../../../shared/changes/contract/question.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
 import type { Run, RunStep, RunSummary } from "../../../shared/workflows/contract/shapes.ts";
 import { takesAnswer, waitsForAgent } from "../../../shared/workflows/contract/waiting.ts";

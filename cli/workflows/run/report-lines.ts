@@ -2,7 +2,7 @@
 import { toCotalError } from "../../../shared/core/contract/errors.ts";
 import { readAllSteps } from "../../../shared/workflows/client/runs.ts";
 import type { Runs } from "../../../shared/workflows/client/types.ts";
-import { questionIn } from "../../../shared/workflows/contract/question.ts";
+import { questionIn } from "../../../shared/changes/contract/question.ts";
 import type { RunStep } from "../../../shared/workflows/contract/shapes.ts";
 import { readReports } from "../../changes/progress/reports.ts";
 import type { Output } from "../../core/output/output.ts";

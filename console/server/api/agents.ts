@@ -1,6 +1,6 @@
 /** The console's procedures for managed agents, and for the other peers that are online. */
 import { z } from "zod";
-import { agentsOf } from "../../../shared/agents/client/index.ts";
+import { agentsOf } from "../../../shared/sdk/agents/index.ts";
 import { peerLabel } from "../../../shared/sdk/index.ts";
 import {
   ControlArgs,

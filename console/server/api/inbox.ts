@@ -3,7 +3,7 @@ import { z } from "zod";
 import { agentFindings } from "../../../cli/agents/doctor/own-agents.ts";
 import { agentKey, runEvent } from "../../../cli/webhooks/notify/events.ts";
 import { changedRuns, hasRecovered } from "../../../cli/webhooks/notify/sources.ts";
-import { type AgentInfo, agentsOf } from "../../../shared/agents/client/index.ts";
+import { type AgentInfo, agentsOf } from "../../../shared/sdk/agents/index.ts";
 import { hasTurnWarning } from "../../../shared/agents/contract/turn-warnings.ts";
 import { runsOf } from "../../../shared/workflows/client/index.ts";
 import { changesCursor } from "../../../shared/workflows/contract/changes.ts";

@@ -1,9 +1,9 @@
 /** The console's procedures for reviewing a change that waits for approval. */
 import { z } from "zod";
 import { checkpointOf, readReports } from "../../../cli/changes/progress/reports.ts";
-import { agentsOf } from "../../../shared/agents/client/index.ts";
+import { agentsOf } from "../../../shared/sdk/agents/index.ts";
 import { describeChange } from "../../../shared/changes/contract/change-summary.ts";
-import { describeSubject, withSubject } from "../../../shared/changes/contract/subject.ts";
+import { describeSubject, withSubject } from "../../../shared/workflows/contract/subject.ts";
 import { ReviewOutput } from "../../../shared/changes/contract/review-run.ts";
 import { Change, ChangeRef } from "../../../shared/changes/contract/workspace.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
@@ -11,7 +11,7 @@ import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { approvalsOf } from "../../../shared/sdk/index.ts";
 import { runsOf } from "../../../shared/workflows/client/index.ts";
 import { readAllSteps } from "../../../shared/workflows/client/runs.ts";
-import { questionIn, questionSummary } from "../../../shared/workflows/contract/question.ts";
+import { questionIn, questionSummary } from "../../../shared/changes/contract/question.ts";
 import { evidenceOf } from "../review-evidence.ts";
 import { procedure } from "./procedure.ts";
 

@@ -4,7 +4,7 @@ import { PROJECT_REQUESTS } from "../../../cli/console/project-messages.ts";
 import { configuredRepositories } from "../../../cli/changes/task/repository.ts";
 import { parseTask } from "../../../cli/changes/task/task.ts";
 import { createSubjectFinder } from "../../../cli/checkpoints/subjects.ts";
-import { describeSubject } from "../../../shared/changes/contract/subject.ts";
+import { describeSubject } from "../../../shared/workflows/contract/subject.ts";
 import { approvalsOf } from "../../../shared/checkpoints/client/approvals.ts";
 import { agentsOf } from "../../../shared/agents/client/agents.ts";
 import { TurnFiles } from "../../../shared/agents/contract/uploads.ts";

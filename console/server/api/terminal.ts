@@ -1,7 +1,7 @@
 /** Streams a terminal agent's screen to the page as JSON lines, and passes on the page's keystrokes and size. */
 import { Readable } from "node:stream";
 import { z } from "zod";
-import { type Attachment, attach } from "../../../shared/agents/client/index.ts";
+import { type Attachment, attach } from "../../../shared/sdk/agents/index.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import type { Login } from "../logins.ts";
 import { procedure } from "./procedure.ts";

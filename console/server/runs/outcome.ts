@@ -1,6 +1,6 @@
 /** Finds which task a run works on, and whether its changes landed. A run can complete although they did not. */
 import { LRUCache } from "lru-cache";
-import { mayBeDeclined, wasDeclined } from "../../../shared/workflows/contract/declined.ts";
+import { mayBeDeclined, wasDeclined } from "../../../shared/changes/contract/declined.ts";
 import { Feedback } from "../../../shared/changes/contract/forge.ts";
 import { describeCheckoutNeeds } from "../../../shared/changes/contract/checkout-needs.ts";
 import { LandResult } from "../../../shared/changes/contract/workspace.ts";

@@ -6,7 +6,7 @@
  * 2. Only what cannot have changed is reused, and never for another session.
  */
 import { LRUCache } from "lru-cache";
-import { type AgentInfo, agentsOf } from "../../../shared/agents/client/index.ts";
+import { type AgentInfo, agentsOf } from "../../../shared/sdk/agents/index.ts";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
 import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";

@@ -1,6 +1,6 @@
 /** Says what an unfinished run is waiting for. */
 import { isRequestOf } from "../../../cli/workflows/run/held-agents.ts";
-import type { AgentInfo } from "../../../shared/agents/client/index.ts";
+import type { AgentInfo } from "../../../shared/sdk/agents/index.ts";
 import { hasDeadline } from "../../../shared/checkpoints/contract/deadline.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";

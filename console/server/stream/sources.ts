@@ -2,7 +2,7 @@
  * How the server learns that a topic has changed, with the user's own session. Messages, presence and the connection
  * have events. The other topics have none that a user may receive, so they are polled, by cursor where there is one.
  */
-import { agentsOf } from "../../../shared/agents/client/index.ts";
+import { agentsOf } from "../../../shared/sdk/agents/index.ts";
 import { refOf } from "../../../shared/agents/client/agents.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
 import { ErrorCode, badRequest } from "../../../shared/core/contract/errors.ts";

@@ -1,7 +1,7 @@
 /** One agent: its state, its controls, and its transcript or terminal. */
 import type { VNode } from "preact";
 import { personaLabel } from "../../../shared/agents/contract/persona-label.ts";
-import type { AgentInfo, ControlAction } from "../../../shared/agents/client/index.ts";
+import type { AgentInfo, ControlAction } from "../../../shared/sdk/agents/index.ts";
 import { Composer } from "../conversations/composer.tsx";
 import { type Me, call } from "../data/api.ts";
 import { useAction, useQuery } from "../data/live.ts";

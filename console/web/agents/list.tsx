@@ -1,6 +1,6 @@
 /** The user's managed agents, and everyone else who is online. */
 import type { VNode } from "preact";
-import type { AgentInfo } from "../../../shared/agents/client/index.ts";
+import type { AgentInfo } from "../../../shared/sdk/agents/index.ts";
 import { conversationPath } from "../conversations/messages.ts";
 import { type Me, type Result, call } from "../data/api.ts";
 import { useQuery } from "../data/live.ts";

@@ -2,7 +2,7 @@
 import { FitAddon } from "@xterm/addon-fit";
 import { Terminal } from "@xterm/xterm";
 import "@xterm/xterm/css/xterm.css";
-import type { AttachEvent } from "../../../shared/agents/client/index.ts";
+import type { AttachEvent } from "../../../shared/sdk/agents/index.ts";
 import { call, post, readLines } from "../data/api.ts";
 
 const RETRY_MS = 2000;

@@ -1,7 +1,7 @@
 /** An agent's transcript, in which each prompt from a workflow links to its step. */
 import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import type { AgentInfo } from "../../../shared/agents/client/index.ts";
+import type { AgentInfo } from "../../../shared/sdk/agents/index.ts";
 import type { LogEntry } from "../../../shared/agents/contract/manager-shapes.ts";
 import { type Result, call } from "../data/api.ts";
 import { useLive } from "../data/live.ts";

@@ -17,7 +17,7 @@ import {
   gitConfigFiles,
   joinParameters,
   singleQuote,
-} from "../../../shared/changes/worktrees/git-variables.ts";
+} from "../../../shared/agents/programs/git-variables.ts";
 import { tryReadFile } from "../../../shared/core/files.ts";
 import { managerProgram } from "../../../shared/agents/programs/manager-programs.ts";
 import type { CommandLine } from "../runner/shared-workspace.ts";

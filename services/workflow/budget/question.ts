@@ -6,7 +6,7 @@
  *    checkpoint's token. It is therefore asked once, however many hosts, branches and child runs reach the limit.
  * 2. One write removes an approved question and raises the limits. A denied question stays, so nothing goes on.
  */
-import { withSubject } from "../../../shared/changes/contract/subject.ts";
+import { withSubject } from "../../../shared/workflows/contract/subject.ts";
 import { approvalId } from "../../../shared/checkpoints/client/approvals.ts";
 import { type Checkpoint, LATEST_DEADLINE, MAX_PROMPT_LENGTH } from "../../../shared/checkpoints/contract/shapes.ts";
 import { derivedId } from "../../../shared/checkpoints/rows.ts";

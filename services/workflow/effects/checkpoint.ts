@@ -1,5 +1,5 @@
 /** `checkpoint`: asks a person. The provisioner stores the question, checks the answer and decides on expiry. */
-import { withSubject } from "../../../shared/changes/contract/subject.ts";
+import { withSubject } from "../../../shared/workflows/contract/subject.ts";
 import { isConflict } from "../../../shared/core/broker/errors.ts";
 import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import { enforcedSchema } from "../../../shared/workflows/language/index.ts";
@@ -14,7 +14,7 @@ import {
 } from "../../../shared/checkpoints/contract/shapes.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { settlementSubject } from "../../../shared/checkpoints/rows.ts";
-import { questionSummary } from "../../../shared/workflows/contract/question.ts";
+import { questionSummary } from "../../../shared/changes/contract/question.ts";
 import type { Watch } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
 import { type Effect, type EffectContext, type Progress, succeeded, waiting } from "./effect.ts";

@@ -3,8 +3,8 @@
  * to the program that signs in with it, or if the persona lists it.
  */
 import { join } from "node:path";
-import { TOOLCHAIN_VARIABLES } from "../../changes/setup/toolchain-variables.ts";
-import { gitConfigVariables } from "../../changes/worktrees/git-variables.ts";
+import { TOOLCHAIN_VARIABLES } from "./toolchain-variables.ts";
+import { gitConfigVariables } from "./git-variables.ts";
 import { tryReadFile } from "../../core/files.ts";
 import type { Persona, PresetName } from "../files/persona.ts";
 import { isObject, parseJson } from "../../core/contract/json.ts";

@@ -6,8 +6,8 @@ import { join } from "node:path";
 import { z } from "zod";
 import { parseJson } from "../../core/contract/json.ts";
 import { tryReadFile } from "../../core/files.ts";
-import { gitConfigVariables } from "../worktrees/git-variables.ts";
-import { isToolchainVariable } from "./toolchain-variables.ts";
+import { gitConfigVariables } from "../../agents/programs/git-variables.ts";
+import { isToolchainVariable } from "../../agents/programs/toolchain-variables.ts";
 
 const Variables = z.record(z.string(), z.string());
 

@@ -3,7 +3,7 @@ import { z } from "zod";
 import { Usage } from "../../agents/contract/usage.ts";
 import { ID_TOKEN, OWNER_TOKEN } from "../../core/contract/grammar.ts";
 import { added } from "../../endpoints/contract/schema/added.ts";
-import { Subject } from "../../changes/contract/subject.ts";
+import { Subject } from "./subject.ts";
 import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
 import { Budget, BudgetStatus } from "./budget.ts";
 

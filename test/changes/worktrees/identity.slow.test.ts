@@ -3,7 +3,7 @@ import { execFileSync } from "node:child_process";
 import { join } from "node:path";
 import { afterEach, expect, test, vi } from "vitest";
 import { captureShell, shellFile } from "../../../shared/changes/setup/shell.ts";
-import { gitConfigVariables } from "../../../shared/changes/worktrees/git-variables.ts";
+import { gitConfigVariables } from "../../../shared/agents/programs/git-variables.ts";
 import { TESTS_SANDBOX } from "../../agents/support/sandbox.ts";
 import { git, writeFiles } from "../../support/changes/repository.ts";
 import { longOnly } from "../../support/harness/long-only.ts";

@@ -4,7 +4,7 @@ import { waitingLines } from "../../../cli/workflows/run/progress.ts";
 import { menuOf } from "../../../cli/workflows/run/questions.ts";
 import { approvalOf } from "../../../services/workflow/effects/checkpoint.ts";
 import { describeChange } from "../../../shared/changes/contract/change-summary.ts";
-import { questionSummary } from "../../../shared/workflows/contract/question.ts";
+import { questionSummary } from "../../../shared/changes/contract/question.ts";
 import { CHANGE, changeWith, stepsOf } from "../../changes/support/changes.ts";
 
 test("a change without evidence is described as in released versions", () => {

@@ -5,7 +5,7 @@
  *       event = pre-commit
  *       command = npm run lint
  */
-import { formatParameter, joinParameters } from "../../../../shared/changes/worktrees/git-variables.ts";
+import { formatParameter, joinParameters } from "../../../../shared/agents/programs/git-variables.ts";
 import type { ConfigEntry } from "./git-output.ts";
 
 export type ConfiguredHook = { readonly name: string; readonly command: string | undefined };

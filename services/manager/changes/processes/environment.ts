@@ -2,7 +2,7 @@
 import type { Persona } from "../../../../shared/agents/files/persona.ts";
 import { agentEnvironment } from "../../../../shared/agents/programs/environment.ts";
 import type { Shell } from "../../../../shared/changes/setup/shell.ts";
-import { isGitVariable } from "../../../../shared/changes/worktrees/git-variables.ts";
+import { isGitVariable } from "../../../../shared/agents/programs/git-variables.ts";
 
 const PLAIN: Persona = {
   name: "command",

@@ -8,7 +8,7 @@ import {
   GIT_PARAMETERS,
   IDENTITY_VARIABLES,
   joinParameters,
-} from "../../../../shared/changes/worktrees/git-variables.ts";
+} from "../../../../shared/agents/programs/git-variables.ts";
 import { CotalError, ErrorCode } from "../../../../shared/core/contract/errors.ts";
 import { findExecutable } from "../../../../shared/agents/programs/find.ts";
 import {

@@ -1,7 +1,7 @@
 /** The environment of the agents, commands and hooks in a worktree. None of its search paths leads to the checkout. */
 import { delimiter, isAbsolute, join, relative } from "node:path";
-import { isToolchainVariable } from "../../../../shared/changes/setup/toolchain-variables.ts";
-import { GIT_PARAMETERS, isGitVariable, joinParameters } from "../../../../shared/changes/worktrees/git-variables.ts";
+import { isToolchainVariable } from "../../../../shared/agents/programs/toolchain-variables.ts";
+import { GIT_PARAMETERS, isGitVariable, joinParameters } from "../../../../shared/agents/programs/git-variables.ts";
 import { realPath } from "../../../../shared/agents/sandbox/mounts.ts";
 import { isWithin } from "../../../../shared/core/paths.ts";
 import { PLACEHOLDER, type Variables } from "../../../../shared/changes/setup/site.ts";

@@ -1,6 +1,6 @@
 /** How a process turns on the wrappers of `hooks.ts`. An agent's runner needs only this part. */
 import { join } from "node:path";
-import { formatParameter } from "../../../../shared/changes/worktrees/git-variables.ts";
+import { formatParameter } from "../../../../shared/agents/programs/git-variables.ts";
 import { ownGitDirectory, wrapperDirectory } from "../../sandbox/repository.ts";
 
 /** The characters that have a meaning in a pattern of `includeIf`, such as the bracket in `shop[old]/.git`. */

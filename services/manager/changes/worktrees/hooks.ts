@@ -16,7 +16,7 @@
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { singleQuote } from "../../../../shared/changes/worktrees/git-variables.ts";
+import { singleQuote } from "../../../../shared/agents/programs/git-variables.ts";
 import { readScript, shellScript } from "../../../../shared/core/scripts.ts";
 import { wrapperDirectory } from "../../sandbox/repository.ts";
 import type { ConfiguredHook } from "../processes/configured-hooks.ts";

@@ -1,6 +1,6 @@
 /** The stages of a task, and what becomes of the user's messages, in simulated runs of the real workflows. */
 import { expect, onTestFinished, test, vi } from "vitest";
-import { wasDeclined } from "../../../../shared/workflows/contract/declined.ts";
+import { wasDeclined } from "../../../../shared/changes/contract/declined.ts";
 import { finalLines, liveLines } from "../../../../cli/changes/progress/lines.ts";
 import { obstacleToMessages } from "../../../../cli/changes/progress/messages.ts";
 import { stagesOf } from "../../../../cli/changes/progress/stages.ts";

@@ -8,8 +8,8 @@
  * await agents.despawn(reviewer);
  * ```
  */
-export { agentFailure, agentsOf, personaVersion } from "./agents.ts";
-export type { AgentAddress, AgentGoalOptions, Agents, LogOptions } from "./agents.ts";
+export { agentFailure, agentsOf, personaVersion } from "../../agents/client/agents.ts";
+export type { AgentAddress, AgentGoalOptions, Agents, LogOptions } from "../../agents/client/agents.ts";
 export type {
   AgentEnd,
   AgentFailure,
@@ -26,7 +26,7 @@ export type {
   SpawnArgs,
   TurnArgs,
   TurnResult,
-} from "../contract/manager-shapes.ts";
+} from "../../agents/contract/manager-shapes.ts";
 export type {
   Change,
   ChangeRef,
@@ -70,11 +70,11 @@ export type {
   RepositoryIdentity,
   ServedRepository,
 } from "../../changes/contract/repositories.ts";
-export type { AgentActivity, SteerAnswer, SteerArgs, ToolActivity } from "../contract/activity.ts";
-export type { UploadedFile } from "../contract/uploads.ts";
-export type { Usage } from "../contract/usage.ts";
-export { attach } from "./attach.ts";
-export type { AttachEvent, AttachOptions, Attachment, DetachReason } from "./attachment.ts";
-export { type TransferOptions, transferTranscript } from "./transfer.ts";
-export { type TurnEnding, takeTurns } from "./turns.ts";
+export type { AgentActivity, SteerAnswer, SteerArgs, ToolActivity } from "../../agents/contract/activity.ts";
+export type { UploadedFile } from "../../agents/contract/uploads.ts";
+export type { Usage } from "../../agents/contract/usage.ts";
+export { attach } from "../../agents/client/attach.ts";
+export type { AttachEvent, AttachOptions, Attachment, DetachReason } from "../../agents/client/attachment.ts";
+export { type TransferOptions, transferTranscript } from "../../agents/client/transfer.ts";
+export { type TurnEnding, takeTurns } from "../../agents/client/turns.ts";
 export type { AddedLabel, LabelsAnswer, LabelsArgs } from "../../changes/contract/labels.ts";

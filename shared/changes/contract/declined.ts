@@ -1,8 +1,8 @@
 /** Tells a task or a plan that the user declined or stopped from one that failed. The run has the state `failed` in both cases. */
-import { PLAN_WORKFLOW } from "../../changes/contract/plan.ts";
-import { answerOf } from "./answers.ts";
-import type { RunStep, RunSummary } from "./shapes.ts";
-import { isTaskRun } from "../../changes/contract/task.ts";
+import { PLAN_WORKFLOW } from "./plan.ts";
+import { answerOf } from "../../workflows/contract/answers.ts";
+import type { RunStep, RunSummary } from "../../workflows/contract/shapes.ts";
+import { isTaskRun } from "./task.ts";
 import { isObject } from "../../core/contract/json.ts";
 
 /** The code of a failed `assert`, with which the workflows end. */

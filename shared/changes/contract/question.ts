@@ -1,8 +1,8 @@
 /** The text of the approval with which a checkpoint asks a person. */
-import { describeChange } from "../../changes/contract/change-summary.ts";
-import { describeEvidence } from "../../changes/contract/evidence-text.ts";
-import { Verdict } from "../../changes/contract/review.ts";
-import { Change } from "../../changes/contract/workspace.ts";
+import { describeChange } from "./change-summary.ts";
+import { describeEvidence } from "./evidence-text.ts";
+import { Verdict } from "./review.ts";
+import { Change } from "./workspace.ts";
 import { MAX_PROMPT_LENGTH } from "../../checkpoints/contract/shapes.ts";
 import { isObject } from "../../core/contract/json.ts";
 import { keepStart } from "../../core/contract/shorten.ts";
