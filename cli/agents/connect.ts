@@ -1,5 +1,5 @@
 /** Opens a session for a command that works with managed agents. */
-import { type Agents, agentsOf } from "../../shared/agents/client/agents.ts";
+import { type Agents, agentsOf } from "../../shared/sdk/agents/agents.ts";
 import type { Session } from "../../shared/sdk/session/types.ts";
 import { memberCredentials } from "../identity/identity.ts";
 import { CapabilityName } from "../../shared/endpoints/contract/wire/capabilities.ts";

@@ -1,5 +1,5 @@
 /** `cotal spawn --resume`: sends an agent's transcript to the manager that will run its successor. */
-import { agentsOf } from "../../shared/agents/client/agents.ts";
+import { agentsOf } from "../../shared/sdk/agents/agents.ts";
 import { transferTranscript } from "../../shared/agents/client/transfer.ts";
 import type { Session } from "../../shared/sdk/index.ts";
 import { addBuiltinEndpoint } from "../../shared/endpoints/client/builtin-digests.ts";

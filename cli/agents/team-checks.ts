@@ -10,7 +10,7 @@ import { MAX_PERSONAS, MAX_TOTAL_KIB, parseDefinedPersona } from "../../shared/a
 import { NOT_FOUND, fallbackProblem } from "../../shared/agents/programs/fallback.ts";
 import { type LaunchFinding, groupFindings } from "../../shared/agents/programs/launch-check.ts";
 import { parsePersona } from "../../shared/agents/files/persona-file.ts";
-import type { Agents } from "../../shared/agents/client/agents.ts";
+import type { Agents } from "../../shared/sdk/agents/agents.ts";
 import type { Session } from "../../shared/sdk/session/types.ts";
 import type { ManagerInfo } from "../../shared/agents/contract/manager-shapes.ts";
 import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";

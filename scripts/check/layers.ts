@@ -8,6 +8,7 @@
  * 4. The CLI imports nothing from the manager. What both need is in `shared/agents` and `shared/changes`.
  * 5. The programs in `workflows` are interpreted, so they import only each other, and nothing else imports them.
  * 6. The package's exports, which are also those of `cotal-client`, import only `shared` and the client's packages.
+ * 7. Code that only one program uses is in that program's folder, except for a `contract`, `rows` or `permissions`.
  */
 import { isBuiltin } from "node:module";
 import { BUILT_IN_IMPORT, SHARED_FILES } from "../../shared/workflows/client/built-in.ts";
@@ -26,10 +27,10 @@ const FEATURES = [
   "spaces",
   "user-services",
   "delegation",
-  "changes",
   "agents",
   "workflows",
   "serving",
+  "changes",
 ];
 /** These combine the features. */
 const COMBINING = ["profiles", "sdk", "mcp", "backup", "daemon", "local"];
@@ -69,8 +70,8 @@ const PURE_PACKAGES: Packages = {
   "lru-cache": ["LRUCache"],
 };
 
-/** The workflow language does no I/O either. */
-const LANGUAGE = "shared/workflows/language/";
+/** The workflow language does no I/O either, and nor do the steps that a feature adds to it. */
+const isLanguageFile = (file: string): boolean => partOf(file) === "language";
 const LANGUAGE_PACKAGES: Packages = {
   acorn: "*",
   "@sveltejs/acorn-typescript": "*",
@@ -93,6 +94,7 @@ const isPure = (file: string): boolean => ["contract", "rows", "permissions"].in
 export function checkLayers(tree: Tree): Finding {
   const problems: string[] = [];
   const graph = new Map<string, string[]>();
+  const graphWithTypes = new Map<string, string[]>();
   for (const file of tree.files.filter(isProductSource)) {
     if (rankOf(file) < 0) {
       problems.push(`${file}: has no layer; add its folder to scripts/check/layers.ts`);
@@ -103,13 +105,18 @@ export function checkLayers(tree: Tree): Finding {
       const problem = checkImport(file, imported);
       if (problem !== undefined) problems.push(`${file}:${imported.line}: ${problem}`);
     }
-    graph.set(
-      file,
-      imports.flatMap(({ specifier = "", isType }) => (isType ? [] : (resolveImport(file, specifier) ?? []))),
-    );
+    const valueImports = imports.filter(({ isType }) => !isType);
+    graph.set(file, targetsOf(file, valueImports));
+    graphWithTypes.set(file, targetsOf(file, imports));
   }
-  return { problems: [...problems, ...serverCodeInClients(graph), ...foreignCodeInExports(tree)] };
+  for (const file of tree.files.filter((each) => each.startsWith("exports/source/")))
+    graphWithTypes.set(file, targetsOf(file, importsOf(parseSource(file, tree.read(file)))));
+  problems.push(...serverCodeInClients(graph), ...foreignCodeInExports(tree), ...codeOfOneProgram(graphWithTypes));
+  return { problems };
 }
+
+const targetsOf = (file: string, imports: readonly Import[]): string[] =>
+  imports.flatMap(({ specifier = "" }) => resolveImport(file, specifier) ?? []);
 
 function checkImport(file: string, { specifier, names, isType }: Import): string | undefined {
   if (specifier === undefined) return "a computed import path cannot be checked";
@@ -118,7 +125,7 @@ function checkImport(file: string, { specifier, names, isType }: Import): string
     const isAllowed = target?.startsWith("workflows/") === true || FOR_WORKFLOWS.has(target ?? specifier);
     return isAllowed ? undefined : `is a workflow, so it may not import ${target ?? specifier}`;
   }
-  const isLanguage = file.startsWith(LANGUAGE);
+  const isLanguage = isLanguageFile(file);
   if (target === undefined) {
     if (isLanguage) return checkPackage(LANGUAGE_PACKAGES, specifier, names);
     return isPure(file) ? checkPackage(PURE_PACKAGES, specifier, names) : undefined;
@@ -127,7 +134,7 @@ function checkImport(file: string, { specifier, names, isType }: Import): string
   if (rankOf(target) < 0) return `imports ${target}, which is outside the layers`;
   if (folderOf(file) === "cli" && folderOf(target) === "services/manager")
     return `the CLI may not import ${target}; move what it shares with the manager to shared/agents`;
-  const mayImport = isPure(target) || (isLanguage && (target.startsWith(LANGUAGE) || partOf(target) === "async"));
+  const mayImport = isPure(target) || (isLanguage && (isLanguageFile(target) || partOf(target) === "async"));
   if ((isPure(file) || isLanguage) && !mayImport) return `must do no I/O, so it may not import ${target}`;
   if (folderOf(target) === folderOf(file) || rankOf(target) < rankOf(file)) return undefined;
   if ((isType && TYPES_FOR_ALL.has(target)) || (file in EXCEPTIONS && isPure(target))) return undefined;
@@ -155,6 +162,26 @@ function serverCodeInClients(graph: ReadonlyMap<string, readonly string[]>): str
     }
   }
   return problems;
+}
+
+/** A program is a daemon, the launcher, the CLI or the console. What only the package's exports use is the library. */
+function codeOfOneProgram(graph: ReadonlyMap<string, readonly string[]>): string[] {
+  const isShared = (file: string): boolean => file.startsWith("shared/");
+  const programFiles = [...graph.keys()].filter((file) => !isShared(file));
+  const programsByFile = new Map<string, string[]>();
+  for (const [program, files] of Map.groupBy(programFiles, folderOf)) {
+    // A set's iterator also visits the values that are added on the way.
+    const reached = new Set(files);
+    for (const file of reached) for (const target of graph.get(file) ?? []) if (isShared(target)) reached.add(target);
+    for (const file of reached) programsByFile.set(file, [...(programsByFile.get(file) ?? []), program]);
+  }
+  return [...graph.keys()]
+    .filter((file) => isShared(file) && !isPure(file))
+    .flatMap((file) => {
+      const [program, ...others] = programsByFile.get(file) ?? [];
+      if (program === undefined || program === "exports" || others.length > 0) return [];
+      return `${file}: only ${program} uses it; move it there`;
+    });
 }
 
 function foreignCodeInExports({ files, read }: Tree): string[] {

@@ -1,7 +1,7 @@
 /** MCP tools that start and stop managed agents. They need the capability `spawn`. */
 import { z } from "zod";
 import { waitAtMost } from "../core/async/wait.ts";
-import { agentsOf } from "../agents/client/agents.ts";
+import { agentsOf } from "../sdk/agents/agents.ts";
 import { CapabilityName } from "../endpoints/contract/wire/capabilities.ts";
 import { clip, formatList, formatObject } from "./format.ts";
 import { type AgentPermissions, NO_ARGUMENTS, type Tool, defineTool, withoutAtSign } from "./tool.ts";

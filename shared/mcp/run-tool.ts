@@ -101,7 +101,7 @@ async function turnsOf(runs: Runs, runId: string, me: string) {
 const brief = ({ runId, name, state, error }: RunSummary) => ({ runId, name, state, error });
 const withCursor = (rows: object[], cursor?: string | number) =>
   cursor === undefined ? rows : [{ cursor: String(cursor) }, ...rows];
-const language = () => import("../workflows/language/index.ts");
+const language = () => import("../changes/language/program.ts");
 
 const ACTIONS: Readonly<Record<Input["action"], (args: Input, runs: Runs, me: string) => Promise<object | object[]>>> =
   {
@@ -109,7 +109,8 @@ const ACTIONS: Readonly<Record<Input["action"], (args: Input, runs: Runs, me: st
       problems: (await language()).check(required(args, "source"), "workflow", languageOf(args)),
     }),
     simulate: async (args) => {
-      const { compile, dryRun } = await language();
+      const { compile } = await language();
+      const { dryRun } = await import("../workflows/language/simulation/dry-run.ts");
       const { source, input, language: languageVersion } = programOf(args);
       return (await dryRun(compile(source, "workflow", languageVersion), { input, defaults: true, languageVersion }))
         .result;

@@ -5,7 +5,8 @@ import { join } from "node:path";
 import { execa } from "execa";
 import { afterAll, expect, test } from "vitest";
 import { BUILTINS } from "../../shared/workflows/language/engine/builtins.ts";
-import { compile, dryRun, parseScript } from "../../shared/workflows/language/index.ts";
+import { compile } from "../../shared/changes/language/program.ts";
+import { dryRun, parseScript } from "../../shared/workflows/language/index.ts";
 import { type CliResult, matching, runCommand } from "../support/programs/cli.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..");

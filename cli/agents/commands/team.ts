@@ -6,7 +6,7 @@ import { findProject } from "../../../shared/local/project.ts";
 import { defaultAgentName } from "../../../shared/agents/files/persona.ts";
 import { TEAM_FILE, type Team, readTeamFile } from "../../../shared/agents/files/team-file.ts";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
-import { agentsOf } from "../../../shared/agents/client/agents.ts";
+import { agentsOf } from "../../../shared/sdk/agents/agents.ts";
 import { spawnAndWait } from "../../../shared/agents/client/slow-start.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { agentSessionOptions } from "../connect.ts";

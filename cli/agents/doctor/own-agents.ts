@@ -1,7 +1,7 @@
 /** Checks the signed-in user's agents and personas, whose names and states the operator cannot see. */
 import { groupFindings } from "../../../shared/agents/programs/launch-check.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
-import { type Agents, agentsOf } from "../../../shared/agents/client/agents.ts";
+import { type Agents, agentsOf } from "../../../shared/sdk/agents/agents.ts";
 import type { AgentInfo, PersonaInfo } from "../../../shared/agents/contract/manager-shapes.ts";
 import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";

@@ -1,7 +1,7 @@
 /** `cotal do`: takes a task to a landed commit, by running the workflow `do.js`. */
 import { type Command, Option } from "commander";
 import { z } from "zod";
-import { agentsOf } from "../../../shared/agents/client/agents.ts";
+import { agentsOf } from "../../../shared/sdk/agents/agents.ts";
 import { describeCheckoutNeeds } from "../../../shared/changes/contract/checkout-needs.ts";
 import { checkFact } from "../../../shared/changes/contract/evidence-text.ts";
 import { CheckStatus } from "../../../shared/changes/contract/evidence.ts";

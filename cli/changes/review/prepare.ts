@@ -1,5 +1,5 @@
 /** Prepares the run of a review, for `cotal review`, its trigger and its MCP tool: its commits, reviewer and tests. */
-import { agentsOf } from "../../../shared/agents/client/agents.ts";
+import { agentsOf } from "../../../shared/sdk/agents/agents.ts";
 import type { IssueRef } from "../../../shared/changes/contract/forge.ts";
 import { sameProgramText } from "../../../shared/changes/contract/review-text.ts";
 import type { PullRequestInfo } from "../../../shared/changes/contract/review-run.ts";

@@ -18,7 +18,7 @@ import {
 } from "../../../shared/agents/files/persona-file.ts";
 import { COMMAND_PRESETS, PRESET_NAMES, type Persona } from "../../../shared/agents/files/persona.ts";
 import { PERSONA_FOLDER } from "../../../shared/agents/files/team-file.ts";
-import type { Agents } from "../../../shared/agents/client/agents.ts";
+import type { Agents } from "../../../shared/sdk/agents/agents.ts";
 import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { ID_TOKEN } from "../../../shared/core/contract/grammar.ts";

@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import { launcherPaths } from "../../../shared/local/state-folder.ts";
-import { type Agents, agentsOf } from "../../../shared/agents/client/agents.ts";
+import { type Agents, agentsOf } from "../../../shared/sdk/agents/agents.ts";
 import { Feedback, IssueRef } from "../../../shared/changes/contract/forge.ts";
 import { Change, ChangeRef, LandResult, type WorktreeInfo } from "../../../shared/changes/contract/workspace.ts";
 import { isSameRepository } from "../../../shared/changes/forge/repository-name.ts";

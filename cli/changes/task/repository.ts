@@ -1,5 +1,5 @@
 /** Chooses the repository of a task, in a space whose managers each have one. */
-import { type Agents, agentsOf } from "../../../shared/agents/client/agents.ts";
+import { type Agents, agentsOf } from "../../../shared/sdk/agents/agents.ts";
 import type { ServedRepository } from "../../../shared/changes/contract/repositories.ts";
 import { repositoriesOfClone } from "../../../shared/changes/forge/clone-remotes.ts";
 import {

@@ -1,6 +1,6 @@
 /** Asks once whether the command `teardown` is meant for worktrees, if its manager cannot tell. */
 import { launcherPaths } from "../../../shared/local/state-folder.ts";
-import { agentsOf } from "../../../shared/agents/client/agents.ts";
+import { agentsOf } from "../../../shared/sdk/agents/agents.ts";
 import { isSameRepository } from "../../../shared/changes/forge/repository-name.ts";
 import { saveTeardownChoice } from "../../../shared/changes/worktrees/teardown-choice.ts";
 import { isLocal } from "../../agents/team-personas.ts";

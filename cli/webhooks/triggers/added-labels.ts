@@ -1,5 +1,5 @@
 /** Asks a repository's manager which labels were added, and makes a delivery of each. The listener has no token. */
-import { agentsOf } from "../../../shared/agents/client/agents.ts";
+import { agentsOf } from "../../../shared/sdk/agents/agents.ts";
 import type { AddedLabel, LabelsAnswer, LabelsArgs } from "../../../shared/changes/contract/labels.ts";
 import { isSameName } from "../../../shared/changes/forge/forge.ts";
 import { LABEL_UPDATE_MS } from "../../../shared/changes/forge/label-events.ts";

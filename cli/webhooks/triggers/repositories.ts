@@ -3,7 +3,7 @@
  *
  * Invariant: the list is stored, so an event is neither refused nor sent elsewhere because its manager is down.
  */
-import { agentsOf } from "../../../shared/agents/client/agents.ts";
+import { agentsOf } from "../../../shared/sdk/agents/agents.ts";
 import type { RepositoriesAnswer, ServedRepository } from "../../../shared/changes/contract/repositories.ts";
 import { distinctRepositories, isSameRepository } from "../../../shared/changes/forge/repository-name.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";

@@ -1,5 +1,5 @@
 /** Prepares a trigger's task or review once for each repository, because their personas and tests differ. */
-import { agentsOf } from "../../../shared/agents/client/agents.ts";
+import { agentsOf } from "../../../shared/sdk/agents/agents.ts";
 import type { RepositoriesAnswer, ServedRepository } from "../../../shared/changes/contract/repositories.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
 import type { Session } from "../../../shared/sdk/session/types.ts";

@@ -1,5 +1,5 @@
 /** Says what is holding up a run's agents. Without it, a run whose agent waits for an approval would look hung. */
-import { agentsOf } from "../../../shared/agents/client/agents.ts";
+import { agentsOf } from "../../../shared/sdk/agents/agents.ts";
 import { type Approval, approvalsOf } from "../../../shared/checkpoints/client/approvals.ts";
 import type { Session } from "../../../shared/sdk/session/types.ts";
 import type { AgentInfo } from "../../../shared/agents/contract/manager-shapes.ts";

@@ -1,5 +1,5 @@
 /** Says why a run's manager is not working on its steps, such as that it is full or does not answer. */
-import { agentsOf } from "../../../shared/agents/client/agents.ts";
+import { agentsOf } from "../../../shared/sdk/agents/agents.ts";
 import type { Session } from "../../../shared/sdk/index.ts";
 import type { RunStep } from "../../../shared/workflows/contract/shapes.ts";
 import { oneLine } from "../../core/output/text.ts";

@@ -1,12 +1,11 @@
 /** Reads a workflow file and prints its errors and warnings. */
 import { Option } from "commander";
 import { readWorkflow } from "../../../shared/workflows/client/read-workflow.ts";
+import { check, compile } from "../../../shared/changes/language/program.ts";
 import {
   type Diagnostic,
   LanguageError,
   type Program,
-  check,
-  compile,
   formatDiagnostic,
 } from "../../../shared/workflows/language/index.ts";
 import { LANGUAGE_VERSION, STANDARD_LANGUAGE } from "../../../shared/workflows/language/pins.ts";

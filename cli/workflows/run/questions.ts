@@ -1,7 +1,7 @@
 /** Asks the person at the terminal about a run's checkpoints, and about its agents' requests to use tools. */
 import { z } from "zod";
 import { pause } from "../../../shared/core/async/wait.ts";
-import { agentsOf } from "../../../shared/agents/client/agents.ts";
+import { agentsOf } from "../../../shared/sdk/agents/agents.ts";
 import { type Approval, type Approvals, approvalsOf, choicesOf } from "../../../shared/checkpoints/client/approvals.ts";
 import { readAllSteps } from "../../../shared/workflows/client/runs.ts";
 import type { Runs } from "../../../shared/workflows/client/types.ts";

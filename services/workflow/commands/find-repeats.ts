@@ -91,7 +91,7 @@ async function simulate(program: Program, run: RunState, orphans: readonly Orpha
     kind === "call" && status === "ok" ? { result } : [],
   );
   const now = run.journal.reduce((latest, { startedAt, endedAt = startedAt }) => Math.max(latest, endedAt), 0);
-  const simulator = new Simulator(new Map(replies.length > 0 ? [["call", replies]] : []), now, true);
+  const simulator = new Simulator(program.steps, new Map(replies.length > 0 ? [["call", replies]] : []), now, true);
   const dropped = orphans.flatMap(({ entry }): JournalEntry | [] =>
     entry.state === "pending" ? { ...entry, state: "settled", status: "cancelled", dropped: true } : [],
   );

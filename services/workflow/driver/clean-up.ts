@@ -1,7 +1,7 @@
 /** Stops what an ended run, or the part of a program that a migration removed, has left open. Safe to repeat. */
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
-import { WINDING_KINDS } from "../../../shared/workflows/language/engine/wind-down.ts";
+import { STEPS } from "../../../shared/changes/language/steps.ts";
 import { dryWalk } from "../../../shared/workflows/language/execute.ts";
 import {
   type JournalEntry,
@@ -131,7 +131,7 @@ async function cancelPending(
   await mapConcurrent(pending.toReversed(), CONCURRENCY, async (entry) => {
     await stopStep({ ...run, entries }, entry);
     // Nothing here waits for the step's work, so a later clean-up can overtake it.
-    const notes = WINDING_KINDS.has(entry.kind) && entry.kind !== "child" && ({ unconfirmed: true } as const);
+    const notes = STEPS.mayOutlastCancel(entry.kind) && entry.kind !== "child" && ({ unconfirmed: true } as const);
     const settled = {
       ...entry,
       ...fields,

@@ -12,7 +12,7 @@ import { type JournalEntry, type Pins, resolvePins } from "../../../shared/workf
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { encodeToken } from "../../../shared/core/contract/principals.ts";
 import type { LifecycleRef, RunCeiling } from "../../../shared/identity/rows/runs.ts";
-import { subjectOf } from "../../../shared/workflows/contract/subject.ts";
+import { subjectOf } from "../../../shared/changes/contract/run-subject.ts";
 import { taskOf } from "../../../shared/changes/contract/task.ts";
 import { type RunSpec, runRecordKey } from "../../../shared/workflows/rows/records.ts";
 import {

@@ -1,6 +1,7 @@
 /** Reads and compiles the programs of runs. */
 import { LRUCache } from "lru-cache";
-import { type Pins, type Program, type RunState, compile } from "../../../shared/workflows/language/index.ts";
+import { compile } from "../../../shared/changes/language/program.ts";
+import type { Pins, Program, RunState } from "../../../shared/workflows/language/index.ts";
 import { type Json, digestOf } from "../../../shared/core/contract/canonical.ts";
 import { RunSpec, runRecordKey } from "../../../shared/workflows/rows/records.ts";
 import { ProgramRow, type RunRow, workflowKey } from "../../../shared/workflows/rows/runs.ts";

@@ -1,40 +1,24 @@
-/** The client of the `manager` endpoint. */
-import type { z } from "zod";
+/** The client of the `manager` commands that start and control agents. */
 import { pollInterval } from "../../core/async/timings.ts";
 import { pause } from "../../core/async/wait.ts";
 import { isCode } from "../../core/broker/errors.ts";
 import { AgentActivity, SteerAnswer, SteerArgs } from "../contract/activity.ts";
 import * as shape from "../contract/manager-shapes.ts";
 import { defaultAgentName } from "../../core/contract/agent-names.ts";
-import * as forge from "../../changes/contract/forge.ts";
-import { RepositoriesAnswer, RepositoriesArgs } from "../../changes/contract/repositories.ts";
-import { LabelsAnswer, LabelsArgs } from "../../changes/contract/labels.ts";
-import { CommitStatusArgs, PullRequestArgs, PullRequestInfo } from "../../changes/contract/review-run.ts";
-import * as review from "../../changes/contract/review.ts";
-import * as workspace from "../../changes/contract/workspace.ts";
 import { digestHex, digestOf } from "../../core/contract/canonical.ts";
 import { CotalError, ErrorCode, Outcome, badRequest, notExecuted, toCotalError } from "../../core/contract/errors.ts";
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import { retryTransient } from "../../endpoints/client/transient.ts";
-import type { Session } from "../../sdk/session/types.ts";
 import { MANAGER_CLUSTER, refusePersonaPath } from "../contract/manager.ts";
 import type { CommandName } from "../../endpoints/contract/schema/declare.ts";
-import { addBuiltinEndpoint } from "../../endpoints/client/builtin-digests.ts";
 import { assertSandboxKnown } from "../sandbox/manager-support.ts";
 import { CHUNK_BYTES } from "../contract/transfer.ts";
 import { MAX_UPLOAD_BYTES } from "../contract/upload-limits.ts";
 import { UploadAnswer, UploadedFile } from "../contract/uploads.ts";
+import { type AgentGoalOptions, type ManagerCalls, type Transport, checked, managerCalls } from "./manager-calls.ts";
 
 /** `NAME`, `OWNER.NAME`, or an object such as the result of `spawn`. */
 export type AgentAddress = string | shape.AgentRef;
-
-/** Options of `Agents.spawn`, `turn`, `ask`, `exec`, `diff` and `land`. */
-export type AgentGoalOptions = {
-  /** The idempotency key. Repeating a call with the same id and arguments waits for the first call's result. */
-  readonly goalId?: string;
-  /** Stops waiting. The work continues unless you call `cancel`. */
-  readonly signal?: AbortSignal;
-};
 
 /** Options of `Agents.logs`. */
 export type LogOptions = {
@@ -45,8 +29,8 @@ export type LogOptions = {
   readonly signal?: AbortSignal;
 };
 
-/** Starts and controls your agents on all managers of a space. Requires the capability `spawn`. */
-export type Agents = {
+/** The methods that start and control agents. */
+export type AgentControl = {
   /** Starts an agent, and resolves once it can receive messages. */
   readonly spawn: (args: shape.SpawnArgs, options?: AgentGoalOptions) => Promise<shape.AgentInfo>;
   /** Lists your agents. */
@@ -75,44 +59,6 @@ export type Agents = {
   readonly ask: (args: shape.AskArgs, options?: AgentGoalOptions) => Promise<shape.AskResult>;
   /** Stores up to 10 MiB on the running managers, for the `files` of a turn. It is removed after a week without use. */
   readonly upload: (name: string, bytes: Uint8Array) => Promise<UploadedFile>;
-  /** Runs a command of `cotal.yaml`. If it is interrupted and not `repeatable`, the error's outcome is `unknown`. */
-  readonly exec: (args: workspace.ExecArgs, options?: AgentGoalOptions) => Promise<workspace.ExecResult>;
-  /** Commits what is uncommitted in a worktree, and describes all its work that has not landed. */
-  readonly diff: (args: workspace.DiffArgs, options?: AgentGoalOptions) => Promise<workspace.Change>;
-  /**
-   * Yields the unified diff of a result of `diff`, in parts. Binary files are only named. For the change of someone
-   * else's run, pass its `owner` token. That needs the capability `review`.
-   */
-  readonly patch: (change: workspace.ChangeRef, owner?: string) => AsyncIterable<string>;
-  /** Reads the output of the tests that are running in a run's worktrees, and the work so far. It changes nothing. */
-  readonly progress: (args: workspace.ProgressArgs) => Promise<workspace.WorktreeProgress>;
-  /** Lands a result of `diff`, once, on the branch that its worktree started from. */
-  readonly land: (args: workspace.LandArgs, options?: AgentGoalOptions) => Promise<workspace.LandResult>;
-  /** Says where the manager would push a change. Throws if it could not push it, or open or follow its pull request. */
-  readonly repository: (args: forge.RepositoryArgs, options?: AgentGoalOptions) => Promise<forge.RepositoryInfo>;
-  /** Lists the repositories that the running managers work on. */
-  readonly repositories: (args?: RepositoriesArgs) => Promise<RepositoriesAnswer>;
-  /** Waits until a worktree's pull request has a new failed check, conflict or comment, or is merged or closed. */
-  readonly feedback: (args: workspace.FeedbackArgs, options?: AgentGoalOptions) => Promise<forge.Feedback>;
-  /** Lists the open issues of the workspace's repository that have a label. */
-  readonly issues: (args: forge.IssuesArgs, options?: AgentGoalOptions) => Promise<forge.IssuesAnswer>;
-  /** Says who gave the repository's open issues some labels, and when. */
-  readonly labels: (args: LabelsArgs, options?: AgentGoalOptions) => Promise<LabelsAnswer>;
-  /** Creates or edits a comment on an issue or pull request of the workspace's repository. */
-  readonly comment: (args: forge.CommentArgs, options?: AgentGoalOptions) => Promise<forge.CommentAnswer>;
-  /** Runs tests that are not part of a change on that change, in a temporary checkout. */
-  readonly tryTests: (args: workspace.TryTestsArgs, options?: AgentGoalOptions) => Promise<review.TestTrials>;
-  /** Fetches the commits of a pull request into the workspace's repository, and describes it. */
-  readonly pullRequest: (args: PullRequestArgs, options?: AgentGoalOptions) => Promise<PullRequestInfo>;
-  /** Sets a status on a commit of the workspace's repository, which its forge shows among the commit's checks. */
-  readonly commitStatus: (args: CommitStatusArgs, options?: AgentGoalOptions) => Promise<void>;
-  /**
-   * Lists the worktrees that you, your agents and your runs have created, and whose branches still exist. With
-   * `sizes: false`, it does not wait for their directories to be measured.
-   */
-  readonly worktrees: (args?: { readonly sizes?: boolean }) => Promise<workspace.WorktreesAnswer>;
-  /** Deletes a worktree that is not in use, with its branch and any work that has not landed. */
-  readonly removeWorktree: (worktree: workspace.WorktreeRef) => Promise<workspace.RemovedWorktree>;
   /** Cancels a `spawn`, `turn`, `ask`, `exec`, `diff` or `land`. Does nothing if it has finished. */
   readonly cancel: (goalId: string) => Promise<void>;
   /** Lists the personas that you can spawn, or only the named one. With `repository`, asks only its managers. */
@@ -125,44 +71,23 @@ export type Agents = {
   readonly managers: () => Promise<shape.StatusAnswer>;
 };
 
-type Transport = Pick<Session, "call" | "goals">;
-type ManagerCommand = CommandName<typeof MANAGER_CLUSTER | typeof workspace.WORKSPACE_CLUSTER>;
-type Request = <T>(command: ManagerCommand, args: object, answer: z.ZodType<T>) => Promise<T>;
-
-const DEADLINE_MS = 20_000;
 /** How long `despawn` and a restart wait for the agent. */
 const SETTLE_MS = 60_000;
 const POLL_MS = pollInterval(500);
 const LOG_PAGE = 1000;
 const NEVER = new AbortController().signal;
 
-/**
- * Returns the API for managed agents, acting as the session's actor.
- * @see docs/guides/teams.md#use-the-sdk
- */
-export function agentsOf(session: Transport): Agents {
-  addBuiltinEndpoint(EndpointName.Manager, MANAGER_CLUSTER, workspace.WORKSPACE_CLUSTER);
-  const request: Request = async (command, args, answer) =>
-    answer.parse((await session.call(EndpointName.Manager, command, args, { deadlineMs: DEADLINE_MS })).data);
+type ManagerCommand = CommandName<typeof MANAGER_CLUSTER>;
+type Request = ManagerCalls<ManagerCommand>["request"];
+
+export function agentControlOf(session: Transport): AgentControl {
+  const { request, runAction } = managerCalls(session, MANAGER_CLUSTER);
   const callOnAgent = async (
     command: ManagerCommand,
     agent: AgentAddress,
     args: object = {},
   ): Promise<shape.AgentInfo> => request(command, { ...args, agent: refOf(agent) }, shape.AgentInfo);
-  const get: Agents["get"] = (agent) => callOnAgent("inspect", agent);
-  const runAction = async (
-    command: ManagerCommand,
-    args: object,
-    { goalId, signal }: AgentGoalOptions = {},
-  ): Promise<unknown> => {
-    const goal = await session.goals.submit(
-      EndpointName.Manager,
-      command,
-      args,
-      goalId === undefined ? {} : { id: goalId },
-    );
-    return goal.result(signal === undefined ? {} : { signal });
-  };
+  const get: AgentControl["get"] = (agent) => callOnAgent("inspect", agent);
   return {
     spawn: async (args, options) => {
       refusePersonaPath(args);
@@ -173,42 +98,6 @@ export function agentsOf(session: Transport): Agents {
     ask: async (args, options) =>
       shape.AskResult.parse(await runAction("ask", checked(shape.AskArgs, withRef(args)), options)),
     upload: (name, bytes) => upload(request, name, bytes),
-    exec: async (args, options) =>
-      workspace.ExecResult.parse(await runAction("exec", checked(workspace.ExecArgs, args), options)),
-    diff: async (args, options) =>
-      workspace.Change.parse(await runAction("diff", checked(workspace.DiffArgs, args), options)),
-    land: async (args, options) =>
-      workspace.LandResult.parse(await runAction("land", checked(workspace.LandArgs, args), options)),
-    repository: async (args, options) =>
-      forge.RepositoryInfo.parse(await runAction("repository", checked(forge.RepositoryArgs, args), options)),
-    repositories: async (args = {}) => request("repositories", checked(RepositoriesArgs, args), RepositoriesAnswer),
-    feedback: async (args, options) =>
-      forge.Feedback.parse(await runAction("feedback", checked(workspace.FeedbackArgs, args), options)),
-    issues: async (args, options) =>
-      forge.IssuesAnswer.parse(await runAction("issues", checked(forge.IssuesArgs, args), options)),
-    labels: async (args, options) => LabelsAnswer.parse(await runAction("labels", checked(LabelsArgs, args), options)),
-    comment: async (args, options) =>
-      forge.CommentAnswer.parse(await runAction("comment", checked(forge.CommentArgs, args), options)),
-    tryTests: async (args, options) =>
-      review.TestTrials.parse(await runAction("try-tests", checked(workspace.TryTestsArgs, args), options)),
-    pullRequest: async (args, options) =>
-      PullRequestInfo.parse(await runAction("pull-request", checked(PullRequestArgs, args), options)),
-    commitStatus: async (args, options) =>
-      void (await runAction("commit-status", checked(CommitStatusArgs, args), options)),
-    async *patch(change, owner) {
-      let offset: number | undefined = 0;
-      while (offset !== undefined) {
-        const args: workspace.PatchArgs = checked(workspace.PatchArgs, { change, offset, owner });
-        const { text, next } = await request("patch", args, workspace.PatchPart);
-        yield text;
-        offset = next;
-      }
-    },
-    progress: async (args) => request("progress", checked(workspace.ProgressArgs, args), workspace.WorktreeProgress),
-    worktrees: async (args = {}) =>
-      request("worktrees", checked(workspace.WorktreesArgs, args), workspace.WorktreesAnswer),
-    removeWorktree: async ({ worktree, run }) =>
-      request("worktree-remove", checked(workspace.WorktreeRef, { worktree, run }), workspace.RemovedWorktree),
     cancel: async (goalId) => {
       await session.goals.open(EndpointName.Manager, goalId).cancel().catch(ignoring(ErrorCode.FailedPrecondition));
     },
@@ -252,14 +141,6 @@ export function agentFailure(error: unknown): shape.AgentFailure | undefined {
  */
 export const personaVersion = (text: string): string => digestOf(text);
 
-/** Validates arguments, and drops the undefined fields that canonical JSON would reject. */
-function checked<T>(schema: z.ZodType<T>, args: T): T {
-  const parsed = schema.safeParse(args);
-  if (parsed.success) return JSON.parse(JSON.stringify(parsed.data)) as T;
-  const [issue] = parsed.error.issues;
-  throw badRequest(`invalid ${issue?.path.join(".") || "arguments"}: ${issue?.message}`);
-}
-
 export function refOf(agent: AgentAddress): shape.AgentRef {
   if (typeof agent !== "string") return checked(shape.AgentRef, { ...agent, name: agentName(agent.name) });
   const dot = agent.indexOf(".");
@@ -282,7 +163,7 @@ const ignoring =
 async function waitWhile(
   state: shape.AgentState,
   first: shape.AgentInfo,
-  get: Agents["get"],
+  get: AgentControl["get"],
 ): Promise<shape.AgentInfo> {
   const deadline = performance.now() + SETTLE_MS;
   let info = first;
@@ -302,7 +183,7 @@ async function waitWhile(
 }
 
 async function waitUntilDown(
-  get: Agents["get"],
+  get: AgentControl["get"],
   agent: AgentAddress,
   signal: AbortSignal,
 ): Promise<shape.AgentEnd | undefined> {

@@ -3,7 +3,7 @@ import { retry } from "../../core/async/retry.ts";
 import { GOAL_DETAIL } from "../../actions/contract/goal-shapes.ts";
 import type { AgentInfo, SpawnArgs } from "../contract/manager-shapes.ts";
 import { CotalError, ErrorCode, toCotalError } from "../../core/contract/errors.ts";
-import type { Agents } from "./agents.ts";
+import type { AgentControl } from "./agents.ts";
 
 export const SLOW_START = { limitMs: 300_000, pollMs: 1000 } as const;
 
@@ -27,7 +27,7 @@ export function startOf(info: AgentInfo): AgentInfo | "starting" {
 
 /** Like `agents.spawn`, but if the outcome is uncertain, calls `onSlow` and keeps waiting. */
 export async function spawnAndWait(
-  agents: Agents,
+  agents: AgentControl,
   args: SpawnArgs & { name: string },
   onSlow: () => void,
 ): Promise<AgentInfo> {

@@ -7,7 +7,7 @@ import {
   PRINCIPAL_TOKEN,
   ROLE_TOKEN,
 } from "../../core/contract/grammar.ts";
-import { RepositoryName } from "../../changes/contract/repositories.ts";
+import { RepositoryName } from "./repository-name.ts";
 import { added } from "../../endpoints/contract/schema/added.ts";
 import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
 import { AgentQuestion } from "./questions.ts";

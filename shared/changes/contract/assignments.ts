@@ -1,7 +1,7 @@
 /** The shapes of the `manager` commands that give a task a manager, and move it to another. */
 import { z } from "zod";
 import { ID_TOKEN, LIFECYCLE_UID } from "../../core/contract/grammar.ts";
-import { RepositoryName } from "./repositories.ts";
+import { RepositoryName } from "../../agents/contract/repository-name.ts";
 
 const id = z.string().regex(ID_TOKEN, "must be 1 to 64 letters, digits, underscores or hyphens");
 const instanceId = z.string().regex(LIFECYCLE_UID, "must be a manager's instance id");

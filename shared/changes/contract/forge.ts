@@ -3,7 +3,7 @@ import { z } from "zod";
 import { ID_TOKEN } from "../../core/contract/grammar.ts";
 import { added } from "../../endpoints/contract/schema/added.ts";
 import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
-import { RepositoryName } from "./repositories.ts";
+import { RepositoryName } from "../../agents/contract/repository-name.ts";
 
 const number = z.int().min(1);
 

@@ -2,7 +2,8 @@
 import { z } from "zod";
 import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
 import { Issue, IssuesArgs } from "./forge.ts";
-import { RepositoryIdentity, RepositoryName } from "./repositories.ts";
+import { RepositoryName } from "../../agents/contract/repository-name.ts";
+import { RepositoryIdentity } from "./repositories.ts";
 
 const time = z.int().min(0);
 

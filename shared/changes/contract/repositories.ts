@@ -1,8 +1,6 @@
 /** The shapes of the `manager` commands for a space that serves several repositories, with a manager for each. */
 import { z } from "zod";
-
-/** `owner/name`, or a clone URL. */
-export const RepositoryName = z.string().min(1).max(2000);
+import { RepositoryName } from "../../agents/contract/repository-name.ts";
 
 /** What the forge's API says about a repository. Its `id` stays the same when it is renamed or transferred. */
 export const RepositoryIdentity = z.object({ id: z.int(), fullName: z.string(), webUrl: z.string() });

@@ -2,7 +2,7 @@
 import { z } from "zod";
 import { added } from "../../endpoints/contract/schema/added.ts";
 import { IssueRef } from "./forge.ts";
-import { RepositoryName } from "./repositories.ts";
+import { RepositoryName } from "../../agents/contract/repository-name.ts";
 import { Verdict } from "./review.ts";
 
 const commit = z.string().regex(/^(?:[0-9a-f]{40}|[0-9a-f]{64})$/, "must be a full commit hash");

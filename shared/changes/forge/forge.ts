@@ -1,7 +1,7 @@
 /** The issues and pull requests of one repository on GitHub or Gitea. Every write is safe to repeat. */
 import { z } from "zod";
 import type { ForgeKind, Issue, IssueRef } from "../contract/forge.ts";
-import { parseIssueUrl } from "../../workflows/contract/subject.ts";
+import { parseIssueUrl } from "../contract/run-subject.ts";
 import type { Address } from "./address.ts";
 import { type Api, ForgeError, type Patience, unlessStatus } from "./http.ts";
 

@@ -8,8 +8,11 @@
  * await agents.despawn(reviewer);
  * ```
  */
-export { agentFailure, agentsOf, personaVersion } from "../../agents/client/agents.ts";
-export type { AgentAddress, AgentGoalOptions, Agents, LogOptions } from "../../agents/client/agents.ts";
+export { agentsOf } from "./agents.ts";
+export { agentFailure, personaVersion } from "../../agents/client/agents.ts";
+export type { Agents } from "./agents.ts";
+export type { AgentGoalOptions } from "../../agents/client/manager-calls.ts";
+export type { AgentAddress, LogOptions } from "../../agents/client/agents.ts";
 export type {
   AgentEnd,
   AgentFailure,

@@ -20,7 +20,7 @@ const RESUMABLE: ReadonlySet<Code> = new Set(["L5001", "L5010", "L5011", "L5012"
 
 /** Starts or resumes a run. The host is first called after this function has returned. */
 export function execute(program: Program, run: RunState, host: Host): Execution {
-  const walk = new Walk(run, host);
+  const walk = new Walk(run, host, program.steps);
   const root = new Branch(walk);
   return {
     result: Promise.resolve().then(() => runToEnd(program, root)),
@@ -41,7 +41,7 @@ export async function dryWalk(
 ): Promise<Trace & { readonly result: RunResult | undefined }> {
   const trace: Trace = { enterLosers, reached: new Map(), skipped: new Set() };
   const host: Host = { now: () => run.pins.startedAt, append: () => Promise.resolve(), perform: never, cancel: never };
-  const walk = new Walk(run, host, trace);
+  const walk = new Walk(run, host, program.steps, trace);
   const result = await Promise.race([runToEnd(program, new Branch(walk)), walk.allBlocked().then(() => undefined)]);
   walk.memory.release();
   // In a dry walk, L5012 (released) means that the process had no memory to spare.

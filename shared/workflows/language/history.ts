@@ -22,9 +22,9 @@ import type {
 
 const SCOPE_KINDS = new Set(["parallel", "race", "fanOut", "once"]);
 // An orphan is a recorded step that a migration's new program does not reach. The kinds in these two sets
-// never block a migration. They differ only in the verdict that the plan reports.
+// never block a migration. They differ only in the verdict that the plan reports. Added steps are also kept.
 const IGNORED_ORPHANS = new Set([...SCOPE_KINDS, "sleep", "wait", "waitUntil", "monitor", "ask", "participant"]);
-const KEPT_ORPHANS = new Set(["turn", "call", "post", "despawn", "exec", "diff", "land", "child", "signal", "defer"]);
+const KEPT_ORPHANS = new Set(["turn", "call", "post", "despawn", "child", "signal", "defer"]);
 
 /** Lists the recorded steps. The journal holds only hashes of their inputs, so a replay recomputes them. */
 export async function describeSteps(program: Program, run: RunState): Promise<StepView[]> {
@@ -92,9 +92,10 @@ export async function planMigration(
     }
     // An earlier migration has already cancelled this step.
     if (entry.dropped) continue;
-    const code = orphanError(entry, options.carried?.includes(key) ?? false);
+    const isAdded = program.steps.added.has(entry.kind);
+    const code = isAdded ? undefined : orphanError(entry, options.carried?.includes(key) ?? false);
     if (code === undefined) {
-      orphans.push({ key, entry, verdict: KEPT_ORPHANS.has(entry.kind) ? "kept" : "ignored" });
+      orphans.push({ key, entry, verdict: isAdded || KEPT_ORPHANS.has(entry.kind) ? "kept" : "ignored" });
     } else if ((code === "L5003" || code === "L5004") && options.overrides?.includes(key)) {
       orphans.push({ key, entry, verdict: "overridden" });
     } else {

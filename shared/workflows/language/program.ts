@@ -5,6 +5,7 @@ import { LanguageError, type Problem, type SourceFile, diagnose } from "./diagno
 import { BUILTINS } from "./engine/builtins.ts";
 import { JAVASCRIPT_GLOBALS } from "./engine/globals.ts";
 import { PROMISE_INTRINSICS } from "./engine/promises.ts";
+import type { StepTable } from "./library/step-table.ts";
 import { LANGUAGE_VERSION, STANDARD_LANGUAGE, isSupportedLanguage } from "./pins.ts";
 import type { Value } from "./runtime/values.ts";
 import { builtinCalled } from "./syntax/async.ts";
@@ -23,6 +24,7 @@ export type Program = SourceFile & {
   readonly hash: string;
   readonly warnings: readonly Diagnostic[];
   readonly main: Main;
+  readonly steps: StepTable;
 };
 
 const DEFAULT_FILE = "workflow.js";
@@ -41,7 +43,7 @@ const STANDARD_BUILTINS = new Map([...BUILTINS].filter(([name]) => name !== "NaN
  * Runs of earlier releases are compiled again whenever they resume. In the default language, whatever those releases
  * accepted must therefore never become an error.
  */
-function analyse(source: string, standard: boolean, problems: Problem[]): Validated | undefined {
+function analyse(steps: StepTable, source: string, standard: boolean, problems: Problem[]): Validated | undefined {
   const counts = new Map<string, number>();
   const reporting =
     (severity: Diagnostic["severity"]): Report =>
@@ -53,10 +55,10 @@ function analyse(source: string, standard: boolean, problems: Problem[]): Valida
   const reporter = { error: reporting("error"), warning: reporting("warning") };
   const tree = link(source, standard, problems, reporter);
   if (tree === undefined) return undefined;
-  const scopes = standard ? [] : lowerPromises(new Bindings(tree), reporter.error);
-  const bindings = new Bindings(tree);
+  const scopes = standard ? [] : lowerPromises(new Bindings(tree, steps), reporter.error);
+  const bindings = new Bindings(tree, steps);
   const builtins = standard ? STANDARD_BUILTINS : DEFAULT_BUILTINS;
-  const checker: CallChecker = { ...reporter, standard, builtinCalled: (node) => builtinCalled(node, bindings) };
+  const checker: CallChecker = { ...reporter, standard, steps, builtinCalled: (node) => builtinCalled(node, bindings) };
   const names = new NameChecker(bindings, builtins, checker);
   names.check();
   checkBranches(bindings, scopes, checker);
@@ -65,6 +67,7 @@ function analyse(source: string, standard: boolean, problems: Problem[]): Valida
 }
 
 function validate(
+  steps: StepTable,
   source: string,
   file: string,
   language: string,
@@ -78,7 +81,7 @@ function validate(
       ],
     };
   }
-  const validated = analyse(source, language === STANDARD_LANGUAGE, problems);
+  const validated = analyse(steps, source, language === STANDARD_LANGUAGE, problems);
   problems.sort(
     ({ at: a = START }, { at: b = START }) =>
       (a.imported?.file ?? "").localeCompare(b.imported?.file ?? "", "en") || a.line - b.line || a.column - b.column,
@@ -89,15 +92,25 @@ function validate(
 }
 
 /** Returns a program's errors and warnings in source order. */
-export function check(source: string, file = DEFAULT_FILE, language: string = LANGUAGE_VERSION): Diagnostic[] {
-  return validate(source, file, language).diagnostics;
+export function checkWith(
+  steps: StepTable,
+  source: string,
+  file = DEFAULT_FILE,
+  language: string = LANGUAGE_VERSION,
+): Diagnostic[] {
+  return validate(steps, source, file, language).diagnostics;
 }
 
 /** Throws a `LanguageError` with every error if the program is invalid. */
-export function compile(source: string, file = DEFAULT_FILE, language: string = LANGUAGE_VERSION): Program {
-  const { validated, diagnostics } = validate(source, file, language);
+export function compileWith(
+  steps: StepTable,
+  source: string,
+  file = DEFAULT_FILE,
+  language: string = LANGUAGE_VERSION,
+): Program {
+  const { validated, diagnostics } = validate(steps, source, file, language);
   const [first, ...others] = diagnostics.filter(({ severity }) => severity === "error");
   if (first) throw new LanguageError(first, ...others);
   const main = compileMain(validated as Validated);
-  return { file, source, hash: canonicalDigest({ source }), warnings: diagnostics, main };
+  return { file, source, hash: canonicalDigest({ source }), warnings: diagnostics, main, steps };
 }

@@ -5,8 +5,6 @@
  * escalation, the order of turns, and the worktree and handoff rules. The host stores entries and performs effects.
  * Codes such as L4002 are defined in `codes.ts`.
  */
-import type { Verdict } from "../../changes/contract/review.ts";
-import type { Change, ChangeRef } from "../../changes/contract/workspace.ts";
 import type { Json } from "../../core/contract/canonical.ts";
 
 export type JsonRecord = { [key: string]: Json };
@@ -98,7 +96,7 @@ export type WaitEvent =
   | { event: "idle"; channel: string; duration: number };
 
 /** The validated input of each effect. Durations are in milliseconds, and an agent is its handle's `agent`. */
-export type EffectInputs = {
+type OwnInputs = {
   /** Result: an `AgentHandle`. */
   spawn: {
     persona: string;
@@ -134,8 +132,6 @@ export type EffectInputs = {
     timeout?: number;
     onExpiry?: "fail" | "proceed" | "escalate";
     to?: string;
-    change?: Change;
-    review?: Verdict;
     /** The ways to approve. An approval's `value` is `{ approved: true, choice }`. */
     choices?: string[];
     editable?: boolean;
@@ -167,35 +163,6 @@ export type EffectInputs = {
   post: { channel: string; text: string };
   /** Ends an agent. Result: null, once the agent has ended. */
   despawn: { agent: string };
-  /** Result: an `ExecResult`. `timeout` counts from the start of the command, and stopping it is not a failure. */
-  exec: { command: string; worktree?: string; args?: string[]; input?: Json; timeout?: number };
-  /** Result: a `Change`. */
-  diff: {
-    worktree: string;
-    message?: string;
-    persona?: string;
-    via?: "pr";
-    from?: { worktree: string; run?: string; use: "branch" | "target" };
-    untrusted?: "confined" | "accepted";
-    review?: Json;
-    files?: Json;
-    reset?: ChangeRef;
-    takeOverPullRequest?: boolean;
-    rebase?: boolean;
-    squash?: boolean;
-    check?: string;
-  };
-  /** Result: a `LandResult`. */
-  land: {
-    change: ChangeRef;
-    check?: string;
-    via?: "pr";
-    squash?: boolean | string;
-    target?: string;
-    sign?: false;
-    author?: Json;
-    pullRequest?: Json;
-  };
   /** Runs `source`, by default the run's own program, as another run. Result: its output. Fails with L4103 or L4105. */
   child: { input: Json; source?: string };
   /** Appends a value to a topic of this run, or of its parent. Result: `{ index, value }`. */
@@ -204,8 +171,13 @@ export type EffectInputs = {
   receive: { topic: string; index: number };
 };
 
+/** The inputs of the steps that a feature adds (`library/step-table.ts`). The feature declares them by merging. */
+export interface AddedInputs {}
+
+export type EffectInputs = OwnInputs & AddedInputs;
 export type EffectKind = keyof EffectInputs;
-export type StepKind = EffectKind | "parallel" | "race" | "fanOut" | "waitUntil" | "defer" | "once";
+export type OwnStepKind = keyof OwnInputs | "parallel" | "race" | "fanOut" | "waitUntil" | "defer" | "once";
+export type StepKind = OwnStepKind | keyof AddedInputs;
 
 export type EffectRequest<K extends EffectKind = EffectKind> = {
   [Kind in K]: {

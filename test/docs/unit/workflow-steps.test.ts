@@ -1,7 +1,9 @@
 /** The reference of workflow steps names every step and option, and its examples pass the checker and run. */
 import { expect, test } from "vitest";
-import { check, parseScript } from "../../../shared/workflows/language/index.ts";
-import { DESCRIPTOR_SIGNATURES, STEP_SIGNATURES } from "../../../shared/workflows/language/library/signatures.ts";
+import { check } from "../../../shared/changes/language/program.ts";
+import { parseScript } from "../../../shared/workflows/language/index.ts";
+import { STEPS } from "../../../shared/changes/language/steps.ts";
+import { DESCRIPTOR_SIGNATURES } from "../../../shared/workflows/language/library/signatures.ts";
 import { TestHost } from "../../workflows/support/workflow-engine.ts";
 import { anchorOf, blocksOf, readPage } from "../pages.ts";
 
@@ -30,7 +32,7 @@ function missingOptions(step, options, section) {
   return options.filter((option) => !inSignature.includes(option) && !section.includes(`\n| \`${option}\` |`));
 }
 
-test.each(Object.entries(STEP_SIGNATURES))("the section of %s lists all its options", (step, { options }) => {
+test.each([...STEPS.signatures])("the section of %s lists all its options", (step, { options }) => {
   expect(missingOptions(step, [...options.keys()], sectionOf(step))).toEqual([]);
 });
 

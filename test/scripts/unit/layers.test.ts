@@ -39,7 +39,8 @@ describe("the layer check", () => {
       "shared/pools/client.ts",
       `import type { X } from "shared/actions/server/a.ts";`,
     ],
-    ["agents importing changes", "shared/agents/a.ts", `import { x } from "shared/changes/setup/a.ts";`],
+    ["changes importing agents", "shared/changes/a.ts", `import { x } from "shared/agents/a.ts";`],
+    ["added steps importing the language", "shared/changes/language/a.ts", `import "shared/workflows/language/a.ts";`],
     ["a workflow importing another", "workflows/do.ts", `import { x } from "workflows/do/prompts.ts";`],
     ["a listed exception", "shared/actions/server/facts.ts", `import { x } from "shared/pools/rows.ts";`],
   ])("allows %s", (_what, file, text) => {
@@ -54,7 +55,14 @@ describe("the layer check", () => {
       /upwards: shared.actions uses/,
     ],
     ["a later feature's type", "shared/actions/a.ts", `import type { X } from "shared/pools/a.ts";`, /upwards/],
-    ["changes importing agents", "shared/changes/a.ts", `import { x } from "shared/agents/a.ts";`, /upwards/],
+    ["agents importing changes", "shared/agents/a.ts", `import { x } from "shared/changes/setup/a.ts";`, /upwards/],
+    [
+      "the language importing changes",
+      "shared/workflows/language/a.ts",
+      `import "shared/changes/contract/a.ts";`,
+      /upwards/,
+    ],
+    ["added steps importing a client", "shared/changes/language/a.ts", `import "../client.ts";`, /no I.O/],
     ["a workflow importing Node", "workflows/do.ts", `import { x } from "node:fs";`, /is a workflow/],
     ["a workflow importing the library", "workflows/do.ts", `import { x } from "shared/core/a.ts";`, /is a workflow/],
     ["cli importing a workflow", "cli/a.ts", `import { x } from "workflows/do.ts";`, /upwards/],
@@ -152,6 +160,36 @@ describe("the layer check", () => {
     expect(loading(`import "@lydell/node-pty";`)).toEqual([
       expect.stringMatching(/a\.ts -> shared\/sdk\/b\.ts: the client package may not import @lydell\/node-pty/),
     ]);
+  });
+
+  describe("code in shared that one program uses", () => {
+    const importing = (file) => `import "${file}";`;
+    const usedByAuth = {
+      "services/auth/a.ts": importing("shared/pools/a.ts"),
+      "services/auth/b.ts": importing("shared/pools/a.ts"),
+      "shared/pools/a.ts": importing("shared/core/b.ts"),
+      "shared/core/b.ts": "",
+    };
+
+    test("is rejected, together with the files that only it imports", () => {
+      expect(problemsIn(usedByAuth).toSorted()).toEqual([
+        "shared/core/b.ts: only services/auth uses it; move it there",
+        "shared/pools/a.ts: only services/auth uses it; move it there",
+      ]);
+    });
+
+    test.each(["services/delivery/a.ts", "cli/a.ts", "exports/source/a.ts"])(
+      "is allowed once %s uses it too",
+      (file) => {
+        expect(problemsIn({ ...usedByAuth, [file]: importing("shared/pools/a.ts") })).toEqual([]);
+      },
+    );
+
+    test("is allowed in a feature's rows, which describe stored data", () => {
+      expect(
+        problemsIn({ "services/auth/a.ts": importing("shared/pools/rows.ts"), "shared/pools/rows.ts": "" }),
+      ).toEqual([]);
+    });
   });
 
   test("reports the file and line", () => {

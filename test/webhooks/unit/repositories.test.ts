@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { isEventOf, selectRepositories, triggerForEvent } from "../../../cli/webhooks/triggers/repositories.ts";
 import { approvalOf } from "../../../services/workflow/effects/checkpoint.ts";
-import { subjectOf } from "../../../shared/workflows/contract/subject.ts";
+import { subjectOf } from "../../../shared/changes/contract/run-subject.ts";
 import { repositoriesOfClone } from "../../../shared/changes/forge/clone-remotes.ts";
 import { isSameRepository } from "../../../shared/changes/forge/repository-name.ts";
 

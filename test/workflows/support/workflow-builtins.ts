@@ -1,9 +1,10 @@
 /** Lists every built-in of JavaScript's library in workflows, and converts values to compare them with Node's. */
+import { STEPS } from "../../../shared/changes/language/steps.ts";
 import { compileFunction } from "node:vm";
 import { Branch } from "../../../shared/workflows/language/engine/branch.ts";
 import { JAVASCRIPT_GLOBALS } from "../../../shared/workflows/language/engine/globals.ts";
 import { Walk } from "../../../shared/workflows/language/engine/walk.ts";
-import { compile } from "../../../shared/workflows/language/index.ts";
+import { compile } from "../../../shared/changes/language/program.ts";
 import { Collection } from "../../../shared/workflows/language/library/collections.ts";
 import { DateValue } from "../../../shared/workflows/language/library/dates.ts";
 import { IteratorValue } from "../../../shared/workflows/language/library/iterators.ts";
@@ -46,7 +47,7 @@ function globalBuiltins([name, value], context: Context): Builtin[] {
 /** The root branch of a new run. Release `walk.memory` after using much of it. */
 export function newBranch(): Branch {
   const testHost = new TestHost({}, { yieldEvery: Infinity });
-  return new Branch(new Walk(testHost.run, testHost));
+  return new Branch(new Walk(testHost.run, testHost, STEPS));
 }
 
 export const BUILTIN_TABLE: readonly Builtin[] = [

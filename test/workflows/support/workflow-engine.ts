@@ -1,4 +1,5 @@
 /** Runs workflow programs in memory, with a host that records what it is asked to do. */
+import { compile } from "../../../shared/changes/language/program.ts";
 import {
   type EffectOutcome,
   type EffectRequest,
@@ -8,12 +9,12 @@ import {
   type Program,
   type RunResult,
   type RunState,
-  compile,
   execute,
   foldJournal,
   parseScript,
   resolvePins,
 } from "../../../shared/workflows/language/index.ts";
+import { STEPS } from "../../../shared/changes/language/steps.ts";
 import { Simulator } from "../../../shared/workflows/language/simulation/simulator.ts";
 
 export class TestHost extends Simulator {
@@ -32,7 +33,7 @@ export class TestHost extends Simulator {
   readonly #pending = new Map<number, string | undefined>();
 
   constructor(script: unknown = {}, pins: Partial<Pins> = {}) {
-    super(parseScript(script), 0, true);
+    super(STEPS, parseScript(script), 0, true);
     const input = { endpoint: "com.example.echo" };
     this.run = { runId: "run", pins: resolvePins("run", 0, pins), input, journal: this.journal };
   }

@@ -12,7 +12,8 @@ import {
 } from "../../../services/workflow/budget/accounting.ts";
 import { workOf } from "../../../services/workflow/budget/work.ts";
 import { checkBudget, parseBudget } from "../../../shared/workflows/contract/budget.ts";
-import { compile, execute, resolvePins } from "../../../shared/workflows/language/index.ts";
+import { compile } from "../../../shared/changes/language/program.ts";
+import { execute, resolvePins } from "../../../shared/workflows/language/index.ts";
 
 const usd = (amount: number) => ({ amount, currency: "USD" });
 

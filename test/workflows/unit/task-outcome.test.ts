@@ -5,7 +5,8 @@ import { workflowTelemetry } from "../../../services/workflow/telemetry.ts";
 import { createLog } from "../../../shared/daemon/process/log.ts";
 import { createMetrics } from "../../../shared/daemon/process/metrics.ts";
 import { readWorkflow } from "../../../shared/workflows/client/read-workflow.ts";
-import { compile, dryRun, parseScript } from "../../../shared/workflows/language/index.ts";
+import { compile } from "../../../shared/changes/language/program.ts";
+import { dryRun, parseScript } from "../../../shared/workflows/language/index.ts";
 
 const TASK = compile(readWorkflow("workflows/templates/do.js").source);
 const row = { runId: "r", name: "do.js", createdAt: 0, subject: { repository: "acme/shop" } };

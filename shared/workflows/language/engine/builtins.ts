@@ -1,27 +1,29 @@
 /** Every name that a program can use without declaring it. */
 import type { Json } from "../../../core/contract/canonical.ts";
-import { DESCRIPTOR_SIGNATURES, STEP_SIGNATURES, type Signature } from "../library/signatures.ts";
+import { DESCRIPTOR_SIGNATURES, OWN_SIGNATURES, type Signature } from "../library/signatures.ts";
+import type { AddedStep, StepTable } from "../library/step-table.ts";
 import { assertRecordable, mapFields, toJson, toResult } from "../runtime/data.ts";
 import { type Eventual, after } from "../runtime/eventual.ts";
-import { type Fn, type Value, unsupported } from "../runtime/values.ts";
+import { type Fn, type Value, fault, unsupported } from "../runtime/values.ts";
 import { type Work, atOnce, paced } from "../runtime/work.ts";
-import type { EffectKind, StepKind } from "../types.ts";
+import type { EffectKind, OwnStepKind, StepKind } from "../types.ts";
 import { type Arguments, parseArguments } from "./arguments.ts";
 import { freezeArguments } from "./boundary.ts";
 import { type Branch, CANCELLED } from "./branch.ts";
 import { runConclave } from "./conclave.ts";
 import { runDefer } from "./defer.ts";
-import { runCheckpoint, runEffect, runLand, runSpawn, runWait } from "./effects.ts";
+import { runCheckpoint, runEffect, runSpawn, runWait } from "./effects.ts";
 import { GLOBALS, builtin } from "./globals.ts";
 import { runFanOut, runOnce, runParallel, runRace } from "./scopes.ts";
 import { runWaitUntil } from "./wait-until.ts";
 
 const arity = ({ params, options }: Signature): number => params.length + (options.size > 0 ? 1 : 0);
 
-function step(kind: StepKind, run: (args: Arguments, branch: Branch) => Eventual<Value>): Fn {
-  const signature = STEP_SIGNATURES[kind];
+type RunStep = (args: Arguments, branch: Branch) => Eventual<Value>;
+
+function stepFunction(kind: StepKind, argumentCount: number, run: RunStep): Fn {
   function* parse(args: Value[], branch: Branch): Work<Arguments> {
-    const parsed = yield* parseArguments(kind, signature, args, branch);
+    const parsed = yield* parseArguments(kind, branch.walk.steps.signatureOf(kind), args, branch);
     if (branch.standard)
       yield* freezeArguments(
         args.filter((arg) => !Object.values(parsed.local).includes(arg)),
@@ -31,11 +33,21 @@ function step(kind: StepKind, run: (args: Arguments, branch: Branch) => Eventual
   }
   return builtin(
     (args, branch) => after(paced(parse(args, branch), branch), (parsed) => run(parsed, branch)),
-    arity(signature),
+    argumentCount,
   );
 }
 
-const effect = (kind: EffectKind): Fn => step(kind, (args, branch) => runEffect(kind, args, branch));
+const step = (kind: OwnStepKind, run: RunStep): Fn => stepFunction(kind, arity(OWN_SIGNATURES[kind]), run);
+
+const effect = (kind: EffectKind & OwnStepKind): Fn => step(kind, (args, branch) => runEffect(kind, args, branch));
+
+function addedEffect(kind: EffectKind, { signature, conflictIn }: AddedStep): Fn {
+  return stepFunction(kind, arity(signature), (args, branch) => {
+    const conflict = conflictIn?.(args.input);
+    if (conflict !== undefined) throw fault("L3011", conflict);
+    return runEffect(kind, args, branch);
+  });
+}
 
 /** Functions such as `replied` and `channel`, which only build a record that describes an event or a channel. */
 const DESCRIPTORS = mapFields(DESCRIPTOR_SIGNATURES, (signature, name) =>
@@ -82,9 +94,6 @@ const COTAL_FUNCTIONS = {
   call: effect("call"),
   post: effect("post"),
   despawn: effect("despawn"),
-  exec: effect("exec"),
-  diff: effect("diff"),
-  land: step("land", runLand),
   child: effect("child"),
   signal: effect("signal"),
   receive: effect("receive"),
@@ -104,10 +113,17 @@ const COTAL_FUNCTIONS = {
   }, 1),
 };
 
+/** A program can list the members of `cotal`, so their order must not change. */
+function cotalFunctions({ added }: StepTable): Record<string, Fn> {
+  const { call, post, despawn, ...later } = COTAL_FUNCTIONS;
+  const addedEffects = [...added].map(([kind, each]) => [kind, addedEffect(kind as EffectKind, each)] as const);
+  return { call, post, despawn, ...Object.fromEntries(addedEffects), ...later };
+}
+
 /** Returns the value of `cotal` for one run. */
 export function cotalRecord(root: Branch): Value {
   return Object.freeze({
     input: atOnce(recordableJson(root.walk.run.input ?? null, "input", root, toResult)),
-    ...COTAL_FUNCTIONS,
+    ...cotalFunctions(root.walk.steps),
   });
 }

@@ -80,12 +80,6 @@ export function runWait(args: Arguments, branch: Branch): Eventual<Value> {
   return runEffect("wait", args, branch);
 }
 
-export function runLand(args: Arguments, branch: Branch): Eventual<Value> {
-  if (args.input["via"] !== undefined && args.input["check"] !== undefined)
-    throw fault("L3011", 'a pull request is not rebased, so `check` cannot be used with `via: "pr"`');
-  return runEffect("land", args, branch);
-}
-
 /** A step that the engine itself fails is also pending for a moment, but has no request id. */
 const wasDispatched = ({ entry }: Step): boolean => entry?.state === "pending" && entry.requestId !== undefined;
 

@@ -5,7 +5,7 @@
  * of the program, which starts at its first line and replays the journal.
  */
 import type { Json } from "../../../core/contract/canonical.ts";
-import { STEP_SIGNATURES } from "../library/signatures.ts";
+import type { Signature } from "../library/signatures.ts";
 import { assertRecordable, canonicalFields, measure, toResult } from "../runtime/data.ts";
 import { Halt, SIZE } from "../runtime/meter.ts";
 import { ProgramError, type Value, type ValueRecord, fault } from "../runtime/values.ts";
@@ -20,8 +20,7 @@ const OFFLINE_PARTICIPANT_FIX =
   "start the run without --detach, or keep a session of that actor online; a checkpoint can ask someone who is offline";
 
 /** Hashes the inputs that must be the same on replay. For a scope, these include its kind and name. */
-function hashInput(kind: StepKind, name: string, input: JsonRecord): string {
-  const { hashed } = STEP_SIGNATURES[kind];
+function hashInput(kind: StepKind, name: string, input: JsonRecord, { hashed }: Signature): string {
   let fields: ValueRecord = input;
   if (hashed.includes("kind")) fields = { ...input, kind, name };
   // "fail" and "proceed" only decide how the program reads an expiry, so a migration may swap them.
@@ -59,7 +58,7 @@ export class Step {
     this.occurrence = branch.occurrences.get(label) ?? 0;
     branch.occurrences.set(label, this.occurrence + 1);
     this.key = keyOf(this);
-    this.inputHash = hashInput(kind, name, input);
+    this.inputHash = hashInput(kind, name, input, branch.walk.steps.signatureOf(kind));
     this.line = branch.at.line;
     const recorded = branch.walk.recorded.get(this.key);
     this.entry = recorded?.dropped ? undefined : recorded;

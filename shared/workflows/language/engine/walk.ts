@@ -8,6 +8,7 @@
  * 3. After a resume, no branch starts an effect until all branches have replayed their recorded steps. Otherwise a
  *    branch that has already lost a race could act before the winner has been replayed.
  */
+import type { StepTable } from "../library/step-table.ts";
 import { deferred } from "../../../core/async/deferred.ts";
 import type { Json } from "../../../core/contract/canonical.ts";
 import { ErrorCode, notExecuted, toCotalError } from "../../../core/contract/errors.ts";
@@ -36,6 +37,7 @@ export const never = (): Promise<never> => new Promise(() => undefined);
 export class Walk {
   readonly run: RunState;
   readonly host: Host;
+  readonly steps: StepTable;
   readonly trace: Trace | undefined;
   readonly meter: Meter;
   readonly agents = new Agents();
@@ -65,9 +67,10 @@ export class Walk {
   #busy = 0;
   #replayed: Promise<void> | undefined;
 
-  constructor(run: RunState, host: Host, trace?: Trace) {
+  constructor(run: RunState, host: Host, steps: StepTable, trace?: Trace) {
     this.run = run;
     this.host = host;
+    this.steps = steps;
     this.trace = trace;
     this.meter = new Meter(run.pins, (bytes) => this.#reserveMemory(bytes));
     this.recorded = foldJournal(run.journal);

@@ -10,12 +10,10 @@ import { isInside } from "./journal.ts";
 import type { Step } from "./step.ts";
 import { hostFailure } from "./walk.ts";
 
-/** The steps whose work can go on after they are cancelled. */
-export const WINDING_KINDS: ReadonlySet<string> = new Set(["call", "exec", "diff", "land", "child"]);
-
 /** A clean-up's timeout never waits. A race is often a timeout too, so it waits only for the sake of a clean-up. */
 export function mustWindDown({ kind, key, branch }: Step): boolean {
-  if (branch.walk.host.windDown === undefined || !WINDING_KINDS.has(kind) || isInside("defer", key)) return false;
+  const { host, steps } = branch.walk;
+  if (host.windDown === undefined || !steps.mayOutlastCancel(kind) || isInside("defer", key)) return false;
   return kind === "child" || branch.hasCleanUps || !isInside("race", key);
 }
 

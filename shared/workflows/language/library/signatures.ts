@@ -3,8 +3,6 @@
  * (`syntax/calls.ts`), and all arguments when the step runs (`engine/arguments.ts`).
  */
 import { z } from "zod";
-import { Verdict } from "../../../changes/contract/review.ts";
-import { Change, ChangeRef, DiffArgs, ExecArgs, LandArgs } from "../../../changes/contract/workspace.ts";
 import { containedIn, isChannel, isChannelPattern } from "../../../core/contract/channels.ts";
 import { COMMAND_TOKEN, NOT_ONE_LINE, ROLE_TOKEN } from "../../../core/contract/grammar.ts";
 import { isObject } from "../../../core/contract/json.ts";
@@ -12,7 +10,7 @@ import { EndpointName } from "../../../endpoints/contract/wire/names.ts";
 import type { Code } from "../codes.ts";
 import { LIMITS } from "../limits.ts";
 import type { Context } from "../runtime/values.ts";
-import type { StepKind, WaitEvent } from "../types.ts";
+import type { OwnStepKind, WaitEvent } from "../types.ts";
 import { Duration } from "./duration.ts";
 import { StepName, isStandardName, stepNameOf } from "./step-name.ts";
 import { TurnFiles } from "../../../agents/contract/uploads.ts";
@@ -155,11 +153,12 @@ const persona: Field = {
     isObject(value) && !Object.hasOwn(value, "persona") ? { schema: InlinePersona, code: "L3049" } : undefined,
   legacy: { formOf: undefined },
 };
-const command: Field = { schema: ExecArgs.shape.command };
-const CHANGE_HINT = "expected the result of a diff step";
 const answerSchema: Field = { schema: AnswerFields, code: "L4022" };
 
-function signature(
+/** The fields that added steps have in common with the language's own. */
+export const COMMON_FIELDS = { name, worktree, interval, anyJson };
+
+export function signature(
   params: Record<string, Field>,
   options: Record<string, Field> = {},
   hashed: string[] = [],
@@ -167,7 +166,24 @@ function signature(
   return { params: Object.entries(params), options: new Map(Object.entries(options)), hashed: hashed.toSorted() };
 }
 
-export const STEP_SIGNATURES: Readonly<Record<StepKind, Signature>> = {
+/** `attachments` are the options that a feature adds, for what the person is shown beside the prompt. */
+export function checkpointSignature(attachments: Readonly<Record<string, Field>>): Signature {
+  return signature(
+    { name, prompt: text },
+    {
+      schema: { schema: z.record(z.string(), z.unknown()), code: "L4022", legacy: answerSchema },
+      timeout: timeLimit,
+      onExpiry: { schema: z.enum(["fail", "proceed", "escalate"]) },
+      to: { schema: Label },
+      ...attachments,
+      choices: { schema: z.array(z.string().min(1).max(40)).min(1).max(5) },
+      editable: { schema: z.boolean() },
+    },
+    ["prompt", "schema", "timeout", "onExpiry", "to", "choices", "editable", ...Object.keys(attachments)],
+  );
+}
+
+export const OWN_SIGNATURES: Readonly<Record<OwnStepKind, Signature>> = {
   spawn: signature(
     { persona },
     {
@@ -211,20 +227,7 @@ export const STEP_SIGNATURES: Readonly<Record<StepKind, Signature>> = {
     },
     ["agent", "schema", "deadline", "attempts", "prompt"],
   ),
-  checkpoint: signature(
-    { name, prompt: text },
-    {
-      schema: { schema: z.record(z.string(), z.unknown()), code: "L4022", legacy: answerSchema },
-      timeout: timeLimit,
-      onExpiry: { schema: z.enum(["fail", "proceed", "escalate"]) },
-      to: { schema: Label },
-      change: { schema: z.object(Change.shape, CHANGE_HINT) },
-      review: { schema: Verdict },
-      choices: { schema: z.array(z.string().min(1).max(40)).min(1).max(5) },
-      editable: { schema: z.boolean() },
-    },
-    ["prompt", "schema", "timeout", "onExpiry", "to", "change", "review", "choices", "editable"],
-  ),
+  checkpoint: checkpointSignature({}),
   sleep: signature({ duration: { schema: Duration } }, { name: optionalName }, ["duration"]),
   wait: signature(
     { event: { schema: Event } },
@@ -276,58 +279,6 @@ export const STEP_SIGNATURES: Readonly<Record<StepKind, Signature>> = {
   ),
   post: signature({ channel, text }, { name }, ["channel", "text"]),
   despawn: signature({ agent }, { name: optionalName }, ["agent"]),
-  exec: signature(
-    { command },
-    { name, worktree, args: { schema: ExecArgs.shape.args }, input: anyJson, timeout: interval },
-    ["command", "worktree", "args", "input"],
-  ),
-  diff: signature(
-    { worktree },
-    {
-      name,
-      message: { schema: DiffArgs.shape.message },
-      persona: { schema: DiffArgs.shape.persona },
-      via: { schema: DiffArgs.shape.via },
-      from: { schema: DiffArgs.shape.from },
-      untrusted: { schema: DiffArgs.shape.untrusted },
-      review: { schema: DiffArgs.shape.review },
-      files: { schema: DiffArgs.shape.files },
-      reset: { schema: z.object(ChangeRef.shape, CHANGE_HINT) },
-      takeOverPullRequest: { schema: z.boolean() },
-      rebase: { schema: z.boolean() },
-      squash: { schema: z.boolean() },
-      check: command,
-    },
-    [
-      "worktree",
-      "message",
-      "persona",
-      "via",
-      "from",
-      "reset",
-      "takeOverPullRequest",
-      "rebase",
-      "squash",
-      "check",
-      "untrusted",
-      "review",
-      "files",
-    ],
-  ),
-  land: signature(
-    { change: { schema: z.object(ChangeRef.shape, CHANGE_HINT) } },
-    {
-      name,
-      check: command,
-      via: { schema: LandArgs.shape.via },
-      squash: { schema: LandArgs.shape.squash },
-      target: { schema: LandArgs.shape.target },
-      sign: { schema: LandArgs.shape.sign },
-      author: { schema: LandArgs.shape.author },
-      pullRequest: { schema: LandArgs.shape.pullRequest },
-    },
-    ["change", "check", "via", "squash", "target", "sign", "author", "pullRequest"],
-  ),
   child: signature({ input: anyJson }, { name, source: text }, ["input", "source"]),
   signal: signature({ topic: { schema: Name }, value: anyJson }, { name, to: { schema: z.literal("parent") } }, [
     "topic",

@@ -7,7 +7,7 @@ import { failure } from "../engine/outcomes.ts";
 import { execute } from "../execute.ts";
 import { cleanUpFailures, describeSteps } from "../history.ts";
 import { CHILD_LIMITS, resolvePins } from "../pins.ts";
-import { type Program, compile } from "../program.ts";
+import { type Program, compileWith } from "../program.ts";
 import type { Diagnostic, EffectRequest, Host, RunResult, StepNotes, StepView } from "../types.ts";
 import { type Script, labelFor, placeholder } from "./script.ts";
 import { Simulator, childFailure } from "./simulator.ts";
@@ -134,7 +134,7 @@ function withCleanUps(program: Program, result: RunResult, steps: readonly StepV
 
 async function simulateRun(program: Program, start: Start, shared: Shared): Promise<Simulated> {
   const { runId, input, seed, startedAt } = start;
-  const simulator = new Simulator(shared.script, startedAt, shared.defaults, shared.uses);
+  const simulator = new Simulator(program.steps, shared.script, startedAt, shared.defaults, shared.uses);
   [simulator.runId, simulator.parent] = [runId, start.parent];
   const logs: SimulatedLog[] = [];
   let afterSteps = 0;
@@ -175,7 +175,7 @@ async function simulateRun(program: Program, start: Start, shared: Shared): Prom
   let result = await simulator.drive(execution);
   // An unscripted step only suspends the run (`released`). Report that as a failure that names the step.
   if (result.state === "released") {
-    if (simulator.unscripted) shared.unscripted ??= unscriptedError(result.error, simulator.unscripted);
+    if (simulator.unscripted) shared.unscripted ??= unscriptedError(program, result.error, simulator.unscripted);
     if (shared.unscripted) result = { ...result, state: "failed", error: shared.unscripted };
   }
   return { result, steps: await describeSteps(program, run), logs, elapsed: simulator.time - startedAt };
@@ -192,7 +192,7 @@ async function simulateChild(
     return { error: failure("L4105").error };
   let child = program;
   try {
-    if (source !== undefined) child = compile(source, name, shared.languageVersion);
+    if (source !== undefined) child = compileWith(program.steps, source, name, shared.languageVersion);
   } catch (error) {
     if (!(error instanceof LanguageError)) throw error;
     return { error: failure("L4000", `${error.message}; ${error.next}`, error.code).error };
@@ -206,9 +206,9 @@ async function simulateChild(
   return { ...notes, error: childFailure(start.runId, result.error ?? failure("L4000").error, thrown) };
 }
 
-function unscriptedError(refusal: Diagnostic, request: EffectRequest): Diagnostic {
+function unscriptedError({ steps }: Program, refusal: Diagnostic, request: EffectRequest): Diagnostic {
   const label = request.name || request.kind;
-  const example = JSON.stringify({ [label]: { result: placeholder(request) } });
+  const example = JSON.stringify({ [label]: { result: placeholder(steps, request) } });
   const message = `the simulation has no answer for the step ${label}`;
   return {
     ...refusal,

@@ -3,10 +3,10 @@ import { z } from "zod";
 import type { Json } from "../../../core/contract/canonical.ts";
 import { badRequest } from "../../../core/contract/errors.ts";
 import { isObject } from "../../../core/contract/json.ts";
-import { EndpointName } from "../../../endpoints/contract/wire/names.ts";
 import { Duration } from "../library/duration.ts";
 import { AnswerFields, describeInvalid } from "../library/signatures.ts";
 import { stepNameOf } from "../library/step-name.ts";
+import type { StepTable } from "../library/step-table.ts";
 import { mapFields } from "../runtime/data.ts";
 import type { AnswerSchema, EffectRequest, FieldType } from "../types.ts";
 
@@ -63,7 +63,11 @@ const PLACEHOLDERS: Readonly<Record<FieldType, Json>> = {
 const fill = (schema: AnswerSchema): Json => mapFields(schema, (type) => PLACEHOLDERS[type]);
 
 /** Returns a successful answer of the right shape, or undefined for an effect that needs no script. */
-export function placeholder(request: EffectRequest): Json | undefined {
+export function placeholder(steps: StepTable, request: EffectRequest): Json | undefined {
+  return steps.simulated.placeholder(request) ?? ownPlaceholder(request);
+}
+
+function ownPlaceholder(request: EffectRequest): Json | undefined {
   switch (request.kind) {
     case "turn":
       return { status: "done", note: "text" };
@@ -76,34 +80,7 @@ export function placeholder(request: EffectRequest): Json | undefined {
         ? { agent: request.input.event.agent, reason: "lapsed" }
         : { from: "someone", text: "text" };
     case "call":
-      return request.input.endpoint === EndpointName.Manager && request.input.command === "feedback"
-        ? {
-            state: "merged",
-            number: 1,
-            url: "text",
-            commit: "1".repeat(40),
-            items: [],
-            needsRebase: false,
-            ignored: [],
-          }
-        : {};
-    case "exec":
-      return { ok: true, exitCode: 0, stdout: "", stderr: "" };
-    case "diff": {
-      const { worktree, message, ...options } = request.input;
-      const passed = { status: "passed", output: "" };
-      const tests =
-        options.check === undefined ? {} : { tests: { command: options.check, before: passed, after: passed } };
-      const facts = { message: message ?? "text", recentSubjects: [], setup: [], findings: [], moreFindings: 0 };
-      // Each step's files differ from the last one's.
-      const evidence = Object.keys(options).length > 0 && { evidence: { tree: request.requestId, ...facts, ...tests } };
-      const commits = { base: "0".repeat(40), commit: "1".repeat(40), branch: `cotal-run/simulation/${worktree}` };
-      return { worktree, ...commits, files: ["file"], moreFiles: 0, added: 1, removed: 0, behind: 0, ...evidence };
-    }
-    case "land":
-      return request.input.via === "pr"
-        ? { landed: false, reason: "pull-request", detail: "text", url: "text" }
-        : { landed: true, commit: request.input.change.commit };
+      return {};
     default:
       return undefined;
   }

@@ -4,6 +4,7 @@ import type { Json } from "../../../core/contract/canonical.ts";
 import { isObject } from "../../../core/contract/json.ts";
 import { type Completion, childErrorFields, enforcedSchema, failure, schemaMismatch } from "../engine/outcomes.ts";
 import { awaitsTurn } from "../engine/replies.ts";
+import type { StepTable } from "../library/step-table.ts";
 import { nextMacrotask } from "../runtime/eventual.ts";
 import type {
   EffectInputs,
@@ -33,6 +34,7 @@ export class Simulator implements Host {
   time: number;
   runId = "simulation";
   parent: Simulator | undefined;
+  readonly #steps: StepTable;
   readonly #script: Script;
   readonly #usePlaceholders: boolean;
   /** Outcomes by request id, so that a resumed effect gets the same one. */
@@ -44,8 +46,15 @@ export class Simulator implements Host {
   /** The `receive` steps whose signal has not been sent. */
   readonly #receivers = new Set<EffectRequest<"receive">>();
 
-  constructor(script: Script, startedAt: number, usePlaceholders = false, uses = new Map<string, number>()) {
+  constructor(
+    steps: StepTable,
+    script: Script,
+    startedAt: number,
+    usePlaceholders = false,
+    uses = new Map<string, number>(),
+  ) {
     this.uses = uses;
+    this.#steps = steps;
     this.#script = script;
     this.time = startedAt;
     this.#usePlaceholders = usePlaceholders;
@@ -109,19 +118,14 @@ export class Simulator implements Host {
     if ((request.kind === "turn" || request.kind === "ask") && this.#despawned.has(request.input.agent))
       return { ...failure("L4002", `${request.input.agent} has ended: despawned`), endedAt: startedAt };
     if (!this.#usePermit(request)) return { ...failure("L4001"), endedAt: startedAt };
-    // A simulation has no manager to wait for, so a script need not answer this call.
-    const isReserve =
-      request.kind === "call" && request.input.endpoint === "manager" && request.input.command === "reserve";
-    if (isReserve && labelFor(this.#script, request) === undefined)
-      return { status: "ok", result: {}, endedAt: startedAt };
     const answer = this.#nextAnswer(request);
     if (answer === undefined) return undefined;
     const endedAt = startedAt + (answer.after ?? 0);
     // An agent or a person cannot answer in no time.
     const isTooShort = dueAt === startedAt && request.kind !== "wait";
-    if (endedAt > dueAt || isTooShort) return { ...timedOut(request, dueAt), endedAt: dueAt };
+    if (endedAt > dueAt || isTooShort) return { ...timedOut(this.#steps, request, dueAt), endedAt: dueAt };
     if (answer.error) return { status: "failed", error: errorOf(request, answer.error), endedAt };
-    const { result = placeholder(request) ?? null } = answer;
+    const { result = placeholder(this.#steps, request) ?? null } = answer;
     const mismatch = request.kind === "checkpoint" ? refusalOf(request, result) : undefined;
     if (mismatch)
       return { ...failure("L6001", `the scripted answer to ${request.name} is invalid: ${mismatch}`), endedAt };
@@ -175,7 +179,9 @@ export class Simulator implements Host {
     if (request.kind === "child" && request.external !== undefined)
       return (request.external as Answer | null) ?? undefined;
     // An empty answer succeeds at once. Effects that have no placeholder, such as `spawn`, need no scripted answer.
-    return this.#usePlaceholders || placeholder(request) === undefined ? {} : undefined;
+    const needsNoAnswer =
+      placeholder(this.#steps, request) === undefined || this.#steps.simulated.needsNoAnswer(request);
+    return this.#usePlaceholders || needsNoAnswer ? {} : undefined;
   }
 
   /** Completes a scripted answer with the fields that a real host adds. */
@@ -200,23 +206,13 @@ export class Simulator implements Host {
         return this.#send(request.input);
       case "post":
         return { id: request.requestId };
-      case "exec":
-      case "diff":
-      case "land": {
-        if (!isObject(answer)) return answer;
-        const fields = defaultFields(request, answer);
-        const [usual, given] = [fields["evidence"], answer["evidence"]];
-        return {
-          ...fields,
-          ...answer,
-          ...(isObject(usual) && isObject(given) && { evidence: { ...usual, ...given } }),
-        };
-      }
       case "despawn":
         this.#despawned.add(request.input.agent);
         return null;
       default:
-        return answer;
+        return this.#steps.added.has(request.kind) && isObject(answer)
+          ? this.#steps.simulated.complete(request, answer)
+          : answer;
     }
   }
 
@@ -253,19 +249,11 @@ function refusalOf(request: EffectRequest<"checkpoint">, answer: Json): string |
   return schema && schemaMismatch(schema, answer);
 }
 
-/** Returns the fields of a placeholder, changed to agree with the fields that the script gives. */
-function defaultFields(request: EffectRequest, { ok, exitCode, landed, reason }: JsonRecord): JsonRecord {
-  if (request.kind === "land" && landed !== true && (landed === false || reason !== undefined))
-    return { landed: false, reason: "conflict", detail: "text" };
-  const hasFailed = request.kind === "exec" && (ok === false || (exitCode !== undefined && exitCode !== 0));
-  return { ...(placeholder(request) as JsonRecord), ...(hasFailed && { ok: false, exitCode: 1 }) };
-}
-
-function timedOut({ kind, name }: EffectRequest, at: number): Completion {
+function timedOut(steps: StepTable, { kind, name }: EffectRequest, at: number): Completion {
   if (kind === "wait") return { status: "ok", result: null };
   if (kind === "checkpoint") return { status: "ok", result: { status: "expired", at } };
-  if (kind === "exec")
-    return { status: "ok", result: { ok: false, exitCode: null, stdout: "", stderr: "", stopped: "timeout" } };
+  const result = steps.added.get(kind)?.resultAfterTimeout;
+  if (result !== undefined) return { status: "ok", result };
   const message = `the step ${name} missed its deadline`;
   return kind === "call"
     ? { status: "failed", error: { code: "L4000", kind: "deadline-exceeded", message } }

@@ -1,11 +1,7 @@
 /** Decides which calls would return a promise in JavaScript, and whether the program waits for them. */
 import type { Program } from "acorn";
-import { STEP_SIGNATURES } from "../library/signatures.ts";
 import type { Bindings } from "./bindings.ts";
 import { type FunctionNode, type Node, isFunction, keyName } from "./tree.ts";
-
-const COTAL_STEPS = ["call", "post", "despawn", "exec", "diff", "land", "child", "signal", "receive"];
-export const COTAL_MEMBERS = ["input", "output", ...COTAL_STEPS, "continueAsNew", "defer"];
 
 /** Starts the names of the functions that `promises.ts` calls instead of `Promise`. No program can write them. */
 export const INTRINSIC = "%";
@@ -17,7 +13,7 @@ const MAX_WRAPPERS = 4;
 export function builtinCalled(node: Node | null | undefined, bindings: Bindings): string | undefined {
   const name = node?.type === "CallExpression" ? bindings.globalName(node.callee) : undefined;
   // `call` alone is not a built-in name.
-  return name === undefined || COTAL_MEMBERS.includes(name) ? undefined : name.replace(/^cotal\./, "");
+  return name === undefined || bindings.steps.cotalMembers.includes(name) ? undefined : name.replace(/^cotal\./, "");
 }
 
 /** `likely` is for what earlier releases accepted without `await`, and so can only be a warning. */
@@ -29,7 +25,7 @@ export function asynchronyOf(node: Node | null | undefined, bindings: Bindings, 
   if (builtin === `${INTRINSIC}then` || builtin === `${INTRINSIC}finally`)
     return asynchronyOf((node.arguments[0] as FunctionNode).body, bindings, wrappers) ?? "likely";
   if (builtin !== undefined) {
-    const isStep = builtin.startsWith(INTRINSIC) || (Object.hasOwn(STEP_SIGNATURES, builtin) && builtin !== "defer");
+    const isStep = builtin.startsWith(INTRINSIC) || (bindings.steps.isStep(builtin) && builtin !== "defer");
     return isStep ? "certain" : undefined;
   }
   const ofFunction = (definition: Node | undefined): Asynchrony => {

@@ -1,5 +1,6 @@
 /** Finds the declaration of each name in a syntax tree, and answers questions about what a node refers to. */
 import type * as ast from "acorn";
+import { OWN_STEPS, type StepTable } from "../library/step-table.ts";
 import { type Declaration, type Node, childrenOf, declarationsOf, isFunction, keyName, writtenBy } from "./tree.ts";
 
 export type Binding = Declaration & {
@@ -25,10 +26,13 @@ export class Bindings {
   readonly nodes: Node[] = [];
   /** The values that the program gives to fields and methods, by their name. */
   readonly fields = new Map<string, Node[]>();
+  /** The steps that built-in names can refer to. */
+  readonly steps: StepTable;
   readonly #bindings = new Map<Node, Binding>();
   readonly #parents = new Map<Node, Node>();
 
-  constructor(tree: Node) {
+  constructor(tree: Node, steps = OWN_STEPS) {
+    this.steps = steps;
     this.#visit(tree, undefined);
     for (const target of this.nodes.flatMap(writtenBy)) {
       const binding = this.of(target);

@@ -9,9 +9,7 @@ import { INVALID_CADENCE } from "../engine/wait-until.ts";
 import { Duration, durationsIn, isStandardDuration } from "../library/duration.ts";
 import {
   AnswerFields,
-  DESCRIPTOR_SIGNATURES,
   type Field,
-  STEP_SIGNATURES,
   type Signature,
   describeInvalid,
   describeUnknown,
@@ -21,18 +19,17 @@ import {
 } from "../library/signatures.ts";
 import { spawnProblem } from "../library/spawn-options.ts";
 import { isStandardName } from "../library/step-name.ts";
+import type { StepTable } from "../library/step-table.ts";
 import { type Node, type Report, type Reporter, childrenOf, isFunction, keyName } from "./tree.ts";
 
 export type CallChecker = Reporter & {
   readonly standard: boolean;
+  readonly steps: StepTable;
   /** Returns the name of the built-in function that a node calls. */
   readonly builtinCalled: (node: Node) => string | undefined;
 };
 
 const STANDARD_NAME = "use 1 to 64 lower-case letters, digits and hyphens";
-export const SIGNATURES = new Map(Object.entries({ ...STEP_SIGNATURES, ...DESCRIPTOR_SIGNATURES }));
-
-export const isStep = (name: string | undefined): boolean => name !== undefined && Object.hasOwn(STEP_SIGNATURES, name);
 
 export function propertiesOf(node: Node | undefined): [string, Node][] {
   if (node?.type !== "ObjectExpression") return [];
@@ -87,7 +84,7 @@ export function checkCall(name: string, call: ast.CallExpression, outer: CallChe
   }
   if ((name === "max" || name === "min") && checker.standard && first?.type === "ArrayExpression")
     checker.warning("L4018", first, `in language 2, \`${name}\` fails for an array`, `write \`${name}(...list)\``);
-  const signature = SIGNATURES.get(name);
+  const signature = checker.steps.findSignature(name);
   if (signature === undefined || call.arguments.some(({ type }) => type === "SpreadElement")) return;
   checkArguments(name, signatureFor(signature, { standard: checker.standard, legacy: false }), call, checker);
   if (name === "parallel" || name === "race") checkBranches(first, checker);
@@ -134,7 +131,7 @@ export function checkSchema(at: Node, schema: Node, { warning }: CallChecker): v
 /** Leaves functions that the body defines, and might not call, to the engine. */
 function checkOnce(node: Node, checker: CallChecker): void {
   const callee = checker.builtinCalled(node);
-  if (callee !== "ask" && isStep(callee)) checker.error("L2033", node);
+  if (callee !== "ask" && checker.steps.isStep(callee)) checker.error("L2033", node);
   else if (!isFunction(node)) for (const child of childrenOf(node)) checkOnce(child, checker);
 }
 

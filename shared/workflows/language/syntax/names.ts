@@ -3,17 +3,9 @@ import type * as ast from "acorn";
 import { METHOD_NAMES, STANDARD_METHOD_NAMES, staticNamesOf } from "../library/members.ts";
 import { Fn, type Value } from "../runtime/values.ts";
 import { adviceForGlobal, adviceForMethod } from "./advice.ts";
-import {
-  COTAL_MEMBERS,
-  INTRINSIC,
-  asynchronyOf,
-  builtinCalled,
-  finalExpression,
-  isInTry,
-  receiverOf,
-} from "./async.ts";
+import { INTRINSIC, asynchronyOf, builtinCalled, finalExpression, isInTry, receiverOf } from "./async.ts";
 import type { Bindings } from "./bindings.ts";
-import { type CallChecker, SIGNATURES, checkCall, checkSchema, hasKnownKeys, optionOf } from "./calls.ts";
+import { type CallChecker, checkCall, checkSchema, hasKnownKeys, optionOf } from "./calls.ts";
 import { Origins } from "./origins.ts";
 import { type Node, declarationsOf, isFunction, keyName, nodesIn, positionOf, writtenBy, writtenName } from "./tree.ts";
 
@@ -108,7 +100,7 @@ export class NameChecker {
     const name = keyName(node);
     if (name === undefined) return;
     const owner = node.object.type === "Identifier" ? this.#bindings.globalName(node.object) : undefined;
-    const known = owner === "cotal" ? COTAL_MEMBERS : staticNamesOf(this.#builtins.get(owner ?? ""));
+    const known = owner === "cotal" ? this.#checker.steps.cotalMembers : staticNamesOf(this.#builtins.get(owner ?? ""));
     if (known) {
       // Earlier releases accepted any member of `json`.
       const report = owner === "json" ? warning : error;
@@ -159,7 +151,7 @@ export class NameChecker {
     const target = this.#builtins.get(builtin);
     const limit = (target instanceof Fn && target.traits?.maxArguments) || Infinity;
     const extra = node.arguments[limit];
-    if (extra && !SIGNATURES.has(builtin) && extra.type !== "SpreadElement")
+    if (extra && !this.#checker.steps.findSignature(builtin) && extra.type !== "SpreadElement")
       this.#checker.warning(
         "L4016",
         extra,

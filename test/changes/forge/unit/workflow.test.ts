@@ -4,7 +4,8 @@ import { planSource } from "../../../../cli/changes/plan/program.ts";
 import { quotePart } from "../../../../services/manager/changes/forge/markdown.ts";
 import { closedIssues } from "../../../../shared/changes/contract/forge-text.ts";
 import { readWorkflow } from "../../../../shared/workflows/client/read-workflow.ts";
-import { compile, dryRun, parseScript } from "../../../../shared/workflows/language/index.ts";
+import { compile } from "../../../../shared/changes/language/program.ts";
+import { dryRun, parseScript } from "../../../../shared/workflows/language/index.ts";
 
 const TASK_SOURCE = readWorkflow("workflows/templates/do.js").source;
 const TASK = compile(TASK_SOURCE);

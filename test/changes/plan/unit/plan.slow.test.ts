@@ -2,7 +2,8 @@
 import { expect, test } from "vitest";
 import { planSource } from "../../../../cli/changes/plan/program.ts";
 import { readWorkflow } from "../../../../shared/workflows/client/read-workflow.ts";
-import { LIMITS, compile } from "../../../../shared/workflows/language/index.ts";
+import { compile } from "../../../../shared/changes/language/program.ts";
+import { LIMITS } from "../../../../shared/workflows/language/index.ts";
 import { dryRun } from "../../../../shared/workflows/language/simulation/dry-run.ts";
 import { releasedDo } from "../../support/released-workflows.ts";
 

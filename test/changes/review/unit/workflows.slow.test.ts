@@ -4,7 +4,8 @@ import { commentText } from "../../../../services/manager/changes/forge/issues.t
 import { CommentArgs } from "../../../../shared/changes/contract/forge.ts";
 import { describeReview } from "../../../../shared/changes/contract/review-text.ts";
 import { readWorkflow } from "../../../../shared/workflows/client/read-workflow.ts";
-import { compile, dryRun, parseScript } from "../../../../shared/workflows/language/index.ts";
+import { compile } from "../../../../shared/changes/language/program.ts";
+import { dryRun, parseScript } from "../../../../shared/workflows/language/index.ts";
 import { TESTS, findingWith, refusal } from "../../support/reviews.ts";
 
 const [DO, REVIEW] = ["workflows/templates/do.js", "workflows/review.ts"].map((file) =>

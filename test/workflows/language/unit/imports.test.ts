@@ -4,7 +4,8 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterAll, expect, test } from "vitest";
 import { readWorkflow } from "../../../../shared/workflows/client/index.ts";
-import { LIMITS, check, compile } from "../../../../shared/workflows/language/index.ts";
+import { check, compile } from "../../../../shared/changes/language/program.ts";
+import { LIMITS } from "../../../../shared/workflows/language/index.ts";
 import { TestHost, evaluate } from "../../support/workflow-engine.ts";
 
 const root = mkdtempSync(join(tmpdir(), "cotal-imports-"));

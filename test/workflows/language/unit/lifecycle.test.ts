@@ -1,9 +1,9 @@
 /** Clean-ups, continuing as a new run, and child runs, in the engine and in a simulation. */
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
+import { compile } from "../../../../shared/changes/language/program.ts";
 import {
   type JournalEntry,
-  compile,
   dryRun,
   foldJournal,
   parseScript,

@@ -1,6 +1,7 @@
 /** Which migrations would perform a finished step again. */
 import { expect, test } from "vitest";
-import { compile, planMigration } from "../../../../shared/workflows/language/index.ts";
+import { compile } from "../../../../shared/changes/language/program.ts";
+import { planMigration } from "../../../../shared/workflows/language/index.ts";
 import { findRepeats } from "../../../../services/workflow/commands/find-repeats.ts";
 import { TestHost } from "../../support/workflow-engine.ts";
 

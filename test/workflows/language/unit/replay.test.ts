@@ -1,15 +1,15 @@
 /** Stopping and resuming runs. */
 import { createHash } from "node:crypto";
 import { expect, test } from "vitest";
+import { compile } from "../../../../shared/changes/language/program.ts";
 import {
   type EffectOutcome,
   type Execution,
   type Program,
   assertPins,
-  compile,
   resolvePins,
 } from "../../../../shared/workflows/language/index.ts";
-import { STEP_SIGNATURES } from "../../../../shared/workflows/language/library/signatures.ts";
+import { STEPS } from "../../../../shared/changes/language/steps.ts";
 import { canonicalDigest } from "../../../../shared/core/contract/canonical.ts";
 import { type SeededRandom, TEST_SEED, runs, seeded } from "../../../support/random/seeded.ts";
 import { TestHost, outcomeOf } from "../../support/workflow-engine.ts";
@@ -57,7 +57,7 @@ test.each(PROGRAMS)("F2.12 a stop at every append gives the same result: $name",
 
 test("the sample programs use every effect and scope", () => {
   const sources = PROGRAMS.map(({ source }) => source).join();
-  expect(Object.keys(STEP_SIGNATURES).filter((kind) => !sources.includes(`${kind}(`))).toEqual([]);
+  expect([...STEPS.signatures.keys()].filter((kind) => !sources.includes(`${kind}(`))).toEqual([]);
 });
 
 function randomBranch(random: SeededRandom, depth: number, withCleanUps: boolean): string {

@@ -1,7 +1,8 @@
 /** The memory limit that all runs in a process share. */
 import { expect, onTestFinished, test } from "vitest";
 import { never } from "../../../../shared/workflows/language/engine/walk.ts";
-import { type Execution, compile, describeSteps } from "../../../../shared/workflows/language/index.ts";
+import { compile } from "../../../../shared/changes/language/program.ts";
+import { type Execution, describeSteps } from "../../../../shared/workflows/language/index.ts";
 import { TestHost, evaluate, outcomeOf } from "../../support/workflow-engine.ts";
 
 /** Counts as 114 MiB, so three fit. */

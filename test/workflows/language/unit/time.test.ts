@@ -1,6 +1,7 @@
 /** The time that a program reads after an outage, and pauses that are already over. */
 import { expect, test } from "vitest";
-import { type Pins, compile, planFork } from "../../../../shared/workflows/language/index.ts";
+import { compile } from "../../../../shared/changes/language/program.ts";
+import { type Pins, planFork } from "../../../../shared/workflows/language/index.ts";
 import { TestHost, evaluate, outcomeOf } from "../../support/workflow-engine.ts";
 
 const WOKE = 60_000;

@@ -1,6 +1,7 @@
 /** The errors that are found before a program runs. */
 import { expect, test } from "vitest";
-import { LIMITS, check, compile, formatDiagnostic } from "../../../../shared/workflows/language/index.ts";
+import { check, compile } from "../../../../shared/changes/language/program.ts";
+import { LIMITS, formatDiagnostic } from "../../../../shared/workflows/language/index.ts";
 
 /** A warning's code ends with `?`. */
 const codesOf = (source: string, language?: string): string[] =>
