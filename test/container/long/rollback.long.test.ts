@@ -5,7 +5,7 @@ import { NOTHING_LOST, compare, readBackIds, startTraffic } from "../../support/
 import { agentsOf } from "../support/agents.ts";
 import { definePersonas, finishWaitingRun, startWaitingRun } from "../support/compose-team.ts";
 import { composeProject } from "../support/compose.ts";
-import { commitAll, commitThisVersion, editFile, git } from "../support/versions.ts";
+import { commitAll, commitThisVersion, git } from "../support/versions.ts";
 
 test("0.5.0 upgrades without a failed send, and goes back", { timeout: 3_000_000, skip: !hasRelease }, async () => {
   const root = await extractRelease(FIFTH_RELEASE);
@@ -26,9 +26,6 @@ test("0.5.0 upgrades without a failed send, and goes back", { timeout: 3_000_000
   const [oldImages, started] = [await images("delivery"), await brokerStart()];
 
   commitThisVersion(root);
-  // The release refuses a backup that a later version has written.
-  editFile(root, "package.json", '"version": "0.5.0"', '"version": "0.5.1"');
-  git(root, "commit", "--all", "--amend", "--no-edit");
   expect(await project.shell("deploy/scale main delivery=3 2>&1", 1)).toContain("run deploy/upgrade first");
   await project.shell("deploy/upgrade");
 
