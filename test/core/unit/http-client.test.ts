@@ -150,6 +150,41 @@ test("an abort ends the wait for a proxy that does not answer", async () => {
 });
 
 test.for([
+  ["does not answer", ""],
+  ["answers, but then passes nothing on", "HTTP/1.1 200 OK\r\n\r\n"],
+])("a request fails after 10 s if the proxy %s", async ([, answer]) => {
+  const server = http.createServer();
+  const [url] = [await startServer(), await startProxy({ status: 0, server })];
+  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
+  onTestFinished(() => void vi.useRealTimers());
+  const failed = vi.fn<(error: unknown) => void>();
+  const result = get(url).catch(failed);
+  const [, client] = await once(server, "connect");
+  client.write(answer);
+  // The first bytes of the TLS handshake.
+  if (answer !== "") await once(client, "data");
+  const closed = once(client.resume(), "end");
+
+  await vi.advanceTimersByTimeAsync(9999);
+  expect(failed).not.toHaveBeenCalled();
+  await vi.advanceTimersByTimeAsync(1);
+  await Promise.all([result, closed]);
+  expect(failed.mock.calls).toMatchObject([[{ cause: { code: "PROXY_TIMEOUT" } }]]);
+});
+
+test("the time limit for opening a tunnel does not apply to the response", async () => {
+  const server = https.createServer(issue(REMOTE));
+  const [url, tunnels] = [`https://${REMOTE}:${await listen(server)}`, await startProxy()];
+  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
+  onTestFinished(() => void vi.useRealTimers());
+  const result = get(url);
+  const [, response] = await once(server, "request");
+  await vi.advanceTimersByTimeAsync(20_000);
+  response.end("late");
+  expect([await (await result).text(), tunnels.length]).toEqual(["late", 1]);
+});
+
+test.for([
   ["*", "https://a.example.com", false],
   ["example.com", "https://a.example.com", false],
   [".Example.com", "https://example.com", false],
