@@ -56,8 +56,7 @@ export async function bundleCli(dir: string): Promise<string[]> {
   const bundle = await build({
     ...COMMON,
     input: { "cli/main": "./cli/main.ts" },
-    // Large, and imported only when a proxy is configured.
-    external: ["undici", WEBSOCKET],
+    external: [WEBSOCKET],
     plugins: [lazyImports(RARELY_USED), lazyShapes()],
     output: { ...CACHEABLE, dir, entryFileNames: "cli/bundle-[hash].cjs", codeSplitting: false },
   });
@@ -125,7 +124,7 @@ export async function bundleConsole(dir: string): Promise<string[]> {
     ...COMMON,
     input: { "console/server/main": "./console/server/main.ts" },
     // Only a checkout imports Vite.
-    external: ["undici", "vite", WEBSOCKET],
+    external: ["vite", WEBSOCKET],
     output: { dir, codeSplitting: false },
   });
   return [web as RolldownOutput, server].flatMap(inputFiles);
