@@ -65,8 +65,8 @@ test("without the release, tries conda-forge and nothing else", async () => {
   vi.stubEnv("PATH", root);
   expect(await install({ ...pinned, condaPackages: { [PLATFORM]: "packages.txt" } })).toBeUndefined();
   expect(notes).toEqual(
-    ["NODEJS_ORG_MIRROR", "HTTP 404", "conda-forge", "micromamba ENOENT", "needs Node 24 or newer on PATH"].map((text) =>
-      expect.stringContaining(text),
+    ["NODEJS_ORG_MIRROR", "HTTP 404", "conda-forge", "micromamba ENOENT", "needs Node 24 or newer on PATH"].map(
+      (text) => expect.stringContaining(text),
     ),
   );
 });
