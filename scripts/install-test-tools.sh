@@ -75,6 +75,11 @@ if runs '^test/container/long/machines\.' && [[ -z ${SSHD_BIN:-} ]]; then
   provide SSHD_BIN "$1/ssh/bin/sshd"
 fi
 
+if runs '^test/package/node-26\.' && [[ -z ${NODE_26_BIN:-} ]]; then
+  micromamba create -qy -p "$1/node26" --override-channels -c conda-forge nodejs=26
+  provide NODE_26_BIN "$1/node26/bin/node"
+fi
+
 if runs '^test/conformance/go-client' && [[ -z ${GO_BIN:-} && -e /etc/debian_version ]]; then
   go=${XDG_CACHE_HOME:-${HOME:-/tmp}/.cache}/cotal/debian-go
   scripts/debian-go.sh "$go"
