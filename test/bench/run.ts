@@ -13,12 +13,14 @@ import { clusterSpaces } from "./cluster/spaces.ts";
 import { clusterWorkflow } from "./cluster/workflows.ts";
 import { consoleBench } from "./space/console.ts";
 import { doTask } from "./changes/do.ts";
+import { durable } from "./fanout/durable.ts";
 import { ends } from "./identity/ends.ts";
 import { fanout } from "./fanout/fanout.ts";
 import { flood } from "./load/flood.ts";
 import { largeDiff, largeRepository, manyTasks, smallTask } from "./changes/growth.ts";
 import { idle } from "./space/idle.ts";
-import { idleAgainstRelease } from "./space/idle-release.ts";
+import { idleSpace } from "./space/idle-space.ts";
+import { describeSetup, useInstallation } from "./support/installation.ts";
 import { land } from "./changes/land.ts";
 import { lines } from "./changes/lines.ts";
 import { type Report, TABLE_HEAD, tableRow } from "./support/line.ts";
@@ -36,6 +38,7 @@ import { projects } from "./space/projects.ts";
 import { recovery } from "./space/recovery.ts";
 import { runList } from "./workflow/run-list.ts";
 import { isFull, repeated, sized } from "./support/rounds.ts";
+import { serviceCall } from "./call/service-call.ts";
 import { serving } from "./serving/serving.ts";
 import { storage, storageRun } from "./space/storage.ts";
 import { workflowMemory, workflowReplay } from "./workflow/scale.ts";
@@ -43,10 +46,33 @@ import { workflowStall } from "./workflow/stall.ts";
 import { workflow } from "./workflow/workflow.ts";
 import { pool } from "./pool/pool.ts";
 
-const BENCHES: Readonly<Record<string, (report: Report) => Promise<void>>> = {
+type Benches = Readonly<Record<string, (report: Report) => Promise<void>>>;
+
+/** These give the figures of docs/performance.md, so they run the installed package. */
+const INSTALLED: Benches = {
+  do: doTask,
+  "do-large": largeRepository,
+  idle: idleSpace,
+  cli,
+  "client-import": clientImport,
   live,
-  idle: (report) => idleAgainstRelease(report).then(() => idle(report)),
+  "service-call": serviceCall,
   callout,
+  durable,
+  load: async (report) => {
+    await repeated(sized(1, 3), report, loadCapacity);
+    if (isFull) await repeated(3, report, load);
+  },
+  "load-idle": loadIdle,
+  workflow,
+  cluster: clusterActors,
+  "cluster-spaces": clusterSpaces,
+  "cluster-neighbour": clusterNeighbour,
+};
+
+/** These run the source, or a build of their own, on the checkout's Node. */
+const FROM_CHECKOUT: Benches = {
+  "idle-daemons": idle,
   call,
   actions,
   pool,
@@ -55,33 +81,21 @@ const BENCHES: Readonly<Record<string, (report: Report) => Promise<void>>> = {
   ends,
   recovery,
   availability,
-  cluster: clusterActors,
-  "cluster-spaces": clusterSpaces,
   "cluster-rate": clusterRate,
-  "cluster-neighbour": clusterNeighbour,
   "cluster-workflow": clusterWorkflow,
-  load: async (report) => {
-    await repeated(sized(1, 3), report, loadCapacity);
-    if (isFull) await repeated(3, report, load);
-  },
-  "load-idle": loadIdle,
   "load-recovery": loadRecovery,
   "load-slow": (report) => repeated(sized(1, 3), report, (each) => loadSlow(each, "load-slow")),
   "load-copies": (report) => loadSlow(report, "load-copies"),
   manager,
-  do: doTask,
   projects,
   "do-small": smallTask,
-  "do-large": largeRepository,
   "do-history": manyTasks,
   "do-diff": largeDiff,
   land,
   plan,
   prepare,
   lines,
-  cli,
   console: consoleBench,
-  workflow,
   "workflow-replay": workflowReplay,
   "workflow-memory": workflowMemory,
   "workflow-stall": workflowStall,
@@ -90,18 +104,30 @@ const BENCHES: Readonly<Record<string, (report: Report) => Promise<void>>> = {
   "storage-run": storageRun,
   spaces: manySpaces,
   "run-list": runList,
-  "client-import": clientImport,
 };
+
+const BENCHES = { ...INSTALLED, ...FROM_CHECKOUT };
+const USAGE = `usage: npm run bench -- NAME [--json] [--full]
+
+Of the installed package, as in docs/performance.md:
+  ${Object.keys(INSTALLED).join(", ")}
+
+Of the checkout, for development:
+  ${Object.keys(FROM_CHECKOUT).join(", ")}
+`;
 
 const args = process.argv.slice(2);
 const [name, ...more] = args.filter((arg) => arg !== "--json" && arg !== "--full");
 const bench = name === undefined || !Object.hasOwn(BENCHES, name) ? undefined : BENCHES[name];
 
 if (bench === undefined || more.length > 0) {
-  process.stderr.write(`usage: npm run bench -- ${Object.keys(BENCHES).join(" | ")} [--json] [--full]\n`);
+  process.stderr.write(USAGE);
   process.exitCode = 2;
 } else {
-  process.env["NATS_SERVER_BIN"] = (await ensureBroker(process.env, console.error)).path;
+  const broker = (await ensureBroker(process.env, console.error)).path;
+  process.env["NATS_SERVER_BIN"] = broker;
+  if (Object.hasOwn(INSTALLED, name)) await useInstallation();
+  console.error(await describeSetup(broker));
   const isJson = args.includes("--json");
   if (!isJson) process.stdout.write(`${TABLE_HEAD}\n`);
   await bench((line, about) => process.stdout.write(`${isJson ? JSON.stringify(line) : tableRow(line, about)}\n`));

@@ -123,7 +123,7 @@ export async function call(report: Report, sizes: CallSizes = CALL_SIZES): Promi
   }
 }
 
-async function p50(count: number, one: Job): Promise<number> {
+export async function p50(count: number, one: Job): Promise<number> {
   const took: number[] = [];
   for (let done = 0; done < count; done += 1) {
     const began = performance.now();
@@ -133,9 +133,9 @@ async function p50(count: number, one: Job): Promise<number> {
   return percentile(took, 0.5);
 }
 
-async function rate(count: number, one: Job): Promise<number> {
+export async function rate(count: number, one: Job, inFlight = IN_FLIGHT): Promise<number> {
   const began = performance.now();
-  await pipelined(count, IN_FLIGHT, one);
+  await pipelined(count, inFlight, one);
   return perSecond(count, began);
 }
 

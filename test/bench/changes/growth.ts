@@ -1,17 +1,18 @@
 /**
  * Whole tasks of `cotal do` in a large repository, after many others, and with a large diff. `BENCH_ROUNDS` changes the
- * number of rounds, and `BENCH_BASELINE` the release to compare with.
+ * number of rounds, and `BENCH_BASELINE` the release that `do-small` compares with.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { execa } from "execa";
 import { readStackRecord } from "../../../shared/local/stack-record.ts";
 import { git } from "../../support/changes/repository.ts";
-import { type Report, benchLine } from "../support/line.ts";
+import { INSTALLED_CLI } from "../support/installation.ts";
+import { type Metric, type Report, benchLine } from "../support/line.ts";
 import { buildPackage } from "../support/packages.ts";
 import { peakMiB } from "../support/resident.ts";
 import { inTurn, printRound, timed } from "../support/rounds.ts";
 import { addEarlierTasks, importCommits } from "./history.ts";
-import { SMALL_TASK, type Task, type TaskSpace, createProject, startTaskSpace } from "./task-space.ts";
+import { SMALL_TASK, type Task, type TaskSpace, startTaskSpace, timeWithGit } from "./task-space.ts";
 
 const ROUNDS = Number(process.env["BENCH_ROUNDS"] ?? 3);
 const RELEASE = process.env["BENCH_BASELINE"] ?? "1fd6b643";
@@ -59,35 +60,28 @@ function manyFiles(): Record<string, string> {
   return Object.fromEntries(files);
 }
 
-/** `do-large`: a task that is not the first in a repository of 100,000 files. Both sides work on one repository. */
+/** `do-large`: tasks in a repository of 100,000 files, against Git alone. Only the first has no files to reuse. */
 export async function largeRepository(report: Report): Promise<void> {
   await using cleanup = new AsyncDisposableStack();
-  const programs = await Promise.all([build(cleanup), build(cleanup, RELEASE)]);
-  const cwd = createProject(cleanup);
-  const current = await startTaskSpace(cleanup, programs[0], cwd);
-  const release = await startTaskSpace(cleanup, programs[1], cwd);
-  // The release keeps nothing from a task, so a small one warms it up.
-  await runAndSettle(release);
+  const space = await startTaskSpace(cleanup, INSTALLED_CLI);
+  const { cwd } = space;
   const notes = "packages/p7/m3/notes.txt";
   await importCommits(cwd, [{ ...manyFiles(), [notes]: "one\n" }], "packed");
   await execa("git", ["reset", "--quiet", "--hard"], { cwd });
 
   const task = { edit: `echo more >> ${notes}`, check: `grep -q one ${notes}` };
-  let isWarmUp = true;
-  const runRelease = async () => {
-    if (!isWarmUp) return runAndSettle(release, task);
-    isWarmUp = false;
-    return { command: 0, withRemoval: 0 };
+  const untilLanded: number[] = [];
+  const withCotal = async (): Promise<number> => {
+    const { command, withRemoval } = await runAndSettle(space, task);
+    untilLanded.push(command);
+    return withRemoval;
   };
-  const { ours, bare } = await inTurn(ROUNDS, () => runAndSettle(current, task), runRelease);
-  for (const [metric, field] of [
-    ["until it has landed", "command"],
-    ["with its removal", "withRemoval"],
-  ] as const) {
-    const about = { metric, unit: "ms", aim: "at most 0.4×", note: `bare: ${RELEASE}` };
-    const of = (rounds: typeof ours): number[] => rounds.map((round) => round[field]);
-    report(benchLine("do-large", about, of(ours), of(bare)), about);
-  }
+  const { ours, bare } = await inTurn(ROUNDS, withCotal, () => execa("sync").then(() => timeWithGit(cwd, task)));
+  const line = (about: Metric, values: readonly number[], baseline?: readonly number[]): void =>
+    report(benchLine("do-large", about, values, baseline), about);
+  line({ metric: "first, until landed", unit: "ms" }, untilLanded.slice(0, 1));
+  line({ metric: "later, until landed", unit: "ms" }, untilLanded.slice(1));
+  line({ metric: "later, with removal", unit: "ms", note: "bare: the same Git commands in sh" }, ours, bare);
 }
 
 /** `do-history`: a small task after 1,000 others, against one in a new space. `history.ts` says what they leave. */

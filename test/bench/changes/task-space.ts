@@ -7,6 +7,7 @@ import { execa } from "execa";
 import { PLANNED_PERSONA, plannedTask } from "../../support/agents/coding-agent.ts";
 import { freePort } from "../../support/broker/nats-server.ts";
 import { createRepository, git } from "../../support/changes/repository.ts";
+import { programNode } from "../../support/programs/programs.ts";
 import { timed } from "../support/rounds.ts";
 
 /** Shell commands: the coder's turn, and the tests. */
@@ -18,7 +19,7 @@ const QUESTION = "[l] later: ";
 
 /** The terminal of the tests polls, which would add to the time. */
 function runAndApprove(args: string[], options: IPtyForkOptions): Promise<void> {
-  const terminal = spawn(process.execPath, args, { cols: 120, ...options });
+  const terminal = spawn(programNode(), args, { cols: 120, ...options });
   let screen = "";
   terminal.onData((data) => {
     const hadAsked = screen.includes(QUESTION);
@@ -28,6 +29,24 @@ function runAndApprove(args: string[], options: IPtyForkOptions): Promise<void> 
   return new Promise((resolve, reject) => {
     terminal.onExit(({ exitCode }) => (exitCode === 0 ? resolve() : reject(new Error(screen))));
   });
+}
+
+/** Times a script that does the task with Git alone: a worktree, the tests before and after, a commit and a merge. */
+export function timeWithGit(cwd: string, { edit, check } = SMALL_TASK): Promise<number> {
+  const script = `
+    git worktree add -q -b bare ../bare
+    cd ../bare
+    ${check}
+    ${edit}
+    git add --all
+    git commit -qm Edit
+    ${check}
+    git diff main HEAD
+    cd -
+    git merge -q --ff-only bare
+    git worktree remove ../bare
+    git branch -qD bare`;
+  return timed(() => execa("sh", ["-ec", script], { cwd }));
 }
 
 function temporaryDirectory(cleanup: AsyncDisposableStack): string {
@@ -48,7 +67,7 @@ export async function startTaskSpace(cleanup: AsyncDisposableStack, program: str
   const own = { COTAL_STATE: state, COTAL_MANAGER_WORKTREES: join(root, "worktrees") };
   // Every Node process would parse these certificates, which most machines do not have.
   const env = { ...process.env, ...own, COTAL_NOTIFY_DESKTOP: "off", NODE_EXTRA_CA_CERTS: "" };
-  const cotal = (...args: string[]) => execa(process.execPath, [program, ...args], { cwd, env });
+  const cotal = (...args: string[]) => execa(programNode(), [program, ...args], { cwd, env });
   const port = await freePort();
   await cotal("up", "--detach", "--port", String(port));
   cleanup.defer(async () => void (await cotal("down")));

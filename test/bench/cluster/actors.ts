@@ -1,6 +1,7 @@
 /**
  * `cluster`: what offline actors cost three brokers. It measures 200 online agents with nats.js alone, then with Cotal,
- * and then beside 1,800 actors whose inboxes sleep. `BENCH_AWAKE` adds a last stage, with that many of them woken.
+ * and then beside 1,800 actors whose inboxes sleep. `BENCH_ASLEEP` changes that number, and `BENCH_AWAKE` adds a last
+ * stage, with that many of them woken.
  */
 import { putToSleep } from "../../../services/auth/inboxes/sleep.ts";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
@@ -27,7 +28,7 @@ import { CORE_DAEMONS, type Deployment, startDeployment } from "./deployment.ts"
 
 const ROUNDS = sized(1, 3);
 const ONLINE = sized(50, 200);
-const OFFLINE = 9 * ONLINE;
+const OFFLINE = Number(process.env["BENCH_ASLEEP"] ?? 9 * ONLINE);
 const AWAKE = Number(process.env["BENCH_AWAKE"] ?? 0);
 const SETTLE_MS = 8000;
 const IDLE_MS = 10_000;
@@ -71,6 +72,7 @@ export async function clusterActors(report: Report): Promise<void> {
   const alone = await measure(cluster, agents);
   compare(`${ONLINE}`, alone, bareRounds, "nats.js on the same brokers, beside the idle space");
 
+  if (OFFLINE === 0) return;
   await addSleepingActors(cluster, place);
   compare(`${ONLINE + OFFLINE}`, await measure(cluster, agents), alone, `${ONLINE} alone`, "ratio <= 1.3");
 

@@ -13,7 +13,8 @@ const FEW = 10;
 
 export async function others(report: Report, sizes: FanoutSizes, env: NodeJS.ProcessEnv): Promise<void> {
   const rabbitmq = findProgram("rabbitmq-server", env);
-  if (rabbitmq !== undefined) {
+  if (rabbitmq === undefined) console.error("RabbitMQ is left out: rabbitmq-server is not on PATH.");
+  else {
     const lines: (readonly [BenchLine, Metric])[] = [];
     const keep: Report = (line, about) => {
       lines.push([line, about]);
@@ -23,7 +24,8 @@ export async function others(report: Report, sizes: FanoutSizes, env: NodeJS.Pro
     for (const [line, about] of better(lines)) report(line, about);
   }
   const mosquitto = findProgram("mosquitto", env);
-  if (mosquitto !== undefined) await measure(await startMosquitto(mosquitto), report, sizes);
+  if (mosquitto === undefined) console.error("Mosquitto is left out: mosquitto is not on PATH.");
+  else await measure(await startMosquitto(mosquitto), report, sizes);
 }
 
 async function measure(broker: OtherBroker, report: Report, sizes: FanoutSizes): Promise<void> {

@@ -47,7 +47,7 @@ export async function whole(report: Report, sizes: FanoutSizes): Promise<void> {
   }
 }
 
-async function latency(setup: FanoutSetup, { rounds, latency: count }: FanoutSizes, report: Report): Promise<void> {
+export async function latency(setup: FanoutSetup, { rounds, latency: count }: FanoutSizes, report: Report): Promise<void> {
   const channel = "bench.soon";
   const member = await setup.member("soon");
   await setup.join(member, channel);
@@ -104,7 +104,7 @@ async function onTheWay({ from, to, reply, count, body }: Trip, { next, subject 
   return taken;
 }
 
-async function catchUp(setup: FanoutSetup, { returns, away }: FanoutSizes, report: Report): Promise<void> {
+export async function catchUp(setup: FanoutSetup, { returns, away }: FanoutSizes, report: Report): Promise<void> {
   const start = async (side: SideName) => {
     const who = await setup.member(`away_${side}`);
     const channel = `bench.away.${side}`;

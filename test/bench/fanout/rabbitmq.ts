@@ -128,7 +128,8 @@ async function startServer(program: string, env: NodeJS.ProcessEnv) {
   const folder = mkdtempSync(join(tmpdir(), "bench-rabbitmq-"));
   const [port, distPort, epmdPort] = [await freePort(), await freePort(), await freePort()];
   const config = join(folder, "rabbitmq.conf");
-  writeFileSync(config, `listeners.tcp.1 = 127.0.0.1:${port}\nlog.console = false\nlog.file = false\n`);
+  const listeners = `listeners.tcp.1 = 127.0.0.1:${port}\ndistribution.listener.interface = 127.0.0.1`;
+  writeFileSync(config, `${listeners}\nlog.console = false\nlog.file = false\n`);
   const plugins = join(folder, "enabled_plugins");
   writeFileSync(plugins, "[].\n");
   const own = {

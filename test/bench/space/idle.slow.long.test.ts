@@ -1,4 +1,4 @@
-/** A short run of the `idle` benchmark, with one start and one kill. */
+/** A short run of the `idle-daemons` benchmark, with one start and one kill. */
 import { expect, test } from "vitest";
 import { idle } from "./idle.ts";
 import type { BenchLine } from "../support/line.ts";
@@ -21,7 +21,7 @@ test(
       ["recover_ms_provisioner", "ms", null, 1],
     ]);
     for (const { bench, value, bare, ratio } of lines) {
-      expect(bench).toBe("idle");
+      expect(bench).toBe("idle-daemons");
       expect(value).toBeGreaterThan(0);
       expect(ratio === null).toBe(bare === null);
     }

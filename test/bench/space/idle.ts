@@ -1,5 +1,5 @@
 /**
- * `idle`: measures an idle space's resource use, `cotal up` time and downtime after `kill -9`, using the real CLI and
+ * `idle-daemons`: measures each idle daemon's memory, `cotal up` time and downtime after `kill -9`, using the real CLI and
  * launcher.
  */
 import { fork } from "node:child_process";
@@ -25,7 +25,7 @@ export type IdleSizes = {
 
 export const IDLE_SIZES: IdleSizes = { starts: 3, kills: 3, restMs: 5000 };
 
-const BENCH = "idle";
+const BENCH = "idle-daemons";
 const CLIENT = join(import.meta.dirname, "bare-client.ts");
 const CHANNEL = "general";
 /** Pause between a recovery and the next kill. */

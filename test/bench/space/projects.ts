@@ -19,7 +19,7 @@ import { startTerminal } from "../../support/programs/terminal.ts";
 import { type Report, benchLine } from "../support/line.ts";
 import { buildPackage } from "../support/packages.ts";
 import { printRound } from "../support/rounds.ts";
-import { proportionalMiB } from "./idle-release.ts";
+import { proportionalMiB } from "../support/resident.ts";
 
 const ROUNDS = Number(process.env["BENCH_ROUNDS"] ?? 3);
 const PROJECTS = 20;

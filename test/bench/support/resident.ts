@@ -6,6 +6,11 @@ export const residentMiB = (pid: number): number => shown(pid, "VmRSS");
 /** The peak value. */
 export const peakMiB = (pid: number): number => shown(pid, "VmHWM");
 
+/** Resident memory, with each shared page divided among the processes that use it. */
+export function proportionalMiB(pid: number): number {
+  return Number(/^Pss:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/smaps_rollup`, "utf8"))?.[1]) / 1024;
+}
+
 function shown(pid: number, field: string): number {
   const kib = new RegExp(`^${field}:\\s+(\\d+) kB$`, "m").exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1];
   if (kib === undefined) throw new Error(`process ${pid} shows no memory`);

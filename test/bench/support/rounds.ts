@@ -5,7 +5,7 @@ export type Both<T> = { readonly ours: readonly T[]; readonly bare: readonly T[]
 
 export const isFull = process.argv.includes("--full");
 
-/** Chooses between the size of a default run, which must end within five minutes, and that of a run with `--full`. */
+/** Chooses between the size of a default run, which must end within ten minutes, and that of a run with `--full`. */
 export const sized = <T>(usual: T, full: T): T => (isFull ? full : usual);
 
 const shorten = (_: string, value: unknown): unknown => {

@@ -77,9 +77,8 @@ test.each([[[]], [["nothing"]], [["live", "more"]], [["toString"]]])(
     const main = join(import.meta.dirname, "../main.ts");
     const { status, stdout, stderr } = spawnSync(process.execPath, [main, ...args], { encoding: "utf8" });
     expect({ status, stdout }).toEqual({ status: 2, stdout: "" });
-    expect(stderr).toContain(
-      "usage: npm run bench -- live | idle | callout | call | actions | pool | fanout | flood | ends | recovery | availability | cluster | cluster-spaces | cluster-rate | cluster-neighbour | cluster-workflow | load | load-idle | load-recovery | load-slow | load-copies | manager | do | projects | do-small | do-large | do-history | do-diff | land | plan | prepare | lines | cli | console | workflow | workflow-replay | workflow-memory | workflow-stall | serving | storage | storage-run | spaces | run-list | client-import [--json] [--full]",
-    );
+    expect(stderr).toContain("usage: npm run bench -- NAME [--json] [--full]");
+    expect(stderr).toMatch(/Of the installed package.*\n {2}do, do-large, [^]*Of the checkout.*\n {2}idle-daemons, call, /);
   },
 );
 

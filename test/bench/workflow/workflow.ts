@@ -1,8 +1,8 @@
 /**
  * `workflow`: durable steps that return 256 bytes, beside Restate. A metric's suffix says what it compares.
  *
- * Only `_http` and `_action` compare equal work, so the others need `--full`. A plain call is durable only for its caller, like `ctx.run` around an
- * HTTP request. An action is durable for its receiver too, like Restate's service call.
+ * Only `_http` and `_action` compare equal work, so the others need `--full`. A plain call is durable only for its
+ * caller, like `ctx.run` around an HTTP request. An action is durable for its receiver too, like Restate's service call.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Report, benchLine } from "../support/line.ts";
@@ -91,11 +91,10 @@ export async function workflow(report: Report): Promise<void> {
       return { http, service };
     }),
   );
-  if (!isFull) return;
   await withCotal("always", async (engine) => {
     const synced = await warmUp("synced calls", engine, LONG_RUN.plain, ["step_p50", "steps_rate"]);
     await alternate([synced]);
     compare(synced, restate.http, "_sync_http", "as _http, with sync_interval: always");
-    compare(synced, restate.service, "_sync", "as without a suffix, with sync_interval: always");
+    if (isFull) compare(synced, restate.service, "_sync", "as without a suffix, with sync_interval: always");
   });
 }

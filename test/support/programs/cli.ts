@@ -12,7 +12,7 @@ import { expect } from "vitest";
 import { timingsEnv } from "../../../shared/core/async/timings.ts";
 import { OPTIONAL_DAEMONS } from "../../../shared/identity/keys/daemons.ts";
 import { printed } from "../harness/printed.ts";
-import { programFile } from "./programs.ts";
+import { programFile, programNode } from "./programs.ts";
 import { canRunInProcess, runInProcess } from "./cli-in-process.ts";
 import { WORKTREE_ROOT } from "../changes/repository.ts";
 import { WAIT_LIMIT_MS } from "../until.ts";
@@ -56,7 +56,7 @@ const running = new Set<Subprocess>();
 export function startCli(args: readonly string[], options: CliOptions = {}): Running {
   // Only bin.js chooses how to run on another version of Node.
   const program = options.node === undefined ? programFile("cli/main") : BIN;
-  const child = execa(options.node ?? process.execPath, [program, ...args], {
+  const child = execa(options.node ?? programNode(), [program, ...args], {
     ...(options.input === undefined ? { stdin: "ignore" } : { input: options.input }),
     detached: options.group === true,
     cwd: options.cwd ?? process.cwd(),

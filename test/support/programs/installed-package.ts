@@ -29,7 +29,7 @@ export function userEnv(): Record<string, string | undefined> {
   };
 }
 
-function projectAt(directory: string): Project {
+export function projectAt(directory: string): Project {
   const own = { ...userEnv(), COTAL_STATE: join(directory, "state") };
   // A build includes the broker that the other tests use, instead of downloading one.
   const envs = { npm: { ...own, NATS_SERVER_BIN: process.env["NATS_SERVER_BIN"] }, npx: own };

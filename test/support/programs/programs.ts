@@ -7,9 +7,17 @@ const ROOT = join(import.meta.dirname, "..", "..", "..");
 /** Names the directory that global-setup.ts built the programs into. */
 export const BUILD_DIRECTORY = "COTAL_TEST_BUILD";
 
+/** Names the Node that runs an installed package. A benchmark sets it, and points `BUILD_DIRECTORY` into that package. */
+export const INSTALLED_NODE = "COTAL_TEST_INSTALLED_NODE";
+
+export const isInstalled = (): boolean => process.env[INSTALLED_NODE] !== undefined;
+
+/** The Node that runs Cotal's programs. */
+export const programNode = (): string => process.env[INSTALLED_NODE] ?? process.execPath;
+
 export const sourceFile = (name: string): string => join(ROOT, `${name}.ts`);
 
-/** Returns the file of a program such as `cli/main`: the bundle under Vitest, and the source in benchmarks. */
+/** Returns the file of a program such as `cli/main`: the bundle if there is a build, and otherwise the source. */
 export function programFile(name: string): string {
   const build = process.env[BUILD_DIRECTORY];
   return build === undefined ? sourceFile(name) : join(build, `${name}.js`);
@@ -18,5 +26,5 @@ export function programFile(name: string): string {
 /** Runs a command of the trust program and returns its output. Throws, with the output, if it fails. */
 export async function runTrust(state: string, command: string, args: readonly string[]): Promise<string> {
   const argv = [programFile("services/trust/main"), command, "--state", state, ...args];
-  return (await execa(process.execPath, argv, { stdin: "ignore" })).stdout;
+  return (await execa(programNode(), argv, { stdin: "ignore" })).stdout;
 }

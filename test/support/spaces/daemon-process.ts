@@ -1,8 +1,10 @@
 /** Runs a daemon as a child process and records its log. */
 import { execa } from "execa";
+import { daemonMemory } from "../../../launcher/processes/daemon-memory.ts";
+import type { DaemonName } from "../../../shared/identity/keys/daemons.ts";
 import { printed } from "../harness/printed.ts";
 import { TWO_OF_EACH } from "../harness/two-of-each.ts";
-import { programFile, sourceFile } from "../programs/programs.ts";
+import { isInstalled, programFile, programNode, sourceFile } from "../programs/programs.ts";
 
 const MAX_LOG_CHUNKS = 5000;
 
@@ -53,9 +55,11 @@ export function spawnSecondInstance(name: string, env: Env, chunks: string[] = [
 
 function spawnInstance(name: string, env: Env, chunks: string[]): DaemonProcess {
   // A preloaded module cannot patch a library that has been bundled.
-  const locate = env["NODE_OPTIONS"] ? sourceFile : programFile;
-  const child = execa(process.execPath, [locate(`services/${name}/main`)], {
-    env: { COTAL_PARENT_IPC: "true", ...env },
+  const locate = env["NODE_OPTIONS"] && !isInstalled() ? sourceFile : programFile;
+  // An installed daemon is measured, so it gets the memory settings that the launcher would give it.
+  const memory = isInstalled() ? daemonMemory(name as DaemonName) : { flags: [], env: {} };
+  const child = execa(programNode(), [...memory.flags, locate(`services/${name}/main`)], {
+    env: { COTAL_PARENT_IPC: "true", ...memory.env, ...env },
     stdin: "ignore",
     ipc: true,
     serialization: "json",

@@ -1,15 +1,16 @@
-/** The part of `idle` that compares a whole local space of the built package with one of the last release. */
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+/** `idle`: what a whole local space uses while nobody works in it, and how long it takes to start. */
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { execa } from "execa";
 import { readStackRecord } from "../../../shared/local/stack-record.ts";
 import { freePort } from "../../support/broker/nats-server.ts";
+import { programNode } from "../../support/programs/programs.ts";
 import { pause } from "../live/jobs.ts";
+import { INSTALLED_CLI } from "../support/installation.ts";
 import { type Report, benchLine } from "../support/line.ts";
-import { BASELINE, buildPackages } from "../support/packages.ts";
-import { schedulerCounts } from "../support/resident.ts";
-import { inTurn, sized } from "../support/rounds.ts";
+import { proportionalMiB, schedulerCounts } from "../support/resident.ts";
+import { printRound, sized } from "../support/rounds.ts";
 
 const ROUNDS = sized(1, 3);
 /** Long enough for the daemons to write their code caches. */
@@ -18,39 +19,38 @@ const WARM_UP_MS = 7000;
 const SETTLE_MS = 25_000;
 const MEASURE_MS = 15_000;
 
-const bare = `bare: the package of ${BASELINE}`;
 const METRICS = [
-  { metric: "idle_cpu", unit: "% core", aim: "ratio <= 0.25", note: `all processes of a space; ${bare}` },
+  { metric: "idle_cpu", unit: "% core", note: "all processes of a space" },
   { metric: "idle_wakeups", unit: "/s", note: "times that one of their threads was scheduled" },
-  { metric: "idle_pss", unit: "MiB", aim: "ratio <= 0.7" },
-  { metric: "up_ms", unit: "ms", aim: "ratio <= 0.5", note: "cotal up --detach with a new state directory" },
+  { metric: "idle_pss", unit: "MiB" },
+  { metric: "up_ms", unit: "ms", note: "cotal up --detach with a new state directory" },
   { metric: "up_again_ms", unit: "ms", note: "the same after cotal down" },
 ] as const;
 type Figures = Record<(typeof METRICS)[number]["metric"], number>;
 
-export async function idleAgainstRelease(report: Report): Promise<void> {
-  await using cleanup = new AsyncDisposableStack();
-  const packages = await buildPackages(cleanup, "--js-only");
-  const side = (program: string) => {
-    let round = 0;
-    return () => (round++ === 0 ? measure(program, WARM_UP_MS, 0) : measure(program, SETTLE_MS, MEASURE_MS));
-  };
-  const rounds = await inTurn(ROUNDS, side(packages.ours), side(packages.bare));
+export async function idleSpace(report: Report): Promise<void> {
+  await measure(WARM_UP_MS, 0);
+  const rounds: Figures[] = [];
+  while (rounds.length < ROUNDS) {
+    rounds.push(await measure(SETTLE_MS, MEASURE_MS));
+    printRound(rounds.length, ROUNDS, rounds.at(-1));
+  }
   for (const about of METRICS) {
-    const of = (figures: readonly Figures[]): number[] => figures.map((each) => each[about.metric]);
-    report(benchLine("idle", about, of(rounds.ours), of(rounds.bare)), about);
+    const values = rounds.map((round) => round[about.metric]);
+    report(benchLine("idle", about, values), about);
   }
 }
 
-async function measure(program: string, settleMs: number, measureMs: number): Promise<Figures> {
+async function measure(settleMs: number, measureMs: number): Promise<Figures> {
   await using cleanup = new AsyncDisposableStack();
   const project = mkdtempSync(join(tmpdir(), "cotal-bench-"));
   cleanup.defer(() => rmSync(project, { recursive: true, force: true }));
   const state = join(project, "state");
   const port = String(await freePort());
   const time = async (...args: string[]): Promise<number> => {
-    const options = { cwd: project, env: { COTAL_NOTIFY_DESKTOP: "off" } };
-    return (await execa(process.execPath, [program, ...args, "--state", state], options)).durationMs;
+    // Every Node process would parse these certificates, which most machines do not have.
+    const options = { cwd: project, env: { COTAL_NOTIFY_DESKTOP: "off", NODE_EXTRA_CA_CERTS: "" } };
+    return (await execa(programNode(), [INSTALLED_CLI, ...args, "--state", state], options)).durationMs;
   };
   cleanup.defer(async () => void (await time("down")));
   const upMs = await time("up", "--detach", "--port", port);
@@ -76,8 +76,3 @@ async function measure(program: string, settleMs: number, measureMs: number): Pr
 }
 
 const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
-
-/** Resident memory, with each shared page divided among the processes that use it. */
-export function proportionalMiB(pid: number): number {
-  return Number(/^Pss:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/smaps_rollup`, "utf8"))?.[1]) / 1024;
-}

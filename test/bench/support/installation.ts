@@ -1,0 +1,55 @@
+/** Makes a benchmark run Cotal as a user has it: installed from the tarball, on the machine's Node, with no tuning. */
+import { existsSync, mkdirSync, statfsSync } from "node:fs";
+import { availableParallelism, cpus, tmpdir, totalmem } from "node:os";
+import { join, resolve } from "node:path";
+import { execa } from "execa";
+import { TIMINGS_VARIABLE } from "../../../shared/core/async/timings.ts";
+import { installInEmptyProject, packTarball, projectAt } from "../../support/programs/installed-package.ts";
+import { BUILD_DIRECTORY, INSTALLED_NODE, isInstalled, programNode } from "../../support/programs/programs.ts";
+
+const TUNING = ["GOGC", "GOMEMLIMIT", "GOMAXPROCS", "NODE_OPTIONS", "NODE_COMPILE_CACHE", "NODE_ENV", TIMINGS_VARIABLE];
+/** The type that `statfs` returns for a file system in memory. */
+const TMPFS = 0x01021994;
+
+/** `BENCH_INSTALLATION` names a directory that outlasts the benchmark. An installation that is there is used again. */
+const directory = resolve(process.env["BENCH_INSTALLATION"] ?? join(tmpdir(), "installation"));
+
+/** The npm project that has the package. */
+export const installedProject = projectAt(join(directory, "project"));
+const packageRoot = join(installedProject.directory, "node_modules", "cotal");
+/** The file that the command `cotal` runs. */
+export const INSTALLED_CLI = join(packageRoot, "cli", "bin.js");
+
+/** Installs the package, and makes the test fixtures start its programs from now on. */
+export async function useInstallation(): Promise<void> {
+  if (existsSync(INSTALLED_CLI)) console.error(`Using the package that is already in ${directory}.`);
+  else {
+    console.error("Packing and installing this checkout.");
+    mkdirSync(directory, { recursive: true });
+    await installInEmptyProject(directory, await packTarball(directory));
+  }
+  for (const name of TUNING) delete process.env[name];
+  process.env[BUILD_DIRECTORY] = join(packageRoot, "dist");
+  process.env[INSTALLED_NODE] = await installedProject.run("node", "--print", "process.execPath");
+}
+
+async function describeNode(node: string): Promise<string> {
+  const { stdout } = await execa(node, ["--print", "JSON.stringify([process.version, process.execArgv])"]);
+  const [version, flags] = JSON.parse(stdout) as [string, string[]];
+  const hasTestSnapshot = flags.some((flag) => flag.startsWith("--snapshot-blob"));
+  return `Node ${version} (${node})${hasTestSnapshot ? ", with the tests' startup snapshot" : ""}`;
+}
+
+/** Describes what the benchmark runs on, one subject to a line. */
+export async function describeSetup(broker: string): Promise<string> {
+  const programs = isInstalled() ? "the installed package" : "this checkout, not installed";
+  const memoryGiB = Math.round(totalmem() / 2 ** 30);
+  const storage = statfsSync(tmpdir()).type === TMPFS ? "in memory (set TMPDIR to use a disk)" : "on disk";
+  return [
+    `CLI and daemons: ${programs}, on ${await describeNode(programNode())}`,
+    `Load generators: this checkout's source, on ${await describeNode(process.execPath)}`,
+    `Broker: ${(await execa(broker, ["--version"])).stdout}`,
+    `Machine: ${availableParallelism()} cores of ${cpus()[0]?.model}, ${memoryGiB} GiB, ${process.platform} ${process.arch}`,
+    `State: ${tmpdir()}, ${storage}`,
+  ].join("\n");
+}
