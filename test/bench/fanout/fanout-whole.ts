@@ -47,7 +47,11 @@ export async function whole(report: Report, sizes: FanoutSizes): Promise<void> {
   }
 }
 
-export async function latency(setup: FanoutSetup, { rounds, latency: count }: FanoutSizes, report: Report): Promise<void> {
+export async function latency(
+  setup: FanoutSetup,
+  { rounds, latency: count }: FanoutSizes,
+  report: Report,
+): Promise<void> {
   const channel = "bench.soon";
   const member = await setup.member("soon");
   await setup.join(member, channel);

@@ -7,7 +7,7 @@
 import { type Metric, type Report, benchLine } from "../support/line.ts";
 import { LOAD_SIZES, failedSends, measure, missingMessages } from "./load.ts";
 import { sized } from "../support/rounds.ts";
-import { merged, shareOf } from "../support/spread.ts";
+import { countOf, merged, shareOf } from "../support/spread.ts";
 
 const BUDGET_MS = 100;
 const MEMBERS = 25;
@@ -39,7 +39,7 @@ async function probe(variant: Variant, channels: number, { warmSeconds, seconds 
   const agents = channels * MEMBERS;
   const sizes = { ...LOAD_SIZES, warmSeconds, seconds, agents, channels, hasFileConsumers: variant === "files" };
   const start = performance.now();
-  const { shifts } = await measure(side, sizes);
+  const { shifts, usage } = await measure(side, sizes);
   const at = (field: "receipt" | "shown", share: number): number =>
     shareOf(merged(shifts.map((shift) => shift[field])), share);
   const times = {
@@ -54,7 +54,21 @@ async function probe(variant: Variant, channels: number, { warmSeconds, seconds 
   console.error(
     `${variant}, ${agents} agents: p99 ${p99.toFixed(1)} ms, ${failed} failed, ${missing} missing (${elapsed} s)`,
   );
-  return { times, passes: p99 < BUDGET_MS && failed === 0 && missing === 0 };
+  const deliveries = countOf(merged(shifts.map(({ shown }) => shown))) / seconds;
+  return { times, usage, deliveries, passes: p99 < BUDGET_MS && failed === 0 && missing === 0 };
+}
+
+type Probe = Awaited<ReturnType<typeof probe>>;
+
+/** Reports what the processes used in a probe. `agents` is only the first of the agents' processes. */
+function reportUsage(report: Report, { usage, deliveries }: Probe, seconds: number): void {
+  const single = (about: Metric, value: number): void => report(benchLine("load", about, [value]), about);
+  single({ metric: "most_deliveries", unit: "1/s" }, deliveries);
+  for (const { name, cpuMs, resident } of usage) {
+    const note = name === "agents" ? `one of ${LOAD_SIZES.processes} processes` : "";
+    single({ metric: `most_cpu_${name}`, unit: "% core", note }, cpuMs / seconds / 10);
+    single({ metric: `most_rss_${name}`, unit: "MiB", note }, resident);
+  }
 }
 
 const limitOf = ({ tooMany }: { readonly tooMany: number }): string =>
@@ -65,7 +79,13 @@ export async function loadCapacity(report: Report, sizes = SEARCH): Promise<void
     searchCapacity(first, sizes.probes, async (channels) => (await probe(variant, channels, sizes)).passes);
   const compare = (about: Metric, value: number, baseline: number): void =>
     report(benchLine("load", about, [value], [baseline]), about);
-  const ours = await search("ours", sizes.first);
+  let largest: Probe | undefined;
+  const ours = await searchCapacity(sizes.first, sizes.probes, async (channels) => {
+    const result = await probe("ours", channels, sizes);
+    if (result.passes) largest = result;
+    return result.passes;
+  });
+  if (largest !== undefined) reportUsage(report, largest, sizes.seconds);
   const half = Math.max(1, Math.round(ours.most / 2));
   const oursAtHalf = await probe("ours", half, sizes);
   for (const { variant, suffix, headroom } of BASELINES) {

@@ -1,8 +1,9 @@
 /** Compares `cotal send` from the installed package with a bare nats.js script, from process start to exit. */
 import { cpSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import type { Project } from "../../support/programs/installed-package.ts";
 import { freePort, startBroker } from "../../support/broker/nats-server.ts";
-import { installedProject as project } from "../support/installation.ts";
+import { installedProject } from "../support/installation.ts";
 import { type Report, benchLine } from "../support/line.ts";
 import { inTurn } from "../support/rounds.ts";
 
@@ -11,6 +12,7 @@ const COTAL = join("node_modules", ".bin", "cotal");
 
 export async function cli(report: Report): Promise<void> {
   await using cleanup = new AsyncDisposableStack();
+  const project = installedProject();
   cpSync(join(import.meta.dirname, "bare-send.mjs"), join(project.directory, "bare-send.mjs"));
   const broker = await startBroker();
   cleanup.defer(broker.stop);
@@ -21,8 +23,8 @@ export async function cli(report: Report): Promise<void> {
   // The discarded first round creates the actor and the code cache.
   const { ours, bare } = await inTurn(
     ROUNDS,
-    () => time(COTAL, "send", "general", "hello", "--as", "alice"),
-    () => time("node", "bare-send.mjs", broker.url),
+    () => time(project, COTAL, "send", "general", "hello", "--as", "alice"),
+    () => time(project, "node", "bare-send.mjs", broker.url),
   );
   const version = await project.run("node", "--version");
   for (const [key, metric] of [
@@ -48,7 +50,7 @@ export async function cli(report: Report): Promise<void> {
  * Uses Bash's `time`, because Node does not report a child's CPU time. Node parses `NODE_EXTRA_CA_CERTS` at every start,
  * which would add the same time to both sides and so lower the ratio.
  */
-async function time(...command: string[]): Promise<{ elapsedMs: number; cpuMs: number }> {
+async function time(project: Project, ...command: string[]): Promise<{ elapsedMs: number; cpuMs: number }> {
   const script = 'unset NODE_EXTRA_CA_CERTS; LC_ALL=C; TIMEFORMAT="%R %U %S"; { time "$@" >&3 2>&3; } 3>&2 2>&1';
   const output = await project.run("bash", "-c", script, "bash", ...command);
   const [elapsed = NaN, user = NaN, system = NaN] = output.split(" ").map((seconds) => Number(seconds) * 1000);

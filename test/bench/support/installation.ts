@@ -4,7 +4,12 @@ import { availableParallelism, cpus, tmpdir, totalmem } from "node:os";
 import { join, resolve } from "node:path";
 import { execa } from "execa";
 import { TIMINGS_VARIABLE } from "../../../shared/core/async/timings.ts";
-import { installInEmptyProject, packTarball, projectAt } from "../../support/programs/installed-package.ts";
+import {
+  type Project,
+  installInEmptyProject,
+  packTarball,
+  projectAt,
+} from "../../support/programs/installed-package.ts";
 import { BUILD_DIRECTORY, INSTALLED_NODE, isInstalled, programNode } from "../../support/programs/programs.ts";
 
 const TUNING = ["GOGC", "GOMEMLIMIT", "GOMAXPROCS", "NODE_OPTIONS", "NODE_COMPILE_CACHE", "NODE_ENV", TIMINGS_VARIABLE];
@@ -14,9 +19,12 @@ const TMPFS = 0x01021994;
 /** `BENCH_INSTALLATION` names a directory that outlasts the benchmark. An installation that is there is used again. */
 const directory = resolve(process.env["BENCH_INSTALLATION"] ?? join(tmpdir(), "installation"));
 
+const projectDirectory = join(directory, "project");
+
 /** The npm project that has the package. */
-export const installedProject = projectAt(join(directory, "project"));
-const packageRoot = join(installedProject.directory, "node_modules", "cotal");
+export const installedProject = (): Project => projectAt(projectDirectory);
+
+const packageRoot = join(projectDirectory, "node_modules", "cotal");
 /** The file that the command `cotal` runs. */
 export const INSTALLED_CLI = join(packageRoot, "cli", "bin.js");
 
@@ -30,7 +38,7 @@ export async function useInstallation(): Promise<void> {
   }
   for (const name of TUNING) delete process.env[name];
   process.env[BUILD_DIRECTORY] = join(packageRoot, "dist");
-  process.env[INSTALLED_NODE] = await installedProject.run("node", "--print", "process.execPath");
+  process.env[INSTALLED_NODE] = await installedProject().run("node", "--print", "process.execPath");
 }
 
 async function describeNode(node: string): Promise<string> {

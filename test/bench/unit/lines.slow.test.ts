@@ -78,7 +78,9 @@ test.each([[[]], [["nothing"]], [["live", "more"]], [["toString"]]])(
     const { status, stdout, stderr } = spawnSync(process.execPath, [main, ...args], { encoding: "utf8" });
     expect({ status, stdout }).toEqual({ status: 2, stdout: "" });
     expect(stderr).toContain("usage: npm run bench -- NAME [--json] [--full]");
-    expect(stderr).toMatch(/Of the installed package.*\n {2}do, do-large, [^]*Of the checkout.*\n {2}idle-daemons, call, /);
+    expect(stderr).toMatch(
+      /Of the installed package.*\n {2}do, do-large, [^]*Of the checkout.*\n {2}idle-daemons, call, /,
+    );
   },
 );
 
