@@ -373,6 +373,8 @@ services:
       - ./deploy/prometheus.yml:/etc/prometheus/prometheus.yml:ro
       - ./deploy/rules.yml:/etc/prometheus/rules.yml:ro
       - prometheus:/prometheus
+      # Prometheus logs an error if this directory is missing. On several machines, an overlay mounts their addresses here.
+      - { type: tmpfs, target: /etc/prometheus-targets }
     # So that an upgrade restarts it with the new rules.
     depends_on:
       trust: { condition: service_completed_successfully, restart: true }

@@ -34,6 +34,6 @@ scrape_configs:
     dns_sd_configs: [{ names: [notifier], type: A, port: 9464, refresh_interval: 10s }]
   # The services of the second and third machine. The generated file gives each target its job.
   - job_name: machines
-    file_sd_configs: [{ files: [targets/*.json] }]
+    file_sd_configs: [{ files: [/etc/prometheus-targets/*.json] }]
   - job_name: prometheus
     static_configs: [{ targets: ["localhost:9090"] }]

@@ -71,7 +71,8 @@ describe("an agent in a container of its own", { timeout: 300_000 }, () => {
     const run = async (user: string, script: string) =>
       (await execa`docker exec --user ${user} ${container} sh -c ${script}`).stdout;
     expect(await run("0", `cat /proc/${pid}/status`)).toMatch(/Uid:\t20000\b.*CapEff:\t0+\n/s);
-    const variables = await run("20000", `cat /proc/${pid}/environ`);
+    // Reading it needs the user and the group of the process.
+    const variables = await run("20000:65534", `cat /proc/${pid}/environ`);
     expect(variables).toContain("MODEL_KEY=for-the-agent");
     const stored = JSON.parse(await run("0", "cat /managed/environment.json")) as Record<string, string>;
     const visible = variables + (await execa`docker inspect ${container}`).stdout;

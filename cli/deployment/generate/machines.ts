@@ -45,5 +45,5 @@ function publishMetrics(layout: Layout): void {
     groups.push({ targets: [`${address}:${port}`], labels: { job: service.labels[Label.InstanceOf] } });
   }
   layout.files.set(`${layout.folder}/targets/machines.json`, `${JSON.stringify(groups, undefined, 2)}\n`);
-  layout.place("prometheus").volumes.push(bind(`${layout.folder}/targets`, "/etc/prometheus/targets"));
+  layout.place("prometheus").volumes.push(bind(`${layout.folder}/targets`, "/etc/prometheus-targets"));
 }
