@@ -24,11 +24,27 @@ export default class TallyReporter implements Reporter {
   /** A run that is stopped never reaches `onTestRunEnd`. */
   onTestModuleEnd(module: TestModule): void {
     this.#ended.push(resultOf(module));
+    // Vitest explains failures only at its end, which in a long run comes an hour later, or never if the run is stopped.
+    if (!LONG_TAG.skip) printErrors(module);
     writeReport(this.#ended, (this.#vitest?.state.getUnhandledErrors() ?? []) as SerializedError[]);
   }
 
   onTestRunEnd(modules: readonly TestModule[], unhandled: readonly SerializedError[]): void {
     writeReport(modules.map(resultOf), unhandled);
+  }
+}
+
+function printErrors(module: TestModule): void {
+  const failedTests = [...module.children.allTests("failed")].flatMap((test) => test.result().errors ?? []);
+  const failedHooks = [module, ...module.children.allSuites()].flatMap((suite) => suite.errors());
+  for (const { message, diff, stacks = [] } of [...failedTests, ...failedHooks]) {
+    const places = stacks.map(({ file, line }) => `  at ${file}:${line}`);
+    const lines = [
+      `Error in ${module.relativeModuleId}: ${message}`,
+      ...(typeof diff === "string" ? [diff] : []),
+      ...places,
+    ];
+    console.log(lines.join("\n"));
   }
 }
 
