@@ -13,10 +13,10 @@ import { listIfThere } from "../files.ts";
 
 const STAGED = /^(.+)\.[0-9a-f]{12}\.tmp$/;
 
-/** Writes and flushes a temporary 0600 file next to `path`, and returns its path. */
+/** Writes and flushes a temporary 0600 file next to `path`, and returns its path. Every line ends with a line break. */
 export function stage(path: string, text: string): string {
   const temporary = `${path}.${randomBytes(6).toString("hex")}.tmp`;
-  const content = text.endsWith("\n") ? text : `${text}\n`;
+  const content = text === "" || text.endsWith("\n") ? text : `${text}\n`;
   removeOnFailure(temporary, () => writeFileSync(temporary, content, { mode: 0o600, flush: true }));
   return temporary;
 }

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { checkGrowth } from "../../../cli/deployment/change/machines.ts";
 import { readDescription } from "../../../cli/deployment/description.ts";
-import { readFact } from "../../../cli/deployment/docker-facts.ts";
+import { formatRows, readFact, writeFact } from "../../../cli/deployment/docker-facts.ts";
 import { baseFiles } from "../../../cli/deployment/generate/generate.ts";
 import { readAnswers } from "../../../cli/deployment/setup/answers.ts";
 import { checkoutWith } from "../support.ts";
@@ -55,3 +55,11 @@ test.each(["10.0.0.2", "three.example.com", "127.0.0.3", "10.0.0.3=", "10.0.0.3=
     expect(() => checkGrowth(checkoutWith(), ["10.0.0.1", "10.0.0.2", third])).toThrow(/machine/);
   },
 );
+
+test("a list without rows has no line, because a script would take an empty line for a row", () => {
+  const checkout = checkoutWith();
+  writeFact(checkout, "plan", formatRows([["remove", "broker"]]));
+  expect(readFact(checkout, "plan")).toBe("remove broker\n");
+  writeFact(checkout, "plan", formatRows([]));
+  expect(readFact(checkout, "plan")).toBe("");
+});
