@@ -53,6 +53,7 @@ export async function expectNothingLeft({ state, url, agents }: ManagedSpace, pr
     "lock",
     "processes",
     "reservations",
+    "teardown.json",
     "worktrees",
   ]);
   await expect.poll(() => processesUsing(data)).toEqual([]);
