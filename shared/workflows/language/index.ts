@@ -17,7 +17,7 @@ export {
 export { enforcedSchema } from "./engine/outcomes.ts";
 export { LIMITS } from "./limits.ts";
 export { LANGUAGE_VERSION, assertPins, resolvePins } from "./pins.ts";
-export { type Program, checkWith, compileWith } from "./program.ts";
+export { type Program, checkWith } from "./program.ts";
 export { type Simulation, type SimulationOptions, dryRun } from "./simulation/dry-run.ts";
 export { parseScript } from "./simulation/script.ts";
 export type * from "./types.ts";
