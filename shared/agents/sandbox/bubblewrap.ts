@@ -11,7 +11,11 @@ export const ISOLATION = ["--unshare-user", "--unshare-pid", "--unshare-ipc", "-
 const INSTALL = "install bubblewrap 0.5 or newer, as with: sudo apt install bubblewrap";
 const ALLOW_NAMESPACES =
   "allow unprivileged user namespaces for bwrap; containers and Ubuntu's AppArmor forbid them by default (see docs/guides/sandbox.md)";
+const CHECK_MOUNT = "try again; if the same mount fails again, repair or unmount it";
 const CHECK_MS = 30_000;
+/** Bubblewrap fails in this way if a mount disappears while it starts, as happens when any container stops. */
+const MOUNT_FAILED = /Unable to apply mount flags/;
+const MOUNT_ATTEMPTS = 3;
 
 export type SandboxMachine = {
   readonly env: NodeJS.ProcessEnv;
@@ -50,13 +54,25 @@ export function requireBubblewrap({ env, platform = process.platform, hasOwnHome
       `${INSTALL}; if it is installed, restart the space with it on PATH`,
     );
   if (working.has(file)) return file;
+  let failure = trySandbox(file);
+  for (let attempt = 1; attempt < MOUNT_ATTEMPTS && MOUNT_FAILED.test(failure ?? ""); attempt += 1)
+    failure = trySandbox(file);
+  if (failure !== undefined) throw sandboxError(failure, nextStepAfter(failure));
+  working.add(file);
+  return file;
+}
+
+/** Runs an empty command in a sandbox. Returns the first line of the error, or undefined if the command ran. */
+function trySandbox(file: string): string | undefined {
   const mounts = mountArguments([{ path: "/tmp", access: "hidden" }]);
   const args = [...ISOLATION, "--unshare-net", ...mounts, "--", "/bin/sh", "-c", ":"];
   const { status, stderr, error } = spawnSync(file, args, { env: {}, cwd: "/", encoding: "utf8", timeout: CHECK_MS });
-  if (status !== 0) {
-    const output = error?.message ?? stderr.trim().split("\n")[0]?.slice(0, 300);
-    throw sandboxError(output || `${file} failed`, /unknown option/i.test(output ?? "") ? INSTALL : ALLOW_NAMESPACES);
-  }
-  working.add(file);
-  return file;
+  if (status === 0) return undefined;
+  const output = error?.message ?? stderr.trim().split("\n")[0]?.slice(0, 300);
+  return output || `${file} failed`;
+}
+
+function nextStepAfter(failure: string): string {
+  if (/unknown option/i.test(failure)) return INSTALL;
+  return MOUNT_FAILED.test(failure) ? CHECK_MOUNT : ALLOW_NAMESPACES;
 }

@@ -103,6 +103,22 @@ test("where the sandbox is unavailable, the persona cannot start, and the findin
   expect(check({})).toEqual(refusal("No permissions to create a new namespace", "user namespaces"));
 });
 
+test("a mount that disappears while bubblewrap starts does not make the sandbox unavailable", () => {
+  const bin = mkdtempSync(join(tmpdir(), "cotal-bwrap-"));
+  onTestFinished(() => rmSync(bin, { recursive: true }));
+  const findings = () =>
+    checkPersona(read("sandbox: true").persona, () => bin, { env: { PATH: bin }, platform: "linux" }).findings;
+  const fail = `echo 'bwrap: Unable to apply mount flags: remount "/newroot/data": Invalid argument' >&2; exit 1`;
+
+  writeFiles(bin, { bwrap: `#!/bin/sh\n${fail}\n` });
+  expect(findings()).toMatchObject([
+    { message: expect.stringContaining("/data"), next: expect.stringContaining("mount") },
+  ]);
+
+  writeFiles(bin, { bwrap: `#!/bin/sh\ntest -e "$0.failed" && exit 0\n: >"$0.failed"\n${fail}\n` });
+  expect(findings()).toEqual([]);
+});
+
 test("an MCP server gets the manager's variables, and a missing variable or program prevents the start", () => {
   const { persona, warnings } = read(SERVER);
   expect(warnings).toEqual([]);
