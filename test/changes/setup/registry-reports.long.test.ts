@@ -80,7 +80,9 @@ describe.each(Object.entries(TOOLS))("%s", { timeout: 180_000 }, (tool, [command
   });
 
   test("a missing package is not an outage", async () => {
-    const { url } = Object.assign(await startRegistry(), { status: 404 });
-    expect((await outageAt(url)).outage).toBeUndefined();
+    const registry = Object.assign(await startRegistry(), { status: 404 });
+    expect((await outageAt(registry.url)).outage).toBeUndefined();
+    // A tool that fails to start reports no outage either.
+    expect(registry.requests).toBeGreaterThan(0);
   });
 });

@@ -14,6 +14,7 @@ export async function startRegistry() {
   writeFiles(root, { "package/package.json": JSON.stringify(manifest), "package/index.js": "" });
   const tarball = execFileSync("tar", ["-cz", "package"], { cwd: root });
   const server = createServer((request, response) => {
+    registry.requests += 1;
     const versions = { "1.0.0": { ...manifest, dist: { tarball: `${url}/greeting.tgz` } } };
     const body = request.url?.endsWith(".tgz") ? tarball : JSON.stringify({ name: "greeting", versions });
     response.writeHead(registry.status).end(registry.status === 200 ? body : "");
@@ -22,6 +23,6 @@ export async function startRegistry() {
   onTestFinished(() => server.close().closeAllConnections());
   const url = `http://127.0.0.1:${server.address().port}`;
   const npmrc = `registry=${url}\ncache=${join(root, "cache")}\nfetch-retries=0\naudit=false\n`;
-  const registry = { url, npmrc, status: 503 };
+  const registry = { url, npmrc, status: 503, requests: 0 };
   return registry;
 }
