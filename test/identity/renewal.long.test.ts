@@ -7,6 +7,7 @@ import { runsOf } from "../../shared/workflows/client/runs.ts";
 import { readCredsFile } from "../../shared/identity/keys/creds.ts";
 import { DAEMON_NAMES } from "../../shared/identity/keys/daemons.ts";
 import { trustPaths } from "../../shared/identity/keys/folder.ts";
+import { freePort } from "../support/broker/nats-server.ts";
 import { startManagedSpace } from "../support/spaces/managed-space.ts";
 import { NOTHING_LOST, compare, readBackIds, startTraffic } from "../support/messaging/traffic.ts";
 
@@ -19,7 +20,11 @@ for (let n = 0; n < 12; n += 1) {
 }`;
 
 test("cotal up renews every credential, and no daemon has to reopen the space", async () => {
-  const env = { COTAL_MAX_CREDENTIAL_SECONDS: String(LIFETIME_SECONDS) };
+  const env = {
+    COTAL_MAX_CREDENTIAL_SECONDS: String(LIFETIME_SECONDS),
+    // Without a setting of its own, the serving gateway starts only when a command needs it.
+    COTAL_SERVING_PORT: String(await freePort()),
+  };
   const { state, run, session, openSession, stop } = await startManagedSpace(env, undefined, ["workflow", "serving"]);
   onTestFinished(stop, 60_000);
   const member = await openSession(signedIn({ actor: "member", state }));

@@ -34,6 +34,8 @@ test("live prints each metric with its baseline and ratio", { timeout: 60_000 },
       bare: expect.any(Number) as number,
       ratio: expect.any(Number) as number,
       n: 1,
+      range: null,
+      bareRange: null,
     });
     expect(line.value).toBeGreaterThan(0);
     expect(line.bare).toBeGreaterThan(0);

@@ -115,7 +115,7 @@ const OTHERS: Record<string, Sample> = {
     shell: { PATH: "/usr/bin" },
   },
   ...Object.fromEntries(
-    Object.entries({ uv: "uv sync --offline", "uv without a .venv": "uv lock --offline" }).map(([name, install]) => [
+    Object.entries({ uv: "uv sync", "uv without a .venv": "uv lock" }).map(([name, install]) => [
       name,
       {
         ...python,

@@ -120,7 +120,7 @@ test("a task whose reviewer fails after a slow start leaves no agent", async () 
 
 test("a trial worktree that is slow to remove costs neither the task nor the typed command", async () => {
   const released = join(newRoot(), "released");
-  const teardown = { command: ["sh", "-c", `until test -e ${released}; do sleep 1; done`] };
+  const teardown = { command: ["sh", "-c", `until test -e ${released}; do sleep 1; done`], automatic: true };
   const { cwd, up, inTerminal } = await createProject({
     "cotal.yaml": JSON.stringify({ commands: { teardown } }),
     "tests/a.test.sh": "true\n",

@@ -271,7 +271,7 @@ const GRAMMAR: Record<string, { leaves: string[]; forms?: string[] }> = {
       "{ (() => { outer: for (const i of [1, 2]) { for (const j of [1, 2]) { try { if (@any) continue outer; switch (@small) { case 1: break outer; } } finally { emit(i + j); } } } })(); }",
       "switch (@small) { case 0: emit(0); default: @statement case 1: emit(1); break; case 2: emit(2); }",
       "{ (() => { emit(early); for (var i = 0; i < 2; i++) { var early = @any; later.push(() => i); } var early; emit(early); })(); }",
-      "{ const Symbol = @any\n let RegExp = Symbol\n emit(RegExp)\n }",
+      "{ const outer = @any\n { const Symbol = outer\n let RegExp = Symbol\n emit(RegExp)\n } }",
       "{ class A { static n = @any; x = @any; get(y) { return this.x + y; } toJSON() { return this.x; } } class B extends A { get() { return super.get(@any); } } emit([new B().get(), B.n, new B() instanceof A, JSON.stringify(new B())]); }",
       "{ class Failure extends Error { constructor(text) { super(text); this.name = 'Failure'; } } const error = new Failure(@any); emit([`${error}`, error instanceof Error, Object.keys(error)]); }",
       "{ const own = { x: @number, toString() { return emit(`<${this.x}>`); } }; let text = @string; text += own; emit([`${own}${emit(1)}`, own + @any, own < @any, text]); }",
