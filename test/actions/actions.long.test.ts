@@ -40,7 +40,7 @@ test("a goal outlasts its instance's credential without restarting", async () =>
   await host((args, { signal }) => sleep(10_000, args, { signal }));
   const goal = await (await caller("alice")).submit(endpoint, "run", { text: "" });
   expect(await goal.outcome()).toMatchObject({ state: "succeeded", attempt: 1 });
-}, 60_000);
+});
 
 test("actions work in an open space", async () => {
   const space = await startSpace({ auth: "open" });
@@ -54,10 +54,10 @@ test("actions work in an open space", async () => {
   onTestFinished(drain);
   const goal = await session.submit(hosted.endpoint, "run", { text: "open" });
   expect([await collect(goal.events()), await goal.result()]).toMatchObject([[{ data: 1 }], { text: "open" }]);
-}, 60_000);
+});
 
 test("the actions benchmark reports every metric", async () => {
   const values: number[] = [];
   await actions(({ value }) => values.push(value), { rounds: 1, decisions: 10, sequential: 3, stored: 4 });
   expect(values.filter((value) => value > 0)).toHaveLength(7);
-}, 60_000);
+});

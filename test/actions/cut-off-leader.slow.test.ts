@@ -36,4 +36,4 @@ test("work without a decision is done only if the leader that says so is in touc
 
   for (const peer of peers) peer.thaw();
   await until("the answer is current again", async () => (await answer()) === "done");
-}, 180_000);
+});

@@ -168,7 +168,7 @@ describe.runIf(process.platform === "linux" && process.getuid?.() === 0)(
       const isDegraded = (): boolean =>
         manager.output().lastIndexOf("Degraded") > manager.output().lastIndexOf("No longer");
       laptop = { session, instanceId, connections, setLink, isDegraded };
-    }, 240_000);
+    });
 
     afterAll(() => cleanup.disposeAsync());
 
@@ -183,7 +183,7 @@ describe.runIf(process.platform === "linux" && process.getuid?.() === 0)(
       expect((await cotal("spawn", "coder", "--name", "resident", "--on", "laptop")).all).toContain("Started resident");
       await expectOutageSurvived(laptop, "resident");
       await expect.poll(async () => (await cotal("manager", "list")).all, POLL).toMatch(/laptop .* 1\/8 +ready/);
-    }, 180_000);
+    });
 
     test("finishes a spawn and a despawn although it is killed after each write", async () => {
       const agents = agentsOf(laptop.session);
@@ -210,7 +210,7 @@ describe.runIf(process.platform === "linux" && process.getuid?.() === 0)(
   },
 );
 
-test("after a restore, a remote manager registers again and its agent returns", { timeout: 240_000 }, async () => {
+test("after a restore, a remote manager registers again and its agent returns", async () => {
   await using resources = new AsyncDisposableStack();
   const original = resources.adopt(await startManagedSpace(), ({ stop }) => stop());
   const { workspace } = createWorkspace(join(original.root, "laptop"));

@@ -18,7 +18,7 @@ const ALL = { subscribe: [">"], publish: [">"], space: "lab" };
 let cluster: TestBrokers;
 beforeAll(async () => {
   cluster = await startBrokers({ cluster: true });
-}, 120_000);
+});
 afterAll(async () => {
   await cluster?.stop();
   rmSync(folder, { recursive: true, force: true });

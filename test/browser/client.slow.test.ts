@@ -180,7 +180,7 @@ test("the manual's page signs in, and exchanges posts and direct messages with a
   expect(await page.evaluate("[typeof Buffer, typeof process, typeof setImmediate].join()")).toBe(
     "undefined,undefined,undefined",
   );
-}, 240_000);
+});
 
 test("a page receives what was stored while it was closed", async () => {
   const first = await visit();
@@ -198,7 +198,7 @@ test("a page receives what was stored while it was closed", async () => {
   await expect.poll(missing, POLL).toBe(0);
   await second.evaluate(`session.dm("${peer.me.id}", "y".repeat(200_000))`);
   await expect.poll(() => peerTexts().includes("y".repeat(200_000)), POLL).toBe(true);
-}, 240_000);
+});
 
 test("a page receives the requests to its role", async () => {
   const page = await visit();
@@ -207,7 +207,7 @@ test("a page receives the requests to its role", async () => {
   await page.evaluate(`open(${optionsOf("holder", 'role: "helper"')})`);
   await peer.ask("helper", "please help");
   await expect.poll(textsIn(page), POLL).toContain("please help");
-}, 240_000);
+});
 
 test("a page opens a temporary actor, and verifies an artifact", async () => {
   const page = await visit();
@@ -225,7 +225,7 @@ test("a page opens a temporary actor, and verifies an artifact", async () => {
   const verify = (text: string) => page.evaluate(`cotal.verifyArtifact(${part}, new TextEncoder().encode("${text}"))`);
   await verify("é");
   await expect(verify("è")).rejects.toThrow("digest");
-}, 240_000);
+});
 
 test("a page notices a silent broker, reconnects, and loses no message", async () => {
   const link = await startLink(webSocketPort);
@@ -240,9 +240,9 @@ test("a page notices a silent broker, reconnects, and loses no message", async (
   await sending;
   await expect.poll(textsIn(page), POLL).toContain("sent during the outage");
   await expect.poll(peerTexts, POLL).toContain("sent while down");
-}, 240_000);
+});
 
-test("a page outlives its bearer token", { tags: "long", timeout: 240_000 }, async () => {
+test("a page outlives its bearer token", { tags: "long" }, async () => {
   const page = await visit();
   const id = await page.evaluate<string>(`open(${optionsOf("resident")})`);
   await expect.poll(Date.now, POLL).toBeGreaterThan(Date.now() + (TOKEN_SECONDS + 2) * 1000);

@@ -9,7 +9,7 @@ import { startLocalSpace } from "../support/spaces/local-space.ts";
 import { expectText, launchBrowser, openPage } from "./browser.ts";
 import { linkOf } from "./space.ts";
 
-test("the console shows the agents, runs and approvals of a credentials file", { timeout: 240_000 }, async () => {
+test("the console shows the agents, runs and approvals of a credentials file", async () => {
   await using browser = await launchBrowser();
   const space = await startLocalSpace("--auth", "static", withDaemons("manager", "workflow"));
   onTestFinished(space.stop);

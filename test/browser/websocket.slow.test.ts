@@ -139,7 +139,7 @@ beforeAll(async () => {
     "---\nagent: scripted\nsubscribe: []\nallowPublish: [general]\n---\nFix bugs.\n",
   );
   browser = cleanup.adopt(await launchBrowser(), (launched) => launched.close());
-}, 240_000);
+});
 
 afterAll(() => cleanup.disposeAsync());
 
@@ -152,7 +152,7 @@ test("the CLI, a remote manager's agent and a web page exchange messages", async
   page = await visit(origins.listed);
   firstExpiry = Number(await callPage(page, "join", `https://${host}`, idToken));
   await expectMessagesFlow("one");
-}, 180_000);
+});
 
 test("a page from another origin is refused by the exchange and, even with a valid token, by the broker", async () => {
   const body = JSON.stringify({ space: "main", actor: "visitor", idToken });
@@ -198,7 +198,7 @@ test("they outlive their tokens", async () => {
   await expectMessagesFlow("two");
   // Only a manager with a valid credential can start an agent.
   await cotal("spawn", "coder", "--name", "second", "--on", "laptop");
-}, 240_000);
+});
 
 test("they survive a restart of nginx, which doctor notices", async () => {
   const findings = async () => {
@@ -221,4 +221,4 @@ test("they survive a restart of nginx, which doctor notices", async () => {
   await expectMessagesFlow("three");
   expect(await processes()).toEqual(before);
   await cotal("spawn", "coder", "--name", "later", "--on", "laptop");
-}, 240_000);
+});

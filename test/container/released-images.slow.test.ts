@@ -111,7 +111,7 @@ test("building trust gives an overlay's service Git and the added packages", { t
     await execa({ cwd: root, env: settings })`docker compose --profile * down --volumes`;
     await execa({ reject: false })`docker image rm ${project}:one ${project}-core:local`;
     remove();
-  }, 120_000);
+  });
   for (const env of [settings, { ...settings, COTAL_IMAGE: `${project}:one` }]) {
     const run = execa({ cwd: root, env, stdin: "ignore", lines: true });
     await run`docker compose build trust`;

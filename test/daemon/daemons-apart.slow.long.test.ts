@@ -18,7 +18,7 @@ const succeeds = (asked: Promise<unknown>): Promise<boolean> =>
 let space: TestSpace;
 beforeAll(async () => {
   space = await startSpace({ spaces: SPACES, delivery: false });
-}, 90_000);
+});
 afterAll(() => space?.stop());
 
 describe("A.03 two provisioners of one space", () => {
@@ -33,7 +33,7 @@ describe("A.03 two provisioners of one space", () => {
     await until("the first one mints again", () => succeeds(space.mint({ actor: "again" })));
     const { findings } = (await space.call("check", {})) as { findings: { check: string }[] };
     expect(findings.filter(({ check }) => check !== GROUP_CHECK)).toEqual([]);
-  }, 60_000);
+  });
 });
 
 describe("A.04 the delivery service of several spaces", () => {
@@ -63,7 +63,7 @@ describe("A.04 the delivery service of several spaces", () => {
     } finally {
       await Promise.all([main?.kill("SIGTERM"), lab?.kill("SIGTERM")]);
     }
-  }, 90_000);
+  });
 
   test("a shared process keeps memberships separate", async () => {
     const both = space.startDelivery();
@@ -78,5 +78,5 @@ describe("A.04 the delivery service of several spaces", () => {
     } finally {
       await both.kill("SIGTERM");
     }
-  }, 90_000);
+  });
 });

@@ -109,4 +109,4 @@ test("W136A.13 no SIGKILL or timeout runs a guarded action without an allow", as
   const restarted = outcomes.filter(({ attempt = 0 }) => attempt > 1).length;
   expect(Math.min(approved.size, restarted)).toBeGreaterThan(0);
   await annotate(`${goals.length} goals, ${restarted} restarted, ${new Set(runs()).size} ran`);
-}, 240_000);
+});

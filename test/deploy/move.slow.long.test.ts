@@ -96,7 +96,7 @@ test("credentials, read positions, takes and timers survive, on every server", {
     await expect.poll(() => leaderLast(store, "TIMERS", `timer.fired.${name}`), POLL).toBeDefined();
 });
 
-test("an import fails if its copy lacks a message of the original", { timeout: 200_000 }, async () => {
+test("an import fails if its copy lacks a message of the original", async () => {
   const space = await singleBroker();
   const alice = await space.sessions.minted({ actor: "alice", publish: [">"] });
   await alice.send("office", "first");

@@ -15,7 +15,7 @@ const PER_CALLER = 64;
 let space: TestSpace;
 beforeAll(async () => {
   space = await startSpace();
-}, 60_000);
+});
 afterAll(() => space?.stop());
 
 /** Calls of an agent of that name, on a connection of its own. */
@@ -44,4 +44,4 @@ test("timed-out requests free their slots for joins and disconnects", async () =
   const { evict } = await barrierCaller(space, "auth-server");
   const [verdict] = await evict(one.principal);
   expect(verdict?.closed).toBeGreaterThan(0);
-}, 60_000);
+});

@@ -35,7 +35,7 @@ beforeAll(async () => {
   const opened = await openJournal(space);
   space.defer(opened.close);
   ({ journal } = opened);
-}, 60_000);
+});
 afterAll(() => space.stop());
 
 /** Each stall point, and whether a commit that stalls there counts. */
@@ -153,7 +153,7 @@ describe.concurrent.each(STALLS)("a commit that stalls %s", (_, counts) => {
       ? [{ next: "done" }, { code: "unavailable", outcome: "unknown" }]
       : [{ next: "drop" }, { code: "expired", outcome: "not-executed" }];
     expect(answers).toMatchObject([work, work, state, state, state, state, state]);
-  }, 60_000);
+  });
 
   test("W136A.07 is stored before another instance runs the goal, or never", async ({ expect }) => {
     const { goal: work, instance } = await interrupted(`claimed${counts}`);
@@ -167,7 +167,7 @@ describe.concurrent.each(STALLS)("a commit that stalls %s", (_, counts) => {
     expect(await stale).toMatchObject({ next: counts ? "done" : "drop" });
     await handleWork(journal, other, { op: "finish", work, outcome: { ...STALE, data: "next" } });
     expect((await readResult(journal, work))?.data).toBe(counts ? "stale" : "next");
-  }, 60_000);
+  });
 });
 
 test("W135.05 a pool's stalled commit is stored before its item is leased again, or never", async () => {
@@ -209,7 +209,7 @@ test("W135.05 a pool's stalled commit is stored before its item is leased again,
     expect((await pool.readResult(lease.item))?.data).toBe(counts ? "stale" : undefined);
   };
   await Promise.all([check(false), check(true)]);
-}, 60_000);
+});
 
 test("W136A.07 a stalled start does not take a goal back from the successor", async () => {
   const { goal: work, instance } = await interrupted("restarted");

@@ -15,7 +15,7 @@ let auth: AuthService;
 beforeAll(async () => {
   space = await startSpace({ auth: "user" });
   auth = await startAuthService(space);
-}, 60_000);
+});
 afterAll(() => space.stop());
 
 const entry = async (endpoint: string): Promise<ListedEndpoint | undefined> => {
@@ -60,7 +60,7 @@ test("PA.08 a restart advances its epoch, and a stop updates its status", async 
   expect(after?.registrationRevision).toBe(before?.registrationRevision);
   expect(after?.instanceId).toBe(before?.instanceId);
   expect(after?.epoch).toBeGreaterThan(before?.epoch ?? 0);
-}, 60_000);
+});
 
 test("serves without a provisioner and registers once one starts", async () => {
   const before = await entry("auth");
@@ -81,4 +81,4 @@ test("serves without a provisioner and registers once one starts", async () => {
   await expect
     .poll(async () => (await describedAuth().catch(() => undefined))?.registrationRevision, { timeout: 20_000 })
     .toBe(before?.registrationRevision);
-}, 60_000);
+});

@@ -341,7 +341,6 @@ describe("crashes, and several writers", () => {
       expect(results(events)).toEqual([first, "written"]);
       expect(await at.status(id)).toMatchObject({ epoch: 1, state: "draining" });
     },
-    60_000,
   );
 
   test("PA.09 two writers at once write each report once, and end with the last", async () => {
@@ -442,7 +441,7 @@ describe("crashes, and several writers", () => {
     await writer.stop();
     await conn.close();
     expect(events.at(-1)).toMatchObject({ result: "written" });
-  }, 60_000);
+  });
 
   test("an unresponsive broker does not block shutdown", async () => {
     const own = await startBroker();

@@ -83,7 +83,7 @@ beforeAll(async () => {
   await space.json("endpoint", "assign", ENDPOINT, "--owner", space.session.me.principal.owner);
   [first] = await Promise.all([startHost(), space.openHost()]);
   session = await space.actor("caller", ["run", ENDPOINT]);
-}, 90_000);
+});
 
 afterAll(async () => {
   vi.resetConfig();

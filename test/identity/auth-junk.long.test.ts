@@ -72,7 +72,7 @@ beforeAll(async () => {
   });
   memory = watchMemory(auth);
   keys = readAuthKeys(join(space.state, "spaces", "{space}", "auth"), "main");
-}, 240_000);
+});
 
 afterAll(async () => {
   await auth?.stop();

@@ -288,7 +288,7 @@ describe("over the store of one space", () => {
     expect(mostOpen).toBeLessThanOrEqual(BATCH_ROWS);
     // A pause after each batch but the last.
     expect(took).toBeGreaterThan(Math.floor(5000 / BATCH_ROWS) * 90);
-  }, 180_000);
+  });
 
   test("W131L.12 the startup check is bounded and leaves later rows to the scan", async () => {
     await fill(CHECK_ROWS, NOW + 900);
@@ -308,7 +308,7 @@ describe("over the store of one space", () => {
     const { bad } = prune();
     await expect.poll(() => bad.length, { timeout: 20_000 }).toBe(1);
     expect(bad[0]?.message).toContain(badKey);
-  }, 60_000);
+  });
 
   test("a broker timeout fails only the current scan", async () => {
     await put(row({ exp: 1 }));
@@ -371,7 +371,7 @@ describe("the service", () => {
   beforeEach(async () => {
     space = await startSpace({ auth: "user" });
     nc = await space.store();
-  }, 30_000);
+  });
   afterEach(async () => {
     await service?.stop();
     service = undefined;
@@ -398,7 +398,7 @@ describe("the service", () => {
       await opened.close();
     }
     expect(events.at(-1)).toEqual({ kind: "stopped" });
-  }, 30_000);
+  });
 
   test("W131L.12 a malformed row fails startup and leaves nothing open", async () => {
     await write(newUserKey(), "no evidence");
@@ -406,7 +406,7 @@ describe("the service", () => {
     expect(error).toMatchObject({ code: "failed-precondition" });
     expect(error.message).toContain("natkey.");
     await expect.poll(() => connectionsOfService(), { timeout: 5000 }).toEqual([]);
-  }, 30_000);
+  });
 
   async function connectionsOfService(): Promise<string[]> {
     const answer = await nc.request(sys.ownConnections, "{}", LONG_TIMEOUT);
@@ -444,5 +444,5 @@ describe("the service", () => {
     // It does not claim again by itself.
     await new Promise((resolve) => setTimeout(resolve, 3000));
     expect(await primary()).toMatchObject({ state: "released" });
-  }, 60_000);
+  });
 });

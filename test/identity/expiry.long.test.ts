@@ -20,7 +20,7 @@ beforeAll(async () => {
   space = await startSpace();
   door = await openDoor(space.broker.port);
   sessions = sessionsOf({ servers: [door.url], mint: space.mint, spaces: space.spaces });
-}, 60_000);
+});
 afterAll(async () => {
   await sessions.closeAll();
   door.close();
@@ -102,7 +102,7 @@ test("a session with a renewed file survives two expiries without losing direct 
   expect(times("down")).toBe(2);
   expect(times("closed")).toBe(0);
   expect(door.dials() - before).toBeLessThanOrEqual(5);
-}, 150_000);
+});
 
 test("an unrenewed session closes with a reason after few attempts, and its messages wait", async () => {
   const alice = await sessions.minted({ actor: "alice2" });
@@ -133,7 +133,7 @@ test("an unrenewed session closes with a reason after few attempts, and its mess
     credentials: { kind: "static", text: await shortLivedCreds(space, 600, minted) },
   });
   expect(texts(await take(again, 1))).toEqual(["for later"]);
-}, 60_000);
+});
 
 test("a session recovers when a file missing at expiry reappears", async () => {
   const minted = await mintFor("dave");
@@ -153,4 +153,4 @@ test("a session recovers when a file missing at expiry reappears", async () => {
   function isAboutTheFile(event: (typeof dave.seenEvents)[number]): boolean {
     return event.type === "refused" && event.error.code === "not-found";
   }
-}, 90_000);
+});

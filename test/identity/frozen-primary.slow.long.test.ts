@@ -34,7 +34,7 @@ beforeAll(async () => {
   store = await space.store();
   first = await startAuthService(space, { waitMs: 60_000 });
   second = await startAuthService(space, { name: "second", waitMs: 60_000 });
-}, 120_000);
+});
 afterAll(() => space.stop());
 
 async function primary(): Promise<PrimaryRow | undefined> {
@@ -78,7 +78,7 @@ test("PI.01 a frozen primary is disconnected and replaced, and does not regain i
   expect(after?.claimId).not.toBe(before?.claimId);
   // It never held it again, and nobody was restarted.
   expect([times(first.log(), HELD), times(second.log(), HELD)]).toEqual([1, 1]);
-}, 240_000);
+});
 
 test("PI.01 W132.12 a frozen primary that was replaced executes no queued request", async () => {
   const before = await primary();
@@ -118,7 +118,7 @@ test("PI.01 W132.12 a frozen primary that was replaced executes no queued reques
     process.kill(second.pid(), "SIGCONT");
   }
   await expect.poll(() => second.log(), WAIT).toContain(LOST);
-}, 240_000);
+});
 
 test("PI.01 a new actor's sign-in waits during a handover", async () => {
   // The first is its holder by now: the second was kicked out of it.
@@ -126,4 +126,4 @@ test("PI.01 a new actor's sign-in waits during a handover", async () => {
   await first.kill("SIGKILL");
   expect(await second.signIn("meanwhile")).toMatchObject({ actor: "meanwhile" });
   await first.restart();
-}, 120_000);
+});

@@ -261,7 +261,7 @@ test("with sleeping turned off, the auth service still replaces a consumer at a 
   await createConsumer(store, inboxConsumer("main", actor, "dm", 1));
   await until("the daemon has deleted it", async () => (await consumersOf(actor)).length === 0, 70_000);
   expect(await unreadOf("blocked")).toEqual(["unread"]);
-}, 120_000);
+});
 
 test("with sleeping turned off, a sweep deletes no consumer that is at the right position", async () => {
   const interrupted = await idleActor("interrupted");

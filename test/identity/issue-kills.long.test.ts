@@ -29,7 +29,7 @@ let owner: string;
 beforeAll(async () => {
   setup = await startKilledAuth({ COTAL_AUTH_CHAT_SLOTS: "64" });
   ({ owner } = await setup.auth.signIn("cli"));
-}, 120_000);
+});
 afterAll(() => setup.stop());
 
 const say = (command: string, args: unknown) =>

@@ -34,7 +34,7 @@ beforeAll(async () => {
   edge = await startAuthService(space, { name: "edge", env: { COTAL_AUTH_ROLES: "edge" }, waitMs: 60_000 });
   await delivery.ready();
   barrier = await barrierCaller(space, "auth-server");
-}, 120_000);
+});
 afterAll(() => space.stop());
 
 const say = (command: string, args: unknown) =>
@@ -112,7 +112,7 @@ describe("W131.10 W131.11 retirement during logins", () => {
     const got = await logins.stop();
     expect(got.length).toBeGreaterThan(0);
     await expectNobody(p, answer, got);
-  }, 120_000);
+  });
 
   test("W131.14 both entry points share one operation, and the route cannot retire a granted actor", async () => {
     const { answer, p } = await signedIn("twice");
@@ -134,7 +134,7 @@ describe("W131.10 W131.11 retirement during logins", () => {
     expect(at).toEqual({ status: 200, body: { opId: `retire-${uid}` } });
     expect(await retire(p, uid)).toEqual({ opId: `retire-${uid}` });
     await expectNobody(p, answer, [live]);
-  }, 90_000);
+  });
 
   test("W131.13 W131.14 an unverified retirement stays frozen until the route completes it", async () => {
     const { answer, p } = await signedIn("unseen");
@@ -153,7 +153,7 @@ describe("W131.10 W131.11 retirement during logins", () => {
     await expectNobody(p, answer, [live]);
     const { actor } = ActorAnswer.parse(await say("actor-grant", { ...p, allowSubscribe: [">"] }));
     expect(actor.lifecycleUid).not.toBe(uid);
-  }, 120_000);
+  });
 });
 
 describe("W131.07 takeover during logins", () => {
@@ -173,5 +173,5 @@ describe("W131.07 takeover during logins", () => {
     const { actors } = ActorListAnswer.parse(await say("actor-list", { owner: p.owner }));
     expect(actors.find(({ actor }) => actor === "rotated")).toMatchObject({ state: "active" });
     await back.close();
-  }, 120_000);
+  });
 });

@@ -13,8 +13,8 @@ import { type UserCluster, startUserCluster } from "../support/spaces/cluster-au
 let space: UserCluster;
 beforeAll(async () => {
   space = await startUserCluster();
-}, 240_000);
-afterAll(() => space?.stop(), 60_000);
+});
+afterAll(() => space?.stop());
 
 /** Two of three servers answered. Which count is short depends on the length of the outage. */
 const MISSING = /cannot determine whether .* is still connected: .*3 servers.* 2 responded/;
@@ -95,7 +95,7 @@ test("an expired bearer token fails after one round of the cluster's servers", a
   const of = await lifecycle("refused");
   expect(await retire(of)).toEqual({ opId: `retire-${of.uid}` });
   expect(await failure(space.auth.connect(of.answer))).toMatchObject({ code: "unauthenticated" });
-}, 120_000);
+});
 
 describe("one server of three can't be reached", () => {
   test("W131.09 W131.07 W131L.05 frozen: a takeover fails, holds its gate and completes when the server returns", async () => {

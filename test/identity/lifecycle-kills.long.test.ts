@@ -48,7 +48,7 @@ beforeAll(async () => {
     },
   });
   await holds();
-}, 120_000);
+});
 afterAll(async () => {
   await auth.kill();
   await space.stop();
@@ -225,5 +225,5 @@ describe("the service pauses with a frozen gate", () => {
     await asked;
     await auth.restart();
     await holds();
-  }, 240_000);
+  });
 });

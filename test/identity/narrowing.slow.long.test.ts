@@ -35,7 +35,7 @@ beforeAll(async () => {
   sessions = space.sessions;
   ({ owner } = await auth.signIn("cli"));
   speaker = await member("speaker", [">"]);
-}, 90_000);
+});
 afterAll(() => space.stop());
 
 const ask = (command: string, args: object) =>

@@ -11,8 +11,8 @@ import { cli, matching } from "../support/programs/cli.ts";
 let space: UserCluster;
 beforeAll(async () => {
   space = await startUserCluster();
-}, 240_000);
-afterAll(() => space?.stop(), 60_000);
+});
+afterAll(() => space?.stop());
 
 const holds = (auth: AuthService) => logCounter(auth, BECAME_PRIMARY);
 

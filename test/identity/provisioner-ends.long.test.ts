@@ -159,7 +159,7 @@ describe("expiry of the provisioner's credentials", () => {
       await served.stopIntake();
       await served.close();
     }
-  }, 60_000);
+  });
 
   test("a temporary cleanup connection does not affect health checks", async () => {
     const told = new Set<string>();
@@ -185,7 +185,7 @@ describe("expiry of the provisioner's credentials", () => {
     expect(await answers()).toBe("served");
     await next.stopIntake();
     await next.close();
-  }, 60_000);
+  });
 });
 
 describe("rows that this version can't read", () => {
@@ -262,5 +262,5 @@ describe("a ledger row that does not parse", () => {
     } finally {
       await space.stop();
     }
-  }, 60_000);
+  });
 });

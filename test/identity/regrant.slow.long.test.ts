@@ -37,7 +37,7 @@ describe("a space with sign-in", () => {
     const holder = { ...freshHolder(OWNER, "looker"), space: "main" };
     const scope = { ...holder, instanceId: holder.holder.uid, epoch: 1 };
     front = await space.open(await daemonCredential(space, "auth-server", "front", scope));
-  }, 60_000);
+  });
   afterAll(() => space.stop());
 
   const say = (command: string, args: unknown) => space.call(command, args, { endpoint: EndpointName.Auth });
@@ -107,7 +107,7 @@ describe("a space with sign-in", () => {
     await send("to the successor");
     expect(await pull(successor, p, after.lifecycleUid, 20e9)).toBe("to the successor");
     await successor.close();
-  }, 60_000);
+  });
 });
 
 test("W131.13 one server of a cluster cannot verify a disconnect", async () => {

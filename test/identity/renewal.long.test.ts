@@ -26,7 +26,7 @@ test("cotal up renews every credential, and no daemon has to reopen the space", 
     COTAL_SERVING_PORT: String(await freePort()),
   };
   const { state, run, session, openSession, stop } = await startManagedSpace(env, undefined, ["workflow", "serving"]);
-  onTestFinished(stop, 60_000);
+  onTestFinished(stop);
   const member = await openSession(signedIn({ actor: "member", state }));
   const traffic = await startTraffic([session], member, 200);
   const runs = runsOf(session);

@@ -95,7 +95,7 @@ describe("patterns and channels", () => {
     expect(pairs).toBeGreaterThanOrEqual(10_000);
     // A matcher that always says the same would pass a lopsided sample.
     expect(Math.min(matched, pairs - matched)).toBeGreaterThan(1000);
-  }, 60_000);
+  });
 
   test("W9.04: containment agrees with the broker for 10,000 pattern pairs", async () => {
     const draw = randomFor("pattern and pattern");
@@ -115,7 +115,7 @@ describe("patterns and channels", () => {
     }
     expect(wrong).toEqual([]);
     expect(contained).toBeGreaterThan(patterns.length);
-  }, 60_000);
+  });
 });
 
 describe("read lists", () => {
@@ -123,7 +123,7 @@ describe("read lists", () => {
   let space: TestSpace;
   beforeAll(async () => {
     space = await startSpace({ spaces: [S] });
-  }, 60_000);
+  });
   afterAll(() => space.stop());
 
   /** A credential with exactly this read list, or why there is none. */
@@ -213,7 +213,7 @@ describe("read lists", () => {
     expect(accepted).toBeGreaterThan(50);
     expect(wider).toBeGreaterThan(50);
     expect(cut).toBeGreaterThanOrEqual(5);
-  }, 120_000);
+  });
 });
 
 /** `>` where an entry has `*`: the one form that the broker lets through a list that does not contain it. */

@@ -40,7 +40,7 @@ describe("broker outages", () => {
   });
   afterAll(() => space.stop());
   // Wait for the provisioner, since an earlier test may have killed the broker.
-  beforeEach(() => until("the provisioner answers", () => answers(space)), 60_000);
+  beforeEach(() => until("the provisioner answers", () => answers(space)));
 
   test("kill -9 while direct messages flow: every acknowledged one is handled, and the inbox comes back by itself", async () => {
     const alice = await session("alice", { limits: { publishTimeoutMs: 15_000 } });
@@ -74,7 +74,7 @@ describe("broker outages", () => {
     expect(bob.seenEvents).toContainEqual(expect.objectContaining({ type: "down" }));
     expect(bob.seenEvents).toContainEqual(expect.objectContaining({ type: "up" }));
     expect(acknowledged.length).toBeGreaterThan(300);
-  }, 150_000);
+  });
 
   test("W2.04: after the broker came back the session has its principal, inbox and channels, and catches up", async () => {
     const alice = await session("al2");
@@ -97,7 +97,7 @@ describe("broker outages", () => {
     expect(texts(await take(bob, 2)).toSorted()).toEqual(["and here", "back"]);
     expect(bob.me).toMatchObject({ id, uid });
     expect(bob.joined().map(({ channel }) => channel)).toEqual(["general"]);
-  }, 60_000);
+  });
 
   test("a non-member gets posts missed during a disconnect as history", async () => {
     // The client reconnects seconds after the store connection.
@@ -125,7 +125,7 @@ describe("broker outages", () => {
       ),
     );
     expect(await take(bob, 1)).toMatchObject([{ text: "missed", historical: true }]);
-  }, 60_000);
+  });
 
   test("sends to a frozen broker report accurate outcomes, and work once it resumes", async () => {
     const alice = await session("al4", { limits: { publishTimeoutMs: 1000 } });
@@ -143,7 +143,7 @@ describe("broker outages", () => {
     await until("a send works", async () => (await alice.dm(bob.me.id, "thawed").catch(() => undefined)) !== undefined);
     const items = await take(bob, 2);
     expect(texts(items)).toContain("thawed");
-  }, 90_000);
+  });
 
   test("a freeze longer than two pulls is not mistaken for a missing durable", async () => {
     const alice = await session("al6");
@@ -159,7 +159,7 @@ describe("broker outages", () => {
     await until("a send works", async () => (await alice.dm(bob.me.id, "thawed").catch(() => undefined)) !== undefined);
     expect((await next).value).toMatchObject({ kind: "dm", text: "thawed" });
     expect(bob.seenEvents).not.toContainEqual(expect.objectContaining({ type: "durable-missing" }));
-  }, 60_000);
+  });
 
   test("a drain ends within five seconds although the broker is frozen", async () => {
     const bob = await session("bo5");
@@ -175,7 +175,7 @@ describe("broker outages", () => {
       vi.useRealTimers();
       space.broker.thaw();
     }
-  }, 30_000);
+  });
 
   test("W7.06: a read list that was narrowed under a joined client drops the channel, with an event", async () => {
     const file = join(space.state, "narrow.creds");
@@ -188,7 +188,7 @@ describe("broker outages", () => {
     await space.broker.restart();
     await until("dropped", () => bob.seenEvents.some((event) => event.type === "refused" && event.channel === "b"));
     expect(bob.joined().map(({ channel }) => channel)).toEqual(["a"]);
-  }, 60_000);
+  });
 });
 
 async function answers(space: TestSpace): Promise<boolean> {
@@ -296,7 +296,7 @@ describe("hostile bytes", () => {
     expect(Object.values(bob.stats().rejected).reduce((sum, n) => sum + n, 0)).toBeGreaterThan(100);
     await until("the roster is whole", () => watch.current());
     watch.stop();
-  }, 60_000);
+  });
 
   test("malformed headers drop the message but not the session", async () => {
     const bob = await sessions.open("hdr");

@@ -16,7 +16,7 @@ beforeAll(async () => {
   space = await startSpace({ cluster: true });
   await liftCountLimits(space);
 }, 300_000);
-afterAll(() => space?.stop(), 60_000);
+afterAll(() => space?.stop());
 
 test("A.06 every acknowledged message is stored and delivered during a minute of broker restarts", async () => {
   const senders = await Promise.all(["a", "b", "c"].map((name) => memberSession(space, `sender_${name}`)));

@@ -22,7 +22,7 @@ beforeAll(async () => {
   space = await startSpace({ env, deliveryEnv: env });
   sessions = space.sessions;
   mallory = await space.mint({ actor: "mallory", subscribe: ["general"], publish: ["general"] });
-}, 60_000);
+});
 afterAll(() => space.stop());
 
 const honest = (actor: string): Promise<TestSession> =>
@@ -152,4 +152,4 @@ test("floods of a valid credential: others are served, no direct message is lost
   expect(grown).toBeLessThan(150);
   rejections.stop();
   expect(rejections.seen).toEqual([]);
-}, 180_000);
+});

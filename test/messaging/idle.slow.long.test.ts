@@ -15,7 +15,7 @@ let sessions: Sessions;
 beforeAll(async () => {
   space = await startSpace();
   sessions = space.sessions;
-}, 60_000);
+});
 afterAll(() => space.stop());
 
 test("W8.11 an online member drains its copies about once a second", async () => {
@@ -52,4 +52,4 @@ test("W8.11 an online member drains its copies about once a second", async () =>
     const { pending, out } = await look();
     return pending === 0 && out === 0 && Math.max(...floors) >= POSTS;
   });
-}, 60_000);
+});

@@ -21,7 +21,7 @@ beforeAll(async () => {
   space = await startSpace();
   sessions = space.sessions;
   sender = await sessions.minted({ actor: "sender", ...all });
-}, 120_000);
+});
 afterAll(() => space.stop());
 
 /** A session behind its own link. It holds the role `actor` and gets the channel `actor` only as durable copies. */
@@ -152,4 +152,4 @@ test("a stalled roster watch is marked stale, and later reports only the peer th
   link.resume();
   await until("the view has recovered", () => watch.current() && left.length > 0);
   expect(left).toEqual([silent.session.me.id]);
-}, 60_000);
+});

@@ -17,8 +17,8 @@ let sessions: Sessions;
 beforeAll(async () => {
   space = await startSpace();
   sessions = space.sessions;
-}, 60_000);
-afterAll(() => space.stop(), 60_000);
+});
+afterAll(() => space.stop());
 
 type Agent = { readonly credential: Minted; readonly session: TestSession; readonly heard: string[] };
 
@@ -158,4 +158,4 @@ test("300 agents are online and reachable, and deprovisioning 60 does not affect
   expect([connectionsWithAll, connections]).toEqual([connectionsAtFirst, connectionsAtFirst]);
   rejections.stop();
   expect(rejections.seen).toEqual([]);
-}, 240_000);
+});

@@ -14,7 +14,7 @@ let sessions: Sessions;
 beforeAll(async () => {
   space = await startSpace();
   sessions = space.sessions;
-}, 60_000);
+});
 afterAll(() => space.stop());
 
 type ConsumerInfo = {

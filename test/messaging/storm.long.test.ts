@@ -23,7 +23,7 @@ beforeAll(async () => {
   sessions = space.sessions;
   // Each sender makes about as many posts to a channel as the default limit retains.
   await space.call("limits-set", { store: "chat", maxPerSubject: 1_000_000 });
-}, 60_000);
+});
 afterAll(() => space.stop());
 
 /** A participant's session and delivery counts. */

@@ -155,23 +155,19 @@ describe(`installed from ${isTarball ? "a tarball" : "a git URL"}`, () => {
       await expectRecovery(server, server);
     });
 
-    test(
-      "on three brokers, with static credentials",
-      { tags: "long", timeout: 240_000 },
-      async ({ onTestFinished }) => {
-        const cluster = await startSpace({ cluster: true });
-        const { servers, stop } = cluster;
-        onTestFinished(stop);
-        const [first = "", second = "", third = ""] = servers;
-        const administer = (...args: string[]) =>
-          cotal(...args, "--owner", "acme", "--state", cluster.state, "--server", first);
-        await administer("mint", "--actor", "host", "--capability", "serve", "--out", "host.creds");
-        await administer("endpoint", "assign", ENDPOINT);
-        await project.run("node", "action.mjs", first, "host.creds");
-        await administer("mint", "--actor", "caller", "--capability", ENDPOINT, "--out", "caller.creds");
-        await expectRecovery(second, third, "host.creds", "caller.creds");
-      },
-    );
+    test("on three brokers, with static credentials", { tags: "long" }, async ({ onTestFinished }) => {
+      const cluster = await startSpace({ cluster: true });
+      const { servers, stop } = cluster;
+      onTestFinished(stop);
+      const [first = "", second = "", third = ""] = servers;
+      const administer = (...args: string[]) =>
+        cotal(...args, "--owner", "acme", "--state", cluster.state, "--server", first);
+      await administer("mint", "--actor", "host", "--capability", "serve", "--out", "host.creds");
+      await administer("endpoint", "assign", ENDPOINT);
+      await project.run("node", "action.mjs", first, "host.creds");
+      await administer("mint", "--actor", "caller", "--capability", ENDPOINT, "--out", "caller.creds");
+      await expectRecovery(second, third, "host.creds", "caller.creds");
+    });
   });
 
   test.runIf(isTarball)("the Serving guide's example starts one workflow run", async () => {

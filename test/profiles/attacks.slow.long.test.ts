@@ -49,7 +49,7 @@ beforeAll(async () => {
   await put(bobs, `cotal.${S}.chat.${dot(bob)}.general`, "bob's post");
   await put(bobs, `cotal.${S}.inst.${dot(bob)}.${dot(bob)}`, "bob's letter to himself");
   await untilDaemonsRegistered(store, S);
-}, 60_000);
+});
 
 afterAll(() => space.stop());
 
@@ -191,7 +191,7 @@ describe("W9.19 replies of the broker, aimed at every API subject, bucket, strea
     const found = await changes();
     expectUnmoved(found);
     expect(found.added.filter(({ subject }) => subject === to).length).toBe(count + 1);
-  }, 120_000);
+  });
 
   test("W9.19 PD.07 daemon replies ignore the requested reply subject", async () => {
     const request = (command: string) => `cotal.${S}.ep.one.${command}.${caller(mallory)}.${"n".repeat(26)}`;

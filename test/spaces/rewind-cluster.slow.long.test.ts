@@ -48,4 +48,4 @@ test("direct messages arrive after every replica lost the newest ones", async ()
     (await cli(["doctor", "--json", "--state", cluster.state, "--server", servers[0] ?? ""])).out;
   await expect.poll(doctor, { timeout: 40_000, interval: 1000 }).toContain("its consumers were rewound");
   await arrival("new");
-}, 150_000);
+});

@@ -21,7 +21,7 @@ const source = `
 
 test("a run may change personas, land changes and use other runs' agents only if its starter may", async () => {
   const space = await startWorkflowSpace("manager", "workflow");
-  onTestFinished(space.stop, 60_000);
+  onTestFinished(space.stop);
   const agents = agentsOf(space.session);
   writeFileSync(join(space.folder, "lead.md"), personaText("agent: scripted", "capabilities: [spawn, run]"));
   await agents.spawn({ persona: "lead" });

@@ -34,7 +34,7 @@ beforeAll(async () => {
         return seq;
       }),
   }));
-}, 90_000);
+});
 
 beforeEach(() => {
   atAppend = undefined;

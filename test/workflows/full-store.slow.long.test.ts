@@ -19,8 +19,8 @@ let store: NatsConnection;
 beforeAll(async () => {
   space = await startWorkflowSpace("manager", "workflow");
   store = await space.store();
-}, 120_000);
-afterAll(() => space.stop(), 60_000);
+});
+afterAll(() => space.stop());
 
 /** Each run stores about 200 KB. */
 async function storeRuns(): Promise<void> {

@@ -19,7 +19,7 @@ let host: TestHost;
 beforeAll(async () => {
   space = await startWorkflowSpace();
   host = await space.openHost();
-}, 90_000);
+});
 
 afterAll(() => {
   vi.resetConfig();

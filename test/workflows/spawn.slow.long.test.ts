@@ -25,7 +25,7 @@ beforeAll(async () => {
   vi.stubEnv("PATH", `${bin}:${process.env["PATH"]}`);
   space = await startWorkflowSpace("manager").finally(() => vi.unstubAllEnvs());
   opened = await space.openHost();
-}, 120_000);
+});
 
 afterAll(async () => {
   await space.stop();

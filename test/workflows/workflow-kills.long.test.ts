@@ -39,7 +39,7 @@ test.each(["before", "after"])(
   },
 );
 
-test("F1.05 a frozen host loses its run, and does not drive it after it resumes", { timeout: 120_000 }, async () => {
+test("F1.05 a frozen host loses its run, and does not drive it after it resumes", async () => {
   const space = await startWorkflowSpace("workflow");
   onTestFinished(space.stop);
   const [releaseFirst, releaseSecond] = [space.hold("1"), space.hold("3")];
@@ -61,7 +61,7 @@ test("F1.05 a frozen host loses its run, and does not drive it after it resumes"
   expect((await readJournal(host.store, runId)).entries).toHaveLength(100);
 });
 
-test("A.03 two hosts share the runs", { timeout: 120_000 }, async () => {
+test("A.03 two hosts share the runs", async () => {
   const space = await startWorkflowSpace("workflow");
   onTestFinished(space.stop);
   const { host } = await space.openHost();

@@ -73,7 +73,7 @@ test("a message whose turns crash, hang and time out is set aside", async () => 
   await agent.restart({ fresh: true });
   expect((await nextMessage(sender)).text).toContain("failed or crashed 3 times");
   expect(agent.opened.at(-1)).toBe("new");
-}, 120_000);
+});
 
 test("a pause and workflow results survive a restart, and an adopted runner can be controlled", async () => {
   const [agent, sender] = await Promise.all([runners.start("kept"), peer("keeper")]);

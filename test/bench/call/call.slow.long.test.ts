@@ -15,7 +15,7 @@ const FEW = {
   flights: 1,
 };
 
-test("call prints each metric with its baseline and ratio", { timeout: 60_000 }, async () => {
+test("call prints each metric with its baseline and ratio", async () => {
   const lines: BenchLine[] = [];
   await call((line) => lines.push(line), FEW);
   const withBare = [

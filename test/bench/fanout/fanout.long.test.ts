@@ -14,7 +14,7 @@ const FEW = {
   backlog: [100, 400],
 };
 
-test("fanout prints each metric and omits brokers that are not installed", { timeout: 240_000 }, async () => {
+test("fanout prints each metric and omits brokers that are not installed", async () => {
   const lines: BenchLine[] = [];
   await fanout((line) => lines.push(line), FEW, { PATH: "" });
   const named = (hasBare: boolean) =>

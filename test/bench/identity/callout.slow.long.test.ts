@@ -5,7 +5,7 @@ import type { BenchLine } from "../support/line.ts";
 
 const FEW = { rounds: 1, crowd: { people: 2, actors: 2 }, connects: 40, latency: 10, exchanges: 10 };
 
-test("callout prints each metric with its baseline and ratio", { timeout: 120_000 }, async () => {
+test("callout prints each metric with its baseline and ratio", async () => {
   const lines: BenchLine[] = [];
   await callout((line) => lines.push(line), FEW);
   const one = [

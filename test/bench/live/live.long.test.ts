@@ -14,7 +14,7 @@ const FEW = {
   rosterRounds: 1,
 };
 
-test("live prints each metric with its baseline and ratio", { timeout: 60_000 }, async () => {
+test("live prints each metric with its baseline and ratio", async () => {
   const lines: BenchLine[] = [];
   await live((line) => lines.push(line), FEW);
   expect(lines.map(({ bench, metric, unit }) => `${bench} ${metric} ${unit}`)).toEqual([

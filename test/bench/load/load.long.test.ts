@@ -6,7 +6,7 @@ import { emptySpread, merged, note, shareOf } from "../support/spread.ts";
 
 const FEW = { agents: 6, channels: 2, processes: 2, posts: 5, seconds: 2, bareSeconds: 2, warmSeconds: 1 };
 
-test("load prints each metric with its baseline, if any", { timeout: 180_000 }, async () => {
+test("load prints each metric with its baseline, if any", async () => {
   const lines: BenchLine[] = [];
   await load((line) => lines.push(line), FEW);
   expect(lines.map(({ bench, metric, unit }) => `${bench} ${metric} ${unit}`.trim())).toEqual([

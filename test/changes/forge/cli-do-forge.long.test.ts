@@ -21,7 +21,7 @@ test(
     git(root, "clone", "--bare", cwd, server);
     writeFiles(root, { token: github.token, "ca.pem": github.authority.ca });
     const space = await createLocalSpace();
-    onTestFinished(() => space.stop(), 60_000);
+    onTestFinished(() => space.stop());
     const env = {
       COTAL_STATE: space.state,
       COTAL_MANAGER_REPOSITORY: `${github.url}/acme/shop.git`,

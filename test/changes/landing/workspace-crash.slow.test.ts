@@ -158,7 +158,7 @@ test("a command that prints 1 GB does not grow the manager's memory with it", as
 
 test("after the manager is killed, only a repeatable command runs again, and a change lands", async () => {
   const space = await startManagedSpace({}, undefined, ["workflow"]);
-  onTestFinished(space.stop, 60_000);
+  onTestFinished(space.stop);
   const logOf = (name: string): string => join(space.root, `${name}.log`);
   const pidsOf = (name: string): number[] =>
     existsSync(logOf(name)) ? readFileSync(logOf(name), "utf8").trim().split("\n").map(Number) : [];

@@ -11,7 +11,7 @@ test.runIf(TESTS_MACHINES)(
   { timeout: LIMIT_MS + 300_000 },
   async () => {
     const space = await startMachines();
-    onTestFinished(() => space.stop(), 60_000);
+    onTestFinished(() => space.stop());
     await expectTwelveTasksToFinish(space, LIMIT_MS, () => {
       // Each also ends if this process is killed.
       const loop = `while kill -0 ${process.pid}; do :; done`;

@@ -28,8 +28,8 @@ describe.runIf(TESTS_MACHINES)("a frozen manager that resumes", { timeout: 600_0
   beforeAll(async () => {
     space = await startMachines({ COTAL_MANAGER_MOVE_AFTER_SECONDS: "4" });
     await Promise.all([space.addMachine(), space.addMachine()]);
-  }, 200_000);
-  afterAll(() => space?.stop(), 60_000);
+  });
+  afterAll(() => space?.stop());
 
   test("adds nothing from the turn that it was running", async () => {
     const task = space.twoRounds("turn");

@@ -26,8 +26,8 @@ describe.runIf(TESTS_MACHINES)("a lost manager", { timeout: 900_000 }, () => {
   beforeAll(async () => {
     space = await startMachines({ COTAL_MANAGER_MOVE_AFTER_SECONDS: "4" });
     await Promise.all([space.addMachine(), space.addMachine()]);
-  }, 200_000);
-  afterAll(() => space?.stop(), 60_000);
+  });
+  afterAll(() => space?.stop());
 
   test("a task that loses its manager in every stage opens one pull request, and repeats no finished turn", async () => {
     const { gates, api, onForge } = space;

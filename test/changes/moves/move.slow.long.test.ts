@@ -23,9 +23,9 @@ async function openStranger() {
 }
 
 describe.runIf(TESTS_MACHINES)("moving a task", { timeout: 400_000 }, () => {
-  beforeAll(async () => void (space = await startMachines()), 200_000);
+  beforeAll(async () => void (space = await startMachines()));
   afterEach(() => space.loseAll());
-  afterAll(() => space?.stop(), 60_000);
+  afterAll(() => space?.stop());
 
   test("a missing manager is named, and one command moves its task, even after despawn --force", async () => {
     const lost = await space.addMachine();
@@ -113,7 +113,7 @@ describe.runIf(TESTS_MACHINES)("moving a task", { timeout: 400_000 }, () => {
     space.gates.open("turn-two");
 
     const restored = await restoreMachines(space, backup, { COTAL_MANAGER_MOVE_AFTER_SECONDS: "1" });
-    onTestFinished(() => restored.stop(), 60_000);
+    onTestFinished(() => restored.stop());
     await restored.addMachine();
     await restored.machineOf(run);
     await restored.runs.resume(run);

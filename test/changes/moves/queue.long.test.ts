@@ -7,9 +7,9 @@ import { expectTwelveTasksToFinish, startCopies } from "../support/twelve-tasks.
 let space: Machines;
 
 describe.runIf(TESTS_MACHINES)("two managers of one repository", { timeout: 600_000 }, () => {
-  beforeAll(async () => void (space = await startMachines()), 200_000);
+  beforeAll(async () => void (space = await startMachines()));
   afterEach(() => space.loseAll());
-  afterAll(() => space?.stop(), 60_000);
+  afterAll(() => space?.stop());
 
   test("twelve tasks finish where there is room for four", () => expectTwelveTasksToFinish(space, 400_000));
 

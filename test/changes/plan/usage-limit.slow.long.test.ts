@@ -34,4 +34,4 @@ test("a plan holds its queue, and the plan and a later task show the reset time"
   const terminal = startTerminal([process.execPath, programFile("cli/main"), ...args], { cwd, env });
   onTestFinished(terminal.kill);
   await expect.poll(terminal.screen, { timeout: 60_000 }).toMatch(/has reached its usage limit, until .*\d:\d\d/);
-}, 240_000);
+});

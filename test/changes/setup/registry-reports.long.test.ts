@@ -58,7 +58,7 @@ const TOOLS = {
 
 const OUTAGE = { outage: expect.any(String), output: expect.any(String) };
 
-describe.each(Object.entries(TOOLS))("%s", { timeout: 180_000 }, (tool, [command, files]) => {
+describe.each(Object.entries(TOOLS))("%s", (tool, [command, files]) => {
   async function outageAt(url: string) {
     const cwd = join(newRoot(), "project");
     const withUrl = Object.entries(files).map(([name, text]) => [name, text.replaceAll("URL", url)]);

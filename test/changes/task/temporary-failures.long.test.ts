@@ -25,7 +25,7 @@ async function createProject(files: Files = {}) {
   const cwd = join(root, "project");
   createRepository(cwd, { ...PLANNED_PERSONA, ...files });
   const space = await createLocalSpace();
-  onTestFinished(() => space.stop(), 60_000);
+  onTestFinished(() => space.stop());
   const env = { PATH: process.env.PATH, HOME: root, COTAL_STATE: space.state };
   const up = async (settings: object = {}): Promise<void> => {
     const args = [

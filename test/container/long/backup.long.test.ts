@@ -11,7 +11,7 @@ test("every space is restored, and the operator resumes a run that was kept paus
   onTestFinished(remove);
   const project = await composeProject({ root, settings: { COTAL_IMAGE: "cotal:test-team" } });
   const sessions = agentsOf(() => project);
-  onTestFinished(() => sessions.closeAll().then(project.down), 120_000);
+  onTestFinished(() => sessions.closeAll().then(project.down));
   await project.shell("docker compose up -d --build --wait; deploy/desk; deploy/add-space lab");
   await project.json("send", "general", "in the lab", "--space", "lab");
   const owner = await sessions.as("cli");

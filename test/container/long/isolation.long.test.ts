@@ -56,7 +56,7 @@ test(
       COTAL_MANAGER_FORGE_POLL_MS: "2000",
     };
     const project = await composeProject({ root, settings, writesEnvFile: true });
-    onTestFinished(project.down, 120_000);
+    onTestFinished(project.down);
     onTestFinished(stopAllProcesses);
     const { host, gitea, alice, bob, bot } = await startForge();
     const shop = repositoryOf(alice, "shop");

@@ -29,7 +29,7 @@ test("a finished turn survives its manager's container", { timeout: 1_200_000 },
     COTAL_MANAGER_FORGE_POLL_MS: "2000",
   };
   const project = await composeProject({ root, settings, writesEnvFile: true });
-  onTestFinished(project.down, 120_000);
+  onTestFinished(project.down);
   onTestFinished(stopAllProcesses);
   const { gitea, alice, bob, bot } = await startForge();
   const shop = repositoryOf(alice, "shop");

@@ -21,7 +21,7 @@ test(
   { timeout: 1_200_000 },
   async () => {
     const project = await composeProject({ settings: { COTAL_SPACE_AUTH: "static", COTAL_AUTH_DEV_ISSUER: "false" } });
-    onTestFinished(project.down, 120_000);
+    onTestFinished(project.down);
     await project.up();
     await project.desk();
     const [teamFile, file] = [join(project.state, "cotal.yaml"), join(project.state, "lead.creds")];

@@ -50,7 +50,7 @@ test(
         COTAL_MANAGER_FORGE_POLL_MS: "2000",
       },
     });
-    onTestFinished(project.down, 120_000);
+    onTestFinished(project.down);
     onTestFinished(stopAllProcesses);
     await execa({ input: TOOLCHAIN_DOCKERFILE })`docker build --quiet --tag ${TOOLCHAIN_IMAGE} -`;
 

@@ -16,7 +16,7 @@ test("A.03 one command upgrades the first release under traffic, adds daemons an
   const release = await extractRelease();
   const project = await composeProject({ settings: { COTAL_IMAGE: "cotal:test-upgrade" } });
   const agents = agentsOf(() => project);
-  onTestFinished(() => agents.closeAll().then(project.down), 120_000);
+  onTestFinished(() => agents.closeAll().then(project.down));
   const oldCli = "docker compose run --rm --no-deps cli";
   await project.shell(`cd ${release}; docker compose up -d --build --wait; deploy/desk ${project.state}
     ${oldCli} limits set chat --count none; ${oldCli} limits set delivery --count none; ${oldCli} whoami`);

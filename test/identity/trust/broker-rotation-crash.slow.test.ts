@@ -8,7 +8,7 @@ import { startSpace } from "../../support/spaces/space.ts";
 
 test("A.07 rotating the broker's keys ends the old ones and keeps clients' credentials", async () => {
   const space = await startSpace({ delivery: false });
-  onTestFinished(space.stop, 60_000);
+  onTestFinished(space.stop);
   const { state, url } = space;
   const keys = (step: string) => cli(["keys", step, "--broker", "--state", state, "--server", url]);
   const report = () => runTrust(state, "servers", ["--server", url]);

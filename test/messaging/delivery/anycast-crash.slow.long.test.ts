@@ -25,7 +25,7 @@ beforeAll(async () => {
   space = await startSpace({ delivery: false });
   sessions = space.sessions;
   store = await space.store();
-}, 60_000);
+});
 afterAll(() => space.stop());
 
 const fresh = (lead: string) => `${lead}${(serial += 1)}`;
@@ -102,7 +102,7 @@ describe("W81.16 W81.17 W81.12 daemon crashes between durable writes", () => {
     }
     // Before and after writing the row, sending the notice and marking it sent.
     expect(died.filter((text) => text.includes("died"))).toHaveLength(6);
-  }, 60_000);
+  });
 
   test("W81.17 a notice is not repeated after an outage longer than the duplicate window", async () => {
     const alice = await sender();
@@ -142,7 +142,7 @@ describe("W81.16 W81.17 W81.12 daemon crashes between durable writes", () => {
     } finally {
       await changed(config.duplicate_window);
     }
-  }, 60_000);
+  });
 
   test("W81.16 an interrupted cancel is completed by a retry or the sweep", async () => {
     const alice = await sender();
@@ -165,7 +165,7 @@ describe("W81.16 W81.17 W81.12 daemon crashes between durable writes", () => {
       }
     }
     expect(died.filter((text) => text.includes("died"))).toHaveLength(12);
-  }, 60_000);
+  });
 
   test("W81.12 a row is purged a day after its request is gone, and its status becomes unknown", async () => {
     const alice = await sender();
@@ -187,7 +187,7 @@ describe("W81.16 W81.17 W81.12 daemon crashes between durable writes", () => {
     expect(rows).not.toContain(seq);
     expect(rows).toContain(kept.seq);
     expect(await daemon(alice).requests.status(alice.me.id, { seq })).toEqual({ state: "unknown", seq });
-  }, 60_000);
+  });
 
   test("reads each role's unacknowledged count from the broker", async () => {
     const role = fresh("role");
@@ -202,7 +202,7 @@ describe("W81.16 W81.17 W81.12 daemon crashes between durable writes", () => {
     const out = await daemon(alice).over.unackedByRole();
     expect(out.get(role)).toBe(1);
     expect([...out.values()].filter((count) => count > 0)).toHaveLength(1);
-  }, 60_000);
+  });
 
   test("a corrupt or newer row blocks the take and is counted by the sweep", async () => {
     const alice = await sender();
@@ -217,7 +217,7 @@ describe("W81.16 W81.17 W81.12 daemon crashes between durable writes", () => {
     expect(await sweep()).toMatchObject({ unreadable: 1 });
     await put(store, key, "", { "KV-Operation": "DEL" });
     expect(await requests.take({ role, holder: alice.me.id, body })).toEqual({ ok: true });
-  }, 60_000);
+  });
 });
 
 describe("W81.07 holder crashes", () => {
@@ -225,7 +225,7 @@ describe("W81.07 holder crashes", () => {
   beforeAll(async () => {
     delivery = space.startDelivery();
     await delivery.ready();
-  }, 60_000);
+  });
   afterAll(() => delivery.kill("SIGTERM"));
 
   test("W81.06 W81.07 W81.17 every request is delivered, to one holder per attempt, with a notice for each holder", async () => {
@@ -286,5 +286,5 @@ describe("W81.07 holder crashes", () => {
     });
     const ids = (await noticesTo(alice)).map(({ data }) => (JSON.parse(data) as { id: string }).id);
     expect(new Set(ids).size).toBe(ids.length);
-  }, 180_000);
+  });
 });

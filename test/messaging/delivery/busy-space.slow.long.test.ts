@@ -24,7 +24,7 @@ beforeAll(async () => {
   store = await space.store();
   speaker = await sessions.minted({ actor: "speaker", ...ALL }, { limits: { publishTimeoutMs: 60_000 } });
   for (const name of ["chat", "delivery"]) await space.call("limits-set", { store: name, maxPerSubject: 100_000 });
-}, 60_000);
+});
 afterAll(() => space.stop());
 
 const copied = (seq: number) =>
@@ -46,7 +46,7 @@ async function memberWithBacklog(name: string, count: number) {
 }
 
 describe("a backlog", () => {
-  test("arrives in order, and only a rejected post arrives again", { timeout: 120_000 }, async () => {
+  test("arrives in order, and only a rejected post arrives again", async () => {
     const { member, posts } = await memberWithBacklog("returning", 3000);
     const received: string[] = [];
     member.onItem((item) => {
@@ -93,7 +93,7 @@ async function makeBusy(): Promise<void> {
   }
 }
 
-test("W8.10 in a busy space, only members that have not handled a post get a copy", { timeout: 120_000 }, async () => {
+test("W8.10 in a busy space, only members that have not handled a post get a copy", async () => {
   const quick = await sessions.minted({ actor: "quick", ...ALL });
   const slow = await sessions.minted({ actor: "slow", ...ALL });
   for (const member of [quick, slow]) await member.join("busy");

@@ -96,7 +96,7 @@ beforeAll(async () => {
     ({ gap }) => gap === undefined,
     60_000,
   );
-}, 90_000);
+});
 
 afterAll(async () => {
   await Promise.all([...opened, ...guests].map((connection) => connection.close()));
@@ -117,7 +117,7 @@ describe("while all servers answer", () => {
     await Promise.all(there.map((nc) => nc.closed()));
     expect(bob.isClosed()).toBe(false);
     expect(await oracle.liveness([person("bob")])).toMatchObject([{ state: "live", found: 1 }]);
-  }, 60_000);
+  });
 
   test("KICK needs a reply subject, and each server reports active servers and JetStream peers", async () => {
     const carol = await comes("carol", 1);
@@ -137,7 +137,7 @@ describe("while all servers answer", () => {
       [3, 3],
     ]);
     await carol.close();
-  }, 30_000);
+  });
 });
 
 describe("W8.19 live subscribers in the membership feed", () => {
@@ -176,7 +176,7 @@ describe("W8.19 live subscribers in the membership feed", () => {
       cluster.brokers[2]?.thaw();
     }
     await expect.poll(async () => (await live()).gap, { timeout: 60_000 }).toBeUndefined();
-  }, 120_000);
+  });
 });
 
 describe("while one does not answer", () => {
@@ -198,7 +198,7 @@ describe("while one does not answer", () => {
     await expect.poll(why, { timeout: 40_000 }).toMatch(/cluster's JetStream group has 3 servers, but 2 responded/);
     await third?.restart();
     await expect.poll(async () => (await oracle.liveness([nobody]))[0]?.state, { timeout: 60_000 }).toBe("gone");
-  }, 120_000);
+  });
 
   test("W131.10 PF.04 the result is unknown until a frozen server resumes", async () => {
     const dora = await comes("dora", 1);
@@ -214,5 +214,5 @@ describe("while one does not answer", () => {
       cluster.brokers[2]?.thaw();
     }
     await expect.poll(async () => (await oracle.liveness([nobody]))[0]?.state, { timeout: 30_000 }).toBe("gone");
-  }, 90_000);
+  });
 });

@@ -40,7 +40,7 @@ describe("A.03 two processes of the delivery service", () => {
     daemons.push(space.startDelivery());
     await daemons[1]?.ready();
     await settled(daemons[1]);
-  }, 120_000);
+  });
   afterAll(async () => {
     await sessions.closeAll();
     await Promise.all(daemons.map((daemon) => daemon.kill("SIGKILL")));

@@ -50,7 +50,7 @@ beforeAll(async () => {
     );
   }
   await daemons[1].ready();
-}, 60_000);
+});
 afterAll(() => space.stop());
 
 async function page(fromSeq: number, deadlineMs = 10_000) {
@@ -100,7 +100,7 @@ describe("two processes of the delivery service", () => {
       for (const instance of whole.by) by.add(instance);
       return by.size === 2;
     });
-  }, 60_000);
+  });
 
   test("W8.07 A.03 a crash mid-page gives outcome unknown, never a short page, and the other answers", async () => {
     const [first] = daemons;
@@ -133,7 +133,7 @@ describe("two processes of the delivery service", () => {
       for (const instance of again.by) by.add(instance);
       return by.size === 2;
     });
-  }, 120_000);
+  });
 
   test("W8.07 PD.07 with both gone, a read fails as not executed", async () => {
     for (const daemon of daemons) await daemon.kill("SIGKILL");
@@ -149,7 +149,7 @@ describe("two processes of the delivery service", () => {
     for (const daemon of daemons) daemon.restart();
     for (const daemon of daemons) await daemon.ready();
     expect((await everything()).read).toEqual(ALL);
-  }, 60_000);
+  });
 });
 
 describe("instance numbers", () => {
@@ -169,7 +169,7 @@ describe("instance numbers", () => {
     const three = await takeInstance(store, { space: "main", service: "workflow", uid }, who("a.3"));
     expect(three.id).toBe(one.id);
     await Promise.all([two.stop(), three.stop()]);
-  }, 30_000);
+  });
 
   test("A.03 a superseded process is notified and does not release its successor's number", async () => {
     const store = await space.store();
@@ -191,7 +191,7 @@ describe("instance numbers", () => {
     await mine.stop();
     const left = await leaderLast(store, stream, subject);
     expect(new TextDecoder().decode(left?.data)).toBe(theirs);
-  }, 30_000);
+  });
 
   test("W132.12 only the first instance uses the daemon's lifecycle as its id", () => {
     const uid = "u".repeat(26);

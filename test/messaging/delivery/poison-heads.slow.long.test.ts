@@ -16,7 +16,7 @@ let store: NatsConnection;
 beforeAll(async () => {
   space = await startSpace();
   store = await space.store();
-}, 60_000);
+});
 afterAll(() => space.stop());
 
 const ROLE = "poisoned";
@@ -158,4 +158,4 @@ test("W4.11 W5.09 W81.06 W8.11 invalid messages in CHAT, DLV, DM and TASK cause 
   const forwards = await second.history("poisoned.room", { fromSeq: 1, limit: 1000 });
   expect(texts(forwards).at(-1)).toBe("the post behind it");
   expect(space.delivery.pid()).toBe(pid);
-}, 60_000);
+});

@@ -10,7 +10,7 @@ vi.setConfig({ testTimeout: 300_000 });
 let fanout: TestFanout;
 beforeAll(async () => {
   fanout = await startFanout();
-}, 60_000);
+});
 afterAll(async () => fanout.stop());
 
 const CHANGES = [

@@ -31,7 +31,7 @@ beforeAll(async () => {
   auth = await startAuthService(space);
   await delivery.ready();
   barrier = await barrierCaller(space, "auth-server");
-}, 60_000);
+});
 afterAll(() => space.stop());
 
 async function signedIn(actor: string): Promise<{ readonly who: Principal; readonly connection: Connection }> {
@@ -49,7 +49,7 @@ describe.concurrent("W131.07 W131.10 PF.04 evicting signed-in users", () => {
     expect(verdict?.closed).toBeGreaterThanOrEqual(1);
     expect(bob.connection.isUp()).toBe(true);
     expect(await barrier.liveness(bob.who)).toMatchObject([{ state: "live", found: 1 }]);
-  }, 40_000);
+  });
 
   test("W10.08 W131.10 revocation disconnects, verifies and retires the lifecycle", async () => {
     const carol = await signedIn("carol");
@@ -59,7 +59,7 @@ describe.concurrent("W131.07 W131.10 PF.04 evicting signed-in users", () => {
     expect(revoked).not.toHaveProperty("remains");
     await carol.connection.closed;
     expect(await barrier.liveness(carol.who)).toEqual([{ ...carol.who, state: "gone", found: 0, closed: 0 }]);
-  }, 40_000);
+  });
 });
 
 describe("the daemon", () => {

@@ -26,7 +26,7 @@ test.each([
   expect(rewrite(code)).toBe(code);
 });
 
-test("the built-in contracts have the same digests in a bundle as in the source", { timeout: 120_000 }, async () => {
+test("the built-in contracts have the same digests in a bundle as in the source", async () => {
   const folder = mkdtempSync(join(tmpdir(), "cotal-shapes-"));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const [input, file] = [join(import.meta.dirname, "..", "support", "builtin-digests.ts"), join(folder, "digests.mjs")];

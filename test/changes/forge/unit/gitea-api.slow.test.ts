@@ -18,7 +18,7 @@ import { untrustedText } from "../../support/untrusted-text.ts";
 const REPOSITORY = "/repos/acme/shop";
 const PATIENT = { timeout: 60_000, interval: 300 };
 
-describe.runIf(TESTS_GITEA)("on Gitea", { timeout: 120_000 }, () => {
+describe.runIf(TESTS_GITEA)("on Gitea", () => {
   let [gitea, team, victim, forge] = [];
   const post = (path: string, body: object) => team.alice.api("POST", `${REPOSITORY}${path}`, body);
 
@@ -31,7 +31,7 @@ describe.runIf(TESTS_GITEA)("on Gitea", { timeout: 120_000 }, () => {
     const api = new Api({ url: `${gitea.url}/api/v1`, authorization: () => `token ${team.bot.token}` });
     const address = { site: gitea.url, owner: "acme", name: "shop", isSsh: false };
     forge = new Forge(api, "gitea", address, { signal: new AbortController().signal });
-  }, 120_000);
+  });
   afterAll(() => gitea?.stop());
 
   async function render(text: string): Promise<string> {
