@@ -367,7 +367,7 @@ test("A.10 a program takes turns with turn-yield, again after a crash, and nobod
     file,
     `import { existsSync, writeFileSync } from "node:fs";
     const { connect, managedAgent } = await import(${JSON.stringify(sourceFile("shared/sdk/index"))});
-    const { takeTurns } = await import(${JSON.stringify(sourceFile("shared/agents/client/index"))});
+    const { takeTurns } = await import(${JSON.stringify(sourceFile("shared/agents/client/turns"))});
     const session = await connect(managedAgent());
     await takeTurns(session, async ({ id, prompt, schema }) => {
       if (prompt === "throw") throw new Error("out of paper");

@@ -95,7 +95,7 @@ test("a worktree belongs to its project, and spawn and ps name it", async () => 
 test("programs and MCP clients use the project's space, unless they name main", async () => {
   const program = `
     import { connect } from ${JSON.stringify(sourceFile("shared/sdk/index"))};
-    import { signedIn } from ${JSON.stringify(sourceFile("cli/signed-in"))};
+    import { signedIn } from ${JSON.stringify(sourceFile("shared/local/signed-in"))};
     for (const space of [undefined, "main"]) {
       const credentials = signedIn({ actor: "scout", state: ${JSON.stringify(local.state)} });
       const session = await connect({ servers: ["${local.url}"], space, credentials });

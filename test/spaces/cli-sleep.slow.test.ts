@@ -93,7 +93,7 @@ async function expectToFallAsleep(): Promise<void> {
 async function sendFromProgram(expression: string, text: string): Promise<void> {
   const program = `
     import { connect } from ${JSON.stringify(sourceFile("shared/sdk/index"))};
-    import { signedIn, withSecret } from ${JSON.stringify(sourceFile("cli/signed-in"))};
+    import { signedIn, withSecret } from ${JSON.stringify(sourceFile("shared/local/signed-in"))};
     const state = ${JSON.stringify(local.state)};
     const session = await connect({ servers: ["${local.url}"], credentials: ${expression} });
     await session.send("general", ${JSON.stringify(text)});
@@ -281,7 +281,7 @@ describe("a sleeping space", { tags: "long" }, () => {
     await json(app, "actor", "grant", "deploy", "--capability", "serve", "--space", "served");
     const program = `
       import { defineCluster, hostEndpoint } from ${JSON.stringify(sourceFile("shared/sdk/endpoint/index"))};
-      import { signedIn } from ${JSON.stringify(sourceFile("cli/signed-in"))};
+      import { signedIn } from ${JSON.stringify(sourceFile("shared/local/signed-in"))};
       const credentials = signedIn({ actor: "deploy", space: "served", state: ${JSON.stringify(local.state)} });
       const clusters = [defineCluster({ urn: "com.example.rollout.v1", revision: 1, commands: [] })];
       const endpoint = { endpoint: "com.example.rollout", clusters, handlers: {} };
