@@ -12,12 +12,12 @@ import { type ManagedSpace, startManagedSpace } from "../support/spaces/managed-
 
 const ENDPOINT = "com.example.notes";
 const WAIT = { timeout: 60_000 };
-const sourceUrl = (folder: string): string => new URL(`../../shared/${folder}/index.ts`, import.meta.url).href;
+const sourceUrl = (module: string): string => new URL(`../../shared/${module}.ts`, import.meta.url).href;
 
 /** Answers a direct message with the result of the command that it names. `spawn` starts another such agent. */
 const CALLER = `
-  import { connect, managedAgent } from "${sourceUrl("sdk")}";
-  import { agentsOf } from "${sourceUrl("agents/client")}";
+  import { connect, managedAgent } from "${sourceUrl("sdk/index")}";
+  import { agentsOf } from "${sourceUrl("sdk/agents/agents")}";
   const session = await connect(managedAgent());
   session.onItem(async ({ text, from }) => {
     const [id, command] = text.split(" ");
