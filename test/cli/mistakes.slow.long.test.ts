@@ -14,7 +14,7 @@ import { trustPaths } from "../../shared/identity/keys/folder.ts";
 import { renewIfExpiring } from "../../cli/identity/identity.ts";
 import { resolveTarget } from "../../cli/core/connection/target.ts";
 import { cli, eventually, matching, textsOf } from "../support/programs/cli.ts";
-import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
+import { type LocalSpace, startLocalSpace, startUnauditedSpace } from "../support/spaces/local-space.ts";
 
 // Each test runs several processes, so allow for slow machines.
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 });
@@ -384,7 +384,7 @@ describe("locating the space", () => {
 });
 
 test("PH.02: a missing store is reported with advice and recreated empty on request", async () => {
-  const lost = await startLocalSpace("--auth", "static");
+  const lost = await startUnauditedSpace("--auth", "static");
   onTestFinished(() => lost.stop());
   process.kill(lost.pid("broker"), "SIGSTOP");
   rmSync(join(lost.state, "broker", "store"), { recursive: true, force: true });

@@ -8,12 +8,12 @@ import type { Session } from "../../shared/sdk/index.ts";
 import { defineCluster, registerVirtualEndpoint } from "../../shared/sdk/endpoint/index.ts";
 import { type ManagedSpace, startManagedSpace, untilAgent } from "../support/spaces/managed-space.ts";
 import { POOL_ENDPOINT as endpoint, textPool } from "../support/endpoints/pool-endpoint.ts";
+import { sourceFile } from "../support/programs/programs.ts";
 import { startLocalSpace } from "../support/spaces/local-space.ts";
 
-const sourceUrl = (folder: string): string => new URL(`../../shared/${folder}/index.ts`, import.meta.url).href;
 const WORKER = `
-  import { connect, managedAgent } from "${sourceUrl("sdk")}";
-  import { definePool, startWorker, z } from "${sourceUrl("sdk/endpoint")}";
+  import { connect, managedAgent } from ${JSON.stringify(sourceFile("shared/sdk/index"))};
+  import { definePool, startWorker, z } from ${JSON.stringify(sourceFile("shared/sdk/endpoint/index"))};
   const pool = definePool({ name: "shout", input: z.string(), output: z.string() });
   await startWorker(await connect(managedAgent()), { endpoint: "${endpoint}", pool }, async (text) => text.toUpperCase());`;
 

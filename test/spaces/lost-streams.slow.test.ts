@@ -5,7 +5,7 @@ import { jetstreamManager } from "@nats-io/jetstream";
 import { expect, onTestFinished, test } from "vitest";
 import { freePort } from "../support/broker/nats-server.ts";
 import { cli, runCommand } from "../support/programs/cli.ts";
-import { startLocalSpace } from "../support/spaces/local-space.ts";
+import { startUnauditedSpace } from "../support/spaces/local-space.ts";
 import { type TestBrokers, startBrokers, startSpace } from "../support/spaces/space.ts";
 import { connectAs, operatorCredentials } from "../../cli/core/connection/operator.ts";
 import { resolveTarget } from "../../cli/core/connection/target.ts";
@@ -105,7 +105,7 @@ test("set-up completes an interrupted first run, and adds the streams that an ea
 test.each(["user", "open"])(
   "cotal up fails on an emptied store until the operator asks, with auth mode %s",
   async (auth) => {
-    const space = stoppedAfterTest(await startLocalSpace("--auth", auth));
+    const space = stoppedAfterTest(await startUnauditedSpace("--auth", auth));
     await space.run("down");
     for (const name of ["store", "accounts"])
       rmSync(join(space.state, "broker", name), { recursive: true, force: true });

@@ -7,17 +7,17 @@ import { agentsOf } from "../../shared/sdk/agents/index.ts";
 import { approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
 import { type Host, defineCluster, hostEndpoint, servicesOf, z } from "../../shared/sdk/endpoint/index.ts";
 import type { Session } from "../../shared/sdk/index.ts";
+import { sourceFile } from "../support/programs/programs.ts";
 import { failure } from "../support/refusal.ts";
 import { type ManagedSpace, startManagedSpace } from "../support/spaces/managed-space.ts";
 
 const ENDPOINT = "com.example.notes";
 const WAIT = { timeout: 60_000 };
-const sourceUrl = (module: string): string => new URL(`../../shared/${module}.ts`, import.meta.url).href;
 
 /** Answers a direct message with the result of the command that it names. `spawn` starts another such agent. */
 const CALLER = `
-  import { connect, managedAgent } from "${sourceUrl("sdk/index")}";
-  import { agentsOf } from "${sourceUrl("sdk/agents/agents")}";
+  import { connect, managedAgent } from ${JSON.stringify(sourceFile("shared/sdk/index"))};
+  import { agentsOf } from ${JSON.stringify(sourceFile("shared/sdk/agents/agents"))};
   const session = await connect(managedAgent());
   session.onItem(async ({ text, from }) => {
     const [id, command] = text.split(" ");

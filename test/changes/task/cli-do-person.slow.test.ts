@@ -2,7 +2,7 @@
 import { mkdtempSync, readFileSync, realpathSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { timingsEnv } from "../../../shared/core/async/timings.ts";
 import { PLANNED_PERSONA, type Plan, plannedReview, plannedTask } from "../../support/agents/coding-agent.ts";
 import { freePort } from "../../support/broker/nats-server.ts";
@@ -111,8 +111,8 @@ describe("a task that changes nothing", () => {
     onTestFinished(() => void command.process.kill());
     const waiting = async () =>
       (await cotal("run", "list", "--json")).items().find((run) => run["state"] === "waiting");
-    await expect.poll(waiting, PATIENT).toBeDefined();
-    const runId = String((await waiting())?.["runId"]);
+    // A run also waits between its earlier steps, so a second read may find it running again.
+    const { runId } = await vi.waitUntil(waiting, PATIENT);
     const questions = async () =>
       (await cotal("run", "show", runId, "--json")).items().filter(({ name }) => name === "decide");
     await expect.poll(questions, PATIENT).toHaveLength(1);

@@ -62,8 +62,7 @@ async function startProject(condition: string) {
         (await retryOutages(() => approvals.list(), {})).find(
           ({ approval }) => JSON.stringify(approval).includes(runId) && approval.prompt.includes(text),
         );
-      await expect.poll(find, POLL).toBeDefined();
-      return find();
+      return vi.waitUntil(find, POLL);
     },
   };
 }

@@ -56,4 +56,5 @@ test("W131L.01 matches observed tokens and connections to rows, and names missin
   expect(issued).toBe(7);
   expect(unrecorded).toHaveLength(1);
   expect(unrecorded[0]).toContain("b".repeat(26));
+  expect(unrecorded[0]).toContain("in test/identity/ledger/issued-audit.slow.test.ts");
 });

@@ -24,7 +24,7 @@ import { MAX_BEARER_SECONDS } from "../../../shared/identity/keys/bearer.ts";
 import { readOrCreateKey, trustPaths } from "../../../shared/identity/keys/folder.ts";
 import { newKey } from "../../../shared/core/keys/keys.ts";
 import { inboxHash } from "../../../services/auth/authority/inbox-claim.ts";
-import { type DataRecorder, recordData } from "./printed.ts";
+import { type DataRecorder, currentTestFile, recordData } from "./printed.ts";
 import { connectStoreObserver } from "../spaces/store-observer.ts";
 import type { AuthorityRow } from "../../../shared/identity/rows/authorities.ts";
 import { runActor, runGrantKey } from "../../../shared/identity/rows/runs.ts";
@@ -82,15 +82,18 @@ export async function auditIssues(
     },
     seen: () => [...came.values()].reduce((sum, { times }) => sum + times.length, roots.size),
     end: async () => {
+      // Daemons may still be running. A credential that is first seen while the rows are read may have a newer row.
+      const connections = structuredClone(came);
+      const bearerRoots = structuredClone(roots);
       const found = await Promise.race([
         system.isUp() ? rowsOf(state, url, space).catch(() => undefined) : undefined,
         sleep(PATIENT_MS, undefined, { ref: false }),
       ]);
       const note = (id: string, whose: string, row: string | undefined): void => {
-        keep(ISSUED, lineOf(id, whose));
+        keep(ISSUED, lineOf(id, `${whose}, in ${currentTestFile()}`));
         if (found !== undefined) keep(ROWS, lineOf(id, row ?? ""));
       };
-      for (const [name, { times, whose }] of came) {
+      for (const [name, { times, whose }] of connections) {
         const runId = /run (\S+) client/.exec(whose)?.[1];
         const isPruned = runId !== undefined && found?.keys.has(runGrantKey(runActor(runId))) === false;
         for (const [at, time] of times.entries()) {
@@ -98,7 +101,7 @@ export async function auditIssues(
           else note(`${name}#${at}`, whose, found?.of(name)[at]);
         }
       }
-      for (const [key, whose] of roots) note(key, whose, found?.keys.has(key) === true ? key : undefined);
+      for (const [key, whose] of bearerRoots) note(key, whose, found?.keys.has(key) === true ? key : undefined);
       await system.close();
     },
   };

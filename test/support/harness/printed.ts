@@ -10,6 +10,15 @@ const folder = process.env[PRINTED_FOLDER];
 /** Each worker process writes its own files. */
 const own = `${process.pid}`;
 
+let testFile = "an unknown test file";
+
+/** An audit reports its findings after the whole run, so each finding must name the file that caused it. */
+export const currentTestFile = (): string => testFile;
+
+export function setCurrentTestFile(file: string): void {
+  testFile = file;
+}
+
 export type DataRecorder = (ending: string, lines: string) => void;
 
 /** Records other data in a file with this suffix. Returns `undefined` if recording is off. */

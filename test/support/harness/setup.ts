@@ -1,9 +1,11 @@
 /** Runs before every test file. */
 import "./resolve-source.ts";
 import { flushCompileCache } from "node:module";
+import { relative } from "node:path";
 import fc from "fast-check";
-import { aroundAll, beforeAll } from "vitest";
+import { aroundAll, beforeAll, expect } from "vitest";
 import { TEST_SEED } from "../random/seeded.ts";
+import { setCurrentTestFile } from "./printed.ts";
 import { assertNoViolations } from "./violation-audit.ts";
 
 fc.configureGlobal({ seed: TEST_SEED });
@@ -13,6 +15,7 @@ beforeAll(() => flushCompileCache());
 
 // This encloses the file's own hooks, which stop its spaces and so collect their logs.
 aroundAll(async (runFile) => {
+  setCurrentTestFile(relative(process.cwd(), expect.getState().testPath ?? ""));
   await runFile();
   assertNoViolations();
 });

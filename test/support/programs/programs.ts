@@ -1,4 +1,5 @@
 /** Locates and runs Cotal's programs. */
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { execa } from "execa";
 
@@ -15,7 +16,12 @@ export const isInstalled = (): boolean => process.env[INSTALLED_NODE] !== undefi
 /** The Node that runs Cotal's programs. */
 export const programNode = (): string => process.env[INSTALLED_NODE] ?? process.execPath;
 
-export const sourceFile = (name: string): string => join(ROOT, `${name}.ts`);
+/** Throws if the module has moved, because a child process that imports it would fail with a less clear error. */
+export function sourceFile(name: string): string {
+  const file = join(ROOT, `${name}.ts`);
+  if (!existsSync(file)) throw new Error(`${name}.ts does not exist`);
+  return file;
+}
 
 /** Returns the file of a program such as `cli/main`: the bundle if there is a build, and otherwise the source. */
 export function programFile(name: string): string {

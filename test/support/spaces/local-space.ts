@@ -22,9 +22,16 @@ export type LocalSpace = ReturnType<typeof localSpaceOf>;
 
 /** Runs `cotal up` with these arguments. Optional daemons start only with `withDaemons`. */
 export async function startLocalSpace(...args: string[]): Promise<LocalSpace> {
-  return extend(await createLocalSpace(), async ({ up, audit }) => {
-    await up(args);
+  return extend(await startUnauditedSpace(...args), async ({ audit }) => {
     await audit();
+    return {};
+  });
+}
+
+/** The same without the credential audit, for a test that erases the ledger and with it the rows that the audit needs. */
+export async function startUnauditedSpace(...args: string[]): Promise<LocalSpace> {
+  return extend(await createLocalSpace(), async ({ up }) => {
+    await up(args);
     return {};
   });
 }
