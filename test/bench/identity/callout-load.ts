@@ -8,6 +8,7 @@ import { randomBytes } from "node:crypto";
 import { Agent, request } from "node:http";
 import { connect as dial } from "node:net";
 import { connId, generateNonce } from "../../../shared/core/contract/principals.ts";
+import { KEEP_ALIVE } from "../../support/keep-alive.ts";
 import { answerParent } from "../support/child.ts";
 import { pipelined } from "../live/jobs.ts";
 
@@ -102,7 +103,7 @@ async function comeIn({ port, sentinel, again = 0 }: Extract<Load, { kind: "conn
   }
 }
 
-const agent = new Agent({ keepAlive: true });
+const agent = new Agent(KEEP_ALIVE);
 
 function exchangeOnce({ url, headers }: ListenerKind, body: string): Promise<number> {
   return new Promise((resolve, reject) => {

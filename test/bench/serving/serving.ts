@@ -16,6 +16,7 @@ import { type Report, benchLine, median } from "../support/line.ts";
 import { residentMiB } from "../support/resident.ts";
 import { inTurn, sized } from "../support/rounds.ts";
 import { type LocalSpace, startLocalSpace } from "../../support/spaces/local-space.ts";
+import { KEEP_ALIVE } from "../../support/keep-alive.ts";
 
 const LARGE = Number(process.env["COTAL_BENCH_OPERATIONS"] ?? sized(20_000, 100_000));
 const SMALL = LARGE / 10;
@@ -24,7 +25,7 @@ const READS = LARGE / 100;
 const ROUNDS = 5;
 const IN_FLIGHT = 8;
 
-const agent = new Agent({ keepAlive: true, timeout: 2000 });
+const agent = new Agent(KEEP_ALIVE);
 
 export async function serving(report: Report): Promise<void> {
   const space = await startLocalSpace(withDaemons("serving"));

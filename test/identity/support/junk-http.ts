@@ -4,6 +4,7 @@ import { Agent, request } from "node:http";
 import { Agent as SecureAgent, request as requestSecure } from "node:https";
 import { type Socket, connect as dial } from "node:net";
 import { connect as dialSecure } from "node:tls";
+import { KEEP_ALIVE } from "../../support/keep-alive.ts";
 
 export type Target = {
   /** `http://…` or `https://…`, without a path. */
@@ -85,9 +86,7 @@ export function junkHttp(target: Target): JunkHttp {
   const { url, path, headers } = target;
   const at = new URL(url);
   const secure = at.protocol === "https:";
-  const agent = secure
-    ? new SecureAgent({ keepAlive: true, rejectUnauthorized: false })
-    : new Agent({ keepAlive: true });
+  const agent = secure ? new SecureAgent({ ...KEEP_ALIVE, rejectUnauthorized: false }) : new Agent(KEEP_ALIVE);
   const open = (): Socket => {
     const to = { host: at.hostname, port: Number(at.port) };
     return secure ? dialSecure({ ...to, rejectUnauthorized: false }) : dial(to);
