@@ -89,6 +89,7 @@ test(
       steps: [
         "report",
         "check-messages",
+        "reserve",
         "base",
         "try-to-start",
         "coder",
@@ -103,6 +104,7 @@ test(
         "restore",
         "check-messages",
         "accept",
+        "edits",
         "check-messages",
         "land",
         "comment",
@@ -140,7 +142,7 @@ test("cotal do takes a failing test to a commit on main, with a Claude coder and
     questions: [
       expect.stringMatching(/waiting for your approval[^]*node add\.test\.js/),
       expect.stringMatching(
-        /\+export const add = \(a, b\) => a \+ b;[^]*passed \(npm test\)\s+Before the change: failed[^]*Review: approved. It adds[^]*Cost: .*USD \(claude\)/,
+        /\+export const add = \(a, b\) => a \+ b;[^]*passed \(npm test\)\s+1 of 1 changed line ran\.\s+Before the change: failed[^]*Review: approved. It adds[^]*Cost: .*USD \(claude\)/,
       ),
     ] as unknown[],
     exitCode: 0,
