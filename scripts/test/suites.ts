@@ -20,6 +20,8 @@ const LOCAL_ENV = {
   COTAL_TEST_CLI_IN_PROCESS: "1",
   // Every Node process would otherwise parse the machine's certificates.
   NODE_EXTRA_CA_CERTS: "",
+  // A long case that downloads a package needs those certificates if the registry is behind a proxy.
+  COTAL_TEST_EXTRA_CA_CERTS: process.env["NODE_EXTRA_CA_CERTS"] ?? "",
   ...BROKER_ENV,
 };
 

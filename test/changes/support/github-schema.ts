@@ -1,7 +1,7 @@
 /**
  * Checks the stand-in's answers against GitHub's own description of its API. The stand-in leaves out the fields that
  * Cotal does not read, so this checks that each route, status and field exists there, and that each value has its type.
- * The description unpacks to 400 MB, so it is no dependency, and only `test:long` downloads it.
+ * The description unpacks to 400 MB, so it is no dependency, and only a run with the long cases downloads it.
  */
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -23,8 +23,10 @@ let description;
 function download() {
   const folder = mkdtempSync(join(tmpdir(), "cotal-openapi-"));
   try {
-    const options = { cwd: folder, encoding: "utf8", maxBuffer: 2 ** 26 } as const;
-    const tarball = execFileSync("npm", ["pack", "--silent", "--prefer-offline", PACKAGE], options).trim();
+    const certificates = process.env["COTAL_TEST_EXTRA_CA_CERTS"] ?? process.env["NODE_EXTRA_CA_CERTS"];
+    const env = { ...process.env, NODE_EXTRA_CA_CERTS: certificates };
+    const options = { cwd: folder, env, encoding: "utf8", maxBuffer: 2 ** 26 } as const;
+    const tarball = execFileSync("npm", ["pack", "--loglevel=error", "--prefer-offline", PACKAGE], options).trim();
     return JSON.parse(execFileSync("tar", ["-xzOf", tarball, FILE], options));
   } finally {
     rmSync(folder, { recursive: true });
