@@ -4,8 +4,8 @@
  *
  * Invariants
  * 1. The list of admitted connections comes from the broker, not from the service that is being audited.
- * 2. A credential that could not be looked up, because its broker had stopped or its row had expired, is counted but is
- *    not a failure.
+ * 2. A credential that could not be looked up is counted, but is not a failure. Its broker had stopped, its row had
+ *    expired, or it connected while the rows were read.
  */
 import { readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";

@@ -66,7 +66,7 @@ function scanSecrets(outputs: string): string[] {
 function auditLedger(outputs: string): string[] {
   const { unrecorded, issued, unchecked } = auditIssued(outputs);
   const note =
-    unchecked === 0 ? "" : `, ${unchecked} not checked because their broker had stopped or their row had expired`;
+    unchecked === 0 ? "" : `, ${unchecked} not checked (broker stopped, row expired, or connected during the audit)`;
   console.log(`Credential audit: ${issued} issued${note}`);
   return unrecorded.map((credential) => `Credential issued without a ledger row: ${credential}`);
 }

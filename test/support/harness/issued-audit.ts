@@ -82,9 +82,7 @@ export async function auditIssues(
     },
     seen: () => [...came.values()].reduce((sum, { times }) => sum + times.length, roots.size),
     end: async () => {
-      // Daemons may still be running. A credential that is first seen while the rows are read may have a newer row.
-      const connections = structuredClone(came);
-      const bearerRoots = structuredClone(roots);
+      const readStartedAt = Date.now();
       const found = await Promise.race([
         system.isUp() ? rowsOf(state, url, space).catch(() => undefined) : undefined,
         sleep(PATIENT_MS, undefined, { ref: false }),
@@ -93,15 +91,19 @@ export async function auditIssues(
         keep(ISSUED, lineOf(id, `${whose}, in ${currentTestFile()}`));
         if (found !== undefined) keep(ROWS, lineOf(id, row ?? ""));
       };
-      for (const [name, { times, whose }] of connections) {
+      for (const [name, { times, whose }] of came) {
         const runId = /run (\S+) client/.exec(whose)?.[1];
         const isPruned = runId !== undefined && found?.keys.has(runGrantKey(runActor(runId))) === false;
-        for (const [at, time] of times.entries()) {
-          if (isPruned || Date.now() - time > MAX_BEARER_SECONDS * 1000) keep(ISSUED, lineOf(`${name}#${at}`, whose));
+        // Daemons may still be running. The row of a connection that they make during the read may be written too late.
+        const timesBeforeRead = times.filter((time) => time <= readStartedAt);
+        for (const at of times.keys()) {
+          const time = timesBeforeRead[at];
+          const isUnchecked = isPruned || time === undefined || Date.now() - time > MAX_BEARER_SECONDS * 1000;
+          if (isUnchecked) keep(ISSUED, lineOf(`${name}#${at}`, whose));
           else note(`${name}#${at}`, whose, found?.of(name)[at]);
         }
       }
-      for (const [key, whose] of bearerRoots) note(key, whose, found?.keys.has(key) === true ? key : undefined);
+      for (const [key, whose] of roots) note(key, whose, found?.keys.has(key) === true ? key : undefined);
       await system.close();
     },
   };
