@@ -62,7 +62,7 @@ export async function doInSandbox(machine: OfflineMachine, cotal: readonly strin
     "--reviewer",
     "reviewer",
   ];
-  const terminal = startTerminal([...machine.enter, ...command], { cwd, env }, 180_000);
+  const terminal = startTerminal([...machine.enter, ...command], { cwd, env });
   try {
     await keepFailingTests(terminal);
     await until(

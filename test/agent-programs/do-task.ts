@@ -49,7 +49,7 @@ export async function doTask(machine: OfflineMachine, cotal: readonly string[]) 
   const command = [...cotal, "do", `Make the test pass ${script}`, "--coder", "claude", "--reviewer", "codex"];
   writeFileSync(join(machine.home, "shot.png"), PIXEL, "base64");
   command.push("--attach", join(machine.home, "shot.png"));
-  const terminal = startTerminal([...machine.enter, ...command], { cwd, env: machine.env }, 180_000);
+  const terminal = startTerminal([...machine.enter, ...command], { cwd, env: machine.env });
   try {
     await keepFailingTests(terminal);
     const questions = [await terminal.answer("y"), await terminal.answer("y")];

@@ -54,7 +54,7 @@ test("Claude Code plans without being able to edit, and Codex codes", { timeout:
     async () => void (await execa(cotal[0], [...cotal.slice(1), "down"], { ...options, extendEnv: false })),
   );
   const agents = ["--planner", "claude", "--coder", "codex", "--reviewer", "claude"];
-  const terminal = startTerminal([...cotal, "do", "--plan", `Add ${script}`, ...agents], options, 180_000);
+  const terminal = startTerminal([...cotal, "do", "--plan", `Add ${script}`, ...agents], options);
   onTestFinished(terminal.kill);
 
   expect(await terminal.answer("y")).toMatch(/after: add\n +check: It runs[^]*Start this plan/);

@@ -69,7 +69,7 @@ describe("Claude Code as the coder", () => {
   /** Runs a task at a terminal, and approves everything. `choice` answers the offer, which must then be made. */
   async function underCotal(commands: string[], { choice = "", flags = [] as string[] } = {}) {
     const { task, seen } = scriptFor(commands);
-    const terminal = startTerminal([...machine.enter, ...COTAL, ...task, ...flags], { cwd, env: machine.env }, 120_000);
+    const terminal = startTerminal([...machine.enter, ...COTAL, ...task, ...flags], { cwd, env: machine.env });
     onTestFinished(terminal.kill);
     if (choice !== "") {
       await terminal.next(OFFER);

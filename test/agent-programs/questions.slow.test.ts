@@ -27,7 +27,7 @@ test.each([
     const [enter, ...words] = [...machine.enter, process.execPath, programFile("cli/main")];
     const cotal = (...args: string[]) => execa(enter, [...words, ...args], { cwd, env, extendEnv: false });
     const inTerminal = (...args: string[]) => {
-      const terminal = startTerminal([enter, ...words, ...args], { cwd, env }, 180_000);
+      const terminal = startTerminal([enter, ...words, ...args], { cwd, env });
       onTestFinished(terminal.kill);
       return terminal;
     };

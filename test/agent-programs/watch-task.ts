@@ -26,7 +26,7 @@ export async function watchTask(machine: OfflineMachine, cotal: readonly string[
   );
   const options = ["--coder", coder, "--reviewer", "scripted", "--permissions", "allow", "--check", "true"];
   const command = [...machine.enter, ...cotal, "do", `Add a note ${script}`, ...options];
-  const terminal = startTerminal(command, { cwd, env: machine.env, cols: 80 }, 180_000);
+  const terminal = startTerminal(command, { cwd, env: machine.env, cols: 80 });
   try {
     await terminal.next("echo hi > note.md");
     // Claude Code drops a tool call that has not started when a message arrives.

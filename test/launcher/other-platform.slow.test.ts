@@ -34,7 +34,7 @@ test(
     await expect(cotal("space", "add", space.toUpperCase())).rejects.toThrow(/case/);
 
     const task = ["do", "Add a greeting", "--coder", "scripted", "--check", "test -s SCRIPTED.md"];
-    const terminal = startTerminal([node, programFile("cli/main"), ...task], { cwd, env }, 180_000);
+    const terminal = startTerminal([node, programFile("cli/main"), ...task], { cwd, env });
     onTestFinished(terminal.kill);
     expect(await terminal.answer("y")).toContain("Tests: passed");
     expect([await terminal.exitCode(), git(cwd, "log", "-1", "--format=%s")]).toEqual([0, "[scripted] Add a greeting"]);

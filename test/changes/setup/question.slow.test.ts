@@ -34,7 +34,7 @@ const TASK = ["do", "Comment the sum", "--coder", "planned", "--reviewer", "plan
 
 function startTask(flags: string[] = [], directory = cwd) {
   const command = [process.execPath, programFile("cli/main"), ...TASK, ...flags];
-  const terminal = startTerminal(command, { cwd: directory, env }, 120_000);
+  const terminal = startTerminal(command, { cwd: directory, env });
   onTestFinished(terminal.kill);
   const press = async (question: string, key: string) => {
     const shown = await terminal.next(question);

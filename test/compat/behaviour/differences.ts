@@ -87,11 +87,39 @@ const IN_CLI_TESTS: readonly Difference[] = [
     ],
   },
   {
+    releases: BOTH,
+    file: "test/cli/owner-me.*",
+    kind: "text for people",
+    reason: "A static space now has schedules, so the refusal of `--owner me` is about sign-in instead of workflows.",
+    edits: [['toContain("auth mode user")', 'toContain("credential files instead of sign-in")']],
+  },
+  {
+    releases: BOTH,
+    file: "test/identity/cli-login-provider.*",
+    kind: "internal",
+    reason: "The sign-in's lock is now a lock on one empty file, which stays, instead of a file for each holder.",
+    edits: [
+      ['name.startsWith("login.lock"))).toEqual([]);', 'name.startsWith("login.lock"))).toEqual(["login.lock"]);'],
+    ],
+  },
+  {
     releases: [FIFTH_RELEASE],
     file: "test/changes/review/cli-review.slow.test.ts",
     kind: "corrected result",
     reason: "A reviewer's test that does not build no longer dismisses its finding, which stays an opinion.",
     edits: [["[...FOUR_RESULTS, ", '[...FOUR_RESULTS.slice(0, 3), "Blocking opinion (its test does not build)", ']],
+  },
+  {
+    releases: [FIFTH_RELEASE],
+    file: "test/changes/forge/cli-do-forge.long.test.ts",
+    kind: "text for people",
+    reason: "The comment on an issue gives the reason for the task's end as a quotation.",
+    edits: [
+      [
+        'stringContaining("ended: a person declined the change")',
+        "stringMatching(/ended[^]*> a person declined the change/)",
+      ],
+    ],
   },
   {
     releases: FOURTH,
@@ -161,6 +189,20 @@ const IN_MANUALS: readonly Difference[] = [
     edits: [
       ["    Before the change: failed [", "    1 of 1 changed line ran.\n    Before the change: failed ["],
       ["    The check …\n", ""],
+    ],
+  },
+  {
+    releases: [FIFTH_RELEASE],
+    file: "docs/tutorial.md",
+    kind: "corrected result",
+    reason:
+      "No test runs the second task's line, so its check is `unconfirmed` instead of `passed`. The coder gets one more turn, in which the scripted agent writes a note to a third file.",
+    edits: [
+      [
+        "  Tests: passed (npm test) [2 passed]\n    Before the change: passed",
+        "  Tests: NOT CONFIRMED (npm test) [2 passed]: none of the changed lines ran\n    Before the change: passed",
+      ],
+      ["2 files changed, +2 -1", "3 files changed, +3 -1"],
     ],
   },
   {

@@ -14,12 +14,16 @@ import { stripVTControlCharacters } from "node:util";
 import { execa, execaSync } from "execa";
 import { z } from "zod";
 import { ADMISSION_FOLDER } from "../../support/harness/admission.ts";
+import { TERMINAL_WAIT_LIMIT_MS } from "../../support/programs/terminal.ts";
 import { WAIT_LIMIT_MS } from "../../support/until.ts";
 import { CHECKOUT, FOURTH_RELEASE, extractInto, replaceIn } from "../release.ts";
 import type { Difference } from "./differences.ts";
 
 const VITEST = join(CHECKOUT.root, "node_modules", "vitest", "vitest.mjs");
 const ENTRY_POINTS = ["cli/{bin.js,main.ts,run.ts}", "services/**/main.ts", "exports/*.js"];
+
+/** These compare the version that the CLI reports with the one in `package.json`. */
+const VERSION_TESTS = ["test/cli/input.*", "test/messaging/cli-conversation.*"];
 
 /** The manual's pages, the examples and the tutorial, and the CLI's tests other than those of single modules. */
 const RELEASED_TESTS = [
@@ -51,6 +55,14 @@ function redirectToCheckout(root: string): void {
   // This module packs the directory that it calls ROOT.
   const packer = onlyFile(root, "test/support/**/installed-package.ts");
   replaceIn(root, packer, "const ROOT = ", `const ROOT = ${JSON.stringify(CHECKOUT.root)};\nconst RELEASE_ROOT = `);
+  for (const pattern of VERSION_TESTS) {
+    replaceIn(
+      root,
+      onlyFile(root, pattern),
+      '"../../package.json"',
+      JSON.stringify(join(CHECKOUT.root, "package.json")),
+    );
+  }
 }
 
 /** The tests of 0.4.0 have short waits, and one has a PATH of six programs. Later ones have what this gives them. */
@@ -64,6 +76,7 @@ function relaxFourthRelease(root: string): void {
 export async function prepareReleasedTests(root: string, commit: string, differences: readonly Difference[]) {
   await extractInto(root, commit);
   redirectToCheckout(root);
+  replaceIn(root, onlyFile(root, "test/support/**/terminal.ts"), "60_000", String(TERMINAL_WAIT_LIMIT_MS));
   if (commit === FOURTH_RELEASE) relaxFourthRelease(root);
   for (const { file, edits } of differences.filter(({ releases }) => releases.includes(commit))) {
     for (const [released, today] of edits) replaceIn(root, onlyFile(root, file), released, today);

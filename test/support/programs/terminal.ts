@@ -5,9 +5,16 @@ import xterm from "@xterm/headless";
 import { printed } from "../harness/printed.ts";
 import { until } from "../until.ts";
 
+/** One wait for a question can span a whole task, which takes over a minute on a busy machine. */
+export const TERMINAL_WAIT_LIMIT_MS = 180_000;
+
 export type Terminal = ReturnType<typeof startTerminal>;
 
-export function startTerminal([file = "", ...args]: readonly string[], options: IPtyForkOptions, timeoutMs = 60_000) {
+export function startTerminal(
+  [file = "", ...args]: readonly string[],
+  options: IPtyForkOptions,
+  timeoutMs = TERMINAL_WAIT_LIMIT_MS,
+) {
   const pty = spawn(file, args, { name: "xterm-256color", cols: 120, ...options });
   let raw = "";
   let position = 0;
