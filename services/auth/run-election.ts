@@ -91,7 +91,7 @@ export async function runElection(options: ElectionOptions, deps: ElectionDeps):
   const { space } = deps.scope;
   const { store, ledger, scanners } = deps;
   const evidence = createEvidenceStore(store.nc, deps.writer, space);
-  await checkEvidence({ space, evidence });
+  await checkEvidence({ space, evidence, now: Date.now });
   const pruneDeps: PruneDeps = {
     space,
     evidence,

@@ -5,6 +5,8 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } fr
 import { MARKER_SECONDS, createEvidenceStore } from "../../services/auth/authority/evidence.ts";
 import {
   BATCH_ROWS,
+  CHECK_MS,
+  CHECK_PAGE_ROWS,
   CHECK_ROWS,
   type Evidence,
   type PruneEvent,
@@ -76,6 +78,9 @@ describe("over the store of one space", () => {
   });
 
   const evidence = (): Evidence => createEvidenceStore(nc, createWriter({ nc }), "main");
+
+  /** By default the clock stands still, so that the speed of the machine does not end the check. */
+  const check = (rowStore: Evidence, now = () => 0) => checkEvidence({ space: "main", evidence: rowStore, now });
 
   async function put(value: unknown, userKey = newUserKey()): Promise<string> {
     await createWriter({ nc }).create(stream, kvKey(auth, actorKey.natkey(userKey)), bytes(value));
@@ -194,7 +199,7 @@ describe("over the store of one space", () => {
     expect(await keysThere()).toEqual(keysOf([userKey]));
     expect(events.at(-1)).toEqual({ kind: "scan-finished", service: 1, oldestExpiredSeconds: 100 });
     expect(bad).toEqual([]);
-    await checkEvidence({ space: "main", evidence: evidence() });
+    await check(evidence());
   });
 
   test.each<[string, () => { userKey?: string; value: unknown }]>([
@@ -229,7 +234,7 @@ describe("over the store of one space", () => {
     // Scanning has stopped.
     expect(bad).toHaveLength(1);
     expect(await keysThere()).toEqual(keysOf([before, badKey, after]));
-    const refused = await failure(checkEvidence({ space: "main", evidence: evidence() }));
+    const refused = await failure(check(evidence()));
     expect(refused).toMatchObject({ code: "failed-precondition", message: bad[0]?.message });
   });
 
@@ -303,11 +308,33 @@ describe("over the store of one space", () => {
         return page;
       },
     };
-    await checkEvidence({ space: "main", evidence: counted });
+    await check(counted);
     expect(read).toBeLessThanOrEqual(CHECK_ROWS);
     const { bad } = prune();
     await expect.poll(() => bad.length, { timeout: 20_000 }).toBe(1);
     expect(bad[0]?.message).toContain(badKey);
+  });
+
+  test("W131L.12 slow reads end the startup check early, and the scan finds the corrupt row", async () => {
+    const readMs = 100;
+    await fill(200, NOW + 900);
+    const badKey = await put("{");
+    const real = evidence();
+    let elapsedMs = 0;
+    const slow: Evidence = {
+      ...real,
+      page: async (cursor, limit) => {
+        const page = await real.page(cursor, limit);
+        elapsedMs += page.rows.length * readMs;
+        return page;
+      },
+    };
+    await check(slow, () => elapsedMs);
+    expect(elapsedMs).toBeGreaterThanOrEqual(CHECK_MS);
+    expect(elapsedMs).toBeLessThan(CHECK_MS + CHECK_PAGE_ROWS * readMs);
+    expect((await failure(check(real))).message).toContain(badKey);
+    const { bad } = prune();
+    await expect.poll(() => bad[0]?.message).toContain(badKey);
   });
 
   test("a broker timeout fails only the current scan", async () => {

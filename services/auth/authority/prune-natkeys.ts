@@ -6,7 +6,7 @@
  * 1. Only the primary prunes, and only rows past `exp` plus the clock tolerance. The purge is a
  *    compare-and-set, so a row that changed in the meantime stays.
  * 2. Rows are read from the leader in write order, in bounded batches with pauses between them. The startup check is
- *    also bounded, and removes nothing.
+ *    bounded in rows and in time, and removes nothing. The primary's first scan checks the rows that it did not reach.
  * 3. A corrupt row fails startup or stops a running primary. No later row is removed, because whatever wrote it may have
  *    written more.
  * 4. Rows with a `service` field, which record an endpoint instance's connection, are kept regardless of `exp` and
@@ -55,6 +55,13 @@ export const TOLERANCE_SECONDS = 60;
 export const BATCH_ROWS = 256;
 /** The maximum number of rows that the startup check reads. */
 export const CHECK_ROWS = 2048;
+/**
+ * The process signs nobody in until the startup check has ended. Each row takes one round trip to the leader, so on a
+ * busy cluster `CHECK_ROWS` rows would take minutes.
+ */
+export const CHECK_MS = 2000;
+/** The startup check looks at the time after each page. */
+export const CHECK_PAGE_ROWS = 16;
 /** Pause between batches, to limit broker load. It still allows over 1,000 rows per second. */
 const PAUSE_MS = 100;
 const SCAN_INTERVAL_MS = 5 * 60_000;
@@ -68,12 +75,17 @@ type ParsedRow =
   | { readonly kind: "marker" };
 
 /** The startup check. Throws `failed-precondition` at the first corrupt row. */
-export async function checkEvidence({ space, evidence }: Pick<PruneDeps, "space" | "evidence">): Promise<void> {
+export async function checkEvidence({
+  space,
+  evidence,
+  now,
+}: Pick<PruneDeps, "space" | "evidence" | "now">): Promise<void> {
+  const deadline = now() + CHECK_MS;
   let cursor: number | undefined;
-  for (let remaining = CHECK_ROWS; remaining > 0; remaining -= BATCH_ROWS) {
-    const page = await evidence.page(cursor, Math.min(remaining, BATCH_ROWS));
+  for (let remaining = CHECK_ROWS; remaining > 0; remaining -= CHECK_PAGE_ROWS) {
+    const page = await evidence.page(cursor, Math.min(remaining, CHECK_PAGE_ROWS));
     for (const row of page.rows) parseRow(row, space);
-    if (page.cursor === undefined) return;
+    if (page.cursor === undefined || now() >= deadline) return;
     ({ cursor } = page);
   }
 }
