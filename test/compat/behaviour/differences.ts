@@ -187,8 +187,10 @@ const IN_MANUALS: readonly Difference[] = [
     kind: "text for people",
     reason: "The evidence counts the changed lines that ran, instead of saying that the check read their file.",
     edits: [
-      ["    Before the change: failed [", "    1 of 1 changed line ran.\n    Before the change: failed ["],
-      ["    The check …\n", ""],
+      [
+        "    Before the change: failed [1 passed, 1 failed]\n    No test file was added or edited.\n    The check …\n",
+        "    1 of 1 changed line ran.\n    Before the change: failed [1 passed, 1 failed]\n    No test file was added or edited.\n",
+      ],
     ],
   },
   {

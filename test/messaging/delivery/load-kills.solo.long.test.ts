@@ -1,6 +1,9 @@
 /**
  * Kills every process in random order under the traffic of the `load` benchmark: agents, daemons and brokers. Each
  * acknowledged message must reach all of its readers. Set COTAL_TEST_AGENTS for another multiple of 25 agents.
+ *
+ * The kills begin once fan-out skips copies, which needs readers that keep up with the posts. The default numbers of
+ * agents are therefore those that two slow cores can carry.
  */
 import { fork } from "node:child_process";
 import { once } from "node:events";
@@ -84,7 +87,7 @@ async function hasSkippedCopies({ state, brokers }: Deployment): Promise<boolean
 }
 
 test.each([
-  ["one broker", () => deploy(false), 500],
+  ["one broker", () => deploy(false), 200],
   ["three brokers", () => deploy(true), 100],
 ])("no acknowledged message is lost on %s", { timeout: 1_800_000 }, async (name, deploy, defaultAgents) => {
   const random = randomFor(name);
