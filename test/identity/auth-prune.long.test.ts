@@ -319,7 +319,9 @@ describe("over the store of one space", () => {
     const readMs = 100;
     await fill(200, NOW + 900);
     const badKey = await put("{");
-    const real = evidence();
+    // Start after the delete markers of earlier tests, which would use up the check's rows.
+    const [first] = await rows();
+    const real: Evidence = { ...evidence(), page: (cursor, limit) => evidence().page(cursor ?? first?.seq, limit) };
     let elapsedMs = 0;
     const slow: Evidence = {
       ...real,
