@@ -28,6 +28,7 @@ import { systemOwner } from "../../shared/identity/keys/owner.ts";
 import type { AuthKeys } from "./keys.ts";
 import type { RunDeps } from "./managed/runs.ts";
 import type { ChatDeps } from "./authority/chat/dependencies.ts";
+import { createDelegatedActors } from "./authority/delegated-actors.ts";
 import { createRemotePrimary } from "./authority/forwarding.ts";
 import { connectionLiveness, createServerWait } from "./authority/liveness.ts";
 import type { LedgerPage, AuthorityDeps } from "./authority/dependencies.ts";
@@ -108,6 +109,7 @@ export function createAuthorityDeps(source: AuthoritySource): AuthorityDeps {
     frontiers: () => frontiersOf(store.nc, space),
     maxReplyRowBytes: () => Math.min(MAX_REPLY_BYTES, store.maxPayload - ENVELOPE_BYTES),
     ledgerPage: (bucket, filter, cursor) => ledgerPage(source, { bucket, filter, cursor, limit: PAGE_ROWS }),
+    delegatedActors: createDelegatedActors(store.nc, space),
     assertPermissionsFitJwt: (row) => assertPermissionsFitJwt(source, row, trialUser),
     isReservedOwner: (owner) => owner === reserved,
     now: Date.now,

@@ -4,7 +4,6 @@ import { hostedLogins } from "../../../shared/identity/server/instances/login.ts
 import { LEDGER_CONCURRENCY } from "../../../shared/identity/server/store.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { type Principal, dotForm } from "../../../shared/core/contract/principals.ts";
-import { ActorRow, actorKey } from "../../../shared/identity/rows/actors.ts";
 import { instancePrincipal } from "../../../shared/identity/rows/endpoints.ts";
 import { delegationViolation } from "./actor-reads.ts";
 import type { AuthorityDeps } from "./dependencies.ts";
@@ -57,11 +56,8 @@ export async function hostedInstances(
  */
 export async function disconnectExcessAgents(deps: AuthorityDeps, owner: string): Promise<void> {
   const { ledger, endConnections } = deps;
-  const keys = await ledger.keys("auth", actorKey.actorsOf(owner));
-  await mapConcurrent(keys, LEDGER_CONCURRENCY, async (key) => {
-    const raw = await ledger.read("auth", key);
-    const row = raw.kind === "value" ? ActorRow.safeParse(raw.value).data : undefined;
-    if (row?.state !== "active" || row.secretDigest === undefined) return;
+  await mapConcurrent(await deps.delegatedActors(owner), LEDGER_CONCURRENCY, async (row) => {
+    if (row.secretDigest === undefined) return;
     if ((await delegationViolation(ledger, row)) === undefined) return;
     const { actor, lifecycleUid: uid } = row;
     const names = [

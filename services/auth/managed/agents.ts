@@ -8,7 +8,6 @@
  *    late request cannot affect a successor.
  * 3. Restoring a backup drops the digests. A grant without a digest accepts the first one that a manager presents.
  */
-import { eachPage } from "../../../shared/core/async/each-page.ts";
 import { isCode, isConflict, isStoreFull } from "../../../shared/core/broker/errors.ts";
 import type { Row } from "../../../shared/identity/server/store.ts";
 import { readHead } from "../../../shared/identity/server/transitions.ts";
@@ -21,7 +20,7 @@ import {
   endpointCapabilities,
   grantedCapabilities,
 } from "../../../shared/endpoints/contract/wire/capabilities.ts";
-import { ActorRow, actorKey } from "../../../shared/identity/rows/actors.ts";
+import { type ActorRow, actorKey } from "../../../shared/identity/rows/actors.ts";
 import { CHAT_PARENT } from "../../../shared/identity/rows/chat-sessions.ts";
 import { isRunActor, runActor } from "../../../shared/identity/rows/runs.ts";
 import { commandsOfActor, isInheritable } from "../../../shared/user-services/server/access.ts";
@@ -47,15 +46,8 @@ type AgentQuota = (owner: string, grant: () => Promise<unknown>) => Promise<unkn
 
 export function createAgentQuota(deps: AuthorityDeps, readLimit: () => Promise<number | null>): AgentQuota {
   const count = async (owner: string): Promise<number> => {
-    const names = new Set<string>();
-    for await (const page of eachPage(({ cursor }) => deps.ledgerPage("auth", actorKey.actorsOf(owner), cursor))) {
-      for (const { key, value } of page.rows) {
-        const row = ActorRow.safeParse(value).data;
-        if (row?.kind === "managed" && row.state === "active") names.add(key);
-        else names.delete(key);
-      }
-    }
-    return names.size;
+    const actors = await deps.delegatedActors(owner);
+    return actors.filter(({ kind }) => kind === "managed").length;
   };
   const quota = createQuota({
     of: "agents",

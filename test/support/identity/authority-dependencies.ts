@@ -2,6 +2,8 @@
 import { createHash } from "node:crypto";
 import type { LedgerStore } from "../../../shared/identity/server/store.ts";
 import { createKeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
+import { actorKey } from "../../../shared/identity/rows/actors.ts";
+import { asDelegatedActor } from "../../../services/auth/authority/delegated-actors.ts";
 import { GONE, LIVE, type Liveness } from "../../../services/auth/authority/liveness.ts";
 import type { AuthorityDeps } from "../../../services/auth/authority/dependencies.ts";
 import type { ActorPermissions } from "../../../services/auth/authority/envelope.ts";
@@ -17,6 +19,13 @@ export const EVERYTHING: ActorPermissions = { allowSubscribe: [">"], allowPublis
 
 const tuple = (cid: number) => ({ serverId: `N${"A".repeat(55)}`, cid, userNkey: `U${"A".repeat(55)}` });
 export const EXECUTOR = { ledger: tuple(1), records: tuple(2) };
+
+/** Reads every row of the owner, which costs nothing in memory. */
+export async function delegatedActorsIn(ledger: LedgerStore, owner: string) {
+  const keys = await ledger.keys("auth", actorKey.actorsOf(owner));
+  const rows = await Promise.all(keys.map((key) => ledger.read("auth", key)));
+  return rows.flatMap((row) => (row.kind === "value" ? (asDelegatedActor(row.value) ?? []) : []));
+}
 
 /** Possible results of a connection check. */
 export const CHECK_RESULTS = {
@@ -76,6 +85,7 @@ export function memoryAuthorityDeps(ledger: LedgerStore, over: Partial<Authority
       );
       return { rows };
     },
+    delegatedActors: (owner) => delegatedActorsIn(ledger, owner),
     assertPermissionsFitJwt: () => Promise.resolve(),
     isReservedOwner: (owner) => owner === SYSTEM,
     policy: "auto",

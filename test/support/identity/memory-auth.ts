@@ -30,7 +30,7 @@ import { newKey } from "../../../shared/core/keys/keys.ts";
 import { ownerToken } from "../../../shared/identity/keys/owner.ts";
 import { memoryHolderPage } from "./chat-dependencies.ts";
 import { type MemoryLedger, memoryLedger } from "./memory-ledger.ts";
-import { EXECUTOR } from "./authority-dependencies.ts";
+import { EXECUTOR, delegatedActorsIn } from "./authority-dependencies.ts";
 import type { ActorPermissions } from "../../../services/auth/authority/envelope.ts";
 
 export type MemoryAuth = {
@@ -115,6 +115,7 @@ export function memoryAuth(options: MemoryAuthOptions = {}): MemoryAuth {
     frontiers: () => Promise.resolve({}),
     maxReplyRowBytes: () => 100_000,
     ledgerPage: () => Promise.resolve({ rows: [] }),
+    delegatedActors: (owner) => delegatedActorsIn(store, owner),
     assertPermissionsFitJwt: async (row) => {
       await mintUser({
         profile: "agent",

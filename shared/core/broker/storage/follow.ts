@@ -7,7 +7,8 @@
 import type { NatsConnection } from "@nats-io/transport-node";
 import { parseJson } from "../../contract/json.ts";
 import { type Page, isKvTombstone, leaderNext, directPage } from "./reads.ts";
-import { kvAll, kvKeyOf } from "../../contract/broker-subjects.ts";
+import { entriesInRanges } from "./leader.ts";
+import { kvKey, kvKeyOf } from "../../contract/broker-subjects.ts";
 import { bucketStream } from "../../contract/names.ts";
 
 export type FollowedRow = {
@@ -23,6 +24,13 @@ export type Follower = {
   readonly seq: () => number;
 };
 
+export type FollowOptions = {
+  /** A key pattern. Default: all keys. */
+  readonly filter?: string;
+  /** Use "leader" if the bucket has no direct gets. */
+  readonly via?: "direct" | "leader";
+};
+
 type Stored = Awaited<ReturnType<typeof leaderNext>> & object;
 
 const PAGE = 1000;
@@ -36,9 +44,10 @@ export function follow(
   bucket: string,
   onRow: (row: FollowedRow) => void,
   onReset?: () => void,
+  options: FollowOptions = {},
 ): Follower {
   const stream = bucketStream(bucket);
-  const filter = kvAll(bucket);
+  const filter = kvKey(bucket, options.filter ?? ">");
   let seq = 0;
   let serverId = nc.info?.server_id;
   const report = (entry: Stored): void => {
@@ -57,6 +66,8 @@ export function follow(
       ]);
     }
   };
+  const reportFromLeader = async (): Promise<void> =>
+    (await entriesInRanges(nc, { stream, filter, after: seq })).forEach(report);
   const refresh = async (): Promise<void> => {
     for (;;) {
       const next = await leaderNext(nc, stream, filter, seq + 1);
@@ -68,7 +79,7 @@ export function follow(
       }
       if (next === undefined) return;
       report(next);
-      await reportPages();
+      await (options.via === "leader" ? reportFromLeader() : reportPages());
     }
   };
   return { refresh, seq: () => seq };

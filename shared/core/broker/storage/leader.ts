@@ -57,6 +57,36 @@ export async function* entriesAfter(
   for (let entry = await next(after); entry !== undefined; entry = await next(entry.seq)) yield entry;
 }
 
+/** A read waits mostly for its round trip, so this many at once make a long scan much faster. */
+const MAX_RANGES = 32;
+/** Each range costs one extra read, to find its end. */
+const MIN_RANGE_LENGTH = 1000;
+
+/**
+ * Reads the matching messages after a sequence, up to the one that is last now, and returns them in order. It splits the
+ * sequences into ranges, and reads the ranges at the same time.
+ */
+export async function entriesInRanges(nc: NatsConnection, position: StreamPosition): Promise<StoredEntry[]> {
+  const { stream, filter, after } = position;
+  const lastSeq = (await leaderRead(nc, stream, { last_by_subj: filter }))?.seq ?? 0;
+  const length = Math.max(MIN_RANGE_LENGTH, Math.ceil((lastSeq - after) / MAX_RANGES));
+  const ranges: Promise<StoredEntry[]>[] = [];
+  for (let start = after; start < lastSeq; start += length) {
+    ranges.push(entriesUpTo(nc, { stream, filter, after: start }, Math.min(start + length, lastSeq)));
+  }
+  return (await Promise.all(ranges)).flat();
+}
+
+async function entriesUpTo(nc: NatsConnection, position: StreamPosition, lastSeq: number): Promise<StoredEntry[]> {
+  const entries: StoredEntry[] = [];
+  for await (const entry of entriesAfter(nc, position)) {
+    if (entry.seq > lastSeq) break;
+    // The copy does not keep a 64 KiB block of Node's buffer pool alive.
+    entries.push({ ...entry, data: new Uint8Array(entry.data) });
+  }
+  return entries;
+}
+
 /** Yields every matching message, except those that have just been pruned. */
 export async function* leaderEntries(nc: NatsConnection, stream: string, filter: string): AsyncGenerator<StoredEntry> {
   for await (const entry of entriesAfter(nc, { stream, filter, after: 0 })) if (!isPruned(entry.headers)) yield entry;
