@@ -14,7 +14,7 @@ export type Work = {
   readonly readBack?: (ref: string) => Promise<string[]>;
 };
 
-/** How often a client begins each kind of work. Three clients at this rate keep about one core busy. */
+/** How often a client begins each kind of work. Three clients at this rate keep one or two cores busy. */
 const ROUND_MS = Number(process.env["COTAL_TEST_ROUND_MS"] ?? 5000);
 
 let count = 0;
