@@ -8,9 +8,12 @@ import { SAMPLE_PROGRAMS } from "./support/workflow-programs.ts";
 import { approveWhenAsked, expectSampleResult } from "./support/workflow-samples.ts";
 import { ENDPOINT, callStep, startWorkflowSpace } from "../support/workflows/workflow-space.ts";
 
+/** Each append needs a new process. Beside other long tests on two slow cores, that takes over six minutes in all. */
+const ALL_RUNS_MS = 15 * 60_000;
+
 test.each(["before", "after"])(
   "F2.12 SIGKILL %s every append changes no result",
-  { timeout: 400_000 },
+  { timeout: ALL_RUNS_MS + 120_000 },
   async (when) => {
     const space = await startWorkflowSpace("manager");
     onTestFinished(space.stop);
@@ -20,8 +23,12 @@ test.each(["before", "after"])(
     for (const runId of runIds) await host.table.update(runId, () => ({ host: undefined }));
     const done = new AbortController();
     const finishing = Promise.all([
-      approveWhenAsked(space, runIds[SAMPLE_PROGRAMS.findIndex(({ needs }) => needs === "approver")] ?? ""),
-      until("all runs have ended", () => host.table.unfinished() === 0, 360_000),
+      approveWhenAsked(
+        space,
+        runIds[SAMPLE_PROGRAMS.findIndex(({ needs }) => needs === "approver")] ?? "",
+        ALL_RUNS_MS,
+      ),
+      until("all runs have ended", () => host.table.unfinished() === 0, ALL_RUNS_MS),
     ]).finally(() => done.abort());
     let kills = 0;
     while (!done.signal.aborted) {

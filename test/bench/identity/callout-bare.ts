@@ -8,6 +8,7 @@
 import { createServer } from "node:http";
 import { createRemoteJWKSet, jwtVerify } from "jose";
 import { readAuthKeys } from "../../../services/auth/keys.ts";
+import { retry } from "../../../shared/core/async/retry.ts";
 import { NO_COMMANDS } from "../../../shared/profiles/client-profiles.ts";
 import { Account } from "../../../shared/core/contract/permission-row.ts";
 import { rootCredentialId } from "../../../shared/identity/server/credentials/root.ts";
@@ -49,7 +50,8 @@ answerParent(async (setup: BareSetup): Promise<BareUp> => {
   const keys = readAuthKeys(setup.keys, setup.space);
   const by = { account: keys.file.auth, signer: keys.authSigner, curves: keys.curves };
   const front = { account: keys.file.front, signer: keys.frontSigner };
-  const nc = await connectResponder(setup.url, keys.calloutUser, by);
+  // The broker allows a login two seconds, which a new process can miss on a busy machine.
+  const nc = await retry({ retryIf: () => true, attempts: 5 }, () => connectResponder(setup.url, keys.calloutUser, by));
   const grants = await agentGrants(front, setup.space);
   const answer: Answer = (request) =>
     allowResponse(request, by, bareUserJwt(request.userKey, front, grants), nowSeconds());

@@ -8,7 +8,11 @@ import type { SampleProgram } from "./workflow-programs.ts";
 import type { WorkflowSpace } from "../../support/workflows/workflow-space.ts";
 
 /** Plays the person, without needing a workflow host. */
-export async function approveWhenAsked({ session }: Pick<WorkflowSpace, "session">, runId: string): Promise<void> {
+export async function approveWhenAsked(
+  { session }: Pick<WorkflowSpace, "session">,
+  runId: string,
+  limitMs = 120_000,
+): Promise<void> {
   const approvals = approvalsOf(session);
   await until(
     "the run asks for approval",
@@ -16,7 +20,7 @@ export async function approveWhenAsked({ session }: Pick<WorkflowSpace, "session
       const asked = (await approvals.list()).find(({ approval }) => approval?.source === `run ${runId}`);
       return asked !== undefined && (await approvals.approve(asked)).state === "resumed";
     },
-    120_000,
+    limitMs,
   );
 }
 
