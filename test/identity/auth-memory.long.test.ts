@@ -57,5 +57,6 @@ test(
       await setup.close();
     }
   },
-  20 * 60_000,
+  // It takes 11 minutes on two slow cores beside one long test, and longer beside several.
+  40 * 60_000,
 );
