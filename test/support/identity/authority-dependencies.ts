@@ -20,7 +20,7 @@ export const EVERYTHING: ActorPermissions = { allowSubscribe: [">"], allowPublis
 const tuple = (cid: number) => ({ serverId: `N${"A".repeat(55)}`, cid, userNkey: `U${"A".repeat(55)}` });
 export const EXECUTOR = { ledger: tuple(1), records: tuple(2) };
 
-/** Reads every row of the owner, which costs nothing in memory. */
+/** Stands in for `createDelegatedActors`, which needs a broker. It reads every row of the owner each time. */
 export async function delegatedActorsIn(ledger: LedgerStore, owner: string) {
   const keys = await ledger.keys("auth", actorKey.actorsOf(owner));
   const rows = await Promise.all(keys.map((key) => ledger.read("auth", key)));

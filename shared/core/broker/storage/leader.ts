@@ -65,6 +65,8 @@ const MIN_RANGE_LENGTH = 1000;
 /**
  * Reads the matching messages after a sequence, up to the one that is last now, and returns them in order. It splits the
  * sequences into ranges, and reads the ranges at the same time.
+ *
+ * A bucket's row that is rewritten meanwhile can be missing, so the caller must then read on from the last entry.
  */
 export async function entriesInRanges(nc: NatsConnection, position: StreamPosition): Promise<StoredEntry[]> {
   const { stream, filter, after } = position;
@@ -81,7 +83,7 @@ async function entriesUpTo(nc: NatsConnection, position: StreamPosition, lastSeq
   const entries: StoredEntry[] = [];
   for await (const entry of entriesAfter(nc, position)) {
     if (entry.seq > lastSeq) break;
-    // The copy does not keep a 64 KiB block of Node's buffer pool alive.
+    // Copy the data out of Node's buffer pool. Otherwise each entry could keep a 64 KiB block alive.
     entries.push({ ...entry, data: new Uint8Array(entry.data) });
   }
   return entries;
