@@ -1,7 +1,7 @@
 /** The provisioner survives operator retirement, credential expiry and corruption in one space's ledger. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { scopeOptions } from "../support/spaces/scope.ts";
-import { openScope } from "../../shared/daemon/scope.ts";
+import { type ScopeOptions, openScope } from "../../shared/daemon/scope.ts";
 import { openSpace } from "../../services/provisioner/open-space.ts";
 import { ensureOperatorCredential, ensureSpaceTrust } from "../../services/trust/space-trust.ts";
 import { leaderLast } from "../../shared/core/broker/storage/reads.ts";
@@ -14,6 +14,9 @@ import { failure } from "../support/refusal.ts";
 import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { NO_JOURNAL_HOOKS } from "../support/endpoints/jobs-endpoint.ts";
 import { CredentialLifetime } from "../../shared/core/keys/lifetimes.ts";
+import { until } from "../support/until.ts";
+
+const CONNECTIONS = ["desk", "front", "goals", "journal", "ledger", "state", "store"];
 
 const nowSeconds = (): number => Math.floor(Date.now() / 1000);
 
@@ -24,7 +27,7 @@ async function row(space: TestSpace, bucket: "auth" | "records", key: string, of
 }
 
 /** An in-process provisioner that uses the state directory. */
-const openHere = (space: TestSpace, lifeSeconds?: number, onStatus: (connection: string) => void = () => undefined) =>
+const openHere = (space: TestSpace, lifeSeconds?: number, onStatus: ScopeOptions["onStatus"] = () => undefined) =>
   openScope(
     { ...scopeOptions("provisioner", space), onStatus, ...(lifeSeconds === undefined ? {} : { lifeSeconds }) },
     (scope) =>
@@ -127,27 +130,29 @@ describe("expiry of the provisioner's credentials", () => {
   });
   afterAll(() => space.stop());
 
-  const answers = async (): Promise<string> =>
-    space.call("space", {}, { deadlineMs: 1000 }).then(
-      () => "served",
-      (error: unknown) => String((error as { code?: unknown }).code),
-    );
-
   test("renewals keep the same process and epoch serving", async () => {
-    const served = await openHere(space, 4);
+    const expiries = new Map(CONNECTIONS.map((connection) => [connection, 0]));
+    // A connection lasts at least half a lifetime. As in production, that must exceed the 10 seconds after which
+    // its reconnect delay is reset.
+    const served = await openHere(space, 24, (connection, status) => {
+      if (status.type === "down" && status.expired) expiries.set(connection, expiries.get(connection)! + 1);
+    });
     const ended: unknown[] = [];
     void served.broken.then((cause) => ended.push(cause));
     // A renewal may fail while the broker stalls, and the next one recovers. None outlives the connections.
     const renewals: Promise<void>[] = [];
     const timer = setInterval(() => void renewals.push(served.renew().catch(() => undefined)), 500);
     try {
-      const until = performance.now() + 13_000;
-      while (performance.now() < until) {
-        await expect.poll(answers, { timeout: 5000 }).toBe("served");
-        await new Promise((resolve) => setTimeout(resolve, 200));
-      }
-      // The store side too: a mint writes over both of its connections.
-      await space.mint({ actor: "long_run", subscribe: ["general"] });
+      await until(
+        "each connection's credential has expired twice",
+        () => [...expiries.values()].every((count) => count >= 2) || JSON.stringify([...expiries]),
+      );
+      // The broker closes a connection at each expiry, so a call fails until the provisioner has reconnected.
+      // A mint needs the connections to the store too. Each attempt has a new actor, because a failed one may have run.
+      let attempt = 0;
+      await until("the provisioner mints a credential", () =>
+        space.mint({ actor: `long_run_${(attempt += 1)}`, subscribe: ["general"] }).then(() => true, String),
+      );
       expect(ended).toEqual([]);
       const { owner } = space.operator().view.principal;
       expect(await row(space, "records", ledgerKey.head({ owner, actor: "provisioner" }))).toMatchObject({
@@ -173,16 +178,17 @@ describe("expiry of the provisioner's credentials", () => {
       await served.stopIntake();
       await served.close();
     }
-    expect([...told].toSorted()).toEqual(["desk", "front", "goals", "journal", "ledger", "state", "store"]);
+    expect([...told].toSorted()).toEqual(CONNECTIONS);
   });
 
   test("a missed renewal stops it with a cause, and the next run serves", async () => {
-    const served = await openHere(space, 2);
+    // The lifetime includes opening the space, which can take several seconds on a busy machine.
+    const served = await openHere(space, 8);
     expect(await served.broken).toMatchObject({ code: "unauthenticated" });
     await served.stopIntake();
     await served.close();
     const next = await openHere(space);
-    expect(await answers()).toBe("served");
+    expect(await space.call("space", {})).toMatchObject({ settings: { space: "main" } });
     await next.stopIntake();
     await next.close();
   });
