@@ -188,18 +188,18 @@ describe.runIf(process.platform === "linux" && process.getuid?.() === 0)(
     test("finishes a spawn and a despawn although it is killed after each write", async () => {
       const agents = agentsOf(laptop.session);
       const { pid } = await agents.get("resident");
-      const launch = ['"phase":"launching"', '"phase":"launched"'];
-      const spawnKills = killAfterEach([
-        '"state":"claimed"',
-        '"enrol"',
-        '"state":"launching"',
-        ...launch,
-        '"state":"live"',
-      ]);
-      // Both requests may give up waiting, but the manager continues them.
-      await agents.spawn({ persona: "coder", name: "unlucky", on: "laptop" }).catch(String);
-      await expect.poll(() => spawnKills, POLL).toEqual([]);
-      await untilAgent(agents, "unlucky", { state: "idle", restarts: 0 });
+      const spawnWithKills = async (name: string, writes: string[]): Promise<void> => {
+        const spawnKills = killAfterEach(writes);
+        // The request may give up waiting, but the manager continues it.
+        await agents.spawn({ persona: "coder", name, on: "laptop" }).catch(String);
+        await expect.poll(() => spawnKills, POLL).toEqual([]);
+        await untilAgent(agents, name, { state: "idle", restarts: 0 });
+      };
+      // A spawn ends after 30 seconds, and its phase is no longer written after that. Four restarts can take longer,
+      // so the writes are divided between two spawns, each of which needs only one restart in that time.
+      await spawnWithKills("early", ['"state":"claimed"', '"enrol"', '"state":"launching"']);
+      await agents.despawn("early");
+      await spawnWithKills("unlucky", ['"phase":"launching"', '"phase":"launched"', '"state":"live"']);
       const despawnKills = killAfterEach(['"state":"draining"', '"retire"', '"state":"released"']);
       await expect.poll(() => agents.despawn("unlucky").catch(String), POLL).toMatchObject({ state: "stopped" });
       expect(despawnKills).toEqual([]);
