@@ -25,6 +25,19 @@ const TOO_LONG: Record<string, Step> = {
 
 export const made = ({ cwd }: RealAgent): string[] => readdirSync(cwd).filter((name) => /^(made|ran)-/.test(name));
 const statusOf = (agent: RealAgent) => expect.poll(() => agent.runner.status(), PATIENCE);
+
+/** If a turn hangs, this shows whether its command has run, and what the program is waiting for. */
+async function printDiagnosis(agent: RealAgent): Promise<void> {
+  console.error(agent.log().slice(-3000));
+  console.error("Files that the agent has made:", made(agent));
+  const pid = String(agent.runner.status().program?.pid);
+  // The arguments of a command can contain a key, so only the names of programs are printed.
+  const processes = await execa("ps", ["-o", "pid,ppid,stat,etime,pcpu,wchan,comm", "-p", pid, "--ppid", pid], {
+    reject: false,
+  });
+  console.error(processes.stdout);
+}
+
 export const recall =
   (word: string) =>
   ({ request }) => ({ say: `remembers: ${request.includes(word)}` });
@@ -63,7 +76,7 @@ export function describeBehaviours(preset: PresetName, more?: (agents: () => Rea
       declare((title, run) =>
         // oxlint-disable-next-line vitest/expect-expect, vitest/valid-title -- each row has its title and assertions
         test(title, () => {
-          onTestFailed(() => console.error(agent.log().slice(-3000)));
+          onTestFailed(() => printDiagnosis(agent));
           return run(agent);
         }),
       );
