@@ -35,7 +35,7 @@ async function printDiagnosis(agent: RealAgent): Promise<void> {
   const processes = await execa("ps", ["-o", "pid,ppid,stat,etime,pcpu,wchan,comm", "-p", pid, "--ppid", pid], {
     reject: false,
   });
-  console.error(processes.stdout);
+  console.error(processes.failed ? processes.message : processes.stdout);
 }
 
 export const recall =

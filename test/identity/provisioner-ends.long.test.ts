@@ -13,12 +13,10 @@ import { CredentialRow, HeadRow, ledgerKey } from "../../shared/identity/rows/le
 import { failure } from "../support/refusal.ts";
 import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { NO_JOURNAL_HOOKS } from "../support/endpoints/jobs-endpoint.ts";
-import { CredentialLifetime } from "../../shared/core/keys/lifetimes.ts";
+import { CredentialLifetime, nowSeconds } from "../../shared/core/keys/lifetimes.ts";
 import { until } from "../support/until.ts";
 
 const CONNECTIONS = ["desk", "front", "goals", "journal", "ledger", "state", "store"];
-
-const nowSeconds = (): number => Math.floor(Date.now() / 1000);
 
 async function row(space: TestSpace, bucket: "auth" | "records", key: string, of = "main"): Promise<unknown> {
   const place = spaceNames(of).bucket[bucket];
@@ -130,6 +128,12 @@ describe("expiry of the provisioner's credentials", () => {
   });
   afterAll(() => space.stop());
 
+  const answers = async (): Promise<string> =>
+    space.call("space", {}, { deadlineMs: 1000 }).then(
+      () => "served",
+      (error: unknown) => String((error as { code?: unknown }).code),
+    );
+
   test("renewals keep the same process and epoch serving", async () => {
     const expiries = new Map(CONNECTIONS.map((connection) => [connection, 0]));
     // A connection lasts at least half a lifetime. As in production, that must exceed the 10 seconds after which
@@ -143,10 +147,10 @@ describe("expiry of the provisioner's credentials", () => {
     const renewals: Promise<void>[] = [];
     const timer = setInterval(() => void renewals.push(served.renew().catch(() => undefined)), 500);
     try {
-      await until(
-        "each connection's credential has expired twice",
-        () => [...expiries.values()].every((count) => count >= 2) || JSON.stringify([...expiries]),
-      );
+      await until("each connection's credential has expired twice", async () => {
+        await expect.poll(answers, { timeout: 5000 }).toBe("served");
+        return [...expiries.values()].every((count) => count >= 2) || JSON.stringify([...expiries]);
+      });
       // The broker closes a connection at each expiry, so a call fails until the provisioner has reconnected.
       // A mint needs the connections to the store too. Each attempt has a new actor, because a failed one may have run.
       let attempt = 0;
