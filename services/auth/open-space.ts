@@ -6,7 +6,7 @@
  * 1. The provisioner creates the KV buckets. This service waits for them and verifies their configuration before use.
  * 2. Every credential is recorded in the ledger before it is used, except the one needed to write the ledger (§13.1).
  */
-import { combineWrites } from "../../shared/core/broker/connection/pooled-writes.ts";
+import { combineWrites } from "../../shared/core/broker/connection/nats-adapter/pooled-writes.ts";
 import { createWriter } from "../../shared/core/broker/storage/write.ts";
 import { Account } from "../../shared/core/contract/permission-row.ts";
 import { brokerLedgerStore } from "../../shared/identity/server/broker-store.ts";

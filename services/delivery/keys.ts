@@ -53,6 +53,7 @@ function systemUserOf(path: string, { view }: Credential): SystemUser {
       // nats.js requests the JWT and then the signature. Both must come from the same read.
       jwt: () => (presented = readCurrent()).jwt,
       sign: (nonce) => (presented ?? readCurrent()).sign(nonce),
+      expires: () => readCurrent().view.expires,
     },
     expires: () => readCurrent().view.expires ?? Number.POSITIVE_INFINITY,
     isPresented: () => readCurrent().jwt === presented?.jwt,

@@ -5,7 +5,7 @@
  * Invariant: its own credentials and those minted by the trust program are recorded before it serves (§13.1).
  */
 import { brokerLedgerStore } from "../../shared/identity/server/broker-store.ts";
-import { combineWrites } from "../../shared/core/broker/connection/pooled-writes.ts";
+import { combineWrites } from "../../shared/core/broker/connection/nats-adapter/pooled-writes.ts";
 import { randomBytes } from "node:crypto";
 import type { Connection } from "../../shared/core/broker/connection/connect.ts";
 import { createWriter } from "../../shared/core/broker/storage/write.ts";

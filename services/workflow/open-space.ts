@@ -3,7 +3,7 @@ import { setMaxListeners } from "node:events";
 import { isUnreachable } from "../../shared/core/contract/errors.ts";
 import { pollInterval } from "../../shared/core/async/timings.ts";
 import { pause } from "../../shared/core/async/wait.ts";
-import { combineWrites } from "../../shared/core/broker/connection/pooled-writes.ts";
+import { combineWrites } from "../../shared/core/broker/connection/nats-adapter/pooled-writes.ts";
 import { createWriter } from "../../shared/core/broker/storage/write.ts";
 import { streamState } from "../../shared/core/broker/streams/ensure.ts";
 import { createCheckpoints } from "../../shared/checkpoints/client/checkpoints.ts";

@@ -13,6 +13,7 @@ import type * as shape from "../identity/contract/managed-identities.ts";
 import { inboxPrefix } from "../core/contract/broker-subjects.ts";
 import { type CotalError, ErrorCode, toCotalError } from "../core/contract/errors.ts";
 import { generateNonce } from "../core/contract/principals.ts";
+import { expiryOf } from "../core/keys/nats-jwt.ts";
 import { newKey } from "../core/keys/keys.ts";
 import { isStoreFull } from "../core/broker/errors.ts";
 import {
@@ -129,7 +130,7 @@ async function logIn(
   };
   return {
     me: { principal: { owner, actor }, uid },
-    authenticator: { jwt: () => issued.jwt, sign },
+    authenticator: { jwt: () => issued.jwt, sign, expires: () => expiryOf(issued.jwt) },
     inboxPrefix: inboxPrefix(uid, inboxNonce),
     /** Renews the JWT until the connection closes, and closes it if a renewal is denied. */
     renewWhileOpen: (connection: Closable): void => {

@@ -17,6 +17,7 @@ import { readRequesterKeys } from "./keys.ts";
 import { LEDGER_WRITERS, ledgerWriterWait } from "./ledger.ts";
 import type { SpaceScope } from "./scope.ts";
 import { waitFor } from "./wait.ts";
+import { expiryOf } from "../core/keys/nats-jwt.ts";
 import { limitLifetime, CredentialLifetime } from "../core/keys/lifetimes.ts";
 import type { AuthCommand } from "../endpoints/client/builtin-digests.ts";
 
@@ -85,7 +86,8 @@ export function createRequester(scope: SpaceScope) {
       if (Date.now() >= issued.renewAt) issued = await sendOnce({ ...args, epoch });
     };
     if (renew) scope.onRenew(renewIfDue);
-    return { epoch, authenticator: { jwt: () => issued.jwt, sign }, inboxPrefix: inboxPrefix(me.uid, inboxNonce) };
+    const authenticator = { jwt: () => issued.jwt, sign, expires: () => expiryOf(issued.jwt) };
+    return { epoch, authenticator, inboxPrefix: inboxPrefix(me.uid, inboxNonce) };
   };
   return { me, mode: file.mode, credential };
 }

@@ -38,7 +38,7 @@ export type ScopeOptions = SpaceHooks &
     readonly pingMs?: number | undefined;
   };
 
-export type Login = Pick<ConnectOptions, "authenticator" | "inboxPrefix">;
+export type Login = Pick<ConnectOptions, "authenticator" | "inboxPrefix" | "replyWithinMs">;
 type Connect = (name: string, login: Login, onStatus?: ConnectOptions["onStatus"]) => Promise<Connection>;
 type Callback = () => unknown;
 export type Reconnect = ConnectOptions["reconnect"];
@@ -138,7 +138,7 @@ export function stopSignal({ onStop }: Pick<SpaceScope, "onStop">): AbortSignal 
 function connectOptions(
   { daemon, space, servers, signal, pingMs, processId }: SpaceScope,
   name: string,
-  { authenticator, inboxPrefix }: Login,
+  { authenticator, inboxPrefix, replyWithinMs }: Login,
   reconnect: Reconnect,
 ): ConnectOptions {
   const options = {
@@ -147,6 +147,7 @@ function connectOptions(
     name: `${daemon} ${space} ${name} ${processId}`,
     reconnect,
     inboxPrefix,
+    replyWithinMs,
     isRenewed: true,
     alignsPings: true,
   };

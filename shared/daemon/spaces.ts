@@ -244,6 +244,11 @@ function logStatus(log: Log, fields: Fields, status: ConnectionStatus): void {
   switch (status.type) {
     case "refused":
       return log.warn("The broker rejected an operation", { ...fields, err: status.error });
+    case "unrenewed":
+      return log.warn("Cannot move the connection to its renewed credential; retrying", {
+        ...fields,
+        err: status.error,
+      });
     case "slow":
       return;
     default:

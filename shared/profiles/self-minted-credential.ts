@@ -9,7 +9,7 @@
  */
 import type { Authenticator } from "../core/broker/connection/connect.ts";
 import type { Account } from "../core/contract/permission-row.ts";
-import type { BuiltProfile, ScopeOf } from "./matrix.ts";
+import { type BuiltProfile, PROFILES, type ScopeOf } from "./matrix.ts";
 import { inboxPrefix } from "../core/contract/broker-subjects.ts";
 import { mintUser } from "./jwt.ts";
 import { type SigningKey, newKey } from "../core/keys/keys.ts";
@@ -21,6 +21,7 @@ export type OwnCredential = {
   readonly userKey: string;
   readonly inboxPrefix: string;
   readonly authenticator: Authenticator;
+  readonly replyWithinMs: number | undefined;
   /** Unix seconds. */
   readonly expires: () => number;
   /** Mints the next JWT, and calls `record` to write its ledger row before it is used. */
@@ -93,11 +94,13 @@ export async function ownCredential<Name extends BuiltProfile>(
   };
   let expires = options.firstExpiry ?? nowSeconds() + lifeSeconds;
   let jwt = await mint(expires);
+  const { replyWithinSeconds } = PROFILES[options.profile];
   return {
     holder: scope.holder,
     userKey: user.publicKey,
     inboxPrefix: inboxPrefix(scope.holder.uid, scope.inboxNonce),
-    authenticator: { jwt: () => jwt, sign: user.sign },
+    authenticator: { jwt: () => jwt, sign: user.sign, expires: () => expires },
+    replyWithinMs: replyWithinSeconds === undefined ? undefined : replyWithinSeconds * 1000,
     expires: () => expires,
     renew: async (record) => {
       const next = nowSeconds() + lifeSeconds;

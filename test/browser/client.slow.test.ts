@@ -248,7 +248,7 @@ test("a page outlives its bearer token", { tags: "long" }, async () => {
   await expect.poll(Date.now, POLL).toBeGreaterThan(Date.now() + (TOKEN_SECONDS + 2) * 1000);
   await peer.dm(id, "after the renewal");
   await expect.poll(textsIn(page), POLL).toContain("after the renewal");
-  expect(await eventsIn(page)()).toEqual(expect.arrayContaining(["down", "up"]));
+  expect(await eventsIn(page)()).not.toContain("down");
 });
 
 test.each([

@@ -1,5 +1,5 @@
 /**
- * The broker closes a connection when its JWT expires. The session reconnects if its file was renewed, and otherwise
+ * The broker closes a connection when its JWT expires. The session moves to a new one first if its file was renewed, and otherwise
  * closes with a reason.
  */
 import { renameSync, writeFileSync } from "node:fs";
@@ -88,10 +88,11 @@ test("a session with a renewed file survives two expiries without losing direct 
       await sleep(50);
     }
   })();
-  writeFileSync(file, await shortLivedCreds(space, 10, minted));
-  await until("the first is over", () => times("up") === 1, 20_000);
+  writeFileSync(file, await shortLivedCreds(space, 15, minted));
+  const secondExpiry = Date.now() + 15_000;
+  await until("it has logged in again", () => door.dials() - before === 2);
   writeFileSync(file, await shortLivedCreds(space, 600, minted));
-  await until("the second is over", () => times("up") === 2, 20_000);
+  await until("the second has expired", () => Date.now() > secondExpiry + 1000);
   await bob.send("general", "still here");
   going = false;
   await sending;
@@ -99,7 +100,7 @@ test("a session with a renewed file survives two expiries without losing direct 
   expect(shown.toSorted()).toEqual(sent.toSorted());
   expect(bob.me).toMatchObject({ id, uid });
   expect(bob.joined().map(({ channel }) => channel)).toEqual(["general"]);
-  expect(times("down")).toBe(2);
+  expect(times("down")).toBe(0);
   expect(times("closed")).toBe(0);
   expect(door.dials() - before).toBeLessThanOrEqual(5);
 });

@@ -1,4 +1,5 @@
 /** The provisioner survives operator retirement, credential expiry and corruption in one space's ledger. */
+import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { scopeOptions } from "../support/spaces/scope.ts";
 import { type ScopeOptions, openScope } from "../../shared/daemon/scope.ts";
@@ -128,18 +129,12 @@ describe("expiry of the provisioner's credentials", () => {
   });
   afterAll(() => space.stop());
 
-  const answers = async (): Promise<string> =>
-    space.call("space", {}, { deadlineMs: 1000 }).then(
-      () => "served",
-      (error: unknown) => String((error as { code?: unknown }).code),
-    );
-
   test("renewals keep the same process and epoch serving", async () => {
-    const expiries = new Map(CONNECTIONS.map((connection) => [connection, 0]));
-    // A connection lasts at least half a lifetime. As in production, that must exceed the 10 seconds after which
-    // its reconnect delay is reset.
+    const handovers = new Map(CONNECTIONS.map((connection) => [connection, 0]));
+    const lost: string[] = [];
     const served = await openHere(space, 24, (connection, status) => {
-      if (status.type === "down" && status.expired) expiries.set(connection, expiries.get(connection)! + 1);
+      if (status.type === "renewed") handovers.set(connection, handovers.get(connection)! + 1);
+      if (status.type === "down") lost.push(connection);
     });
     const ended: unknown[] = [];
     void served.broken.then((cause) => ended.push(cause));
@@ -147,16 +142,14 @@ describe("expiry of the provisioner's credentials", () => {
     const renewals: Promise<void>[] = [];
     const timer = setInterval(() => void renewals.push(served.renew().catch(() => undefined)), 500);
     try {
-      await until("each connection's credential has expired twice", async () => {
-        await expect.poll(answers, { timeout: 5000 }).toBe("served");
-        return [...expiries.values()].every((count) => count >= 2) || JSON.stringify([...expiries]);
+      let mints = 0;
+      await until("each connection has outlived its first credential", async () => {
+        // A mint needs the connections to the store too.
+        await space.mint({ actor: `long_run_${(mints += 1)}`, subscribe: ["general"] });
+        await sleep(200);
+        return [...handovers.values()].every((count) => count >= 3) || JSON.stringify([...handovers]);
       });
-      // The broker closes a connection at each expiry, so a call fails until the provisioner has reconnected.
-      // A mint needs the connections to the store too. Each attempt has a new actor, because a failed one may have run.
-      let attempt = 0;
-      await until("the provisioner mints a credential", () =>
-        space.mint({ actor: `long_run_${(attempt += 1)}`, subscribe: ["general"] }).then(() => true, String),
-      );
+      expect(lost).toEqual([]);
       expect(ended).toEqual([]);
       const { owner } = space.operator().view.principal;
       expect(await row(space, "records", ledgerKey.head({ owner, actor: "provisioner" }))).toMatchObject({

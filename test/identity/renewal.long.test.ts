@@ -36,13 +36,13 @@ test("cotal up renews every credential, and no daemon has to reopen the space", 
   expect(compare(await traffic.settle(() => readBackIds(session)))).toMatchObject(NOTHING_LOST);
 
   // This needs both the operator's credential and the delivery service's system credential.
-  const revoke = async () => (await run("actor", "revoke", "member")).code;
-  await expect.poll(revoke, { timeout: 60_000 }).toBe(0);
+  expect(await run("actor", "revoke", "member")).toMatchObject({ code: 0 });
   const { expires } = readCredsFile(trustPaths(state).operatorCreds("main")).view;
   expect(expires).toBeLessThanOrEqual(Date.now() / 1000 + LIFETIME_SECONDS);
   for (const daemon of DAEMON_NAMES) {
     const log = readFileSync(launcherPaths(state).log(daemon), "utf8");
-    expect(log).toContain('"status":"down"');
+    expect(log).toContain('"status":"renewed"');
+    expect(log).not.toContain('"status":"down"');
     expect(log.match(/Serving the space/g)?.length === 1 || log).toBe(true);
     expect(log).not.toContain("The broker rejected");
   }

@@ -117,15 +117,14 @@ test("W5.07 rejects a message too large to read back", async (context) => {
 });
 
 describe.concurrent("bearer token expiry", () => {
-  test("W2.04: survives two expiries with new nkeys and the same principal and inbox", async (context) => {
+  test("W2.04: stays connected through two renewals, with new nkeys and the same principal and inbox", async (context) => {
     const { exchange, open } = await setUp(context);
-    exchange.life = 8;
-    const { session, told, count } = await open();
+    exchange.life = 16;
+    const { session, count } = await open();
     const before = { ...session.me };
-    await until("the second end is over", () => count("up") === 2);
+    await until("it has logged in with two more tokens", () => exchange.seen.length === 3);
     expect(session.me).toEqual(before);
-    expect(told.filter(({ type }) => type === "down")).toMatchObject([{ expired: true }, { expired: true }]);
-    expect([count("refused"), count("closed")]).toEqual([0, 0]);
+    expect([count("down"), count("refused"), count("closed")]).toEqual([0, 0, 0]);
     const keys = exchange.seen.map(({ userKey }) => userKey);
     expect(new Set(keys).size).toBe(keys.length);
     expect(new Set(exchange.seen.map(({ name }) => name)).size).toBe(1);

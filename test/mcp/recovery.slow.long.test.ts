@@ -76,7 +76,8 @@ async function shortenBearers(count = Infinity): Promise<void> {
     const answer = ExchangeAnswer.safeParse(body).data;
     if (answer === undefined || shortened >= count) return reply.code(status).send(body);
     shortened += 1;
-    const expiresAt = Math.floor(Date.now() / 1000) + 6;
+    // The SDK renews a token after five seconds at the earliest, so this one expires without a handover.
+    const expiresAt = Math.floor(Date.now() / 1000) + 5;
     const header = { alg: "EdDSA", ...decodeProtectedHeader(answer.bearer) };
     const bearer = await new SignJWT(decodeJwt(answer.bearer))
       .setProtectedHeader(header)

@@ -10,6 +10,7 @@
  * 5. Events contain no bearer, JWT or client-supplied text.
  */
 import type { Msg, NatsConnection } from "@nats-io/transport-node";
+import { pinSocket } from "../../../shared/core/broker/connection/nats-adapter/pinned-socket.ts";
 import { sys } from "../../../shared/core/contract/broker-subjects.ts";
 import { CALLOUT_QUEUE } from "../../../shared/identity/permissions.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
@@ -99,7 +100,7 @@ export async function serveCallout(options: CalloutOptions): Promise<ServedCallo
 async function handleRequest(message: Msg, options: CalloutOptions, inFlight: number): Promise<void> {
   const { by: responder, now } = options;
   const startedAt = performance.now();
-  const receivedOn = connectionId(options.nc);
+  const onSameSocket = pinSocket(options.nc);
   const sender = message.headers?.get(Header.ServerXkey);
   const read = readCalloutRequest(message.data, sender, { ...responder, nowSeconds: Math.floor(now() / 1000) });
   if (!read.ok) {
@@ -112,11 +113,11 @@ async function handleRequest(message: Msg, options: CalloutOptions, inFlight: nu
       : await (options.admitInstance?.(read.request) ?? decideAdmission(read.request, options));
   const { bytes, denied } = await buildResponse(read.request, verdict, options);
   const milliseconds = performance.now() - startedAt;
-  // The broker permits a reply only for a while, and only on the connection that received the request.
-  if (milliseconds > MAX_REPLY_MS || connectionId(options.nc) !== receivedOn) {
+  // The broker permits a reply only for a while, and only on the socket that received the request.
+  const wasSent = milliseconds <= MAX_REPLY_MS && onSameSocket(() => message.respond(bytes));
+  if (!wasSent) {
     throw new CotalError(ErrorCode.DeadlineExceeded, "the broker is no longer waiting for this login's result");
   }
-  message.respond(bytes);
   const who = verdict.principal === undefined ? {} : { principal: dotForm(verdict.principal) };
   if (denied === undefined) options.onEvent({ kind: "allowed", milliseconds, ...who });
   else {
@@ -125,8 +126,6 @@ async function handleRequest(message: Msg, options: CalloutOptions, inFlight: nu
     options.onEvent({ kind: "denied", reason: denial.reason, line, cause, milliseconds, ...who });
   }
 }
-
-const connectionId = ({ info }: NatsConnection): string => `${info?.server_id} ${info?.client_id}`;
 
 type SignedResponse = {
   readonly bytes: Uint8Array;

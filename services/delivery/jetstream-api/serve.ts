@@ -11,6 +11,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Msg } from "@nats-io/transport-node";
 import pLimit from "p-limit";
+import { type OnSameSocket, pinSocket } from "../../../shared/core/broker/connection/nats-adapter/pinned-socket.ts";
 import { ApiCode } from "../../../shared/core/broker/errors.ts";
 import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { jsApi } from "../../../shared/core/contract/broker-subjects.ts";
@@ -91,7 +92,13 @@ export async function serveJetStreamApi(scope: SpaceScope, identity: Identity, d
       if (queue.activeCount + queue.pendingCount === 0) queues.delete(who);
     }
   };
-  const answer = async (address: ApiAddress, sender: Sender, reply: string, body: Uint8Array): Promise<void> => {
+  const answer = async (
+    address: ApiAddress,
+    sender: Sender,
+    reply: string,
+    body: Uint8Array,
+    onSameSocket: OnSameSocket,
+  ): Promise<void> => {
     if (rate.isFlooding(dotForm(sender.principal))) return;
     const started = performance.now();
     let result = "ok";
@@ -100,7 +107,10 @@ export async function serveJetStreamApi(scope: SpaceScope, identity: Identity, d
       result = error.code;
       return refusal(address.verb, error);
     });
-    for (const { data, ...options } of replies) front.publish(reply, data, options);
+    const wasSent = onSameSocket(() => {
+      for (const { data, ...options } of replies) front.publish(reply, data, options);
+    });
+    if (!wasSent) result = ErrorCode.Unavailable;
     const [command, from] = [`jetstream-${address.verb}`, dotForm(sender.principal)];
     scope.onServed({ command, from, requestId: "", result, milliseconds: performance.now() - started });
   };
@@ -117,8 +127,11 @@ export async function serveJetStreamApi(scope: SpaceScope, identity: Identity, d
     if (address === undefined || inbox === undefined) return;
     // A copy, because the message's bytes are a view of a whole socket read.
     const body = Uint8Array.from(request.data.subarray(0, MAX_REQUEST_BYTES + 1));
+    const onSameSocket = pinSocket(front);
     senders.identify(request, inbox, (sender) => {
-      answer(address, sender, reply, body).catch((err: unknown) => log.debug("Cannot send a reply", { err }));
+      answer(address, sender, reply, body, onSameSocket).catch((err: unknown) =>
+        log.debug("Cannot send a reply", { err }),
+      );
     });
   };
   // Every process receives every copy, because it cannot know which of them gets the request.

@@ -26,6 +26,7 @@ import {
 import { hasAuthorityEnded } from "../../../shared/identity/rows/authorities.ts";
 import type { Registration } from "../../../shared/identity/contract/authorities.ts";
 import { type SigningKey, newKey } from "../../../shared/core/keys/keys.ts";
+import { expiryOf } from "../../../shared/core/keys/nats-jwt.ts";
 import { renewalInterval } from "../../../shared/core/keys/lifetimes.ts";
 import type { Register } from "../../../shared/agents/manager-process.ts";
 import { retry } from "../../../shared/core/async/retry.ts";
@@ -129,17 +130,17 @@ export class Link {
 
   async #connect(key: SigningKey, current: () => Registration): Promise<void> {
     const { instanceId } = current();
+    const jwt = (): string => current().sentinel ?? "";
     const connection = await openConnection({
       ...this.#options.broker,
       name: instanceId,
       inboxPrefix: inboxPrefix(instanceId, key.publicKey),
-      authenticator: { jwt: () => current().sentinel ?? "", sign: key.sign },
+      authenticator: { jwt, sign: key.sign, expires: () => expiryOf(jwt()) },
       // After these attempts the connection closes, and `maintain` opens another.
       reconnect: { kind: "bounded", attempts: 3 },
       pingMs: PING_MS,
-      onStatus: (status) => {
-        // A routine credential expiry is followed by a reconnect, so it does not make the manager degraded.
-        if (this.#connection !== undefined && !(status.type === "down" && status.expired)) this.#report();
+      onStatus: () => {
+        if (this.#connection !== undefined) this.#report();
       },
     }).catch((thrown: unknown) => {
       throw toCotalError(thrown).code === ErrorCode.Unauthenticated ? unconfirmedLoginError() : thrown;

@@ -1,5 +1,6 @@
 /** Reads the headers of a received message without throwing. */
 import type { Msg, MsgHdrs } from "@nats-io/transport-node";
+import { rawBytesOf } from "./connection/nats-adapter/protocol.ts";
 
 /** nats.js decodes headers lazily and throws on a malformed block, which any publisher can send. */
 export function headersOf(message: Msg): MsgHdrs | undefined | "unreadable" {
@@ -14,7 +15,7 @@ const utf8 = new TextDecoder();
 
 /** The unparsed header block. It comes from a private field of nats.js, so callers must allow for an empty result. */
 export function headerTextOf(message: Msg): string {
-  const raw: unknown = Reflect.get(message, "_rdata");
+  const raw = rawBytesOf(message);
   return raw instanceof Uint8Array ? utf8.decode(raw.subarray(0, raw.length - message.data.length)) : "";
 }
 

@@ -94,3 +94,9 @@ export function jsonObject(part: string): Readonly<Record<string, unknown>> | un
     return undefined;
   }
 }
+
+/** Reads when one of this process's own JWTs expires, in Unix seconds, without verifying it. */
+export function expiryOf(jwt: string): number | undefined {
+  const expiry = jsonObject(jwt.split(".")[1] ?? "")?.["exp"];
+  return typeof expiry === "number" ? expiry : undefined;
+}

@@ -26,7 +26,7 @@ import { tailOf } from "../contract/wire/rails.ts";
 import { type CallSubjects, createCallSubjects } from "./call-subjects.ts";
 import type { DenialWatch } from "../../core/broker/connection/denials.ts";
 import { createDeadlines } from "../../core/broker/connection/deadlines.ts";
-import { enablePooledWrites } from "../../core/broker/connection/pooled-writes.ts";
+import { enablePooledWrites } from "../../core/broker/connection/nats-adapter/pooled-writes.ts";
 import { createUnsubscribeBatcher } from "./unsubscribe-batcher.ts";
 import {
   closedAfterSend,

@@ -13,7 +13,7 @@
  */
 import type { Msg, NatsConnection } from "@nats-io/transport-node";
 import { headerNamesOf } from "../../core/broker/headers.ts";
-import { enablePooledWrites } from "../../core/broker/connection/pooled-writes.ts";
+import { enablePooledWrites } from "../../core/broker/connection/nats-adapter/pooled-writes.ts";
 import { hasProvenance } from "../../core/contract/headers.ts";
 import { dotForm, type Caller } from "../../core/contract/principals.ts";
 import type { Contract } from "../contract/schema/contract.ts";

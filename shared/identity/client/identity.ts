@@ -219,6 +219,7 @@ function reloadingAuthenticator(
       return current.jwt;
     },
     sign: (nonce) => (current ?? read()).sign(nonce),
+    expires: () => read().view.expires,
   };
 }
 

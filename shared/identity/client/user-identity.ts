@@ -95,6 +95,7 @@ function bearerAuthenticator(source: BearerSource): Authenticator {
       return current.sentinel;
     },
     token: () => (current ?? source.current()).bearer,
+    expires: () => source.current().expiresAt,
   };
 }
 

@@ -27,7 +27,7 @@ export type Rail = (typeof Rail)[keyof typeof Rail];
 /** A change in connection state or a delivery problem. See `onEvent` and `session.events`. */
 export type SessionEvent =
   | { readonly type: "up"; readonly server: string }
-  /** The connection dropped. `expired` marks a routine credential expiry, followed by an automatic reconnect. */
+  /** The connection dropped. `expired` means that its credential was not renewed in time. It reconnects by itself. */
   | { readonly type: "down"; readonly server: string; readonly expired?: true }
   | { readonly type: "retrying"; readonly failures: number; readonly waitMs: number; readonly error?: CotalError }
   /** The session is still connected, but renewing its bearer token failed. It retries after `waitMs`. */

@@ -3,6 +3,7 @@
  * which any publisher can send. An exception in a subscription callback would stop the connection's read loop.
  */
 import type { Msg } from "@nats-io/transport-node";
+import { rawBytesOf } from "../../core/broker/connection/nats-adapter/protocol.ts";
 import { headersOf } from "../../core/broker/headers.ts";
 import { Header } from "../../core/contract/headers.ts";
 import { type ReadResult, RejectReason, readDelivery } from "../contract/message.ts";
@@ -24,9 +25,9 @@ const CARRIAGE_RETURN = 13;
 /**
  * Whether `Nats-Msg-Id` is the only header, as is usual: its line must run up to the CRLF CRLF that ends the block.
  * This avoids decoding the headers, which is a fifth of the cost of receiving a post.
- * `_rdata` is the private field in which nats.js keeps the headers and payload. If it is missing, the result is false.
  */
-function hasOnlyMessageId({ _rdata: raw, data }: Msg & { readonly _rdata?: Uint8Array }): boolean {
+function hasOnlyMessageId(message: Msg): boolean {
+  const raw = rawBytesOf(message);
   if (raw === undefined || !ID_BLOCK_START.every((byte, at) => raw[at] === byte)) return false;
-  return raw.indexOf(CARRIAGE_RETURN, ID_BLOCK_START.length) === raw.length - data.length - BLOCK_END_BYTES;
+  return raw.indexOf(CARRIAGE_RETURN, ID_BLOCK_START.length) === raw.length - message.data.length - BLOCK_END_BYTES;
 }

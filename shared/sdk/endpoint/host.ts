@@ -4,7 +4,7 @@
  * Invariants
  * 1. Only a registered contract is served.
  * 2. The serving key is generated here. Only its public half leaves the process.
- * 3. On renewal, the new connection serves before the old one drains, so there is no gap.
+ * 3. A renewal leaves no gap, because the serving connection is handed over. Only one that has closed is replaced.
  * 4. The host stops if another process takes over the instance or its permission is revoked. Other renewal failures are
  *    retried with backoff.
  */
@@ -196,17 +196,21 @@ async function registerAndServe(
     onFault,
   });
   let credential = registered.credential;
+  const currentLogin = { jwt: () => credential?.jwt ?? "", sign: user.sign, expires: () => credential?.expires };
   const requestRenewal = () => register({ ...instance, userKey: user.publicKey }, RENEW_MS);
   // A renewal fails once a takeover has begun. With sign-in, the auth callout makes that check at every connect.
   const open = (confirm: () => Promise<unknown>): Promise<Incarnation> => {
     // An open space issues no credential, so there is also nothing to renew.
-    const { jwt, inboxNonce } = credential ?? { jwt: undefined, inboxNonce: generateNonce(randomBytes) };
-    const authenticator = jwt === undefined ? connectOptions.openAuthenticator : { jwt: () => jwt, sign: user.sign };
+    const inboxNonce = credential?.inboxNonce ?? generateNonce(randomBytes);
+    const authenticator = credential === undefined ? connectOptions.openAuthenticator : currentLogin;
     return openIncarnation({
       confirm: connectOptions.isStatic ? confirm : undefined,
       connectOptions: {
         ...connectOptions.target,
         inboxPrefix: inboxPrefix(instanceId, inboxNonce),
+        onStatus: (event) => {
+          if (event.type === "unrenewed") onFault(event.error);
+        },
         ...(authenticator === undefined ? {} : { authenticator }),
       },
       serve: {
@@ -260,6 +264,7 @@ async function registerAndServe(
 
   const renew = async (): Promise<void> => {
     ({ credential } = await requestRenewal());
+    if (!current.connection.nc.isClosed()) return current.report(status("ready"));
     const previous = current;
     const next = await open(requestRenewal);
     if (stopping.signal.aborted) return next.end();

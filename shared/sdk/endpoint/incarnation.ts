@@ -1,8 +1,7 @@
 /**
  * One serving connection of an endpoint instance.
  *
- * The instance's credential expires within minutes and a connection cannot change its credential, so `host.ts` opens a
- * new connection at each renewal. `Incarnation` here is one such connection, so one epoch has many.
+ * If the connection closes, `host.ts` opens another, so one epoch can have many. `Incarnation` here is one of them.
  *
  * Invariants
  * 1. The connection only serves requests and reports status. Its credential cannot make calls or read data.
@@ -18,7 +17,10 @@ import { HEARTBEAT_MS, instanceHeartbeatSubject } from "../../core/contract/hear
 import { endpointToken } from "../../endpoints/contract/wire/names.ts";
 
 export type IncarnationOptions = {
-  readonly connectOptions: Pick<ConnectOptions, "servers" | "tls" | "authenticator" | "inboxPrefix" | "name">;
+  readonly connectOptions: Pick<
+    ConnectOptions,
+    "servers" | "tls" | "authenticator" | "inboxPrefix" | "name" | "onStatus"
+  >;
   readonly serve: Omit<ServeOptions, "nc" | "connectionFor">;
   /** Rejects if the instance has been taken over. For a credential that the broker would still accept in that case. */
   readonly confirm?: (() => Promise<unknown>) | undefined;

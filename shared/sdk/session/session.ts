@@ -369,6 +369,7 @@ function emitStatus(events: Events, status: ConnectionStatus): void {
       return events.emit({ type: status.type, server: status.server });
     case "refused":
       return isOptionalDenial(status.error) ? undefined : events.emit(status);
+    case "renewed":
     case "slow":
       return undefined;
     default:

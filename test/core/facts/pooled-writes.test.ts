@@ -3,7 +3,10 @@ import { setImmediate } from "node:timers/promises";
 import { jetstreamManager } from "@nats-io/jetstream";
 import { connect, headers } from "@nats-io/transport-node";
 import { expect, onTestFinished, test } from "vitest";
-import { combineWrites, enablePooledWrites } from "../../../shared/core/broker/connection/pooled-writes.ts";
+import {
+  combineWrites,
+  enablePooledWrites,
+} from "../../../shared/core/broker/connection/nats-adapter/pooled-writes.ts";
 import { leaderLast } from "../../../shared/core/broker/storage/leader.ts";
 import { startBroker } from "../../support/broker/nats-server.ts";
 import { tap } from "../../support/broker/probe.ts";

@@ -8,7 +8,7 @@ import { connect } from "@nats-io/transport-node";
 import { createWakeSignal } from "../../../services/delivery/fanout/wake-signal.ts";
 import { createRequests } from "../../../services/delivery/fanout/requests.ts";
 import { writeGroup } from "../../../services/delivery/fanout/writer.ts";
-import { enablePooledWrites } from "../../../shared/core/broker/connection/pooled-writes.ts";
+import { enablePooledWrites } from "../../../shared/core/broker/connection/nats-adapter/pooled-writes.ts";
 import { type Writer, createWriter } from "../../../shared/core/broker/storage/write.ts";
 import { toCotalError } from "../../../shared/core/contract/errors.ts";
 

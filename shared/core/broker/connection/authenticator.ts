@@ -16,6 +16,8 @@ export type Authenticator =
       /** Omitted for a bearer JWT, such as the callout's sentinel. */
       readonly sign?: (nonce: Uint8Array) => Uint8Array;
       readonly token?: () => string;
+      /** When a login made now would expire, in Unix seconds. If that moves later, the connection is handed over. */
+      readonly expires?: () => number | undefined;
     }
   | { readonly token: () => string }
   | { readonly user: string; readonly pass: () => string };
@@ -29,6 +31,10 @@ export type TrackedAuthenticator = {
   readonly connectBytes: () => number;
   /** The error thrown by the source on the last attempt, if any. */
   readonly failure: () => unknown;
+  /** When the credential of the last attempt expires, in Unix seconds, if the source says so. */
+  readonly presentedExpiry: () => number | undefined;
+  /** The same for the credential that the source has now. */
+  readonly currentExpiry: () => number | undefined;
 };
 
 /** Sent when the source fails. Without a user name, the server could fall back to `no_auth_user`. */
@@ -39,11 +45,21 @@ export function trackAuthenticator(source: Authenticator | undefined, name: stri
   let bytes = 0;
   let loginAt = 0;
   let failure: unknown;
+  let presentedExpiry: number | undefined;
+  const currentExpiry = (): number | undefined => {
+    try {
+      return source !== undefined && "jwt" in source ? source.expires?.() : undefined;
+    } catch {
+      // The source has no usable credential. The next login reports why.
+      return undefined;
+    }
+  };
   return {
     authenticate: (nonce) => {
       count += 1;
       loginAt = performance.now();
       failure = undefined;
+      presentedExpiry = currentExpiry();
       let auth: Auth = undefined;
       try {
         auth = source === undefined ? undefined : buildAuth(source, nonce);
@@ -58,6 +74,8 @@ export function trackAuthenticator(source: Authenticator | undefined, name: stri
     sinceLoginMs: () => performance.now() - loginAt,
     connectBytes: () => bytes,
     failure: () => failure,
+    presentedExpiry: () => presentedExpiry,
+    currentExpiry,
   };
 }
 

@@ -28,7 +28,9 @@ import {
   validateConnection,
 } from "./login-errors.ts";
 import { type ReconnectBackoff, createReconnectBackoff } from "./reconnect-delay.ts";
-import { enablePooledWrites } from "./pooled-writes.ts";
+import { enablePooledWrites } from "./nats-adapter/pooled-writes.ts";
+import { setPingDelay } from "./nats-adapter/protocol.ts";
+import { handOverBeforeExpiry } from "./renewal.ts";
 import { enableFastRequests } from "./requests.ts";
 import { transportOptions } from "./transport.ts";
 import { monitorConnection } from "./monitor.ts";
@@ -62,7 +64,9 @@ export async function openConnection(options: ConnectOptions): Promise<Connectio
     failover.watch(nc);
     if (options.alignsPings === true) alignPings(nc, pingInterval(options));
     backoff.up();
-    return monitorConnection(nc, options, auth, backoff, hold);
+    const connection = monitorConnection(nc, options, auth, backoff, hold);
+    handOverBeforeExpiry(connection, options, auth);
+    return connection;
   } catch (thrown) {
     options.credentialProvider?.close();
     throw thrown;
@@ -72,14 +76,13 @@ export async function openConnection(options: ConnectOptions): Promise<Connectio
 const pingInterval = ({ pingMs, servers }: ConnectOptions): number =>
   pingMs ?? (servers.length > 1 ? CLUSTER_PING_MS : PING_MS);
 
-/** nats.js reads `interval` each time that it schedules a ping. There is no public API for this. */
-function alignPings(nc: NatsConnection & { readonly protocol?: { heartbeats?: object } }, intervalMs: number): void {
+function alignPings(nc: NatsConnection, intervalMs: number): void {
   const untilNextPing = (): number => {
     const delayMs = alignedDelay(intervalMs);
     // A ping counts as unanswered when the next is due, so that must not be soon.
     return delayMs < intervalMs / 2 ? delayMs + intervalMs : delayMs;
   };
-  Object.defineProperty(nc.protocol?.heartbeats ?? {}, "interval", { get: untilNextPing });
+  setPingDelay(nc, untilNextPing);
 }
 
 function natsOptions(options: ConnectOptions, auth: TrackedAuthenticator, hold: ReconnectHold): ConnectionOptions {

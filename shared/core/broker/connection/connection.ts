@@ -27,12 +27,14 @@ export type ReconnectPolicy = {
 
 export type ConnectionStatus =
   | { readonly type: "up"; readonly server: string; readonly version: string }
-  /** `expired` marks a routine credential expiry, followed by a reconnect with the next credential. */
+  /** `expired` means that the credential expired before a handover. A reconnect with the next credential follows. */
   | { readonly type: "down"; readonly server: string; readonly expired?: true }
   /** A connection attempt failed. The next follows in about `waitMs`. */
   | { readonly type: "retrying"; readonly failures: number; readonly waitMs: number; readonly error?: CotalError }
   /** The broker rejected a publish, subscription or login. */
   | { readonly type: "refused"; readonly error: CotalError }
+  /** The connection has been handed over to its renewed credential, without a gap. */
+  | { readonly type: "renewed" }
   /** The connection is still up, but renewing its credential failed. */
   | { readonly type: "unrenewed"; readonly error: CotalError; readonly waitMs: number }
   /** A subscription is a slow consumer: `pending` messages are waiting to be read. */
@@ -47,6 +49,8 @@ export type ConnectOptions = {
   readonly credentialProvider?: CredentialProvider;
   /** The credential is renewed in time, so its expiry is not reported as an error. Implied by a provider. */
   readonly isRenewed?: boolean;
+  /** How long the credential permits a reply to a received message, if it has that permission. */
+  readonly replyWithinMs?: number | undefined;
   readonly inboxPrefix: string;
   /** Shown in the broker's monitoring, so it must not contain a secret. */
   readonly name: string;

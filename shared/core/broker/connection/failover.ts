@@ -8,9 +8,9 @@
  * 1. A server that has failed is tried last, but never excluded. If no server has peers, a client can still connect.
  * 2. All connections of a process to the same servers share what they learn, so only the first waits for a timeout.
  */
-import type { Socket } from "node:net";
 import type { NatsConnection, Server } from "@nats-io/transport-node";
 import type { ConnectOptions } from "./connection.ts";
+import { dropSocket } from "./nats-adapter/protocol.ts";
 import { isWebSocketAddress } from "./websocket-address.ts";
 
 /** How long a server that has failed is tried last. */
@@ -165,12 +165,4 @@ function isCutOff({ info }: NatsConnection, { advertised, listsAllPeers }: Known
   const addresses = info.connect_urls?.length ?? 0;
   if (addresses === 1) return true;
   return advertised.length > 0 && addresses * MIN_CLUSTER_SIZE <= advertised.length;
-}
-
-/**
- * Makes nats.js reconnect. Its own way first waits until everything that was written has been sent, which takes a
- * quarter of an hour if the server's machine is dead and the socket's buffer is full.
- */
-function dropSocket(nc: NatsConnection & { readonly protocol?: { readonly transport?: { socket?: Socket } } }): void {
-  nc.protocol?.transport?.socket?.destroy();
 }

@@ -6,6 +6,7 @@
  */
 import { type Msg, type NatsConnection, type Subscription, createInbox } from "@nats-io/transport-node";
 import { type DenialWatch } from "./denials.ts";
+import { inboxPrefixOf } from "./nats-adapter/protocol.ts";
 
 /** Subscribes to a new inbox for at most `max` messages. */
 export function subscribeToReplies(nc: NatsConnection, max: number): Subscription {
@@ -60,9 +61,5 @@ export function receiveReplies(
 
 /** A unique subject under the connection's inbox prefix (§10). */
 export function newInbox(nc: NatsConnection): string {
-  // `options` is not in the public interface, but the nats.js packages read it the same way.
-  const options: unknown = Reflect.get(nc, "options");
-  const prefix =
-    typeof options === "object" && options !== null ? (Reflect.get(options, "inboxPrefix") as unknown) : "";
-  return typeof prefix === "string" && prefix !== "" ? createInbox(prefix) : createInbox();
+  return createInbox(inboxPrefixOf(nc));
 }

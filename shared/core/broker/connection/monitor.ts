@@ -28,6 +28,7 @@ import {
   controlLineError,
   validateConnection,
 } from "./login-errors.ts";
+import { rejectPendingFlushes } from "./nats-adapter/protocol.ts";
 import { type ReconnectBackoff, isLocalBroker } from "./reconnect-delay.ts";
 import type { ReconnectHold, CredentialFailure } from "./credential-provider.ts";
 
@@ -146,7 +147,7 @@ export function monitorConnection(
       }
       case "error":
         if (isRenewed && isUp && status.error instanceof UserAuthenticationExpiredError) {
-          // Expiry is routine. Whatever renews the credential reports its own failure.
+          // The handover came too late. Whatever renews the credential reports its own failure.
           expired = true;
         } else if (isDenial(status.error)) {
           if (attempt !== undefined) attempt.denied = true;
@@ -185,7 +186,8 @@ export function monitorConnection(
     name: options.name,
     inboxPrefix: options.inboxPrefix,
     get info() {
-      return info;
+      // A handover changes the client's id.
+      return isUp ? (nc.info ?? info) : info;
     },
     get maxPayload() {
       return info.max_payload;
@@ -205,14 +207,6 @@ export function monitorConnection(
     drain: (timeoutMs = DRAIN_TIMEOUT_MS) => drain(nc, () => isUp, timeoutMs),
     close: () => nc.close(),
   };
-}
-
-/**
- * nats.js rejects pending flushes before each reconnect attempt, but not when it closes. A subscription's drain waits
- * for a flush, so a service could hang while stopping. There is no public API for this.
- */
-function rejectPendingFlushes(nc: NatsConnection & { readonly protocol?: { resetOutbound(): void } }): void {
-  nc.protocol?.resetOutbound();
 }
 
 /** nats.js sets INFO before `connect` resolves. */

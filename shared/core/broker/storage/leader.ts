@@ -6,7 +6,7 @@ import type { MsgHdrs, NatsConnection } from "@nats-io/transport-node";
 import { jsApi } from "../../contract/broker-subjects.ts";
 import { badRequest } from "../../contract/errors.ts";
 import { API_TIMEOUT_MS, apiRequest, asObject, numberIn, objectIn } from "../api.ts";
-import { shareUnsentRead } from "../connection/pooled-writes.ts";
+import { shareUnsentRead } from "../connection/nats-adapter/pooled-writes.ts";
 import { ApiCode } from "../errors.ts";
 import { isPruned, parseHeaders } from "./stored-headers.ts";
 

@@ -11,7 +11,7 @@ import type { NatsConnection } from "@nats-io/transport-node";
 import type { StreamConfig, StreamInfo } from "@nats-io/jetstream";
 import { durableState } from "../consumers/durable-state.ts";
 import { administer } from "../admin.ts";
-import { shareUnsentRead } from "../connection/pooled-writes.ts";
+import { shareUnsentRead } from "../connection/nats-adapter/pooled-writes.ts";
 import { CotalError, ErrorCode, Outcome } from "../../contract/errors.ts";
 import type { Json } from "../api.ts";
 import type { ConsumerSpec } from "../consumers/durables.ts";

@@ -1,0 +1,138 @@
+/** One socket to the broker, while a handover operates it instead of nats.js. */
+import {
+  type Authenticator,
+  Connect,
+  Kind,
+  type NatsConnection,
+  Parser,
+  type ParserEvent,
+  ProtocolHandler,
+  type ServerInfo,
+} from "@nats-io/transport-node";
+import { deferred } from "../../../async/deferred.ts";
+import { ErrorCode, notExecuted } from "../../../contract/errors.ts";
+import { type SocketTransport, protocolOf, transportOf, writeBuffered } from "./protocol.ts";
+
+/** The parsers of the sockets that were opened here. nats.js has the parser of a socket that it opened. */
+const parsers = new WeakMap<SocketTransport, Parser>();
+
+const textOf = ({ data }: ParserEvent): string => new TextDecoder().decode(data);
+
+export class BrokerSocket {
+  readonly transport: SocketTransport;
+  /** What the broker has sent, and nats.js has not seen. */
+  readonly received: ParserEvent[] = [];
+  readonly #parser: Parser;
+  readonly #write: (frame: Uint8Array) => void;
+  /** For each unanswered ping, in order: what to do with its pong. */
+  readonly #onPongs: ((pong: ParserEvent) => void)[] = [];
+  readonly #greeting = deferred<ParserEvent>();
+  readonly #closed = deferred<void>();
+  /** What nats.js has written since `borrow`. */
+  readonly #unsent: Uint8Array[] = [];
+
+  private constructor(transport: SocketTransport, parser: Parser) {
+    this.transport = transport;
+    this.#parser = parser;
+    this.#write = transport.send.bind(transport);
+    parser.dispatcher = { push: (event) => this.#receive(event as ParserEvent) };
+    transport.closedNotification = { resolve: () => this.#closed.resolve() };
+  }
+
+  /** Creates an unconnected socket of the kind that `nc` uses. */
+  static create(nc: NatsConnection): BrokerSocket {
+    const transport = new (transportOf(nc).constructor as new () => SocketTransport)();
+    const parser = new Parser(protocolOf(nc));
+    parsers.set(transport, parser);
+    return new BrokerSocket(transport, parser);
+  }
+
+  /** Takes the socket of `nc`. Until `attach`, nats.js receives nothing, and what it writes is held back. */
+  static borrow(nc: NatsConnection): BrokerSocket {
+    const [protocol, transport] = [protocolOf(nc), transportOf(nc)];
+    writeBuffered(nc);
+    const socket = new BrokerSocket(transport, parsers.get(transport) ?? protocol.parser);
+    for (const _ of protocol.pongs) socket.#onPongs.push((pong) => socket.received.push(pong));
+    transport.send = (frame) => void socket.#unsent.push(frame);
+    // A program may publish and then close without a flush.
+    transport.close = (error) => {
+      socket.releaseWrites(socket);
+      return transport.close(error);
+    };
+    return socket;
+  }
+
+  /** Connects to the server that `nc` is using, and returns its greeting. */
+  async logIn(nc: NatsConnection, authenticator: Authenticator): Promise<ServerInfo> {
+    const { server, options } = protocolOf(nc);
+    const address = transportOf(nc).socket?.remoteAddress;
+    const resolved = server.resolves?.find(({ hostname }) => hostname === address);
+    await this.#unlessClosed(this.transport.connect(resolved ?? server, options));
+    void this.#read().catch(() => this.destroy());
+    const info = JSON.parse(textOf(await this.#unlessClosed(this.#greeting.promise))) as ServerInfo;
+    const login = new Connect(this.transport, { ...options, authenticator }, info.nonce);
+    login.headers = true;
+    login.no_responders = true;
+    await this.execute([`CONNECT ${JSON.stringify(login)}`]);
+    return info;
+  }
+
+  /** Sends protocol lines, and resolves once the broker has processed them and everything before them. */
+  execute(lines: readonly string[]): Promise<unknown> {
+    const pong = new Promise((resolve) => this.#onPongs.push(resolve));
+    this.#writeLines([...lines, "PING"]);
+    return this.#unlessClosed(pong);
+  }
+
+  /** Sends the writes that were held back on `target`, and holds back no more. */
+  releaseWrites(target: BrokerSocket): void {
+    Reflect.deleteProperty(this.transport, "send");
+    Reflect.deleteProperty(this.transport, "close");
+    for (const frame of this.#unsent.splice(0)) target.#write(frame);
+  }
+
+  /** Makes this the socket of `nc`. `onClosed` is the `closedNotification` on which nats.js is waiting. */
+  attach(nc: NatsConnection, onClosed: SocketTransport["closedNotification"]): void {
+    const protocol = protocolOf(nc);
+    protocol.transport = this.transport;
+    this.transport.closedNotification = onClosed;
+    if (this.transport.isClosed) onClosed.resolve(this.transport.closeError);
+    // nats.js would take the answer to one of our pings for the answer to its own.
+    else if (this.#onPongs.length > 0) this.destroy();
+    else this.#parser.dispatcher = protocol;
+  }
+
+  destroy(): void {
+    this.transport.socket?.destroy();
+  }
+
+  /** Also cancels a login. Do not use it after `attach`, because nats.js would not notice. */
+  discard(): void {
+    this.transport.discard();
+    this.#closed.resolve();
+  }
+
+  async #read(): Promise<void> {
+    for await (const bytes of this.transport) this.#parser.parse(bytes);
+  }
+
+  #receive(event: ParserEvent): void {
+    if (event.kind === Kind.INFO) this.#greeting.resolve(event);
+    if (event.kind === Kind.PING) this.#writeLines(["PONG"]);
+    else if (event.kind === Kind.PONG) this.#onPongs.shift()?.(event);
+    else this.received.push(event);
+  }
+
+  #writeLines(lines: readonly string[]): void {
+    this.#write(new TextEncoder().encode(`${lines.join("\r\n")}\r\n`));
+  }
+
+  #unlessClosed<T>(result: Promise<T>): Promise<T> {
+    const failure = this.#closed.promise.then(() => {
+      const error = this.received.findLast(({ kind }) => kind === Kind.ERR);
+      if (error !== undefined) throw ProtocolHandler.toError(textOf(error));
+      throw notExecuted(ErrorCode.Unavailable, "the broker closed the connection");
+    });
+    return Promise.race([result, failure]);
+  }
+}

@@ -1,0 +1,196 @@
+/** A connection moves to a new socket when its credential is renewed. This also pins the internals of nats.js that it uses. */
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { type ConnectOptions, openConnection } from "../../shared/core/broker/connection/connect.ts";
+import { handOver } from "../../shared/core/broker/connection/nats-adapter/handover.ts";
+import { pinSocket } from "../../shared/core/broker/connection/nats-adapter/pinned-socket.ts";
+import { combineWrites } from "../../shared/core/broker/connection/nats-adapter/pooled-writes.ts";
+import { dropSocket, transportOf } from "../../shared/core/broker/connection/nats-adapter/protocol.ts";
+import { type TestBroker, freePort, startBroker } from "../support/broker/nats-server.ts";
+import { ownBroker } from "../support/broker/own-broker.ts";
+import { tap } from "../support/broker/probe.ts";
+import { startLink } from "../support/broker/tcp-link.ts";
+import { newAuthority } from "../support/http/certificates.ts";
+import { until } from "../support/until.ts";
+
+const USERS = `authorization { users: [
+  { user: all, password: p }
+  { user: narrow, password: p, permissions: { subscribe: { deny: secret } } }
+  { user: responder, password: p, permissions: { subscribe: question, allow_responses: true } }
+] }`;
+const WAIT = { timeout: 30_000 };
+
+let broker: TestBroker;
+let webSocketUrl: string;
+
+beforeAll(async () => {
+  const port = await freePort();
+  webSocketUrl = `ws://127.0.0.1:${port}`;
+  broker = await startBroker({ lines: [USERS, `websocket { listen: "127.0.0.1:${port}", no_tls: true }`] });
+});
+afterAll(() => broker.stop());
+
+async function open(options: Partial<ConnectOptions> = {}) {
+  const statuses: string[] = [];
+  const connection = await openConnection({
+    servers: [broker.url],
+    name: "test",
+    inboxPrefix: "_INBOX_test",
+    reconnect: { kind: "endless" },
+    authenticator: { user: "all", pass: () => "p" },
+    onStatus: ({ type }) => void statuses.push(type),
+    ...options,
+  });
+  const closing = new AbortController();
+  void connection.closed.then(() => closing.abort());
+  onTestFinished(() => connection.close());
+  const moveTo = (user = "all") =>
+    handOver(connection.nc, {
+      authenticator: () => ({ user, pass: "p" }),
+      timeoutMs: WAIT.timeout,
+      closed: closing.signal,
+      replyWithinMs: options.replyWithinMs,
+    });
+  return Object.assign(connection, { statuses, moveTo });
+}
+
+/** Resolves while a handover is holding the connection's traffic back. */
+async function untilHolding(nc) {
+  while (!Object.hasOwn(transportOf(nc), "send")) await sleep(1);
+}
+
+test.each(["TCP", "WebSocket"])("over %s, messages in both directions arrive once and in order", async (kind) => {
+  const [moving, peer] = [await open({ servers: [kind === "TCP" ? broker.url : webSocketUrl] }), await open()];
+  combineWrites(moving.nc);
+  const received = { plain: [], queued: [], outgoing: [] };
+  const record = (list) => (_error, message) => void list.push(Number(message.string()));
+  moving.nc.subscribe("in", { callback: record(received.plain) });
+  moving.nc.subscribe("in", { queue: "group", callback: record(received.queued) });
+  peer.nc.subscribe("out", { callback: record(received.outgoing) });
+  peer.nc.subscribe("out", { callback: (_error, message) => void message.respond() });
+  await Promise.all([moving.nc.flush(), peer.nc.flush()]);
+
+  const sent: number[] = [];
+  const pending: Promise<unknown>[] = [];
+  const sending = setInterval(() => {
+    const payload = String(sent.length).padEnd(sent.length % 20 === 0 ? 100_000 : 0);
+    sent.push(sent.length);
+    peer.nc.publish("in", payload);
+    pending.push(moving.nc.request("out", payload, { ...WAIT, noMux: true }), moving.nc.flush());
+  }, 1);
+  onTestFinished(() => clearInterval(sending));
+  const clientIds = new Set([moving.info.client_id]);
+  for (let n = 0; n < 10; n += 1) {
+    await moving.moveTo();
+    clientIds.add(moving.info.client_id);
+  }
+  clearInterval(sending);
+  await Promise.all([...pending, peer.nc.flush()]);
+  await moving.nc.flush();
+
+  expect(clientIds.size).toBe(11);
+  // The broker divides a queue group's messages between the two sockets.
+  received.queued.sort((a, b) => a - b);
+  expect(received).toEqual({ plain: sent, queued: sent, outgoing: sent });
+  expect(moving.statuses).toEqual([]);
+});
+
+test("a host name with TLS is verified again", async () => {
+  const authority = newAuthority();
+  const file = (name) => join(broker.folder, name);
+  for (const [name, text] of Object.entries(authority.issue())) writeFileSync(file(name), text);
+  const { port } = await ownBroker({ lines: [`tls { cert_file: "${file("cert")}", key_file: "${file("key")}" }`] });
+  const moving = await open({ servers: [`tls://localhost:${port}`], tls: { ca: authority.ca } });
+  expect(await moving.moveTo()).toBe(true);
+  expect(transportOf(moving.nc).socket).toMatchObject({ authorized: true });
+});
+
+test("the old socket closes, and the loss of the new one causes a reconnect", async () => {
+  const link = await startLink(broker.port);
+  const moving = await open({ servers: [link.url] });
+  const { messages } = await tap(moving.nc, "later");
+  await moving.moveTo();
+  await expect.poll(link.connections).toBe(1);
+  link.cut();
+  await until("it has reconnected", () => moving.statuses.includes("up"));
+  await moving.moveTo();
+  moving.nc.publish("later");
+  await moving.nc.flush();
+  expect(messages).toHaveLength(1);
+});
+
+test("a connection that loses its old socket during a handover reconnects", async () => {
+  const link = await startLink(broker.port);
+  const moving = await open({ servers: [link.url] });
+  const moved = moving.moveTo();
+  await untilHolding(moving.nc);
+  dropSocket(moving.nc);
+  await expect(moved).rejects.toMatchObject({ code: "unavailable" });
+  await until("it has reconnected", () => moving.statuses.includes("up"));
+  await expect.poll(link.connections).toBe(1);
+});
+
+test.each(["close", "drain"])("%s during a handover sends what was published, and leaves no socket", async (end) => {
+  const link = await startLink(broker.port);
+  const moving = await open({ servers: [link.url] });
+  const moved = moving.moveTo().catch(() => false);
+  await untilHolding(moving.nc);
+  await Promise.resolve(moving.nc.publish("last"));
+  await Promise.all([moving[end](), moved]);
+  await expect.poll(link.connections).toBe(0);
+  expect(link.forwardedText()).toContain("PUB last");
+});
+
+test("the new login's permissions apply to existing subscriptions", async () => {
+  const moving = await open();
+  const [secret, other] = [await tap(moving.nc, "secret"), await tap(moving.nc, "other")];
+  for (const user of ["all", "narrow"]) {
+    await moving.moveTo(user);
+    moving.nc.publish("secret");
+    moving.nc.publish("other");
+    await moving.nc.flush();
+  }
+  expect([secret.messages.length, other.messages.length]).toEqual([1, 2]);
+  expect(moving.statuses).toEqual(["refused"]);
+});
+
+test("a responder that may only reply answers requests from before, during and after a handover", async () => {
+  const caller = await open();
+  const responder = await open({ authenticator: { user: "responder", pass: () => "p" }, replyWithinMs: 60_000 });
+  const replies: (() => boolean)[] = [];
+  responder.nc.subscribe("question", {
+    queue: "group",
+    callback: (_error, message) => {
+      const onSameSocket = pinSocket(responder.nc);
+      replies.push(() => onSameSocket(() => message.respond("yes")));
+    },
+  });
+  await responder.nc.flush();
+  const ask = async () => (await caller.nc.request("question", "", WAIT)).string();
+  const answers = [ask(), ask()];
+  await until("both have arrived", () => replies.length === 2);
+  const moved = responder.moveTo("responder");
+  await untilHolding(responder.nc);
+  replies.shift()!();
+  answers.push(ask());
+  await moved;
+  answers.push(ask());
+  await until("all have arrived", () => replies.length === 3);
+  for (const reply of replies) reply();
+  expect(await Promise.all(answers)).toEqual(["yes", "yes", "yes", "yes"]);
+});
+
+test("a rejected credential is reported and tried again, while the connection keeps working", async () => {
+  const { url } = await ownBroker({ lines: ["authorization { token: right }"] });
+  let credential = { token: "right", expires: Date.now() / 1000 + 1 };
+  const authenticator = { jwt: () => "", token: () => credential.token, expires: () => credential.expires };
+  const { nc, statuses } = await open({ servers: [url], authenticator });
+  credential = { token: "wrong", expires: credential.expires + 60 };
+  await until("the failure is reported", () => statuses.includes("unrenewed"));
+  await nc.flush();
+  credential.token = "right";
+  await until("it has moved", () => statuses.includes("renewed"));
+  expect(new Set(statuses)).toEqual(new Set(["unrenewed", "renewed"]));
+});
