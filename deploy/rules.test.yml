@@ -242,6 +242,20 @@ tests:
               summary: Workflow runs in main are paused or keep being retried
               runbook: docs/operations/monitoring.md#respond-to-an-alert
 
+  - name: CotalScheduleFailing
+    interval: 1m
+    input_series:
+      - { series: 'cotal_workflow_failing_schedules{space="main"}', values: "1x2" }
+      - { series: 'cotal_workflow_failing_schedules{space="lab"}', values: "0x2" }
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: CotalScheduleFailing
+        exp_alerts:
+          - exp_labels: { severity: warning, space: main }
+            exp_annotations:
+              summary: A schedule in main keeps failing
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+
   - name: CotalServingStalled
     interval: 15s
     input_series:

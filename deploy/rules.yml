@@ -326,6 +326,12 @@ groups:
         annotations:
           summary: "Workflow runs in {{ $labels.space }} are paused or keep being retried"
           runbook: docs/operations/monitoring.md#respond-to-an-alert
+      - alert: CotalScheduleFailing
+        expr: max by (space) (cotal_workflow_failing_schedules) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "A schedule in {{ $labels.space }} keeps failing"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalServingStalled
         expr: max by (space) (cotal_serving_backlog_seconds) > 60
         labels: { severity: critical }

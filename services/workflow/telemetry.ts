@@ -24,6 +24,7 @@ export type Telemetry = {
   readonly fault: (action: string, error: unknown, runId?: string) => void;
   /** Reports the numbers of runs by state, in the whole space and on this host. */
   readonly counted: (inSpace: Counts, onHost: Counts) => void;
+  readonly failingSchedules: (schedules: number) => void;
   readonly stalled: (runs: number) => void;
 };
 
@@ -86,6 +87,11 @@ export function workflowTelemetry({
     help: "Runs that should have moved over a minute ago, but are still queued or keep meeting faults. Several hosts may count the same run.",
     labels: ["space"],
   });
+  const failingSchedules = metrics.gauge({
+    name: `${metrics.prefix}failing_schedules`,
+    help: "Schedules of the whole space whose last two runs, or more, failed or could not start.",
+    labels: ["space"],
+  });
   const limited = createLogLimiter(FAULT_LINES_PER_MINUTE, Date.now);
   const tasksOf = taskTelemetry(metrics);
   return (space) => ({
@@ -118,6 +124,7 @@ export function workflowTelemetry({
       faults.inc({ space, code: toCotalError(err).code });
       limited((fields) => log.warn(`Could not ${action}`, { space, runId, err, ...fields }));
     },
+    failingSchedules: (schedules) => failingSchedules.set({ space }, schedules),
     stalled: (runs) => stalled.set({ space }, runs),
     counted: (inSpace, onHost) => {
       // Prometheus does not count the first value of a series as an increase.

@@ -43,7 +43,7 @@ import { servingFindings } from "../../serving/doctor.ts";
 import { managerFindings } from "../../agents/doctor/managers.ts";
 import { type OwnAgents, checkOwnAgents } from "../../agents/doctor/own-agents.ts";
 import type { Output } from "../../core/output/output.ts";
-import { workflowFindings } from "../../workflows/doctor.ts";
+import { runFindings, workflowFindings } from "../../workflows/doctor.ts";
 import { notificationFindings, triggerFindings } from "../../webhooks/doctor.ts";
 import { readTriggers } from "../../webhooks/triggers/store.ts";
 import { isRenewalOverdue } from "../../../shared/core/keys/lifetimes.ts";
@@ -125,7 +125,11 @@ export async function diagnose(
       run: async (at) => (everyService ? websocketFindings(at) : undefined),
     },
     { name: "lifecycles", needs: ["broker", "sign-in", "operator"], run: checkLifecycles },
-    { name: "workflows", needs: ["broker", "auth", "operator"], ...viaDaemon("workflow", workflowFindings) },
+    {
+      name: "workflows",
+      needs: ["broker", "auth", "operator"],
+      ...viaDaemon("workflow", everyService ? workflowFindings : runFindings),
+    },
     { name: "agents", needs: ["broker", "auth", "operator"], ...viaDaemon("manager", managers) },
     { name: "agents", needs: ["broker", "sign-in", "user"], run: async () => (await checkOwn?.())?.findings },
     { name: "space", needs: ["broker"], run: (at) => checkSpace(at, credentials ?? operatorCredentials(at)) },

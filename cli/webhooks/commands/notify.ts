@@ -22,7 +22,7 @@ import { printFinding } from "../../spaces/doctor/findings.ts";
 import { notificationFindings, startNotifierAdvice } from "../doctor.ts";
 import { chooseSecret, isHeld, signInTarget, takeLock } from "../files.ts";
 import { WebhookSettings, activeDestinations, destinationsOf, readWebhook } from "../notify/destinations.ts";
-import { EVENT_TYPES, sendsDeclinedAsFailed, testEvent } from "../notify/events.ts";
+import { EVENT_TYPES, isOriginalType, sendsDeclinedAsFailed, testEvent } from "../notify/events.ts";
 import { runNotifier } from "../notify/notifier.ts";
 import { newId, readOutbox } from "../notify/outbox.ts";
 import { startClientProcess } from "../process.ts";
@@ -117,7 +117,8 @@ async function set(invocation: Invocation<SetOptions>): Promise<void> {
   const settings: WebhookSettings = {
     url: url.href,
     since,
-    events: events.data,
+    events: events.data?.filter(isOriginalType),
+    addedEvents: events.data?.filter((type) => !isOriginalType(type)),
     omitsDeclined,
     actor,
     console: options.console,

@@ -24,6 +24,8 @@ export const WebhookSettings = z.object({
   /** When it was first set. Runs that ended earlier are not reported. */
   since: z.number(),
   events: z.array(z.enum(EVENT_TYPES)).optional(),
+  /** The chosen types that version 0.6.0 would reject in `events`. */
+  addedEvents: z.array(z.string()).optional(),
   omitsDeclined: z.boolean().optional(),
   actor: z.string().optional(),
   console: z.string().optional(),
@@ -95,7 +97,8 @@ function webhookDestination(location: SpaceLocation, settings: WebhookSettings):
     const secret = readSecret(webhookPaths(location).secret, "standard");
     return post(url, standardHeaders(secret, id, body, Date.now()), body, signal);
   };
-  const { since, events = EVENT_TYPES, omitsDeclined } = settings;
+  const { since, addedEvents = [], omitsDeclined } = settings;
+  const events = settings.events === undefined ? EVENT_TYPES : [...settings.events, ...addedEvents];
   return { name: "webhook", label: `the webhook at ${new URL(settings.url).host}`, since, events, omitsDeclined, send };
 }
 

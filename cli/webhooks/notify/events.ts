@@ -12,10 +12,11 @@ import { isObject } from "../../../shared/core/contract/json.ts";
 import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import { redactText } from "../../../shared/daemon/process/redact.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
-import type { RunSummary } from "../../../shared/workflows/contract/shapes.ts";
+import type { RunSummary, Schedule } from "../../../shared/workflows/contract/shapes.ts";
 import { agentLabel } from "../../../shared/agents/contract/persona-label.ts";
 
-export const EVENT_TYPES = [
+/** Version 0.6.0 takes a file for damaged if it finds another type where it expects one of these. */
+const ORIGINAL_TYPES = [
   "approval.requested",
   "run.completed",
   "run.failed",
@@ -23,6 +24,10 @@ export const EVENT_TYPES = [
   "run.paused",
   "agent.paused",
 ] as const;
+
+export const EVENT_TYPES = [...ORIGINAL_TYPES, "run.stuck", "schedule.failing"] as const;
+
+export const isOriginalType = (type: string): boolean => ORIGINAL_TYPES.some((original) => original === type);
 
 export const Event = z.object({
   type: z.enum([...EVENT_TYPES, "test"]),
@@ -113,6 +118,35 @@ export function runEvent(run: RunSummary, now: number): Event | undefined {
       ...(kind === "declined" && { declined: "true" }),
       ...subjectData(subject),
     },
+  };
+}
+
+export const stuckRunKey = (runId: string): string => `stuck-run/${runId}`;
+
+export function stuckRunEvent({ runId, name, startedBy, error, subject }: RunSummary, now: number): Event {
+  const [workflow, code] = [plain(name), error && plain(error.code)];
+  return {
+    type: "run.stuck",
+    key: stuckRunKey(runId),
+    at: now,
+    summary: `A run of ${workflow}${about(subject)} cannot continue, and keeps trying${code ? ` (${code})` : ""}.`,
+    command: `run show ${runId}`,
+    path: `/runs/${runId}`,
+    data: { runId, workflow, startedBy, ...(code && { code }), ...subjectData(subject) },
+  };
+}
+
+export function scheduleEvent({ schedule, name, createdBy, failures }: Schedule, now: number): Event {
+  const { count, firstAt, runId } = failures ?? {};
+  const code = failures?.code && plain(failures.code);
+  return {
+    type: "schedule.failing",
+    key: `schedule/${createdBy}/${schedule}/${firstAt}`,
+    at: now,
+    summary: `The schedule ${plain(schedule)} has failed ${count} times in a row${code ? ` (${code})` : ""}.`,
+    command: "run schedule list",
+    path: `/runs?schedule=${schedule}`,
+    data: { schedule, workflow: plain(name), createdBy, ...(code && { code }), ...(runId && { runId }) },
   };
 }
 

@@ -16,10 +16,16 @@ import { toCotalError } from "../../../shared/core/contract/errors.ts";
 import { writePrivate } from "../../../shared/identity/keys/folder.ts";
 import { readStored } from "../files.ts";
 import type { Destination, Failure } from "./destinations.ts";
-import { Event, chosenEvent } from "./events.ts";
+import { Event, chosenEvent, isOriginalType } from "./events.ts";
 
-const Queued = z.object({ id: z.string(), queuedAt: z.number(), event: Event });
+/** `addedType` overrides the event's type, which is then `test`, so that version 0.6.0 can read the file. */
+const Queued = z.object({ id: z.string(), queuedAt: z.number(), event: Event, addedType: z.string().optional() });
 type Queued = z.infer<typeof Queued>;
+
+function toQueued(event: Event): Queued {
+  const queued = { id: newId(), queuedAt: Date.now(), event };
+  return isOriginalType(event.type) ? queued : { ...queued, event: { ...event, type: "test" }, addedType: event.type };
+}
 
 const OutboxState = z.object({
   /** Identifies the settings. A destination that was removed and set again starts afresh. */
@@ -86,7 +92,7 @@ export class Outbox {
     );
     if (fresh.length === 0 && known.length === Object.keys(before.known).length) return;
     const wanted = fresh.flatMap((event) => chosenEvent(event, this.#destination) ?? []);
-    const queue = [...before.queue, ...wanted.map((event) => ({ id: newId(), queuedAt: Date.now(), event }))];
+    const queue = [...before.queue, ...wanted.map(toQueued)];
     this.#keep(queue, queue.slice(-MAX_QUEUED), { runsAfter, known: Object.fromEntries(known) });
     this.#added.resolve(undefined);
   }
@@ -115,10 +121,11 @@ export class Outbox {
     }
   }
 
-  async #send({ id, event }: Queued, others: number, signal: AbortSignal): Promise<Failure | undefined> {
+  async #send({ id, event, addedType }: Queued, others: number, signal: AbortSignal): Promise<Failure | undefined> {
     const summary = others === 0 ? event.summary : `${event.summary} There are ${others} more notifications.`;
+    const type = Event.shape.type.safeParse(addedType).data ?? event.type;
     try {
-      return await this.#destination.send(id, { ...event, summary }, signal);
+      return await this.#destination.send(id, { ...event, type, summary }, signal);
     } catch (thrown) {
       return { reason: toCotalError(thrown).message };
     }

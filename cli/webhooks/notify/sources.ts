@@ -2,14 +2,24 @@
 import { MANAGER_CLUSTER } from "../../../shared/agents/contract/manager.ts";
 import type { AgentInfo } from "../../../shared/agents/contract/manager-shapes.ts";
 import { approvalsOf } from "../../../shared/checkpoints/client/approvals.ts";
+import { pollInterval } from "../../../shared/core/async/timings.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { type Call, callBuiltin } from "../../../shared/endpoints/client/caller.ts";
 import { runsOf } from "../../../shared/workflows/client/runs.ts";
 import { changesCursor, isChangesCursor } from "../../../shared/workflows/contract/changes.ts";
-import type { RunSummary } from "../../../shared/workflows/contract/shapes.ts";
+import { type RunSummary, keepsFailing } from "../../../shared/workflows/contract/shapes.ts";
 import { createSubjectFinder } from "../../checkpoints/subjects.ts";
-import { agentEvent, agentKey, approvalEvent, pausedRunKey, runEvent } from "./events.ts";
+import {
+  agentEvent,
+  agentKey,
+  approvalEvent,
+  pausedRunKey,
+  runEvent,
+  scheduleEvent,
+  stuckRunEvent,
+  stuckRunKey,
+} from "./events.ts";
 import type { Observation } from "./outbox.ts";
 
 type Client = { readonly call: Call };
@@ -25,10 +35,13 @@ export type Source = {
 };
 
 const PAGE = 200;
+/** A run that is retried during a restart or a failover needs nobody. */
+const STUCK_AFTER_MS = pollInterval(60_000);
 
 export const createSources = (): Source[] => [
   { name: "approvals", prefix: "approval.", daemon: "provisioner", capability: "approve", read: approvalReader() },
   { name: "runs", prefix: "run.", daemon: "workflow", capability: "run", read: runReader() },
+  { name: "schedules", prefix: "schedule.", daemon: "workflow", capability: "run", read: readSchedules },
   { name: "agents", prefix: "agent.", daemon: "manager", capability: "spawn", read: agentReader() },
 ];
 
@@ -60,19 +73,47 @@ export async function changedRuns(client: Client, from: string): Promise<{ runs:
 
 function runReader(): Source["read"] {
   let position = changesCursor(0);
+  const findStuck = stuckRunFinder();
   return async (client) => {
     const from = position;
     // After a failure, read every run again, because a restore or a power cut changes what a cursor means.
     position = changesCursor(0);
     const { runs, cursor } = await changedRuns(client, from);
     const changed = new Map(runs.map((run) => [pausedRunKey(run.runId), runEvent(run, Date.now())]));
+    const stuck = findStuck(runs, from === changesCursor(0));
     position = cursor;
     return {
-      events: [...changed.values()].filter((event) => event !== undefined),
-      isOver: (key) => changed.has(key) && changed.get(key)?.key !== key,
+      events: [...changed.values(), ...stuck.events].filter((event) => event !== undefined),
+      isOver: (key) => stuck.isOver(key) || (changed.has(key) && changed.get(key)?.key !== key),
       isBusy: changed.size > 0,
     };
   };
+}
+
+/** The returned function takes the runs that have changed since its last call, or with `isEveryRun` all runs. */
+function stuckRunFinder(): (runs: readonly RunSummary[], isEveryRun: boolean) => Observation {
+  let retrying = new Map<string, { readonly run: RunSummary; readonly since: number }>();
+  return (runs, isEveryRun) => {
+    const [earlier, now] = [retrying, Date.now()];
+    if (isEveryRun) retrying = new Map();
+    for (const run of runs) {
+      const key = stuckRunKey(run.runId);
+      if (run.retrying === true) retrying.set(key, { run, since: earlier.get(key)?.since ?? now });
+      else retrying.delete(key);
+    }
+    const stuck = [...retrying.values()].filter(({ since }) => now - since >= STUCK_AFTER_MS);
+    return {
+      events: stuck.map(({ run }) => stuckRunEvent(run, now)),
+      isOver: (key) => key.startsWith("stuck-run/") && !retrying.has(key),
+    };
+  };
+}
+
+async function readSchedules(client: Client): ReturnType<Source["read"]> {
+  const failing = (await runsOf(client).schedules()).filter(keepsFailing);
+  const events = failing.map((schedule) => scheduleEvent(schedule, Date.now()));
+  const keys = new Set(events.map(({ key }) => key));
+  return { events, isOver: (key) => key.startsWith("schedule/") && !keys.has(key), isBusy: false };
 }
 
 /** An agent that retries during a provider's outage, or restarts, has not recovered yet. */

@@ -56,7 +56,11 @@ export function registerSchedule(run: Command): void {
   handle(deleteCommand, remove);
 }
 
-const itemOf = (schedule: Schedule): Item => ({ kind: "schedule", ...withIsoTimestamps(schedule, "nextAt") });
+const itemOf = (schedule: Schedule): Item => ({
+  kind: "schedule",
+  ...withIsoTimestamps(schedule, "nextAt"),
+  failures: schedule.failures && withIsoTimestamps(schedule.failures, "firstAt", "lastAt"),
+});
 const nextOf = ({ nextAt }: Schedule): string => (nextAt === undefined ? "never" : isoTimestamp(nextAt));
 
 async function set(invocation: Invocation<SetOptions>, file = ""): Promise<Exit> {
@@ -97,7 +101,16 @@ async function list(invocation: Invocation<OperatorFlag>): Promise<void> {
       rows,
     ),
   );
+  out.lines(...schedules.flatMap(failureLines));
   if (rows.length === 0) out.note("No schedules. Create one with: cotal run schedule set FILE --cron EXPRESSION");
+}
+
+function failureLines({ schedule, failures }: Schedule): string[] {
+  if (failures === undefined) return [];
+  const { count, firstAt, runId } = failures;
+  const times = count === 1 ? "once, at" : `${count} times in a row, since`;
+  const next = runId === undefined ? "Its run could not start." : `See: cotal run show ${runId}`;
+  return [oneLine(`The schedule ${schedule} has failed ${times} ${isoTimestamp(firstAt)}. ${next}`)];
 }
 
 async function remove(invocation: Invocation<{ owner?: string }>, name = ""): Promise<void> {

@@ -3,8 +3,9 @@ import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
 import { isChangesCursor } from "../../../shared/workflows/contract/changes.ts";
 import type { ListArgs, RunPage, RunState } from "../../../shared/workflows/contract/shapes.ts";
-import { type RunRow, summariseRun } from "../../../shared/workflows/rows/runs.ts";
+import { type RunRow, keepsRetrying, summariseRun } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
+import { waitsForAnswer } from "../effects/checkpoint.ts";
 import { type RunPosition, type RunTraits, newestFirst } from "../store/run-index.ts";
 import type { RunTable } from "../store/run-table.ts";
 import { accessOf, isOperator } from "./access.ts";
@@ -12,7 +13,6 @@ import { listChanges } from "./changes.ts";
 
 const DEFAULT_PAGE = 50;
 const READ_CONCURRENCY = 16;
-const STUCK_FAILURES = 5;
 const OPEN_STATES: ReadonlySet<RunState> = new Set(["running", "waiting", "paused"]);
 
 /** Sorts by creation time, and is unique. */
@@ -34,11 +34,15 @@ export async function listRuns(host: HostContext, caller: Caller, args: ListArgs
     hasWantedTraits({ ...row, state: summariseRun(row).state }) &&
     row.createdAt > createdAfter &&
     textsOf(row).some((text) => text.toLowerCase().includes(search)) &&
-    (args.stuck !== true || row.paused !== undefined || (row.retry?.failures ?? 0) >= STUCK_FAILURES);
+    (args.stuck !== true || row.paused !== undefined || keepsRetrying(row));
   if (isChangesCursor(cursor)) return listChanges(host, cursor, limit, isMatch);
 
   const query = { isMatch, hasWantedTraits, createdAfter, limit, cursor };
-  const isOpenOnly = args.stuck === true || states?.every((state) => OPEN_STATES.has(state)) === true;
+  if (args.stuck === true) {
+    const asking = table.open().filter((row) => maySee(row.startedBy, row.starterUid) && waitsForAnswer(host, row));
+    return { ...(await pageFromRows(table.open(), query)), unanswered: asking.length || undefined };
+  }
+  const isOpenOnly = states?.every((state) => OPEN_STATES.has(state)) === true;
   if (isOpenOnly) return pageFromRows(table.open(), query);
   // The index does not have the texts of tasks.
   return search === "" ? pageFromIndex(table, query) : pageFromRows(table.stored(), query);

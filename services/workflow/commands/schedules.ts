@@ -6,10 +6,10 @@
  * 2. A schedule moves to its next tick only after the current one is handled, so a crash cannot lose a tick.
  * 3. After an outage, one run starts, however many ticks were missed.
  */
+import { isDeepStrictEqual } from "node:util";
 import { Cron } from "croner";
-import { z } from "zod";
 import { watchRows } from "../store/store.ts";
-import { isConflict, retryOnConflict } from "../../../shared/core/broker/errors.ts";
+import { isConflict } from "../../../shared/core/broker/errors.ts";
 import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { dotForm, parseDotForm, type Caller } from "../../../shared/core/contract/principals.ts";
 import { ScheduleRow, type Wake, workflowKey } from "../../../shared/workflows/rows/runs.ts";
@@ -17,21 +17,18 @@ import {
   Schedule,
   type ScheduleDeleteArgs,
   type ScheduleSetRequest,
+  keepsFailing,
 } from "../../../shared/workflows/contract/shapes.ts";
 import type { HostContext } from "../context.ts";
 import { isRejection } from "../effects/failures.ts";
 import { latestRun } from "../store/chains.ts";
+import { type Change, DELETED, StoredSchedule, addFailure, updateSchedule } from "../store/schedules.ts";
 import { accessOf } from "./access.ts";
 import { markedSource, readMarks } from "./source-marks.ts";
 import { DEFAULT_NAME, checkInput, startRun } from "./start.ts";
 import { isOverQuota } from "../../../shared/daemon/retention.ts";
 
 const MAX_PER_OWNER = 100;
-const WRITE_ATTEMPTS = 8;
-
-/** A deleted schedule leaves this row, so that other hosts see the change. */
-const DELETED = { v: 1, deleted: true };
-const StoredSchedule = z.union([ScheduleRow, z.object({ deleted: z.literal(true) }).transform(() => undefined)]);
 
 /** Returns `undefined` if the expression has no later tick. */
 export function nextTick({ cron, timeZone }: Pick<Schedule, "cron" | "timeZone">, after: number): number | undefined {
@@ -69,7 +66,10 @@ export async function setSchedule(host: HostContext, caller: Caller, args: Sched
   };
   const owned = await host.store.workflow.list(workflowKey.schedulesOf(caller.principal.owner), Schedule);
   await replaceSchedule(host, caller, schedule, (current) => {
-    if (current !== undefined || owned.length < MAX_PER_OWNER) return { ...row, lastRunId: current?.lastRunId };
+    // A script that sets the same schedule on every deployment must not hide its failures.
+    const failures = isDeepStrictEqual(current?.program, row.program) ? current?.failures : undefined;
+    if (current !== undefined || owned.length < MAX_PER_OWNER)
+      return { ...row, lastRunId: current?.lastRunId, failures };
     throw notExecuted(ErrorCode.ResourceExhausted, `you already have ${MAX_PER_OWNER} schedules`, "delete one first");
   });
   return Schedule.parse(row);
@@ -79,7 +79,7 @@ export async function setSchedule(host: HostContext, caller: Caller, args: Sched
 export async function deleteSchedule(host: HostContext, caller: Caller, args: ScheduleDeleteArgs): Promise<Schedule> {
   const { schedule, owner = caller.principal.owner } = args;
   const mayDelete = await accessOf(host, caller);
-  const deleted = await updateSchedule(host, workflowKey.schedule(owner, schedule), (current) => {
+  const deleted = await updateSchedule(host.store, workflowKey.schedule(owner, schedule), (current) => {
     if (current !== undefined && mayDelete(current.createdBy, current.starterUid)) return DELETED;
     throw notExecuted(
       ErrorCode.NotFound,
@@ -100,11 +100,9 @@ export async function listSchedules(host: HostContext, caller: Caller): Promise<
     .toSorted((a, b) => a.schedule.localeCompare(b.schedule));
 }
 
-type Change = (current: ScheduleRow | undefined) => object | undefined;
-
 async function replaceSchedule(host: HostContext, caller: Caller, schedule: string, change: Change) {
   const mayChange = await accessOf(host, caller);
-  return updateSchedule(host, workflowKey.schedule(caller.principal.owner, schedule), (current) => {
+  return updateSchedule(host.store, workflowKey.schedule(caller.principal.owner, schedule), (current) => {
     if (current === undefined || mayChange(current.createdBy, current.starterUid)) return change(current);
     throw notExecuted(
       ErrorCode.PermissionDenied,
@@ -114,28 +112,22 @@ async function replaceSchedule(host: HostContext, caller: Caller, schedule: stri
   });
 }
 
-/** Returns the previous row. */
-function updateSchedule({ store }: HostContext, key: string, change: Change): Promise<ScheduleRow | undefined> {
-  return retryOnConflict(WRITE_ATTEMPTS, async () => {
-    const found = await store.workflow.read(key, StoredSchedule);
-    const next = change(found?.value);
-    if (next !== undefined) await store.workflow.put(key, next, { ifRevision: found?.revision });
-    return found?.value;
-  });
-}
-
 /** Returns a function that fires the ticks that are due, and says when to call it again. */
 export function createTicker(host: HostContext): () => Promise<Wake> {
   const { workflow } = host.store;
   const filter = workflowKey.schedulesOf("*");
   const ticks = new Map<string, number>();
+  const failing = new Set<string>();
   let readThrough = 0;
   return async () => {
     for (const { key, value, revision } of await workflow.list(filter, StoredSchedule.catch(undefined), readThrough)) {
       if (value?.nextAt === undefined) ticks.delete(key);
       else ticks.set(key, value.nextAt);
+      if (value !== undefined && keepsFailing(value)) failing.add(key);
+      else failing.delete(key);
       readThrough = revision;
     }
+    host.telemetry.failingSchedules(failing.size);
     for (const [key, at] of ticks) if (at <= host.now()) await fire(host, key);
     return { at: Math.min(...ticks.values()), watches: [watchRows(workflow, filter, readThrough)] };
   };
@@ -144,10 +136,14 @@ export function createTicker(host: HostContext): () => Promise<Wake> {
 async function fire(host: HostContext, key: string): Promise<void> {
   const row = (await host.store.workflow.read(key, StoredSchedule))?.value;
   if (row?.nextAt === undefined || row.nextAt > host.now()) return;
-  const outcome = await startTick(host, row);
-  await updateSchedule(host, key, (current) => {
+  const { refusal, ...outcome } = await startTick(host, row);
+  await updateSchedule(host.store, key, (current) => {
     if (current === undefined) return undefined;
-    if (current.nextAt === row.nextAt) return { ...current, ...outcome, nextAt: nextTick(current, host.now()) };
+    if (current.nextAt === row.nextAt) {
+      const failures =
+        refusal === undefined ? current.failures : addFailure(current, { at: host.now(), code: refusal });
+      return { ...current, ...outcome, failures, nextAt: nextTick(current, host.now()) };
+    }
     // Another host handled this tick first. If it saw the previous run still going, it skipped the tick and recorded no
     // run. This host may have looked a moment later and started one, so record that run.
     return outcome.skipped === undefined && current.lastRunId === row.lastRunId
@@ -156,13 +152,17 @@ async function fire(host: HostContext, key: string): Promise<void> {
   });
 }
 
-async function startTick(host: HostContext, row: ScheduleRow): Promise<Pick<Schedule, "lastRunId" | "skipped">> {
+/** `refusal` is set if a run should have started, but could not. */
+type Tick = Pick<Schedule, "lastRunId" | "skipped"> & { readonly refusal?: ErrorCode };
+
+async function startTick(host: HostContext, row: ScheduleRow): Promise<Tick> {
   const { schedule, name, program, overlap, lastRunId, nextAt } = row;
   const previous = overlap || lastRunId === undefined ? undefined : await latestRun(host.table, lastRunId);
   if (previous !== undefined && previous.end === undefined) return { skipped: "the previous run had not ended" };
   if (previous !== undefined && previous.cleanedUp !== true) return { skipped: "the previous run was still stopping" };
   const creator = parseDotForm(row.createdBy);
-  if (creator === undefined) return { skipped: "the schedule has no valid creator" };
+  if (creator === undefined)
+    return { skipped: "the schedule has no valid creator", refusal: ErrorCode.FailedPrecondition };
   try {
     const starter = { ...creator, uid: row.starterUid };
     const { runId } = await startRun(host, { ...program, name, schedule, starter, key: String(nextAt) });
@@ -171,6 +171,6 @@ async function startTick(host: HostContext, row: ScheduleRow): Promise<Pick<Sche
     const error = toCotalError(thrown);
     if (!isRejection(error) && !isConflict(error) && !isOverQuota(error)) throw error;
     host.telemetry.fault("start a scheduled run", error);
-    return { skipped: error.message };
+    return { skipped: error.message, refusal: error.code };
   }
 }

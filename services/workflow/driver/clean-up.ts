@@ -22,6 +22,7 @@ import { ignoreRejection, runErrorOf } from "../effects/failures.ts";
 import { readJournal } from "../store/journal-reader.ts";
 import type { JournalWriter } from "../store/journal-writer.ts";
 import { pinsOf, readProgram } from "../store/programs.ts";
+import { reportToSchedule } from "../store/schedules.ts";
 import { recordStepSpan } from "../tracing.ts";
 import { RunRevoked } from "./admission.ts";
 import { awaitsCleanUp, executeRun } from "./execute.ts";
@@ -89,6 +90,7 @@ export async function cleanUp(run: LoadedRun, ended: RunRow, end: RunEnd): Promi
   if (!Array.isArray(children)) return { wake: { watches: children.watches }, retry: children.retry };
   const failedCleanUps = failedCleanUpsOf(ended, journal.stored.entries, children);
   await reportToParent(run.host, { ...ended, failedCleanUps });
+  await reportToSchedule(run.host.store, ended, end);
   await run.writeStatus(end.state === "completed" ? "completed" : "failed");
   await run.close();
   await run.host.identities.retire({ runId: run.row.runId });

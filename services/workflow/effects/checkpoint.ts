@@ -15,7 +15,8 @@ import {
 import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { settlementSubject } from "../../../shared/checkpoints/rows.ts";
 import { questionSummary } from "../../../shared/changes/contract/question.ts";
-import type { Watch } from "../../../shared/workflows/rows/runs.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
+import type { RunRow, Watch } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
 import { type Effect, type EffectContext, type Progress, succeeded, waiting } from "./effect.ts";
 
@@ -97,6 +98,13 @@ export function jsonSchemaOf(schema: AnswerSchema): object {
 /** A waiting checkpoint wakes the run when its settlement appears in the fact stream (`epf`). */
 export function settlementWatch({ store: { space } }: HostContext, stored: Checkpoint): Watch {
   return { stream: spaceNames(space).epf, filter: settlementSubject(space, stored), after: 0 };
+}
+
+/** Whether an unloaded run has a `settlementWatch`, whose subject ends with the checkpoint's token. */
+export function waitsForAnswer({ store: { space } }: HostContext, { wake }: RunRow): boolean {
+  const example = settlementSubject(space, { endpoint: EndpointName.Workflow, token: "token" });
+  const prefix = example.slice(0, example.lastIndexOf(".") + 1);
+  return wake?.watches?.some(({ filter }) => filter.startsWith(prefix)) === true;
 }
 
 export const untilSettled = ({ host }: EffectContext, stored: Checkpoint): Progress =>

@@ -51,6 +51,8 @@ export const RunSummary = z.object({
   cancelledBy: z.string().optional(),
   /** Present if a task or a plan has the state `failed` only because a person declined or stopped it. */
   declined: unlisted(z.literal(true)),
+  /** Present while the run cannot get past a step that it has tried several times. `error` says why. */
+  retrying: unlisted(z.literal(true)),
   /** The name of the schedule that started the run. */
   schedule: z.string().optional(),
   forkedFrom: z.object({ run: runId, step: z.string() }).optional(),
@@ -174,7 +176,13 @@ export const ListArgs = z.strictObject({
 export type ListArgs = z.infer<typeof ListArgs>;
 
 /** One page of runs, newest first. `cursor` is absent on the last page. */
-export const RunPage = z.object({ runs: z.array(RunSummary), total: count, cursor: z.string().optional() });
+export const RunPage = z.object({
+  runs: z.array(RunSummary),
+  total: count,
+  cursor: z.string().optional(),
+  /** With `stuck`: how many runs wait for a person's answer, if any do. They are not stuck, and so are not listed. */
+  unanswered: unlisted(count),
+});
 export type RunPage = z.infer<typeof RunPage>;
 
 export const RunArgs = z.strictObject({ runId });
@@ -271,6 +279,17 @@ export type ScheduleSetArgs = z.infer<typeof ScheduleSetArgs>;
 export const ScheduleSetRequest = ScheduleSetArgs.extend(runOptions);
 export type ScheduleSetRequest = z.infer<typeof ScheduleSetRequest>;
 
+/** A schedule's latest runs that failed or could not start, with no completed run between them. */
+const ScheduleFailures = z.object({
+  count,
+  firstAt: count,
+  lastAt: count,
+  /** The latest error code. */
+  code: z.string().optional(),
+  /** The latest failed run. Absent if it could not start. */
+  runId: runId.optional(),
+});
+
 /** A cron schedule that starts runs. */
 export const Schedule = z.object({
   /** The schedule's name. */
@@ -286,9 +305,14 @@ export const Schedule = z.object({
   lastRunId: runId.optional(),
   /** Why the latest tick started no run. */
   skipped: z.string().optional(),
+  /** Absent once a run has completed, or the program or its input has been changed. */
+  failures: unlisted(ScheduleFailures),
   /** The budget of each run. */
   budget: unlisted(Budget),
 });
 export type Schedule = z.infer<typeof Schedule>;
+
+/** Whether a schedule needs a person. A single failure may have had a temporary cause. */
+export const keepsFailing = ({ failures }: Pick<Schedule, "failures">): boolean => (failures?.count ?? 0) >= 2;
 
 export const ScheduleList = z.object({ schedules: z.array(Schedule) });

@@ -65,8 +65,15 @@ export type RunEnd = z.infer<typeof RunEnd>;
 
 /** Decides who drives a run and how it ended. Every change is a compare-and-set. */
 export const RunRow = z.looseObject({
-  ...RunSummary.omit({ state: true, endedAt: true, error: true, cancelledBy: true, declined: true, continuedAs: true })
-    .shape,
+  ...RunSummary.omit({
+    state: true,
+    endedAt: true,
+    error: true,
+    cancelledBy: true,
+    declined: true,
+    retrying: true,
+    continuedAs: true,
+  }).shape,
   /** 2 if the run has a budget. A host of an earlier release would ignore that, but leaves such a row alone. */
   v: z.literal([1, 2]),
   budget: BudgetRef.optional(),
@@ -113,6 +120,10 @@ export const budgetFields = (budget: BudgetRef | undefined): Pick<RunRow, "v" | 
 /** Earlier versions replaced the row of a pruned run with this. */
 export const PrunedRow = z.object({ pruned: z.string() });
 
+const REPEATED_FAILURES = 5;
+
+export const keepsRetrying = ({ retry }: RunRow): boolean => (retry?.failures ?? 0) >= REPEATED_FAILURES;
+
 export function summariseRun(row: RunRow): RunSummary {
   const { runId, name, startedBy, createdAt, programHash, schedule, forkedFrom, parent, continuedFrom, end, paused } =
     row;
@@ -134,7 +145,8 @@ export function summariseRun(row: RunRow): RunSummary {
     return { ...fixed, state, endedAt, error: errorOfEnded(row), cancelledBy, declined, continuedAs };
   }
   if (paused !== undefined) return { ...fixed, state: "paused", error: paused };
-  return { ...fixed, state: row.wake === undefined ? "running" : "waiting", error: row.retry?.error };
+  const state = row.wake === undefined ? "running" : "waiting";
+  return { ...fixed, state, error: row.retry?.error, retrying: keepsRetrying(row) || undefined };
 }
 
 /** Failed clean-ups are part of the error, even of a completed run, so that every client shows them. */
