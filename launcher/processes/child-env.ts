@@ -32,8 +32,8 @@ const WEBSOCKET_SETTINGS: ReadonlySet<string> = new Set([
 
 /**
  * Drops `NODE_OPTIONS` and `COTAL_*`, which are meant for the CLI. Keeps the limit on credential lifetimes, strict
- * mode, the choices about desktop notifications, sleep, syncing and WebSocket, and the settings for clients that
- * send too many requests.
+ * mode, the choices about desktop notifications, sleep, syncing, draining and WebSocket, and the settings for clients
+ * that send too many requests.
  */
 const isInherited = (name: string): boolean =>
   name === LIFETIME_LIMIT.variable ||
@@ -41,6 +41,7 @@ const isInherited = (name: string): boolean =>
   name === DESKTOP_VARIABLE ||
   name === SLEEP_VARIABLE ||
   name === "COTAL_BROKER_SYNC" ||
+  name === "COTAL_DRAIN_MS" ||
   WEBSOCKET_SETTINGS.has(name) ||
   FLOOD_SETTING.test(name) ||
   (!name.startsWith("COTAL_") && name !== "NODE_OPTIONS");

@@ -3,6 +3,7 @@
  * launcher does.
  */
 import { type ChildProcess, spawn } from "node:child_process";
+import { MAX_DRAIN_MS } from "../../shared/daemon/process/drain.ts";
 import { parseJson } from "../../shared/core/contract/json.ts";
 import { nodeProgram } from "../../shared/core/node-program.ts";
 import type { DaemonName } from "../../shared/identity/keys/daemons.ts";
@@ -40,8 +41,14 @@ const HEALTH_POLL_MS = 3000;
 /** A connection on loopback does not fail silently, and `cotal status` probes the broker itself. */
 const BROKER_PING_MS = 60_000;
 
-/** Time for a daemon to finish in-flight work. The whole shutdown must fit in ten seconds. */
-export const DAEMON_DRAIN_MS = 6000;
+/** With this, the whole shutdown fits in ten seconds. */
+const DEFAULT_DRAIN_MS = 6500;
+
+/** Time for a daemon to finish in-flight work. The launcher's own `COTAL_DRAIN_MS` can only raise it. */
+export function daemonDrainMs(): number {
+  const requested = Number(process.env["COTAL_DRAIN_MS"]);
+  return requested > DEFAULT_DRAIN_MS ? Math.min(Math.ceil(requested), MAX_DRAIN_MS) : DEFAULT_DRAIN_MS;
+}
 
 export function launchDaemon(options: DaemonProcessOptions): Promise<Child> {
   const { name, program, env, log, released } = options;
@@ -62,7 +69,7 @@ export function launchDaemon(options: DaemonProcessOptions): Promise<Child> {
       COTAL_PARENT_HOLD: String(released !== undefined),
       COTAL_BROKER_PING_MS: String(BROKER_PING_MS),
       COTAL_HEALTH_PORT: "0",
-      COTAL_DRAIN_MS: String(DAEMON_DRAIN_MS),
+      COTAL_DRAIN_MS: String(daemonDrainMs()),
     }),
   });
   child.stdout?.on("data", file.write);

@@ -44,6 +44,8 @@ export type StackStatus =
   | { readonly kind: "running"; readonly record: StackRecord; readonly children: readonly ChildStatus[] };
 
 const STOP_TIMEOUT_MS = 15_000;
+/** For the agents and the broker, which stop after the daemons. */
+const AFTER_DRAIN_MS = 8000;
 
 export async function stackStatus(state: string): Promise<StackStatus> {
   const record = readStackRecord(state);
@@ -101,7 +103,8 @@ export async function stopStack(state: string): Promise<boolean> {
     return false;
   }
   const wasRunning = signalProcess(record.launcher, "SIGTERM");
-  if (wasRunning && !(await waitForProcessExit(record.launcher, STOP_TIMEOUT_MS))) {
+  const timeoutMs = Math.max(STOP_TIMEOUT_MS, (record.drainMs ?? 0) + AFTER_DRAIN_MS);
+  if (wasRunning && !(await waitForProcessExit(record.launcher, timeoutMs))) {
     signalProcess(record.launcher, "SIGKILL");
     await waitForProcessExit(record.launcher, 2000);
   }

@@ -7,7 +7,7 @@
  * Invariants
  * 1. A state directory has one launcher. Orphans of a killed launcher are identified and stopped first.
  * 2. A failed or cancelled start leaves no process behind.
- * 3. Shutdown takes at most ten seconds. A child that exceeds its grace period is killed.
+ * 3. By default, shutdown takes at most ten seconds. A child that exceeds its grace period is killed.
  * 4. Only the trust program reads keys; the launcher never does.
  */
 import { mkdirSync } from "node:fs";
@@ -23,7 +23,7 @@ import { storedAuthMode } from "../../shared/identity/keys/space-file.ts";
 import { isBeingRemoved, trustPaths } from "../../shared/identity/keys/folder.ts";
 import { type BrokerBinary, brokerVersion, findBroker } from "../broker/binary.ts";
 import { assertPortFree, launchBroker } from "../broker/process.ts";
-import { DAEMON_DRAIN_MS, launchDaemon } from "../processes/daemon-process.ts";
+import { daemonDrainMs, launchDaemon } from "../processes/daemon-process.ts";
 import type { StackInfo, Report } from "./events.ts";
 import type { Child } from "../processes/child.ts";
 import { type Lock, takeLock } from "./lock.ts";
@@ -225,6 +225,7 @@ async function bringUp(options: StackOptions, children: Supervised[], recorder: 
     space,
     brokerVersion: version,
     startedAt: new Date().toISOString(),
+    drainMs: daemonDrainMs(),
     daemons,
     ...(hasStandby && { standby: [GATEWAY] }),
     manager,
@@ -354,7 +355,7 @@ function createStop(
     }
     // Draining the daemons one at a time could exceed the ten-second limit.
     const daemons = children.filter(({ name }) => name !== BROKER);
-    await Promise.all(daemons.map((supervised) => supervised.stop(DAEMON_DRAIN_MS + 500)));
+    await Promise.all(daemons.map((supervised) => supervised.stop(daemonDrainMs() + 500)));
     await Promise.all([
       stopRemainingAgents(state),
       children.find(({ name }) => name === BROKER)?.stop(BROKER_GRACE_MS),

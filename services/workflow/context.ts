@@ -26,6 +26,8 @@ export type HostSettings = {
   readonly unloadMs: number;
   /** Overrides the space's retention for runs, unless it is 0. */
   readonly retentionDays: number;
+  /** The time that the process has to exit, once it is asked to stop. */
+  readonly drainMs: number;
   /** Wraps the writer of a run's journal. Tests use it to fail or delay an append. */
   readonly wrapJournal?: (writer: Writer, runId: string) => Writer;
 };

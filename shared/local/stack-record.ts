@@ -34,6 +34,8 @@ export const StackRecord = z.looseObject({
   space: z.string(),
   brokerVersion: z.string(),
   startedAt: z.string(),
+  /** How long the daemons may take to stop. Missing up to version 0.6.0. */
+  drainMs: z.number().optional(),
   /** The daemons that should be running. Missing if written by a version that had no optional daemons. */
   daemons: z.array(z.string()).optional(),
   /** The daemons that start when a command needs them (`launcher/stack/standby.ts`). They then move to `daemons`. */

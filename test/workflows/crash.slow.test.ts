@@ -63,10 +63,10 @@ test.each(["after", ...longOnly(["before"])])(
   },
 );
 
-test("a write whose result was lost is not sent again", async () => {
+test("a write whose result was lost is fetched, and not sent again", async () => {
   await openHost({ wrapJournal: (writer) => crashAtEachAppend(writer, "before", crash) });
   const run = await space.finish(`await ${callStep("write", "lost")};`);
-  expect(run).toMatchObject({ state: "failed", error: { message: matching(/outcome is unknown/) } });
+  expect(run).toMatchObject({ state: "completed" });
   expect(space.callsWith("lost")).toHaveLength(1);
 });
 

@@ -8,7 +8,7 @@ import type { z } from "zod";
 import { type Connection, openConnection } from "../../../shared/core/broker/connection/connect.ts";
 import { type Call, callOn } from "../../../shared/endpoints/client/caller.ts";
 import { type EndpointClient, createEndpointClient } from "../../../shared/endpoints/client/endpoint-client.ts";
-import { createTransport } from "../../../shared/endpoints/client/transport.ts";
+import { createRecoveringTransport } from "../../../shared/endpoints/client/recovery.ts";
 import {
   type ChannelMembers,
   type ChannelReached,
@@ -130,7 +130,7 @@ export async function connectAs(
 
 async function openClient(target: Target, credentials: SessionCredentials): Promise<CommandClient> {
   const { identity, connection } = await connectAs(target, credentials);
-  const transport = createTransport({
+  const transport = createRecoveringTransport({
     nc: connection.nc,
     space: identity.space,
     caller: { principal: identity.principal, uid: identity.uid },

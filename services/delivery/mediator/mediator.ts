@@ -57,7 +57,8 @@ export function readHandlers(mediator: Mediator, scope: Pick<SpaceScope, "onStop
     "dm-history": (args) => dmHistory(mediator, args),
     "own-dms": (args, { caller }) => ownDms(mediator, caller, args),
     artifacts: (args) => artifacts(mediator, args),
-    endpoints: ({ cursor }) => registryPage(mediator, cursor, maxReplyBytes(mediator, SNAPSHOT_BYTES)),
+    endpoints: ({ cursor, instancesOf }) =>
+      registryPage(mediator, cursor, maxReplyBytes(mediator, SNAPSHOT_BYTES), instancesOf),
     goal: (args, { caller }) => goal(mediator, caller, args),
     goals: (args, { caller }) => goals(mediator, caller, args),
     records: (args) => records(mediator, args),

@@ -2,8 +2,8 @@
  * Runs a loaded run's program until it ends, has nothing to do but wait, or must be released early, for example at
  * shutdown or to make room for a queued run.
  *
- * Invariant: for a shutdown or a migration, calls in progress get time to finish and no new one starts, because a call
- * that is cut off has an unknown outcome.
+ * Invariant: for a shutdown or a migration, calls in progress get time to finish and no new one starts. The next driver
+ * fetches the reply of a call that is cut off, but not every service supports that.
  */
 import { deferred } from "../../../shared/core/async/deferred.ts";
 import {
@@ -25,11 +25,12 @@ import { pinsOf, readProgram } from "../store/programs.ts";
 import { recordStepSpan } from "../tracing.ts";
 import type { LoadedRun } from "./loaded-run.ts";
 import { createRunLog } from "./run-log.ts";
+import { timeToFinishCalls } from "./shutdown.ts";
 
 const CHECK_INTERVAL_MS = 25;
 /** A run that has been loaded this long is released at its next wait, however short, if other runs are queued. */
 const TIME_SLICE_MS = 2000;
-const DRAIN_MS = 5000;
+const MIGRATION_DRAIN_MS = 5000;
 /** A journal is held in memory while its run is loaded. */
 const MAX_JOURNAL_BYTES = 64 * 1024 * 1024;
 const JOURNAL_FULL: RunError = {
@@ -95,8 +96,9 @@ export async function executeRun(run: LoadedRun, othersAreQueued: () => boolean)
       execution.cancel();
     }
     if (journal.stored.bytes > MAX_JOURNAL_BYTES) return failed(JOURNAL_FULL, host.now());
+    if (host.stopping.aborted) drainUntil ??= host.now() + timeToFinishCalls(host.settings.drainMs);
     // `heldUntil` is set while a migration is checked.
-    if (host.stopping.aborted || current.heldUntil !== undefined) drainUntil ??= host.now() + DRAIN_MS;
+    if (current.heldUntil !== undefined) drainUntil ??= host.now() + MIGRATION_DRAIN_MS;
     if (drainUntil !== undefined) {
       return (journal.isIdle() && !dispatcher.isCalling()) || host.now() > drainUntil ? GIVE_WAY : undefined;
     }

@@ -8,7 +8,7 @@ import { pooledRandom } from "../../../shared/core/random.ts";
 import { addBuiltinEndpoint } from "../../../shared/endpoints/client/builtin-digests.ts";
 import { type Call, callOn } from "../../../shared/endpoints/client/caller.ts";
 import { type EndpointClient, createEndpointClient } from "../../../shared/endpoints/client/endpoint-client.ts";
-import { createTransport } from "../../../shared/endpoints/client/transport.ts";
+import { type RecoveringTransport, createRecoveringTransport } from "../../../shared/endpoints/client/recovery.ts";
 import { watchDenials } from "../../../shared/core/broker/connection/denials.ts";
 import { CUSTOM_SPAWN_CLUSTER, MANAGER_CLUSTER } from "../../../shared/agents/contract/manager.ts";
 import { WORKSPACE_CLUSTER } from "../../../shared/changes/contract/workspace.ts";
@@ -26,6 +26,7 @@ export type RunClient = {
   readonly connection: Connection;
   readonly call: Call;
   readonly endpoints: EndpointClient;
+  readonly recover: RecoveringTransport["recover"];
   readonly goalsAt: (endpoint: string) => Goals;
 };
 
@@ -48,6 +49,8 @@ export type LoadedRun = {
 /** Compiled schemas are keyed by digest, so all runs can share them. */
 const validators = createValidators();
 const random = pooledRandom();
+/** More than the calls that fit in a journal. */
+const ATTEMPTS_PER_CLAIM = 2 ** 26;
 
 export async function loadRun(host: HostContext, row: RunRow): Promise<LoadedRun> {
   const { store, now, incarnation } = host;
@@ -67,6 +70,9 @@ export async function loadRun(host: HostContext, row: RunRow): Promise<LoadedRun
   let hasFinishedStep: (() => boolean) | undefined;
   let client: Promise<RunClient> | undefined;
   const renewedFor = new Set<string>();
+  // Each driver numbers its requests above those of earlier drivers, so that it can make a service refuse theirs.
+  let attempt = fencingToken * ATTEMPTS_PER_CLAIM;
+  const nextAttempt = (): number => (attempt += 1);
 
   /** The status as it was last read or written. It is read again after a failed write. */
   let lastStatus: { readonly row: typeof status } | undefined = { row: status };
@@ -104,7 +110,7 @@ export async function loadRun(host: HostContext, row: RunRow): Promise<LoadedRun
   const openClient = (): Promise<RunClient> => {
     // The starter's permissions may have changed during an earlier step, such as a checkpoint.
     const connecting = access.connect(hasFinishedStep?.() === false);
-    const opening = connecting.then((connection) => createClient(host, connection, admission));
+    const opening = connecting.then((connection) => createClient(host, connection, admission, nextAttempt));
     const forget = (): void => void (client === opening && (client = undefined));
     connecting.then(({ closed }) => closed).then(forget, forget);
     return opening;
@@ -127,11 +133,17 @@ export async function loadRun(host: HostContext, row: RunRow): Promise<LoadedRun
   };
 }
 
-function createClient({ verified }: HostContext, connection: Connection, { space, identity }: Admission): RunClient {
+function createClient(
+  { verified }: HostContext,
+  connection: Connection,
+  { space, identity }: Admission,
+  nextAttempt: () => number,
+): RunClient {
   const { owner, actor, uid } = identity;
   const { nc, inboxPrefix } = connection;
   const sender = { nc, caller: { principal: { owner, actor }, uid }, name: actor };
-  const transport = createTransport({ ...sender, space, inboxPrefix, denials: watchDenials(nc), random });
+  const options = { ...sender, space, inboxPrefix, denials: watchDenials(nc), random };
+  const transport = createRecoveringTransport(options, nextAttempt);
   const endpoints = createEndpointClient({ transport, validators, verified });
   const call = callOn(transport);
   addBuiltinEndpoint(EndpointName.Manager, MANAGER_CLUSTER, WORKSPACE_CLUSTER, CUSTOM_SPAWN_CLUSTER);
@@ -144,6 +156,7 @@ function createClient({ verified }: HostContext, connection: Connection, { space
     connection,
     call,
     endpoints,
+    recover: transport.recover,
     goalsAt: (endpoint) => (endpoint === EndpointName.Manager ? builtIn : published),
   };
 }

@@ -1,8 +1,8 @@
 /**
  * Answers other hosts' pings, and pings each other host for as long as it has claimed a run.
  *
- * Mistaking a host for dead corrupts nothing, because the journal rejects its next append. But each write that it was
- * calling then has an unknown outcome, so a host gets enough time to move to another broker.
+ * Mistaking a host for dead corrupts nothing, because the journal rejects its next append. But a write that it was
+ * calling may then have an unknown outcome, so a host gets enough time to move to another broker.
  */
 import { NoRespondersError } from "@nats-io/transport-node";
 import { pause } from "../../../shared/core/async/wait.ts";

@@ -12,10 +12,9 @@ import type { HostContext } from "../context.ts";
 import { ANY_RUN } from "../store/run-table.ts";
 import { driveRun } from "./drive.ts";
 import { watchPeers } from "./peers.ts";
+import { timeToRelease } from "./shutdown.ts";
 
 const RETRY_MS = 1000;
-/** A run that cannot be released in this time, for example during an outage, is taken over as after a crash. */
-const STOP_MS = 7000;
 
 export type Scheduler = {
   /** `loaded` runs are being driven by this host, and `queued` ones are waiting for a free slot. */
@@ -88,7 +87,7 @@ export function startScheduler(host: HostContext): Scheduler {
     stop: async () => {
       stopListening();
       for (const stop of watched.values()) stop();
-      await waitAtMost(Promise.all(driving.values()), STOP_MS);
+      await waitAtMost(Promise.all(driving.values()), timeToRelease(host.settings.drainMs));
     },
   };
 }

@@ -3,11 +3,13 @@
  *
  * Invariants
  * 1. A request that may have run is sent again only if its command is a `read`, or is of class `journal` and therefore
- *    deduplicated by its id. Otherwise the step fails with an unknown outcome.
+ *    deduplicated by its id. For a write, the service is asked what became of it. If the service cannot tell, the step
+ *    fails with an unknown outcome.
  * 2. A call that waits is stored as not sent, so a restart does not make its outcome unknown.
  * 3. A busy endpoint delays a call until its deadline, and uses none of its attempts.
  */
 import { z } from "zod";
+import { isUnanswered } from "../../../shared/endpoints/client/call-errors.ts";
 import { mayRetryCall } from "../../../shared/endpoints/client/retry.ts";
 import type { EffectRequest } from "../../../shared/workflows/language/types.ts";
 import { CotalError, ErrorCode, Outcome, toCotalError, withOutcome } from "../../../shared/core/contract/errors.ts";
@@ -17,6 +19,7 @@ import {
   DEFAULT_DEADLINE_MS,
   DeliveryClass,
   MAX_DEADLINE_MS,
+  replyError,
 } from "../../../shared/endpoints/contract/wire/envelope.ts";
 import { BUSY_DETAIL } from "../../../shared/endpoints/contract/wire/error-codes.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
@@ -24,6 +27,7 @@ import { workflowKey } from "../../../shared/workflows/rows/runs.ts";
 import { RunError } from "../../../shared/workflows/contract/shapes.ts";
 import { RunRevoked } from "../driver/admission.ts";
 import { stepTrace } from "../tracing.ts";
+import { maySendAgain, recoverCall } from "./call-recovery.ts";
 import { CallWindow } from "./call-window.ts";
 import { type Effect, type EffectContext, type Progress, STOPPED, UNCONFIRMED, succeeded, waiting } from "./effect.ts";
 import { failedStep, runErrorOf } from "./failures.ts";
@@ -45,6 +49,8 @@ type Request = EffectRequest<"call">;
 const DEFAULT_RETRY = { attempts: 8, backoff: 250 };
 const MAX_BACKOFF_MS = 3_600_000;
 const LOOKUP_MS = 3000;
+/** If preparing a write took this long, the host may have been frozen and replaced meanwhile. */
+const STALL_MS = 3000;
 
 /** Stored only for a step that has been delayed, retried or submitted. While `nextAt` is set, no request is in flight. */
 const Attempts = z.object({
@@ -105,7 +111,9 @@ export const call: Effect<"call"> = {
     windowOf(run, request).waiting.delete(request.requestId);
     const { submittedTo: endpoint, mayHaveRun } = await attemptsSoFar(run, { ...request, resumed: true });
     if (endpoint !== undefined) return windDownGoal(run, { ...request, endpoint }, cancelledAt);
-    return mayHaveRun ? UNCONFIRMED : STOPPED;
+    if (!mayHaveRun) return STOPPED;
+    const finding = await recoverCall(run, request);
+    return finding.kind === "replied" || maySendAgain(finding) ? STOPPED : UNCONFIRMED;
   },
   isReadOnly: async (run, { input: { endpoint, command } }) =>
     (await (await run.client()).endpoints.resolve(endpoint, command, LOOKUP_MS)).command.effect === "read",
@@ -138,11 +146,15 @@ const retryAt = (at: number, { failures, error }: Attempts): Progress => ({
 async function attempt(run: EffectContext, request: Request, { nextAt, ...before }: Attempts): Promise<Progress> {
   const window = windowOf(run, request);
   window.inFlight += 1;
+  const startedAt = run.host.now();
   let sent: Sent;
   try {
     // Clear `nextAt` before sending, so that the step counts as possibly sent if this host crashes.
     if (nextAt !== undefined) await writeAttempts(run, request, before);
-    sent = await send(run, request, before);
+    const recovered = before.mayHaveRun ? await resumeInterrupted(run, request, before) : undefined;
+    // The earlier request is accounted for, unless the service could not be reached.
+    if (recovered?.status !== "error" || recovered.effect !== undefined) before.mayHaveRun = false;
+    sent = recovered ?? (await send(run, request, request.resumed ? startedAt : request.startedAt));
   } finally {
     window.inFlight -= 1;
   }
@@ -165,7 +177,40 @@ type Sent =
   | { readonly status: "action" }
   | { readonly status: "error"; readonly error: CotalError; readonly effect: CommandEffect | undefined };
 
-async function send(run: EffectContext, request: Request, before: Attempts): Promise<Sent> {
+/** Returns the result of a request that may have been sent earlier, or `undefined` if it is safe to send it now. */
+async function resumeInterrupted(run: EffectContext, request: Request, before: Attempts): Promise<Sent | undefined> {
+  const { endpoint, command } = request.input;
+  const lookup = await run
+    .client()
+    .then(({ endpoints }) => endpoints.resolve(endpoint, command))
+    .catch(toCotalError);
+  const isUnresolved = lookup instanceof CotalError;
+  if (!isUnresolved && (lookup.command.class === DeliveryClass.Journal || lookup.command.effect === "read"))
+    return undefined;
+  // An instance that is draining can still be asked. Later attempts have already waited for the service to return.
+  const finding = await recoverCall(run, request, isUnresolved && before.failures > 0 ? { undecidedMs: 0 } : {});
+  if (maySendAgain(finding)) return undefined;
+  if (finding.kind === "replied") {
+    const { reply } = finding.response;
+    return reply.ok ? succeeded(reply.data) : { status: "error", error: replyError(reply), effect: "write" };
+  }
+  if (isUnresolved) return { status: "error", error: lookup, effect: undefined };
+  return { ...failedStep(unknownOutcome(request, "was interrupted")), unconfirmed: true };
+}
+
+async function afterUnansweredWrite(run: EffectContext, request: Request, error: CotalError): Promise<Sent> {
+  // The connection has closed. Nothing is stored, so the step resumes as interrupted, here or on the next host.
+  if (error.code === ErrorCode.Unavailable) return waiting({ at: run.host.now() });
+  const timedOut = { status: "error", error, effect: "write" } as const;
+  if (request.dueAt !== undefined) return timedOut;
+  // The program set no deadline, and an outage may have outlasted the default one.
+  const finding = await recoverCall(run, request, { runningMs: 0 });
+  if (finding.kind === "replied" && finding.response.reply.ok) return succeeded(finding.response.reply.data);
+  return finding.kind === "withdrawn" ? { ...timedOut, error: withOutcome(error, Outcome.NotExecuted) } : timedOut;
+}
+
+/** `drivingAt` is when this host last knew that it drives the run. */
+async function send(run: EffectContext, request: Request, drivingAt: number): Promise<Sent> {
   const { endpoint, command, args } = request.input;
   // Set just before sending, so `undefined` also means that the request was not sent.
   let effect: CommandEffect | undefined;
@@ -173,8 +218,8 @@ async function send(run: EffectContext, request: Request, before: Attempts): Pro
     const { endpoints } = await run.client();
     const contract = (await endpoints.resolve(endpoint, command, timeLeft(run, request))).command;
     if (contract.class === DeliveryClass.Journal) return { status: "action" };
-    if (before.mayHaveRun && contract.effect !== "read")
-      return { ...failedStep(unknownOutcome(request, "was interrupted")), unconfirmed: true };
+    if (contract.effect !== "read" && run.host.now() - drivingAt > STALL_MS && !(await isDriving(run)))
+      return waiting({ at: run.host.now() + STALL_MS });
     const { requestId } = request;
     const options = { deadlineMs: timeLeft(run, request), requestId, ...stepTrace(run.row, requestId) };
     ({ effect } = contract);
@@ -184,7 +229,9 @@ async function send(run: EffectContext, request: Request, before: Attempts): Pro
     return { ...succeeded(reply.data), ...(effect === "read" && { readOnly: true }) };
   } catch (thrown) {
     if (thrown instanceof RunRevoked) throw thrown;
-    return { status: "error", error: toCotalError(thrown), effect };
+    const error = toCotalError(thrown);
+    if (effect === "write" && isUnanswered(error)) return afterUnansweredWrite(run, request, error);
+    return { status: "error", error, effect };
   }
 }
 
@@ -225,8 +272,8 @@ async function afterFailure(
   if (!before.mayHaveRun && error.outcome !== Outcome.Unknown) return failedStep(error);
   const failed = failedStep(unknownOutcome(request, `failed (${error.message})`, error.code));
   // Any other error is the answer of a handler that has finished.
-  const isUnanswered = error.code === ErrorCode.DeadlineExceeded || error.code === ErrorCode.Unavailable;
-  return before.mayHaveRun || isUnanswered ? { ...failed, unconfirmed: true } : failed;
+  const mayStillRun = error.code === ErrorCode.DeadlineExceeded || error.code === ErrorCode.Unavailable;
+  return before.mayHaveRun || mayStillRun ? { ...failed, unconfirmed: true } : failed;
 }
 
 function timeLeft({ host }: EffectContext, { dueAt }: Request): number {
@@ -259,12 +306,13 @@ function outcomeOf(goal: GoalProgress): Progress {
 const readAttempts = ({ host, row }: EffectContext, { requestId }: Pick<Request, "requestId">) =>
   host.store.workflow.read(workflowKey.retry(row.runId, requestId), Attempts);
 
+const isDriving = async ({ host, row }: EffectContext): Promise<boolean> =>
+  (await host.table.read(row.runId))?.fencingToken === row.fencingToken;
+
 /** Throws if this host no longer drives the run, because the next driver may already have sent the request. */
 async function writeAttempts(run: EffectContext, request: Request, attempts: Attempts): Promise<void> {
   const { host, row } = run;
   const revision = (await readAttempts(run, request))?.revision ?? 0;
-  if ((await host.table.read(row.runId))?.fencingToken !== row.fencingToken) {
-    throw new CotalError(ErrorCode.Expired, "another host drives this run");
-  }
+  if (!(await isDriving(run))) throw new CotalError(ErrorCode.Expired, "another host drives this run");
   await host.store.workflow.put(workflowKey.retry(row.runId, request.requestId), attempts, { ifRevision: revision });
 }

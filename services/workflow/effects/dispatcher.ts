@@ -124,10 +124,12 @@ export function createDispatcher(run: EffectContext): Dispatcher {
     admit: (request: EffectRequest) =>
       untilOutcome({ ...request, resumed: true }, () => admitStep(run, budget, request)),
   };
-  const detach = async (requestId: string): Promise<void> => {
+  const detach = async (requestId: string, isClosing = false): Promise<void> => {
     const effect = open.get(requestId);
     open.delete(requestId);
     effect?.wait?.stop();
+    // A stopping host has already waited for its calls.
+    if (isClosing && run.host.stopping.aborted && effect?.kind === "call") return;
     await waitAtMost(Promise.allSettled([effect?.inFlight]), SETTLE_MS);
   };
   const cancel: Host["cancel"] = async (request) => {
@@ -177,7 +179,7 @@ export function createDispatcher(run: EffectContext): Dispatcher {
       };
     },
     isCalling: () => [...open.values()].some((effect) => effect.kind === "call" && effect.wait === undefined),
-    close: async () => void (await Promise.all([...open.keys()].map(detach))),
+    close: async () => void (await Promise.all([...open.keys()].map((id) => detach(id, true)))),
   };
 }
 

@@ -12,7 +12,7 @@ import { addBuiltinActions, builtinDigests } from "../../endpoints/client/builti
 import type { Call } from "../../endpoints/client/caller.ts";
 import type { EndpointClientOptions } from "../../endpoints/client/endpoint-client.ts";
 import { checkArgs } from "../../endpoints/client/payloads.ts";
-import { readEndpoints } from "../../endpoints/client/registry.ts";
+import { readEndpoints, readInstances } from "../../endpoints/client/registry.ts";
 import { type VerifiedCommand, createResolver } from "../../endpoints/client/resolve.ts";
 import { type GoalsOptions, builtinAction, createGoals } from "./goals.ts";
 import type { Goals } from "./types.ts";
@@ -56,6 +56,7 @@ function createActionResolver(call: Call, { validators = createValidators(), ver
   const resolver = createResolver({
     fetch,
     verified,
+    instancesOf: (endpoint) => readInstances(call, endpoint),
     describe: async (endpoint) => {
       try {
         const { data, ...by } = await call(endpoint, DESCRIBE, undefined, { deadlineMs: DESCRIBE_TIMEOUT_MS });
@@ -80,9 +81,9 @@ function createActionResolver(call: Call, { validators = createValidators(), ver
         checkArgs(validators, resolved, args, `${endpoint} ${name}`);
         return resolved.command;
       };
-      const cached = resolver.ready(endpoint, name);
+      const cached = resolver.ready(endpoint, name) ?? (await resolver.command(endpoint, name, deadlineMs));
       try {
-        if (cached !== undefined) return check(cached);
+        return check(cached);
       } catch {
         // Arguments that fail the cached schema may be valid under a newer one.
         resolver.forget(endpoint);

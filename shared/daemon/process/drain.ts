@@ -15,8 +15,13 @@ export type Phase = {
 
 export type PhaseFailure = { readonly phase: string; readonly cause: unknown };
 
+export const MAX_DRAIN_MS = 600_000;
+
 /** The reserve is a fifth of the deadline, up to this limit. */
 const MAX_RESERVE_MS = 1500;
+
+/** The part of a drain in which work may continue. */
+export const workTimeOf = (drainMs: number): number => drainMs - Math.min(MAX_RESERVE_MS, drainMs / 5);
 
 /** Runs every phase, even after a failure. A phase that runs out of time fails with `deadline-exceeded`. */
 export async function drainPhases(
@@ -24,7 +29,7 @@ export async function drainPhases(
   { drainMs, now, log }: { readonly drainMs: number; readonly now: () => number; readonly log: Log },
 ): Promise<readonly PhaseFailure[]> {
   const startedAt = now();
-  const limit = { work: drainMs - Math.min(MAX_RESERVE_MS, drainMs / 5), end: drainMs };
+  const limit = { work: workTimeOf(drainMs), end: drainMs };
   const failures: PhaseFailure[] = [];
   for (const { name, until, run } of phases) {
     try {

@@ -25,7 +25,7 @@ export const EXIT_CODES: Readonly<Record<ExitCode, { readonly meaning: string; r
   },
   4: {
     meaning: "shutdown was cut short by its deadline or a second signal",
-    next: "unfinished work is redelivered; raise COTAL_DRAIN_MS if this happens again",
+    next: "stored work continues, but calls in progress may have failed; to allow more time, raise COTAL_DRAIN_MS and any container's grace period",
   },
   70: { meaning: "internal error", next: "report the last error in the log" },
 };

@@ -5,6 +5,7 @@
  * misplaced secret.
  */
 import { z } from "zod";
+import { MAX_DRAIN_MS } from "./drain.ts";
 import { type Setting, type SettingValues, setting } from "./config.ts";
 import { LOG_LEVELS } from "./log.ts";
 import { STRICT_VARIABLE } from "../../core/strict.ts";
@@ -105,7 +106,7 @@ export const COMMON_SETTINGS = {
   }),
   drainMs: setting({
     env: "COTAL_DRAIN_MS",
-    schema: wholeNumber(100, 600_000),
+    schema: wholeNumber(100, MAX_DRAIN_MS),
     default: 10_000,
     doc: "Maximum milliseconds from SIGTERM or SIGINT to exit, even if work is unfinished.",
     example: "10000",

@@ -17,6 +17,17 @@ const NO_RESPONDERS = "ai.cotal.ep.nobody-there";
 const UNPUBLISHED = outcomeOf({ seen: "unpublished" });
 const NO_REPLY = outcomeOf({ seen: "nothing" });
 
+/** Not an error detail, because a handler may pass on the error of a call of its own. */
+const unanswered = new WeakSet<CotalError>();
+
+function asUnanswered(error: CotalError): CotalError {
+  unanswered.add(error);
+  return error;
+}
+
+/** Whether this process sent the request, and its deadline passed or its connection closed before a reply came. */
+export const isUnanswered = (error: CotalError): boolean => unanswered.has(error);
+
 /** The broker denied the publish, so no handler received the request. */
 export function deniedCall(label: string, subject: string): CotalError {
   const request = parseRequestSubject(subject);
@@ -52,10 +63,11 @@ export function closedBeforeSend(label: string, cause?: unknown): CotalError {
 }
 
 export function closedAfterSend(label: string): CotalError {
-  return new CotalError(ErrorCode.Unavailable, `the connection was closed before ${label} was answered`, {
+  const error = new CotalError(ErrorCode.Unavailable, `the connection was closed before ${label} was answered`, {
     outcome: NO_REPLY,
     next: "the command may have run; check before retrying",
   });
+  return asUnanswered(error);
 }
 
 /** For a no-responders status on the caller's NATS reply inbox. A service cannot forge one there, so nothing ran. */
@@ -80,10 +92,11 @@ export function commandLabel(endpoint: string, command: string): string {
 }
 
 export function callTimeoutError(label: string, deadlineMs: number): CotalError {
-  return new CotalError(ErrorCode.DeadlineExceeded, `no reply to ${label} within ${deadlineMs} ms`, {
+  const error = new CotalError(ErrorCode.DeadlineExceeded, `no reply to ${label} within ${deadlineMs} ms`, {
     outcome: NO_REPLY,
     next: "the command may have run; check before retrying",
   });
+  return asUnanswered(error);
 }
 
 export function tooManyPending(label: string, limit: number): CotalError {

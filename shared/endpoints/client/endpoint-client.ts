@@ -32,7 +32,7 @@ import { type CallTarget, encodeTarget } from "./call-target.ts";
 import { checkArgs, replyViolation } from "./payloads.ts";
 import type { RequestTransport } from "./transport.ts";
 import { type TransportRequest, checkDeadline } from "./request.ts";
-import { readEndpoints, assertSameProtocol } from "./registry.ts";
+import { readEndpoints, readInstances, assertSameProtocol } from "./registry.ts";
 import { type DescribedEndpoint, type ResolverOptions, type VerifiedCommand, createResolver } from "./resolve.ts";
 import { mayRetryCall, withRetries } from "./retry.ts";
 import { type Scattered, snapshotInstances, requireRegistry, scatter } from "./scatter.ts";
@@ -118,6 +118,7 @@ export function createEndpointClient(options: EndpointClientOptions): EndpointCl
   const clock: RetryClock = { ...SYSTEM_CLOCK, ...options.clock };
   const resolver = createResolver({
     verified: options.verified,
+    instancesOf: (endpoint) => readInstances(reads, endpoint),
     fetch: createArtifacts({ call: reads, deadlineMs: READ_TIMEOUT_MS }),
     describe: async (endpoint) => {
       const address = { route: Route.One, endpoint, command: DESCRIBE } as const;
@@ -168,6 +169,7 @@ export function createEndpointClient(options: EndpointClientOptions): EndpointCl
       checkDeadline(deadlineMs);
       let resolved: VerifiedCommand | undefined;
       let refreshed = false;
+      let wasSent = false;
       const callOnce = async (leftMs: number): Promise<CallResult> => {
         const deadline = clock.now() + leftMs;
         const contract = resolver.ready(endpoint, command) ?? (await resolver.command(endpoint, command, leftMs));
@@ -177,7 +179,11 @@ export function createEndpointClient(options: EndpointClientOptions): EndpointCl
         const left = Math.max(1, Math.floor(deadline - clock.now()));
         const hasAttemptTimeout = retry && attemptMs !== undefined && contract.command.effect === "read";
         const waitMs = hasAttemptTimeout ? Math.min(left, attemptMs) : left;
-        const response = await (request.bind ? askBound(transport, request, waitMs) : transport.ask(request, waitMs));
+        const { hasSeveralRevisions } = contract;
+        wasSent = true;
+        const response = await (request.bind || hasSeveralRevisions
+          ? askBound(transport, request, waitMs, hasSeveralRevisions)
+          : transport.ask(request, waitMs));
         const result = resultOf(response);
         const error = replyViolation(validators, contract, result.data, `${endpoint} ${command}`);
         if (error !== undefined) throw error;
@@ -189,7 +195,8 @@ export function createEndpointClient(options: EndpointClientOptions): EndpointCl
         try {
           return await callOnce(leftMs);
         } catch (thrown) {
-          if (refreshed || resolved === undefined || !suggestsStaleCache(thrown, callOptions, wasCached)) throw thrown;
+          if (refreshed || resolved === undefined || !suggestsStaleCache(thrown, callOptions, wasCached || !wasSent))
+            throw thrown;
           refreshed = true;
           resolver.forget(endpoint);
           return callOnce(Math.max(1, Math.floor(deadline - clock.now())));
@@ -273,11 +280,11 @@ async function checkPeer({ peer }: EndpointClientOptions, target: Principal): Pr
 }
 
 /** Whether the error proves that nothing ran and suggests that the cached contract is stale. */
-function suggestsStaleCache(thrown: unknown, { bind }: CommandOptions, wasCached: boolean): boolean {
+function suggestsStaleCache(thrown: unknown, { bind }: CommandOptions, schemaMayBeOld: boolean): boolean {
   if (!(thrown instanceof CotalError) || thrown.outcome !== Outcome.NotExecuted) return false;
   if (thrown.code === ErrorCode.ContractMismatch) return true;
   // Arguments that fail the cached schema may be valid under a newer contract.
-  if (thrown.code === ErrorCode.BadRequest && wasCached) return true;
+  if (thrown.code === ErrorCode.BadRequest && schemaMayBeOld) return true;
   return bind === "described" && thrown.details.some(({ kind }) => kind === DetailKind.BindRefused);
 }
 

@@ -8,11 +8,28 @@ import { EndpointsAnswer, type ListedEndpoint } from "../contract/registry.ts";
 import type { ReadCommand } from "./builtin-digests.ts";
 
 /** Lists registered instances sorted by endpoint and id, optionally for one endpoint only. */
-export async function readEndpoints(call: Call, deadlineMs: number, endpoint?: string): Promise<ListedEndpoint[]> {
+export function readEndpoints(call: Call, deadlineMs: number, endpoint?: string): Promise<ListedEndpoint[]> {
+  return readPages(call, deadlineMs, endpoint, {});
+}
+
+/** Short, because a call is waiting for the answer and may succeed without it. */
+const INSTANCES_MS = 2000;
+
+/** Lists one endpoint's instances. If they have `stateAgeMs`, the list is from the leader, and so misses none. */
+export function readInstances(call: Call, endpoint: string): Promise<ListedEndpoint[]> {
+  return readPages(call, INSTANCES_MS, endpoint, { instancesOf: endpoint });
+}
+
+async function readPages(
+  call: Call,
+  deadlineMs: number,
+  endpoint: string | undefined,
+  args: object,
+): Promise<ListedEndpoint[]> {
   const entries = new Map<string, ListedEndpoint>();
   const read = async (at: object) => {
     const page = EndpointsAnswer.safeParse(
-      (await call(EndpointName.Delivery, "endpoints" satisfies ReadCommand, at, { deadlineMs })).data,
+      (await call(EndpointName.Delivery, "endpoints" satisfies ReadCommand, { ...args, ...at }, { deadlineMs })).data,
     );
     if (!page.success) throw malformedReply("the endpoint list is malformed");
     return page.data;
@@ -28,11 +45,11 @@ export async function readEndpoints(call: Call, deadlineMs: number, endpoint?: s
 
 const keyOf = ({ endpoint, instanceId }: ListedEndpoint) => `${endpoint} ${instanceId}`;
 
-const STOPPED = "stopped";
+export const hasStopped = ({ state }: ListedEndpoint): boolean => state === "stopped";
 
 /** Whether the instance has reported an epoch and has not reported stopping. */
 export function isLive(entry: ListedEndpoint): entry is ListedEndpoint & { readonly epoch: number } {
-  return entry.epoch !== undefined && entry.state !== STOPPED;
+  return entry.epoch !== undefined && !hasStopped(entry);
 }
 
 /** Throws if any instance uses another protocol version, because it could misinterpret the request. */

@@ -7,10 +7,12 @@ import {
   type BodyTarget,
   DeliveryClass,
   ENVELOPE_VERSION,
+  type EndpointReply,
   MAX_DEADLINE_MS,
   type TraceContext,
 } from "../contract/wire/envelope.ts";
-import type { CallAddress } from "../contract/wire/grammar.ts";
+import type { Inquiry } from "../contract/wire/inquiry.ts";
+import type { CallAddress, Incarnation } from "../contract/wire/grammar.ts";
 import { notSerialisableError, tooLarge } from "./call-errors.ts";
 import type { Digests } from "./builtin-digests.ts";
 
@@ -29,7 +31,10 @@ export type TransportRequest = {
   readonly auth?: string;
   /** Replaces the generated request id. */
   readonly id?: string;
+  readonly inquiry?: Inquiry;
 };
+
+export type TransportResponse = { readonly by: Incarnation; readonly reply: EndpointReply };
 
 type Sender = { readonly nc: NatsConnection; readonly caller: Caller; readonly name: string };
 
@@ -39,7 +44,13 @@ export function checkDeadline(deadlineMs: number): void {
   throw badRequest(`the deadline must be a whole number of milliseconds from 1 to ${MAX_DEADLINE_MS}`);
 }
 
-type Head = { readonly id: string; readonly replyExpected: boolean; readonly deadlineMs: number | undefined };
+type Head = {
+  readonly id: string;
+  /** Tells apart requests that have the same id. */
+  readonly attempt?: number | undefined;
+  readonly replyExpected: boolean;
+  readonly deadlineMs: number | undefined;
+};
 
 /**
  * Throws `bad-request` if the request cannot be serialised or exceeds the broker's `max_payload`. `label` names the
@@ -70,6 +81,8 @@ export function encodeRequest(
     from: { id: dotForm(caller.principal), name },
     deadlineMs: head.deadlineMs,
     correlation,
+    attempt: head.attempt,
+    inquiry: request.inquiry,
   };
   let bytes: Uint8Array;
   try {

@@ -9,6 +9,8 @@
  *    have been granted since.
  * 3. Concurrent lookups share one request.
  * 4. Every error has the outcome "not executed", because the command itself was never sent.
+ * 5. The first lookup uses whichever instance answers. The newest revision is searched for only if that lacks the command,
+ *    after `forget`, and to list the commands.
  */
 import { LRUCache } from "lru-cache";
 import { hedge } from "../../core/async/hedge.ts";
@@ -17,19 +19,23 @@ import { CotalError, ErrorCode, notExecuted, toCotalError } from "../../core/con
 import { type FetchArtifact, Manifest } from "../contract/schema/closure.ts";
 import { type Descriptor, readDescriptor } from "../contract/schema/descriptor.ts";
 import { type ResolvedCommand, resolveCommand } from "../contract/schema/resolve.ts";
-import type { Incarnation } from "../contract/wire/grammar.ts";
+import { type Incarnation, isCoreEndpoint } from "../contract/wire/grammar.ts";
+import type { ListedEndpoint } from "../contract/registry.ts";
+import { type DescribedEndpoint, contractsOf, describeRevisions } from "./revisions.ts";
 import { neverSent, callTimeoutError } from "./call-errors.ts";
 
 const MAX_CACHED_ENDPOINTS = 64;
 /** The broker sends requests to a dead or frozen instance until it notices. Another instance may answer a repeat. */
 const DESCRIBE_HEDGE = { afterMs: 2000, attempts: 5 };
 
-export type DescribedEndpoint = { readonly descriptor: Descriptor; readonly by: Incarnation };
+export type { DescribedEndpoint };
 
 /** A verified command contract and the incarnation that described it. */
 export type VerifiedCommand = ResolvedCommand & {
   readonly by: Incarnation;
   readonly registrationRevision: number;
+  /** Whether instances with another contract were found, which may refuse this one. */
+  readonly hasSeveralRevisions?: boolean;
   /** Digests of published schemas that may reject valid values, so callers must leave validation to the endpoint. */
   readonly approximateSchemas?: readonly string[] | undefined;
 };
@@ -38,6 +44,8 @@ export type ResolverOptions = {
   /** Calls the endpoint's `describe` command. */
   readonly describe: (endpoint: string) => Promise<{ readonly data: unknown; readonly by: Incarnation }>;
   readonly fetch: FetchArtifact;
+  /** Lists registered instances, which shows whether several revisions are running. */
+  readonly instancesOf?: (endpoint: string) => Promise<ListedEndpoint[]>;
   readonly maxCached?: number;
   readonly verified?: VerifiedContracts | undefined;
 };
@@ -66,6 +74,8 @@ export type Resolver = {
 };
 
 type CacheEntry = DescribedEndpoint & {
+  /** The descriptors of the running revisions, newest first. Empty unless several were registered. */
+  readonly revisions: readonly DescribedEndpoint[];
   readonly commands: Map<string, Promise<VerifiedCommand>>;
   /** The resolved entries of `commands`, for synchronous lookup on the hot path. */
   readonly ready: Map<string, VerifiedCommand>;
@@ -75,8 +85,9 @@ export function createResolver(options: ResolverOptions): Resolver {
   const { describe, maxCached = MAX_CACHED_ENDPOINTS } = options;
   const cache = new LRUCache<string, CacheEntry>({ max: maxCached });
   const running = new Map<string, Promise<CacheEntry>>();
+  const forgotten = new Set<string>();
 
-  const load = async (endpoint: string): Promise<CacheEntry> => {
+  const describeAny = async (endpoint: string): Promise<DescribedEndpoint> => {
     const { data, by } = await hedge(DESCRIBE_HEDGE, () => describe(endpoint));
     const descriptor = readDescriptor(data);
     if (descriptor.endpoint !== endpoint) {
@@ -84,27 +95,51 @@ export function createResolver(options: ResolverOptions): Resolver {
         next: "do not call it; report this to the endpoint's operator",
       });
     }
-    const entry: CacheEntry = { descriptor, by, commands: new Map(), ready: new Map() };
-    cache.set(endpoint, entry);
+    return { descriptor, by };
+  };
+
+  const store = (first: DescribedEndpoint, revisions: readonly DescribedEndpoint[]): CacheEntry => {
+    const { descriptor, by } = revisions[0] ?? first;
+    const entry: CacheEntry = { descriptor, by, revisions, commands: new Map(), ready: new Map() };
+    cache.set(descriptor.endpoint, entry);
     return entry;
   };
 
-  const refresh = (endpoint: string): Promise<CacheEntry> => {
-    const existing = running.get(endpoint);
+  const shared = (key: string, load: () => Promise<CacheEntry>): Promise<CacheEntry> => {
+    const existing = running.get(key);
     if (existing !== undefined) return existing;
-    const promise = load(endpoint).finally(() => running.delete(endpoint));
-    running.set(endpoint, promise);
+    const promise = load().finally(() => running.delete(key));
+    running.set(key, promise);
     return promise;
+  };
+
+  const refresh = (endpoint: string): Promise<CacheEntry> =>
+    shared(endpoint, async () => store(await describeAny(endpoint), []));
+
+  const searchRevisions = (endpoint: string, first: CacheEntry): Promise<CacheEntry> =>
+    shared(`revisions of ${endpoint}`, async () => {
+      // Without the registry, the answer of one instance is the best that there is.
+      const instances = (await options.instancesOf?.(endpoint).catch(() => undefined)) ?? [];
+      const revisions = await describeRevisions(first, instances, () => describeAny(endpoint));
+      forgotten.delete(endpoint);
+      return revisions.length > 1 || contractsOf(instances).size > 1 ? store(first, revisions) : first;
+    });
+
+  /** Health checks describe the daemons, so that must not depend on the registry. */
+  const describeNewest = async (endpoint: string): Promise<CacheEntry> => {
+    const entry = await refresh(endpoint);
+    return isCoreEndpoint(endpoint) ? entry : searchRevisions(endpoint, entry);
   };
 
   const commandOf = (endpoint: string, entry: CacheEntry, name: string): Promise<VerifiedCommand> => {
     const cached = entry.commands.get(name);
     if (cached !== undefined) return cached;
-    const { descriptor, by } = entry;
+    const { descriptor, by } = revisionWith(entry, name) ?? entry;
     const promise = verify(descriptor, name, options).then((resolved) => ({
       ...resolved,
       by,
       registrationRevision: descriptor.registrationRevision,
+      hasSeveralRevisions: entry.revisions.length > 0,
       approximateSchemas: descriptor.approximateSchemas,
     }));
     entry.commands.set(name, promise);
@@ -121,20 +156,27 @@ export function createResolver(options: ResolverOptions): Resolver {
 
   const find = async (endpoint: string, name: string): Promise<VerifiedCommand> => {
     const existing = cache.get(endpoint);
-    const hasCommand = existing?.descriptor.commands.some((command) => command.name === name) === true;
-    const entry = existing !== undefined && hasCommand ? existing : await refresh(endpoint);
-    return commandOf(endpoint, entry, name);
+    const entry = existing !== undefined && revisionWith(existing, name) ? existing : await refresh(endpoint);
+    const mayBeOutdated = forgotten.has(endpoint) || revisionWith(entry, name) === undefined;
+    return commandOf(endpoint, mayBeOutdated ? await searchRevisions(endpoint, entry) : entry, name);
   };
 
   return {
-    describe: (endpoint, deadlineMs) => failAsNotSent(within(refresh(endpoint), `describe ${endpoint}`, deadlineMs)),
+    describe: (endpoint, deadlineMs) =>
+      failAsNotSent(within(describeNewest(endpoint), `describe ${endpoint}`, deadlineMs)),
     ready: (endpoint, name) => cache.get(endpoint)?.ready.get(name),
     command: (endpoint, name, deadlineMs) =>
       failAsNotSent(within(find(endpoint, name), `the contract lookup for ${endpoint} ${name}`, deadlineMs)),
-    forget: (endpoint) => void cache.delete(endpoint),
+    forget: (endpoint) => {
+      cache.delete(endpoint);
+      forgotten.add(endpoint);
+    },
     cachedRevision: (endpoint) => cache.peek(endpoint)?.descriptor.registrationRevision,
   };
 }
+
+const revisionWith = (entry: CacheEntry, name: string): DescribedEndpoint | undefined =>
+  [entry, ...entry.revisions].find(({ descriptor }) => descriptor.commands.some((command) => command.name === name));
 
 async function verify(descriptor: Descriptor, name: string, options: ResolverOptions): Promise<ResolvedCommand> {
   const { fetch, verified } = options;

@@ -11,7 +11,7 @@
  * 3. The responder is identified by the reply subject. A reply from an older epoch than one already seen is rejected as
  *    stale. The error's `outcome` still says whether the command ran.
  * 4. Requests beyond `maxPending` are rejected before they are sent.
- * 5. Nothing is retried here.
+ * 5. Nothing is retried here. A call that is overdue is passed to `recovery.ts`, if the transport was made there.
  */
 import type { Msg, NatsConnection, Subscription } from "@nats-io/transport-node";
 import { LRUCache } from "lru-cache";
@@ -19,7 +19,6 @@ import { TransientMap } from "../../core/async/transient-map.ts";
 import { CotalError, ErrorCode } from "../../core/contract/errors.ts";
 import { type RandomBytes, generateNonce, type Caller } from "../../core/contract/principals.ts";
 import { type AwaitedCall, readAnswer } from "../contract/wire/answer.ts";
-import type { EndpointReply } from "../contract/wire/envelope.ts";
 import type { Incarnation } from "../contract/wire/grammar.ts";
 import { outcomeOf } from "../contract/wire/outcome.ts";
 import { tailOf } from "../contract/wire/rails.ts";
@@ -39,7 +38,7 @@ import {
   tooManyPending,
 } from "./call-errors.ts";
 import { waitForDenials } from "./flush.ts";
-import { type TransportRequest, checkDeadline, encodeRequest } from "./request.ts";
+import { type TransportRequest, type TransportResponse, checkDeadline, encodeRequest } from "./request.ts";
 import { BrokerStatus, statusOf } from "../../core/broker/headers.ts";
 
 export type TransportOptions = {
@@ -59,7 +58,27 @@ const MAX_PENDING = 1024;
 /** Number of instances whose latest epoch is remembered. */
 const MAX_EPOCHS = 1024;
 
-export type TransportResponse = { readonly by: Incarnation; readonly reply: EndpointReply };
+export type { TransportResponse };
+
+/** A call whose request or reply may have been lost. */
+export type OverdueCall = {
+  readonly request: TransportRequest & { readonly id: string };
+  readonly attempt: number;
+  readonly ageMs: () => number;
+  readonly leftMs: () => number;
+  /** Aborts when the call has its result or error. */
+  readonly ended: AbortSignal;
+  /** Ignores any reply to the original request from now on. */
+  readonly stopListening: () => void;
+};
+
+type Recovery = {
+  readonly nextAttempt: () => number;
+  /** A call is overdue after this time, or after a reconnect. */
+  readonly overdueMs: (endpoint: string) => number;
+  /** If it resolves with `undefined`, the call keeps waiting for its original reply. */
+  readonly recoverOverdue: (call: OverdueCall) => Promise<TransportResponse | undefined>;
+};
 
 export type GatherHandlers = {
   /** Receives each reply, not yet validated. */
@@ -85,6 +104,7 @@ export type RequestTransport = {
 
 type RequestHandlers = {
   readonly onNoResponders: () => void;
+  readonly onReconnect?: () => void;
   readonly onEnd: (error: CotalError) => void;
 };
 type PendingRequest = {
@@ -94,7 +114,7 @@ type PendingRequest = {
   readonly onReply: ((message: Msg) => void) | undefined;
 };
 
-export function createTransport(options: TransportOptions): RequestTransport {
+export function createTransport(options: TransportOptions, recovery?: Recovery): RequestTransport {
   const { nc, space, caller, denials, maxPending = MAX_PENDING } = options;
   enablePooledWrites(nc);
   const subjectsOf = createCallSubjects(space, caller);
@@ -134,6 +154,12 @@ export function createTransport(options: TransportOptions): RequestTransport {
     void nc.closed().then(() => {
       for (const { handlers, label } of pending.values()) handlers.onEnd(closedAfterSend(label));
     });
+    if (recovery !== undefined) void reportReconnects();
+  };
+  const reportReconnects = async (): Promise<void> => {
+    for await (const { type } of nc.status()) {
+      if (type === "reconnect") for (const { handlers } of pending.values()) handlers.onReconnect?.();
+    }
   };
 
   /** The subscription outlives its request, so its callback refers only to the nonce. */
@@ -158,8 +184,9 @@ export function createTransport(options: TransportOptions): RequestTransport {
     if (pending.size >= maxPending) throw tooManyPending(label, maxPending);
     const nonce = generateNonce(options.random);
     const id = request.id ?? `${idPrefix}${(sentCount += 1)}`;
+    const attempt = request.id === undefined ? undefined : recovery?.nextAttempt();
     const subjects = subjectsOf(address, nonce);
-    const payload = encodeRequest(options, request, { id, replyExpected, deadlineMs }, label);
+    const payload = encodeRequest(options, request, { id, attempt, replyExpected, deadlineMs }, label);
     listen();
     pending.set(nonce, { handlers, subjects, label, onReply });
     let reply: Subscription | undefined;
@@ -181,7 +208,7 @@ export function createTransport(options: TransportOptions): RequestTransport {
       ...tailOf(caller, nonce),
       ...(request.bind === undefined ? {} : { bind: request.bind }),
     };
-    return { close, awaited, label };
+    return { close, awaited, label, attempt };
   };
 
   /** Rejects a reply from an older epoch than the latest seen for its instance. */
@@ -209,11 +236,31 @@ export function createTransport(options: TransportOptions): RequestTransport {
       return new Promise((resolve, reject) => {
         const settle = (end: () => void): void => {
           cancelDeadline();
+          recovering?.abort();
           sent?.close();
           end();
         };
         const fail = (error: unknown): void => settle(() => reject(error));
+        const sentAt = performance.now();
+        const sentAtDate = Date.now();
+        let recovering: AbortController | undefined;
+        const leftMs = (): number => Math.max(1, Math.ceil(sentAt + deadlineMs - performance.now()));
+        const recover = (): void => {
+          if (sent === undefined || recovering !== undefined) return;
+          recovering = new AbortController();
+          const call: OverdueCall = {
+            request: { ...request, id: sent.awaited.id },
+            attempt: sent.attempt ?? 0,
+            // The monotonic clock stops while the machine is suspended, and the other one can be set back.
+            ageMs: () => Math.max(performance.now() - sentAt, Date.now() - sentAtDate),
+            leftMs,
+            ended: recovering.signal,
+            stopListening: sent.close,
+          };
+          recovery?.recoverOverdue(call).then((response) => response && settle(() => resolve(response)), fail);
+        };
         const handlers: RequestHandlers = {
+          onReconnect: recover,
           onEnd: fail,
           onNoResponders: () => fail(noRespondersError(request.address.endpoint, sent?.label ?? "")),
         };
@@ -237,7 +284,14 @@ export function createTransport(options: TransportOptions): RequestTransport {
           return reject(thrown);
         }
         const { label } = sent;
-        const cancelDeadline = deadlines.add(deadlineMs, () => fail(callTimeoutError(label, deadlineMs)));
+        const timeOut = (): void => fail(callTimeoutError(label, deadlineMs));
+        const onOverdue = (): void => {
+          cancelDeadline = deadlines.add(leftMs(), timeOut);
+          recover();
+        };
+        const overdueMs = recovery?.overdueMs(request.address.endpoint) ?? Infinity;
+        let cancelDeadline =
+          overdueMs < deadlineMs ? deadlines.add(overdueMs, onOverdue) : deadlines.add(deadlineMs, timeOut);
       });
     },
     cast: async (request, deadlineMs, onNoResponders) => {

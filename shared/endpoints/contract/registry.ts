@@ -1,6 +1,8 @@
 /** Schemas of the reads that list endpoint instances and fetch their contracts. */
 import { z } from "zod";
 import { LIFECYCLE_UID, DIGEST } from "../../core/contract/grammar.ts";
+import { isEndpointName } from "./wire/names.ts";
+import { unlisted } from "./schema/unlisted.ts";
 
 const digest = z.string().regex(DIGEST);
 const count = z.int().nonnegative();
@@ -19,7 +21,11 @@ export const ArtifactsAnswer = z.looseObject({
 });
 
 /** Requests a page of registered endpoint instances. */
-export const EndpointsArgs = z.looseObject({ cursor: sequence.optional() });
+export const EndpointsArgs = z.looseObject({
+  cursor: sequence.optional(),
+  /** Lists only this endpoint, from the stream's leader and with `stateAgeMs`. Daemons up to 0.6.0 ignore it. */
+  instancesOf: unlisted(z.string().refine(isEndpointName)),
+});
 
 export const ListedEndpoint = z.looseObject({
   endpoint: z.string(),
@@ -32,6 +38,8 @@ export const ListedEndpoint = z.looseObject({
   /** From the latest status report. Absent before the first. */
   epoch: count.optional(),
   state: z.string().optional(),
+  /** The time since that report, or 0 without one. Absent from ordinary listings. */
+  stateAgeMs: unlisted(z.number()),
 });
 
 export type ListedEndpoint = z.infer<typeof ListedEndpoint>;

@@ -33,6 +33,8 @@ import { DESCRIBE_CONTRACT, type ServedCommand } from "./command-table.ts";
 import { withTimeout } from "../../core/async/wait.ts";
 import { presentsHandle } from "../../delegation/contract/handles.ts";
 import { artifactRefused } from "../../delegation/contract/refusals.ts";
+import { Inquiry, type InquiryAnswer } from "../contract/wire/inquiry.ts";
+import type { CallMemory, RememberedCall } from "./call-memory.ts";
 import { parseArgs, parseResult } from "./payloads.ts";
 
 /** An endpoint instance and the commands it serves. */
@@ -41,6 +43,7 @@ export type Responder = {
   readonly self: Incarnation;
   readonly contract: Contract;
   readonly commands: ReadonlyMap<string, ServedCommand>;
+  readonly memory: CallMemory;
   /** KV revision of this instance's service record; `undefined` until it is registered. */
   readonly registrationRevision: () => number | undefined;
   /** Whether `describe` shows every command to every caller, without consulting `view`. */
@@ -65,12 +68,19 @@ export type RequestResult = {
   readonly reply?: EndpointReply;
 };
 
-/** Returns failures as results. `acquireSlot` applies the concurrency limit, and runs only for a valid envelope. */
+/** What a request has acquired, and its server must release. */
+export type Admission = {
+  /** Applies the concurrency limit. Called only for a valid envelope. */
+  readonly acquireSlot: () => boolean;
+  remembered: RememberedCall | undefined;
+};
+
+/** Returns failures as results. */
 export async function handleEndpointRequest(
   responder: Responder,
   subject: EndpointRequestSubject,
   bytes: Uint8Array,
-  acquireSlot: () => boolean,
+  admission: Admission,
 ): Promise<RequestResult> {
   const parsed = readRequest(bytes);
   if (!parsed.ok)
@@ -82,7 +92,11 @@ export async function handleEndpointRequest(
     const command = responder.commands.get(subject.command);
     const contract = isDescribe ? DESCRIBE_CONTRACT : command?.contract;
     const checked = checkRequest(subject, parsed.request, contract, responder.self);
-    if (!acquireSlot()) throw busy();
+    if (isDescribe && parsed.request["inquiry"] !== undefined)
+      return toResult(id, replyExpected, await answerInquiry(responder, subject, parsed.request["inquiry"]));
+    if (command !== undefined && replyExpected)
+      admission.remembered = responder.memory.begin(subject, parsed.request, !isRepeatable(command));
+    if (!admission.acquireSlot()) throw busy();
     if (presentsHandle(parsed.request.auth))
       await checkHandle(responder, subject, parsed.request.auth, parsed.request.deadlineMs);
     const data =
@@ -94,6 +108,15 @@ export async function handleEndpointRequest(
     const error = responder.callerErrorOf?.(thrown, subject.command, id) ?? toCotalError(thrown);
     return toResult(id, replyExpected, errorAtStage(error, progress.stage));
   }
+}
+
+const isRepeatable = ({ compiled: { document } }: ServedCommand): boolean => document.effect === "read";
+
+function answerInquiry(responder: Responder, subject: EndpointRequestSubject, field: unknown): Promise<InquiryAnswer> {
+  const inquiry = Inquiry.safeParse(field).data;
+  if (inquiry === undefined) throw badRequest("the inquiry is malformed", "give it the request's command and id");
+  const command = responder.commands.get(inquiry.command);
+  return responder.memory.answer(subject, inquiry, command !== undefined && isRepeatable(command));
 }
 
 async function checkHandle(

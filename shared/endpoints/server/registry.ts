@@ -4,6 +4,8 @@
  * A record does not prove liveness: a killed instance keeps its last reported state.
  */
 import { type BucketContext, bucketOf } from "../../core/broker/storage/bucket.ts";
+import { streamState } from "../../core/broker/streams/ensure.ts";
+import { endpointToken } from "../contract/wire/names.ts";
 import { parseJson } from "../../core/contract/json.ts";
 import { parseRecordKey, recordFilter, recordKey } from "../rows/record-kinds.ts";
 import { REMOTE_MANAGER, RegistrationSpec, RegistrationStatus } from "../rows/instances.ts";
@@ -22,9 +24,16 @@ export async function registryPage(
   context: BucketContext,
   cursor: number | undefined,
   maxBytes: number,
+  instancesOf?: string,
 ): Promise<RegistryPage> {
   const records = bucketOf(context, "records");
-  const page = await records.page({ filter: recordFilter("svc", "spec"), limit: PAGE_SIZE, cursor });
+  const filter = recordFilter("svc", "spec");
+  const rows =
+    instancesOf === undefined
+      ? { filter }
+      : ({ filter: filter.replace("*", endpointToken(instancesOf)), via: "leader" } as const);
+  const brokerTime = instancesOf === undefined ? undefined : (await streamState(context.store, records.stream)).atMs;
+  const page = await records.page({ ...rows, limit: PAGE_SIZE, cursor });
   const entries: ListedEndpoint[] = [];
   let bytes = 0;
   for (const row of page.rows) {
@@ -37,6 +46,7 @@ export async function registryPage(
       RegistrationStatus,
     );
     const entry = toEntry(spec, instanceId, row.seq, status?.value);
+    if (brokerTime !== undefined) entry.stateAgeMs = Math.max(0, brokerTime - (status?.timeMs ?? brokerTime));
     bytes += Buffer.byteLength(JSON.stringify(entry));
     // The cursor is a sequence: the next page begins at the row that did not fit.
     if (bytes > maxBytes && entries.length > 0) return { endpoints: entries, cursor: row.seq };

@@ -1,34 +1,41 @@
 /**
  * Publishes replies. A reply that is too large or not serializable becomes an error with outcome `executed`.
  *
- * Never throws. If the connection is closed, the caller gets no reply and the outcome is unknown.
+ * Never throws. If the connection is closed, the caller has to fetch the reply (`call-memory.ts`).
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { CotalError, ErrorCode, Outcome } from "../../core/contract/errors.ts";
 import { type EndpointReply, errorReply } from "../contract/wire/envelope.ts";
 
-/** Returns an error code if the original reply could not be sent. `onEncoded` receives its size in bytes. */
-export function send(
-  nc: NatsConnection,
-  subject: string,
-  reply: EndpointReply,
-  onEncoded?: (bytes: number) => void,
-): ErrorCode | undefined {
-  const bytes = encode(reply, nc.info?.max_payload ?? Number.POSITIVE_INFINITY);
-  const failure = bytes instanceof CotalError ? bytes : undefined;
-  if (!(bytes instanceof CotalError)) onEncoded?.(bytes.length);
+/** `failure` is set if an error has replaced the original reply. */
+export type EncodedReply = { readonly json: string; readonly bytes: Uint8Array; readonly failure?: ErrorCode };
+
+/** Returns an error code if the original reply could not be sent. */
+export function send(nc: NatsConnection, subject: string, reply: EndpointReply): ErrorCode | undefined {
+  return sendEncoded(nc, subject, encodeReply(nc, reply));
+}
+
+export function sendEncoded(nc: NatsConnection, subject: string, reply: EncodedReply): ErrorCode | undefined {
   try {
-    nc.publish(subject, bytes instanceof CotalError ? JSON.stringify(errorReply(reply.id, bytes)) : bytes);
-    return failure?.code;
+    nc.publish(subject, reply.bytes);
+    return reply.failure;
   } catch {
     return ErrorCode.Unavailable;
   }
 }
 
-function encode(reply: EndpointReply, limit: number): Uint8Array | CotalError {
+export function encodeReply(nc: NatsConnection, reply: EndpointReply): EncodedReply {
+  const encoded = encode(reply, nc.info?.max_payload ?? Number.POSITIVE_INFINITY);
+  if (!(encoded instanceof CotalError)) return encoded;
+  const json = JSON.stringify(errorReply(reply.id, encoded));
+  return { json, bytes: Buffer.from(json), failure: encoded.code };
+}
+
+function encode(reply: EndpointReply, limit: number): EncodedReply | CotalError {
   try {
-    const bytes = Buffer.from(JSON.stringify(reply));
-    if (bytes.length <= limit) return bytes;
+    const json = JSON.stringify(reply);
+    const bytes = Buffer.from(json);
+    if (bytes.length <= limit) return { json, bytes };
   } catch (cause) {
     // For example, the value is nested too deeply.
     return new CotalError(ErrorCode.Internal, "cannot serialize the reply as JSON", {

@@ -8,10 +8,12 @@
  * 3. Requests that any instance may answer are received only through the queue group named after the endpoint.
  * 4. Concurrency is limited in total, per caller and per owner; excess requests get `resource-exhausted`. `describe`
  *    has its own slots, because anyone may call it.
- * 5. `stop` accepts no new requests and waits for running ones to reply.
+ * 5. `stop` accepts no new requests and waits for running ones to reply. Until then, it answers inquiries that name
+ *    this instance.
  * 6. Handling a request never rejects. An unhandled rejection would stop the process and every space it serves.
  */
 import type { Msg, NatsConnection } from "@nats-io/transport-node";
+import { waitAtMost } from "../../core/async/wait.ts";
 import { headerNamesOf } from "../../core/broker/headers.ts";
 import { enablePooledWrites } from "../../core/broker/connection/nats-adapter/pooled-writes.ts";
 import { hasProvenance } from "../../core/contract/headers.ts";
@@ -27,6 +29,7 @@ import {
 } from "../contract/wire/grammar.ts";
 import { isCoreEndpoint } from "../contract/wire/names.ts";
 import {
+  type Admission,
   type RequestResult,
   type Responder,
   handleEndpointRequest,
@@ -35,12 +38,16 @@ import {
 } from "./answer.ts";
 import type { Guard, HandlerTable } from "./handlers.ts";
 import type { RequestBudget, RequestCost, RequestKind } from "./request-budget.ts";
-import { send } from "./send.ts";
+import { CallMemory, DAEMON_REPLY_LIMITS } from "./call-memory.ts";
+import { encodeReply, send, sendEncoded } from "./send.ts";
 import { servedCommands } from "./command-table.ts";
 import { type ConcurrencySlots, createConcurrencySlots } from "./concurrency-slots.ts";
 import { createReplyResender } from "./resend-replies.ts";
 
 export { type CallContext, type Handler, type HandlerTable, type Handlers, handlersOf } from "./handlers.ts";
+
+/** Keeps an unreachable broker from delaying a stop a second time. */
+const LAST_INQUIRIES_MS = 500;
 
 /** What happened to a request, for logs and metrics. */
 export type ServedEvent = {
@@ -69,6 +76,8 @@ export type ServeOptions = {
   readonly replacement?: () => NatsConnection;
   /** Sends a reply again if the connection was lost before the broker had read it. */
   readonly resendsReplies?: boolean;
+  /** An instance that serves on one connection after another must give all of them the same memory. */
+  readonly memory?: CallMemory;
   /** Subscribes only to requests for any one instance (`one`), for all of them (`all`) or for this one (`inst`). */
   readonly onlyRoute?: EndpointRequestSubject["route"];
   readonly space: string;
@@ -119,6 +128,7 @@ export async function serveEndpoint(options: ServeOptions): Promise<ServedEndpoi
     self: { instanceId, epoch },
     contract,
     commands,
+    memory: options.memory ?? new CallMemory(DAEMON_REPLY_LIMITS),
     registrationRevision: options.registrationRevision,
     publicDescriptor: options.publicDescriptor ?? false,
     view: options.view ?? (() => Promise.resolve(undefined)),
@@ -149,15 +159,16 @@ export async function serveEndpoint(options: ServeOptions): Promise<ServedEndpoi
     const from = dotForm(subject);
     const slots = slotsFor(subject.command);
     let acquired = false;
-    const acquireSlot = (): boolean => (acquired = slots.acquire(subject));
+    const admission: Admission = { acquireSlot: () => (acquired = slots.acquire(subject)), remembered: undefined };
     const chosen = subject.route === Route.Inst ? instanceResponder : responder;
-    const { requestId, result, reply } = await handleEndpointRequest(chosen, subject, bytes, acquireSlot);
+    const { requestId, result, reply } = await handleEndpointRequest(chosen, subject, bytes, admission);
     if (acquired) slots.release(subject);
-    let replyBytes = 0;
-    const sendError = reply && send(current(), replyTo(subject), reply, (size) => (replyBytes = size));
-    if (reply && options.resendsReplies) resendIfLost((via) => send(via, replyTo(subject), reply));
+    const encoded = reply && encodeReply(current(), reply);
+    const sendError = encoded && sendEncoded(current(), replyTo(subject), encoded);
+    if (encoded && admission.remembered) responder.memory.end(admission.remembered, reply, encoded);
+    if (encoded && options.resendsReplies) resendIfLost((via) => sendEncoded(via, replyTo(subject), encoded));
     onServed({ command: subject.command, from, requestId, result: sendError ?? result, milliseconds: now() - started });
-    return { replyBytes, ok: result === "ok" };
+    return { replyBytes: encoded?.bytes.length ?? 0, ok: result === "ok" };
   };
   const start = (subject: EndpointRequestSubject, bytes: Uint8Array): Promise<RequestCost> => {
     const work = answer(subject, bytes);
@@ -202,18 +213,24 @@ export async function serveEndpoint(options: ServeOptions): Promise<ServedEndpoi
     subjects
       .serve(endpoint, instanceId, command)
       .filter(({ route }) => route === (options.onlyRoute ?? route))
-      .map(({ subject, queue }) =>
-        connectionFor(command).subscribe(subject, { callback: onMessage, ...(queue === undefined ? {} : { queue }) }),
-      ),
+      .map(({ route, subject, queue }) => ({
+        endsLast: command === DESCRIBE && route === Route.Inst,
+        subscription: connectionFor(command).subscribe(subject, { callback: onMessage, ...(queue && { queue }) }),
+      })),
   );
   const connections = new Set([...commands.keys(), DESCRIBE].map(connectionFor));
   await Promise.all([...connections].map((connection) => connection.flush()));
+  const drain = async (group: typeof subscriptions): Promise<void> => {
+    // Draining throws if the connection is closed, and then there is nothing to wait for.
+    await Promise.allSettled(group.map(async ({ subscription }) => subscription.drain()));
+    callerLimits?.budget.flush();
+    await Promise.all(running);
+  };
   return {
     stop: async () => {
-      // Draining throws if the connection is closed, and then there is nothing to wait for.
-      await Promise.allSettled(subscriptions.map(async (subscription) => subscription.drain()));
-      callerLimits?.budget.flush();
-      await Promise.all(running);
+      await drain(subscriptions.filter(({ endsLast }) => !endsLast));
+      const last = drain(subscriptions.filter(({ endsLast }) => endsLast));
+      await waitAtMost(last, LAST_INQUIRIES_MS);
     },
   };
 }

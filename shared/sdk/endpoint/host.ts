@@ -31,6 +31,7 @@ import type { ClusterDeclaration } from "../../endpoints/contract/schema/declare
 import type { BodyTarget } from "../../endpoints/contract/wire/envelope.ts";
 import type { ServeCredential } from "../../spaces/contract/provisioner-shapes.ts";
 import { createExecutor } from "../../actions/server/executor.ts";
+import { CallMemory } from "../../endpoints/server/call-memory.ts";
 import { hidingExceptions } from "../../endpoints/server/exceptions.ts";
 import type { Guard } from "../../endpoints/server/handlers.ts";
 import type { HandlerTable, ServedEvent } from "../../endpoints/server/serve.ts";
@@ -172,6 +173,7 @@ async function registerAndServe(
   const instance = { endpoint, instanceId, epoch };
   const checkpoints = createCheckpoints({ call: session.call, ...instance });
   const onFault = hosted.onTrouble ?? (() => undefined);
+  const memory = new CallMemory();
   const callerErrorOf = hidingExceptions(hosted.onTrouble);
   const stopping = new AbortController();
   const governed = { ...hosted, session, checkpoints, stopping: stopping.signal };
@@ -222,6 +224,7 @@ async function registerAndServe(
         handlers,
         callerErrorOf,
         replacement: () => current.connection.nc,
+        memory,
         registrationRevision: () => registrationRevision,
         publicDescriptor: hosted.publicDescriptor ?? false,
         checkHandle: handleCheck(session.call, instanceId),

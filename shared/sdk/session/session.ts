@@ -38,7 +38,7 @@ import { createPublisher } from "../../messaging/client/publish/publisher.ts";
 import { pooledRandom } from "../../core/random.ts";
 import { createEndpointClient } from "../../endpoints/client/endpoint-client.ts";
 import { createSessionGoals } from "../../actions/client/session-goals.ts";
-import { createTransport } from "../../endpoints/client/transport.ts";
+import { createRecoveringTransport } from "../../endpoints/client/recovery.ts";
 import { reachOf } from "../../messaging/client/channels/reach.ts";
 import { createReads } from "../../messaging/client/reads.ts";
 import { type OwnedWatch, readRoster, watchRoster } from "../../messaging/client/presence/roster.ts";
@@ -133,7 +133,7 @@ function buildSession(deps: SessionDeps): {
     now: clock,
   });
   const caller = { principal, uid: identity.uid };
-  const transport = createTransport({
+  const transport = createRecoveringTransport({
     nc,
     space,
     caller,

@@ -56,6 +56,6 @@ export function outcomeOf(observed: CallObservation): Outcome {
 }
 
 /** An error reply without an outcome means `unknown`. */
-function replyOutcome(reply: EndpointReply): Outcome {
+export function replyOutcome(reply: EndpointReply): Outcome {
   return reply.ok ? Outcome.Executed : (reply.error.outcome ?? Outcome.Unknown);
 }

@@ -1,0 +1,123 @@
+/** A caller without retries gets its reply although a connection is cut, and a write runs once. */
+import { join } from "node:path";
+import { afterAll, beforeAll, expect, test } from "vitest";
+import { runsOf } from "../../shared/workflows/client/runs.ts";
+import { extractRelease, hasRelease } from "../compat/release.ts";
+import { startLink } from "../support/broker/tcp-link.ts";
+import { until } from "../support/until.ts";
+import { type WorkflowSpace, startWorkflowSpace } from "../support/workflows/workflow-space.ts";
+import { createLedgerService, pastClockMargin } from "./support/ledger-service.ts";
+
+let space: WorkflowSpace;
+
+beforeAll(async () => {
+  space = await startWorkflowSpace("workflow");
+});
+afterAll(() => space.stop());
+
+/** Three instances and a caller, of which one side connects through the link. */
+async function setUp(side: string) {
+  const link = await startLink(space.port);
+  const service = await createLedgerService(space);
+  const hosts = [];
+  for (let n = 0; n < 3; n += 1) hosts.push(await service.start(side === "service" ? { url: link.url } : {}));
+  const session = await service.caller(side === "caller" ? { url: link.url } : {});
+  for (const command of ["put", "get"]) await session.endpoints.resolve(service.endpoint, command);
+  const call = (command: string, text: string, options = {}) =>
+    session.endpoints.call(service.endpoint, command, { text }, { deadlineMs: 40_000, ...options });
+  const lose = async (...texts: string[]): Promise<void> => {
+    await until("the link has the messages", () => texts.every((text) => link.stalledText().includes(text)));
+    link.cut();
+  };
+  return { link, service, hosts, session, call, lose };
+}
+
+test.each(["caller", "service"])("a reply that is lost on the %s's side is fetched", async (side) => {
+  const { link, service, call, lose } = await setUp(side);
+  const release = service.hold("payment");
+  const calling = call("put", "payment");
+  await service.untilExecuted("payment");
+  link.stall();
+  release();
+  await lose("payment");
+  expect((await calling).data).toEqual({ text: "payment" });
+  expect(service.executed).toEqual(["payment"]);
+});
+
+test.each(["caller", "service"])("requests that are lost on the %s's side are sent again", async (side) => {
+  const { link, service, hosts, call, lose } = await setUp(side);
+  await hosts[0].drain();
+  await pastClockMargin();
+  // The reply to an earlier call with the same id must not be taken for this one's.
+  await call("put", "earlier", { requestId: "same" });
+  link.stall();
+  const calls = [call("put", "payment"), call("put", "refund", { requestId: "same" }), call("get", "balance")];
+  await lose("payment", "refund", "balance");
+  expect((await Promise.all(calls)).map(({ data }) => data.text)).toEqual(["payment", "refund", "balance"]);
+  await call("put", "later", { requestId: "same" });
+  expect(service.executed.toSorted()).toEqual(["balance", "earlier", "later", "payment", "refund"]);
+});
+
+test.each(["stopped", "restarted"])("the outcome stays unknown if the instance that ran it has %s", async (fate) => {
+  const link = await startLink(space.port);
+  const service = await createLedgerService(space);
+  const [first] = [await service.start(), await service.start()];
+  const session = await service.caller({ url: link.url });
+  await pastClockMargin();
+  const release = service.hold("payment");
+  const options = { deadlineMs: 12_000, instance: first.instanceId };
+  const calling = session.endpoints.call(service.endpoint, "put", { text: "payment" }, options).catch((error) => error);
+  await service.untilExecuted("payment");
+  link.block(true);
+  release();
+  await first.drain();
+  if (fate === "restarted") await service.start({ instanceId: first.instanceId });
+  link.block(false);
+  expect(await calling).toMatchObject({ code: "deadline-exceeded", outcome: "unknown" });
+  expect(service.executed).toEqual(["payment"]);
+});
+
+test.skipIf(!hasRelease)("an instance of 0.6.0 executes no inquiry, and its lost reply stays unknown", async () => {
+  const { link, service, call, lose } = await setUp("caller");
+  const root = await extractRelease("d07077f6", "shared", "package.json");
+  const { hostEndpoint } = await import(join(root, "shared/sdk/endpoint/index.ts"));
+  const { instanceId: instance } = await service.start({ serve: hostEndpoint });
+  await pastClockMargin();
+  const [releaseSlow, releaseLost] = [service.hold("slow"), service.hold("payment")];
+  const slow = call("put", "slow", { instance });
+  const lost = call("put", "payment", { instance, deadlineMs: 8000 }).catch((error) => error);
+  await service.untilExecuted("payment");
+  link.stall();
+  releaseLost();
+  await lose("payment");
+  expect(await lost).toMatchObject({ code: "deadline-exceeded", outcome: "unknown" });
+  releaseSlow();
+  expect((await slow).data).toEqual({ text: "slow" });
+  expect(service.executed).toEqual(["slow", "payment"]);
+});
+
+test("a run fetches a reply that its service could not send", async () => {
+  const { link, service, session, lose } = await setUp("service");
+  const release = service.hold("payment");
+  const { runId } = await runsOf(session).start({ source: service.program("put", { text: "payment" }) });
+  await service.untilExecuted("payment");
+  link.stall();
+  release();
+  await lose("payment");
+  expect(await runsOf(session).result(runId)).toMatchObject({ state: "completed", output: { text: "payment" } });
+  expect(service.executed).toEqual(["payment"]);
+});
+
+test("a daemon's lost reply is fetched", async () => {
+  const { link, session, lose } = await setUp("caller");
+  await runsOf(session).list();
+  const daemon = space.pid("workflow");
+  process.kill(daemon, "SIGSTOP");
+  const args = { source: "cotal.output(95);" };
+  const starting = session.call("workflow", "run-start", args, { deadlineMs: 40_000 });
+  await until("the request is sent", () => link.forwardedText().includes(args.source));
+  link.stall();
+  process.kill(daemon, "SIGCONT");
+  await lose("runId");
+  expect((await runsOf(session).result((await starting).data.runId)).output).toBe(95);
+});
