@@ -19,7 +19,7 @@ const handlers = handlersOf(cluster, {
 });
 const login = { servers, credentials: signedIn({ actor: "deployer" }) };
 const host = await hostEndpoint(login, { endpoint, clusters: [cluster], handlers });
-process.once("SIGINT", () => void host.drain().then(() => process.exit()));
+for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => void host.drain().then(() => process.exit()));
 
 // The caller is usually another program. With the same id, it gets the same goal.
 const session = await connect(login);

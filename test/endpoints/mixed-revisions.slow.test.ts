@@ -22,7 +22,7 @@ afterAll(() => space.stop());
 
 async function startBoth() {
   const service = await createLedgerService(space);
-  for (const revision of [1, 1, 1, 2]) await service.start({ revision });
+  for (const revision of [1, 1, 2, 1]) await service.start({ revision });
   return service;
 }
 

@@ -4,6 +4,7 @@ import type { Finding } from "../../../shared/endpoints/client/inquiries.ts";
 import type { SearchLimits } from "../../../shared/endpoints/client/recovery.ts";
 import { DEFAULT_DEADLINE_MS } from "../../../shared/endpoints/contract/wire/envelope.ts";
 import type { EffectRequest } from "../../../shared/workflows/language/types.ts";
+import { RunRevoked } from "../driver/admission.ts";
 import type { EffectContext } from "./effect.ts";
 import { ignoreRejection } from "./failures.ts";
 
@@ -17,7 +18,10 @@ export async function recoverCall(
   limits?: Partial<SearchLimits>,
 ): Promise<Finding> {
   // The outcome of a rejected login, "not executed", must not become that of the call.
-  const connected = await client().catch(ignoreRejection);
+  const connected = await client().catch((thrown: unknown) => {
+    if (thrown instanceof RunRevoked) throw thrown;
+    return ignoreRejection(thrown);
+  });
   if (connected === undefined) return { kind: "unknown" };
   const { recover, connection } = connected;
   // A restored space does not know which instances have run since its backup, so it cannot rule out that one got the call.
