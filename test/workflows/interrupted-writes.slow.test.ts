@@ -49,6 +49,25 @@ describe("a host process", () => {
     expect(hostLog()).not.toContain("COTAL_DRAIN_MS");
   });
 
+  test("is killed three times while eight runs write in a loop", async () => {
+    const service = await createLedgerService(space);
+    for (let n = 0; n < 2; n += 1) await service.start();
+    const runs = runsOf(await service.caller());
+    await pastClockMargin();
+    const source = `for (let n = 0; n < 150; n += 1) {
+      await cotal.call("${service.endpoint}", "put", { text: cotal.input + n }, { name: "put" });
+    }`;
+    const started = await Promise.all("a b c d e f g h".split(" ").map((input) => runs.start({ source, input })));
+    for (const writes of [100, 400, 700]) {
+      await until(`${writes} writes are done`, () => service.executed.length >= writes);
+      const pid = space.pid("workflow");
+      process.kill(pid, "SIGKILL");
+      await until("the host has been replaced", () => ![0, pid].includes(space.pid("workflow")));
+    }
+    for (const { runId } of started) expect(await runs.result(runId)).toMatchObject({ state: "completed" });
+    expect([service.executed.length, new Set(service.executed).size]).toEqual([1200, 1200]);
+  }, 120_000);
+
   test("stops with cotal down, and the write ends before cotal up", async () => {
     const { release, expectOnce, untilSent } = await startWrite();
     await untilSent();
