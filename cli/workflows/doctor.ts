@@ -32,7 +32,10 @@ function stuckRun({ runId, name, state, error }: RunSummary): Finding {
   const run = `run ${runId} (${name})`;
   if (state === "paused")
     return warning(`${run} is paused: ${error?.message}`, error?.next ?? `see cotal run show ${runId}`);
-  return warning(`${run} is being retried after repeated faults`, "read the workflow host's log");
+  return warning(
+    `${run} is being retried after repeated faults: ${error?.message}`,
+    error?.next ?? "read the workflow host's log",
+  );
 }
 
 async function scheduleFindings(client: Client): Promise<Finding[]> {

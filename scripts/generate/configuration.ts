@@ -153,6 +153,7 @@ export function generateConfiguration(): Generated[] {
     ),
     "Of the daemon settings in your shell, `cotal up` passes on only `COTAL_DELIVERY_*`, `COTAL_WORKFLOW_*` and",
     "`COTAL_SERVING_*` (except their key folders and port file), and `COTAL_MANAGER_CAPACITY`, `COTAL_MANAGER_KEEP_AWAKE`,",
+    "`COTAL_MANAGER_KEEP_FAILED_SECONDS`, `COTAL_MANAGER_STANDBY_SECONDS`,",
     "`COTAL_MANAGER_EXECUTION`, `COTAL_MANAGER_WORKSPACE`, `COTAL_MANAGER_WORKTREES`, `COTAL_MANAGER_PERSONAS`,",
     "`COTAL_MANAGER_MAX_STORED_MIB`, `COTAL_MANAGER_MOVE_AFTER_SECONDS`,",
     "`COTAL_MANAGER_MIN_FREE_MIB`, `COTAL_MANAGER_REPOSITORY`, `COTAL_MANAGER_BRANCH` and `COTAL_MANAGER_FORGE*`. It also passes on",

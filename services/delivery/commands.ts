@@ -10,7 +10,7 @@ import { listMemberships } from "./fanout/list-memberships.ts";
 import { isSwept } from "./fanout/sweep-status.ts";
 import type { Groups } from "./fanout/groups.ts";
 import { deliveryStatus } from "./status/command.ts";
-import { pendingPage } from "./status/pending.ts";
+import { pendingPage, unreadCounts } from "./status/pending.ts";
 import { readMembers } from "./feed/members.ts";
 import { readMentionRecipients } from "./feed/mention-recipients.ts";
 import type { ConnectionChecker } from "./connections/checker.ts";
@@ -71,6 +71,7 @@ export function deliveryHandlers({
       return { wanted, inForce: found.length, state, isFixed };
     },
     pending: (args) => pendingPage(statusDeps, args),
+    unread: (args) => unreadCounts(statusDeps, args),
     proof: (args, { caller, signal }) => deliveryStatus(statusDeps, caller, args, signal),
   };
   return handlersOf(DELIVERY_CLUSTER, handlers);

@@ -4,6 +4,7 @@ import { STRICT, line, onOff, oneOf, wholeNumber } from "../../shared/daemon/pro
 import { defineDaemonConfig } from "../../shared/daemon/config.ts";
 import { FORGE_SETTINGS } from "./changes/forge/settings.ts";
 import { DEFAULT_MIN_FREE_MIB } from "./changes/waits/disk.ts";
+import { DEFAULT_KEEP_FAILED_SECONDS, DEFAULT_STANDBY_SECONDS } from "./host/run-agents/limits.ts";
 
 /** High, because requests from other managers wait for turns to end and count as one caller. */
 const DEFAULT_LIMITS = { concurrency: 1024, perCaller: 256 };
@@ -87,6 +88,20 @@ const SETTINGS = {
     default: 64,
     doc: "Maximum number of agents per space on this manager. Lowering it stops no agent.",
     example: "8",
+  }),
+  standbySeconds: setting({
+    env: "COTAL_MANAGER_STANDBY_SECONDS",
+    schema: wholeNumber(0, 31_536_000),
+    default: DEFAULT_STANDBY_SECONDS,
+    doc: "Seconds for which the agents of a waiting run may be idle before they go on standby. They go earlier if another run needs their slots. With 0, they never do.",
+    example: "600",
+  }),
+  keepFailedSeconds: setting({
+    env: "COTAL_MANAGER_KEEP_FAILED_SECONDS",
+    schema: wholeNumber(1, 315_360_000),
+    default: DEFAULT_KEEP_FAILED_SECONDS,
+    doc: "Seconds for which the agents of a failed run are kept, so that you can inspect them or fork the run.",
+    example: "3600",
   }),
   minFreeMib: setting({
     env: "COTAL_MANAGER_MIN_FREE_MIB",

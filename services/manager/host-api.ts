@@ -189,6 +189,12 @@ const OPERATIONS = {
   ],
   /** Returns false if the run is queued instead. */
   reserveSlots: [SlotRequest, z.boolean()],
+  /** Queues a run's spawn. `ahead` counts those before it. `never` means that only the run itself could free a slot. */
+  queueSpawn: [
+    z.object({ goal: SpawnGoal, since: z.number() }),
+    z.object({ slot: z.enum(["free", "later", "never"]), ahead: z.int() }),
+  ],
+  dequeueSpawn: [z.object({ run: text, name: text }), z.null()],
   releaseSlots: [Run.pick({ run: true }), z.null()],
   /** Returns whether this manager has the work and the agents of a run that can move, and with `needsSlots` its slots. */
   prepareRun: [Run.extend({ token: text, needsSlots: z.boolean() }), z.boolean(), WAITS],

@@ -7,7 +7,7 @@ import { resolve } from "node:path";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { readProjectRecord } from "../../shared/agents/files/project-record.ts";
 import { type Checkpoints, createCheckpoints } from "../../shared/checkpoints/client/checkpoints.ts";
-import { callOn } from "../../shared/endpoints/client/caller.ts";
+import { callBuiltin, callOn } from "../../shared/endpoints/client/caller.ts";
 import { type RequestTransport, createTransport } from "../../shared/endpoints/client/transport.ts";
 import { watchDenials } from "../../shared/core/broker/connection/denials.ts";
 import { kvKey } from "../../shared/core/contract/broker-subjects.ts";
@@ -18,6 +18,7 @@ import { type JoinedDaemon, joinWithoutKeys } from "../../shared/daemon/join.ts"
 import { agentIdentities } from "../../shared/daemon/managed-identities.ts";
 import type { SpaceScope } from "../../shared/daemon/scope.ts";
 import { FIRST_EXCHANGE_PORT } from "../../shared/identity/keys/exchange-port.ts";
+import { DELIVERY_CLUSTER } from "../../shared/messaging/contract/delivery.ts";
 import type { ManagerSettings } from "./config.ts";
 import { shuttingDownError } from "./errors.ts";
 import type { HostContext } from "./host/context.ts";
@@ -33,7 +34,7 @@ export type JoinedSpace = {
   readonly transport: RequestTransport;
   readonly services: Pick<
     HostContext,
-    "space" | "servers" | "log" | "executor" | "identities" | "onceOnline" | "closing"
+    "space" | "servers" | "log" | "executor" | "identities" | "onceOnline" | "unread" | "closing"
   > & {
     readonly state: SharedState;
     readonly checkpoints: Checkpoints;
@@ -64,7 +65,7 @@ export async function joinSpace(
     closing.abort(shuttingDownError());
     checkpoints.close();
   });
-  const services = {
+  const services: JoinedSpace["services"] = {
     space,
     servers,
     log,
@@ -72,6 +73,7 @@ export async function joinSpace(
     executor: { instanceId, processEpoch: epoch },
     state: sharedState(instance.store.nc, space),
     identities: agentIdentities(callOn(transport)),
+    unread: (args) => callBuiltin(callOn(transport), DELIVERY_CLUSTER, "unread", args),
     onceOnline: presenceWatch(instance.front.nc, space),
     closing: closing.signal,
   };

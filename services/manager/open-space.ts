@@ -157,7 +157,7 @@ function startHosting(
       agents.all().map((agent) => agent.info()),
       agents.slots.free(),
     );
-    telemetry.sampleQueue(agents.slots.queued().length);
+    telemetry.sampleQueue(agents.slots.waiters().length);
     return agents.settleLaunches();
   });
   return { ...hostOperations(context, agents, assignments), attach };

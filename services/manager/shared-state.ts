@@ -11,9 +11,10 @@ import { AuthorityRow, authorityKey } from "../../shared/identity/rows/authoriti
 import { parseRecordKey, recordFilter, recordKey } from "../../shared/endpoints/rows/record-kinds.ts";
 import { AclRow, HeadRow, ledgerKey } from "../../shared/identity/rows/ledger.ts";
 import { RegistrationStatus } from "../../shared/endpoints/rows/instances.ts";
-import { RunStatus, runRecordKey } from "../../shared/workflows/rows/records.ts";
+import { RunSpec, runRecordKey } from "../../shared/workflows/rows/records.ts";
 import type { Caller } from "../../shared/core/contract/principals.ts";
 import { AssignmentStore } from "./assignments/store.ts";
+import { type RunState, readPhase, readRunState } from "./run-states.ts";
 
 export type SharedRow<T> = {
   readonly read: () => Promise<T | undefined>;
@@ -43,6 +44,7 @@ export type SharedState = {
   readonly hasResult: (goal: SpawnGoal) => Promise<boolean>;
   /** Whether a workflow run has ended and been cleaned up, or no longer exists. */
   readonly hasRunEnded: (runId: string) => Promise<boolean>;
+  readonly runState: (runId: string) => Promise<RunState>;
   readonly personas: (owner: string) => SharedRow<z.infer<typeof PersonasRow>>;
   /** The instance ids of the managers that have registered and not reported stopping, unless `with-stopped`. */
   readonly managers: (which?: "with-stopped") => Promise<string[]>;
@@ -60,7 +62,7 @@ export type SharedState = {
 };
 
 /** The part that hosting agents needs. A remote manager gets it through `relay`. */
-export type HostState = Pick<SharedState, "name" | "launch" | "hasResult" | "hasRunEnded"> & {
+export type HostState = Pick<SharedState, "name" | "launch" | "hasResult" | "hasRunEnded" | "runState"> & {
   readonly personas: (owner: string) => Pick<ReturnType<SharedState["personas"]>, "read">;
 };
 
@@ -78,17 +80,20 @@ export function sharedState(store: NatsConnection, space: string): SharedState {
     };
   }
 
+  const ForkSpec = RunSpec.refine(({ forkedFrom }) => forkedFrom !== undefined);
+  const listForks = rowLister(records, runRecordKey("run", "*", "spec"), ForkSpec);
+
   return {
     name: (owner, name) => row(NameRow, nameKey(owner, name)),
     heldNames: rowLister(
       records,
-      "epname",
+      recordFilter("epname"),
       NameRow.refine(({ state }) => state !== "released"),
     ),
     remote: (instanceId) => row(AuthorityRow, authorityKey(instanceId)).read(),
     remotes: rowLister(
       records,
-      "authority",
+      recordFilter("authority"),
       AuthorityRow.refine(({ endpoint }) => endpoint === EndpointName.Manager),
     ),
     launch: (goal) => row(LaunchRow, launchKey(goal)),
@@ -100,12 +105,8 @@ export function sharedState(store: NatsConnection, space: string): SharedState {
       // Pruning removes a result together with its acceptance.
       return (await readGoalDecision({ store, space }, goal))?.decision !== "accepted";
     },
-    hasRunEnded: async (runId) => {
-      const status = await row(RunStatus, runRecordKey("run", runId, "status")).read();
-      if (status !== undefined) return status.state === "completed" || status.state === "failed";
-      // A new run has no status yet, and a pruned one has no records at all.
-      return (await records.get(runRecordKey("run", runId, "spec"))) === undefined;
-    },
+    hasRunEnded: async (runId) => (await readPhase(records, runId)) === "ended",
+    runState: (runId) => readRunState(records, listForks, runId),
     personas: (owner) => row(PersonasRow, recordKey("personas", { owner })),
     managers: (which) => readManagers(records, which),
     isKnownManager: async (instanceId) =>
@@ -122,14 +123,14 @@ export function sharedState(store: NatsConnection, space: string): SharedState {
   };
 }
 
-/** Lists the rows that match `schema`. Such rows are never deleted, so each call reads only the changed ones. */
-function rowLister<T>(bucket: Bucket, kind: "epname" | "authority", schema: z.ZodType<T>): () => Promise<T[]> {
+/** Lists the rows that match `schema`. Each call reads only the changed ones, so a row that was purged stays listed. */
+function rowLister<T>(bucket: Bucket, filter: string, schema: z.ZodType<T>): () => Promise<T[]> {
   const held = new Map<string, T>();
   const serially = pLimit(1);
   let cursor = 1;
   return () =>
     serially(async () => {
-      const request = { filter: recordFilter(kind), cursor, limit: PAGE_SIZE };
+      const request = { filter, cursor, limit: PAGE_SIZE };
       for await (const { key, data, seq } of bucket.rows(request)) {
         const row = schema.safeParse(parseJson(data)).data;
         if (row === undefined) held.delete(key);

@@ -66,7 +66,7 @@ export function managerTelemetry({ metrics }: { readonly metrics: Metrics }): (s
   });
   const queued = metrics.gauge({
     name: `${prefix}queued_tasks`,
-    help: "Tasks that wait for this manager's slots. A task is counted by every manager that could take it.",
+    help: "Tasks, spawns of runs, and agents on standby that wait for this manager's slots. A task or a spawn is counted by every manager that could take it.",
     labels: ["space"],
   });
   const stranded = metrics.gauge({

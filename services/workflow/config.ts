@@ -28,6 +28,13 @@ export const workflowConfig = defineDaemonConfig("workflow", DEFAULT_LIMITS, {
     doc: "Milliseconds that a run may wait before it is unloaded from memory and its connections are closed.",
     example: "10000",
   }),
+  slotWaitSeconds: setting({
+    env: "COTAL_WORKFLOW_SLOT_WAIT_SECONDS",
+    schema: wholeNumber(0, 31_536_000),
+    default: 3600,
+    doc: "Seconds that a run's `spawn` waits for a slot while every manager is full. It then fails with `resource-exhausted`.",
+    example: "86400",
+  }),
   retentionDays: setting({
     env: "COTAL_WORKFLOW_RETENTION_DAYS",
     schema: wholeNumber(0, 36_500),

@@ -28,6 +28,8 @@ export type HostSettings = {
   readonly retentionDays: number;
   /** The time that the process has to exit, once it is asked to stop. */
   readonly drainMs: number;
+  /** How long a `spawn` step waits for a free slot. */
+  readonly slotWaitSeconds: number;
   /** Wraps the writer of a run's journal. Tests use it to fail or delay an append. */
   readonly wrapJournal?: (writer: Writer, runId: string) => Writer;
 };

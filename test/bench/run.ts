@@ -43,6 +43,7 @@ import { serving } from "./serving/serving.ts";
 import { storage, storageRun } from "./space/storage.ts";
 import { workflowMemory, workflowReplay } from "./workflow/scale.ts";
 import { workflowStall } from "./workflow/stall.ts";
+import { workflowWaiting } from "./workflow/waiting.ts";
 import { workflow } from "./workflow/workflow.ts";
 import { pool } from "./pool/pool.ts";
 
@@ -97,6 +98,7 @@ const FROM_CHECKOUT: Benches = {
   lines,
   console: consoleBench,
   "workflow-replay": workflowReplay,
+  "workflow-waiting": workflowWaiting,
   "workflow-memory": workflowMemory,
   "workflow-stall": workflowStall,
   serving,

@@ -52,6 +52,7 @@ describe("cotal up", () => {
           "records",
           "reload-creds",
           "roster",
+          "unread",
           "watch",
         ]);
       } finally {

@@ -40,6 +40,7 @@ test.runIf(TESTS_GITEA)("nothing is missed", { timeout: 900_000 }, async () => {
       COTAL_MANAGER_FORGE_TOKEN_FILE: join(space.root, "token"),
       COTAL_MANAGER_FORGE_POLL_MS: "1000",
       COTAL_MANAGER_CAPACITY: "2",
+      COTAL_MANAGER_STANDBY_SECONDS: "0",
       ...env,
     });
   await up();

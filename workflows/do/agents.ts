@@ -62,7 +62,7 @@ export async function putAgentsOnStandby({ coder, reviewer }: Job): Promise<void
   }
 }
 
-/** The agents of a failed run would otherwise keep running. */
+/** The agents of a failed run would otherwise be kept for days, and delay the worktree's teardown. */
 export async function stopAgents(running: readonly Cotal.Agent[]): Promise<void> {
   for (const agent of running) await cotal.despawn(agent);
 }

@@ -55,7 +55,7 @@ export const silentManager = (id: string): Finding => ({
   next: "start it, or remove its agents with cotal despawn --force; after a restore, first give another manager a minute to take them over",
 });
 
-export function agentFindings({ name, state, detail, pid }: AgentInfo): (Finding | Note)[] {
+export function agentFindings({ name, state, detail, pid, queuedSince }: AgentInfo): (Finding | Note)[] {
   const message = `${name} is ${state}${detail === undefined ? "" : `: ${detail}`}`;
   const finding = (level: "warning" | "note", next: string): [Finding | Note] => [
     { check: "agents", level, message, next },
@@ -69,6 +69,7 @@ export function agentFindings({ name, state, detail, pid }: AgentInfo): (Finding
       `read cotal logs ${name}; if the exchange is useful, raise maxExchangeTurns in its persona`,
     );
   }
+  if (queuedSince !== undefined) return finding("warning", "wait, despawn an agent, or raise COTAL_MANAGER_CAPACITY");
   // A pool worker that is stopped until there is work has no process.
   if (state === "idle" && pid === undefined && detail?.startsWith("stopped until") === true) return [];
   if (detail !== undefined || state === "paused" || state === "restarting") {

@@ -25,7 +25,7 @@ const ORIGINAL_TYPES = [
   "agent.paused",
 ] as const;
 
-export const EVENT_TYPES = [...ORIGINAL_TYPES, "run.stuck", "schedule.failing"] as const;
+export const EVENT_TYPES = [...ORIGINAL_TYPES, "run.stuck", "schedule.failing", "agent.queued"] as const;
 
 export const isOriginalType = (type: string): boolean => ORIGINAL_TYPES.some((original) => original === type);
 
@@ -180,6 +180,21 @@ export function agentEvent(agent: AgentInfo, now: number, subject?: Subject): Ev
     command: "ps",
     path: `/agents/${name}`,
     data: { agent: name, owner, reason, ...(run !== undefined && { runId: run }), ...subjectData(subject) },
+  };
+}
+
+export const queuedAgentKey = (agent: AgentInfo): string => `queued-${agentKey(agent)}`;
+
+export function queuedAgentEvent(agent: AgentInfo, now: number): Event {
+  const { name, owner, run } = agent;
+  return {
+    type: "agent.queued",
+    key: queuedAgentKey(agent),
+    at: now,
+    summary: `Agent ${name} has work, but its manager has no free slot.`,
+    command: "ps",
+    path: `/agents/${name}`,
+    data: { agent: name, owner, ...(run !== undefined && { runId: run }) },
   };
 }
 

@@ -15,6 +15,8 @@ import {
   agentKey,
   approvalEvent,
   pausedRunKey,
+  queuedAgentEvent,
+  queuedAgentKey,
   runEvent,
   scheduleEvent,
   stuckRunEvent,
@@ -37,6 +39,7 @@ export type Source = {
 const PAGE = 200;
 /** A run that is retried during a restart or a failover needs nobody. */
 const STUCK_AFTER_MS = pollInterval(60_000);
+const QUEUED_AFTER_MS = pollInterval(300_000);
 
 export const createSources = (): Source[] => [
   { name: "approvals", prefix: "approval.", daemon: "provisioner", capability: "approve", read: approvalReader() },
@@ -138,9 +141,13 @@ function agentReader(): Source["read"] {
     const events = [];
     for (const agent of agents.filter(({ state }) => state === "paused"))
       events.push(agentEvent(agent, Date.now(), await subjects.ofRun(client, agent.run)));
+    for (const agent of agents.filter(({ queuedSince = Infinity }) => Date.now() - queuedSince >= QUEUED_AFTER_MS))
+      events.push(queuedAgentEvent(agent, Date.now()));
+    const queued = new Set(agents.filter(({ queuedSince }) => queuedSince !== undefined).map(queuedAgentKey));
     return {
       events,
       isOver: (key) => {
+        if (key.startsWith("queued-agent/")) return !queued.has(key) && unreachable.length === 0;
         const agent = byKey.get(key);
         return agent === undefined ? key.startsWith("agent/") && unreachable.length === 0 : hasRecovered(agent);
       },

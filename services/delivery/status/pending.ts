@@ -2,18 +2,22 @@
  * Reports pending messages for the caller or, to an operator, for every inbox.
  *
  * Invariants
- * 1. Members see only their own counts. The full listing is a separate command that only operators may call.
+ * 1. Members see only their own counts. Others' counts have separate commands, for operators and managers.
  * 2. Lifecycles per reply and concurrent broker requests are limited.
  */
 import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
+import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
-import { dotForm, type Caller } from "../../../shared/core/contract/principals.ts";
+import { dotForm, principal as principalOf, type Caller } from "../../../shared/core/contract/principals.ts";
 import type {
   MemberPending,
   PendingAnswer,
   PendingArgs,
   DeliveryStatusAnswer,
+  UnreadAnswer,
+  UnreadArgs,
 } from "../../../shared/messaging/contract/delivery-status-shapes.ts";
 import { type Lifecycle, parseLifecycle } from "../../../shared/messaging/rows.ts";
 import { AclRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
@@ -38,6 +42,23 @@ export async function pendingPage(deps: DeliveryStatusDeps, { of, cursor }: Pend
   const members = await pendingOf(deps, inboxes);
   const queues = of === undefined && cursor === undefined ? await queuesOf(deps) : {};
   return { ...progress, members, ...queues, ...(page.cursor === undefined ? {} : { cursor: page.cursor }) };
+}
+
+/** The version is read first, so a message that the counts miss changes the next version. */
+export async function unreadCounts(
+  deps: DeliveryStatusDeps,
+  { inboxes, unlessVersion }: UnreadArgs,
+): Promise<UnreadAnswer> {
+  const { dm, dlv, task } = spaceNames(deps.space);
+  const streams = await Promise.all([dm, dlv, task].map((stream) => streamState(deps.store, stream)));
+  const version = streams.map(({ lastSeq }) => lastSeq).join(".");
+  if (version === unlessVersion) return { version };
+  const found = await mapConcurrent(inboxes, CONCURRENCY, ({ owner, actor, uid }) => {
+    const principal = principalOf(owner, actor);
+    return readInboxOwner(deps, { key: ledgerKey.acl(principal, uid), principal, uid });
+  });
+  const existing = found.filter((inbox) => inbox !== undefined);
+  return { version, members: await pendingOf(deps, existing) };
 }
 
 /** Throws `failed-precondition` if the caller has no inbox. */

@@ -1,7 +1,6 @@
 /** The action `reserve`: assigns a run to the manager with the most free slots, and waits while all are full. */
 import { randomUUID } from "node:crypto";
 import type { ReserveAnswer, ReserveArgs } from "../../../shared/changes/contract/assignments.ts";
-import { pollInterval } from "../../../shared/core/async/timings.ts";
 import { pause } from "../../../shared/core/async/wait.ts";
 import { ErrorCode, Outcome, notExecuted } from "../../../shared/core/contract/errors.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
@@ -13,6 +12,7 @@ import { type RoutingContext, actsForAgent } from "../routing/access.ts";
 import type { Gathered } from "../routing/fleet.ts";
 import { poll } from "../routing/goals.ts";
 import { place, placedRun } from "../routing/placement.ts";
+import { queuePollMs } from "../routing/queue-poll.ts";
 import {
   WAIT_FOR_MANAGER_MS,
   assertOneRepository,
@@ -24,8 +24,6 @@ import type { Assignment, AssignmentRow } from "./rows.ts";
 import { canMove, onAssignedManager } from "./routes.ts";
 import { absentManagers } from "./unserved.ts";
 
-/** A queued run asks again after this time for each run in the queue, so that a long queue causes no more load. */
-const QUEUE_POLL = { perRunMs: 200, minMs: 1000, maxMs: 10_000 };
 /** How long a run waits for managers that have never made it an offer, and may have been removed. */
 const RESTART_MS = 600_000;
 
@@ -65,8 +63,7 @@ export async function reserve(
     const answer = await tryToReserve(context, search);
     if (answer?.manager !== undefined && args.repository !== undefined)
       await place(context, placedRun(caller), answer.manager);
-    const { perRunMs, minMs, maxMs } = QUEUE_POLL;
-    if (answer === undefined) await pause(Math.min(maxMs, pollInterval(minMs) + search.queueLength * perRunMs), signal);
+    if (answer === undefined) await pause(queuePollMs(search.queueLength), signal);
     return answer;
   };
   return (await poll(attempt, Infinity, signal).finally(() => context.unservedRuns.delete(run))) ?? {};

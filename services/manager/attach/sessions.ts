@@ -69,7 +69,9 @@ async function serve(
   const onRunnerGone = (): void =>
     stream.end(agent.record.end === undefined || agent.record.end.by === "manager" ? "process-exit" : "target-despawn");
   void runRelay({ stream, runner, from: sessionGrant.holder.id, onDropped: telemetry.outputDropped, onRunnerGone });
+  agent.viewers += 1;
   const reason = await stream.closed;
+  agent.viewers -= 1;
   telemetry.detached(reason);
   log.info("A viewer detached", { ...fields, reason });
 }

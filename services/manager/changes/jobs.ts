@@ -41,8 +41,9 @@ export type Jobs = {
   readonly cancel: (jobId: string) => Promise<JobOutcome | null>;
   readonly removeOld: () => void;
   /** Makes `isWorking` true until `work` has ended. */
-  readonly countAsWork: <T>(work: Promise<T>) => Promise<T>;
-  readonly isWorking: () => boolean;
+  readonly countAsWork: <T>(work: Promise<T>, runActor?: string) => Promise<T>;
+  /** With `runActor`, only that run's work counts. */
+  readonly isWorking: (runActor?: string) => boolean;
 };
 
 const cancelledError = () => notExecuted(ErrorCode.Cancelled, "the step was cancelled");
@@ -82,13 +83,13 @@ export function openJobs(directory: string, closing: AbortSignal, log: Log): Job
     return (job === undefined ? read(jobId)?.outcome : await waitAtMost(job.ended, WAIT_MS)) ?? null;
   };
   const isUnfinished = (jobId: string): boolean => !running.has(jobId) && read(jobId)?.outcome === undefined;
-  let working = 0;
+  const working = new Map<Promise<unknown>, string | undefined>();
   return {
-    countAsWork: (work) => {
-      working += 1;
-      return work.finally(() => (working -= 1));
+    countAsWork: (work, runActor) => {
+      working.set(work, runActor);
+      return work.finally(() => working.delete(work));
     },
-    isWorking: () => working > 0,
+    isWorking: (runActor) => (runActor === undefined ? working.size > 0 : [...working.values()].includes(runActor)),
     advance: (jobId, perform, onEnd) => {
       if (isUnfinished(jobId)) {
         const abort = new AbortController();

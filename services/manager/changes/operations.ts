@@ -116,7 +116,7 @@ export function workspaceOperations(
           aroundStep(request, given, (job) =>
             waits.perform(request, startsWork(context, request), job.signal, () => {
               const work = perform(context, request, job, sandboxFor);
-              return LOCAL_STEPS.includes(request.step.kind) ? jobs.countAsWork(work) : work;
+              return LOCAL_STEPS.includes(request.step.kind) ? jobs.countAsWork(work, request.runActor) : work;
             }),
           ),
         (outcome) => context.telemetry.stepEnded(request.step.kind, resultLabel(outcome)),

@@ -26,7 +26,9 @@ export async function activateOnDemand(
   const activity = new WeakMap<Agent, Activity>();
   let hasFailed = false;
   for (let quietPolls = 0; !closing.aborted; quietPolls += 1) {
-    const workers = agents.all().filter(({ record }) => record.persona.stopWhenIdle !== undefined);
+    const workers = agents
+      .all()
+      .filter(({ record }) => record.persona.stopWhenIdle !== undefined && record.automaticStandby === undefined);
     try {
       const pools = workers.length === 0 ? [] : await readPools();
       for (const agent of workers) if (adjust(agent, pools, activity)) quietPolls = 0;

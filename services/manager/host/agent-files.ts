@@ -89,6 +89,14 @@ const AgentRecord = z.object({
   standby: z.enum(["on", "ending"]).optional(),
   /** Set if that work is its next turn, and not an item in a pool. */
   standsByForTurn: z.boolean().optional(),
+  /** Set if the manager chose that standby. A message then ends it, except for the `quietPosts` that were waiting. */
+  automaticStandby: z.object({ quietPosts: z.number() }).optional(),
+  /** The reason of a `suspend` that has not been lifted, as while its run waits for more budget. */
+  suspension: z.string().optional(),
+  /** When the manager found that the agent's run, and every fork of it, had ended. */
+  runEndedAt: z.number().optional(),
+  /** The actor of another run, such as a fork, that last gave the agent a turn. */
+  adoptedBy: z.string().optional(),
   /** Once set, the agent is only ever cleaned up. */
   end: End.optional(),
 });

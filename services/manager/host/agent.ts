@@ -10,6 +10,7 @@ import { readStatus } from "../runner/files.ts";
 import type { AgentRecord, End } from "./agent-files.ts";
 import type { HostContext } from "./context.ts";
 import { currentPersona, fallbackName, fallbackNotes } from "./fallback.ts";
+import { keptUntil } from "./run-agents/limits.ts";
 import { sandboxOf } from "../../../shared/agents/sandbox/settings.ts";
 import { unreportedCost } from "../../../shared/agents/contract/usage.ts";
 
@@ -23,8 +24,14 @@ export class Agent {
   process: AgentProcess | undefined;
   /** Why the supervisor's last step failed. */
   problem: string | undefined;
-  /** When it last could not leave its standby for lack of a slot, by `performance.now()`. */
-  slotWantedAt: number | undefined;
+  /** When it was last asked for or seen working, by `performance.now()`. */
+  activeAt = performance.now();
+  /** Whether its run has failed and no fork is using it, so that any other work may take its slot. */
+  givesWay = false;
+  /** How many people are attached to it. */
+  viewers = 0;
+  /** Set by a request to leave its standby. `since` is the time of the first one, in epoch milliseconds. */
+  wakeRequest: { readonly since: number; readonly repeatedAt: number } | undefined;
   /** True once the agent's processes, identity, name and files are gone. */
   isRemoved = false;
   readonly #waiters = new Set<() => void>();
@@ -41,6 +48,19 @@ export class Agent {
     // `standby` is `on` while the agent is stopped for lack of work.
     const isStopping = record.end !== undefined || record.restart !== undefined || record.standby === "on";
     return process?.isReady === true && process.exit === undefined && !isStopping ? process.runner : undefined;
+  }
+
+  /** Since when it has been waiting for a slot in order to leave its standby, if it is. */
+  get queuedSince(): number | undefined {
+    const { wakeRequest, record } = this;
+    if (wakeRequest === undefined || record.standby !== "on" || record.end !== undefined) return undefined;
+    // A caller that still wants the agent asks again after `WAIT_MS`.
+    return performance.now() - wakeRequest.repeatedAt < 3 * WAIT_MS ? wakeRequest.since : undefined;
+  }
+
+  /** Whether it is on standby with a suspension, so that neither a turn nor a message starts it. */
+  get isStoppedAndSuspended(): boolean {
+    return this.record.automaticStandby !== undefined && this.record.suspension !== undefined;
   }
 
   /** Stores a change. Throws once the space has closed, because another process may then own the files. */
@@ -103,6 +123,8 @@ export class Agent {
       personaVersion,
       fallback: fallbackName(this.record),
       usageLimit: this.#usageLimit(),
+      queuedSince: this.queuedSince,
+      keptUntil: end === undefined ? keptUntil(this.context, this.record.runEndedAt) : undefined,
       agent: persona.agent ?? "default",
       role: persona.role,
       model: persona.model,
@@ -126,9 +148,13 @@ export class Agent {
   #standbyDetail(): string | undefined {
     if (this.record.standby !== "on") return undefined;
     if (this.record.standsByForTurn !== true) return "stopped until its pools have work";
-    // A caller that still wants the agent asks again after `WAIT_MS`.
-    const isWanted = performance.now() - (this.slotWantedAt ?? -Infinity) < 3 * WAIT_MS;
-    return isWanted ? "waiting for a free slot on its manager" : "stopped until its next turn";
+    if (this.queuedSince !== undefined) return "waiting for a free slot on its manager";
+    if (this.record.automaticStandby === undefined) return "stopped until its next turn";
+    if (this.isStoppedAndSuspended) return this.record.suspension;
+    const end = keptUntil(this.context, this.record.runEndedAt);
+    const ending =
+      end === undefined ? "" : `; its run failed, so it ends by ${new Date(end).toISOString().slice(0, 16)}Z`;
+    return `stopped until its next turn or message${ending}`;
   }
 
   #usageLimit(): AgentInfo["usageLimit"] {
@@ -138,7 +164,7 @@ export class Agent {
 
   #state(): AgentState {
     if (this.record.end !== undefined) return "stopping";
-    if (this.record.standby === "on") return "idle";
+    if (this.record.standby === "on") return this.isStoppedAndSuspended ? "paused" : "idle";
     const state = this.readyRunner?.status().state;
     if (state !== undefined && state !== "stopped") return state;
     return this.record.hasBeenReady ? "restarting" : "starting";

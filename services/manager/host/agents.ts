@@ -10,8 +10,8 @@ import { advanceLaunch, advanceName, agentIdOf, claimLaunch, claimName } from ".
 import type { HostContext } from "./context.ts";
 import { stopProcess } from "./processes.ts";
 import { planSpawn } from "./spawn-plan.ts";
-import { Slots } from "./slots.ts";
-import { isOnStandby } from "./standby.ts";
+import { type Occupant, Slots } from "./slots.ts";
+import { occupantOf } from "./standby.ts";
 import { supervise } from "./supervisor.ts";
 
 export type HostedAgents = {
@@ -45,10 +45,14 @@ export function hostAgents(context: HostContext): HostedAgents {
     unsettled.set(agentId, goal);
     void supervise(agent).then(() => agent.isRemoved && agents.delete(agentId));
   };
+  /** Holds the slot of an agent that has no record yet, so that one that wakes meanwhile does not take it. */
+  let admitting: Occupant[] = [];
   const admit = async (goal: SpawnGoal): Promise<boolean> => {
     const agentId = agentIdOf(goal);
     if (agents.has(agentId) || hosted.ended(agentId) !== undefined) return true;
-    if (hosted.slots.free(goal.args.run) === 0) return false;
+    if (hosted.slots.freeFor(goal.args) === 0) return false;
+    admitting = [{ run: goal.args.run, isOnStandby: false }];
+    hosted.slots.dequeueSpawn(goal.args);
     const record = await planSpawn(context, goal);
     assertWorktreeFree(record, hosted.all());
     const phase = await claimLaunch(context, goal);
@@ -66,14 +70,13 @@ export function hostAgents(context: HostContext): HostedAgents {
     slots: new Slots({
       ...context,
       data: context.worktrees.tools.data,
-      occupants: () =>
-        hosted.all().map(({ record }) => ({ run: record.goal.args.run, isOnStandby: isOnStandby(record) })),
+      occupants: () => [...hosted.all().map(occupantOf), ...admitting],
       hasRunEnded: context.state.hasRunEnded,
     }),
     all: () => [...agents.values()].filter(({ isRemoved }) => !isRemoved),
     get: (agentId) => (agents.get(agentId)?.isRemoved === false ? agents.get(agentId) : undefined),
     ended: (agentId) => files.ended().find((agent) => agent.agentId === agentId),
-    admit: (goal) => hosted.exclusively(() => admit(goal)),
+    admit: (goal) => hosted.exclusively(() => admit(goal).finally(() => (admitting = []))),
     add: (record) => {
       const agent = new Agent(context, record);
       // Writes the record to disk unchanged.

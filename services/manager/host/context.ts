@@ -8,6 +8,7 @@ import type { ApprovalRequest, Checkpoint } from "../../../shared/checkpoints/co
 import type { Principal } from "../../../shared/core/contract/principals.ts";
 import type { Executor } from "../../../shared/agents/rows.ts";
 import type { AgentIdentities } from "../../../shared/daemon/managed-identities.ts";
+import type { UnreadAnswer, UnreadArgs } from "../../../shared/messaging/contract/delivery-status-shapes.ts";
 import { type Catalog, createCatalog } from "../personas/catalog.ts";
 import type { HostState } from "../shared-state.ts";
 import type { Telemetry } from "../telemetry.ts";
@@ -29,6 +30,9 @@ export type HostContext = Pick<ConnectOptions, "servers" | "tls"> & {
   readonly workspace: string;
   /** The most agents that this manager runs in the space. */
   readonly capacity: number;
+  /** See `../config.ts`. A remote manager has the defaults. */
+  readonly standbySeconds?: number | undefined;
+  readonly keepFailedSeconds?: number | undefined;
   /** This manager's instance id and epoch. */
   readonly executor: Executor;
   readonly files: AgentFiles;
@@ -57,6 +61,8 @@ export type HostContext = Pick<ConnectOptions, "servers" | "tls"> & {
   };
   /** Calls `listener` at the principal's next presence heartbeat. Returns a function that cancels this. */
   readonly onceOnline: (who: Principal, listener: () => void) => () => void;
+  /** Counts the messages that wait in inboxes. */
+  readonly unread: (args: UnreadArgs) => Promise<UnreadAnswer>;
   /** Despawns the agents that this one spawned, on any manager. */
   readonly despawnChildren: (parent: AgentRecord) => Promise<void>;
   /** Aborts when the space closes. */
@@ -66,7 +72,10 @@ export type HostContext = Pick<ConnectOptions, "servers" | "tls"> & {
 };
 
 /** See `../config.ts`. */
-export type HostSettings = Pick<HostContext, "exchange" | "workspace" | "capacity" | "environment" | "keepAwake"> &
+export type HostSettings = Pick<
+  HostContext,
+  "exchange" | "workspace" | "capacity" | "environment" | "keepAwake" | "standbySeconds" | "keepFailedSeconds"
+> &
   ForgeSettings & {
     readonly data: string;
     readonly personas: string;
@@ -78,7 +87,7 @@ export type HostSettings = Pick<HostContext, "exchange" | "workspace" | "capacit
   };
 
 /** The dependencies that the store and the other daemons provide. */
-export type HostServices = Pick<HostContext, "state" | "identities" | "checkpoints" | "despawnChildren">;
+export type HostServices = Pick<HostContext, "state" | "identities" | "checkpoints" | "unread" | "despawnChildren">;
 
 export function hostContext(
   settings: HostSettings,

@@ -20,8 +20,9 @@ import { currentPersona, withoutSwitches } from "./fallback.ts";
 import { keepAwakeDuringWork, needsMachineAwake } from "./keep-awake.ts";
 import type { AssignmentHosting } from "../assignments/hosting.ts";
 import { queueWaits, slotOperations } from "./slot-operations.ts";
+import { AutomaticStandby } from "./run-agents/automatic-standby.ts";
 import { planSpawn } from "./spawn-plan.ts";
-import { endStandby, enterStandby, holdingSlots } from "./standby.ts";
+import { endStandby, enterStandby, holdingSlots, requestWake } from "./standby.ts";
 import { cancelTurn, runTurn } from "./turns.ts";
 import { type SandboxLimits, sandboxOf, strictest } from "../../../shared/agents/sandbox/settings.ts";
 import { realPath } from "../../../shared/agents/sandbox/mounts.ts";
@@ -42,6 +43,8 @@ export function hostOperations(
   ];
   const hasAgentOf = (run: string): boolean => agents.all().some(({ record }) => record.goal.args.run === run);
   keepAwakeDuringWork(context, () => context.jobs.isWorking() || infos().some(needsMachineAwake));
+  const automaticStandby = new AutomaticStandby(context, agents);
+  automaticStandby.start();
   const workspace = workspaceOperations(
     context,
     (run) => hasAgentOf(run) || agents.slots.has(run),
@@ -68,8 +71,10 @@ export function hostOperations(
       const sandbox = sandboxOf((await planSpawn(context, goal)).persona) !== undefined;
       const { run } = goal.args;
       const hasRun = run !== undefined && hasAgentOf(run);
-      if (agents.slots.free(run) === 0) await agents.slots.releaseEnded("without-agents");
-      return { freeSlots: agents.slots.free(run), hasRun, sandbox };
+      const hasRoom = (): boolean => agents.slots.freeFor(goal.args) > 0;
+      if (!hasRoom()) await agents.slots.releaseEnded("without-agents");
+      await automaticStandby.makeRoom(hasRoom);
+      return { freeSlots: agents.slots.freeFor(goal.args), hasRun, sandbox };
     },
     launch: (goal) => launch(agents, goal),
     find: ({ agentId, uid }) => {
@@ -86,11 +91,7 @@ export function hostOperations(
       running(agents, agentId).readyRunner?.call("steer", message) ?? { isQueued: false },
     control: (args) => control(needed(agents, args.agentId), args),
     membership: (args) => changeMembership(needed(agents, args.agentId), args),
-    suspend: async ({ agentId, reason, lift }) => {
-      const agent = needed(agents, agentId);
-      await (await readyRunner(agent)).call("suspend", { reason, lift });
-      return agent.info();
-    },
+    suspend: (args) => suspend(agents, args),
     standby: async ({ agentId }) => {
       const agent = running(agents, agentId);
       await enterStandby(agent);
@@ -102,8 +103,8 @@ export function hostOperations(
       await agent?.until(() => agent.isRemoved, WAIT_MS);
       return find(agents, agentId)?.info ?? throwEnded(agents, agentId);
     },
-    turn: (args) => runTurn(needed(agents, args.agentId), args),
-    turnWithFiles: (args) => runTurn(needed(agents, args.agentId), args),
+    turn: (args) => runTurn(neededForTurn(agents, args.agentId), args),
+    turnWithFiles: (args) => runTurn(neededForTurn(agents, args.agentId), args),
     upload: ({ owner, sha256: hex, ...piece }) => context.uploads.stage({ owner, hex, piece }),
     stage: context.transcripts.stage,
     cancelTurn: ({ agentId, turnId }) => cancelTurn(agents.get(agentId), turnId),
@@ -113,8 +114,10 @@ export function hostOperations(
     status: async () => {
       const isolationProblems = (await context.worktrees.tools.clones?.problems()) ?? [];
       const [queuedTasks, takeoverProblems] = [agents.slots.queued().length, assignments?.problems() ?? []];
+      // The agents of failed runs give way to a spawn, so they do not make the manager full.
+      const occupying = holdingSlots(agents.all()).filter(({ givesWay }) => !givesWay);
       return {
-        ...summarise(context, holdingSlots(agents.all()).length, infos(true)),
+        ...summarise(context, occupying.length, infos(true)),
         ...(queuedTasks > 0 && { queuedTasks }),
         ...(takeoverProblems.length > 0 && { takeoverProblems: takeoverProblems.slice(0, MAX_PROBLEMS) }),
         ...(isolationProblems.length > 0 && { isolationProblems }),
@@ -151,8 +154,26 @@ function running(agents: HostedAgents, agentId: string): Agent {
 /** Like `running`, for a request that needs the agent's process. It ends the agent's standby. */
 export function needed(agents: HostedAgents, agentId: string): Agent {
   const agent = running(agents, agentId);
-  endStandby(agent, agents.all(), agents.slots);
+  requestWake(agent);
+  endStandby(agent, agents.slots);
   return agent;
+}
+
+/** A suspended agent cannot take the turn, so it needs no slot yet. */
+function neededForTurn(agents: HostedAgents, agentId: string): Agent {
+  const agent = running(agents, agentId);
+  return agent.info().state === "paused" && agent.record.suspension !== undefined ? agent : needed(agents, agentId);
+}
+
+/** A budget repeats its request every few seconds, which must not keep the agent from standby. */
+async function suspend(agents: HostedAgents, { agentId, reason, lift }: HostArgs<"suspend">): Promise<AgentInfo> {
+  const agent = running(agents, agentId);
+  const { suspension, automaticStandby } = agent.record;
+  if (lift !== true && suspension === undefined) agent.save({ suspension: reason });
+  if (lift === true && suspension === reason) agent.save({ suspension: undefined });
+  if (lift !== true && automaticStandby !== undefined) return agent.info();
+  await (agent.readyRunner ?? (await readyRunner(needed(agents, agentId)))).call("suspend", { reason, lift });
+  return agent.info();
 }
 
 function throwEnded(agents: HostedAgents, agentId: string): never {
@@ -195,6 +216,7 @@ export async function readyRunner(agent: Agent): Promise<Runner> {
 async function control(agent: Agent, { action, by }: HostArgs<"control">): Promise<AgentInfo> {
   agent.context.log.info("Controlling an agent", { agent: agent.record.name, action, by });
   if (action !== "pause" && action !== "interrupt") agent.context.usageLimits.lift(currentPersona(agent.record));
+  if (action === "resume") agent.save({ suspension: undefined });
   if (action === "restart" || action === "restart-fresh") {
     const { restart, restarts, fallback } = agent.record;
     const fresh = action === "restart-fresh" || restart?.fresh === true;

@@ -6,24 +6,49 @@ import { personaDirectory } from "../personas/defined.ts";
 import type { HostedAgents } from "./agents.ts";
 import type { HostContext } from "./context.ts";
 import { SAMPLE_MS, repeatMaintenance } from "./maintenance.ts";
+import { planSpawn } from "./spawn-plan.ts";
 
 /** The end of a URL such as `https://example.com/acme/shop.git/`. */
 const GIT_SUFFIX = /(?:\.git)?\/*$/;
+/** A run whose agents have all been idle for this long is taken to be waiting only for its spawn. */
+const BLOCKED_AFTER_MS = 10_000;
 
 export function slotOperations(
   context: HostContext,
   agents: HostedAgents,
-): Pick<HostApi, "offerSlots" | "reserveSlots" | "releaseSlots"> {
+): Pick<HostApi, "offerSlots" | "reserveSlots" | "releaseSlots" | "queueSpawn" | "dequeueSpawn"> {
   const { slots } = agents;
   void repeatMaintenance(context, SAMPLE_MS, () => slots.releaseEnded("all"));
   return {
     offerSlots: (args) => offerSlots(context, agents, args),
     reserveSlots: (request) => slots.reserve(request),
+    queueSpawn: (args) => queueSpawn(context, agents, args),
+    dequeueSpawn: (args) => {
+      slots.dequeueSpawn(args);
+      return null;
+    },
     releaseSlots: ({ run }) => {
       slots.release(run);
       return null;
     },
   };
+}
+
+async function queueSpawn(
+  context: HostContext,
+  { slots, all }: HostedAgents,
+  { goal, since }: HostArgs<"queueSpawn">,
+): Promise<HostResult<"queueSpawn">> {
+  const { run = "", name = "" } = goal.args;
+  const isQueued = slots.queued().some((each) => "name" in each && each.run === run && each.name === name);
+  // This throws if this manager cannot run the persona.
+  if (!isQueued) await planSpawn(context, goal);
+  const ahead = slots.queueSpawn({ owner: goal.caller.principal.owner, run, name, since });
+  if (slots.freeFor(goal.args) > 0) return { slot: "free", ahead };
+  const fillsManager = slots.usage().of(run).inShare >= context.capacity;
+  const own = all().filter(({ record }) => record.goal.args.run === run);
+  const isBlocked = fillsManager && own.every(({ activeAt }) => performance.now() - activeAt > BLOCKED_AFTER_MS);
+  return { slot: isBlocked ? "never" : "later", ahead };
 }
 
 async function offerSlots(
@@ -52,12 +77,20 @@ async function offerSlots(
 }
 
 /** Says that a run is in this manager's queue, if it is. */
-export function queueWaits({ slots }: HostedAgents, { owner, run }: HostArgs<"progress">): Problem[] {
-  if (!slots.queued().some((each) => each.run === run && each.owner === owner)) return [];
-  return [
-    {
-      message: "every manager that can take the task is full, so it is queued",
-      next: "let other tasks finish and answer their questions, raise COTAL_MANAGER_CAPACITY, or start another manager",
-    },
+export function queueWaits({ slots, all }: HostedAgents, { owner, run }: HostArgs<"progress">): Problem[] {
+  const requests = slots.queued().filter((each) => each.run === run && each.owner === owner);
+  const waking = all().filter(
+    ({ record, queuedSince }) => queuedSince !== undefined && record.goal.args.run === run && record.owner === owner,
+  );
+  const messages = [
+    ...requests.map((each) =>
+      "name" in each
+        ? `every manager that can start ${each.name} is full, so it is queued`
+        : "every manager that can take the task is full, so it is queued",
+    ),
+    ...waking.map(({ record }) => `${record.name} is on standby, and needs a free slot on its manager`),
   ];
+  const next =
+    "let other tasks finish and answer their questions, raise COTAL_MANAGER_CAPACITY, or start another manager";
+  return messages.map((message) => ({ message, next }));
 }

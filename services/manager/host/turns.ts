@@ -8,6 +8,8 @@ import { pause } from "../../../shared/core/async/wait.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
 import { AGENT_USAGE } from "../../../shared/agents/contract/usage.ts";
 import { CotalError, ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { parseDotForm } from "../../../shared/core/contract/principals.ts";
+import { isRunActor } from "../../../shared/identity/rows/runs.ts";
 import { agentDownError, agentError } from "../errors.ts";
 import type { HostArgs, HostResult } from "../host-api.ts";
 import type { TurnResult } from "../runner/control/protocol.ts";
@@ -26,6 +28,7 @@ export async function runTurn(agent: Agent, args: HostArgs<"turn">): Promise<Hos
   if (!senderFilter(owner, persona.acceptFrom)(args.from)) throw notAcceptedError(name, args.from);
   const permitEndsAt = spawnedAt + (goal.args.permits?.wallClockMs ?? Infinity);
   usePermit(agent, args.turnId, permitEndsAt);
+  recordAdoption(agent, args.from);
   const outcome = await awaitOutcome(
     agent,
     args,
@@ -48,6 +51,13 @@ async function untilCounted(agent: Agent): Promise<void> {
 export async function cancelTurn(agent: Agent | undefined, id: string): Promise<null> {
   if (agent?.process?.exit === undefined) await agent?.process?.runner.call("cancelTurn", { id });
   return null;
+}
+
+function recordAdoption(agent: Agent, from: string): void {
+  const { goal, adoptedBy } = agent.record;
+  const actor = parseDotForm(from)?.actor ?? "";
+  const isOtherRun = goal.args.run !== undefined && isRunActor(actor) && actor !== goal.caller.principal.actor;
+  if (isOtherRun && actor !== adoptedBy) agent.save({ adoptedBy: actor, runEndedAt: undefined });
 }
 
 function usePermit(agent: Agent, turnId: string, endsAt: number): void {

@@ -44,6 +44,7 @@ export function agentRelay(context: RelayContext) {
     },
     hasResult: (goal) => isFinished(context, goal),
     hasRunEnded: (runId) => state.hasRunEnded(runId),
+    runState: (runId) => state.runState(runId),
     personas: async () => (await state.personas(owner).read()) ?? null,
     enrol: (args) => enrol(context, args),
     resume: (agent) => requireOwn(context, agent).then(() => identities.resume({ ...agent, owner })),

@@ -10,6 +10,8 @@ import { LaunchRow, NameRow, SpawnGoal } from "../../../shared/agents/rows.ts";
 import { SessionOpenAnswer, SessionOpenArgs } from "../../../shared/delegation/contract/commands.ts";
 import { HandleHolder } from "../../../shared/delegation/contract/handles.ts";
 import { AttachGrant } from "../../../shared/delegation/contract/sessions.ts";
+import { UnreadAnswer, UnreadArgs } from "../../../shared/messaging/contract/delivery-status-shapes.ts";
+import { RunState } from "../run-states.ts";
 import { PersonasRow } from "../shared-state.ts";
 import { PoolInfo } from "../../../shared/pools/contract/commands.ts";
 
@@ -33,6 +35,9 @@ export const RELAY_OPERATIONS = {
   /** Whether the goal has finished. Also true if it is not assigned to the caller. */
   hasResult: [SpawnGoal, z.boolean()],
   hasRunEnded: [z.string().regex(ID_TOKEN), z.boolean()],
+  runState: [z.string().regex(ID_TOKEN), RunState],
+  /** Answers only for the caller's own agents. */
+  unread: [UnreadArgs, UnreadAnswer],
   personas: [nothing, PersonasRow.nullable()],
   /** The pools that the caller's agents may work on. */
   pools: [nothing, z.array(PoolInfo)],

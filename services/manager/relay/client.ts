@@ -13,6 +13,7 @@ import type { Relay } from "./api.ts";
 export function relayedServices(relay: Relay, closing: AbortSignal): HostServices {
   return {
     state: relayedState(relay),
+    unread: (args) => relay("unread", args),
     identities: {
       enrol: (args) => relay("enrol", args),
       resume: (agent) => relay("resume", agent),
@@ -39,6 +40,7 @@ function relayedState(relay: Relay): HostServices["state"] {
     }),
     hasResult: (goal) => relay("hasResult", goal),
     hasRunEnded: (runId) => relay("hasRunEnded", runId),
+    runState: (runId) => relay("runState", runId),
     personas: () => ({ read: async () => (await relay("personas", null)) ?? undefined }),
   };
 }

@@ -22,6 +22,7 @@ import { RELAY_OPERATIONS, type RelayApi, type RelayArgs, type RelayOperation, i
 export type RelayServices = {
   readonly checkpoints: Checkpoints;
   readonly sessions: SessionGrants;
+  readonly unread: RelayApi["unread"];
   readonly pools: () => Promise<PoolInfo[]>;
 };
 
@@ -30,7 +31,10 @@ const LIMITED: readonly RelayOperation[] = ["writeName", "requestApproval"];
 const RATE = { burst: 1000, perMinute: 300 };
 const MAX_RATE_KEYS = 10_000;
 
-export function remoteHandlers(routing: RoutingContext, { checkpoints, sessions, pools }: RelayServices): HandlerTable {
+export function remoteHandlers(
+  routing: RoutingContext,
+  { checkpoints, sessions, pools, unread }: RelayServices,
+): HandlerTable {
   const buckets = createBuckets(RATE, MAX_RATE_KEYS, () => performance.now());
   return handlersOf(REMOTE_CLUSTER, {
     relay: async ({ operation, args, epoch }, { caller }) => {
@@ -47,6 +51,7 @@ export function remoteHandlers(routing: RoutingContext, { checkpoints, sessions,
         ...agentRelay(context),
         ...approvalRelay(context, checkpoints),
         ...sessionRelay(context, sessions),
+        unread: async (asked: RelayArgs<"unread">) => unread(await onlyOwnInboxes(context, asked)),
         pools: async () => workedPools(context, await pools()),
       };
       return { result: await run(api, operation, args) };
@@ -60,6 +65,16 @@ function run<N extends RelayOperation>(api: RelayApi, operation: N, args: unknow
   const parsed = RELAY_OPERATIONS[operation][0].safeParse(args);
   if (!parsed.success) throw badRequest(`invalid arguments for ${operation}`, "run the same version as the space");
   return api[operation](parsed.data as RelayArgs<N>);
+}
+
+async function onlyOwnInboxes(
+  { state, remote }: RelayContext,
+  args: RelayArgs<"unread">,
+): Promise<RelayArgs<"unread">> {
+  const names = new Set(
+    (await state.heldNames()).filter(({ manager }) => manager === remote.instanceId).map(({ name }) => name),
+  );
+  return { ...args, inboxes: args.inboxes.filter(({ owner, actor }) => owner === remote.owner && names.has(actor)) };
 }
 
 /** Returns the pools that the remote manager's agents may work on. */

@@ -33,12 +33,16 @@ import { asksForSandbox } from "../../../shared/agents/sandbox/manager-support.t
 import type { Persona } from "../../../shared/agents/files/persona.ts";
 import { loadDefinition } from "../personas/catalog.ts";
 import { assertKeepsSandbox } from "../sandbox/spawn-check.ts";
+import { awaitSlot } from "./await-slot.ts";
 import { markAsLost } from "../assignments/replace-agents.ts";
 import { strandedProblems } from "../assignments/watch.ts";
 
 export const managerHandlers = (context: RoutingContext): HandlerTable => ({
   ...agentHandlers(context),
-  ...handlersOf(CUSTOM_SPAWN_CLUSTER, { "spawn-custom": (args, action) => spawnCustom(context, args, action) }),
+  ...handlersOf(CUSTOM_SPAWN_CLUSTER, {
+    "spawn-custom": (args, action) => spawnCustom(context, args, action),
+    "await-slot": (args, action) => action.waitFor(awaitSlot(context, args, action)),
+  }),
   ...workspaceHandlers(context),
 });
 

@@ -232,7 +232,7 @@ async function keepingSandbox<Offer extends { readonly result: HostResult<"offer
   throw notExecuted(ErrorCode.FailedPrecondition, message, "upgrade the manager that should run it");
 }
 
-const noCapacityError = (): CotalError =>
+export const noCapacityError = (): CotalError =>
   agentError("capacity", {
     code: ErrorCode.ResourceExhausted,
     message: "every manager that has this persona is full",

@@ -10,6 +10,7 @@ import type { HostedAgents } from "../host/agents.ts";
 import { retireAndReleaseName } from "../host/claims.ts";
 import type { HostContext } from "../host/context.ts";
 import { planSpawn } from "../host/spawn-plan.ts";
+import { automaticStandbyFields } from "../host/standby.ts";
 import { canMove } from "../assignments/routes.ts";
 import type { RoutingContext } from "./access.ts";
 
@@ -38,8 +39,12 @@ export function orphanRepair(
 
   /** The auth service accepts only the first new secret for a restored agent, so at most one manager starts it. */
   const recreate = async ({ claimant, name, lifecycleUid }: RunningRow): Promise<void> => {
-    if (agents.slots.free(claimant.args.run) === 0) return;
-    agents.add({ ...(await planSpawn(context, claimant)), name, uids: [lifecycleUid], hasBeenReady: true });
+    const hasSlot = agents.slots.freeFor(claimant.args) > 0;
+    // Waiting runs can have many more agents than there are slots.
+    const mayStandBy = claimant.args.run !== undefined && context.capacity > 0;
+    if (!hasSlot && !mayStandBy) return;
+    const record = { ...(await planSpawn(context, claimant)), name, uids: [lifecycleUid], hasBeenReady: true };
+    agents.add(hasSlot ? record : { ...record, ...automaticStandbyFields(0) });
   };
 
   const repairOwn = async ({ owner, name }: NameRow): Promise<void> => {

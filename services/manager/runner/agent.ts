@@ -13,6 +13,7 @@ import type { Child } from "./drivers/child.ts";
 import { type TerminalDriver, openTerminal } from "./drivers/terminal.ts";
 import { isOwnTool } from "./drivers/vendors.ts";
 import { AgentFile } from "./files.ts";
+import { standbyControl } from "./standby.ts";
 import { openToolSocket } from "./tools/socket.ts";
 import { notAcceptedError, senderFilter } from "../../../shared/agents/files/accept-from.ts";
 import { createExchanges } from "./turns/exchanges.ts";
@@ -72,6 +73,7 @@ export async function driveAgent(runner: RunnerContext, child: Child | undefined
   publishPresence(context, scheduler);
   return {
     ...turnControls(context, scheduler),
+    prepareStandby: standbyControl(context, scheduler, driver),
     activity: () => driver.recentWork?.() ?? { calls: [], text: "" },
     ...("write" in driver ? terminalControls(context, scheduler, driver as TerminalDriver) : {}),
   };

@@ -80,7 +80,7 @@ export function failedCleanUpsOf(
   return messages.length === 0 ? undefined : messages.slice(-MAX_FAILED_CLEAN_UPS);
 }
 
-/** Returns the fields with which to release the run. A failed run keeps its agents, so that they can be inspected. */
+/** Returns the fields with which to release the run. A failed run's agents stay for inspection, until their manager ends them. */
 export async function cleanUp(run: LoadedRun, ended: RunRow, end: RunEnd): Promise<Partial<RunRow>> {
   const journal = await openJournal(run);
   await cancelPending(run, journal, () => true);

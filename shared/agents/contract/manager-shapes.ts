@@ -106,6 +106,10 @@ export const AgentInfo = z.object({
   fallback: unlisted(z.string()),
   /** Present while it waits because its provider's usage limit is reached. `resetsAt` is absent if that is unknown. */
   usageLimit: unlisted(z.object({ resetsAt: count.optional() })),
+  /** Present while it is on standby and has work, but its manager has no free slot. */
+  queuedSince: unlisted(count),
+  /** For an agent of a failed run: the latest time at which its manager ends it. */
+  keptUntil: unlisted(count),
   /** The preset, such as `gemini`. */
   agent: z.string(),
   role: z.string().optional(),

@@ -81,8 +81,10 @@ export const AGENT_COMMANDS = MANAGER_CLUSTER.commands.filter((command) => "onAg
 export const CUSTOM_SPAWN_CLUSTER = defineBuiltinCluster({
   endpoint: EndpointName.Manager,
   urn: "ai.cotal.custom-spawn.v1",
-  revision: 1,
+  revision: 2,
   commands: [
     { name: "spawn-custom", ...journal, action: untilReady, input: shape.CustomSpawnArgs, output: shape.AgentInfo },
+    // Only for workflow runs. It is not part of a spawn, because that must end within its readiness deadline.
+    { name: "await-slot", ...journal, action: {}, input: shape.CustomSpawnArgs, output: shape.NoArgs },
   ],
 });

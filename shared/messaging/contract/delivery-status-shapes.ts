@@ -198,3 +198,20 @@ export const DeliveryStatusAnswer = z.union([
   }),
 ]);
 export type DeliveryStatusAnswer = z.infer<typeof DeliveryStatusAnswer>;
+
+export const MAX_UNREAD_INBOXES = 64;
+
+/** `unlessVersion` is the `version` of an earlier answer about these inboxes. */
+export const UnreadArgs = z.strictObject({
+  inboxes: z.array(z.strictObject({ owner: token, actor: token, uid: token })).max(MAX_UNREAD_INBOXES),
+  unlessVersion: z.string().max(200).optional(),
+});
+export type UnreadArgs = z.infer<typeof UnreadArgs>;
+
+export const UnreadAnswer = z.looseObject({
+  /** Changes whenever a message is stored for anyone in the space. */
+  version: z.string(),
+  /** Leaves out retired lifecycles. Absent if the version is still `unlessVersion`. */
+  members: z.array(MemberPending).optional(),
+});
+export type UnreadAnswer = z.infer<typeof UnreadAnswer>;

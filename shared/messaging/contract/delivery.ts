@@ -9,7 +9,7 @@ import * as statusShape from "./delivery-status-shapes.ts";
 export const DELIVERY_CLUSTER = defineBuiltinCluster({
   endpoint: EndpointName.Delivery,
   urn: "ai.cotal.delivery.v1",
-  revision: 5,
+  revision: 6,
   commands: [
     write("evict-principals", shape.PrincipalsArgs, shape.PrincipalsAnswer, {
       callers: ["provisioner", "auth-server"],
@@ -29,6 +29,8 @@ export const DELIVERY_CLUSTER = defineBuiltinCluster({
     // Whether the copies that a narrowed read list no longer allows have been removed.
     read("acl-swept", shape.AclSweptArgs, shape.AclSweptAnswer, { callers: ["auth-server"] }),
     read("pending", statusShape.PendingArgs, statusShape.PendingAnswer, { callers: ["operator"] }),
+    // Tells a manager which of its agents on standby have messages.
+    read("unread", statusShape.UnreadArgs, statusShape.UnreadAnswer, { callers: ["supervisor"] }),
     read("groups-show", shape.GroupsShowArgs, shape.GroupsShowAnswer, { callers: ["operator"] }),
     // The delivery status of the caller's inbox, or of a message that the caller sent.
     read("proof", statusShape.DeliveryStatusArgs, statusShape.DeliveryStatusAnswer, { callers: ["agent"] }),

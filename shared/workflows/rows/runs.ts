@@ -120,7 +120,7 @@ export const budgetFields = (budget: BudgetRef | undefined): Pick<RunRow, "v" | 
 /** Earlier versions replaced the row of a pruned run with this. */
 export const PrunedRow = z.object({ pruned: z.string() });
 
-const REPEATED_FAILURES = 5;
+export const REPEATED_FAILURES = 5;
 
 export const keepsRetrying = ({ retry }: RunRow): boolean => (retry?.failures ?? 0) >= REPEATED_FAILURES;
 

@@ -4,6 +4,9 @@ import { type Machines, PATIENT, TESTS_MACHINES, startMachines } from "../suppor
 import { scriptedTask } from "../support/plans.ts";
 import { expectTwelveTasksToFinish, startCopies } from "../support/twelve-tasks.ts";
 
+/** Has room for one task, which keeps its slots while it waits for an answer. */
+const SMALL = { COTAL_MANAGER_CAPACITY: "2", COTAL_MANAGER_STANDBY_SECONDS: "0" };
+
 let space: Machines;
 
 describe.runIf(TESTS_MACHINES)("two managers of one repository", { timeout: 600_000 }, () => {
@@ -13,8 +16,17 @@ describe.runIf(TESTS_MACHINES)("two managers of one repository", { timeout: 600_
 
   test("twelve tasks finish where there is room for four", () => expectTwelveTasksToFinish(space, 400_000));
 
+  test("a task that waits for an answer gives its slots to the next", async () => {
+    await space.addMachine({ COTAL_MANAGER_CAPACITY: "2" });
+    const runs = await startCopies(space, 2);
+    for (const run of runs) await space.question(run, "Open a pull request");
+    expect((await space.agents.list()).agents).toHaveLength(4);
+    for (const run of runs) await space.approve(run, "Open a pull request");
+    for (const run of runs) await space.complete(run);
+  });
+
   test("a queued task names its lost manager, and waits for another beside one that only forwards", async () => {
-    const lost = await space.addMachine({ COTAL_MANAGER_CAPACITY: "2" });
+    const lost = await space.addMachine(SMALL);
     const first = await space.begin("do", scriptedTask("holder").text, "--pr");
     await space.question(first, "Open a pull request");
     const queued = await space.begin("do", scriptedTask("waiting").text, "--pr");
@@ -31,7 +43,7 @@ describe.runIf(TESTS_MACHINES)("two managers of one repository", { timeout: 600_
   });
 
   test("a queued task says so, and six tasks go to the manager that has room", async () => {
-    const small = await space.addMachine({ COTAL_MANAGER_CAPACITY: "2" });
+    const small = await space.addMachine(SMALL);
     const first = await space.begin("do", scriptedTask("first").text, "--pr");
     await space.question(first, "Open a pull request");
     const queued = await space.begin("do", scriptedTask("queued").text, "--pr");

@@ -30,6 +30,7 @@ const COMMANDS = [
   "anycast-cancel",
   "anycast-takes",
   "acl-swept",
+  "unread",
   "pending",
   "groups-show",
   "proof",

@@ -18,7 +18,15 @@ export async function openTestHost(
   const options = { ...scopeOptions("workflow", space), concurrency: 256, perCaller: 256 };
   const metrics = createMetrics({ daemon: "workflow", processMetrics: false });
   const telemetry = workflowTelemetry({ log: options.log, metrics })(options.space);
-  const settings = { maxLoaded: 64, maxRuns: 1000, unloadMs: 0, retentionDays: 0, drainMs: 10_000, ...overrides };
+  const settings = {
+    maxLoaded: 64,
+    maxRuns: 1000,
+    unloadMs: 0,
+    retentionDays: 0,
+    drainMs: 10_000,
+    slotWaitSeconds: 3600,
+    ...overrides,
+  };
   return { ...(await openScope(options, (scope) => openSpace(scope, settings, telemetry))), metrics };
 }
 

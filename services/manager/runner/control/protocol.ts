@@ -235,6 +235,15 @@ export type Commands = {
   resize(args: { readonly cols: number; readonly rows: number }): void;
   join(args: { readonly channel: string }): Promise<void>;
   leave(args: { readonly channel: string }): Promise<void>;
+  /**
+   * Asks whether the agent can be stopped without losing anything. If so, it starts no turn for a while, in which the
+   * manager stops it. `quietPosts` are in its inbox, but are no reason to start it again. An agent that is paused
+   * with the reason `suspension` may have work waiting.
+   */
+  prepareStandby(args: {
+    readonly mayEndProcesses: boolean;
+    readonly suspension?: string | undefined;
+  }): Promise<{ readonly quietPosts: number } | null>;
   /** With `retire`, the senders of unread requests are told that no answer will come. */
   stop(args: { readonly retire?: boolean }): void;
 };

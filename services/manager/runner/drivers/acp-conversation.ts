@@ -27,6 +27,8 @@ export type Conversations = {
   readonly isModel: boolean;
   /** Whether the repository's instructions are in its system prompt, which outlasts the shortening of a conversation. */
   readonly takesSystemPrompt: boolean;
+  /** Whether the program says that it can reopen conversations, and has not failed to. */
+  readonly canReopen: () => boolean;
   /** Reopens the conversation if possible, and otherwise starts one. Returns its session id. */
   readonly open: (sessionId?: string) => Promise<string>;
   /** Frees what the agent program holds for a conversation. Never rejects. */
@@ -70,8 +72,10 @@ export async function initialize(
   const text = takesSystemPrompt ? (launch.project?.text ?? "") : "";
   const systemPrompt: Pick<NewSessionRequest, "systemPrompt"> =
     text === "" ? {} : { systemPrompt: { mode: "append", content: [{ type: "text", text }] } };
+  let canReopen = Boolean(resume) || agentCapabilities?.loadSession === true;
   return {
     takesSystemPrompt,
+    canReopen: () => canReopen,
     canSteer: at(meta, "steering", "supported") === true,
     // The vendors' programs introduce themselves. A script that stands in for one may parse its prompts.
     isModel: preset.isModel === true && Boolean(agentInfo),
@@ -93,6 +97,7 @@ export async function initialize(
           await usage.reopened(sessionId);
           return await prepare(sessionId, reopened ?? {});
         } catch (error) {
+          canReopen = false;
           transcript.add("runner", `Cannot reopen the conversation: ${explainError(error).message}`);
           status.warn("conversation", "its conversation could not be reopened, so it started a new one");
         }

@@ -232,6 +232,7 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
     recentWork: () => (current?.isPrompted === true ? current.updates.recentWork() : undefined),
     hasWorked: () => hasWorked,
     isModel,
+    canReopen: conversations.canReopen,
     steer: canSteer ? steer : undefined,
     prompt: (text, files = []) => {
       attached = { files };

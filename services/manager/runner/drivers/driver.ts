@@ -55,6 +55,8 @@ export type Driver = {
   readonly prompt: (text: string, files?: readonly AttachedFile[]) => Promise<PromptResult>;
   /** Whether the prompts are known to go to a language model, and not to a program that parses them. */
   readonly isModel?: boolean;
+  /** Whether the conversation would survive a restart of the program. */
+  readonly canReopen?: () => boolean;
   /** Asks the agent to end its turn early. */
   readonly cancel: () => void;
   /** Absent if the program's silence ends its turn. */

@@ -41,6 +41,8 @@ export class Scheduler {
   readonly #offer: FallbackOffer;
   #worksInBackground = false;
   #timer: NodeJS.Timeout | undefined;
+  /** Set while no turn may start, because the manager is about to stop the runner. */
+  #stopExpected: NodeJS.Timeout | undefined;
   #fetchesRole = false;
   #roleChange: Promise<void> = Promise.resolve();
 
@@ -118,6 +120,15 @@ export class Scheduler {
     else if (this.#worksInBackground) this.#driver.cancel();
   }
 
+  /** Starts no turn for this long. If the runner is still there afterwards, its manager has changed its mind or died. */
+  expectStop(withinMs: number): void {
+    clearTimeout(this.#stopExpected);
+    this.#stopExpected = setTimeout(() => {
+      this.#stopExpected = undefined;
+      this.#advance();
+    }, withinMs);
+  }
+
   /** Ends a pause only if it has this reason. */
   lift(reason: string): void {
     const { store } = this.#context;
@@ -186,7 +197,7 @@ export class Scheduler {
 
   #advance(): void {
     const { queue, status, timings, stopping, exchanges } = this.#context;
-    if (this.#turn !== undefined || stopping.aborted) return;
+    if (this.#turn !== undefined || this.#stopExpected !== undefined || stopping.aborted) return;
     const hold = this.#hold();
     clearTimeout(this.#timer);
     this.#reportUsageLimit();

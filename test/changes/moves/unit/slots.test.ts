@@ -1,6 +1,5 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import { type Occupant, Slots } from "../../../../services/manager/host/slots.ts";
-import { endStandby } from "../../../../services/manager/host/standby.ts";
 import { newRoot } from "../../support/forge-workspace.ts";
 
 function openSlots(capacity: number, data = newRoot()) {
@@ -23,7 +22,7 @@ test("reserved slots are only for their run, until it ends, even across a restar
   expect([before.reserve("a", 1), before.reserve("a", 1), before.reserve("b", 2)]).toEqual([true, true, false]);
   const { slots, occupants, ended, reserve } = openSlots(3, before.data);
   occupants.push({ run: "a", isOnStandby: false }, { run: undefined, isOnStandby: false });
-  expect([slots.free(), slots.free("a"), slots.free("b")]).toEqual([0, 1, 0]);
+  expect([slots.free(), slots.freeFor({ run: "a" }), slots.freeFor({ run: "b" })]).toEqual([0, 1, 0]);
   occupants.shift();
   await slots.releaseEnded("without-agents");
   expect(reserve("b", 2)).toBe(false);
@@ -54,7 +53,7 @@ test("a run holds no slot while all its agents are on standby", () => {
 
 test("a run that wants more than the capacity gets all of it, and can give some back", () => {
   const { slots, reserve } = openSlots(3);
-  expect([reserve("a", 1, 5), slots.free("a"), reserve("b", 2, 1)]).toEqual([true, 3, false]);
+  expect([reserve("a", 1, 5), slots.freeFor({ run: "a" }), reserve("b", 2, 1)]).toEqual([true, 3, false]);
   expect([reserve("a", 1, 2), reserve("b", 2, 1)]).toEqual([true, true]);
 });
 
@@ -62,11 +61,30 @@ test("an agent leaves standby only once all the run's slots are free", () => {
   const { slots, occupants, reserve } = openSlots(3);
   occupants.push({ run: "moved", isOnStandby: true }, { run: "moved", isOnStandby: true });
   expect([reserve("moved", 1), reserve("other", 2)]).toEqual([true, true]);
-  const record = { standby: "on", standsByForTurn: true, goal: { args: { run: "moved" } } };
-  const agent = { record, save: (change: object) => Object.assign(record, change) };
-  endStandby(agent, [agent], slots);
-  expect(record.standby).toBe("on");
+  const waking = { run: "moved", isOnStandby: true, wake: { agentId: "coder", since: 1 } };
+  expect(slots.mayWake(waking)).toBe(false);
   slots.release("other");
-  endStandby(agent, [agent], slots);
-  expect(record.standby).toBe("ending");
+  expect(slots.mayWake(waking)).toBe(true);
+});
+
+test("a run without a reservation takes back the slots of all the agents that the manager has stopped", () => {
+  const { slots, occupants } = openSlots(3);
+  const stopped = { run: "a", isOnStandby: true, sharesSlotsOfRun: true };
+  occupants.push(stopped, stopped, { run: undefined, isOnStandby: false });
+  expect([slots.free(), slots.freeFor({ run: "a" })]).toEqual([2, 0]);
+  occupants[0] = { run: "a", isOnStandby: false };
+  expect([slots.free(), slots.mayWake({ ...stopped, wake: { agentId: "second", since: 1 } })]).toEqual([0, true]);
+});
+
+test("an agent that wakes, a spawn and a task share one queue, which a direct spawn does not overtake", () => {
+  const { slots, occupants, reserve } = openSlots(1);
+  const spawn = { owner: "o", run: "b", name: "coder", since: 2 };
+  const whoMayStart = () => [slots.freeFor(spawn) > 0, slots.freeFor({}) > 0, reserve("c", 3, 1)];
+  occupants.push({ run: "a", isOnStandby: true, wake: { agentId: "first", since: 1 } });
+  expect(slots.queueSpawn(spawn)).toBe(1);
+  expect(whoMayStart()).toEqual([false, false, false]);
+  occupants.pop();
+  expect(whoMayStart()).toEqual([true, false, false]);
+  slots.dequeueSpawn(spawn);
+  expect(whoMayStart()).toEqual([true, true, true]);
 });

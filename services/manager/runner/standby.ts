@@ -1,0 +1,45 @@
+/** Decides whether an agent can be stopped and started again without a loss. */
+import { tryReadFile } from "../../../shared/core/files.ts";
+import { ownIdentity } from "../../../shared/daemon/process/process-identity.ts";
+import type { Commands } from "./control/protocol.ts";
+import { findDescendants } from "./descendants.ts";
+import type { Driver } from "./drivers/driver.ts";
+import type { Scheduler } from "./turns/scheduler.ts";
+import type { TurnContext } from "./turns/turn.ts";
+
+const STOP_WITHIN_MS = 15_000;
+
+export function standbyControl(context: TurnContext, scheduler: Scheduler, driver: Driver): Commands["prepareStandby"] {
+  const { queue, session, status } = context;
+  const hasStartedProcesses = watchProcesses(context);
+  return async ({ mayEndProcesses, suspension }) => {
+    const wouldMissPosts = session.joined().some(({ state }) => state === "joined live");
+    if (driver.canReopen?.() !== true || wouldMissPosts) return null;
+    if (!mayEndProcesses && (await hasStartedProcesses())) return null;
+    const inputs = queue.all();
+    const quietPosts = inputs.filter(({ kind }) => kind === "quiet-post").length;
+    const { state, reason } = status.get();
+    const isIdle = state === "idle" && quietPosts === inputs.length;
+    const isSuspended = state === "paused" && suspension !== undefined && reason === suspension;
+    if (!isIdle && !isSuspended) return null;
+    scheduler.expectStop(STOP_WITHIN_MS);
+    return { quietPosts };
+  };
+}
+
+/** Returns a check for processes, such as a web server, that have appeared since the agent's first workflow turn. */
+function watchProcesses({ queue, command }: TurnContext): () => Promise<boolean> {
+  const list = async (): Promise<number[]> => (await findDescendants(ownIdentity(), [])).map(({ pid }) => pid);
+  let atFirstTurn: Promise<number[]> | undefined;
+  queue.prependListener("added", () => {
+    if (atFirstTurn === undefined && queue.all().some(({ kind }) => kind === "workflow"))
+      atFirstTurn = list().catch(() => []);
+  });
+  // Some programs start Cotal's MCP server only when they first use it.
+  const isToolServer = (pid: number): boolean =>
+    tryReadFile(`/proc/${pid}/cmdline`)?.includes(command.mcp.args.join("\0")) === true;
+  return async () => {
+    const earlier = await atFirstTurn;
+    return earlier !== undefined && (await list()).some((pid) => !earlier.includes(pid) && !isToolServer(pid));
+  };
+}
