@@ -76,8 +76,11 @@ export class RequestSearch {
 
   async #withoutRecord(answers: Answers, instances: readonly string[] | undefined): Promise<Finding> {
     const all = [...answers.values()];
-    if (all.some(({ state }) => state === "repeatable")) return { kind: "repeatable" };
+    const isRead = all.some(({ state }) => state === "repeatable");
+    if (isRead && isCoreEndpoint(this.#request.endpoint)) return { kind: "repeatable" };
+    // This applies to a read too: one that has blocked its instance would otherwise block the others in turn.
     if (all.length === 0 || !instances?.every((id) => answers.has(id))) return { kind: "undecided" };
+    if (isRead && all.every(({ state }) => state !== "unsupported")) return { kind: "repeatable" };
     if (!all.every((answer) => this.#coversRequest(answer))) return { kind: "unknown" };
     return this.#withdraw([...answers.keys()]);
   }
