@@ -10,6 +10,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import pLimit from "p-limit";
 import type { InboxItem } from "../messaging/client/inbox/item.ts";
+import { connectionOf } from "../sdk/session/connection-of.ts";
 import type { Session, Waiting } from "../sdk/session/types.ts";
 import { CotalError, ErrorCode, Outcome, toCotalError } from "../core/contract/errors.ts";
 import { isMentioned } from "../core/contract/agent-names.ts";
@@ -48,8 +49,14 @@ const MAX_QUEUED_LINES = 5000;
 const TICK_MS = 50;
 /** Extra time for the broker to confirm that the inbox is empty. */
 const CONFIRM_MS = 4000;
+/** A cluster that has lost a broker must first elect new leaders. */
+const CLUSTER_CONFIRM_MS = 30_000;
+/** MCP clients commonly give up on a tool call after a minute. */
+const MAX_READ_MS = 55_000;
+const PROBE_RETRY_MS = 500;
 
 export function createBatchInbox(session: Session, isOnline: () => boolean): SessionInbox {
+  const confirmMs = connectionOf(session).info?.cluster === undefined ? CONFIRM_MS : CLUSTER_CONFIRM_MS;
   const exclusive = pLimit(1);
   let queue: Entry[] = [];
   /** Role requests that this agent has taken, and has neither acknowledged nor returned. */
@@ -89,16 +96,20 @@ export function createBatchInbox(session: Session, isOnline: () => boolean): Ses
       }
     };
     const receiving = receive().catch((thrown: unknown) => void (failure = toCotalError(thrown)));
-    const giveUpAt = Math.max(deadline, performance.now()) + CONFIRM_MS;
+    const giveUpAt = Math.min(Math.max(deadline, performance.now()) + confirmMs, performance.now() + MAX_READ_MS);
     // A stalled connection still looks open, so report an empty inbox only after a request has succeeded.
     let probe: Promise<unknown> | undefined;
     let reachable = false;
     const markReachable = (): void => void (reachable = true);
+    const allowAnotherProbe = async (): Promise<void> => {
+      await sleep(PROBE_RETRY_MS);
+      probe = undefined;
+    };
     for (;;) {
       await sleep(TICK_MS);
       const now = performance.now();
       if (queue.length > 0 || signal.aborted || (reachable && isConfirmedEmpty())) break;
-      if (now >= deadline) probe ??= session.space().then(markReachable, () => undefined);
+      if (now >= deadline) probe ??= session.space().then(markReachable, allowAnotherProbe);
       if (now >= giveUpAt) failure ??= inboxUnavailable();
       if (failure !== undefined) break;
     }

@@ -37,6 +37,7 @@ function durable(isNew: boolean, { backlog = 0, delayMs = 0, isPaced = false } =
     }
   };
   const loop = createPullLoop({
+    absence: { isMissing: () => true, reset: () => undefined },
     nc,
     pull: (reply) => {
       const arrive = (): void => {
@@ -149,6 +150,7 @@ test("pulls share a reply subject, which is given up only after its pulls are an
   };
   let received = 0;
   const loop = createPullLoop({
+    absence: { isMissing: () => true, reset: () => undefined },
     nc,
     replyPrefix: LEAD,
     expiresMs: 2000,

@@ -36,7 +36,7 @@ export function readInbox(
   const read = async (): Promise<void> => {
     for (;;) {
       const next = await inbox.next().catch((thrown: unknown) => onError(toCotalError(thrown).message));
-      // An error ends the iterator, but the inbox may recover.
+      // A deleted consumer ends the iterator. The provisioner creates it again when it repairs a rolled-back stream.
       if (next === undefined) inbox = open();
       else if (next.done === true) return;
       else await receive(next.value);

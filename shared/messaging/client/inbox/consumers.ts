@@ -5,7 +5,7 @@
  * 1. An authenticated session only binds to existing durables. In an open space, it creates its own.
  * 2. In an authenticated space, a role request is taken (claimed) before the application sees it (§8.1). A recreated
  *    queue reuses sequences, so a take includes the queue's creation time, which must be fetched before pulling starts.
- * 3. A durable that does not respond causes an event and a read error. It never looks like an empty inbox.
+ * 3. A missing durable (`absence.ts`) causes an event and a read error. It never looks like an empty inbox.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { CotalError, ErrorCode, Outcome, toCotalError } from "../../../core/contract/errors.ts";

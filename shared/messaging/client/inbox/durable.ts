@@ -14,6 +14,7 @@ import { digestOf } from "../../../core/contract/canonical.ts";
 import { type Delivery, RejectReason } from "../../contract/message.ts";
 import type { DeliveryKind } from "../../../core/contract/subjects.ts";
 import type { Backstop } from "./backstop.ts";
+import { createAbsenceCheck } from "./absence.ts";
 import { createAckBatcher } from "./ack-batcher.ts";
 import type { Events } from "../events.ts";
 import { type AckSubject, type Hold, type Identity, createHolds } from "./unacknowledged.ts";
@@ -181,6 +182,7 @@ export function createDurableReader(options: DurableOptions): DurableReader {
     maxOutstanding: options.maxOutstanding,
     freeCapacity: () => (catchUp?.isActive() === true ? 0 : options.capacity - holds.size()),
     isUp: options.isUp,
+    absence: createAbsenceCheck(options),
     backlog: () => backlog,
     // New posts arrive live, but a new direct message or role request would wait behind the backlog.
     isPaced: rail === "durable",

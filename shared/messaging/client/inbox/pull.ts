@@ -11,7 +11,8 @@
  * 4. While the durable yields only duplicates, such as copies of posts already received live, it is read once a second.
  *    The broker writes a changed durable to disk every 100 ms, which with many members took half of its CPU time.
  * 5. Only a response from the durable proves that it is empty (§8). Persistent no-responders replies, or two unanswered
- *    pulls while the broker answers pings, set the state to `missing`. Pulling continues, so the state recovers.
+ *    pulls while the broker answers pings, set the state to `missing`, or to `unknown` while a cluster may be electing the
+ *    durable's leader (`absence.ts`). Pulling continues, so the state recovers.
  * 6. Each connection uses new reply subjects. A disconnect destroys the import's reply mappings but not the waiting
  *    pulls. Resubscribing to the old subjects would make those pulls look alive, and their messages would be lost until
  *    the ack wait ends.
@@ -24,6 +25,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Msg, NatsConnection, Subscription } from "@nats-io/transport-node";
 import { TransientMap } from "../../../core/async/transient-map.ts";
 import { timerDelay } from "../../../core/async/wait.ts";
+import type { AbsenceCheck } from "./absence.ts";
 import { createPacer } from "./pacing.ts";
 import { BrokerStatus, statusOf } from "../../../core/broker/headers.ts";
 
@@ -44,6 +46,7 @@ export type PullOptions = {
   readonly backlog: () => number;
   /** Whether a large backlog yields to other traffic (invariant 7). */
   readonly isPaced?: boolean;
+  readonly absence: AbsenceCheck;
   readonly isUp: () => boolean;
   /** Returns the backlog size if the message was a duplicate, and otherwise `undefined`. */
   readonly onMessage: (message: Msg) => number | undefined;
@@ -161,7 +164,11 @@ export function createPullLoop(options: PullOptions): PullLoop {
     noRespondersSince = undefined;
     unansweredCount = 0;
     responseCount += 1;
+    options.absence.reset();
     setState("ok");
+  };
+  const markSilent = (): void => {
+    if (state !== "missing") setState(options.absence.isMissing() ? "missing" : "unknown");
   };
   const resume = (): void => {
     clearTimeout(resumeTimer);
@@ -178,7 +185,7 @@ export function createPullLoop(options: PullOptions): PullLoop {
     noRespondersSince ??= now();
     pause(RETRY_MS);
     window = 1;
-    if (now() - noRespondersSince >= MISSING_AFTER_MS) setState("missing");
+    if (now() - noRespondersSince >= MISSING_AFTER_MS) markSilent();
   };
 
   /** After a duplicate: fetches the remaining backlog at once, then pauses (invariant 4). */
@@ -267,7 +274,7 @@ export function createPullLoop(options: PullOptions): PullLoop {
       await nc.flush();
       if (responseCount !== before || stopping) return;
       unansweredCount += 1;
-      if (unansweredCount >= 2) setState("missing");
+      if (unansweredCount >= 2) markSilent();
     } catch {
       // Disconnected. Pulls are reissued after the reconnect.
     } finally {
@@ -283,6 +290,7 @@ export function createPullLoop(options: PullOptions): PullLoop {
       abandonPulls();
       unansweredCount = 0;
       noRespondersSince = undefined;
+      options.absence.reset();
       resume();
     },
     state: () => state,
