@@ -28,6 +28,7 @@ import {
 import { type SleepingInbox, inboxKey } from "../../shared/identity/rows/inboxes.ts";
 import { restoredOp } from "../../shared/identity/server/lifecycle/restored.ts";
 import { Line, type Manifest, partFile } from "../../shared/backup/format.ts";
+import { RESTORE_OP_PREFIX } from "../../shared/backup/inbox-starts.ts";
 import { readLines } from "../../shared/backup/lines.ts";
 import { type Enrolment, type Plan, rowOf } from "../../shared/backup/plan.ts";
 import { inParallel } from "../../shared/backup/parallel.ts";
@@ -50,7 +51,7 @@ export type WrittenLists = readonly { readonly before: number; readonly after: n
 
 /** Retires every lifecycle in the backup. Returns how many old UIDs are now reserved against reuse. */
 export async function retireBackedUpLifecycles({ ledger, folder, manifest, plan }: AuthorityOptions): Promise<number> {
-  const op = { opId: `restore-${manifest.digest.slice(-26)}`, kind: "retirement" } as const;
+  const op = { opId: `${RESTORE_OP_PREFIX}${manifest.digest.slice(-26)}`, kind: "retirement" } as const;
   const { bucket } = spaceNames(manifest.space);
   let reserved = 0;
   const writes = async function* (): AsyncGenerator<() => Promise<unknown>> {

@@ -6,6 +6,7 @@
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { mapConcurrent } from "../../shared/core/async/map-concurrent.ts";
+import { ownStartSeq } from "../../shared/core/broker/consumers/durable-state.ts";
 import { consumersOf } from "../../shared/core/broker/consumers/list.ts";
 import { kvKeyOf } from "../../shared/core/contract/broker-subjects.ts";
 import { parseJson } from "../../shared/core/contract/json.ts";
@@ -27,7 +28,13 @@ export async function* consumerLines(nc: NatsConnection, space: string): AsyncGe
     );
     for (const state of states) if (state !== undefined) yield consumerLine(part, state);
   }
-  for await (const queue of consumersOf(nc, spaceNames(space).task)) yield consumerLine("task", queue);
+  yield* await retryWhileLeaderless(() => roleQueueLines(nc, space));
+}
+
+async function roleQueueLines(nc: NatsConnection, space: string): Promise<ConsumerLine[]> {
+  const lines: ConsumerLine[] = [];
+  for await (const queue of consumersOf(nc, spaceNames(space).task)) lines.push(consumerLine("task", queue));
+  return lines;
 }
 
 async function inboxOwners(nc: NatsConnection, space: string): Promise<Lifecycle[]> {
@@ -43,8 +50,10 @@ async function inboxOwners(nc: NatsConnection, space: string): Promise<Lifecycle
 
 function consumerLine(part: Content, state: InboxState): ConsumerLine {
   const { name, startSeq, floorSeq, deliveredSeq, unacked } = state;
+  // Version 0.6.0 could wake an inbox before its start, among the messages of an earlier actor with the same name.
+  const lowest = !state.isAsleep && ownStartSeq(state) < startSeq ? startSeq : 1;
   // Resume after the ack floor, or else at the configured start. A stream that lost its newest messages can leave the
   // consumer below that start; then resume at its first unacknowledged message.
-  const next = Math.max(1, floorSeq > 0 ? floorSeq + 1 : Math.min(startSeq, deliveredSeq - unacked + 1));
+  const next = Math.max(lowest, floorSeq > 0 ? floorSeq + 1 : Math.min(startSeq, deliveredSeq - unacked + 1));
   return state.isAsleep ? { part, name, next, asleep: true } : { part, name, next, owed: state.pending + unacked };
 }

@@ -1,5 +1,7 @@
 /** Reads what a workflow run and its forks are doing. A fork matters because it can continue with the run's agents. */
+import type { NatsConnection } from "@nats-io/transport-node";
 import { z } from "zod";
+import { readConfirmed } from "../../shared/core/broker/streams/current-leader.ts";
 import type { Bucket } from "../../shared/core/broker/storage/bucket.ts";
 import { type RunSpec, RunStatus, runRecordKey } from "../../shared/workflows/rows/records.ts";
 
@@ -12,25 +14,27 @@ export const RunState = z.object({ own: RunPhase, forks: RunPhase });
 export type RunState = z.infer<typeof RunState>;
 
 export async function readRunState(
+  store: NatsConnection,
   records: Bucket,
   listForks: () => Promise<RunSpec[]>,
   runId: string,
 ): Promise<RunState> {
-  const own = await readPhase(records, runId);
+  const own = await readPhase(store, records, runId);
   if (own !== "ended") return { own, forks: "ended" };
   const allForks = await listForks();
   const family = new Set([runId]);
   for (const member of family)
     for (const { run, forkedFrom } of allForks) if (forkedFrom?.run === member) family.add(run);
   family.delete(runId);
-  const phases = await Promise.all([...family].map((fork) => readPhase(records, fork)));
+  const phases = await Promise.all([...family].map((fork) => readPhase(store, records, fork)));
   return { own, forks: RunPhase.options.find((phase) => phases.includes(phase)) ?? "ended" };
 }
 
-export async function readPhase(records: Bucket, runId: string): Promise<RunPhase> {
+export async function readPhase(store: NatsConnection, records: Bucket, runId: string): Promise<RunPhase> {
   const state = (await records.read(runRecordKey("run", runId, "status"), RunStatus))?.value.state;
   if (state === "released") return "waiting";
   if (state !== undefined) return state === "running" ? "running" : "ended";
   // A new run has no status yet, and a pruned one has no records at all.
-  return (await records.get(runRecordKey("run", runId, "spec"))) === undefined ? "ended" : "running";
+  const spec = await readConfirmed(store, records.stream, () => records.get(runRecordKey("run", runId, "spec")));
+  return spec === undefined ? "ended" : "running";
 }

@@ -2,6 +2,8 @@
 import type { NatsConnection } from "@nats-io/transport-node";
 import pLimit from "p-limit";
 import { z } from "zod";
+import { readConfirmed } from "../../shared/core/broker/streams/current-leader.ts";
+import { spaceNames } from "../../shared/core/contract/names.ts";
 import { type Bucket, bucketOf, parseStored } from "../../shared/core/broker/storage/bucket.ts";
 import { readGoalDecision, readResult } from "../../shared/actions/server/facts.ts";
 import { parseJson } from "../../shared/core/contract/json.ts";
@@ -103,10 +105,11 @@ export function sharedState(store: NatsConnection, space: string): SharedState {
       const goal = { endpoint: EndpointName.Manager, ...principal, uid, goalId };
       if ((await readResult({ store, space }, goal)) !== undefined) return true;
       // Pruning removes a result together with its acceptance.
-      return (await readGoalDecision({ store, space }, goal))?.decision !== "accepted";
+      const decided = await readConfirmed(store, spaceNames(space).epf, () => readGoalDecision({ store, space }, goal));
+      return decided?.decision !== "accepted";
     },
-    hasRunEnded: async (runId) => (await readPhase(records, runId)) === "ended",
-    runState: (runId) => readRunState(records, listForks, runId),
+    hasRunEnded: async (runId) => (await readPhase(store, records, runId)) === "ended",
+    runState: (runId) => readRunState(store, records, listForks, runId),
     personas: (owner) => row(PersonasRow, recordKey("personas", { owner })),
     managers: (which) => readManagers(records, which),
     isKnownManager: async (instanceId) =>

@@ -15,6 +15,7 @@ import { ActorRow } from "../identity/rows/actors.ts";
 import { groupOf, parseLifecycle } from "../messaging/rows.ts";
 import { AclRow, GateRow, HeadRow, ledgerKey } from "../identity/rows/ledger.ts";
 import { CONSUMERS, ConsumerLine, Line, type Manifest, damagedBackup, partFile } from "./format.ts";
+import { startsAfterRetirements } from "./inbox-starts.ts";
 import { readLines } from "./lines.ts";
 
 export type Enrolment = {
@@ -91,6 +92,7 @@ export async function planRestore(
   const grants = new Map(actors.map((row) => [lifecycleKey(row, row.lifecycleUid), row]));
   // A static credential from an earlier version has no stored grant.
   const stateWithoutGrant = manifest.auth === "static" ? "active" : "revoked";
+  const starts = await startsAfterRetirements(folder, manifest.space);
   const enrolled = new Map<string, Enrolment>();
   for (const head of heads) {
     const { lifecycleUid: previousUid } = head;
@@ -114,7 +116,7 @@ export async function planRestore(
       uid,
       acl: list.row,
       aclSeq: list.seq,
-      dmNext,
+      dmNext: dmNext > 1 ? dmNext : (starts.get(dotForm(head)) ?? dmNext),
       dlvNext,
       ...(sleeping.has(dmDurable(head, previousUid)) && { isAsleep: true }),
       ...(grants.get(oldLifecycle)?.kind === "managed" && { isManaged: true }),

@@ -5,6 +5,7 @@
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { consumerLines } from "../../cli/backup/consumers.ts";
 import { putToSleep } from "../../services/auth/inboxes/sleep.ts";
 import { sweepInboxes } from "../../services/auth/inboxes/sweep.ts";
 import { keepAwake } from "../../services/auth/inboxes/wake.ts";
@@ -15,7 +16,7 @@ import { bucketOf } from "../../shared/core/broker/storage/bucket.ts";
 import { SimulatedCrash } from "../../shared/core/broker/storage/write.ts";
 import { createConsumer, deleteConsumer } from "../../shared/core/broker/streams/ensure.ts";
 import { nowSeconds } from "../../shared/core/keys/lifetimes.ts";
-import { InboxRow, inboxKey } from "../../shared/identity/rows/inboxes.ts";
+import { InboxRow, SleepingInbox, inboxKey } from "../../shared/identity/rows/inboxes.ts";
 import { readDirectMessages } from "../../shared/messaging/client/inbox/dm-history.ts";
 import { PendingAnswer } from "../../shared/messaging/contract/delivery-status-shapes.ts";
 import { inboxConsumer, readInbox } from "../../shared/messaging/server/inbox-state.ts";
@@ -101,6 +102,21 @@ async function waitingFor({ principal }: Actor): Promise<unknown[]> {
   const answer = PendingAnswer.parse(await space.call("pending", { of: principal }, { endpoint: "delivery" }));
   return answer.members[0]?.tiers.map((tier) => tier.state === "known" && tier.waiting) ?? [];
 }
+
+test.each([1, 2])("a stored position of %i does not expose messages from before the inbox began", async (next) => {
+  const name = `reused${next}`;
+  for (const text of ["private 1", "private 2"]) await sender.dm(`${sender.me.principal.owner}.${name}`, text);
+  const actor = await goOffline(await signIn(name));
+  await sender.dm(actor.id, "own");
+  await expireTokens(store, actor.uid);
+  expect(await sweep()).toEqual(["slept"]);
+  const row = SleepingInbox.parse(await readInboxRow(store, actor.uid));
+  await records().update(inboxKey(actor.uid), () => ({ ...row, dm: { ...row.dm, next } }));
+
+  const lines = await Array.fromAsync(consumerLines(store, "main"));
+  expect(lines.find((line) => line.part === "dm" && line.name.endsWith(actor.uid))?.next).toBe(row.dm.startSeq);
+  expect(await unreadOf(name)).toEqual(["own"]);
+});
 
 test("an inbox sleeps without consumers, and its actor then gets exactly what it had not read", async () => {
   await sender.dm(sender.me.id, "before the actor existed");

@@ -7,7 +7,7 @@ import { spaceNames } from "../../../shared/core/contract/names.ts";
 export type InboxEvent =
   | { readonly kind: "slept" }
   | { readonly kind: "woken" }
-  /** The inbox stays awake, because it has unacknowledged messages or a reader. */
+  /** The inbox stays awake, because it has unacknowledged messages, a reader, or a position before its start. */
   | { readonly kind: "in-use" }
   /** The inbox stays awake, because one of its consumers does not exist. `cotal doctor` reports that. */
   | { readonly kind: "missing-consumer" }

@@ -9,7 +9,7 @@
  *    expires, and a wake-up waits for that time unless the deletion is known to have finished.
  */
 import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
-import { type DurableState, durableState } from "../../../shared/core/broker/consumers/durable-state.ts";
+import { type DurableState, durableState, ownStartSeq } from "../../../shared/core/broker/consumers/durable-state.ts";
 import { type Row, bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { deleteConsumer } from "../../../shared/core/broker/streams/ensure.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
@@ -80,7 +80,7 @@ async function readPositions(deps: SleepDeps, owner: Caller): Promise<SleepingIn
   };
   const [dm, dlv] = await Promise.all([read("dm"), read("dlv")]);
   if (dm === undefined || dlv === undefined) return "missing-consumer";
-  if (isInUse(dm) || isInUse(dlv)) return "in-use";
+  if ([dm, dlv].some((state) => isInUse(state) || isBeforeStart(state))) return "in-use";
   const sleptAt = await brokerTimeMs(deps);
   return { v: 1, state: "asleep", dm: positionOf(dm), dlv: positionOf(dlv), sleptAt, deletableUntil: 0 };
 }
@@ -88,6 +88,9 @@ async function readPositions(deps: SleepDeps, owner: Caller): Promise<SleepingIn
 /** An auth service of an earlier version issues tokens without changing the row, so this looks for a reader as well. */
 const isInUse = ({ unacked, openPulls }: DurableState): boolean => unacked > 0 || openPulls > 0;
 
+/** A stream that lost its newest messages can leave a consumer there. A wake-up would skip to the start. */
+const isBeforeStart = (state: DurableState): boolean => state.deliveredSeq + 1 < ownStartSeq(state);
+
 function positionOf({ deliveredSeq, startSeq, createdAt, deliveredAt, settledAt }: DurableState): InboxPosition {
-  return { next: deliveredSeq + 1, startSeq, createdAt, deliveredAt, settledAt };
+  return { next: Math.max(deliveredSeq + 1, startSeq), startSeq, createdAt, deliveredAt, settledAt };
 }

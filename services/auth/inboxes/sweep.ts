@@ -8,8 +8,7 @@
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { repeat } from "../../../shared/core/async/retry.ts";
 import { pollInterval } from "../../../shared/core/async/timings.ts";
-import { consumerInfo } from "../../../shared/core/broker/consumers/durable-state.ts";
-import { ApiCode, unlessMissing } from "../../../shared/core/broker/errors.ts";
+import { consumerDefinition } from "../../../shared/core/broker/consumers/durable-state.ts";
 import { consumerNames } from "../../../shared/core/broker/consumers/list.ts";
 import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
@@ -112,7 +111,7 @@ async function checkInbox(deps: SweepDeps, owner: Caller, nowMs: number): Promis
 async function isWaking(deps: SweepDeps, owner: Caller, inbox: SleepingInbox, nowMs: number): Promise<boolean> {
   for (const part of INBOX_PARTS) {
     const { stream, name } = inboxConsumer(deps.space, owner, part);
-    const info = await unlessMissing(ApiCode.ConsumerNotFound, consumerInfo(deps.store, stream, name));
+    const info = await consumerDefinition(deps.store, stream, name);
     if (info === undefined) continue;
     const isNew = nowMs - Date.parse(info.created) < MAX_WAKE_MS;
     if (!isNew || info.config.opt_start_seq !== inbox[part].next) return false;

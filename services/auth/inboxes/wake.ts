@@ -12,6 +12,7 @@ import {
   type DurableState,
   durableState,
   originMetadata,
+  ownStartSeq,
 } from "../../../shared/core/broker/consumers/durable-state.ts";
 import { isConflict } from "../../../shared/core/broker/errors.ts";
 import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
@@ -68,8 +69,8 @@ async function createAtPosition(deps: InboxDeps, owner: Caller, part: InboxPart,
     throw notReady(owner, `has a consumer at another position (${spec.name})`);
 }
 
-const isAtPosition = ({ config, deliveredSeq }: DurableState, { next }: InboxPosition): boolean =>
-  Number(config["opt_start_seq"] ?? 1) <= next && deliveredSeq + 1 >= next;
+const isAtPosition = (found: DurableState, { next }: InboxPosition): boolean =>
+  ownStartSeq(found) <= next && found.deliveredSeq + 1 >= next;
 
 /** Whether the inbox has a consumer at a wrong position. It cannot wake until that consumer has been deleted. */
 export async function hasMisplacedConsumer(deps: InboxDeps, owner: Caller, inbox: SleepingInbox): Promise<boolean> {

@@ -16,6 +16,7 @@ import { parseJson } from "../../../shared/core/contract/json.ts";
 import { deleteMessage } from "../../../shared/core/broker/storage/delete.ts";
 import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
+import { isLeaderless } from "../../../shared/core/broker/leader-answer.ts";
 import { type StoredEntry, leaderGet, leaderLast } from "../../../shared/core/broker/storage/leader.ts";
 import type { BucketRow } from "../../../shared/core/broker/storage/rows.ts";
 import { isKvTombstone } from "../../../shared/core/broker/storage/stored-headers.ts";
@@ -159,8 +160,8 @@ function unackedByRole(nc: NatsConnection, task: string): Promise<ReadonlyMap<st
   // Unlike `consumersOf`, this list leaves out a consumer that has no leader.
   return administer(nc, "list role consumers", async ({ consumers }) => {
     const counts = new Map<string, number>();
-    for await (const { name, num_ack_pending: count } of consumers.list(task)) {
-      if (name.startsWith(prefix)) counts.set(name.slice(prefix.length), count);
+    for await (const { name, num_ack_pending: count, cluster } of consumers.list(task)) {
+      if (name.startsWith(prefix) && !isLeaderless(nc, { cluster })) counts.set(name.slice(prefix.length), count);
     }
     return counts;
   });

@@ -1,7 +1,7 @@
 /** Dependencies and helpers shared by the code that decides a space's submissions and records its goals. */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { LRUCache } from "lru-cache";
-import { assertCurrentLeader } from "./current-leader.ts";
+import { assertCurrentLeader } from "../../../shared/core/broker/streams/current-leader.ts";
 import { type UncheckedRow, bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { type FactWriter, readDecision } from "../../../shared/actions/server/facts.ts";
 import { brokerLedgerStore } from "../../../shared/identity/server/broker-store.ts";

@@ -31,6 +31,9 @@ export function supervisorRows(scope: ServeScope): Row[] {
     pub(store, jsApi.directGet(bucketStream(bucket.records)), "list names and managers"),
     pub(store, jsApi.messageGet(bucketStream(bucket.acl)), "read a caller's capabilities"),
     pub(store, jsApi.messageGet(epf), "see that a spawn has its result"),
+    ...[epf, bucketStream(bucket.records)].map((stream) =>
+      pub(store, jsApi.streamInfo(stream), "check that a missing row was read from the current leader"),
+    ),
     // `epname` records which agent has a name, and `goaleff` which manager launches the agent for a spawn goal.
     ...(["epname", "goaleff", "personas"] as const).map((kind) =>
       pub(store, kvKey(bucket.records, recordFilter(kind)), "write names, launches and personas"),

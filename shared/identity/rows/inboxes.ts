@@ -9,7 +9,7 @@ import { recordKey } from "../../endpoints/rows/record-kinds.ts";
 const count = z.int().nonnegative();
 
 /** Times are in epoch milliseconds. */
-export const InboxPosition = z.object({
+const StoredPosition = z.object({
   /** The first stream sequence that has not been delivered. Everything that was delivered is settled. */
   next: count.min(1),
   /** Where and when the inbox began. Earlier messages were for an earlier actor with the same name. */
@@ -18,6 +18,12 @@ export const InboxPosition = z.object({
   deliveredAt: z.number().optional(),
   settledAt: z.number().optional(),
 });
+
+/** Version 0.6.0 could store a position before the inbox's start, which would expose an earlier actor's messages. */
+export const InboxPosition = StoredPosition.overwrite((stored) => ({
+  ...stored,
+  next: Math.max(stored.next, stored.startSeq),
+}));
 export type InboxPosition = z.infer<typeof InboxPosition>;
 
 export const AwakeInbox = z.object({

@@ -1,6 +1,6 @@
 /** Restore planning from backup files: enrolments, member groups and ledger rows. */
 import { randomBytes } from "node:crypto";
-import { mkdtempSync, rmSync } from "node:fs";
+import { appendFileSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Readable } from "node:stream";
@@ -41,6 +41,7 @@ type Person = {
   readonly gate?: "open" | "frozen";
   readonly durables?: readonly string[];
   readonly grant?: "active" | "revoked";
+  readonly dmNext?: number;
   readonly list?: boolean;
 };
 
@@ -87,6 +88,7 @@ async function written(people: readonly Person[]): Promise<void> {
     gate = "open",
     durables = ["dm", "dlv"],
     grant,
+    dmNext = 4,
     list: has = true,
   } of people) {
     const uid = uidOf(actor.at(0) ?? "x");
@@ -107,7 +109,12 @@ async function written(people: readonly Person[]): Promise<void> {
     );
     if (has) add("acl", `${owner}.${actor}.${uid}`, list({ name: actor }));
     for (const kind of durables) {
-      consumers.push({ part: kind, name: `${kind}_${owner}-${actor}-${uid}`, next: kind === "dm" ? 4 : 7, owed: 0 });
+      consumers.push({
+        part: kind,
+        name: `${kind}_${owner}-${actor}-${uid}`,
+        next: kind === "dm" ? dmNext : 7,
+        owed: 0,
+      });
     }
     if (grant !== undefined) {
       const row = { v: 1, owner, actor, lifecycleUid: uid, state: grant, kind: "managed", name: actor };
@@ -145,6 +152,26 @@ describe("A.07 a restore enrols", () => {
       dlvNext: 7,
     });
     expect(one?.uid).not.toBe(uidOf("a"));
+  });
+
+  test.each([
+    ["after an earlier actor's messages", { opId: "revoke", messageAt: 5, expected: 4 }],
+    ["at 1 if the stream was replaced since", { opId: "revoke", messageAt: 20, expected: 1 }],
+    ["at 1 if a restore gave the same actor a new UID", { opId: "restore-x", messageAt: 5, expected: 1 }],
+  ])("an inbox with the saved position 1 %s", async (_, { opId, messageAt, expected }) => {
+    await written([{ actor: "alice", dmNext: 1 }]);
+    const lifecycleUid = uidOf("e");
+    const rows = {
+      uid: { v: 1, lifecycleUid, owner: OWNER, actor: "alice", opId: "op", at: 1 },
+      frontier: { lifecycleUid, opId, streams: { DM_main: 3 } },
+    };
+    for (const [kind, row] of Object.entries(rows)) {
+      const subject = `$KV.cotal_records_main.${kind}.${lifecycleUid}`;
+      const line = { seq: 9, at: 10, subject, data: btoa(JSON.stringify(row)) };
+      appendFileSync(join(folder, "records.jsonl"), `${JSON.stringify(line)}\n`);
+    }
+    await writeLines(folder, "dm.jsonl", each([{ seq: 1, at: messageAt, subject: "dm", data: "" }]));
+    expect([...(await plan("static")).enrolled.values()]).toMatchObject([{ dmNext: expected }]);
   });
 
   const nobody: readonly [string, Person][] = [

@@ -9,6 +9,7 @@ import type { ConsumerInfo } from "@nats-io/jetstream";
 import { administer } from "../admin.ts";
 import type { Json } from "../api.ts";
 import { ApiCode, unlessMissing } from "../errors.ts";
+import { leaderAnswer } from "../leader-answer.ts";
 
 export type DurableState = {
   readonly name: string;
@@ -36,7 +37,7 @@ export type DurableState = {
   readonly settledAt: number | undefined;
 };
 
-/** Returns `undefined` if the durable does not exist. */
+/** Returns `undefined` if the durable does not exist. Throws `unavailable` while it has no leader. */
 export async function durableState(
   nc: NatsConnection,
   stream: string,
@@ -47,7 +48,21 @@ export async function durableState(
 }
 
 export const consumerInfo = (nc: NatsConnection, stream: string, name: string): Promise<ConsumerInfo> =>
+  leaderAnswer(nc, `${name} of ${stream}`, () => requestInfo(nc, stream, name));
+
+/** What every server knows of a consumer, even one without a leader. Returns `undefined` if it does not exist. */
+export const consumerDefinition = (
+  nc: NatsConnection,
+  stream: string,
+  name: string,
+): Promise<Pick<ConsumerInfo, "config" | "created"> | undefined> =>
+  unlessMissing(ApiCode.ConsumerNotFound, requestInfo(nc, stream, name));
+
+const requestInfo = (nc: NatsConnection, stream: string, name: string): Promise<ConsumerInfo> =>
   administer(nc, `inspect consumer ${name}`, ({ consumers }) => consumers.info(stream, name));
+
+/** Where this consumer itself began. Unlike `startSeq`, it changes when an inbox wakes. */
+export const ownStartSeq = ({ config }: Pick<DurableState, "config">): number => Number(config["opt_start_seq"] ?? 1);
 
 type Origin = Pick<DurableState, "startSeq" | "createdAt">;
 

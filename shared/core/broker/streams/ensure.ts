@@ -9,7 +9,8 @@
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import type { StreamConfig, StreamInfo } from "@nats-io/jetstream";
-import { durableState } from "../consumers/durable-state.ts";
+import { leaderAnswer } from "../leader-answer.ts";
+import { consumerDefinition } from "../consumers/durable-state.ts";
 import { administer } from "../admin.ts";
 import { shareUnsentRead } from "../connection/nats-adapter/pooled-writes.ts";
 import { CotalError, ErrorCode, Outcome } from "../../contract/errors.ts";
@@ -142,7 +143,8 @@ export type StreamState = {
 };
 
 export async function streamState(nc: NatsConnection, stream: string): Promise<StreamState> {
-  const { state, config, created, ts } = await shareUnsentRead(nc, stream, () => streamInfo(nc, stream));
+  const ask = () => shareUnsentRead(nc, stream, () => streamInfo(nc, stream));
+  const { state, config, created, ts } = await leaderAnswer(nc, stream, ask);
   const { first_seq: firstSeq, first_ts: firstTime, last_seq: lastSeq, messages, bytes } = state;
   const [firstTimeMs, atMs] = [Date.parse(firstTime), Date.parse(String(ts))];
   return { firstSeq, firstTimeMs, lastSeq, messages, bytes, config, created, atMs };
@@ -196,7 +198,7 @@ export async function deleteConsumer(nc: NatsConnection, stream: string, name: s
 }
 
 const consumerConfig = async (nc: NatsConnection, { stream, name }: ConsumerSpec): Promise<Json | undefined> =>
-  (await durableState(nc, stream, name))?.config;
+  (await consumerDefinition(nc, stream, name))?.config;
 
 /** Fields that change a consumer's behaviour and that Cotal never sets. */
 const FORBIDDEN_CONSUMER_FIELDS = [

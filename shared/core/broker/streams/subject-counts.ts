@@ -2,6 +2,7 @@
 import type { NatsConnection } from "@nats-io/transport-node";
 import { jsApi } from "../../contract/broker-subjects.ts";
 import { apiRequest, numberIn, objectIn } from "../api.ts";
+import { leaderAnswer } from "../leader-answer.ts";
 
 export type SubjectCounts = {
   /** Most messages first. */
@@ -12,7 +13,8 @@ export type SubjectCounts = {
 
 export async function subjectCounts(nc: NatsConnection, stream: string, filter: string): Promise<SubjectCounts> {
   const body = { subjects_filter: filter };
-  const response = await apiRequest(nc, jsApi.streamInfo(stream), `count messages in ${stream}`, body);
+  const ask = () => apiRequest(nc, jsApi.streamInfo(stream), `count messages in ${stream}`, body);
+  const response = await leaderAnswer(nc, stream, ask);
   const { subjects } = objectIn(response, "state");
   const bySubject = Object.entries((subjects ?? {}) as Record<string, number>).toSorted(([, a], [, b]) => b - a);
   const total = response["total"] === undefined ? bySubject.length : numberIn(response, "total");

@@ -5,8 +5,8 @@
  * A read that is followed by a write on the same connection needs no such check, because that write fails.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
-import { streamInfo } from "../../../shared/core/broker/streams/ensure.ts";
+import { ErrorCode, notExecuted } from "../../contract/errors.ts";
+import { streamInfo } from "./ensure.ts";
 
 /** A leader hears from its replicas every second, and no replica starts an election within four. */
 const MAX_SILENCE_NS = 2.5e9;
@@ -19,4 +19,17 @@ export async function assertCurrentLeader(nc: NatsConnection, stream: string): P
   const heard = (cluster?.replicas ?? []).filter(({ active }) => active > 0 && active < MAX_SILENCE_NS);
   if (cluster?.leader && (heard.length + 1) * 2 > config.num_replicas) return;
   throw notExecuted(ErrorCode.Unavailable, `the leader of ${stream} may have been replaced`, "try again");
+}
+
+/** Runs a leader read, and returns `undefined` only if the current leader lacks the row. Otherwise it may just be new. */
+export async function readConfirmed<T>(
+  nc: NatsConnection,
+  stream: string,
+  read: () => Promise<T | undefined>,
+): Promise<T | undefined> {
+  const found = await read();
+  if (found !== undefined) return found;
+  await assertCurrentLeader(nc, stream);
+  // The connection may have moved to another server since the first read.
+  return read();
 }

@@ -1,0 +1,80 @@
+/** A cluster's server that is starting answers with a consumer's or a stream's configuration, and an all-zero state. */
+import { jetstream } from "@nats-io/jetstream";
+import type { NatsConnection } from "@nats-io/transport-node";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { consumerLines } from "../../cli/backup/consumers.ts";
+import { putToSleep } from "../../services/auth/inboxes/sleep.ts";
+import { sharedState } from "../../services/manager/shared-state.ts";
+import { bucketOf } from "../../shared/core/broker/storage/bucket.ts";
+import { createWriter } from "../../shared/core/broker/storage/write.ts";
+import { InboxRow, inboxKey } from "../../shared/identity/rows/inboxes.ts";
+import { readInbox } from "../../shared/messaging/server/inbox-state.ts";
+import { ensureLifecycleDurables } from "../../shared/messaging/server/lifecycle-durables.ts";
+import { expireTokens, readInboxRow, sweepDeps } from "../support/identity/inboxes.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
+
+const UNAVAILABLE = { code: "unavailable" };
+const ZERO = { consumer_seq: 0, stream_seq: 0 };
+const EMPTY = { cluster: undefined, delivered: ZERO, ack_floor: ZERO, state: { messages: 0, last_seq: 0 } };
+
+let space: TestSpace;
+let store: NatsConnection;
+
+beforeAll(async () => {
+  space = await startSpace({ cluster: true, delivery: false });
+  store = await space.store();
+  await jetstream(store).publish("cotal.main.inst.local.ada.local.bob", "for an earlier actor");
+});
+afterAll(() => space?.stop());
+
+/** The real connection, except that the first `count` answers to that request are emptied. */
+function withEmptyAnswers(api: "CONSUMER.INFO" | "STREAM.INFO", count = Infinity): NatsConnection {
+  const request: NatsConnection["request"] = async (subject, ...rest) => {
+    const reply = await store.request(subject, ...rest);
+    if (!subject.includes(api) || count === 0) return reply;
+    count -= 1;
+    const data = Buffer.from(JSON.stringify({ ...reply.json<object>(), ...EMPTY }));
+    return Object.create(reply, { data: { value: data } });
+  };
+  return Object.create(store, { request: { value: request } });
+}
+
+const lifecycle = (letter: string) => ({
+  space: "main",
+  principal: { owner: "local", actor: "ada" },
+  uid: letter.repeat(26),
+});
+
+describe.concurrent("an answer without a leader", () => {
+  test("does not put an inbox to sleep", async () => {
+    const ada = lifecycle("a");
+    await ensureLifecycleDurables(store, createWriter({ nc: store }), ada);
+    await expireTokens(store, ada.uid);
+    const row = await bucketOf({ store, space: "main" }, "records").require(inboxKey(ada.uid), InboxRow);
+    await expect(putToSleep(sweepDeps(withEmptyAnswers("CONSUMER.INFO")), ada, row)).rejects.toMatchObject(UNAVAILABLE);
+    expect(await readInboxRow(store, ada.uid)).toMatchObject({ state: "awake" });
+    await putToSleep(sweepDeps(withEmptyAnswers("CONSUMER.INFO", 2)), ada, row);
+    expect(await readInboxRow(store, ada.uid)).toMatchObject({ state: "asleep", dm: { next: 2 } });
+  });
+
+  test("does not start a new inbox at the beginning of the stream", async () => {
+    const ada = lifecycle("b");
+    await ensureLifecycleDurables(withEmptyAnswers("STREAM.INFO", 2), createWriter({ nc: store }), ada);
+    expect(await readInbox({ store, space: "main" }, ada, "dm")).toMatchObject({ startSeq: 2 });
+  });
+
+  test("does not get into a backup", async () => {
+    await space.mint({ actor: "saved" });
+    const lines = await Array.fromAsync(consumerLines(withEmptyAnswers("CONSUMER.INFO", 4), "main"));
+    expect(lines.find(({ part, name }) => part === "dm" && name.includes("saved"))).toMatchObject({ next: 2 });
+  });
+
+  test("does not prove that a run or a spawn was pruned", async () => {
+    const [run, goal] = ["r".repeat(26), { caller: lifecycle("c"), goalId: "g".repeat(26) }];
+    const doubtful = sharedState(withEmptyAnswers("STREAM.INFO"), "main");
+    await expect(doubtful.hasRunEnded(run)).rejects.toMatchObject(UNAVAILABLE);
+    await expect(doubtful.hasResult(goal)).rejects.toMatchObject(UNAVAILABLE);
+    await expect.poll(() => sharedState(store, "main").hasRunEnded(run)).toBe(true);
+    await expect.poll(() => sharedState(store, "main").hasResult(goal)).toBe(true);
+  });
+});
