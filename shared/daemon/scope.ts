@@ -9,6 +9,7 @@
 import { randomBytes } from "node:crypto";
 import { setMaxListeners } from "node:events";
 import { type ConnectOptions, type Connection, openConnection } from "../core/broker/connection/connect.ts";
+import { type LostConnections, createLostConnections } from "../core/broker/lost-connections.ts";
 import type { OwnUsers } from "../profiles/self-minted-credential.ts";
 import type { Log } from "./process/log.ts";
 import type { ServedEvent } from "../endpoints/server/serve.ts";
@@ -46,6 +47,7 @@ export type Reconnect = ConnectOptions["reconnect"];
 export type SpaceScope = ScopeOptions & {
   /** Ends the name of each connection, so that all can be closed if the heartbeats stop (`heartbeat.ts`). */
   readonly processId: string;
+  readonly lostConnections: LostConnections;
   /** Opens a connection that reconnects forever and has a health check. If it closes, the space is reopened. */
   readonly connect: Connect;
   /** Like `connect`, but the caller closes it, and losing it does not reopen the space. */
@@ -76,6 +78,7 @@ export async function openScope<T extends object>(
   const scope: SpaceScope = {
     ...options,
     processId: randomBytes(8).toString("hex"),
+    lostConnections: createLostConnections(),
     connect: async (...args) => {
       const connection = await scope.connectOptional(...args);
       drains.add(() => connection.drain());
@@ -90,11 +93,15 @@ export async function openScope<T extends object>(
           onStatus?.(status);
         },
       });
+      scope.lostConnections.track(connection.nc);
       options.onStatus(name, { type: "up", server: "", version: connection.version });
       return connection;
     },
-    connectForTask: (name, login, reconnect = { kind: "bounded", attempts: 3 }) =>
-      openConnection(connectOptions(scope, name, login, reconnect)),
+    connectForTask: async (name, login, reconnect = { kind: "bounded", attempts: 3 }) => {
+      const connection = await openConnection(connectOptions(scope, name, login, reconnect));
+      scope.lostConnections.track(connection.nc);
+      return connection;
+    },
     reopenOn: (failure) => void failure.then(fail, fail),
     onRenew: (step) => void renewals.push(step),
     onStop: stops.add,

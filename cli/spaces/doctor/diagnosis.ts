@@ -39,6 +39,7 @@ import {
 import type { Target } from "../../core/connection/target.ts";
 import { checkComposeServices } from "./compose-services.ts";
 import { type OptionalDaemon, isLaunched, withCoreDaemon, withDaemon, withEdgeAdvice } from "./silent-daemons.ts";
+import { LOST_CALLS_CHECK, lostCallFindings } from "../../endpoints/doctor.ts";
 import { servingFindings } from "../../serving/doctor.ts";
 import { managerFindings } from "../../agents/doctor/managers.ts";
 import { type OwnAgents, checkOwnAgents } from "../../agents/doctor/own-agents.ts";
@@ -133,6 +134,12 @@ export async function diagnose(
     { name: "agents", needs: ["broker", "auth", "operator"], ...viaDaemon("manager", managers) },
     { name: "agents", needs: ["broker", "sign-in", "user"], run: async () => (await checkOwn?.())?.findings },
     { name: "space", needs: ["broker"], run: (at) => checkSpace(at, credentials ?? operatorCredentials(at)) },
+    {
+      name: LOST_CALLS_CHECK,
+      needs: ["broker", "operator"],
+      run: (at) => withClient(at, operatorCredentials(at), lostCallFindings),
+      mayBeDenied: true,
+    },
     {
       name: "notifications",
       needs: ["sign-in"],

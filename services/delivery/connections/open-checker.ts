@@ -71,9 +71,10 @@ export function openConnectionChecker(
     ...checker,
     disconnectBy: (keyOf) => {
       const scanProcesses = coalesceScans((wanted) => scanConnections({ ...deps, keyOf }, wanted));
-      return async (processId) => {
+      return async (processId, only = () => true) => {
         const { found, gap } = await scanProcesses([processId]);
-        return { closed: await closeAll(found.get(processId) ?? []), isGone: found.size === 0 && gap === undefined };
+        const targets = (found.get(processId) ?? []).filter(only);
+        return { closed: await closeAll(targets), isGone: targets.length === 0 && gap === undefined };
       };
     },
   };

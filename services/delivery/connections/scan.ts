@@ -18,9 +18,9 @@ import {
 } from "../../../shared/core/broker/cluster/connection-pages.ts";
 import { type Gather, fetchConnectionsPage } from "../../../shared/core/broker/cluster/gather.ts";
 import { type Server, listBrokerServers } from "../../../shared/core/broker/cluster/servers.ts";
+import type { ConnectionRef } from "../../../shared/core/contract/heartbeat.ts";
 
-/** Identifies a connection. `cid` is the server's ID for it, which that server never reuses. */
-export type ConnectionRef = { readonly server: string; readonly cid: number };
+export type { ConnectionRef };
 
 export type ConnectionScan = {
   /** Connections of the requested principals, by `owner.actor`. */

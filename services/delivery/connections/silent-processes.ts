@@ -9,7 +9,7 @@
  * 2. Silence counts only while this process receives its own heartbeats, because otherwise the fault may be here.
  * 3. A service's only running process is left alone, since no other could do its work.
  */
-import type { Heartbeat } from "../../../shared/core/contract/heartbeat.ts";
+import type { ConnectionRef, Heartbeat } from "../../../shared/core/contract/heartbeat.ts";
 
 /** Longer than the four intervals for which a process can be silent while it leaves a dead broker. */
 const SILENT_INTERVALS = 4.5;
@@ -20,8 +20,11 @@ const MAX_ATTEMPTS = 5;
 /** By then, the broker's own pings have disconnected it. */
 const FORGET_MS = 600_000;
 
-/** `isGone` means that a complete scan found no connection. */
-export type DisconnectProcess = (processId: string) => Promise<{ readonly closed: number; readonly isGone: boolean }>;
+/** Closes all of a process's connections, or `only` some. `isGone` means that a complete scan found none of them. */
+export type DisconnectProcess = (
+  processId: string,
+  only?: (connection: ConnectionRef) => boolean,
+) => Promise<{ readonly closed: number; readonly isGone: boolean }>;
 
 export type SilenceDeps = {
   readonly ownId: string;

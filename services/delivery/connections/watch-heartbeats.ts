@@ -1,4 +1,4 @@
-/** Receives the heartbeats of daemons and of endpoints' instances, and passes each kind to a check of its own. */
+/** Receives the heartbeats and loss reports of daemons and of endpoints' instances, and passes each to its check. */
 import type { Msg } from "@nats-io/transport-node";
 import { type ListedConnection, nameOf } from "../../../shared/core/broker/cluster/connection-pages.ts";
 import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
@@ -7,6 +7,7 @@ import {
   HEARTBEAT_MS,
   Heartbeat,
   InstanceHeartbeat,
+  LossReport,
   heartbeatSubject,
   instanceHeartbeatSubject,
   instanceOfHeartbeat,
@@ -15,6 +16,7 @@ import { parseJson } from "../../../shared/core/contract/json.ts";
 import { parseDotForm } from "../../../shared/core/contract/principals.ts";
 import type { SpaceScope } from "../../../shared/daemon/scope.ts";
 import { instanceIdOf } from "../../../shared/identity/rows/endpoints.ts";
+import { createLossHandler } from "./close-lost.ts";
 import { type DisconnectProcess, type SilenceDeps, createSilenceCheck } from "./silent-processes.ts";
 
 export type HeartbeatDeps = {
@@ -24,18 +26,20 @@ export type HeartbeatDeps = {
   readonly disconnectBy: (idOf: (connection: ListedConnection) => string) => DisconnectProcess;
   readonly onSilentDaemon: SilenceDeps["onDisconnected"];
   readonly onSilentInstance: SilenceDeps["onDisconnected"];
+  readonly onLostClosed: (processId: string, connections: number) => void;
 };
 
 export function watchHeartbeats(scope: SpaceScope, deps: HeartbeatDeps): void {
   const { space, daemon, processId } = scope;
-  const { front, store, disconnectBy } = deps;
+  const { front, store, disconnectBy, onLostClosed } = deps;
   watch(scope, store, {
     subject: heartbeatSubject(space),
     read: ({ data }) => Heartbeat.safeParse(parseJson(data)).data,
+    mayReportFor: () => true,
+    onLostClosed,
     disconnect: disconnectBy(daemonProcessOf),
     onDisconnected: deps.onSilentDaemon,
   });
-  if (front.info.cluster === undefined) return;
   const ownSubject = instanceHeartbeatSubject(space, daemon, processId);
   watch(scope, front, {
     subject: instanceHeartbeatSubject(space, "*", "*"),
@@ -44,24 +48,40 @@ export function watchHeartbeats(scope: SpaceScope, deps: HeartbeatDeps): void {
       const body = InstanceHeartbeat.safeParse(parseJson(data)).data;
       return sender && body && { ...sender, ...body };
     },
+    mayReportFor: (instanceId, subject) => instanceOfHeartbeat(space, subject)?.processId === instanceId,
+    onLostClosed,
     disconnect: disconnectBy(instanceOf),
     onDisconnected: deps.onSilentInstance,
   });
-  sendHeartbeats(front.nc, ownSubject, { intervalMs: HEARTBEAT_MS });
+  // Instances send heartbeats only in a cluster.
+  if (front.info.cluster !== undefined) sendHeartbeats(front.nc, ownSubject, { intervalMs: HEARTBEAT_MS });
 }
 
 type Watch = Pick<SilenceDeps, "disconnect" | "onDisconnected"> & {
   readonly subject: string;
   readonly read: (message: Msg) => Heartbeat | undefined;
+  /** Whether a message on that subject may report the lost connections of that process. */
+  readonly mayReportFor: (processId: string, subject: string) => boolean;
+  readonly onLostClosed: HeartbeatDeps["onLostClosed"];
 };
 
 function watch({ processId, log, onStop }: SpaceScope, { nc }: Connection, { subject, read, ...deps }: Watch): void {
   const onHeartbeat = createSilenceCheck({ ...deps, ownId: processId, now: () => performance.now() });
+  const closeLost = createLossHandler(deps.disconnect);
+  const onLossReport = async (message: Msg): Promise<void> => {
+    const report = LossReport.safeParse(parseJson(message.data)).data;
+    if (report === undefined || !deps.mayReportFor(report.processId, message.subject))
+      return log.debug("Ignored an invalid heartbeat");
+    const closed = await closeLost(report);
+    if (closed > 0) deps.onLostClosed(report.processId, closed);
+  };
   const subscription = nc.subscribe(subject, {
     callback: (error, message) => {
-      const heartbeat = error === null ? read(message) : undefined;
-      if (heartbeat === undefined) return log.debug("Ignored an invalid heartbeat", { err: error });
-      onHeartbeat(heartbeat).catch((err: unknown) => log.warn("Cannot disconnect a silent process", { err }));
+      if (error !== null) return log.debug("Cannot receive heartbeats", { err: error });
+      const heartbeat = read(message);
+      if (heartbeat === undefined)
+        onLossReport(message).catch((err: unknown) => log.warn("Cannot close a lost connection", { err }));
+      else onHeartbeat(heartbeat).catch((err: unknown) => log.warn("Cannot disconnect a silent process", { err }));
     },
   });
   onStop(() => subscription.unsubscribe());

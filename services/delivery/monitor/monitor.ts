@@ -95,7 +95,7 @@ export function startMonitor(
 
 /** Each server has its own reply routes (see `wildcard-replies.ts`), so each is watched through its own connections. */
 async function watchServer(
-  { space, log }: SpaceScope,
+  { space, log, processId, lostConnections }: SpaceScope,
   identity: Identity,
   server: string,
   { signal, onViolation }: Pick<ServerWatch, "signal" | "onViolation">,
@@ -107,10 +107,11 @@ async function watchServer(
   const opened: Connection[] = [];
   const connect = async (account: keyof typeof logins): Promise<Connection> => {
     const { authenticator, inboxPrefix } = logins[account];
-    const name = `delivery ${space} monitor-${account}`;
+    const name = `delivery ${space} monitor-${account} ${processId}`;
     const reconnect = { kind: "single", attempts: 1 } as const;
     const options = { servers: [server], name, authenticator, inboxPrefix, reconnect, signal, alignsPings: true };
     const connection = await openConnection(options);
+    lostConnections.track(connection.nc);
     opened.push(connection);
     if (signal.aborted) await connection.close();
     return connection;

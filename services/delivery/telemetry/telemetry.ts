@@ -65,6 +65,10 @@ export function deliveryTelemetry(context: Pick<Context<unknown>, "log" | "metri
         kicked.inc({ space }, connections);
         log.warn("Disconnected an endpoint's instance that stopped sending heartbeats", { space, endpoint });
       },
+      onLostClosed: (processId: string, connections: number) => {
+        kicked.inc({ space }, connections);
+        log.warn("Closed connections that their process had lost", { space, processId, connections });
+      },
       onSystemExpiry: (at: number) => {
         expiry.set({ space }, at);
         const isSoon = isRenewalOverdue(at - Date.now() / 1000);

@@ -31,6 +31,22 @@ export function instanceOfHeartbeat(space: string, subject: string): Omit<Heartb
   return subject === instanceHeartbeatSubject(space, service, processId) ? { service, processId } : undefined;
 }
 
+/** Identifies a connection. `cid` is the server's ID for it, which that server never reuses. */
+const ConnectionRef = z.object({ server: z.string().max(64), cid: z.int() });
+export type ConnectionRef = Readonly<z.infer<typeof ConnectionRef>>;
+
+export const MAX_LOST_CONNECTIONS = 256;
+
+/**
+ * The connections that a process has lost, but that the broker may still hold. It is sent on the process's heartbeat
+ * subject, and does not count as a heartbeat. An instance's `processId` must be the instance id in that subject.
+ */
+export const LossReport = z.object({
+  processId: z.string().min(1).max(64),
+  lost: z.array(ConnectionRef).max(MAX_LOST_CONNECTIONS),
+});
+export type LossReport = z.infer<typeof LossReport>;
+
 export const sendHeartbeatRows = ({ space }: HolderScope): Row[] => [
   pub(Account.Store, heartbeatSubject(space), "show that this process is running"),
 ];

@@ -37,6 +37,7 @@ import type { Guard } from "../../endpoints/server/handlers.ts";
 import type { HandlerTable, ServedEvent } from "../../endpoints/server/serve.ts";
 import { activeTracer, startTracing } from "../../core/tracing/tracer.ts";
 import { newKey } from "../../core/keys/keys.ts";
+import { createLostConnections } from "../../core/broker/lost-connections.ts";
 import { type Incarnation, openIncarnation } from "./incarnation.ts";
 import type { AuthzMode } from "../../endpoints/contract/wire/modes.ts";
 import { defaultTargetCheck } from "./target-check.ts";
@@ -197,6 +198,7 @@ async function registerAndServe(
     checkpoints,
     onFault,
   });
+  const lost = createLostConnections();
   let credential = registered.credential;
   const currentLogin = { jwt: () => credential?.jwt ?? "", sign: user.sign, expires: () => credential?.expires };
   const requestRenewal = () => register({ ...instance, userKey: user.publicKey }, RENEW_MS);
@@ -206,6 +208,7 @@ async function registerAndServe(
     const inboxNonce = credential?.inboxNonce ?? generateNonce(randomBytes);
     const authenticator = credential === undefined ? connectOptions.openAuthenticator : currentLogin;
     return openIncarnation({
+      lost,
       confirm: connectOptions.isStatic ? confirm : undefined,
       connectOptions: {
         ...connectOptions.target,

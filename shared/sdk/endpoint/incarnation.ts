@@ -13,6 +13,7 @@ import { type ConnectOptions, type Connection, openConnection } from "../../core
 import { type StatusReport, statusSubject } from "../../endpoints/contract/wire/status-rail.ts";
 import { type ServeOptions, serveEndpoint } from "../../endpoints/server/serve.ts";
 import { sendHeartbeats } from "../../core/broker/connection/heartbeats.ts";
+import type { LostConnections } from "../../core/broker/lost-connections.ts";
 import { HEARTBEAT_MS, instanceHeartbeatSubject } from "../../core/contract/heartbeat.ts";
 import { endpointToken } from "../../endpoints/contract/wire/names.ts";
 
@@ -22,6 +23,7 @@ export type IncarnationOptions = {
     "servers" | "tls" | "authenticator" | "inboxPrefix" | "name" | "onStatus"
   >;
   readonly serve: Omit<ServeOptions, "nc" | "connectionFor">;
+  readonly lost: LostConnections;
   /** Rejects if the instance has been taken over. For a credential that the broker would still accept in that case. */
   readonly confirm?: (() => Promise<unknown>) | undefined;
 };
@@ -33,9 +35,15 @@ export type Incarnation = {
   readonly end: (finalStatus?: StatusReport) => Promise<void>;
 };
 
-export async function openIncarnation({ connectOptions, serve, confirm }: IncarnationOptions): Promise<Incarnation> {
+export async function openIncarnation({
+  connectOptions,
+  serve,
+  lost,
+  confirm,
+}: IncarnationOptions): Promise<Incarnation> {
   const policy = confirm ? ({ kind: "single", attempts: Infinity } as const) : ({ kind: "endless" } as const);
   const connection = await openConnection({ ...connectOptions, reconnect: { ...policy, capMs: 5000 } });
+  lost.track(connection.nc);
   try {
     await confirm?.();
     const isCluster = connection.info.cluster !== undefined;
@@ -43,6 +51,7 @@ export async function openIncarnation({ connectOptions, serve, confirm }: Incarn
     const { space, endpoint, instanceId, epoch } = serve;
     const heartbeats = instanceHeartbeatSubject(space, endpointToken(endpoint), instanceId);
     if (isCluster) sendHeartbeats(connection.nc, heartbeats, { intervalMs: HEARTBEAT_MS });
+    lost.reportOn(connection.nc, heartbeats, instanceId);
     const subject = statusSubject(space, { endpoint, instanceId, epoch });
     const report = (status: StatusReport): void => {
       const body: StatusReport = { ...status, ...(confirm && { confirmsEpoch: true }) };

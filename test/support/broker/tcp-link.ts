@@ -5,12 +5,15 @@ import { onTestFinished } from "vitest";
 
 export async function startLink(brokerPort: number, onFinished: (close: () => void) => void = onTestFinished) {
   const sockets = new Set<Socket>();
+  const abandoned = new WeakSet<Socket>();
+  const names = new WeakMap<Socket, string>();
   let stalled: { readonly to: Socket; readonly chunk: Buffer }[] | undefined;
   let forwarded = "";
   let isBlocked = false;
   const forward = (from: Socket, to: Socket): void => {
     sockets.add(from);
     from.on("data", (chunk: Buffer) => {
+      if (abandoned.has(from)) return;
       if (stalled !== undefined) return void stalled.push({ to, chunk });
       forwarded += chunk.toString();
       to.write(chunk);
@@ -18,12 +21,13 @@ export async function startLink(brokerPort: number, onFinished: (close: () => vo
     from.on("error", () => undefined);
     from.on("close", () => {
       sockets.delete(from);
-      to.destroy();
+      if (!abandoned.has(from)) to.destroy();
     });
   };
   const server = createServer({ noDelay: true }, (client) => {
     if (isBlocked) return void client.destroy();
     const broker = connect({ port: brokerPort, host: "127.0.0.1", noDelay: true });
+    client.once("data", (login: Buffer) => names.set(broker, /"name":"([^"]*)"/.exec(login.toString())?.[1] ?? ""));
     forward(client, broker);
     forward(broker, client);
   });
@@ -46,6 +50,13 @@ export async function startLink(brokerPort: number, onFinished: (close: () => vo
       isBlocked = blocked;
       if (blocked) cut();
     },
+    /** Stops forwarding on the current connections, and no longer passes on that one side has closed. */
+    abandon: (): void => {
+      for (const socket of sockets) abandoned.add(socket);
+    },
+    /** The names of the abandoned connections that the broker has not closed. */
+    abandonedNames: (): string[] =>
+      [...sockets].filter((socket) => abandoned.has(socket)).flatMap((socket) => names.get(socket) ?? []),
     connections: (): number => sockets.size / 2,
     /** Buffers traffic in both directions until `resume`. */
     stall: (): void => {
