@@ -171,6 +171,21 @@ test("a message that does not fit in a new conversation either is blocked", asyn
   expect(await turn.result).toMatchObject({ status: "blocked", note: expect.stringContaining("token limit") });
 });
 
+test.each([1, 3])("%i requests for which the agent's own HTTP call fails do not hold up the next", async (count) => {
+  const desk = await runners.start(`desk${count}`, {}, { retryMs: 1 });
+  const sender = await sessions.minted({ owner: OWNER, actor: `customer${count}` });
+  for (let sent = 0; sent < count; sent += 1) await sender.dm(desk.id, "missing ticket");
+  await sender.dm(desk.id, "good ticket");
+  let turn = await desk.nextTurn();
+  for (; !turn.text.includes("good ticket"); turn = await desk.nextTurn()) turn.fail("HTTP Error 404: Not Found");
+  turn.end("Solved");
+  expect((await take(sender, 2)).map(({ text }) => text)).toEqual([
+    expect.stringContaining("failed 3 times (HTTP Error 404"),
+    "Solved",
+  ]);
+  await desk.runner.stop();
+});
+
 test("an agent whose every turn fails gives up one message, then pauses with its queue", async () => {
   const broken = await runners.start("broken", {}, { retryMs: 1 });
   const states: string[] = [];

@@ -137,7 +137,7 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
   });
   const explain = async (error: unknown): Promise<Explained> => {
     if (connection.signal.aborted) await closed;
-    return readable(explainError(error));
+    return readable(explainError(error, context.command.preset));
   };
   const cannotStart = async (error: unknown): Promise<never> => {
     const { message, outage } = await explain(error);

@@ -29,6 +29,18 @@ const OUTAGES: readonly (readonly [ConditionCode, RegExp, RegExp])[] = [
     /internal server error|bad gateway|gateway time-?out|fetch failed|connection (?:error|failed)|error sending request|(?:cannot|unable to) connect|ECONN|ENOTFOUND|EAI_AGAIN|ETIMEDOUT/i,
   ],
 ];
+/**
+ * For the preset `acp`. Such a program may call any server, so an HTTP status or a connection error can be about one
+ * request. Only words about a model or an account mean that other requests would fail too.
+ */
+const OUTAGES_OF_ANY_PROGRAM: readonly (readonly [ConditionCode, RegExp])[] = [
+  ["auth", /\bapi[ -]key\b|invalid_api_key|authentication_error/i],
+  ["billing", /insufficient[ _](?:quota|credits)|credit balance|billing_error|out of (?:extra )?usage/i],
+  ["rate_limit", /rate[ _-]?limit|usage limit|you.ve (?:hit|reached) your|(?<!disk )\bquota\b|resource[ _]exhausted/i],
+  ["overloaded", /overloaded|high demand/i],
+  ["model", /model[ _]not[ _]found/i],
+];
+const URLS = /https?:\/\/[^\s"]+/g;
 const QUOTA_END = /quota|usage limit|you.ve (?:hit|reached) your/i;
 /** Qwen Code: "Quota exhausted: … or switch to another API key", which would otherwise count as a rejected key. */
 const QUOTA_EXHAUSTED = /\bQuota exhausted: /;
@@ -63,7 +75,7 @@ export type Explained = {
   readonly conversation?: "full" | "ended" | undefined;
 };
 
-export function explainError(error: unknown): Explained {
+export function explainError(error: unknown, preset?: PresetName): Explained {
   const code = at(error, "code");
   const data = at(error, "data", "details") ?? (code === AUTH_REQUIRED ? "" : at(error, "data")) ?? "";
   const message = [at(error, "message"), typeof data === "string" ? data : JSON.stringify(data)]
@@ -74,7 +86,10 @@ export function explainError(error: unknown): Explained {
   // A limit of tokens per minute can have the same wording.
   if (CONTEXT_FULL.test(message) && status !== "429") return { message, conversation: "full" };
   if (QUOTA_EXHAUSTED.test(message)) return { message, outage: "rate_limit" };
-  const row = OUTAGES.find(([, statuses, words]) => statuses.test(status) || words.test(message));
+  const row =
+    preset === "acp"
+      ? OUTAGES_OF_ANY_PROGRAM.find(([, words]) => words.test(message.replaceAll(URLS, "")))
+      : OUTAGES.find(([, statuses, words]) => statuses.test(status) || words.test(message));
   return { message, outage: row?.[0] ?? (code === AUTH_REQUIRED ? "auth" : undefined) };
 }
 

@@ -111,13 +111,19 @@ export class InputQueue extends EventEmitter<{ added: [] }> {
 
   /**
    * Returns the next turn's inputs, with posts last, and when that turn is due. People's messages come first, and posts
-   * alone wait `batchMs`. An input that `isHeld` starts no turn.
+   * alone wait `batchMs`. An input that `isHeld` starts no turn. With `prefersUntried`, a message that has not failed goes
+   * before those that have, because its turn shows whether they or the agent are at fault.
    */
   next(
     batchMs: number,
     isHeld: (input: Input) => boolean,
+    prefersUntried = false,
   ): { readonly inputs: Input[]; readonly dueAt: number } | undefined {
     const all = this.all();
+    if (prefersUntried) {
+      const trial = all.find((input) => !isPost(input) && !isHeld(input) && this.failures(input) === undefined);
+      if (trial !== undefined) return { inputs: [trial], dueAt: 0 };
+    }
     const person = all.find(isFromPerson);
     const ready = person === undefined ? all.filter((input) => !isHeld(input)) : [person];
     const failed = ready.find((input) => this.failures(input) !== undefined);

@@ -147,6 +147,10 @@ export class Scheduler {
     this.#start(turn, () => turn.setAside("cancelled", "its turn was interrupted"));
   }
 
+  #everyTurnFails(): boolean {
+    return this.#retry?.code === "failed";
+  }
+
   #delay(): Delay | undefined {
     const { store, launch } = this.#context;
     if (store.state.paused !== undefined) return { reason: store.state.paused, until: Infinity };
@@ -205,7 +209,7 @@ export class Scheduler {
     // A prompt would mix the answer of the work in the background with its own.
     const next = this.#worksInBackground
       ? undefined
-      : queue.next(timings.batchMs, (input) => exchanges.holdOf(input) !== undefined);
+      : queue.next(timings.batchMs, (input) => exchanges.holdOf(input) !== undefined, this.#everyTurnFails());
     if (delay === undefined && next !== undefined && next.dueAt <= Date.now()) {
       const turn = new Turn(this.#context, this.#driver, next.inputs);
       return this.#start(turn, () => turn.run());
@@ -256,7 +260,8 @@ export class Scheduler {
       this.#usageLimit &&
       setInterval(() => this.#driver.hasWorked?.() === true && this.#endUsageLimit(), PROGRESS_CHECK_MS);
     const startedAt = Date.now();
-    run().then((error) => {
+    run().then((result) => {
+      const error = result && this.#everyTurnFails() ? { ...result, outage: result.outage ?? "failed" } : result;
       clearInterval(progressCheck);
       const count = (this.#retry?.count ?? 0) + 1;
       this.#turn = undefined;

@@ -90,3 +90,15 @@ test("output loses control characters, and a secret that is split across chunks"
 test("a socket's path fits the system's limit in a deep directory", () => {
   expect(socketPath("/deep".repeat(50), "control").length).toBeLessThan(104);
 });
+
+test.each([
+  "Client error '404 Not Found' for url 'https://tickets.example/quota/7'",
+  "HTTP Error 401: Unauthorized",
+  "Request failed with status code 403",
+  "500 Internal Server Error",
+  "503 Service Unavailable",
+  "fetch failed: ECONNREFUSED",
+])("%s is a provider's outage only from a vendor's program", (message) => {
+  expect(explainError({ message }, "qwen").outage).toBeDefined();
+  expect(explainError({ message }, "acp").outage).toBeUndefined();
+});
