@@ -24,6 +24,8 @@ export class Agent {
   process: AgentProcess | undefined;
   /** Why the supervisor's last step failed. */
   problem: string | undefined;
+  /** The starts that have failed since it last ran, and why the latest did. */
+  failedStarts: { readonly count: number; readonly cause: string } | undefined;
   /** When it was last asked for or seen working, by `performance.now()`. */
   activeAt = performance.now();
   /** Whether its run has failed and no fork is using it, so that any other work may take its slot. */
@@ -105,6 +107,7 @@ export class Agent {
     const persona = currentPersona(this.record);
     const runner = this.process?.exit === undefined ? this.process?.runner : undefined;
     const status = runner?.status() ?? readStatus(this.directory);
+    const failedStarts = this.#state() === "restarting" ? this.failedStarts : undefined;
     return {
       name,
       owner,
@@ -112,6 +115,7 @@ export class Agent {
       state: this.#state(),
       detail:
         this.problem ??
+        failedStarts?.cause ??
         this.#standbyDetail() ??
         (end === undefined
           ? [status.reason ?? status.failure?.message, status.warning, ...fallbackNotes(this.record)]
@@ -123,6 +127,7 @@ export class Agent {
       personaVersion,
       fallback: fallbackName(this.record),
       usageLimit: this.#usageLimit(),
+      failedStarts: failedStarts?.count,
       queuedSince: this.queuedSince,
       keptUntil: end === undefined ? keptUntil(this.context, this.record.runEndedAt) : undefined,
       agent: persona.agent ?? "default",

@@ -14,6 +14,10 @@ export function restartPolicy(persona: Persona["supervise"], spawn: SpawnArgs["s
   };
 }
 
+/** Without `supervise`, a failed start is retried for as long as it takes, and never retires the agent. */
+export const countsFailedStarts = (persona: Persona["supervise"], spawn: SpawnArgs["supervise"]): boolean =>
+  persona !== undefined || spawn !== undefined;
+
 /** Returns the crashes within the window. Each process counts once, and setting the clock back forgets no crash. */
 export function addCrash(history: readonly Crash[], crash: Crash, { windowMs }: RestartPolicy): Crash[] {
   if (history.some(({ launch }) => launch === crash.launch)) return [...history];

@@ -27,7 +27,7 @@ import { advanceLaunch, advanceName, reclaimName } from "./claims.ts";
 import { currentPersona } from "./fallback.ts";
 import { skipFailedFallback } from "./fallback-switch.ts";
 import { adoptProcess, notifySenders, startProcess, stopProcess } from "./processes.ts";
-import { addCrash, restartPolicy } from "./restart-policy.ts";
+import { addCrash, countsFailedStarts, restartPolicy } from "./restart-policy.ts";
 import { sandboxOf } from "../../../shared/agents/sandbox/settings.ts";
 
 const BACKOFF = { baseMs: 250, capMs: 60_000 };
@@ -57,6 +57,8 @@ export async function supervise(agent: Agent): Promise<void> {
       if (agent.problem !== err.message)
         log.warn("Cannot supervise an agent; retrying", { agent: agent.record.name, err });
       agent.problem = err.message;
+      if (agent.process === undefined)
+        agent.failedStarts = { count: (agent.failedStarts?.count ?? 0) + 1, cause: err.message };
       await agent.until(
         () => agent.record.end !== end || agent.record.restart !== restart,
         backoffDelay(BACKOFF, failures),
@@ -106,6 +108,7 @@ async function run(agent: Agent): Promise<void> {
 async function standBy(agent: Agent): Promise<void> {
   await stopProcess(agent, false);
   agent.problem = undefined;
+  agent.failedStarts = undefined;
   await agent.until(() => agent.record.standby !== "on" || agent.record.end !== undefined, RECHECK_MS);
 }
 
@@ -167,7 +170,10 @@ async function monitor(agent: Agent): Promise<void> {
     agent.save({ hasBeenReady: true });
     context.telemetry.spawned(Date.now() - agent.record.spawnedAt);
   }
-  if (process?.isReady === true) await agent.until(isInterrupted, RECHECK_MS);
+  if (process?.isReady === true) {
+    agent.failedStarts = undefined;
+    await agent.until(isInterrupted, RECHECK_MS);
+  }
   if (process?.exit === undefined || context.closing.aborted) return;
   agent.process = undefined;
   if (!isToldToStop()) handleExit(agent, process.exit.failure ?? UNEXPLAINED_EXIT, process.isReady);
@@ -179,6 +185,8 @@ function handleExit(agent: Agent, failure: Failure, wasReady: boolean): void {
   if (!record.hasBeenReady) return agent.end({ ...BY_MANAGER, state: "failed", reason: message, code, next });
   if (!wasReady && failure !== UNEXPLAINED_EXIT && code !== ErrorCode.Unavailable && skipFailedFallback(agent, message))
     return;
+  if (!wasReady && !countsFailedStarts(record.persona.supervise, record.goal.args.supervise))
+    throw new CotalError(code, message);
   // A failed start counts as a crash only if the previous launch crashed. Otherwise the likely cause is the
   // environment, such as an API key missing after `cotal up`, so throw to make `supervise` retry with backoff.
   if (!wasReady && record.crashes.at(-1)?.launch !== record.launches - 1) throw new CotalError(code, message);

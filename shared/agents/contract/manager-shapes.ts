@@ -108,6 +108,8 @@ export const AgentInfo = z.object({
   usageLimit: unlisted(z.object({ resetsAt: count.optional() })),
   /** Present while it is on standby and has work, but its manager has no free slot. */
   queuedSince: unlisted(count),
+  /** While it is `restarting`: how many starts in a row have failed. Its manager keeps trying. */
+  failedStarts: unlisted(count),
   /** For an agent of a failed run: the latest time at which its manager ends it. */
   keptUntil: unlisted(count),
   /** The preset, such as `gemini`. */

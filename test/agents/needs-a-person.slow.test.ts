@@ -1,0 +1,40 @@
+/** Agents that cannot go on by themselves say so, and continue once the cause is gone. */
+import { rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, expect, test, vi } from "vitest";
+import { programFile } from "../support/programs/programs.ts";
+import { sigkill, startManagedSpace, untilAgent } from "../support/spaces/managed-space.ts";
+import { PATIENT } from "../workflows/support/reports.ts";
+
+vi.setConfig({ testTimeout: 240_000 });
+
+const space = await startManagedSpace();
+afterAll(space.stop);
+const { agents, session } = space;
+
+/** Spawns an agent and kills it. It cannot start again until the returned function is called. */
+async function crashAndBreak(name: string, ...fields: string[]): Promise<() => void> {
+  const broken = join(space.root, `${name}.broken`);
+  const scripted = [process.execPath, programFile("services/manager/runner/scripted/main")];
+  const command = ["sh", "-c", '[ ! -e "$0" ] && exec "$@"', broken, ...scripted];
+  space.writePersona(name, `command: ${JSON.stringify(command)}`, ...fields);
+  const { pid } = await agents.spawn({ persona: name });
+  writeFileSync(broken, "");
+  sigkill(pid);
+  return () => rmSync(broken);
+}
+
+test("an agent that cannot start keeps its inbox, and is tried until it starts", async () => {
+  const repair = await crashAndBreak("patient");
+  await session.dm("patient", "sent meanwhile");
+  await expect.poll(async () => (await agents.get("patient")).failedStarts ?? 0, PATIENT).toBeGreaterThan(3);
+  repair();
+  await space.untilReceived('You said: "sent meanwhile"');
+  await untilAgent(agents, "patient", { state: "idle", failedStarts: undefined });
+  await agents.despawn("patient");
+});
+
+test("with supervise, failed starts retire the agent", async () => {
+  await crashAndBreak("strict", "supervise: { maxRestarts: 1, restartWindow: 1h }");
+  await untilAgent(agents, "strict", { state: "escalated" });
+});
