@@ -2,6 +2,7 @@
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, expect, test, vi } from "vitest";
+import { isStuck } from "../../console/server/api/inbox.ts";
 import { programFile } from "../support/programs/programs.ts";
 import { sigkill, startManagedSpace, untilAgent } from "../support/spaces/managed-space.ts";
 import { PATIENT } from "../workflows/support/reports.ts";
@@ -37,4 +38,28 @@ test("an agent that cannot start keeps its inbox, and is tried until it starts",
 test("with supervise, failed starts retire the agent", async () => {
   await crashAndBreak("strict", "supervise: { maxRestarts: 1, restartWindow: 1h }");
   await untilAgent(agents, "strict", { state: "escalated" });
+});
+
+function spawnHanging(name: string, ...fields: string[]) {
+  const command = [process.execPath, join(import.meta.dirname, "../support/agents/hanging-agent.mjs")];
+  space.writePersona(name, `command: ${JSON.stringify(command)}`, "stallTimeout: 4s", ...fields);
+  return agents.spawn({ persona: name });
+}
+
+test("a tool call that never ends is named with its age, and a person can end it", async () => {
+  await spawnHanging("server");
+  await session.dm("server", "start it");
+  await expect.poll(async () => (await agents.get("server")).longToolCall, PATIENT).toBeDefined();
+  expect((await space.run("ps")).out).toMatch(/running for \d+[sm]: Run npm run dev.*cotal agent restart server/);
+  expect(isStuck(await agents.get("server"))).toBe(true);
+  await agents.control("server", "restart");
+  await space.untilReceived('"call":"Run npm run dev');
+  expect(isStuck(await untilAgent(agents, "server", { state: "idle", longToolCall: undefined }))).toBe(false);
+  await agents.despawn("server");
+});
+
+test("the retry after turnTimeout tells the agent which call hung", async () => {
+  const agent = await spawnHanging("timed", "turnTimeout: 8s");
+  expect((await agents.turn({ agent, prompt: "start it" })).note).toContain('"call":"Run npm run dev');
+  await agents.despawn("timed");
 });

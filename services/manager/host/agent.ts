@@ -128,6 +128,7 @@ export class Agent {
       fallback: fallbackName(this.record),
       usageLimit: this.#usageLimit(),
       failedStarts: failedStarts?.count,
+      longToolCall: this.readyRunner?.status().longToolCall,
       queuedSince: this.queuedSince,
       keptUntil: end === undefined ? keptUntil(this.context, this.record.runEndedAt) : undefined,
       agent: persona.agent ?? "default",

@@ -114,6 +114,8 @@ export type UsageLimit = {
   readonly resetsAt?: number | undefined;
 };
 
+export type LongToolCall = { readonly title: string; readonly ageMs: number };
+
 export const RUNNER_EVENTS = ["stall", "loop", "steer"] as const;
 export type RunnerEvent = (typeof RUNNER_EVENTS)[number];
 
@@ -123,6 +125,7 @@ export type RunnerStatus = {
   /** Why the agent is paused. */
   readonly reason?: string | undefined;
   readonly warning?: string | undefined;
+  readonly longToolCall?: LongToolCall | undefined;
   /** How often each event has happened since this runner started, for the manager's metrics. */
   readonly events?: Readonly<Partial<Record<RunnerEvent, number>>>;
   /** Asks the manager to switch the agent to its fallback, because its quota has ended. */

@@ -16,6 +16,7 @@ export type RecentWork = {
   readonly setCall: (call: ToolCallUpdate) => void;
   /** `text` is already free of secrets. */
   readonly setText: (text: string) => void;
+  readonly describe: (call: ToolCallUpdate) => ToolActivity;
   readonly read: () => AgentActivity;
 };
 
@@ -28,6 +29,7 @@ export function trackRecentWork({ clean }: Pick<Transcript, "clean">, directory:
     state: ENDED_STATES[call.status ?? ""] ?? "running",
   });
   return {
+    describe,
     setCall: (call) => {
       // Some programs send a further update for a call that has ended, which lacks its title.
       calls.set(call.toolCallId, { ...calls.get(call.toolCallId), ...call });

@@ -10,7 +10,7 @@ import { CHANGES_FILES } from "../turns/rules.ts";
 import { diffsOf } from "../turns/tool-call.ts";
 import { trackRecentWork } from "./acp-recent-work.ts";
 import { outputOf, recordPlan, recordResult, streamedOutputOf, textRecorder } from "./acp-transcript.ts";
-import type { Activity } from "./driver.ts";
+import type { Activity, RunningCall } from "./driver.ts";
 import { isWork, tokensOf } from "./vendors.ts";
 
 const MAX_INPUT_LENGTH = 500;
@@ -32,6 +32,7 @@ export type TurnUpdates = {
   /** Notes a permission request. Fills in the call's fields from earlier updates, as it may give only its id. */
   readonly asked: (toolCall: ToolCallUpdate) => Promise<ToolCallUpdate>;
   readonly activity: () => Activity;
+  readonly runningCalls: () => RunningCall[];
   readonly recentWork: () => AgentActivity;
   /** Returns what has been collected since the last call. */
   readonly finish: () => Collected;
@@ -94,9 +95,11 @@ export function collectUpdates(
       status.warn("unasked", `it changed a file without asking: ${transcript.clean(title, MAX_INPUT_LENGTH)}`);
     }
   };
+  // Some programs send a further update for a call that has ended.
+  const unfinished = (): ToolCallUpdate[] => [...running.values()].filter(({ toolCallId }) => !ended.has(toolCallId));
   return {
-    // Some programs send a further update for a call that has ended.
-    activity: () => ({ ...counts, isInTool: [...running.keys()].some((id) => !ended.has(id)) }),
+    runningCalls: () => unfinished().map((call) => ({ id: call.toolCallId, title: recent.describe(call).title })),
+    activity: () => ({ ...counts, isInTool: unfinished().length > 0 }),
     recentWork: recent.read,
     add: (update) => {
       counts.updates += 1;

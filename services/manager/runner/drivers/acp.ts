@@ -229,6 +229,7 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
   };
   return {
     activity: () => (current?.isPrompted === true ? current.updates.activity() : NO_ACTIVITY),
+    runningCalls: () => (current?.isPrompted === true ? current.updates.runningCalls() : []),
     recentWork: () => (current?.isPrompted === true ? current.updates.recentWork() : undefined),
     hasWorked: () => hasWorked,
     isModel,

@@ -36,6 +36,9 @@ export type BackgroundListener = {
   readonly text: (text: string) => void;
 };
 
+/** A tool call that has not ended. Its title is free of secrets. */
+export type RunningCall = { readonly id: string; readonly title: string };
+
 /** What the agent has reported during a prompt. Only changes of the counts have a meaning. */
 export type Activity = {
   readonly updates: number;
@@ -61,6 +64,8 @@ export type Driver = {
   readonly cancel: () => void;
   /** Absent if the program's silence ends its turn. */
   readonly activity?: () => Activity;
+  /** The tool calls of the running turn that have not ended, oldest first. */
+  readonly runningCalls?: () => readonly RunningCall[];
   /** What the agent has done lately in its running turn, for people. */
   readonly recentWork?: () => AgentActivity | undefined;
   /** Whether the agent has used a tool for more than messages since the turn started. */

@@ -29,6 +29,8 @@ export const Heading = {
   Reply: "A reply to you, which needs no answer:",
   Posts: "Channel posts, which need no answer. Use cotal_send if you have something to add:",
   Retry: "An earlier attempt at this was cut short. Check what is already done before you repeat it.",
+  HungCall:
+    "This tool call of that attempt did not end. If it is a server or waits for input, run it in the background or with a time limit:",
   Steering:
     "A person sent this while you work. Take it into account and finish your work. Your final text answers it too:",
   Added: "A person sent this while you work. Take it into account, and finish your work:",
@@ -61,6 +63,8 @@ export function workflowLine(
     ...(files.length > 0 && { attachedFiles: files }),
   });
 }
+
+export const hungCallLine = (call: string): string => jsonLine({ kind: "hung-call", call });
 
 export const denialLine = (call: string, from: string | undefined, note: string): string =>
   jsonLine({ kind: "denial", from, call, text: note });

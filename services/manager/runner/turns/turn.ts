@@ -20,8 +20,9 @@ import { type AddedMessage, type AddedMessages, createAddedMessages } from "./ad
 import { type Exchanges, contextIdOf, nextInExchange } from "./exchanges.ts";
 import { type TurnEnd, answerRequest, answerSteered } from "./final-text.ts";
 import { countTurn } from "./limits.ts";
+import { watchForLongCalls } from "./long-calls.ts";
 import type { Permissions } from "./permissions.ts";
-import { Heading, readable } from "./prompts.ts";
+import { Heading, hungCallLine, readable } from "./prompts.ts";
 import { questionsIn, withQuestions } from "./questions.ts";
 import { type InputQueue, isFromPerson, isPost } from "./queue.ts";
 import { isPerson, sendAutomatic, sendRefusal } from "./replies.ts";
@@ -219,7 +220,7 @@ export class Turn {
     const { transcript, launch, status, permissions } = this.#context;
     const posts = this.inputs.filter(isPost).flatMap(({ lines }) => lines);
     const text = [
-      ...(this.#earlierFailures === undefined ? [] : [Heading.Retry]),
+      ...this.#retryLines(),
       ...(posts.length === 0 ? [] : [Heading.Posts, ...posts]),
       ...this.inputs.flatMap((input) => (isPost(input) ? [] : [input.heading, ...this.#linesOf(input)])),
     ].join("\n");
@@ -234,16 +235,42 @@ export class Turn {
       if (status.get().state !== "waiting" && (remainingMs -= stepMs) <= 0) this.cancel("timed-out");
     }, stepMs);
     const stopWatching = this.#watchForStall();
+    const stopWatchingCalls = this.#watchForLongCalls();
     return result.finally(() => {
+      stopWatchingCalls?.();
       stopWatching?.();
       clearTimeout(this.#timer);
       permissions.withdrawAll();
     });
   }
 
+  #retryLines(): string[] {
+    const { hungCall } = this.#context.store.state;
+    if (hungCall?.keys.includes(this.key) === true)
+      return [Heading.Retry, Heading.HungCall, hungCallLine(hungCall.title)];
+    return this.#earlierFailures === undefined ? [] : [Heading.Retry];
+  }
+
   #linesOf({ kind, lines }: Input): readonly string[] {
     if (kind !== "workflow" || this.#driver.isModel !== true) return lines;
     return lines.map((line) => withTextBlock(line, this.#context.preset.expands));
+  }
+
+  /** Whether the agent waits for a person, or has been told to stop. */
+  #isWaiting(): boolean {
+    return this.#context.status.get().state === "waiting" || this.#phase !== "prompting";
+  }
+
+  #watchForLongCalls(): (() => void) | undefined {
+    const { stallTimeout = DEFAULT_STALL_MS, turnTimeout = DEFAULT_TIMEOUT_MS } = this.#context.launch.persona;
+    const { runningCalls } = this.#driver;
+    if (runningCalls === undefined) return undefined;
+    return watchForLongCalls(this.#context, {
+      afterMs: Math.ceil(Math.min(stallTimeout, turnTimeout) / 2),
+      keys: this.inputs.map(({ key }) => key),
+      runningCalls,
+      isWaiting: () => this.#isWaiting() || this.#context.stopping.aborted,
+    });
   }
 
   #watchForStall(): (() => void) | undefined {
@@ -252,7 +279,7 @@ export class Turn {
     if (activity === undefined) return undefined;
     return watchForStall(launch.persona.stallTimeout ?? DEFAULT_STALL_MS, {
       activity,
-      isWaiting: () => status.get().state === "waiting" || this.#phase !== "prompting",
+      isWaiting: () => this.#isWaiting(),
       warn: (text) => {
         status.warn("stall", text);
         if (text !== undefined) transcript.add("runner", `Warning: ${text}`);
@@ -301,6 +328,7 @@ export class Turn {
     if ([...this.inputs, ...steered].some(isFromPerson)) exchanges.release();
     else if (this.hasSent) exchanges.count(this.#causes());
     store.state.isFailing = undefined;
+    if (store.state.hungCall?.keys.includes(this.key) === true) store.state.hungCall = undefined;
     status.warn("turn", undefined);
     if (!(await this.#reply((request) => answerRequest(this.#context, this, request, ending)))) return;
     for (const input of this.inputs) queue.setFailures(input, undefined);
