@@ -3,6 +3,7 @@ import type { SessionEvent } from "../../shared/messaging/client/events.ts";
 import type { Session } from "../../shared/sdk/session/types.ts";
 import { createBatchInbox } from "../../shared/mcp/inbox.ts";
 import type { Agent } from "../../shared/mcp/tool.ts";
+import { describeOtherHolders } from "./other-sessions.ts";
 import { type Freshness, type UnreadReport, unreadLister } from "./unread.ts";
 import { containedIn } from "../../shared/core/contract/channels.ts";
 import { toCotalError } from "../../shared/core/contract/errors.ts";
@@ -26,7 +27,12 @@ export type AgentConnection = Agent & {
 };
 
 /** `rejoin` lists the channels of the connection that this one replaces. */
-export async function connectAgent(access: Access, out: Output, rejoin?: readonly string[]): Promise<AgentConnection> {
+export async function connectAgent(
+  access: Access,
+  out: Output,
+  hookDirectory: () => string,
+  rejoin?: readonly string[],
+): Promise<AgentConnection> {
   const { target, credentials, permissions } = access;
   const { role, observer = false } = permissions ?? {};
   const session = await openSession(
@@ -67,6 +73,8 @@ export async function connectAgent(access: Access, out: Output, rejoin?: readonl
     inbox,
     permissions,
     resolveRecipient: async (who) => dotForm(await findRecipient(target, session, who)),
+    describeOtherHolders: (seemsEmpty) =>
+      describeOtherHolders({ session, buffered: inbox.buffered, hookDirectory }, seemsEmpty),
     listUnread: unreadLister(session, inbox.held),
     state: () => state,
     close: async () => {

@@ -64,7 +64,7 @@ export function superviseAgent(
       return current;
     const channels = await current?.close();
     stopped.signal.throwIfAborted();
-    current = await connectAgent(access, out, channels);
+    current = await connectAgent(access, out, () => hookDirectory(access.target, options), channels);
     if (permissions?.observer !== true) serveHooks(access);
     out.note(`Connected to space ${access.target.space} as ${current.session.me.id}.`);
     return current;

@@ -26,8 +26,11 @@ export const UnreadReport = z.object({
 });
 export type UnreadReport = z.infer<typeof UnreadReport>;
 
-/** `recent` needs no request to the space, but omits role requests and messages that are still on their way. */
-export const Freshness = z.enum(["recent", "confirmed"]);
+/**
+ * `recent` needs no request to the space, but omits role requests and messages that are still on their way. `held` is
+ * the same, except that it does not make the session start to fetch messages.
+ */
+export const Freshness = z.enum(["held", "recent", "confirmed"]);
 export type Freshness = z.infer<typeof Freshness>;
 
 const FETCH_TIMEOUT_MS = 5000;
@@ -79,8 +82,8 @@ export function unreadLister(
     return tiers;
   };
   return async (freshness) => {
-    await session.listen({ role: false });
-    const tiers = freshness === "recent" ? [] : await fetchStored().catch(() => undefined);
+    if (freshness !== "held") await session.listen({ role: false });
+    const tiers = freshness === "confirmed" ? await fetchStored().catch(() => undefined) : [];
     return {
       owner: session.me.principal.owner,
       messages: [

@@ -48,11 +48,13 @@ export const MESSAGE_TOOLS: readonly Tool[] = [
     description: "Get unread messages and mark them read. Set waitSeconds to wait for one.",
     input: z.object({ limit: Limit, waitSeconds: z.number().min(0).max(MAX_WAIT_SECONDS).optional() }),
     allowed: isNotObserver,
-    run: async ({ limit = DEFAULT_LIMIT, waitSeconds = 0 }, { inbox, signal, onResponse }) => {
+    run: async ({ limit = DEFAULT_LIMIT, waitSeconds = 0 }, { inbox, signal, onResponse, describeOtherHolders }) => {
       const { lines, more, settle } = await inbox.read(limit, waitSeconds * 1000, signal);
+      const warning = more ? undefined : await describeOtherHolders?.(lines.length === 0);
       // The messages are acknowledged only once the response has been written. Otherwise they are requeued.
       onResponse(settle);
-      if (lines.length === 0) return "No unread messages.";
+      if (lines.length === 0) return warning ?? "No unread messages.";
+      if (warning !== undefined) return [...lines, jsonLine({ warning })].join("\n");
       return [...lines, ...(more ? [jsonLine({ more })] : [])].join("\n");
     },
   }),

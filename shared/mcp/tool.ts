@@ -16,6 +16,8 @@ export type AgentPermissions = {
 export type Agent = {
   readonly session: Session;
   readonly inbox: BatchInbox;
+  /** Says which other sessions with this name hold unread messages, if any do. Never rejects. */
+  readonly describeOtherHolders?: (seemsEmpty: boolean) => Promise<string | undefined>;
   /** Undefined if the auth service does not report them. */
   readonly permissions: AgentPermissions | undefined;
   /** Resolves a name or id to the id of an actor that can receive direct messages. */

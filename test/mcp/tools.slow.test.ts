@@ -281,3 +281,28 @@ describe("recipients", () => {
     await expect.poll(() => bot.rows("anycast", { role: "vacant", text: "hi" })).toMatchObject([{ audience: "none" }]);
   });
 });
+
+describe("two sessions with one name", () => {
+  const inboxText = (agent: McpAgent) => expect.poll(async () => (await agent.call("inbox")).text, { timeout: 30_000 });
+
+  test("the one that asks is told which process has its messages, and gets them when that ends", async () => {
+    const [idle, asking] = [await openAgent("--as", "twin"), await openAgent("--as", "twin")];
+    await idle.rows("inbox");
+    for (const text of ["one", "two"]) await carol.dm(idOf("twin"), text);
+    const { proof } = await openPeer(as("twin"));
+    const direct = async () => (await proof.pending()).member.tiers.find(({ tier }) => tier === "dm");
+    await expect.poll(direct, { timeout: 30_000, interval: 500 }).toMatchObject({ handed: 2 });
+    await inboxText(asking).toMatch(/another cotal mcp \(process \d+\) holds 2 unread direct message/);
+    await idle.client.close();
+    await inboxText(asking).toContain('"text":"one"');
+    await inboxText(asking).toBe("No unread messages.");
+  });
+
+  test("a holder that is no local MCP server is reported too", async () => {
+    const other = await openPeer(as("shared"));
+    await other.listen();
+    await carol.dm(idOf("shared"), "one");
+    await expect.poll(() => other.waiting()).toHaveLength(1);
+    await inboxText(await openAgent("--as", "shared")).toContain("elsewhere or was killed holds 1 unread");
+  });
+});
