@@ -565,6 +565,20 @@ tests:
               summary: "An agent in main was retired after repeated crashes"
               runbook: docs/operations/monitoring.md#respond-to-an-alert
 
+  - name: CotalAgentStuck
+    interval: 15s
+    input_series:
+      - { series: 'cotal_manager_stuck_agents{space="main", reason="start"}', values: "1x48" }
+      - { series: 'cotal_manager_stuck_agents{space="lab", reason="start"}', values: "0x48" }
+    alert_rule_test:
+      - eval_time: 11m
+        alertname: CotalAgentStuck
+        exp_alerts:
+          - exp_labels: { severity: warning, space: main, reason: start }
+            exp_annotations:
+              summary: "An agent in main needs a person (start)"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+
   - name: CotalManagersFull
     interval: 15s
     input_series:

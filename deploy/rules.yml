@@ -357,6 +357,13 @@ groups:
         annotations:
           summary: "An agent in {{ $labels.space }} was retired after repeated crashes"
           runbook: docs/operations/monitoring.md#respond-to-an-alert
+      - alert: CotalAgentStuck
+        expr: sum by (space, reason) (cotal_manager_stuck_agents) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "An agent in {{ $labels.space }} needs a person ({{ $labels.reason }})"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalManagersFull
         expr: sum by (space) (cotal_manager_free_slots) == 0
         for: 10m

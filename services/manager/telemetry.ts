@@ -1,6 +1,7 @@
 /** The manager's metrics. */
 import type { Metrics } from "../../shared/daemon/process/metrics.ts";
 import { type AgentInfo, AgentState } from "../../shared/agents/contract/manager-shapes.ts";
+import { STUCK_REASONS, stuckReason } from "../../shared/agents/contract/stuck.ts";
 import type { RequestResult } from "../../shared/changes/forge/http.ts";
 import { WAIT_REASONS, type Waits } from "./changes/waits/waits.ts";
 import type { Step } from "./host-api.ts";
@@ -58,6 +59,11 @@ export function managerTelemetry({ metrics }: { readonly metrics: Metrics }): (s
     name: `${prefix}hosted_agents`,
     help: "Agents on this manager.",
     labels: ["space", "state"],
+  });
+  const stuck = metrics.gauge({
+    name: `${prefix}stuck_agents`,
+    help: "Agents that repeatedly fail to `start`, are in a long `tool-call`, or wait for a person at their `terminal`.",
+    labels: ["space", "reason"],
   });
   const slots = metrics.gauge({
     name: `${prefix}free_slots`,
@@ -166,6 +172,9 @@ export function managerTelemetry({ metrics }: { readonly metrics: Metrics }): (s
     return {
       sample: (agents, freeSlots) => {
         slots.set({ space }, Math.max(0, freeSlots));
+        for (const reason of STUCK_REASONS) {
+          stuck.set({ space, reason }, agents.filter((agent) => stuckReason(agent) === reason).length);
+        }
         for (const state of AgentState.exclude(FinalState.options).options) {
           running.set({ space, state }, agents.filter((agent) => agent.state === state).length);
         }

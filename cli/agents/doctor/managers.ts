@@ -87,6 +87,12 @@ function fleetFindings(
     const paused = warning(`${plural(others("paused"), "agent")} paused`, "their owners can see why with cotal ps");
     findings.push(own === undefined ? { ...paused, level: "note" } : paused);
   }
+  const ownCalls = own?.agents?.filter(({ longToolCall }) => longToolCall !== undefined).length ?? 0;
+  const otherCalls = unseen === 0 ? 0 : total(({ longToolCalls }) => longToolCalls) - ownCalls;
+  if (otherCalls > 0) {
+    const message = `${plural(otherCalls, "agent")} in a tool call that may never end`;
+    findings.push({ check: "agents", level: "note", message, next: "their owners can see the call with cotal ps" });
+  }
   if (unseen !== undefined && unseen > 0) {
     const message = `the warnings of ${plural(unseen, "agent")} of other owners were not checked`;
     findings.push({ check: "agents", level: "note", message, next: "their owners can run cotal doctor" });

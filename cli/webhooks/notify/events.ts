@@ -25,7 +25,14 @@ const ORIGINAL_TYPES = [
   "agent.paused",
 ] as const;
 
-export const EVENT_TYPES = [...ORIGINAL_TYPES, "run.stuck", "schedule.failing", "agent.queued"] as const;
+export const EVENT_TYPES = [
+  ...ORIGINAL_TYPES,
+  "run.stuck",
+  "schedule.failing",
+  "agent.queued",
+  "agent.stuck",
+  "agent.retired",
+] as const;
 
 export const isOriginalType = (type: string): boolean => ORIGINAL_TYPES.some((original) => original === type);
 

@@ -23,6 +23,7 @@ import {
   stuckRunKey,
 } from "./events.ts";
 import type { Observation } from "./outbox.ts";
+import { isStuckAgentKey, stuckAgentEvent } from "./stuck-agents.ts";
 
 type Client = { readonly call: Call };
 
@@ -128,17 +129,20 @@ function agentReader(): Source["read"] {
   const nonAdmins = new WeakSet<Client>();
   const list = async (client: Client) => {
     try {
-      if (!nonAdmins.has(client)) return await callBuiltin(client.call, MANAGER_CLUSTER, "ps", { allOwners: true });
+      if (!nonAdmins.has(client))
+        return await callBuiltin(client.call, MANAGER_CLUSTER, "ps", { allOwners: true, ended: true });
     } catch (thrown) {
       if (!isCode(thrown, ErrorCode.PermissionDenied)) throw thrown;
       nonAdmins.add(client);
     }
-    return callBuiltin(client.call, MANAGER_CLUSTER, "ps", {});
+    return callBuiltin(client.call, MANAGER_CLUSTER, "ps", { ended: true });
   };
   return async (client) => {
-    const { agents, unreachable } = await list(client);
+    const { agents: withEnded, unreachable } = await list(client);
+    const agents = withEnded.filter(({ ended }) => ended === undefined);
+    const stuck = withEnded.flatMap((agent) => stuckAgentEvent(agent, Date.now()) ?? []);
     const byKey = new Map(agents.map((agent) => [agentKey(agent), agent]));
-    const events = [];
+    const events = [...stuck];
     for (const agent of agents.filter(({ state }) => state === "paused"))
       events.push(agentEvent(agent, Date.now(), await subjects.ofRun(client, agent.run)));
     for (const agent of agents.filter(({ queuedSince = Infinity }) => Date.now() - queuedSince >= QUEUED_AFTER_MS))
@@ -147,6 +151,7 @@ function agentReader(): Source["read"] {
     return {
       events,
       isOver: (key) => {
+        if (isStuckAgentKey(key)) return !stuck.some((event) => event.key === key) && unreachable.length === 0;
         if (key.startsWith("queued-agent/")) return !queued.has(key) && unreachable.length === 0;
         const agent = byKey.get(key);
         return agent === undefined ? key.startsWith("agent/") && unreachable.length === 0 : hasRecovered(agent);

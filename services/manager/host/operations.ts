@@ -269,12 +269,14 @@ function summarise(
   const problems = [...rootProblems(worktrees.tools), ...teardowns.problems(), ...commands.problems()];
   const { repository } = remotes.settings;
   const forgeProblems = [...remotes.problems.values(), waits.forgeProblems()].flat();
+  const longToolCalls = infos.filter(({ longToolCall }) => longToolCall !== undefined).length;
   const diskProblems = [...waits.disk().problems];
   return {
     instanceId: executor.instanceId,
     capacity,
     agents,
     states,
+    ...(longToolCalls > 0 && { longToolCalls }),
     knowsSandbox: true,
     brokenPersonas: catalog.countBrokenFiles(),
     ...(problems.length > 0 && { commandProblems: problems.slice(0, MAX_PROBLEMS) }),

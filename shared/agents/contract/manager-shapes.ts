@@ -320,6 +320,8 @@ export const ManagerInfo = z.object({
   /** How many of the agents are in each state, including those that ended in the last hour. */
   states: z.record(z.string(), count),
   brokenPersonas: count,
+  /** How many of its agents are in a tool call that may never end. Absent if none is. */
+  longToolCalls: unlisted(count),
   /** Why some `commands` of `cotal.yaml` cannot run. Absent if there is no problem. */
   commandProblems: unlisted(z.array(z.object({ message: z.string().max(1000), next: z.string().max(1000) })).max(20)),
   /** Present if it does not run the command `teardown` by itself, because nothing says whether it should. */
