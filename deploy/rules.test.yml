@@ -256,6 +256,20 @@ tests:
               summary: A schedule in main keeps failing
               runbook: docs/operations/monitoring.md#respond-to-an-alert
 
+  - name: CotalCleanUpFailed
+    interval: 1m
+    input_series:
+      - { series: 'cotal_workflow_runs_with_failed_clean_ups{space="main"}', values: "1x2" }
+      - { series: 'cotal_workflow_runs_with_failed_clean_ups{space="lab"}', values: "0x2" }
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: CotalCleanUpFailed
+        exp_alerts:
+          - exp_labels: { severity: warning, space: main }
+            exp_annotations:
+              summary: A run in main has ended with a failed clean-up
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+
   - name: CotalServingStalled
     interval: 15s
     input_series:

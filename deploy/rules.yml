@@ -332,6 +332,12 @@ groups:
         annotations:
           summary: "A schedule in {{ $labels.space }} keeps failing"
           runbook: docs/operations/monitoring.md#respond-to-an-alert
+      - alert: CotalCleanUpFailed
+        expr: max by (space) (cotal_workflow_runs_with_failed_clean_ups) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "A run in {{ $labels.space }} has ended with a failed clean-up"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalServingStalled
         expr: max by (space) (cotal_serving_backlog_seconds) > 60
         labels: { severity: critical }

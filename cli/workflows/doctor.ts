@@ -17,13 +17,22 @@ export async function workflowFindings(client: Client): Promise<(Finding | Note)
 }
 
 export async function runFindings(client: Client): Promise<(Finding | Note)[]> {
-  const { runs, total, unanswered } = await runsOf(client).list({ stuck: true, limit: MAX_LISTED });
+  const { runs, total, unanswered, failedCleanUps } = await runsOf(client).list({ stuck: true, limit: MAX_LISTED });
   const findings: (Finding | Note)[] = runs.map(stuckRun);
   if (total > MAX_LISTED)
     findings.push(warning(`${total - MAX_LISTED} more runs are stuck`, "see cotal run list --operator"));
   if (unanswered !== undefined) {
     const message = `a person's answer is needed for ${plural(unanswered, "run")}`;
     findings.push({ check: "workflows", level: "note", message, next: "list the questions with cotal approvals" });
+  }
+  if (failedCleanUps !== undefined) {
+    const message = `${plural(failedCleanUps.total, "run")} ended with a failed clean-up in the last day: ${failedCleanUps.newest.join(", ")}`;
+    findings.push({
+      check: "workflows",
+      level: "note",
+      message,
+      next: "see cotal run show RUN, and do the clean-up by hand",
+    });
   }
   return findings;
 }

@@ -27,6 +27,7 @@ import { endRevokedRuns } from "./driver/revocations.ts";
 import { startScheduler } from "./driver/scheduler.ts";
 import { createStalls } from "./driver/stalls.ts";
 import { createCompiler } from "./store/programs.ts";
+import { withFailedCleanUps } from "./store/run-index.ts";
 import { createRunTable } from "./store/run-table.ts";
 import { type Store, openStore } from "./store/store.ts";
 import { createWatcher } from "./store/watcher.ts";
@@ -63,6 +64,7 @@ export async function openSpace(scope: SpaceScope, settings: HostSettings, telem
   repeat(host, "check unfinished runs", async () => {
     telemetry.counted(countRuns(host.table.open()), scheduler.counts());
     telemetry.stalled(scheduler.stalled());
+    telemetry.failedCleanUps(withFailedCleanUps(host.table.indexed(), host.now()).length);
     await host.table.recheck();
     await endRevokedRuns(host);
     return { at: host.now() + CHECK_INTERVAL_MS };

@@ -25,6 +25,7 @@ export type Telemetry = {
   /** Reports the numbers of runs by state, in the whole space and on this host. */
   readonly counted: (inSpace: Counts, onHost: Counts) => void;
   readonly failingSchedules: (schedules: number) => void;
+  readonly failedCleanUps: (runs: number) => void;
   readonly stalled: (runs: number) => void;
 };
 
@@ -92,6 +93,11 @@ export function workflowTelemetry({
     help: "Schedules of the whole space whose last two runs, or more, failed or could not start.",
     labels: ["space"],
   });
+  const failedCleanUps = metrics.gauge({
+    name: `${metrics.prefix}runs_with_failed_clean_ups`,
+    help: "Runs of the whole space that ended in the last day with a clean-up that failed or did not finish.",
+    labels: ["space"],
+  });
   const limited = createLogLimiter(FAULT_LINES_PER_MINUTE, Date.now);
   const tasksOf = taskTelemetry(metrics);
   return (space) => ({
@@ -125,6 +131,7 @@ export function workflowTelemetry({
       limited((fields) => log.warn(`Could not ${action}`, { space, runId, err, ...fields }));
     },
     failingSchedules: (schedules) => failingSchedules.set({ space }, schedules),
+    failedCleanUps: (runs) => failedCleanUps.set({ space }, runs),
     stalled: (runs) => stalled.set({ space }, runs),
     counted: (inSpace, onHost) => {
       // Prometheus does not count the first value of a series as an increase.

@@ -11,7 +11,7 @@ const [EVERY_SECOND, YEARLY] = ["* * * * * *", "0 0 1 7 *"];
 const space = await startWorkflowSpace("workflow");
 afterAll(space.stop);
 const { runs } = space;
-const events = "approval.requested,run.paused,run.stuck,schedule.failing";
+const events = "approval.requested,run.paused,run.stuck,run.cleanup_failed,schedule.failing";
 const { receiver, doctor, expectReported } = await watchReports(space, "--event", events);
 const failures = async () => (await runs.schedules())[0]?.failures?.count ?? 0;
 
@@ -71,6 +71,19 @@ test("a run that is paused, because its journal has lost its end", async () => {
     metric: 'cotal_workflow_open_runs{space="main",state="paused"}',
   });
   await runs.cancel(runId);
+});
+
+test("a cancelled run whose clean-up fails", async () => {
+  const runId = await space.startRun(
+    'cotal.defer(() => { throw new Error("no"); }, { name: "undo" }); await sleep("1h");',
+  );
+  await space.untilState(runId, "waiting");
+  await runs.cancel(runId);
+  await expectReported({
+    doctor: `1 run ended with a failed clean-up in the last day: ${runId}`,
+    event: ["run.cleanup_failed", { runId }],
+    metric: "cotal_workflow_runs_with_failed_clean_ups",
+  });
 });
 
 test("a run that keeps retrying a step", { timeout: 300_000 }, async () => {

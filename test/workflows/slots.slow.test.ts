@@ -1,4 +1,5 @@
 /** Waiting and failed runs give up their agents' slots, and a run's `spawn` waits for one. */
+import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { PATIENT, readMetric, watchReports } from "./support/reports.ts";
@@ -106,6 +107,30 @@ describe("a waiting run", { timeout: 400_000 }, () => {
     await space.runs.answer(runId);
     await expect.poll(() => space.agentOf(runId), PATIENT).toMatchObject({ state: "working" });
     expect(await space.approve(other)).toBe("hello again");
+  });
+
+  test("does the same on a remote manager", LONG, async () => {
+    const space = await start(0);
+    const access = ["--subscribe", ">", "--publish", ">", "--capability", "spawn,run,approve,supervise"];
+    await space.json("actor", "grant", "cli", ...access);
+    space.start(
+      "manager",
+      "--capacity",
+      "1",
+      "--workspace",
+      space.workspace,
+      "--personas",
+      join(space.root, "personas"),
+    );
+    await expect.poll(async () => (await space.agents.managers()).managers, PATIENT).toHaveLength(2);
+    const first = await space.begin(approved());
+    await space.untilAsked(1);
+    const second = await space.begin(approved());
+    await space.untilAsked(2);
+    const { owner, name } = (await space.agentOf(first))!;
+    await space.session.dm(`${owner}.${name}`, "direct");
+    await space.untilReceived("hello direct");
+    expect(await Promise.all([first, second].map(space.approve))).toEqual(["hello direct again", "hello again"]);
   });
 
   test("with two agents does not block others like it, and one with too many fails", LONG, async () => {

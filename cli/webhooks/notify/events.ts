@@ -28,6 +28,7 @@ const ORIGINAL_TYPES = [
 export const EVENT_TYPES = [
   ...ORIGINAL_TYPES,
   "run.stuck",
+  "run.cleanup_failed",
   "schedule.failing",
   "agent.queued",
   "agent.stuck",
@@ -140,6 +141,19 @@ export function stuckRunEvent({ runId, name, startedBy, error, subject }: RunSum
     command: `run show ${runId}`,
     path: `/runs/${runId}`,
     data: { runId, workflow, startedBy, ...(code && { code }), ...subjectData(subject) },
+  };
+}
+
+/** Also for a cancelled run, whose end is not reported otherwise. */
+export function failedCleanUpEvent({ runId, name, startedBy, subject, endedAt }: RunSummary, now: number): Event {
+  return {
+    type: "run.cleanup_failed",
+    key: `ended-run/${runId}/clean-up`,
+    at: endedAt ?? now,
+    summary: `A run of ${plain(name)}${about(subject)} has ended with a clean-up that failed.`,
+    command: `run show ${runId}`,
+    path: `/runs/${runId}`,
+    data: { runId, workflow: plain(name), startedBy, ...subjectData(subject) },
   };
 }
 

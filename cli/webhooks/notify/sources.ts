@@ -14,6 +14,7 @@ import {
   agentEvent,
   agentKey,
   approvalEvent,
+  failedCleanUpEvent,
   pausedRunKey,
   queuedAgentEvent,
   queuedAgentKey,
@@ -85,9 +86,12 @@ function runReader(): Source["read"] {
     const { runs, cursor } = await changedRuns(client, from);
     const changed = new Map(runs.map((run) => [pausedRunKey(run.runId), runEvent(run, Date.now())]));
     const stuck = findStuck(runs, from === changesCursor(0));
+    const cleanUps = runs
+      .filter(({ cleanUpFailed }) => cleanUpFailed)
+      .map((run) => failedCleanUpEvent(run, Date.now()));
     position = cursor;
     return {
-      events: [...changed.values(), ...stuck.events].filter((event) => event !== undefined),
+      events: [...changed.values(), ...stuck.events, ...cleanUps].filter((event) => event !== undefined),
       isOver: (key) => stuck.isOver(key) || (changed.has(key) && changed.get(key)?.key !== key),
       isBusy: changed.size > 0,
     };

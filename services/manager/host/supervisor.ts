@@ -33,6 +33,8 @@ import { sandboxOf } from "../../../shared/agents/sandbox/settings.ts";
 const BACKOFF = { baseMs: 250, capMs: 60_000 };
 /** How often a running agent's identity is checked, to notice that an operator has revoked it. */
 const RECHECK_MS = 60_000;
+/** There can be hundreds of such agents, and each is checked anyway before it starts again. */
+const AUTOMATIC_STANDBY_RECHECK_MS = 600_000;
 /** How much of an ended agent's log is kept. */
 const LOG_TAIL = { entries: 20, characters: 500 };
 const UNEXPLAINED_EXIT = { code: ErrorCode.FailedPrecondition, message: "its runner was stopped by a signal" };
@@ -109,7 +111,8 @@ async function standBy(agent: Agent): Promise<void> {
   await stopProcess(agent, false);
   agent.problem = undefined;
   agent.failedStarts = undefined;
-  await agent.until(() => agent.record.standby !== "on" || agent.record.end !== undefined, RECHECK_MS);
+  const recheckMs = agent.record.automaticStandby === undefined ? RECHECK_MS : AUTOMATIC_STANDBY_RECHECK_MS;
+  await agent.until(() => agent.record.standby !== "on" || agent.record.end !== undefined, recheckMs);
 }
 
 /** Enrols a new agent, or checks an existing one. Returns its lifecycle UID, or `undefined` if it has been revoked. */

@@ -6,7 +6,7 @@ import type { ListArgs, RunPage, RunState } from "../../../shared/workflows/cont
 import { type RunRow, keepsRetrying, summariseRun } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
 import { waitsForAnswer } from "../effects/checkpoint.ts";
-import { type RunPosition, type RunTraits, newestFirst } from "../store/run-index.ts";
+import { type RunPosition, type RunTraits, newestFirst, withFailedCleanUps } from "../store/run-index.ts";
 import type { RunTable } from "../store/run-table.ts";
 import { accessOf, isOperator } from "./access.ts";
 import { listChanges } from "./changes.ts";
@@ -40,7 +40,12 @@ export async function listRuns(host: HostContext, caller: Caller, args: ListArgs
   const query = { isMatch, hasWantedTraits, createdAfter, limit, cursor };
   if (args.stuck === true) {
     const asking = table.open().filter((row) => maySee(row.startedBy, row.starterUid) && waitsForAnswer(host, row));
-    return { ...(await pageFromRows(table.open(), query)), unanswered: asking.length || undefined };
+    const unclean = withFailedCleanUps(table.indexed(), host.now()).filter(({ traits }) =>
+      maySee(traits.startedBy, traits.starterUid),
+    );
+    const newest = unclean.slice(0, limit).map(({ runId }) => runId);
+    const failedCleanUps = unclean.length === 0 ? undefined : { total: unclean.length, newest };
+    return { ...(await pageFromRows(table.open(), query)), failedCleanUps, unanswered: asking.length || undefined };
   }
   const isOpenOnly = states?.every((state) => OPEN_STATES.has(state)) === true;
   if (isOpenOnly) return pageFromRows(table.open(), query);

@@ -6,13 +6,23 @@
  */
 import { LRUCache } from "lru-cache";
 import type { RunState } from "../../../shared/workflows/contract/shapes.ts";
-import type { RunRow } from "../../../shared/workflows/rows/runs.ts";
+import { type RunRow, hasFailedCleanUps } from "../../../shared/workflows/rows/runs.ts";
 
 const SHARED_TRAITS = 1000;
 
 export type RunTraits = Pick<RunRow, "startedBy" | "starterUid" | "name" | "schedule"> & { readonly state: RunState };
 export type RunPosition = Pick<RunRow, "runId" | "createdAt">;
-export type IndexedRun = RunPosition & { readonly traits: RunTraits };
+export type IndexedRun = RunPosition & {
+  readonly traits: RunTraits;
+  /** When the run ended, if a clean-up of it failed. */
+  readonly cleanUpFailedAt?: number;
+};
+
+const REPORT_CLEAN_UP_MS = 86_400_000;
+
+/** Nothing records that a person has done a failed clean-up by hand, so it is reported for a day. */
+export const withFailedCleanUps = (runs: readonly IndexedRun[], now: number): IndexedRun[] =>
+  runs.filter(({ cleanUpFailedAt = -Infinity }) => now - cleanUpFailedAt < REPORT_CLEAN_UP_MS);
 
 export const newestFirst = (a: RunPosition, b: RunPosition): number =>
   b.createdAt - a.createdAt || (a.runId < b.runId ? 1 : -1);
@@ -40,7 +50,7 @@ export function createRunIndex(): RunIndex {
     const key = JSON.stringify(own);
     const traits = sharedTraits.get(key) ?? own;
     sharedTraits.set(key, traits);
-    return { runId, createdAt, traits };
+    return { runId, createdAt, traits, ...(hasFailedCleanUps(row) && { cleanUpFailedAt: end.at }) };
   };
 
   return {

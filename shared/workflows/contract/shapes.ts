@@ -53,6 +53,8 @@ export const RunSummary = z.object({
   declined: unlisted(z.literal(true)),
   /** Present while the run cannot get past a step that it has tried several times. `error` says why. */
   retrying: unlisted(z.literal(true)),
+  /** Present if the run has ended, and one of its clean-ups failed or did not finish. `error` describes it. */
+  cleanUpFailed: unlisted(z.literal(true)),
   /** The name of the schedule that started the run. */
   schedule: z.string().optional(),
   forkedFrom: z.object({ run: runId, step: z.string() }).optional(),
@@ -182,6 +184,8 @@ export const RunPage = z.object({
   cursor: z.string().optional(),
   /** With `stuck`: how many runs wait for a person's answer, if any do. They are not stuck, and so are not listed. */
   unanswered: unlisted(count),
+  /** With `stuck`: the runs that ended with a failed clean-up in the last day, if any did. */
+  failedCleanUps: unlisted(z.object({ total: count, newest: z.array(runId) })),
 });
 export type RunPage = z.infer<typeof RunPage>;
 

@@ -72,6 +72,7 @@ export const RunRow = z.looseObject({
     cancelledBy: true,
     declined: true,
     retrying: true,
+    cleanUpFailed: true,
     continuedAs: true,
   }).shape,
   /** 2 if the run has a budget. A host of an earlier release would ignore that, but leaves such a row alone. */
@@ -124,6 +125,10 @@ export const REPEATED_FAILURES = 5;
 
 export const keepsRetrying = ({ retry }: RunRow): boolean => (retry?.failures ?? 0) >= REPEATED_FAILURES;
 
+/** A run that has continued has passed its failed clean-ups on to the next run. */
+export const hasFailedCleanUps = ({ end, failedCleanUps }: RunRow): boolean =>
+  end !== undefined && end.continuedAs === undefined && failedCleanUps !== undefined;
+
 export function summariseRun(row: RunRow): RunSummary {
   const { runId, name, startedBy, createdAt, programHash, schedule, forkedFrom, parent, continuedFrom, end, paused } =
     row;
@@ -142,7 +147,8 @@ export function summariseRun(row: RunRow): RunSummary {
   };
   if (end !== undefined) {
     const { state, at: endedAt, by: cancelledBy, declined, continuedAs } = end;
-    return { ...fixed, state, endedAt, error: errorOfEnded(row), cancelledBy, declined, continuedAs };
+    const cleanUpFailed = hasFailedCleanUps(row) || undefined;
+    return { ...fixed, state, endedAt, error: errorOfEnded(row), cleanUpFailed, cancelledBy, declined, continuedAs };
   }
   if (paused !== undefined) return { ...fixed, state: "paused", error: paused };
   const state = row.wake === undefined ? "running" : "waiting";

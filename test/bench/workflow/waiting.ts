@@ -5,35 +5,42 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { processesUsing } from "../../support/programs/cli.ts";
 import { until } from "../../support/until.ts";
-import { startSlotSpace } from "../../workflows/support/slots.ts";
+import { type SlotSpace, startSlotSpace } from "../../workflows/support/slots.ts";
 import { type Metric, type Report, benchLine } from "../support/line.ts";
 import { proportionalMiB } from "../support/resident.ts";
 
 const [RUNS, CAPACITY] = [200, 8];
-const SETTLE_MS = 10_000;
+/** The daemons and the broker take this long to free what starting the runs needed. The baseline waits as long. */
+const SETTLE_MS = 90_000;
 
 export async function workflowWaiting(report: Report): Promise<void> {
   await using cleanup = new AsyncDisposableStack();
   const space = await startSlotSpace(CAPACITY);
   cleanup.defer(space.stop);
-  const measure = async (): Promise<number> => {
-    await until(
-      "no agent has a process",
-      () => sleep(2000).then(async () => (await space.withProcesses()).length === 0),
-      300_000,
-    );
-    await sleep(SETTLE_MS);
-    return processesUsing(space.state).reduce((sum, line) => sum + proportionalMiB(Number.parseInt(line, 10)), 0);
-  };
+  const { before, after } = await measureWaiting(space, RUNS);
+  const note = `${RUNS} runs; the space grew from ${Math.round(before)} to ${Math.round(after)} MiB`;
+  const about: Metric = { metric: "waiting_run", unit: "MiB", aim: "<= 1", note };
+  report(benchLine("workflow", about, [(after - before) / RUNS]), about);
+}
+
+/** Starts the runs, and returns the space's memory in MiB before that, and once they all wait. */
+async function measureWaiting(space: SlotSpace, count: number) {
   // One run first, so that the daemons have loaded their code.
   const [first = ""] = await space.beginMany(1);
   await space.untilAsked(1);
   await space.approve(first);
-  const before = await measure();
-  await space.beginMany(RUNS);
-  await space.untilAsked(RUNS, 1_800_000);
-  const after = await measure();
-  const note = `${RUNS} runs; the space grew from ${Math.round(before)} to ${Math.round(after)} MiB`;
-  const about: Metric = { metric: "waiting_run", unit: "MiB", aim: "<= 1", note };
-  report(benchLine("workflow", about, [(after - before) / RUNS]), about);
+  const before = await settledMiB(space);
+  await space.beginMany(count);
+  await space.untilAsked(count, 1_200_000);
+  return { before, after: await settledMiB(space) };
+}
+
+async function settledMiB(space: SlotSpace): Promise<number> {
+  const haveStopped = async (): Promise<boolean> => {
+    await sleep(2000);
+    return (await space.withProcesses()).length === 0;
+  };
+  await until("no agent has a process", haveStopped, 300_000);
+  await sleep(SETTLE_MS);
+  return processesUsing(space.state).reduce((sum, line) => sum + proportionalMiB(Number.parseInt(line, 10)), 0);
 }

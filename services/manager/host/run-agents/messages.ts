@@ -7,7 +7,7 @@ import {
 import type { Agent } from "../agent.ts";
 import type { HostedAgents } from "../agents.ts";
 import type { HostContext } from "../context.ts";
-import { REPAIR_MS } from "../maintenance.ts";
+import { EXPIRY_MS, REPAIR_MS } from "../maintenance.ts";
 import { isOnStandby, requestWake } from "../standby.ts";
 
 /** What the inbox had during the standby that followed the agent's launch number `launches`. */
@@ -33,8 +33,8 @@ export function messagePoll({ unread }: HostContext, hosted: HostedAgents): () =
     const batch = new Map(oldestFirst.slice(0, MAX_UNREAD_INBOXES).map((agent) => [agent, agent.record]));
     const oldest = countOf(first);
     // A role request that another holder takes or returns does not change the version.
-    const unlessVersion =
-      oldest !== undefined && performance.now() - oldest.at < REPAIR_MS ? oldest.version : undefined;
+    const maxAgeMs = oldestFirst.some(({ record }) => record.persona.role !== undefined) ? REPAIR_MS : EXPIRY_MS;
+    const unlessVersion = oldest !== undefined && performance.now() - oldest.at < maxAgeMs ? oldest.version : undefined;
     const inboxes = [...batch.values()].map(({ owner, name, uids }) => ({
       owner,
       actor: name,
