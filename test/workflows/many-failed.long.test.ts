@@ -3,20 +3,25 @@ import { PATIENT } from "./support/reports.ts";
 import { failing, opening, startSlotSpace } from "./support/slots.ts";
 
 const FAILURES = 300;
-const SLOW = { timeout: 900_000, interval: 2000 };
+const SLOW = { timeout: 1_500_000, interval: 2000 };
 
 test(
   "after 300 failed scheduled runs, the repaired program succeeds without an operator",
-  { timeout: 1_200_000 },
+  { timeout: 1_800_000 },
   async () => {
     const space = await startSlotSpace(8);
     onTestFinished(space.stop);
     const { runs, agents } = space;
-    const schedule = { schedule: "often", cron: "* * * * * *", input: "hello", overlap: true };
+    const schedule = { schedule: "often", cron: "* * * * * *", input: "hello" };
     const count = async (...states: ("failed" | "completed" | "running" | "waiting")[]) =>
       (await runs.list({ states, limit: 1 })).total;
-    await runs.setSchedule({ ...schedule, source: failing() });
-    await expect.poll(() => count("failed"), SLOW).toBeGreaterThanOrEqual(FAILURES);
+    // On a slow machine, a run every second would build a queue that the repaired program has to wait for.
+    const paceAndCountFailed = async (): Promise<number> => {
+      const overlap = (await count("running", "waiting")) < 8;
+      await runs.setSchedule({ ...schedule, source: failing(), overlap });
+      return count("failed");
+    };
+    await expect.poll(paceAndCountFailed, SLOW).toBeGreaterThanOrEqual(FAILURES);
     expect((await space.run("doctor")).out).toContain("the schedule often");
 
     await runs.setSchedule({ ...schedule, source: opening(), overlap: false });
