@@ -23,6 +23,7 @@ export const FIXED_FILES: readonly string[] = [
   "test/compat/projects.slow.test.ts",
   "test/compat/surface.slow.test.ts",
   "test/cluster/two-of-each.slow.test.ts",
+  "test/cluster/week.slow.test.ts",
   // These are too slow for `npm test`, and cover code that most changes depend on.
   "test/changes/task/unit/do.slow.test.ts",
   "test/changes/task/unit/workflow.slow.test.ts",

@@ -18,6 +18,7 @@ import type { Output } from "../output/output.ts";
 import { withConnectAdvice, rejectedLoginError, wakeTarget } from "./connect.ts";
 import type { Target } from "./target.ts";
 import { oneLine } from "../output/text.ts";
+import { RESTART_MS } from "../../../shared/endpoints/client/restart-wait.ts";
 import { retryWithNotice } from "./slow-space.ts";
 
 export type CliSessionOptions = {
@@ -26,7 +27,7 @@ export type CliSessionOptions = {
   readonly out: Output;
   /** True for a long-running command, which appears in the roster. */
   readonly isLongRunning: boolean;
-  /** Whether a login that times out is repeated for minutes. */
+  /** Whether a login that times out is repeated for minutes, and a restarting auth service is waited for. */
   readonly waitsIfSlow?: boolean;
   readonly role?: string;
   /** The capability that the command usually needs. It only improves the advice of a refusal. */
@@ -43,9 +44,12 @@ const LONG_OUTAGE = "Still reconnecting. If your network works, the space was st
 
 /** Opens a session, calls `run`, and always drains it. */
 export async function withSession<T>(options: CliSessionOptions, run: (session: Session) => Promise<T>): Promise<T> {
+  const startedAt = performance.now();
+  const mayBeRestarting = (error: CotalError): boolean =>
+    isExchangeError(error) && error.code === ErrorCode.Unavailable && performance.now() - startedAt < RESTART_MS;
   const session = await retryWithNotice(
     options.out,
-    (error) => options.waitsIfSlow === true && isTimeout(error),
+    (error) => options.waitsIfSlow === true && (isTimeout(error) || mayBeRestarting(error)),
     () => openSession(options),
   );
   try {

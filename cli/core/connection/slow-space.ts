@@ -1,10 +1,14 @@
-/** Lets a command that starts work wait for a slow space, where other commands fail within seconds. */
+/** Lets a command that starts work wait for a slow or restarting space, where other commands fail within seconds. */
 import { retry } from "../../../shared/core/async/retry.ts";
 import { type CotalError, isTimeout } from "../../../shared/core/contract/errors.ts";
 import { isBuiltinRead } from "../../../shared/endpoints/client/builtin-digests.ts";
+import { watchRestarts } from "../../../shared/endpoints/client/restart-wait.ts";
+import { DAEMON_NAMES } from "../../../shared/identity/keys/daemons.ts";
+import { runningStack } from "../../../shared/local/stack-record.ts";
 import type { Session } from "../../../shared/sdk/session/types.ts";
 import type { Output } from "../output/output.ts";
 import { oneLine } from "../output/text.ts";
+import type { Target } from "./target.ts";
 
 const POLICY = { delay: { baseMs: 500, capMs: 10_000, jitter: 0.5 }, timeoutMs: 600_000 };
 
@@ -32,4 +36,11 @@ export function retryingSlowReads(session: Session, out: Output): Session {
       () => session.call(endpoint, command, ...rest),
     );
   return Object.create(session, { call: { value: call } }) as Session;
+}
+
+/** Returns a session whose first call to a daemon also waits for a restart, unless `cotal up` runs without that daemon. */
+export function waitingForRestarts(session: Session, { state, server }: Target): Session {
+  const stack = runningStack(state);
+  const daemons = stack?.server === server ? stack.children.map(({ name }) => name) : DAEMON_NAMES;
+  return Object.create(session, { call: { value: watchRestarts(session.call, daemons).waiting() } }) as Session;
 }

@@ -40,6 +40,9 @@ async function rotate(invocation: Invocation<KeyOptions>): Promise<void> {
   out.note(
     `Next, ${restart}${isUserSpace(target) ? "" : " and mint every credential again"}. Then run cotal keys finish.`,
   );
+  out.note(
+    "That disconnects clients that have not renewed their login. Unless a key was stolen, wait 15 minutes first.",
+  );
 }
 
 async function finish(invocation: Invocation<KeyOptions>): Promise<void> {

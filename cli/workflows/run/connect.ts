@@ -7,6 +7,7 @@ import { checkedWorkspace, noteOtherTeams } from "../../agents/project.ts";
 import { memberCredentials } from "../../identity/identity.ts";
 import { operatorCredentials, withClient } from "../../core/connection/operator.ts";
 import { withSession } from "../../core/connection/session.ts";
+import { waitingForRestarts } from "../../core/connection/slow-space.ts";
 import { requireAuthentication } from "../../core/connection/target.ts";
 import { oneLine } from "../../core/output/text.ts";
 import type { Invocation } from "../../program.ts";
@@ -33,7 +34,10 @@ export async function withRuns<T>(
   const credentials = member.kind === "user" ? actorCredentials(target, member.actor) : member;
   return withSession(
     { target, credentials, out, isLongRunning, waitsIfSlow, capability: CapabilityName.Run },
-    (session) => unlessSpaceIsRemoved(target, () => use(runsOf(session), session, session)),
+    (opened) => {
+      const session = waitsIfSlow ? waitingForRestarts(opened, target) : opened;
+      return unlessSpaceIsRemoved(target, () => use(runsOf(session), session, session));
+    },
   );
 }
 

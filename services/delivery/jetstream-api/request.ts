@@ -1,8 +1,7 @@
 /** What the handlers of JetStream API requests share. */
 import { type MsgHdrs, type NatsConnection, headers } from "@nats-io/transport-node";
 import { z } from "zod";
-import { API_TIMEOUT_MS, type Json, asObject } from "../../../shared/core/broker/api.ts";
-import { request } from "../../../shared/core/broker/connection/requests.ts";
+import { rawApiRequest, type Json, asObject } from "../../../shared/core/broker/api.ts";
 import { fromNats } from "../../../shared/core/broker/errors.ts";
 import { type CotalError, ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
@@ -44,7 +43,7 @@ export function parseBody<T>({ body }: ApiRequest, schema: z.ZodType<T>): T {
 /** Returns the broker's response, even if it reports an error. */
 export async function askBroker({ store }: Pick<ApiRequest, "store">, subject: string, body?: object): Promise<Json> {
   const text = body === undefined ? "" : JSON.stringify(body);
-  const { data } = await request(store, subject, text, { timeoutMs: API_TIMEOUT_MS }).catch((thrown: unknown) => {
+  const { data } = await rawApiRequest(store, subject, text).catch((thrown: unknown) => {
     throw fromNats(thrown, "ask the store");
   });
   const response = asObject(parseJson(data));

@@ -57,7 +57,8 @@ export function createLostConnections(): LostConnections {
         reportAll();
       } else if (status.type === "ping" && socket !== undefined) {
         hasMissedPing = status.pendingPings > 1;
-        // A renewal can replace the socket without an event, and `nc.info` is gone by the time of a disconnect.
+      } else if (status.type === "update" && socket !== undefined) {
+        // A handover replaces the socket, and `nc.info` is gone by the time of a disconnect.
         socket = socketOf(nc) ?? socket;
       }
     }

@@ -141,3 +141,8 @@ export function nextBody(pull: string): string {
 export function nakBody(delayMs: number): string {
   return `-NAK ${JSON.stringify({ delay: Math.round(delayMs * 1e6) })}`;
 }
+
+const API_READS = ["$JS.API.STREAM.MSG.GET.", "$JS.API.STREAM.INFO.", "$JS.API.CONSUMER.INFO."];
+
+/** Whether a JetStream API request only reads one message, or the state of one stream or consumer. */
+export const isApiRead = (subject: string): boolean => API_READS.some((prefix) => subject.startsWith(prefix));

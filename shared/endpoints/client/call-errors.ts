@@ -41,6 +41,12 @@ export function deniedCall(label: string, subject: string): CotalError {
   });
 }
 
+/** Whether the error is a `deniedCall`, and not a refusal by the service. */
+export function isDeniedByBroker(thrown: unknown): boolean {
+  if (!(thrown instanceof CotalError) || thrown.outcome !== UNPUBLISHED) return false;
+  return thrown.details.some(({ kind }) => kind === REFUSED_SUBJECT);
+}
+
 /** The broker denied the reply subscription, but the request was sent. */
 export function deniedReply(label: string, subject: string): CotalError {
   return new CotalError(

@@ -4,7 +4,7 @@ import { HEARTBEAT_MS } from "../contract/presence.ts";
 
 /** Session limits and timeouts. Times are in milliseconds. See `DEFAULT_LIMITS` for the defaults. */
 export type Limits = {
-  /** How long a send waits for the broker's acknowledgement. */
+  /** How long a send waits for the broker's acknowledgement. In a cluster, the default is 20 seconds. */
   readonly publishTimeoutMs: number;
   /** Maximum sends awaiting acknowledgement. Further sends fail with `resource-exhausted`. */
   readonly maxPending: number;
@@ -57,3 +57,6 @@ export function resolveLimits(overrides: Partial<Limits> = {}): Limits {
   }
   return limits;
 }
+
+/** The default `publishTimeoutMs` in a cluster, which stores nothing while a stream elects a new leader. */
+export const CLUSTER_PUBLISH_TIMEOUT_MS = 20_000;

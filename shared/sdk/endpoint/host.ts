@@ -53,6 +53,7 @@ import { assertEnforceable, enforceTraits } from "../../delegation/governed/enfo
 import { checkReceiptKey, receiptSigner } from "../../delegation/governed/receipts.ts";
 import { type ApprovedService, type ServiceOptions, awaitApproval, reportLostLogin } from "./user-service.ts";
 import { type Call, callBuiltin } from "../../endpoints/client/caller.ts";
+import { watchRestarts } from "../../endpoints/client/restart-wait.ts";
 import { HANDLE_CHECK_CLUSTER, presentedOn } from "../../delegation/contract/commands.ts";
 import type { Responder } from "../../endpoints/server/answer.ts";
 import { PROVISIONER_CLUSTER } from "../../spaces/contract/provisioner.ts";
@@ -110,6 +111,8 @@ export type Host = {
 
 /** Long enough for the provisioner to verify that a previous process has disconnected. */
 const REGISTER_MS = 25_000;
+/** How long `describe` waits for a restarting provisioner. Its caller waits 15 seconds by default. */
+const LOOKUP_WAIT_MS = 12_000;
 const RENEW_MS = 5_000;
 const EPOCH_CHECK_MS = pollInterval(5000);
 /** How long registration waits for daemons that are still starting. */
@@ -199,6 +202,7 @@ async function registerAndServe(
     onFault,
   });
   const lost = createLostConnections();
+  const lookUp = watchRestarts(session.call, [PROVISIONER_CLUSTER.endpoint]).waiting(LOOKUP_WAIT_MS);
   let credential = registered.credential;
   const currentLogin = { jwt: () => credential?.jwt ?? "", sign: user.sign, expires: () => credential?.expires };
   const requestRenewal = () => register({ ...instance, userKey: user.publicKey }, RENEW_MS);
@@ -231,7 +235,7 @@ async function registerAndServe(
         registrationRevision: () => registrationRevision,
         publicDescriptor: hosted.publicDescriptor ?? false,
         checkHandle: handleCheck(session.call, instanceId),
-        view: trustedView({ call: session.call, endpoint, contract, ...faultHandler(hosted) }),
+        view: trustedView({ call: lookUp, endpoint, contract, ...faultHandler(hosted) }),
         checkTarget: hosted.checkTarget ?? defaultTargetCheck(session, endpoint, onFault),
         ...(hosted.guard === undefined ? {} : { guard: hosted.guard }),
         ...service?.checks,

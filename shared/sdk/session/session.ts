@@ -39,6 +39,9 @@ import { pooledRandom } from "../../core/random.ts";
 import { createEndpointClient } from "../../endpoints/client/endpoint-client.ts";
 import { createSessionGoals } from "../../actions/client/session-goals.ts";
 import { createRecoveringTransport } from "../../endpoints/client/recovery.ts";
+import { withAddedCommands } from "../../endpoints/client/added-commands.ts";
+import { watchRestarts } from "../../endpoints/client/restart-wait.ts";
+import { DEFAULT_DEADLINE_MS } from "../../endpoints/contract/wire/envelope.ts";
 import { reachOf } from "../../messaging/client/channels/reach.ts";
 import { createReads } from "../../messaging/client/reads.ts";
 import { type OwnedWatch, readRoster, watchRoster } from "../../messaging/client/presence/roster.ts";
@@ -50,7 +53,7 @@ import { shutDown } from "../../messaging/client/shutdown.ts";
 import { openIdentity } from "../../identity/client/user-identity.ts";
 import { rememberBroker } from "../../delegation/client/broker-address.ts";
 import { rememberConnection } from "./connection-of.ts";
-import { type Limits, resolveLimits } from "../../messaging/client/limits.ts";
+import { CLUSTER_PUBLISH_TIMEOUT_MS, type Limits, resolveLimits } from "../../messaging/client/limits.ts";
 import { PermissionViolationError } from "@nats-io/transport-node";
 import type { DeliveryCommand, ReadCommand } from "../../endpoints/client/builtin-digests.ts";
 import { EndpointName, parseRequestSubject } from "../../endpoints/contract/wire/grammar.ts";
@@ -118,6 +121,7 @@ function buildSession(deps: SessionDeps): {
   const clock = (): number => performance.now();
   // Matches the broker's asynchronous permission violations to the operations that caused them.
   const denials = watchDenials(nc);
+  const waitsForElections = connection.info.cluster !== undefined && options.limits?.publishTimeoutMs === undefined;
   const publisher = createPublisher({
     nc,
     denials,
@@ -127,7 +131,7 @@ function buildSession(deps: SessionDeps): {
     // The broker does not enforce the per-agent payload limit on signed-in users, so apply it here. History could not
     // return a larger message.
     maxPayload: () => Math.min(connection.maxPayload, SPACE_LIMITS.agent.payload),
-    timeoutMs: limits.publishTimeoutMs,
+    timeoutMs: waitsForElections ? CLUSTER_PUBLISH_TIMEOUT_MS : limits.publishTimeoutMs,
     maxPending: limits.maxPending,
     maxPendingBytes: limits.maxPendingBytes,
     now: clock,
@@ -142,8 +146,12 @@ function buildSession(deps: SessionDeps): {
     name: identity.name,
     inboxPrefix: identity.inboxPrefix,
   });
-  const call = callOn(transport);
+  const restarts = watchRestarts(callOn(transport));
+  const call = restarts.immediate;
   const reads = createReads(call, limits.readTimeoutMs);
+  // The program's own reads wait for a restarting daemon as long as its calls do, unless it has set their timeout.
+  const waitingRead = restarts.waiting(options.limits?.readTimeoutMs ?? DEFAULT_DEADLINE_MS);
+  const waitingReads = createReads(waitingRead, limits.readTimeoutMs);
   const goals = createSessionGoals({ nc, transport, caller, name: identity.name }, call);
   const compose = createComposer(identity, random, Date.now);
   // `seen` drops duplicate messages. `handled` reports posts received live, so that their stored copies can be skipped.
@@ -220,9 +228,9 @@ function buildSession(deps: SessionDeps): {
       throw thrown;
     }
   };
-  const roster = (): Promise<RosterEntry[]> => readRoster(reads, events, Date.now);
+  const roster = (): Promise<RosterEntry[]> => readRoster(waitingReads, events, Date.now);
   const resolve = (who: string): Promise<Principal> =>
-    resolveName({ call, roster, owner: principal.owner, deadlineMs: limits.readTimeoutMs }, who);
+    resolveName({ call: waitingRead, roster, owner: principal.owner, deadlineMs: limits.readTimeoutMs }, who);
 
   let draining: Promise<void> | undefined;
   const stopComponents = (): void => {
@@ -259,8 +267,8 @@ function buildSession(deps: SessionDeps): {
     },
     audience: audiences.lookUp,
     // `asked` tracks the role requests that this actor sent. `proof` reports a sent message's delivery status.
-    asked: createSentRequests(call, identity.mode, limits.readTimeoutMs),
-    proof: createDeliveryStatus(call, identity.mode, limits.readTimeoutMs),
+    asked: createSentRequests(waitingRead, identity.mode, limits.readTimeoutMs),
+    proof: createDeliveryStatus(waitingRead, identity.mode, limits.readTimeoutMs),
     waiting: () => mailbox.peek().map(waitingOf),
     join: channels.join,
     leave: channels.leave,
@@ -282,10 +290,10 @@ function buildSession(deps: SessionDeps): {
       role: consumers.state("role"),
       durable: consumers.state("durable"),
     }),
-    history: (channel, historyOptions) => historyItems({ reads, events, space }, channel, historyOptions),
-    space: async () => (await reads.space()).settings,
+    history: (channel, historyOptions) => historyItems({ reads: waitingReads, events, space }, channel, historyOptions),
+    space: async () => (await waitingReads.space()).settings,
     channels: async () => {
-      const { defaults, channels: registered } = await reads.channels();
+      const { defaults, channels: registered } = await waitingReads.channels();
       const joined = channels.joined().map(({ channel }) => channel);
       return {
         defaults,
@@ -312,10 +320,11 @@ function buildSession(deps: SessionDeps): {
       if (isPresent) presence.start();
     },
     liveness,
-    call,
+    call: restarts.waiting(),
     endpoints: createEndpointClient({
-      transport,
-      reads: call,
+      // The permissions of a credentials file are fixed.
+      transport: identity.credentialProvider ? withAddedCommands(transport, connection.refreshLogin) : transport,
+      reads: restarts.waiting(),
       peer: async (who) => (await roster()).find(({ id }) => id === dotForm(who)),
     }),
     submit: goals.submit,

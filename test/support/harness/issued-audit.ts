@@ -51,6 +51,7 @@ export async function auditIssues(
   url: string,
   space = "main",
   keep: DataRecorder | undefined = recordData,
+  credentialSeconds: number = MAX_BEARER_SECONDS,
 ): Promise<IssuedAudit> {
   const paths = trustPaths(state);
   const signing = join(paths.auth(space), AuthFile.FrontSigner);
@@ -98,7 +99,7 @@ export async function auditIssues(
         const timesBeforeRead = times.filter((time) => time <= readStartedAt);
         for (const at of times.keys()) {
           const time = timesBeforeRead[at];
-          const isUnchecked = isPruned || time === undefined || Date.now() - time > MAX_BEARER_SECONDS * 1000;
+          const isUnchecked = isPruned || time === undefined || Date.now() - time > credentialSeconds * 1000;
           if (isUnchecked) keep(ISSUED, lineOf(`${name}#${at}`, whose));
           else note(`${name}#${at}`, whose, found?.of(name)[at]);
         }

@@ -132,7 +132,8 @@ export function clientsOf(fixture: Fixture, { servers, spaces, isOpen }: Target)
     /** Another such connection, which the test may close. */
     openStore,
     /** Starts the credential audit of a space. Its rows are checked when the fixture stops. */
-    audit: async (space = first): Promise<void> => void audits.set(space, await auditIssues(state, url, space)),
+    audit: async (space = first, credentialSeconds?: number): Promise<void> =>
+      void audits.set(space, await auditIssues(state, url, space, undefined, credentialSeconds)),
     /** Records an issued bearer token for the audit. */
     issued: (bearer: string, space: string): void => audits.get(space)?.bearer(bearer),
   };

@@ -25,6 +25,8 @@ export type BrokersOptions = {
   readonly cluster?: boolean;
   /** Daemons use only the first broker of a cluster, so that another can fail without disconnecting them. */
   readonly pinDaemons?: boolean;
+  /** Tells the credential audit that the test shortens lifetimes, so that rows are pruned sooner. */
+  readonly credentialSeconds?: number;
 };
 
 export type SpaceOptions = BrokersOptions & {
@@ -48,7 +50,13 @@ export type TestBrokers = Awaited<ReturnType<typeof startBrokers>>;
 export type TestSpace = Awaited<ReturnType<typeof startSpace>>;
 
 /** Starts the brokers and creates the spaces' accounts, but starts no daemon. */
-export function startBrokers({ auth = "static", spaces = ["main"], cluster = false, pinDaemons }: BrokersOptions = {}) {
+export function startBrokers({
+  auth = "static",
+  spaces = ["main"],
+  cluster = false,
+  pinDaemons,
+  credentialSeconds,
+}: BrokersOptions = {}) {
   return extend(createFixture(), async (fixture) => {
     const { state } = fixture;
     const brokers = cluster ? await startCluster(fixture) : ([await startSingle(fixture, auth === "open")] as const);
@@ -57,7 +65,7 @@ export function startBrokers({ auth = "static", spaces = ["main"], cluster = fal
     const clients = clientsOf(fixture, { servers, spaces, isOpen: () => auth === "open" });
     const addAccounts = async (space: string): Promise<void> => {
       await trust(state, "space", "--space", space, "--server", clients.url, "--auth", auth);
-      await clients.audit(space);
+      await clients.audit(space, credentialSeconds);
     };
     if (auth !== "open") for (const space of spaces) await addAccounts(space);
     return {

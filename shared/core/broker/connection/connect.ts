@@ -65,8 +65,7 @@ export async function openConnection(options: ConnectOptions): Promise<Connectio
     if (options.alignsPings === true) alignPings(nc, pingInterval(options));
     backoff.up();
     const connection = monitorConnection(nc, options, auth, backoff, hold);
-    handOverBeforeExpiry(connection, options, auth);
-    return connection;
+    return Object.assign(connection, handOverBeforeExpiry(connection, options, auth));
   } catch (thrown) {
     options.credentialProvider?.close();
     throw thrown;

@@ -82,6 +82,11 @@ export type Connection = {
   readonly isUp: () => boolean;
   /** Waits until the connection is up. Throws `unavailable` (not executed) on timeout. */
   readonly up: (timeoutMs: number) => Promise<void>;
+  /**
+   * Logs in again without a gap, to get permissions that were added since the last login. Resolves with whether it did.
+   * Calls within five seconds share one login.
+   */
+  readonly refreshLogin: () => Promise<boolean>;
   readonly closed: Promise<CotalError | undefined>;
   /** Drains subscriptions, flushes and closes, all within the timeout. */
   readonly drain: (timeoutMs?: number) => Promise<void>;

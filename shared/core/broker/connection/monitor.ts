@@ -40,7 +40,7 @@ export function monitorConnection(
   auth: TrackedAuthenticator,
   backoff: ReconnectBackoff,
   hold: ReconnectHold,
-): Connection {
+): Omit<Connection, "refreshLogin"> {
   const { reconnect, credentialProvider, isRenewed = credentialProvider !== undefined } = options;
   // Quick retries would use up a limited number of attempts too soon.
   const retryQuickly = reconnect.kind === "endless" && isLocalBroker(options.servers);

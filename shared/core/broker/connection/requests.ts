@@ -25,7 +25,12 @@ import { BrokerStatus, statusOf } from "../headers.ts";
 import { createDeadlines } from "./deadlines.ts";
 import { newInbox } from "./inbox.ts";
 
-export type RequestOptions = { readonly timeoutMs: number; readonly headers?: MsgHdrs };
+export type RequestOptions = {
+  readonly timeoutMs: number;
+  readonly headers?: MsgHdrs;
+  /** Sends the request a second time if it has no reply by then. The first reply counts. */
+  readonly resendAfterMs?: number | undefined;
+};
 
 type Requester = (subject: string, data: Uint8Array | string, options: RequestOptions) => Promise<Msg>;
 
@@ -53,7 +58,7 @@ type PendingRequest = {
   readonly subject: string;
   readonly resolve: (reply: Msg) => void;
   readonly reject: (error: Error) => void;
-  readonly cancelDeadline: () => void;
+  cancelDeadline: () => void;
 };
 
 /** Replies arrive under `replyBase`, by default a new subject in the connection's inbox. */
@@ -100,19 +105,28 @@ export function createRequester(nc: NatsConnection, replyBase?: string): Request
     }
   };
 
-  return (subject, data, { timeoutMs, headers }) =>
+  return (subject, data, { timeoutMs, headers, resendAfterMs = Infinity }) =>
     new Promise((resolve, reject) => {
       if (nc.isClosed()) return reject(new ClosedConnectionError());
       replyPrefix ??= listen();
       const token = String((count += 1));
-      const cancelDeadline = deadlines.add(timeoutMs, () => removePending(token)?.reject(new TimeoutError()));
-      pending.set(token, { subject, resolve, reject, cancelDeadline });
-      try {
-        const reply = `${replyPrefix}${token}`;
-        nc.publish(subject, data, headers === undefined ? { reply } : { reply, headers });
-      } catch (thrown) {
-        removePending(token);
-        reject(thrown instanceof Error ? thrown : new RequestError(String(thrown)));
-      }
+      const reply = `${replyPrefix}${token}`;
+      const send = (): void => {
+        try {
+          nc.publish(subject, data, headers === undefined ? { reply } : { reply, headers });
+        } catch (thrown) {
+          removePending(token)?.reject(thrown instanceof Error ? thrown : new RequestError(String(thrown)));
+        }
+      };
+      const timeOut = (): void => removePending(token)?.reject(new TimeoutError());
+      const resend = (): void => {
+        entry.cancelDeadline = deadlines.add(timeoutMs - resendAfterMs, timeOut);
+        send();
+      };
+      const cancelDeadline =
+        resendAfterMs < timeoutMs ? deadlines.add(resendAfterMs, resend) : deadlines.add(timeoutMs, timeOut);
+      const entry: PendingRequest = { subject, resolve, reject, cancelDeadline };
+      pending.set(token, entry);
+      send();
     });
 }

@@ -1,6 +1,7 @@
 /**
  * Decides whether a durable that does not answer pulls is missing. In a cluster, it may only be electing a leader, which
- * looks the same to a pull and takes many seconds after a broker has died.
+ * looks the same to a pull and takes many seconds after a broker has died. Any broker also drops the answers to waiting
+ * pulls when the space's accounts change, as in a key rotation.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { apiRequest } from "../../../core/broker/api.ts";
@@ -14,14 +15,16 @@ const LOOKUP_INTERVAL_MS = 1000;
 /** A server that is starting can deny a durable that it has yet to load. */
 const CONFIRMATIONS = 2;
 
+export type AbsenceSign = "no-responders" | "no-answer";
+
 export type AbsenceCheck = {
   /** Call whenever pulls have failed. It looks the durable up in the background, so a later call may know more. */
-  readonly isMissing: () => boolean;
+  readonly isMissing: (sign: AbsenceSign) => boolean;
   /** Call when the durable has answered, and after a reconnect. */
   readonly reset: () => void;
 };
 
-type Silence = { readonly since: number; nextLookupAt: number; notFoundCount: number };
+type Silence = { readonly since: number; nextLookupAt: number; notFoundCount: number; wasFound?: boolean };
 
 type AbsenceOptions = {
   readonly nc: NatsConnection;
@@ -39,7 +42,9 @@ export function createAbsenceCheck({ nc, stream, durable, now }: AbsenceOptions)
     try {
       await apiRequest(nc, jsApi.consumerInfo(stream, durable), `inspect consumer ${durable}`);
       silence.notFoundCount = 0;
+      silence.wasFound = true;
     } catch (thrown) {
+      silence.wasFound = false;
       // A credential from an early version may not ask. Then only the time limit applies.
       if (isCode(thrown, ErrorCode.PermissionDenied)) return;
       const code = apiNumber(thrown);
@@ -50,8 +55,9 @@ export function createAbsenceCheck({ nc, stream, durable, now }: AbsenceOptions)
   };
 
   return {
-    isMissing: () => {
-      if (nc.info?.cluster === undefined) return true;
+    isMissing: (sign) => {
+      const isSingleBroker = nc.info?.cluster === undefined;
+      if (isSingleBroker && (sign === "no-responders" || current?.wasFound === false)) return true;
       current ??= { since: now(), nextLookupAt: now(), notFoundCount: 0 };
       if (current.notFoundCount >= CONFIRMATIONS || now() - current.since >= MAX_SILENCE_MS) return true;
       if (now() >= current.nextLookupAt) void lookUp(current);

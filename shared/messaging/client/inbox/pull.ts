@@ -25,7 +25,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Msg, NatsConnection, Subscription } from "@nats-io/transport-node";
 import { TransientMap } from "../../../core/async/transient-map.ts";
 import { timerDelay } from "../../../core/async/wait.ts";
-import type { AbsenceCheck } from "./absence.ts";
+import type { AbsenceCheck, AbsenceSign } from "./absence.ts";
 import { createPacer } from "./pacing.ts";
 import { BrokerStatus, statusOf } from "../../../core/broker/headers.ts";
 
@@ -167,8 +167,8 @@ export function createPullLoop(options: PullOptions): PullLoop {
     options.absence.reset();
     setState("ok");
   };
-  const markSilent = (): void => {
-    if (state !== "missing") setState(options.absence.isMissing() ? "missing" : "unknown");
+  const markSilent = (sign: AbsenceSign): void => {
+    if (state !== "missing") setState(options.absence.isMissing(sign) ? "missing" : "unknown");
   };
   const resume = (): void => {
     clearTimeout(resumeTimer);
@@ -185,7 +185,7 @@ export function createPullLoop(options: PullOptions): PullLoop {
     noRespondersSince ??= now();
     pause(RETRY_MS);
     window = 1;
-    if (now() - noRespondersSince >= MISSING_AFTER_MS) markSilent();
+    if (now() - noRespondersSince >= MISSING_AFTER_MS) markSilent("no-responders");
   };
 
   /** After a duplicate: fetches the remaining backlog at once, then pauses (invariant 4). */
@@ -274,7 +274,7 @@ export function createPullLoop(options: PullOptions): PullLoop {
       await nc.flush();
       if (responseCount !== before || stopping) return;
       unansweredCount += 1;
-      if (unansweredCount >= 2) markSilent();
+      if (unansweredCount >= 2) markSilent("no-answer");
     } catch {
       // Disconnected. Pulls are reissued after the reconnect.
     } finally {

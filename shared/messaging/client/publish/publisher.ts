@@ -10,8 +10,8 @@
  * 4. After a reconnect, unacknowledged messages are resent with the same id, so the stream stores one copy. The result
  *    has `duplicate` set if the first attempt had arrived.
  * 5. A publish beyond the pending limits is rejected, not queued.
- * 6. A cluster drops a message while its stream changes leader, as it does when a server restarts. So there, a message
- *    without an answer is also resent until its timeout.
+ * 6. A cluster drops a message while its stream changes leader, as it does when a server restarts. Any broker can drop a
+ *    message or its ack while it applies a changed account. So a message without an answer is resent until its timeout.
  */
 import { type Msg, type MsgHdrs, type NatsConnection, headers } from "@nats-io/transport-node";
 import { TransientMap } from "../../../core/async/transient-map.ts";
@@ -77,7 +77,8 @@ type Pending = {
 };
 
 const EXPIRY_CHECK_MS = 100;
-const REPEAT_MS = 1500;
+/** A single broker rarely drops anything, so a missing answer more likely means that it is slow. */
+const REPEAT_MS = { cluster: 1500, single: 3000 };
 /** With more messages waiting, the broker may be overloaded, and repeating them would make that worse. */
 const MAX_REPEATED = 64;
 /** Header size apart from the id: `NATS/1.0`, the header name and line endings. */
@@ -119,7 +120,7 @@ export function createPublisher(options: PublisherOptions): Publisher {
   };
 
   const mayRepeat = ({ publication }: Pending): boolean =>
-    nc.info?.cluster !== undefined && publication.msgId !== undefined && pending.size <= MAX_REPEATED;
+    publication.msgId !== undefined && pending.size <= MAX_REPEATED;
 
   const onNoResponders = (entry: Pending): void => {
     entry.unanswered -= 1;
@@ -185,8 +186,9 @@ export function createPublisher(options: PublisherOptions): Publisher {
       giveUp(entry, "the broker is unreachable");
     }
     if (pending.size > MAX_REPEATED || !options.isUp()) return;
+    const repeatMs = nc.info?.cluster === undefined ? REPEAT_MS.single : REPEAT_MS.cluster;
     for (const entry of pending.values())
-      if (mayRepeat(entry) && time - (entry.sentAt ?? time) >= REPEAT_MS) transmit(entry);
+      if (mayRepeat(entry) && time - (entry.sentAt ?? time) >= repeatMs) transmit(entry);
   };
 
   return {

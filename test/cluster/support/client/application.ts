@@ -11,7 +11,7 @@ import {
   startWorker,
   z,
 } from "../../../../shared/sdk/endpoint/index.ts";
-import { type Session, connect } from "../../../../shared/sdk/index.ts";
+import { type InboxItem, type Session, connect } from "../../../../shared/sdk/index.ts";
 import { servingApplication } from "../../../../shared/serving/index.ts";
 import { until } from "../../../support/until.ts";
 import {
@@ -71,10 +71,16 @@ export async function startApplication(): Promise<Application> {
 
 async function openInbox(): Promise<Session> {
   const session = await connect({ ...login(actorOn(machine)), role: ROLE, onEvent: (event) => log("session", event) });
-  session.onItem((item) => {
+  const receive = (item: InboxItem): void => {
     const isNotice = item.kind === "dm" && item.notice !== undefined;
     if (!isNotice) record({ type: "effect", id: item.text, key: item.id, attempt: item.deliveries, pid: process.pid });
-  });
+  };
+  // An error in the manual's loop ends this process, which the checker reports.
+  const loop = async (): Promise<void> => {
+    for await (const item of session.inbox()) receive(item);
+  };
+  if (machine === "a") session.onItem(receive);
+  else void loop();
   // A replay of the channel's history would hide a post that was never delivered.
   await until("joined", async () => (await session.join(CHANNEL, { replay: false })).state === "joined durable");
   return session;

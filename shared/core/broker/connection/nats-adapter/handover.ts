@@ -97,6 +97,8 @@ async function replaceSocket(
     void closeAfterReplies(previous, lost, options);
   }
   deliver(nc, laterEvents);
+  // Tells listeners that `nc.info` has changed. Over WebSocket, nats.js does not.
+  protocolOf(nc).dispatchStatus({ type: "update" });
 }
 
 /** Closes early if the connection is `lost`, because nats.js would mix this socket's bytes with those of its next one. */

@@ -1,0 +1,67 @@
+/**
+ * Lets calls wait while the only instance of a daemon restarts.
+ *
+ * Invariants
+ * 1. A request is sent again only if no instance received it, so nothing runs twice.
+ * 2. When the wait is over, a call fails with the same error as without it.
+ * 3. Calls fail at once if the daemon has never answered, or has been absent for longer than a restart takes. A space
+ *    may run without an optional daemon, and callers must not wait for that one each time.
+ */
+import { backoffDelay } from "../../core/async/backoff.ts";
+import { pause } from "../../core/async/wait.ts";
+import { DEFAULT_DEADLINE_MS } from "../contract/wire/envelope.ts";
+import { isNoRespondersError } from "./call-errors.ts";
+import type { Call } from "./caller.ts";
+
+export const RESTART_MS = 30_000;
+const BACKOFF = { baseMs: 100, capMs: 1000, jitter: 0.5 };
+/** An attempt with less time could end with an unknown outcome, where giving up has a certain one. */
+const MIN_ATTEMPT_MS = 2000;
+
+export type RestartWatch = {
+  /** Does not wait. For background work, which has its own retries. */
+  readonly immediate: Call;
+  /** Returns a caller that waits until a call's deadline, or for `minMs` if that is longer. */
+  readonly waiting: (minMs?: number) => Call;
+};
+
+/** `expected` names the endpoints to wait for even before their first answer. */
+export function watchRestarts(call: Call, expected: readonly string[] = []): RestartWatch {
+  const known = new Set(expected);
+  /** By endpoint: the first and the latest time that it had no instance. */
+  const outages = new Map<string, { readonly firstAt: number; readonly lastAt: number }>();
+
+  const mayBeRestarting = (endpoint: string): boolean => {
+    const now = performance.now();
+    const outage = outages.get(endpoint);
+    // After a long time without calls, this may be another outage.
+    const firstAt = outage !== undefined && now - outage.lastAt < RESTART_MS ? outage.firstAt : now;
+    outages.set(endpoint, { firstAt, lastAt: now });
+    return now - firstAt < RESTART_MS;
+  };
+  const immediate: Call = async (endpoint, ...rest) => {
+    const result = await call(endpoint, ...rest);
+    known.add(endpoint);
+    outages.delete(endpoint);
+    return result;
+  };
+  const waiting =
+    (minMs = 0): Call =>
+    async (endpoint, command, args, options) => {
+      let deadlineMs = options?.deadlineMs ?? DEFAULT_DEADLINE_MS;
+      const endsAt = performance.now() + Math.max(deadlineMs, minMs);
+      for (let retries = 0; ; retries += 1) {
+        try {
+          return await immediate(endpoint, command, args, { ...options, deadlineMs });
+        } catch (error) {
+          if (!isNoRespondersError(error) || !known.has(endpoint) || !mayBeRestarting(endpoint)) throw error;
+          const delayMs = backoffDelay(BACKOFF, retries);
+          const leftMs = Math.floor(endsAt - performance.now() - delayMs);
+          if (leftMs < MIN_ATTEMPT_MS) throw error;
+          deadlineMs = Math.min(deadlineMs, leftMs);
+          await pause(delayMs, undefined);
+        }
+      }
+    };
+  return { immediate, waiting };
+}
