@@ -31,7 +31,6 @@ export const FIXED_FILES: readonly string[] = [
   "test/conformance/endpoint.slow.test.ts",
   "test/profiles/expected.slow.test.ts",
   "test/changes/plan/unit/plan.slow.test.ts",
-  "test/workflows/language/unit/library.slow.test.ts",
   "test/identity/edge.slow.test.ts",
 ];
 
