@@ -30,7 +30,6 @@ export const FIXED_FILES: readonly string[] = [
   "test/workflows/runs.slow.test.ts",
   "test/conformance/endpoint.slow.test.ts",
   "test/profiles/expected.slow.test.ts",
-  "test/changes/plan/unit/plan.slow.test.ts",
   "test/identity/edge.slow.test.ts",
 ];
 
