@@ -82,10 +82,10 @@ test("the retry after turnTimeout tells the agent which call hung", async () => 
 
 test("a terminal that asks a question", async () => {
   const command = ["sh", "-c", 'printf "Run this? [Y/n] "; cat'];
-  space.writePersona("asker", "agent: terminal", `command: ${JSON.stringify(command)}`);
-  await agents.spawn({ persona: "asker" });
-  await expectStuck("asker", "terminal", "asker is waiting");
-  await agents.despawn("asker");
+  space.writePersona("quiz", "agent: terminal", `command: ${JSON.stringify(command)}`);
+  await agents.spawn({ persona: "quiz" });
+  await expectStuck("quiz", "terminal", "quiz is waiting");
+  await agents.despawn("quiz");
 });
 
 test("an agent that waits for an approval, and then pauses at its limit", async () => {
