@@ -20,7 +20,7 @@ export function retryWithNotice<T>(
 ): Promise<T> {
   const retryIf = (error: CotalError, retries: number): boolean => {
     if (!isTemporary(error)) return false;
-    const message = `Trying again for up to ten minutes: ${oneLine(error.message)}`;
+    const message = `Waiting for the space, and trying again: ${oneLine(error.message)}`;
     if (retries === 0) out.notice({ kind: "notice", about: "retrying", message }, message);
     return true;
   };

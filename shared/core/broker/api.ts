@@ -4,7 +4,7 @@
  * An API error means that nothing changed. After a timeout the outcome is unknown (see `errors.ts`).
  */
 import { type Msg, type NatsConnection, NoRespondersError } from "@nats-io/transport-node";
-import { pause } from "../async/wait.ts";
+import { type RetryPolicy, retry } from "../async/retry.ts";
 import { isApiRead } from "../contract/broker-subjects.ts";
 import { CotalError, ErrorCode, Outcome } from "../contract/errors.ts";
 import { isObject } from "../contract/json.ts";
@@ -14,7 +14,11 @@ import { type ApiFault, fromApi, fromNats } from "./errors.ts";
 export const API_TIMEOUT_MS = 5000;
 
 /** While the broker applies a changed account, as after a rotation or a revocation, that account's API has no responder. */
-const ACCOUNT_UPDATE_DELAYS_MS = [20, 80, 400];
+const DURING_ACCOUNT_UPDATE: RetryPolicy = {
+  retryIf: ({ cause }) => cause instanceof NoRespondersError,
+  delay: { baseMs: 35, capMs: 280, jitter: 0 },
+  attempts: 5,
+};
 /** The broker then also drops the replies that are on their way. A read is safe to send twice. */
 const RESEND_READ_MS = 2500;
 
@@ -47,22 +51,14 @@ export async function apiRequest(
 }
 
 /** Returns the unparsed response, and throws the errors of nats.js. */
-export async function rawApiRequest(
+export function rawApiRequest(
   nc: NatsConnection,
   subject: string,
   data: Uint8Array | string,
   timeoutMs: number = API_TIMEOUT_MS,
 ): Promise<Msg> {
   const options = { timeoutMs, resendAfterMs: isApiRead(subject) ? RESEND_READ_MS : undefined };
-  for (const delayMs of ACCOUNT_UPDATE_DELAYS_MS) {
-    try {
-      return await request(nc, subject, data, options);
-    } catch (thrown) {
-      if (!(thrown instanceof NoRespondersError)) throw thrown;
-      await pause(delayMs, undefined);
-    }
-  }
-  return request(nc, subject, data, options);
+  return retry(DURING_ACCOUNT_UPDATE, () => request(nc, subject, data, options));
 }
 
 /** Parses an API response. Throws if it is malformed or reports an error that is not `expected`. */

@@ -7,8 +7,7 @@
  * 3. Calls fail at once if the daemon has never answered, or has been absent for longer than a restart takes. A space
  *    may run without an optional daemon, and callers must not wait for that one each time.
  */
-import { backoffDelay } from "../../core/async/backoff.ts";
-import { pause } from "../../core/async/wait.ts";
+import { type RetryPolicy, retry } from "../../core/async/retry.ts";
 import { DEFAULT_DEADLINE_MS } from "../contract/wire/envelope.ts";
 import { isNoRespondersError } from "./call-errors.ts";
 import type { Call } from "./caller.ts";
@@ -47,21 +46,21 @@ export function watchRestarts(call: Call, expected: readonly string[] = []): Res
   };
   const waiting =
     (minMs = 0): Call =>
-    async (endpoint, command, args, options) => {
-      let deadlineMs = options?.deadlineMs ?? DEFAULT_DEADLINE_MS;
-      const endsAt = performance.now() + Math.max(deadlineMs, minMs);
-      for (let retries = 0; ; retries += 1) {
-        try {
-          return await immediate(endpoint, command, args, { ...options, deadlineMs });
-        } catch (error) {
-          if (!isNoRespondersError(error) || !known.has(endpoint) || !mayBeRestarting(endpoint)) throw error;
-          const delayMs = backoffDelay(BACKOFF, retries);
-          const leftMs = Math.floor(endsAt - performance.now() - delayMs);
-          if (leftMs < MIN_ATTEMPT_MS) throw error;
-          deadlineMs = Math.min(deadlineMs, leftMs);
-          await pause(delayMs, undefined);
-        }
-      }
+    (endpoint, command, args, options) => {
+      const deadlineMs = options?.deadlineMs ?? DEFAULT_DEADLINE_MS;
+      const waitMs = Math.max(deadlineMs, minMs);
+      const endsAt = performance.now() + waitMs;
+      const policy: RetryPolicy = {
+        retryIf: (error) => isNoRespondersError(error) && known.has(endpoint) && mayBeRestarting(endpoint),
+        delay: BACKOFF,
+        timeoutMs: waitMs - MIN_ATTEMPT_MS,
+        isTimeoutStrict: true,
+      };
+      return retry(policy, (retries) => {
+        if (retries === 0) return immediate(endpoint, command, args, options);
+        const leftMs = Math.max(MIN_ATTEMPT_MS, Math.floor(endsAt - performance.now()));
+        return immediate(endpoint, command, args, { ...options, deadlineMs: Math.min(deadlineMs, leftMs) });
+      });
     };
   return { immediate, waiting };
 }

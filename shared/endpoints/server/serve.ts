@@ -13,6 +13,7 @@
  * 6. Handling a request never rejects. An unhandled rejection would stop the process and every space it serves.
  */
 import type { Msg, NatsConnection } from "@nats-io/transport-node";
+import { sizeOf } from "../../core/broker/connection/nats-adapter/messages.ts";
 import { waitAtMost } from "../../core/async/wait.ts";
 import { headerNamesOf } from "../../core/broker/headers.ts";
 import { enablePooledWrites } from "../../core/broker/connection/nats-adapter/pooled-writes.ts";
@@ -240,11 +241,6 @@ function withInstanceHandlers(responder: Responder, options: ServeOptions): Resp
   if (instanceHandlers === undefined) return responder;
   const commands = servedCommands(contract, { ...handlers, ...instanceHandlers }, checkTarget !== undefined);
   return { ...responder, commands };
-}
-
-/** Message size including headers. nats.js implements `size()` but omits it from the `Msg` type. */
-function sizeOf(message: Msg & { readonly size?: () => number }): number {
-  return message.size?.() ?? message.data.length;
 }
 
 /**

@@ -11,6 +11,7 @@
  *    fan-out learns the outcome by reading its progress marker, which it includes in every batch.
  */
 import { type MsgHdrs, type NatsConnection, headers, nuid } from "@nats-io/transport-node";
+import { headersEncodedBy } from "../connection/nats-adapter/messages.ts";
 import { badRequest } from "../../contract/errors.ts";
 import { Header } from "../../contract/headers.ts";
 import { numberIn, parseApiResponse } from "../api.ts";
@@ -117,8 +118,7 @@ function createHeaderEncoder(id: string) {
   let common = "";
   let cachedHeaders: BatchMessage["headers"];
   let isCached = false;
-  // Reusing this object is safe, because nats.js calls `encode` synchronously in `publish`.
-  const shared = Object.assign(headers(), { encode: () => bytes });
+  const shared = headersEncodedBy(() => bytes);
   return {
     of: (message: BatchMessage, sequence: number): MsgHdrs => {
       if (!isCached || cachedHeaders !== message.headers || message.expectedSeq !== undefined) {

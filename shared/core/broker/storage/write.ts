@@ -10,11 +10,12 @@
  * 4. Writes are numbered from 1, so that tests can simulate a crash before or after any of them. A crashed writer
  *    performs no further writes.
  */
-import { type MsgHdrs, MsgHdrsImpl, type NatsConnection, TimeoutError, headers } from "@nats-io/transport-node";
+import { type MsgHdrs, type NatsConnection, TimeoutError, headers } from "@nats-io/transport-node";
 import { CotalError, ErrorCode, Outcome, badRequest } from "../../contract/errors.ts";
 import { Header } from "../../contract/headers.ts";
 import { type Json, numberIn, parseApiResponse } from "../api.ts";
 import { fromNats, isConflict } from "../errors.ts";
+import { UncheckedHeaders } from "../connection/nats-adapter/messages.ts";
 import { request } from "../connection/requests.ts";
 
 /** For tests: the point at which to simulate a crash. */
@@ -143,20 +144,12 @@ function baseHeaders(stream: string, options?: WriteOptions): MsgHdrs {
   return block;
 }
 
-/** The usual headers of a conditional write. nats.js would validate them, and allocate a buffer outside Node's pool. */
-class ConditionHeaders extends MsgHdrsImpl {
-  constructor(stream: string, seq: number) {
-    super();
-    this.headers.set(Header.ExpectedStream, [stream]).set(Header.ExpectedLastSubjectSequence, [String(seq)]);
-  }
-
-  override encode(): Uint8Array {
-    return Buffer.from(this.toString());
-  }
-}
-
 function casHeaders(stream: string, seq: number, options?: WriteOptions): MsgHdrs {
-  if (options?.headers === undefined) return new ConditionHeaders(stream, seq);
+  if (options?.headers === undefined) {
+    return new UncheckedHeaders()
+      .with(Header.ExpectedStream, stream)
+      .with(Header.ExpectedLastSubjectSequence, String(seq));
+  }
   const block = baseHeaders(stream, options);
   block.set(Header.ExpectedLastSubjectSequence, String(seq));
   return block;
