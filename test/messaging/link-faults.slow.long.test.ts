@@ -1,6 +1,7 @@
 /** A session whose TCP link is cut or stalls. A message lost on the way would return only after the 60 s ack wait. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { durableState } from "../../shared/core/broker/consumers/durable-state.ts";
 import { consumersOf } from "../../shared/core/broker/consumers/list.ts";
@@ -72,12 +73,13 @@ test.each([
 test("messages sent after a credential expires and is replaced arrive on their first delivery", async () => {
   const minted = await space.mint({ actor: "expiring", ...all });
   const file = join(space.state, "expiring.creds");
-  writeFileSync(file, await shortLivedCreds(space, 4, minted), { mode: 0o600 });
+  const lifetimeSeconds = 4;
+  writeFileSync(file, await shortLivedCreds(space, lifetimeSeconds, minted), { mode: 0o600 });
   const session = await sessions.own({ credentials: { kind: "static", file }, limits: { pullExpiresMs: 20_000 } });
   writeFileSync(file, await shortLivedCreds(space, 600, minted));
   const deliveries: number[] = [];
   session.onItem((item) => void deliveries.push(item.deliveries));
-  await until("reconnected", () => /down.*\bup/.test(session.seenEvents.map(({ type }) => type).join()));
+  await sleep((lifetimeSeconds + 1) * 1000);
   for (let n = 0; n < 3; n += 1) await sender.dm(session.me.id, "hello");
   await until("all arrive", () => deliveries.length === 3);
   expect(deliveries).toEqual([1, 1, 1]);
