@@ -171,18 +171,35 @@ test("a message that does not fit in a new conversation either is blocked", asyn
   expect(await turn.result).toMatchObject({ status: "blocked", note: expect.stringContaining("token limit") });
 });
 
-test.each([1, 3])("%i requests for which the agent's own HTTP call fails do not hold up the next", async (count) => {
-  const desk = await runners.start(`desk${count}`, {}, { retryMs: 1 });
-  const sender = await sessions.minted({ owner: OWNER, actor: `customer${count}` });
-  for (let sent = 0; sent < count; sent += 1) await sender.dm(desk.id, "missing ticket");
-  await sender.dm(desk.id, "good ticket");
-  let turn = await desk.nextTurn();
-  for (; !turn.text.includes("good ticket"); turn = await desk.nextTurn()) turn.fail("HTTP Error 404: Not Found");
-  turn.end("Solved");
-  expect((await take(sender, 2)).map(({ text }) => text)).toEqual([
-    expect.stringContaining("failed 3 times (HTTP Error 404"),
-    "Solved",
-  ]);
+test.each([
+  [1, "direct", "direct"],
+  [3, "direct", "direct"],
+  [3, "role", "role"],
+  [2, "direct", "role"],
+])("%i %s requests for which the agent's own HTTP call fails do not hold up a %s request", async (count, bad, good) => {
+  const name = `${bad}${count}${good}`;
+  const desk = await runners.start(name, { role: name }, { retryMs: 1 });
+  const sender = await sessions.minted({ owner: OWNER, actor: `customer_${name}` });
+  const send = (kind: string, text: string) => (kind === "role" ? sender.ask(name, text) : sender.dm(desk.id, text));
+  const play = async () => {
+    for (;;) {
+      const turn = await desk.nextTurn();
+      if (turn.text.split("\n").at(-1)?.includes("good ticket")) turn.end("Solved");
+      else turn.fail("HTTP Error 404: Not Found");
+    }
+  };
+  void play();
+  for (let sent = 0; sent < count; sent += 1) await send(bad, "missing ticket");
+  await expect.poll(desk.log).toContain("404");
+  await send(good, "good ticket");
+  const refusal = expect.stringContaining("failed 3 times (HTTP Error 404");
+  const replies: string[] = [];
+  while (replies.length <= count) {
+    const [{ text, notice }] = await take(sender, 1);
+    if (notice === undefined) replies.push(text);
+  }
+  expect(replies).toEqual([refusal, "Solved", ...Array(count - 1).fill(refusal)]);
+  await expect.poll(() => desk.runner.status().state).toBe("idle");
   await desk.runner.stop();
 });
 

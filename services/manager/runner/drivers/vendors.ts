@@ -37,6 +37,8 @@ const OUTAGES_OF_ANY_PROGRAM: readonly (readonly [ConditionCode, RegExp])[] = [
   ["auth", /\bapi[ -]key\b|invalid_api_key|authentication_error/i],
   ["billing", /insufficient[ _](?:quota|credits)|credit balance|billing_error|out of (?:extra )?usage/i],
   ["rate_limit", /rate[ _-]?limit|usage limit|you.ve (?:hit|reached) your|(?<!disk )\bquota\b|resource[ _]exhausted/i],
+  // Whichever server says this, the request can succeed later.
+  ["rate_limit", /too many requests|\b(?:status|code|error|http)\W{0,3}429\b/i],
   ["overloaded", /overloaded|high demand/i],
   ["model", /model[ _]not[ _]found/i],
 ];

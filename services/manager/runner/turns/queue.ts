@@ -89,10 +89,10 @@ export class InputQueue extends EventEmitter<{ added: [] }> {
     entry.acknowledger = undefined;
   }
 
-  /** Returns inputs to the broker. */
-  release(inputs: readonly Input[]): void {
+  /** Returns inputs to the broker, which delivers them again after `delayMs`. */
+  release(inputs: readonly Input[], delayMs = 0): void {
     for (const { key } of inputs) {
-      this.#entries.get(key)?.acknowledger?.nak(0);
+      this.#entries.get(key)?.acknowledger?.nak(delayMs);
       this.#entries.delete(key);
     }
   }
@@ -109,21 +109,22 @@ export class InputQueue extends EventEmitter<{ added: [] }> {
     this.#store.saveSoon();
   }
 
+  /** Returns the first input that could start a turn, and has not failed in a turn of its own. */
+  untried(isHeld: (input: Input) => boolean): Input | undefined {
+    return this.all().find(
+      (input) => input.kind !== "quiet-post" && !isHeld(input) && (this.failures(input) ?? 0) === 0,
+    );
+  }
+
   /**
    * Returns the next turn's inputs, with posts last, and when that turn is due. People's messages come first, and posts
-   * alone wait `batchMs`. An input that `isHeld` starts no turn. With `prefersUntried`, a message that has not failed goes
-   * before those that have, because its turn shows whether they or the agent are at fault.
+   * alone wait `batchMs`. An input that `isHeld` starts no turn.
    */
   next(
     batchMs: number,
     isHeld: (input: Input) => boolean,
-    prefersUntried = false,
   ): { readonly inputs: Input[]; readonly dueAt: number } | undefined {
     const all = this.all();
-    if (prefersUntried) {
-      const trial = all.find((input) => !isPost(input) && !isHeld(input) && this.failures(input) === undefined);
-      if (trial !== undefined) return { inputs: [trial], dueAt: 0 };
-    }
     const person = all.find(isFromPerson);
     const ready = person === undefined ? all.filter((input) => !isHeld(input)) : [person];
     const failed = ready.find((input) => this.failures(input) !== undefined);

@@ -3,7 +3,7 @@
  *
  * Invariants
  * 1. One turn runs at a time.
- * 2. Role requests are fetched only while the agent is idle. A paused agent returns the one it holds.
+ * 2. Role requests are fetched only while the agent is idle, or needs one to try. A paused agent returns the one it holds.
  * 3. No turn starts before the reset time of a usage limit, unless a person lifts it or a fallback is due.
  */
 import { backoffDelay } from "../../../../shared/core/async/backoff.ts";
@@ -14,6 +14,8 @@ import type { ConditionCode, Driver } from "../drivers/driver.ts";
 import { isQuotaEnd } from "../drivers/vendors.ts";
 import { FallbackOffer } from "./fallback-offer.ts";
 import { reachedLimit } from "./limits.ts";
+import type { InputQueue } from "./queue.ts";
+import type { Input } from "./store.ts";
 import { Turn, type TurnContext, type TurnError } from "./turn.ts";
 
 /** Why no turn may start, and until when. */
@@ -26,6 +28,8 @@ const PROGRESS_CHECK_MS = 1000;
 const MAX_NAMED = 5;
 /** A rate limit that does not say that the quota has ended is taken to mean that after this many turns in a row. */
 const MAX_RATE_LIMITS = 3;
+/** How long an agent whose every turn fails looks for a new role request, before it repeats a failed turn. */
+const ROLE_SEARCH_MS = 3000;
 
 export class Scheduler {
   readonly #context: TurnContext;
@@ -200,16 +204,16 @@ export class Scheduler {
   }
 
   #advance(): void {
-    const { queue, status, timings, stopping, exchanges } = this.#context;
+    const { queue, status, stopping } = this.#context;
     if (this.#turn !== undefined || this.#stopExpected !== undefined || stopping.aborted) return;
     const hold = this.#hold();
     clearTimeout(this.#timer);
     this.#reportUsageLimit();
     const delay = this.#delay();
+    const searchMs = delay === undefined ? this.#remainingSearchMs() : 0;
+    if (searchMs > 0) return this.#searchRoleQueue(searchMs);
     // A prompt would mix the answer of the work in the background with its own.
-    const next = this.#worksInBackground
-      ? undefined
-      : queue.next(timings.batchMs, (input) => exchanges.holdOf(input) !== undefined, this.#everyTurnFails());
+    const next = this.#worksInBackground ? undefined : this.#nextTurn();
     if (delay === undefined && next !== undefined && next.dueAt <= Date.now()) {
       const turn = new Turn(this.#context, this.#driver, next.inputs);
       return this.#start(turn, () => turn.run());
@@ -224,6 +228,31 @@ export class Scheduler {
     if (isIdle && hold !== undefined) status.set({ state: "paused", reason: hold.reason });
     else status.set({ state: isPaused ? "paused" : isIdle ? "idle" : "working", reason: delay?.reason });
     this.#updateRole(isIdle);
+  }
+
+  readonly #isHeld = (input: Input): boolean => this.#context.exchanges.holdOf(input) !== undefined;
+
+  /** While every turn fails, a new message goes first. Its turn shows whether the agent or the others are at fault. */
+  #nextTurn(): ReturnType<InputQueue["next"]> {
+    const { queue, timings } = this.#context;
+    const untried = this.#everyTurnFails() ? queue.untried(this.#isHeld) : undefined;
+    return untried === undefined ? queue.next(timings.batchMs, this.#isHeld) : { inputs: [untried], dueAt: 0 };
+  }
+
+  #remainingSearchMs(): number {
+    const { queue, session } = this.#context;
+    if (!this.#everyTurnFails() || session.me.role === undefined || queue.untried(this.#isHeld) !== undefined) return 0;
+    return (this.#retry?.until ?? 0) + ROLE_SEARCH_MS - Date.now();
+  }
+
+  /** The broker offers the failed requests first, so they go back until the search is over. */
+  #searchRoleQueue(remainingMs: number): void {
+    const { queue, status } = this.#context;
+    const failed = queue.all().filter(({ kind }) => kind === "role-request");
+    queue.release(failed, remainingMs);
+    this.#timer = setTimeout(() => this.#advance(), remainingMs);
+    status.set({ state: "paused", reason: this.#retry?.reason });
+    this.#updateRole(true);
   }
 
   /** Reports the inputs that wait because their exchange looks like a loop, and returns when the first may go on. */

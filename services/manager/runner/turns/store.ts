@@ -61,6 +61,8 @@ export type StoredState = {
   paused?: string | undefined;
   /** Whether a message was given up after errors, and no turn has succeeded since. */
   isFailing?: boolean | undefined;
+  /** The keys of inputs that failed before the latest successful turn. If they fail again, the agent is not at fault. */
+  failedBeforeSuccess?: readonly string[] | undefined;
   /** The latest long tool call that did not end, and the keys of its turn's inputs. Their retry names it. */
   hungCall?: { readonly keys: readonly string[]; readonly title: string } | undefined;
   /** Channels that were joined (true) or left (false) since the spawn. */

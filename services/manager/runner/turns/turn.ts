@@ -127,13 +127,14 @@ export class Turn {
     // An outage is the fault of the model's provider, not of the inputs.
     if (ending.outage !== undefined) this.excuse();
     if (ending.outage !== undefined || failures < MAX_FAILURES) return ending;
+    const mayBeAgentsFault = ending !== timedOut && store.state.failedBeforeSuccess?.includes(this.key) !== true;
     // If the previous message failed too, the agent is probably at fault. Giving up would discard its whole queue.
-    if (store.state.isFailing === true && ending !== timedOut) {
+    if (store.state.isFailing === true && mayBeAgentsFault) {
       this.excuse();
       return { ...ending, outage: "failed" };
     }
     const why = `its turn failed ${MAX_FAILURES} times (${ending.message})`;
-    store.state.isFailing = ending !== timedOut;
+    store.state.isFailing = mayBeAgentsFault;
     status.warn("turn", `${TurnWarning.GaveUp}: ${why}`);
     return this.setAside("failed", why);
   }
@@ -332,6 +333,7 @@ export class Turn {
     status.warn("turn", undefined);
     if (!(await this.#reply((request) => answerRequest(this.#context, this, request, ending)))) return;
     for (const input of this.inputs) queue.setFailures(input, undefined);
+    store.state.failedBeforeSuccess = store.state.failures.filter(([, count]) => count > 0).map(([key]) => key);
     queue.finish(this.inputs.filter(({ kind }) => kind !== "workflow"));
     // Before the workflow's result, which may end the run and retire the agent.
     for (const input of steered) {

@@ -102,3 +102,11 @@ test.each([
   expect(explainError({ message }, "qwen").outage).toBeDefined();
   expect(explainError({ message }, "acp").outage).toBeUndefined();
 });
+
+test.each([
+  ["HTTP Error 429: Too Many Requests", "rate_limit"],
+  ["Request failed with status code 429", "rate_limit"],
+  ["Ticket 429 does not exist", undefined],
+])("from any ACP program, %s is the outage %s", (message, outage) => {
+  expect(explainError({ message }, "acp").outage).toBe(outage);
+});
