@@ -31,6 +31,12 @@ export type OperatorConfig = {
  */
 export const NO_SUBJECT_CACHE = "disable_sublist_cache: true";
 
+/**
+ * By default the broker keeps the JWTs of 10,000 closed connections in memory, for monitoring. A run connects again after
+ * every wait, and its JWT lists all its permissions.
+ */
+export const FEW_CLOSED_CLIENTS = "max_closed_clients: 100";
+
 /** The longest that an acknowledged write stays unsynced, and so the most that a power cut can lose. */
 export type SyncMode = "1s" | "always";
 export const DEFAULT_SYNC: SyncMode = "1s";
@@ -54,6 +60,7 @@ export function serverConfigText(config: ServerConfig): string {
     `max_payload: ${config.maxPayload}`,
     'write_deadline: "10s"',
     NO_SUBJECT_CACHE,
+    FEW_CLOSED_CLIENTS,
     // Applies when the launcher sets a log file. Without it, rotated logs are never deleted.
     "logfile_max_num: 3",
     `jetstream { store_dir: ${quoted(config.storeDir)}, ${syncConfigText(config.sync ?? DEFAULT_SYNC)}${limits} }`,

@@ -18,9 +18,11 @@ export async function workflowWaiting(report: Report): Promise<void> {
   const space = await startSlotSpace(CAPACITY);
   cleanup.defer(space.stop);
   const { before, after } = await measureWaiting(space, RUNS);
-  const note = `${RUNS} runs; the space grew from ${Math.round(before)} to ${Math.round(after)} MiB`;
-  const about: Metric = { metric: "waiting_run", unit: "MiB", aim: "<= 1", note };
-  report(benchLine("workflow", about, [(after - before) / RUNS]), about);
+  const note = `${RUNS} runs; the space grew from ${Math.round(before.total)} to ${Math.round(after.total)} MiB`;
+  const total: Metric = { metric: "waiting_run", unit: "MiB", aim: "<= 1", note };
+  report(benchLine("workflow", total, [(after.total - before.total) / RUNS]), total);
+  const broker: Metric = { metric: "waiting_run_in_broker", unit: "MiB" };
+  report(benchLine("workflow", broker, [(after.broker - before.broker) / RUNS]), broker);
 }
 
 /** Starts the runs, and returns the space's memory in MiB before that, and once they all wait. */
@@ -35,12 +37,17 @@ async function measureWaiting(space: SlotSpace, count: number) {
   return { before, after: await settledMiB(space) };
 }
 
-async function settledMiB(space: SlotSpace): Promise<number> {
+async function settledMiB(space: SlotSpace): Promise<{ total: number; broker: number }> {
   const haveStopped = async (): Promise<boolean> => {
     await sleep(2000);
     return (await space.withProcesses()).length === 0;
   };
   await until("no agent has a process", haveStopped, 300_000);
   await sleep(SETTLE_MS);
-  return processesUsing(space.state).reduce((sum, line) => sum + proportionalMiB(Number.parseInt(line, 10)), 0);
+  const processes = processesUsing(space.state);
+  return { total: sumMiB(processes), broker: sumMiB(processes.filter((line) => line.includes("nats-server"))) };
 }
+
+/** Each line starts with a process id. */
+const sumMiB = (lines: readonly string[]): number =>
+  lines.reduce((sum, line) => sum + proportionalMiB(Number.parseInt(line, 10)), 0);

@@ -2,7 +2,7 @@
 import { existsSync, readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
-import { NO_SUBJECT_CACHE } from "../../../services/trust/server-config.ts";
+import { FEW_CLOSED_CLIENTS, NO_SUBJECT_CACHE } from "../../../services/trust/server-config.ts";
 import { MAX_LOGIN_SECONDS, REQUIRED_CONTROL_LINE, REQUIRED_PAYLOAD } from "../../../shared/profiles/size-limits.ts";
 import { RELEASES } from "../../compat/release.ts";
 
@@ -190,6 +190,7 @@ test("PH.01 the broker configuration has the limits that credentials depend on",
   const [login = "none"] = found(/^authorization \{ timeout: (\d+) \}$/gm, config);
   expect(Number(login)).toBeLessThanOrEqual(MAX_LOGIN_SECONDS);
   expect(config).toContain(NO_SUBJECT_CACHE);
+  expect(config).toContain(FEW_CLOSED_CLIENTS);
   expect(config).toContain('SYNC_INTERVAL: "1s"');
   expect(config).toContain("type: full");
 });
