@@ -33,6 +33,7 @@ export const EVENT_TYPES = [
   "agent.queued",
   "agent.stuck",
   "agent.retired",
+  "manager.stuck",
 ] as const;
 
 export const isOriginalType = (type: string): boolean => ORIGINAL_TYPES.some((original) => original === type);

@@ -81,9 +81,10 @@ async function notifySpace(target: Target, telemetry: Telemetry, signal: AbortSi
       (destination) => new Outbox(paths.outbox(destination.name), destination, telemetry.outbox(target, destination)),
     );
     const types = destinations.flatMap(({ events }) => events);
+    const isWanted = (prefix: string): boolean => types.some((type) => type.startsWith(prefix));
     const daemons = target.hasExplicitServer ? undefined : runningStack(target.state)?.daemons;
     const sources = createSources().filter(
-      ({ prefix, daemon }) => types.some((type) => type.startsWith(prefix)) && (daemons?.includes(daemon) ?? true),
+      ({ prefixes, daemon }) => prefixes.some(isWanted) && (daemons?.includes(daemon) ?? true),
     );
     const tasks = [watch(target, sources, outboxes, report, stopping), ...outboxes.map((box) => box.deliver(stopping))];
     await Promise.allSettled(tasks.map((task) => task.catch((thrown: unknown) => failed.abort(thrown))));

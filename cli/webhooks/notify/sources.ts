@@ -25,13 +25,14 @@ import {
 } from "./events.ts";
 import type { Observation } from "./outbox.ts";
 import { isStuckAgentKey, stuckAgentEvent } from "./stuck-agents.ts";
+import { stuckManagerFinder } from "./stuck-managers.ts";
 
 type Client = { readonly call: Call };
 
 export type Source = {
   readonly name: string;
-  /** The start of its events' types, and the daemon and capability that it needs. */
-  readonly prefix: string;
+  /** How its events' types begin, and the daemon and capability that it needs. */
+  readonly prefixes: readonly string[];
   readonly daemon: string;
   readonly capability: string;
   /** `isBusy` means that more is likely to happen soon. */
@@ -44,10 +45,10 @@ const STUCK_AFTER_MS = pollInterval(60_000);
 const QUEUED_AFTER_MS = pollInterval(300_000);
 
 export const createSources = (): Source[] => [
-  { name: "approvals", prefix: "approval.", daemon: "provisioner", capability: "approve", read: approvalReader() },
-  { name: "runs", prefix: "run.", daemon: "workflow", capability: "run", read: runReader() },
-  { name: "schedules", prefix: "schedule.", daemon: "workflow", capability: "run", read: readSchedules },
-  { name: "agents", prefix: "agent.", daemon: "manager", capability: "spawn", read: agentReader() },
+  { name: "approvals", prefixes: ["approval."], daemon: "provisioner", capability: "approve", read: approvalReader() },
+  { name: "runs", prefixes: ["run."], daemon: "workflow", capability: "run", read: runReader() },
+  { name: "schedules", prefixes: ["schedule."], daemon: "workflow", capability: "run", read: readSchedules },
+  { name: "agents", prefixes: ["agent.", "manager."], daemon: "manager", capability: "spawn", read: agentReader() },
 ];
 
 function approvalReader(): Source["read"] {
@@ -130,6 +131,7 @@ export const hasRecovered = ({ state, detail = "" }: AgentInfo): boolean =>
 
 function agentReader(): Source["read"] {
   const subjects = createSubjectFinder();
+  const findStuckManagers = stuckManagerFinder();
   const nonAdmins = new WeakSet<Client>();
   const list = async (client: Client) => {
     try {
@@ -146,7 +148,8 @@ function agentReader(): Source["read"] {
     const agents = withEnded.filter(({ ended }) => ended === undefined);
     const stuck = withEnded.flatMap((agent) => stuckAgentEvent(agent, Date.now()) ?? []);
     const byKey = new Map(agents.map((agent) => [agentKey(agent), agent]));
-    const events = [...stuck];
+    const managers = await findStuckManagers(client.call);
+    const events = [...stuck, ...managers.events];
     for (const agent of agents.filter(({ state }) => state === "paused"))
       events.push(agentEvent(agent, Date.now(), await subjects.ofRun(client, agent.run)));
     for (const agent of agents.filter(({ queuedSince = Infinity }) => Date.now() - queuedSince >= QUEUED_AFTER_MS))
@@ -155,6 +158,7 @@ function agentReader(): Source["read"] {
     return {
       events,
       isOver: (key) => {
+        if (managers.isOver(key)) return true;
         if (isStuckAgentKey(key)) return !stuck.some((event) => event.key === key) && unreachable.length === 0;
         if (key.startsWith("queued-agent/")) return !queued.has(key) && unreachable.length === 0;
         const agent = byKey.get(key);
