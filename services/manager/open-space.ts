@@ -30,6 +30,7 @@ import { activateOnDemand } from "./host/activator.ts";
 import { hostAgents } from "./host/agents.ts";
 import { hostContext } from "./host/context.ts";
 import { EXPIRY_MS, REPAIR_MS, SAMPLE_MS, repeatMaintenance } from "./host/maintenance.ts";
+import { holdingSlots } from "./host/standby.ts";
 import { hostOperations } from "./host/operations.ts";
 import { instanceReads } from "./instance-reads.ts";
 import { type JoinedSpace, joinSpace } from "./join-space.ts";
@@ -37,6 +38,7 @@ import { operationsWithoutExecution, withoutForwarding } from "./no-execution.ts
 import { remoteHandlers } from "./relay/commands.ts";
 import { type RoutingContext, assertAdmin } from "./routing/access.ts";
 import { authorityClient } from "./routing/authorities.ts";
+import { enrolWithinQuota } from "./routing/agent-quota.ts";
 import { despawnChildren, managerHandlers } from "./routing/commands.ts";
 import { createFleet } from "./routing/fleet.ts";
 import { orphanRepair } from "./routing/orphans.ts";
@@ -128,6 +130,7 @@ function startHosting(
   const context = hostContext(settings, {
     ...services,
     telemetry,
+    identities: { ...services.identities, enrol: (args) => enrolWithinQuota(routing, args) },
     despawnChildren: (parent) => despawnChildren(routing, parent),
   });
   const agents = hostAgents(context);
@@ -153,9 +156,11 @@ function startHosting(
   });
   void repeatMaintenance(context, SAMPLE_MS, async () => telemetry.sampleWaits(context.waits));
   void repeatMaintenance(context, SAMPLE_MS, () => {
+    // A spawn can take the slots of failed runs, so they must not raise the alert about full managers.
+    const ofFailedRuns = holdingSlots(agents.all()).filter(({ givesWay }) => givesWay);
     telemetry.sample(
       agents.all().map((agent) => agent.info()),
-      agents.slots.free(),
+      agents.slots.free() + ofFailedRuns.length,
     );
     telemetry.sampleQueue(agents.slots.waiters().length);
     return agents.settleLaunches();

@@ -13,6 +13,8 @@ type RunPhase = z.infer<typeof RunPhase>;
 export const RunState = z.object({ own: RunPhase, forks: RunPhase });
 export type RunState = z.infer<typeof RunState>;
 
+export const isOver = ({ own, forks }: RunState): boolean => own === "ended" && forks === "ended";
+
 export async function readRunState(
   store: NatsConnection,
   records: Bucket,

@@ -19,8 +19,8 @@ export const SpawnGoal = z.object({ caller: Spawner, goalId: z.string(), gen: z.
 export type SpawnGoal = z.infer<typeof SpawnGoal>;
 
 /**
- * The states that may follow each state of a name. `preserved` means that the agent's manager has shut down,
- * `relaunching` that the agent is being started again after that, and `draining` that it is being retired.
+ * The states that may follow each state of a name. `preserved` means that the agent is on standby or its manager has shut
+ * down, `relaunching` that it is being started again after that, and `draining` that it is being retired.
  */
 const NAME_TRANSITIONS = {
   claimed: ["launching", "released"],

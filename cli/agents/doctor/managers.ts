@@ -51,13 +51,20 @@ function remoteFindings({ instanceId, name, owner, family, status }: RemoteManag
   return [{ check, level: family === "manager-service" ? "note" : "warning", message: `${label} is offline`, next }];
 }
 
+const ENDED_STATES: ReadonlySet<string> = new Set(["stopped", "failed", "escalated"]);
+
+/** Unlike a manager's `agents`, this includes those that hold no slot. */
+function countHosted({ states }: ManagerInfo): number {
+  return Object.entries(states).reduce((sum, [state, count]) => (ENDED_STATES.has(state) ? sum : sum + count), 0);
+}
+
 function fleetFindings(
   { managers, unreachable, strandedTasks = [] }: StatusAnswer,
   own?: OwnAgents,
 ): (Finding | Note)[] {
   const total = (count: (manager: ManagerInfo) => number | undefined): number =>
     managers.reduce((sum, manager) => sum + (count(manager) ?? 0), 0);
-  const unseen = own?.agents === undefined ? undefined : total(({ agents }) => agents) - own.agents.length;
+  const unseen = own?.agents === undefined ? undefined : total(countHosted) - own.agents.length;
   // An agent's state can change between the two listings, so a difference alone does not show another owner's agent.
   const others = (state: string): number =>
     unseen === 0

@@ -55,7 +55,8 @@ export const silentManager = (id: string): Finding => ({
   next: "start it, or remove its agents with cotal despawn --force; after a restore, first give another manager a minute to take them over",
 });
 
-export function agentFindings({ name, state, detail, pid, queuedSince }: AgentInfo): (Finding | Note)[] {
+export function agentFindings(agent: AgentInfo): (Finding | Note)[] {
+  const { name, state, detail, pid, queuedSince, longToolCall } = agent;
   const message = `${name} is ${state}${detail === undefined ? "" : `: ${detail}`}`;
   const finding = (level: "warning" | "note", next: string): [Finding | Note] => [
     { check: "agents", level, message, next },
@@ -70,7 +71,9 @@ export function agentFindings({ name, state, detail, pid, queuedSince }: AgentIn
     );
   }
   if (queuedSince !== undefined) return finding("warning", "wait, despawn an agent, or raise COTAL_MANAGER_CAPACITY");
-  // A pool worker that is stopped until there is work has no process.
+  // The call may be a long build, which must not change the exit code. Any other warning in `detail` still does.
+  if (longToolCall !== undefined && detail === longToolCall.warning) return finding("note", `read cotal logs ${name}`);
+  // An agent on standby has no process.
   if (state === "idle" && pid === undefined && detail?.startsWith("stopped until") === true) return [];
   if (detail !== undefined || state === "paused" || state === "restarting") {
     return finding("warning", `read cotal logs ${name}`);

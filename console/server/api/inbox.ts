@@ -4,6 +4,7 @@ import { agentFindings } from "../../../cli/agents/doctor/own-agents.ts";
 import { agentKey, runEvent } from "../../../cli/webhooks/notify/events.ts";
 import { changedRuns, hasRecovered } from "../../../cli/webhooks/notify/sources.ts";
 import { type AgentInfo, agentsOf } from "../../../shared/sdk/agents/index.ts";
+import { stuckReason } from "../../../shared/agents/contract/stuck.ts";
 import { hasTurnWarning } from "../../../shared/agents/contract/turn-warnings.ts";
 import { runsOf } from "../../../shared/workflows/client/index.ts";
 import { changesCursor } from "../../../shared/workflows/contract/changes.ts";
@@ -76,8 +77,7 @@ export function hasFailed(run: RunSummary): boolean {
 export function isStuck(agent: AgentInfo): boolean {
   const { state, detail = "", ended } = agent;
   if (ended !== undefined) return state === "failed" || state === "escalated";
-  // Other agents wait for an approval, which the inbox lists already.
-  if (state === "waiting" && agent.agent === "terminal") return true;
+  if (stuckReason(agent) !== undefined) return true;
   if (state === "starting" || !agentFindings(agent).some(({ level }) => level === "warning")) return false;
   return !hasRecovered(agent) || hasTurnWarning(detail);
 }

@@ -30,6 +30,8 @@ export class Agent {
   activeAt = performance.now();
   /** Whether its run has failed and no fork is using it, so that any other work may take its slot. */
   givesWay = false;
+  /** Set from the end of a standby that the manager chose, until it is ready. */
+  isWaking = false;
   /** How many people are attached to it. */
   viewers = 0;
   /** Set by a request to leave its standby. `since` is the time of the first one, in epoch milliseconds. */
@@ -173,6 +175,8 @@ export class Agent {
     if (this.record.standby === "on") return this.isStoppedAndSuspended ? "paused" : "idle";
     const state = this.readyRunner?.status().state;
     if (state !== undefined && state !== "stopped") return state;
+    // `cotal doctor` takes `restarting` for a problem.
+    if (this.isWaking && this.failedStarts === undefined) return "starting";
     return this.record.hasBeenReady ? "restarting" : "starting";
   }
 }

@@ -209,8 +209,9 @@ async function describeStarted(agent: Agent): Promise<AgentInfo> {
 export async function readyRunner(agent: Agent): Promise<Runner> {
   await agent.until(() => agent.readyRunner !== undefined, WAIT_MS);
   if (agent.readyRunner !== undefined) return agent.readyRunner;
-  const { name, state } = agent.info();
-  throw notExecuted(ErrorCode.Unavailable, `${name} is ${state}`, "retry when cotal ps shows that it is running");
+  const { name, state, queuedSince } = agent.info();
+  const why = queuedSince === undefined ? state : "on standby, and its manager has no free slot";
+  throw notExecuted(ErrorCode.Unavailable, `${name} is ${why}`, "retry when cotal ps shows that it is running");
 }
 
 async function control(agent: Agent, { action, by }: HostArgs<"control">): Promise<AgentInfo> {

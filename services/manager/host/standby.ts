@@ -57,6 +57,7 @@ export function requestWake(agent: Agent): void {
 export function endStandby(agent: Agent, slots: Slots): void {
   // A runner that is still stopping must not be given the turn.
   if (agent.queuedSince === undefined || !hasStopped(agent) || !slots.mayWake(occupantOf(agent))) return;
+  agent.isWaking = agent.record.automaticStandby !== undefined;
   agent.save({ standby: "ending", standsByForTurn: undefined, automaticStandby: undefined });
   agent.wakeRequest = undefined;
 }

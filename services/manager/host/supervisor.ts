@@ -92,7 +92,7 @@ async function run(agent: Agent): Promise<void> {
   await withdrawStaleApprovals(agent);
   const { goal, owner, name } = agent.record;
   // The `advance` functions record progress in the rows of the agent's name and spawn, and skip invalid transitions.
-  // So the name becomes `launching` only on the first start, and `relaunching` only after the manager was shut down.
+  // So the name becomes `launching` only on the first start, and `relaunching` only after a shutdown or a standby.
   await advanceName(context, agent.record, { state: "launching", lifecycleUid }, { state: "relaunching" });
   await advanceLaunch(context, goal, {
     phase: "launching",
@@ -109,6 +109,8 @@ async function run(agent: Agent): Promise<void> {
 /** Keeps an idle agent stopped. When work arrives, `standby` is `ending` until the agent runs again. */
 async function standBy(agent: Agent): Promise<void> {
   await stopProcess(agent, false);
+  // The workflow host then stops asking what the agent has used of its run's budget.
+  await advanceName(agent.context, agent.record, { state: "preserved" });
   agent.problem = undefined;
   agent.failedStarts = undefined;
   const recheckMs = agent.record.automaticStandby === undefined ? RECHECK_MS : AUTOMATIC_STANDBY_RECHECK_MS;
@@ -175,6 +177,7 @@ async function monitor(agent: Agent): Promise<void> {
   }
   if (process?.isReady === true) {
     agent.failedStarts = undefined;
+    agent.isWaking = false;
     await agent.until(isInterrupted, RECHECK_MS);
   }
   if (process?.exit === undefined || context.closing.aborted) return;

@@ -41,6 +41,8 @@ export type AgentUsers = {
   /** Returns the same user for an agent's directory until it is released. With `cloneId`, it can write only that clone. */
   readonly acquire: (directory: string, cloneId: number | undefined) => OsUser;
   readonly release: (directory: string) => Promise<void>;
+  /** How many more users can be acquired, in all spaces of the manager together. */
+  readonly countFree: () => number;
   /** Reserves an id for a directory that exists. */
   readonly acquireCloneId: (path: string) => number;
   /** Kills the clone's processes, and deletes these directories of it. */
@@ -86,6 +88,7 @@ export function agentUsers(homes: string): AgentUsers {
       await removeTree(home);
       unlinkSync(join(homes, linkName(slot)));
     },
+    countFree: () => freeUserSlots(homes).length,
     acquireCloneId: (path) => reserveCloneId(homes, path),
     releaseCloneId: async (id, directories) => {
       killListed("gid", id);
@@ -104,9 +107,13 @@ function findSlot(homes: string, directory: string): number | undefined {
   return SLOTS.find((slot) => names.has(linkName(slot)) && readlinkSync(join(homes, linkName(slot))) === directory);
 }
 
-function reserveSlot(homes: string, directory: string): number {
+export function freeUserSlots(homes: string): number[] {
   const names = new Set(readdirSync(homes));
-  const slot = SLOTS.find((candidate) => !names.has(linkName(candidate)) && !names.has(String(candidate)));
+  return SLOTS.filter((slot) => !names.has(linkName(slot)) && !names.has(String(slot)));
+}
+
+function reserveSlot(homes: string, directory: string): number {
+  const [slot] = freeUserSlots(homes);
   if (slot === undefined) {
     const message = `all ${SLOTS.length} user ids for agents are in use`;
     throw notExecuted(ErrorCode.ResourceExhausted, message, "despawn an agent, or add a manager");

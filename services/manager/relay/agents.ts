@@ -14,6 +14,7 @@ import { type CotalError, ErrorCode, notExecuted } from "../../../shared/core/co
 import { type LaunchRow, type NameRow, type SpawnGoal, changeLaunch } from "../../../shared/agents/rows.ts";
 import { AUTHORITIES, type AuthorityRow } from "../../../shared/identity/rows/authorities.ts";
 import type { RoutingContext } from "../routing/access.ts";
+import { enrolWithinQuota } from "../routing/agent-quota.ts";
 import { despawnChildren } from "../routing/commands.ts";
 import type { RelayApi, RelayArgs } from "./api.ts";
 
@@ -145,7 +146,10 @@ async function enrol(context: RelayContext, args: RelayArgs<"enrol">): Promise<E
     .update((row) => (row && row.enrolment === undefined ? { ...row, enrolment } : undefined));
   if (launch?.enrolment !== enrolment) throw forbidden("enrol a second agent for one spawn");
   await authorities.check({ instanceId, epoch, enrols: args });
-  const enrolled = await identities.enrol({ ...args, spawner: { ...goal.caller.principal, uid: goal.caller.uid } });
+  const enrolled = await enrolWithinQuota(context, {
+    ...args,
+    spawner: { ...goal.caller.principal, uid: goal.caller.uid },
+  });
   if ((await findOwn(context, args)) !== undefined) return enrolled;
   // The name was released meanwhile (invariant 3).
   await identities.retire({ owner, actor, secretDigest });

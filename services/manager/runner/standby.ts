@@ -27,14 +27,15 @@ export function standbyControl(context: TurnContext, scheduler: Scheduler, drive
   };
 }
 
-/** Returns a check for processes, such as a web server, that have appeared since the agent's first workflow turn. */
+/** Returns a check for processes, such as a web server, that have appeared since the agent's first turn. */
 function watchProcesses({ queue, command }: TurnContext): () => Promise<boolean> {
   const list = async (): Promise<number[]> => (await findDescendants(ownIdentity(), [])).map(({ pid }) => pid);
   let atFirstTurn: Promise<number[]> | undefined;
-  queue.prependListener("added", () => {
-    if (atFirstTurn === undefined && queue.all().some(({ kind }) => kind === "workflow"))
-      atFirstTurn = list().catch(() => []);
-  });
+  const listAtFirstTurn = (): void => {
+    if (queue.all().length > 0) atFirstTurn ??= list().catch(() => []);
+  };
+  listAtFirstTurn();
+  queue.prependListener("added", listAtFirstTurn);
   // Some programs start Cotal's MCP server only when they first use it.
   const isToolServer = (pid: number): boolean =>
     tryReadFile(`/proc/${pid}/cmdline`)?.includes(command.mcp.args.join("\0")) === true;

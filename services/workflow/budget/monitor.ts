@@ -12,19 +12,17 @@ import type { AgentInfo } from "../../../shared/agents/contract/manager-shapes.t
 import type { BudgetRef } from "../../../shared/workflows/rows/budget.ts";
 import type { RunRow, Wake } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
-import { type LoadedRun, loadRun } from "../driver/loaded-run.ts";
 import { countAgent, limitsOf } from "./accounting.ts";
-import { inspectAgent, liftSuspension, suspendAgent } from "./agents.ts";
 import { reviewBudget } from "./question.ts";
 import { changeBudget, readBudget } from "./store.ts";
+import { WatchedAgents } from "./watched-agents.ts";
 
 const CHECK_INTERVAL_MS = pollInterval(5000);
 const CONCURRENT_BUDGETS = 64;
 const CONCURRENT_AGENTS = 8;
 
 type WatchedBudget = {
-  /** The runs that have agents. Only a run's own connection may ask the manager about them. */
-  readonly loaded: Map<string, LoadedRun>;
+  readonly agents: WatchedAgents;
   isChecking: boolean;
   /** Checks are skipped before `until`, unless `runsKey` changes because a run has started, ended or been loaded. */
   skip?: { readonly runsKey: string; readonly until: number } | undefined;
@@ -35,12 +33,12 @@ export function createBudgetMonitor(host: HostContext): () => Promise<Wake> {
   const watched = new Map<string, WatchedBudget>();
   const limit = pLimit(CONCURRENT_BUDGETS);
   const checkIfDue = async (ref: BudgetRef, rows: readonly RunRow[]): Promise<void> => {
-    const state: WatchedBudget = watched.get(ref.id) ?? { loaded: new Map(), isChecking: false };
+    const state: WatchedBudget = watched.get(ref.id) ?? { agents: new WatchedAgents(host), isChecking: false };
     watched.set(ref.id, state);
     const runsKey = rows.map(({ runId, fencingToken }) => `${runId} ${fencingToken}`).join();
     if (state.isChecking || (state.skip?.runsKey === runsKey && host.now() < state.skip.until)) return;
     state.isChecking = true;
-    const until = await limit(checkBudget, host, ref, rows, state.loaded).catch((error: unknown) => {
+    const until = await limit(checkBudget, host, ref, rows, state.agents).catch((error: unknown) => {
       if (!host.stopping.aborted) host.telemetry.fault("check a budget", error, ref.id);
       return 0;
     });
@@ -52,10 +50,10 @@ export function createBudgetMonitor(host: HostContext): () => Promise<Wake> {
     const open = budgetsInUse(host);
     // An unreachable manager must not delay the checks of other budgets.
     for (const { ref, rows } of open.values()) void checkIfDue(ref, rows);
-    for (const [id, { loaded, isChecking }] of watched) {
+    for (const [id, { agents, isChecking }] of watched) {
       if (open.has(id) || isChecking) continue;
       watched.delete(id);
-      await Promise.all([...loaded.values()].map((run) => run.close()));
+      await agents.close();
     }
     return { at: host.now() + CHECK_INTERVAL_MS };
   };
@@ -79,14 +77,12 @@ async function checkBudget(
   host: HostContext,
   ref: BudgetRef,
   rows: readonly RunRow[],
-  loaded: Map<string, LoadedRun>,
+  watched: WatchedAgents,
 ): Promise<number> {
   const agents = Object.entries((await readBudget(host, ref)).value.agents);
-  const withAgents = rows.filter(({ runId }) => agents.some(([, { run }]) => run === runId));
-  await keepLoaded(host, loaded, withAgents);
-  const forEachAgent = (action: string, call: (run: LoadedRun, name: string) => Promise<unknown>): Promise<unknown> =>
+  const forEachAgent = (action: string, call: (run: RunRow, name: string) => Promise<unknown>): Promise<unknown> =>
     mapConcurrent(agents, CONCURRENT_AGENTS, async ([name, { run: runId }]) => {
-      const run = loaded.get(runId);
+      const run = rows.find((row) => row.runId === runId);
       await (run && call(run, name))?.catch((error: unknown) => {
         const isOpen = host.table.cached(runId)?.end === undefined && !host.stopping.aborted;
         if (isOpen) host.telemetry.fault(action, error, runId);
@@ -95,7 +91,7 @@ async function checkBudget(
 
   const found = new Map<string, AgentInfo | undefined>();
   await forEachAgent("read what an agent has used", async (run, name) =>
-    found.set(name, await inspectAgent(run, name)),
+    found.set(name, await watched.inspect(run, name)),
   );
   if (found.size > 0) {
     await changeBudget(host, ref, (row) => {
@@ -111,23 +107,15 @@ async function checkBudget(
   await forEachAgent("suspend or continue an agent", async (run, name) => {
     const info = found.get(name);
     if (info === undefined || info.ended !== undefined) return;
-    if (isAwaitingAnswer) await suspendAgent(run, name);
-    else if (mayHaveSuspended && info.state === "paused") await liftSuspension(run, name);
+    if (isAwaitingAnswer) await watched.suspend(run, name);
+    else if (mayHaveSuspended && info.state === "paused") await watched.liftSuspension(run, name);
   });
+  const remaining = Object.keys(value.agents);
+  await (remaining.length === 0 ? watched.close() : watched.closeUnused(remaining));
 
-  if (isAwaitingAnswer || Object.keys(value.agents).length > 0) return 0;
+  if (isAwaitingAnswer || remaining.length > 0) return 0;
   // Without agents, only the time limit can be reached, and only while time is being counted.
   const now = host.now();
   const time = limitsOf(value, ref.amounts, now).find(({ measure }) => measure === "timeMs");
   return time === undefined || value.countedTo === undefined ? Infinity : now + time.limit - time.spent;
-}
-
-/** Makes `loaded` hold exactly the runs in `rows`. */
-async function keepLoaded(host: HostContext, loaded: Map<string, LoadedRun>, rows: readonly RunRow[]): Promise<void> {
-  for (const [runId, run] of loaded) {
-    if (rows.some((row) => row.runId === runId)) continue;
-    loaded.delete(runId);
-    await run.close();
-  }
-  for (const row of rows) if (!loaded.has(row.runId)) loaded.set(row.runId, await loadRun(host, row));
 }

@@ -142,7 +142,9 @@ function supervisionOf(value: unknown): SpawnArgs["supervise"] {
   const { success, data } = PersonaFields.shape.supervise.safeParse(value);
   if (!success) throw badRequest("supervise is invalid", 'use true, false or { restarts: 3, window: "10m" }');
   if (typeof data === "object") return { maxRestarts: data.maxRestarts, restartWindowMs: data.restartWindow };
-  return data === false ? { maxRestarts: 0 } : undefined;
+  if (data === undefined) return undefined;
+  // Even the default limits matter, because only with limits does a failed start count as a crash.
+  return data ? {} : { maxRestarts: 0 };
 }
 
 /** Despawns the run's agents, except adopted ones whose spawning run has not ended. */

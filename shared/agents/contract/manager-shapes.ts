@@ -110,8 +110,11 @@ export const AgentInfo = z.object({
   queuedSince: unlisted(count),
   /** While it is `restarting`: how many starts in a row have failed. Its manager keeps trying. */
   failedStarts: unlisted(count),
-  /** A tool call that may never end. `ageMs` leaves out waits for a person, and is updated once a minute. */
-  longToolCall: unlisted(z.object({ title: z.string(), ageMs: count })),
+  /**
+   * A tool call that may never end. `ageMs` leaves out waits for a person, and is updated once a minute. `warning` is
+   * the part of `detail` that is about the call.
+   */
+  longToolCall: unlisted(z.object({ title: z.string(), ageMs: count, warning: z.string() })),
   /** For an agent of a failed run: the latest time at which its manager ends it. */
   keptUntil: unlisted(count),
   /** The preset, such as `gemini`. */

@@ -28,5 +28,5 @@ for await (const line of createInterface({ input: process.stdin })) {
   if (directory !== undefined) writeFileSync(join(directory, sessionId), JSON.stringify(prompts));
   const update = { sessionUpdate: "agent_message_chunk", content: { type: "text", text: prompts.join(" ") } };
   send({ method: "session/update", params: { sessionId, update } });
-  send({ id, result: { stopReason: "end_turn" } });
+  send({ id, result: { stopReason: "end_turn", usage: { inputTokens: 90, outputTokens: 10, totalTokens: 100 } } });
 }

@@ -20,7 +20,7 @@ import { type Waiter, totalNeeds } from "../slots.ts";
 import { automaticStandbyFields, endStandby, holdingSlots, isOnStandby } from "../standby.ts";
 import { expireAgents } from "./expiry.ts";
 import { type HostedRun, runReader } from "./hosted-runs.ts";
-import { DEFAULT_STANDBY_SECONDS, MAX_STANDBY_USERS } from "./limits.ts";
+import { DEFAULT_STANDBY_SECONDS, MIN_FREE_USER_IDS } from "./limits.ts";
 import { messagePoll } from "./messages.ts";
 
 const POLL_MS = 1000;
@@ -127,8 +127,7 @@ export class AutomaticStandby {
   }
 
   #lacksUserIds(): boolean {
-    if (this.#context.users === undefined) return false;
-    return this.#agents.all().filter(({ record }) => isOnStandby(record)).length >= MAX_STANDBY_USERS;
+    return (this.#context.users?.countFree() ?? Infinity) < MIN_FREE_USER_IDS;
   }
 }
 

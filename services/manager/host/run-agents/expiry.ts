@@ -1,7 +1,8 @@
 /** Ends the agents of failed runs once they have been kept long enough, or when there are too many. */
+import { isOver } from "../../run-states.ts";
 import type { Agent } from "../agent.ts";
 import type { HostContext } from "../context.ts";
-import { type HostedRun, isOver } from "./hosted-runs.ts";
+import type { HostedRun } from "./hosted-runs.ts";
 import { MAX_FAILED_AGENTS, keptUntil } from "./limits.ts";
 
 type Kept = { readonly agent: Agent; readonly runId: string; readonly until: number };

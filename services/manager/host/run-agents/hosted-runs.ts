@@ -1,7 +1,7 @@
 /** Groups this manager's agents by their workflow runs, and follows what those runs are doing. */
 import { mapConcurrent } from "../../../../shared/core/async/map-concurrent.ts";
 import { runActor } from "../../../../shared/identity/rows/runs.ts";
-import type { RunState } from "../../run-states.ts";
+import { type RunState, isOver } from "../../run-states.ts";
 import type { Agent } from "../agent.ts";
 import type { HostedAgents } from "../agents.ts";
 import type { HostContext } from "../context.ts";
@@ -43,8 +43,6 @@ export function runReader(context: HostContext, hosted: HostedAgents): (maxAgeMs
     });
   };
 }
-
-export const isOver = ({ own, forks }: RunState): boolean => own === "ended" && forks === "ended";
 
 function groupByRun(agents: readonly Agent[]): Map<string, Agent[]> {
   const byUid = new Map(agents.flatMap((agent) => agent.record.uids.map((uid) => [uid, agent] as const)));

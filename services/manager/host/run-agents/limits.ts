@@ -5,8 +5,8 @@ export const DEFAULT_STANDBY_SECONDS = 60;
 export const DEFAULT_KEEP_FAILED_SECONDS = 4 * 86_400;
 /** Each has an identity, an inbox, a log, and perhaps a user id and a worktree. */
 export const MAX_FAILED_AGENTS = 50;
-/** Applies if each agent has one of the manager's 1,000 user ids. Running agents and commands need the rest. */
-export const MAX_STANDBY_USERS = 400;
+/** An agent on standby keeps its user id, if it has one. These of the 1,000 are left for running agents and commands. */
+export const MIN_FREE_USER_IDS = 500;
 
 export function keptUntil(
   { keepFailedSeconds = DEFAULT_KEEP_FAILED_SECONDS }: { readonly keepFailedSeconds?: number | undefined },

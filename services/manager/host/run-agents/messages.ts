@@ -8,7 +8,7 @@ import type { Agent } from "../agent.ts";
 import type { HostedAgents } from "../agents.ts";
 import type { HostContext } from "../context.ts";
 import { EXPIRY_MS, REPAIR_MS } from "../maintenance.ts";
-import { isOnStandby, requestWake } from "../standby.ts";
+import { endStandby, isOnStandby, requestWake } from "../standby.ts";
 
 /** What the inbox had during the standby that followed the agent's launch number `launches`. */
 type Count = {
@@ -62,6 +62,8 @@ export function messagePoll({ unread }: HostContext, hosted: HostedAgents): () =
         if (!servedRoles.has(persona.role)) requestWake(agent);
         servedRoles.add(persona.role);
       }
+      // At once, because it would otherwise be reported as waiting for a slot on a manager that has one.
+      endStandby(agent, hosted.slots);
     }
   };
 }

@@ -114,7 +114,8 @@ export type UsageLimit = {
   readonly resetsAt?: number | undefined;
 };
 
-export type LongToolCall = { readonly title: string; readonly ageMs: number };
+/** `warning` is what the status says about the call. */
+export type LongToolCall = { readonly title: string; readonly ageMs: number; readonly warning: string };
 
 export const RUNNER_EVENTS = ["stall", "loop", "steer"] as const;
 export type RunnerEvent = (typeof RUNNER_EVENTS)[number];

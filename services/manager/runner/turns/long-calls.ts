@@ -23,7 +23,7 @@ export function watchForLongCalls(
   context: RunnerContext & { readonly store: Store },
   { afterMs, keys, runningCalls, isWaiting }: CallWatch,
 ): () => void {
-  const { status, store, transcript } = context;
+  const { status, store, transcript, launch } = context;
   const stepMs = Math.min(afterMs, CHECK_MS);
   let ages = new Map<string, number>();
 
@@ -34,7 +34,10 @@ export function watchForLongCalls(
     const call = calls.findLast(({ id }) => (ages.get(id) ?? 0) >= afterMs);
     if (call === undefined) return undefined;
     const minutes = Math.floor((ages.get(call.id) ?? 0) / MINUTE_MS);
-    return { title: call.title, ageMs: Math.max(afterMs, minutes * MINUTE_MS) };
+    const { title } = call;
+    const ageMs = Math.max(afterMs, minutes * MINUTE_MS);
+    const next = `cotal agent restart ${launch.access.name} ends it and repeats the turn`;
+    return { title, ageMs, warning: `${TurnWarning.LongCall} for ${formatDuration(ageMs)}: ${title} (${next})` };
   };
   const timer = setInterval(() => {
     if (isWaiting()) return;
@@ -42,7 +45,7 @@ export function watchForLongCalls(
     if (call?.title !== status.get().longToolCall?.title) {
       store.state.hungCall = call && { keys, title: call.title };
       store.save();
-      if (call !== undefined) transcript.add("runner", `Warning: ${describe(call)}`);
+      if (call !== undefined) transcript.add("runner", `Warning: ${call.warning}`);
     }
     show(context, call);
   }, stepMs);
@@ -52,11 +55,7 @@ export function watchForLongCalls(
   };
 }
 
-const describe = ({ title, ageMs }: LongToolCall): string =>
-  `${TurnWarning.LongCall} for ${formatDuration(ageMs)}: ${title}`;
-
-function show({ status, launch }: RunnerContext, call: LongToolCall | undefined): void {
-  const next = `cotal agent restart ${launch.access.name} ends it and repeats the turn`;
+function show({ status }: RunnerContext, call: LongToolCall | undefined): void {
   status.set({ longToolCall: call });
-  status.warn("long-call", call && `${describe(call)} (${next})`);
+  status.warn("long-call", call?.warning);
 }

@@ -1,0 +1,68 @@
+/** Version 0.6.0 runs on what this version stores about standby, failing schedules and notifications. */
+import { mkdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { cli } from "../support/programs/cli.ts";
+import { personaText } from "../support/spaces/managed-space.ts";
+import { startReceiver } from "../webhooks/support/webhooks.ts";
+import { approved, failing } from "../workflows/support/slots.ts";
+import {
+  CHECKOUT,
+  POLL,
+  approvalFrom,
+  cliAt,
+  follow,
+  hasRelease,
+  installRelease,
+  scratchDirectory,
+  start,
+} from "./release.ts";
+
+const SIXTH_RELEASE = "d07077f6";
+const AGENT = join(import.meta.dirname, "../workflows/support/remembering-agent.mjs");
+
+test.runIf(hasRelease)(
+  `${SIXTH_RELEASE} continues a run whose agent is on standby, a failing schedule and unsent notifications`,
+  { timeout: 600_000 },
+  async () => {
+    const home = scratchDirectory();
+    const current = cliAt(CHECKOUT, home, undefined, { COTAL_MANAGER_STANDBY_SECONDS: "1" });
+    const released = cliAt(await installRelease(SIXTH_RELEASE), home);
+    const personas = join(home, "personas");
+    mkdirSync(personas);
+    writeFileSync(
+      join(personas, "remembering.md"),
+      personaText(`command: ${JSON.stringify([process.execPath, AGENT, home])}`),
+    );
+    const programs = { "waits.js": approved(), "fails.js": failing(), "throws.js": 'throw new Error("a bug");' };
+    for (const [name, source] of Object.entries(programs)) writeFileSync(join(current.project, name), source);
+    const receiver = await startReceiver();
+    onTestFinished(receiver.close);
+    receiver.status = 503;
+
+    await current.up("--personas", personas);
+    const setWebhook = ["notify", "set", "--state", current.state, "--event", "schedule.failing,run.completed"];
+    expect(await cli(setWebhook, { input: receiver.url, cwd: current.project })).toMatchObject({ code: 0 });
+    const runId = await start(current, "run", "start", "waits.js", "--input", '"hello"');
+    await start(current, "run", "start", "fails.js", "--input", '"hello"');
+    await current.json("run", "schedule", "set", "throws.js", "--cron", "*/3 * * * * *");
+    await expect.poll(() => receiver.received.map(({ body }) => body.type), POLL).toContain("schedule.failing");
+    const stopped = { detail: expect.stringContaining("stopped until its next turn") };
+    await expect.poll(() => current.json("ps"), POLL).toMatchObject([stopped, stopped]);
+    await current.json("down");
+
+    receiver.status = 200;
+    await released.up("--personas", personas);
+    expect(await released.json("ps")).toMatchObject([stopped, stopped]);
+    const lastScheduledRun = async () => (await released.json("run", "schedule", "list"))[0]!["lastRunId"];
+    const before = await lastScheduledRun();
+    await expect.poll(lastScheduledRun, POLL).not.toBe(before);
+    await released.json("approve", String((await approvalFrom(released, `run ${runId}`))["id"]));
+    expect(await follow(released, runId)).toMatchObject({ state: "completed", output: "hello again" });
+    await expect.poll(() => receiver.accepted("run.completed"), POLL).toHaveLength(1);
+    // That version does not know the notification's type, but delivers its text.
+    expect(receiver.accepted("test")).toMatchObject([
+      { body: { text: expect.stringContaining("The schedule throws") } },
+    ]);
+  },
+);
