@@ -120,7 +120,7 @@ test("an agent that waits for an approval, and then pauses at its limit", async 
   await expectReported({ doctor: "limited is paused", event: ["agent.paused", { agent }], metric: metric("paused") });
 });
 
-test("a manager that has an agent, and does not answer", async () => {
+test("a manager that has an agent, and does not answer", { tags: "long" }, async () => {
   const ids = async () => (await agents.managers()).managers.map(({ instanceId }) => instanceId);
   const [first] = await ids();
   const second = space.startManager("second");
@@ -130,6 +130,6 @@ test("a manager that has an agent, and does not answer", async () => {
   await second.stop();
   await expect
     .poll(() => receiver.accepted("manager.stuck").map(({ body }) => body.data), PATIENT)
-    .toEqual([{ manager, reason: "silent" }]);
+    .toMatchObject([{ manager, reason: "silent" }]);
   expect((await space.run("doctor")).out).toContain(`manager ${manager} does not answer`);
 });

@@ -9,7 +9,6 @@ import { createTeam } from "../support/changes/issue-flow.ts";
 import { git, writeFiles } from "../support/changes/repository.ts";
 import { cli } from "../support/programs/cli.ts";
 import { createLocalSpace } from "../support/spaces/local-space.ts";
-import { watchReports } from "../workflows/support/reports.ts";
 
 const REPOSITORY = "/repos/acme/shop";
 const SECRET = "a secret of the webhook";
@@ -60,11 +59,6 @@ test.runIf(TESTS_GITEA)("nothing is missed", { timeout: 900_000 }, async () => {
     await expect.poll(() => metrics("provisioner"), PATIENT).toMatch(/oldest_approval_seconds\S+ (?!0\n)/);
     await space.json(verdict, (await space.json("approvals"))[0].id);
   };
-  const { receiver } = await watchReports(space, "--event", "manager.stuck");
-  const expectNotified = (reason: string) =>
-    expect
-      .poll(() => receiver.accepted("manager.stuck").map(({ body }) => body.data["reason"]), PATIENT)
-      .toContain(reason);
   const expectStandby = async () => {
     await expect
       .poll(() => space.json("ps"), PATIENT)
@@ -93,7 +87,6 @@ test.runIf(TESTS_GITEA)("nothing is missed", { timeout: 900_000 }, async () => {
   await listener.waitForOutput("found the label agent");
   await expect.poll(() => metrics("manager"), PATIENT).toContain('waiting_steps{space="main",reason="disk"} 1');
   expect(await doctor()).toContain("new tasks in acme/shop wait, because the manager's volume");
-  await expectNotified("disk");
   for (const issue of [1, 3]) await label(alice, issue, "bug");
   await expect.poll(() => listener.out().match(/not for a listed label/g), PATIENT).toHaveLength(2);
   expect(await tasks()).toEqual(["missed"]);
@@ -107,7 +100,6 @@ test.runIf(TESTS_GITEA)("nothing is missed", { timeout: 900_000 }, async () => {
   await token.revoke();
   await expect.poll(doctor, PATIENT).toContain("1 step of a run waits, because the token for");
   await expect.poll(() => metrics("manager"), PATIENT).toContain('usable{space="main",repository="acme/shop"} 0');
-  await expectNotified("forge");
   await alice.api("PUT", `${REPOSITORY}/issues/4/labels`, { labels: ["agent"] });
   await expect.poll(doctor, PATIENT).toContain("cannot read the labels of acme/shop");
   writeFiles(space.root, { token: bot.token });

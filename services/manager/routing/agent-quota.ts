@@ -49,9 +49,10 @@ async function oldestOfFailedRuns(
 
 /** A manager that does not answer is passed over. */
 async function despawn({ fleet, log }: Context, { manager, agentId, name }: NameRow): Promise<void> {
-  const info = await fleet
-    .call(manager, "despawn", { agentId, ...CAUSE })
-    .catch((err: unknown) => void log.warn("Could not end a failed run's agent", { agent: name, manager, err }));
+  const info = await fleet.call(manager, "despawn", { agentId, ...CAUSE }).catch((err: unknown) => {
+    log.warn("Could not end a failed run's agent", { agent: name, manager, err });
+    return undefined;
+  });
   // The supervisor retries after this error, so a slow removal does not cost a second agent.
   if (info?.state === "stopping")
     throw notExecuted(ErrorCode.Unavailable, `waiting for ${name} to end, because of the quota of agents`, "wait");
