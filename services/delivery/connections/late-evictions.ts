@@ -37,7 +37,8 @@ export function createLateEvictions(deps: LateEvictionDeps): (names: readonly st
       else if (gap === undefined) pending.delete(name);
     }
     if (due.length === 0) return;
-    const { found, scanned = [] } = await deps.scan(due.map(([name]) => name));
+    // A complete scan does not name its servers.
+    const { found, scanned = servers.map(({ id }) => id) } = await deps.scan(due.map(([name]) => name));
     for (const [name, eviction] of due) {
       // A connection elsewhere is newer than the eviction, and has the current permissions.
       const missed = (found.get(name) ?? []).filter(({ server }) => !eviction.scanned.has(server));
