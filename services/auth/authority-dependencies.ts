@@ -30,7 +30,7 @@ import type { RunDeps } from "./managed/runs.ts";
 import type { ChatDeps } from "./authority/chat/dependencies.ts";
 import { createDelegatedActors } from "./authority/delegated-actors.ts";
 import { createRemotePrimary } from "./authority/forwarding.ts";
-import { connectionLiveness, createServerWait } from "./authority/liveness.ts";
+import { connectionLiveness, createServerWait, missingServer } from "./authority/liveness.ts";
 import type { LedgerPage, AuthorityDeps } from "./authority/dependencies.ts";
 import type { Call } from "../../shared/endpoints/client/caller.ts";
 import { disconnectViaDelivery, evictViaDelivery, checkSweptViaDelivery } from "../../shared/daemon/evictions.ts";
@@ -40,7 +40,7 @@ import { settleObligation } from "../../shared/actions/server/submissions.ts";
 
 export type AuthoritySettings = Pick<
   AuthorityDeps,
-  "policy" | "defaults" | "actorsPerOwner" | "localManager" | "developer"
+  "policy" | "defaults" | "actorsPerOwner" | "localManager" | "developer" | "isStrict"
 >;
 
 export type AuthoritySource = AuthoritySettings & {
@@ -84,6 +84,7 @@ export function createAuthorityDeps(source: AuthoritySource): AuthorityDeps {
     verifyClaim,
     executor: source.executor,
     connectionLiveness: (connection) => connectionLiveness(store, connection),
+    missingServer: () => missingServer(store),
     // A client for the primary, used when another process has that role.
     primary: () => {
       const call = source.calls();
@@ -95,6 +96,7 @@ export function createAuthorityDeps(source: AuthoritySource): AuthorityDeps {
     localManager,
     developer: source.developer,
     isStatic: source.isStatic,
+    isStrict: source.isStrict,
     frontAccount: keys.file.front,
     // A lifecycle's head records the daemon that activated it as `managerInstance`. Here that is the auth service.
     managerInstance: keys.uid,

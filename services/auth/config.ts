@@ -1,7 +1,16 @@
 /** Settings of the auth service. */
 import { defineDaemonConfig } from "../../shared/daemon/config.ts";
 import { setting } from "../../shared/daemon/process/config.ts";
-import { line, list, listenPort, oneOf, onOff, urlOf, wholeNumber } from "../../shared/daemon/process/settings.ts";
+import {
+  STRICT,
+  line,
+  list,
+  listenPort,
+  oneOf,
+  onOff,
+  urlOf,
+  wholeNumber,
+} from "../../shared/daemon/process/settings.ts";
 import { LIFECYCLE_UID } from "../../shared/core/contract/grammar.ts";
 import { DEFAULT_MAX_IN_FLIGHT } from "./edge/callout.ts";
 import { DEFAULT_LIMIT_SIZES } from "./edge/connect-limits.ts";
@@ -170,6 +179,7 @@ export const authConfig = defineDaemonConfig("auth", DEFAULT_LIMITS, {
     doc: "Audience of ID tokens that only allow reading one inbox. If unset, such tokens are rejected.",
     example: "cotal-dm-reader",
   }),
+  isStrict: STRICT,
   localManager: setting<string | undefined>({
     env: "COTAL_AUTH_LOCAL_MANAGER",
     schema: line.refine((text) => LIFECYCLE_UID.test(text), "expected an instance id").optional(),

@@ -35,6 +35,7 @@ void runSpaceDaemon("auth", authConfig, (context) => {
         defaults: { allowSubscribe: values.defaultSubscribe, allowPublish: values.defaultPublish, capabilities: [] },
         actorsPerOwner: values.actorsPerOwner,
         localManager: values.localManager,
+        isStrict: values.isStrict,
       },
       chat: { slotsPerOwner: values.chatSlots, onSweep },
       maxHandleDays: values.maxHandleDays,

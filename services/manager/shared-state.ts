@@ -57,6 +57,8 @@ export type SharedState = {
   /** All remote managers, including removed ones. */
   readonly remotes: () => Promise<AuthorityRow[]>;
   readonly epochOf: (caller: Caller) => Promise<number>;
+  /** Whether the caller's lifecycle is being retired, or has been. */
+  readonly isRevoked: (caller: Caller) => Promise<boolean>;
   /** False if a managed agent started the run, or the run has been retired. */
   readonly isUsersRun: (run: Caller) => Promise<boolean>;
   /** Returns `undefined` if the lifecycle has been retired. */
@@ -115,6 +117,10 @@ export function sharedState(store: NatsConnection, space: string): SharedState {
     isKnownManager: async (instanceId) =>
       (await records.get(recordKey("svc", { endpoint: EndpointName.Manager, instanceId }, "spec"))) !== undefined,
     epochOf: async ({ principal }) => (await row(HeadRow, ledgerKey.head(principal)).read())?.processEpoch ?? 0,
+    isRevoked: async ({ principal, uid }) => {
+      const head = await row(HeadRow, ledgerKey.head(principal)).read();
+      return head?.lifecycleUid === uid && head.state !== "active";
+    },
     isUsersRun: async ({ principal, uid }) => {
       const grant = await row(AclRow, ledgerKey.acl(principal, uid), acl).read();
       return grant !== undefined && grant.startedByAgent !== true;

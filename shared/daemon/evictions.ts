@@ -81,6 +81,7 @@ const NO_VERDICT = {
 
 const INCONCLUSIVE = {
   kind: "unknown",
+  isPartialScan: true,
   code: ErrorCode.Unavailable,
   next: "start every server of the broker and retry; the operation resumes where it stopped",
 } as const;

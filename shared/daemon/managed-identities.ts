@@ -9,7 +9,7 @@ import { pause } from "../core/async/wait.ts";
 import type { Connection } from "../core/broker/connection/connect.ts";
 import { type Call, callBuiltin } from "../endpoints/client/caller.ts";
 import { mayRetryCall } from "../endpoints/client/retry.ts";
-import type * as shape from "../identity/contract/managed-identities.ts";
+import * as shape from "../identity/contract/managed-identities.ts";
 import { inboxPrefix } from "../core/contract/broker-subjects.ts";
 import { type CotalError, ErrorCode, toCotalError } from "../core/contract/errors.ts";
 import { generateNonce } from "../core/contract/principals.ts";
@@ -44,7 +44,7 @@ function client<C extends BuiltinCluster, N extends CommandName<C>>(
   const limit = pLimit(CONCURRENCY);
   // These commands are as safe to repeat as a read.
   const retryIf = (error: CotalError): boolean =>
-    mayRetryCall(error, "read") && !isOverQuota(error) && !isStoreFull(error);
+    mayRetryCall(error, "read") && !isOverQuota(error) && !isStoreFull(error) && !shape.isNameAwaitingBroker(error);
   const policy = { retryIf, delay: BACKOFF, timeoutMs: DEADLINE_MS, isTimeoutStrict: true, wrapsErrors: true };
   return (args: object): Promise<Answer<C, N>> =>
     limit(() =>
@@ -66,7 +66,7 @@ export type AgentIdentities = {
   readonly enrol: (args: shape.AgentEnrolArgs) => Promise<shape.EnrolledAgent>;
   /** Returns the agent's current lifecycle, which is a new one after a restore. Throws `not-found` if it is revoked. */
   readonly resume: (agent: shape.AgentRef) => Promise<shape.EnrolledAgent>;
-  /** Closes the agent's connections and advances its epoch. Takes about 4 seconds. */
+  /** Closes the agent's connections and advances its epoch, in about 4 seconds. Its processes must have ended. */
   readonly takeOver: (agent: shape.AgentRef) => Promise<{ readonly epoch: number }>;
   /** Resolves once logins are denied. The auth service finishes the retirement by itself. */
   readonly retire: (agent: shape.AgentRef) => Promise<unknown>;

@@ -41,7 +41,7 @@ function Agent({ agent, me }: { agent: AgentInfo; me: Me }): VNode {
   const turns = useSteps(run).data?.rows.filter((row) => row.agent === name);
   const step = turns?.find((row) => row.state === "pending") ?? turns?.toSorted((a, b) => a.index - b.index).at(-1);
   const action = useAction();
-  const id = `${owner}.${name}`;
+  const id = `${owner}.${agent.actor ?? name}`;
   const activity = useQuery("peers", {}, ["peers"]).data?.find((peer) => peer.id === id)?.activity;
   const controls: ControlAction[] = ["interrupt", state === "paused" ? "resume" : "pause", "restart"];
   const facts = {
@@ -101,7 +101,7 @@ function Agent({ agent, me }: { agent: AgentInfo; me: Me }): VNode {
         <Problem error={action.error} />
       </div>
       {agent.agent === "terminal" && !ended ? (
-        <iframe title={`Terminal of ${name}`} src={`/terminal.html?agent=${id}`} />
+        <iframe title={`Terminal of ${name}`} src={`/terminal.html?agent=${owner}.${name}`} />
       ) : (
         <>
           <Transcript agent={agent} runId={run} turns={turns} />

@@ -21,7 +21,7 @@ export function AgentList({ me }: { me: Me }): VNode {
   const matches = (...fields: (string | undefined)[]): boolean =>
     fields.join(" ").toLowerCase().includes(search.toLowerCase());
   const activities = new Map(peers.map(({ id, activity }) => [id, activity]));
-  const managed = new Set(live.data?.agents.map(({ owner, name }) => `${owner}.${name}`));
+  const managed = new Set(live.data?.agents.map(({ owner, name, actor = name }) => `${owner}.${actor}`));
   const agents =
     live.data?.agents.filter(({ name, state, role, persona }) => matches(name, state, role, persona)) ?? [];
   const followed = agents.filter(({ state }) => state === "working").slice(0, MAX_FOLLOWED);
@@ -59,7 +59,7 @@ export function AgentList({ me }: { me: Me }): VNode {
                     key={`${agent.name} ${agent.spawnedAt}`}
                     agent={agent}
                     activity={
-                      activities.get(`${agent.owner}.${agent.name}`) ??
+                      activities.get(`${agent.owner}.${agent.actor ?? agent.name}`) ??
                       (followed.includes(agent) ? <LatestEntry agent={agent} /> : undefined)
                     }
                   />

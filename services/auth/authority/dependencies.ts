@@ -33,6 +33,8 @@ export type AuthorityDeps = {
   readonly ledger: LedgerStore;
   /** Set in a static space, where the provisioner activates and retires every actor but managed agents and runs. */
   readonly isStatic?: boolean | undefined;
+  /** The setting `COTAL_STRICT`. */
+  readonly isStrict?: boolean | undefined;
   /** Identity key of the account that clients connect to. */
   readonly frontAccount: string;
   /** Whether this process believes that it is the primary (`claim.ts`). */
@@ -43,6 +45,8 @@ export type AuthorityDeps = {
   readonly executor: () => Executor;
   /** Checks whether a connection in this account is still open. */
   readonly connectionLiveness: (tuple: ConnectionTuple) => Promise<Liveness>;
+  /** Describes a server of the cluster that does not answer, if there is one. */
+  readonly missingServer: () => Promise<string | undefined>;
   /** Returns a client, if one is available, that forwards requests to the primary. */
   readonly primary: () => RemotePrimary | undefined;
   /** Creates a lifecycle's durable consumers. Idempotent. */

@@ -101,6 +101,13 @@ export function tupleOf({ info }: Pick<Connection["nc"], "info">, userNkey: stri
   return info === undefined ? undefined : { serverId: info.server_id, cid: info.client_id, userNkey };
 }
 
+/** Describes the server that is missing from a cluster whose other servers answer. Otherwise returns `undefined`. */
+export async function missingServer(connection: Pick<Connection, "nc" | "inboxPrefix">): Promise<string | undefined> {
+  if (connection.nc.info?.cluster === undefined) return undefined;
+  const { servers, gap } = await listBrokerServers(createGather(connection));
+  return servers.length > 1 ? gap : undefined;
+}
+
 const SERVER_POLL_MS = 5000;
 
 /** Returns a function that waits until no server is missing. Concurrent callers share one poll, and its signal. */

@@ -44,10 +44,19 @@ export async function takeOverActor(
 
 /** Completes a takeover that holds the lifecycle's gate, if there is one. Throws as `takeOverActor` does. */
 export async function finishTakeover(deps: AuthorityDeps, who: Principal, uid: string): Promise<void> {
+  const epoch = await unfinishedTakeover(deps, who, uid);
+  if (epoch !== undefined) await takeOverActor(deps, who, uid, epoch);
+}
+
+/** If a takeover holds the lifecycle's gate, returns the epoch that it ends. */
+export async function unfinishedTakeover(
+  deps: AuthorityDeps,
+  who: Principal,
+  uid: string,
+): Promise<number | undefined> {
   const gate = (await readGate(deps.ledger, uid))?.value;
-  if (gate?.state !== "frozen" || gate.op.kind !== "takeover") return;
+  if (gate?.state !== "frozen" || gate.op.kind !== "takeover") return undefined;
   const current = (await readHead(deps.ledger, who))?.value.processEpoch ?? 1;
   // It may have stopped before or after it advanced the epoch.
-  const epoch = [current, current - 1].find((one) => takeoverOpId(uid, one) === gate.op.opId);
-  if (epoch !== undefined) await takeOverActor(deps, who, uid, epoch);
+  return [current, current - 1].find((one) => takeoverOpId(uid, one) === gate.op.opId);
 }

@@ -29,8 +29,9 @@ import { grantOnce, revokeIfCurrent } from "../authority/actors.ts";
 import { type AuthorityDeps, retryLedgerConflicts } from "../authority/dependencies.ts";
 import { enrolForwarded } from "../authority/enrol.ts";
 import { type ActorPermissions, excessDelegation, excessPermission } from "../authority/envelope.ts";
-import { finishTakeover, takeOverActor } from "../authority/takeover.ts";
+import { finishTakeover, takeOverActor, unfinishedTakeover } from "../authority/takeover.ts";
 import { PERSONAL_CAPABILITIES, denied, requireDelegator } from "./delegator.ts";
+import { assertNameCanBeFreed, ignoringMissingBroker } from "./missing-broker.ts";
 import type { Retirer } from "./retirer.ts";
 import { requireRun } from "./runs.ts";
 import { createQuota, isOverQuota } from "../../../shared/daemon/retention.ts";
@@ -80,6 +81,7 @@ export async function enrolAgent(
     if (!isRetry) throw nameInUse(agent);
   } else if (found?.value.secretDigest !== agent.secretDigest) {
     if (await isMinted(deps, agent, found?.value)) throw nameInUse(agent);
+    if (found !== undefined) await assertNameCanBeFreed(deps, agent);
     const grant = { ...agent, ...lists, name: args.name ?? args.actor, kind: "managed", parent } as const;
     await withinQuota(agent.owner, () => grantOnce(deps, grant, found)).catch(async (error: unknown) => {
       if (isConflict(error) && (await readActor(deps.ledger, agent)) === undefined) {
@@ -101,16 +103,24 @@ export async function resumeAgent(deps: AuthorityDeps, agent: AgentRef): Promise
     await deps.ledger.cas("auth", actorKey.actor(row), { ...row, secretDigest: agent.secretDigest }, revision);
   }
   const who = principal(row.owner, row.actor);
-  // The manager resumes an agent before each takeover, so it could never retry one that left the gate frozen.
-  await finishTakeover(deps, who, row.lifecycleUid);
-  await enrolForwarded(deps, deps.lifecycleQueue, who, { by: "agent" });
   const { lifecycleUid: parentUid, ...parent } = row.parent;
-  return { ...who, uid: row.lifecycleUid, parent: { ...parent, uid: parentUid } };
+  const enrolled = { ...who, uid: row.lifecycleUid, parent: { ...parent, uid: parentUid } };
+  // The manager resumes an agent before each takeover, so it could never retry one that left the gate frozen.
+  const epoch = await unfinishedTakeover(deps, who, row.lifecycleUid);
+  if (epoch !== undefined) {
+    // The agent may still be running, so only `takeOverAgent` may finish without a broker.
+    if ((await deps.missingServer()) !== undefined) return enrolled;
+    await takeOverActor(deps, who, row.lifecycleUid, epoch);
+  }
+  await enrolForwarded(deps, deps.lifecycleQueue, who, { by: "agent" });
+  return enrolled;
 }
 
+/** The manager has ended the agent's processes, so a connection on a missing broker has no client any more. */
 export async function takeOverAgent(deps: AuthorityDeps, agent: AgentRef): Promise<{ epoch: number }> {
   const { owner, actor, lifecycleUid } = (await requireEnrolment(deps, agent)).value;
-  return { epoch: await takeOverActor(deps, { owner, actor }, lifecycleUid, undefined) };
+  const unfinished = await unfinishedTakeover(deps, { owner, actor }, lifecycleUid);
+  return { epoch: await takeOverActor(ignoringMissingBroker(deps), { owner, actor }, lifecycleUid, unfinished) };
 }
 
 export async function retireAgent(deps: AuthorityDeps, retire: Retirer, agent: AgentRef): Promise<void> {
@@ -118,6 +128,8 @@ export async function retireAgent(deps: AuthorityDeps, retire: Retirer, agent: A
   if (!isEnrolment(found, agent)) return;
   const { owner, actor, lifecycleUid: uid } = found.value;
   await retryLedgerConflicts(deps, () => revokeIfCurrent(deps, { owner, actor }, uid));
+  // A manager that was lost during a restart has left the gate frozen. The retirement checks every broker by itself.
+  await finishTakeover(ignoringMissingBroker(deps), { owner, actor }, uid);
   await retire({ owner, actor, uid });
 }
 

@@ -9,7 +9,7 @@ import type { NameRow } from "../../../shared/agents/rows.ts";
 import { canonicalDigest, digestHex } from "../../../shared/core/contract/canonical.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { WAIT_MS } from "../host-api.ts";
-import { claimLaunch, claimName, retireAndReleaseName } from "../host/claims.ts";
+import { agentIdOf, claimLaunch, claimName, retireAndReleaseName, retireIdentity } from "../host/claims.ts";
 import { planSpawn } from "../host/spawn-plan.ts";
 import type { SharedState } from "../shared-state.ts";
 import type { AssignmentHost } from "./context.ts";
@@ -82,7 +82,7 @@ async function replace(
   const record = await planSpawn(host, goal);
   await state.assignments.assertCurrent(id, location.token);
   await claimLaunch(host, goal);
-  await identities.retire({ owner, actor: name, secretDigest: lost.secretDigest });
+  await retireIdentity(identities, { ...lost, owner, name, agentId: agentIdOf(lost.goal) });
   if (await claimName(host, record, lost.secretDigest))
     agents.add({ ...record, isReplacement: true, hasBeenReady: true, standby: "on", standsByForTurn: true });
 }

@@ -76,6 +76,8 @@ const AgentRecord = z.object({
   hasBeenReady: z.boolean(),
   /** Set if it replaces an agent that its run had on another manager. */
   isReplacement: z.literal(true).optional(),
+  /** Set if that replacement signs in as its `substituteActor`. */
+  actor: z.string().optional(),
   restarts: z.number(),
   /** `launch` is the value of `launches` at the time of the crash. */
   crashes: z.array(z.object({ launch: z.number(), at: z.number() })),

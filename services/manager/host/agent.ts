@@ -113,6 +113,7 @@ export class Agent {
     return {
       name,
       owner,
+      actor: this.record.actor,
       uid: uids.at(-1),
       state: this.#state(),
       detail:

@@ -6,6 +6,7 @@
  * 1. A goal is claimed by one instance permanently, so it starts at most one agent.
  * 2. Every change to a name checks the agent's id, so a late write cannot affect a successor of the same name.
  */
+import { possibleActors } from "../../../shared/agents/contract/substitute-actor.ts";
 import { canonicalDigest, digestHex } from "../../../shared/core/contract/canonical.ts";
 import {
   type LaunchChange,
@@ -88,6 +89,14 @@ export async function advanceName(
   }
 }
 
+/** Only an agent's record says which actor it has. The auth service ignores the actor that lacks this secret. */
+export async function retireIdentity(identities: HostContext["identities"], agent: Claim): Promise<void> {
+  const { owner, name, secretDigest, goal } = agent;
+  const mayHaveMoved = goal.args.run !== undefined && goal.args.on === undefined;
+  for (const actor of mayHaveMoved ? possibleActors(agent) : [name])
+    await identities.retire({ owner, actor, secretDigest });
+}
+
 /** Retires the agent that holds a name and frees the name, without access to the agent's record or process. */
 export async function retireAndReleaseName(
   { state, identities }: Pick<HostContext, "state" | "identities">,
@@ -96,7 +105,7 @@ export async function retireAndReleaseName(
   if (held.state === "released") return;
   const { owner, name, secretDigest } = held;
   const isHeld = (row: NameRow): boolean => row.state !== "released" && row.secretDigest === secretDigest;
-  await identities.retire({ owner, actor: name, secretDigest });
+  await retireIdentity(identities, { ...held, goal: held.claimant });
   for (const next of ["draining", "released"] as const) {
     await state.name(owner, name).update((row) => (row && isHeld(row) ? changeName(row, { state: next }) : undefined));
   }

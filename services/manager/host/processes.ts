@@ -1,5 +1,6 @@
 /** Starts, adopts and stops an agent's runner. */
 import { join, relative } from "node:path";
+import { actorOf } from "../../../shared/agents/contract/substitute-actor.ts";
 import type { AgentAccess } from "../../../shared/identity/client/managed-agent.ts";
 import { type Runner, adoptRunner, notifyRetired, startRunner } from "../runner/control/handle.ts";
 import { type Launch, RUNNER_EVENTS } from "../runner/control/protocol.ts";
@@ -95,7 +96,7 @@ export async function notifySenders(agent: Agent): Promise<void> {
 function accessOf({ context: { servers, tls, space, exchange }, record }: Agent): AgentAccess {
   const { owner, name, secret } = record;
   const { role } = record.persona;
-  const credentials = { kind: "agent", space, owner, actor: name, secret, exchange } as const;
+  const credentials = { kind: "agent", space, owner, actor: actorOf(record), secret, exchange } as const;
   return { servers, space, name, credentials, ...(tls && { tls }), ...(role === undefined ? {} : { role }) };
 }
 
@@ -113,7 +114,7 @@ function watch(agent: Agent, runner: Runner, awaitPresence: boolean): void {
   // If the start fails, `exited` reports why.
   const awaitRunner = (): void => void runner.ready.then(markReady, () => undefined);
   const cancel = awaitPresence
-    ? context.onceOnline({ owner: record.owner, actor: record.name }, awaitRunner)
+    ? context.onceOnline({ owner: record.owner, actor: actorOf(record) }, awaitRunner)
     : undefined;
   if (!awaitPresence) awaitRunner();
   void runner.exited.then((status) => {

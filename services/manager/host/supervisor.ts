@@ -7,6 +7,8 @@
  * 2. An outage of the broker or a daemon never ends an agent.
  * 3. A name is released only after the agent's processes have exited and its logins are denied.
  */
+import { actorOf, substituteActor } from "../../../shared/agents/contract/substitute-actor.ts";
+import { isNameAwaitingBroker } from "../../../shared/identity/contract/managed-identities.ts";
 import { backoffDelay } from "../../../shared/core/async/backoff.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
 import {
@@ -40,7 +42,11 @@ const LOG_TAIL = { entries: 20, characters: 500 };
 const UNEXPLAINED_EXIT = { code: ErrorCode.FailedPrecondition, message: "its runner was stopped by a signal" };
 const BY_MANAGER = { by: "manager" };
 
-const credentialOf = ({ owner, name, secretDigest }: AgentRecord) => ({ owner, actor: name, secretDigest });
+const credentialOf = (record: AgentRecord) => ({
+  owner: record.owner,
+  actor: actorOf(record),
+  secretDigest: record.secretDigest,
+});
 
 /** Resolves when the agent has been removed or the space closes. Never rejects. */
 export async function supervise(agent: Agent): Promise<void> {
@@ -90,13 +96,13 @@ async function run(agent: Agent): Promise<void> {
   if (agent.record.standby === "on") return standBy(agent);
   if (agent.record.restart !== undefined) await stopProcess(agent, false);
   await withdrawStaleApprovals(agent);
-  const { goal, owner, name } = agent.record;
+  const { goal } = agent.record;
   // The `advance` functions record progress in the rows of the agent's name and spawn, and skip invalid transitions.
   // So the name becomes `launching` only on the first start, and `relaunching` only after a shutdown or a standby.
   await advanceName(context, agent.record, { state: "launching", lifecycleUid }, { state: "relaunching" });
   await advanceLaunch(context, goal, {
     phase: "launching",
-    addr: { nameToken: dashForm({ owner, actor: name }), lifecycleUid },
+    addr: { nameToken: dashForm(credentialOf(agent.record)), lifecycleUid },
   });
   if (agent.process === undefined) await launch(agent);
   if (agent.record.standby === "ending") agent.save({ standby: undefined });
@@ -132,15 +138,29 @@ async function confirmIdentity(agent: Agent): Promise<string | undefined> {
   return uid;
 }
 
-async function enrol({ context, record }: Agent): Promise<string> {
+/** A replacement does not wait for a missing broker to confirm that its predecessor is disconnected. */
+async function enrol(agent: Agent): Promise<string> {
+  try {
+    return await requestIdentity(agent);
+  } catch (thrown) {
+    const actor = agent.record.isReplacement && substituteActor(agent.record);
+    if (actor === undefined || !isNameAwaitingBroker(thrown)) throw thrown;
+    agent.save({ actor });
+    agent.context.log.warn("A broker is missing, so an agent gets another actor", { agent: agent.record.name, actor });
+    return requestIdentity(agent);
+  }
+}
+
+async function requestIdentity({ context, record }: Agent): Promise<string> {
   const { allowSubscribe, allowPublish, role, capabilities = [] } = record.persona;
   const { principal, uid } = record.goal.caller;
   const grant = { allowSubscribe, allowPublish, capabilities, ...(role === undefined ? {} : { role }) };
-  const { name: actor, secretDigest } = record;
+  const { actor, secretDigest } = credentialOf(record);
+  const displayName = actor === record.name ? {} : { name: record.name };
   // The run has another UID if a backup has been restored since the original spawn.
   const runId = record.isReplacement && record.goal.args.run;
   const spawner = runId === undefined ? { ...principal, uid } : { runId };
-  return (await context.identities.enrol({ spawner, actor, secretDigest, ...grant })).uid;
+  return (await context.identities.enrol({ spawner, actor, secretDigest, ...displayName, ...grant })).uid;
 }
 
 async function resume({ context, record }: Agent): Promise<string | undefined> {

@@ -8,6 +8,7 @@
  *    only the agents of runs.
  * 3. `not-found` is definite. If the manager that has the name does not answer, the error is `unavailable`.
  */
+import { possibleNames } from "../../../shared/agents/contract/substitute-actor.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
 import type { AgentRef } from "../../../shared/agents/contract/manager-shapes.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
@@ -60,13 +61,30 @@ export async function assertReviewer({ state }: RoutingContext, caller: Caller):
 }
 
 /** Whether the caller is a managed agent, or a run that one started. */
-export async function actsForAgent(
-  { state, identities }: RoutingContext,
-  { principal, uid }: Caller,
-): Promise<boolean> {
-  if (isRunActor(principal.actor)) return !(await state.isUsersRun({ principal, uid }));
-  const row = await state.name(principal.owner, principal.actor).read();
-  if (row === undefined || row.state === "released") return false;
+export async function actsForAgent(context: RoutingContext, caller: Caller): Promise<boolean> {
+  if (isRunActor(caller.principal.actor)) return !(await context.state.isUsersRun(caller));
+  const rows = await possibleNameRows(context, caller);
+  for (const row of rows) if (await holdsName(context, caller, row)) return true;
+  // An agent that has lost its name can still be connected to a broker that was missing, and must not pass for a person.
+  return rows.length > 0 && context.state.isRevoked(caller);
+}
+
+/** Finds the agent that is making a call. */
+export async function locateCaller(context: RoutingContext, caller: Caller): Promise<Found> {
+  const rows = await possibleNameRows(context, caller);
+  const own = rows.find((row) => "lifecycleUid" in row && row.lifecycleUid === caller.uid);
+  return locate(context, caller, { name: own?.name ?? caller.principal.actor, uid: caller.uid });
+}
+
+async function possibleNameRows({ state }: RoutingContext, { principal }: Caller): Promise<NameRow[]> {
+  const rows = await Promise.all(
+    possibleNames(principal.actor).map((name) => state.name(principal.owner, name).read()),
+  );
+  return rows.filter((row) => row !== undefined);
+}
+
+async function holdsName({ identities }: RoutingContext, { principal, uid }: Caller, row: NameRow): Promise<boolean> {
+  if (row.state === "released") return false;
   if (row.state !== "claimed" && row.lifecycleUid === uid) return true;
   // The row does not name this UID. A remote manager may have left its agent's UID out, or claimed a person's name, so
   // ask the auth service whether the row's secret belongs to the caller.

@@ -1,4 +1,5 @@
 /** The handlers of the `manager` endpoint. They authorise the caller, then ask the managers that have the agents. */
+import { actorOf } from "../../../shared/agents/contract/substitute-actor.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
 import {
   CUSTOM_SPAWN_CLUSTER,
@@ -24,7 +25,15 @@ import { modelsOf } from "../instance-reads.ts";
 import { isNoExecution, refuseExecution } from "../no-execution.ts";
 import { directoryInWorkspace, storePersona } from "../personas/defined.ts";
 import { parseDefinedPersona } from "../../../shared/agents/files/defined-persona.ts";
-import { type RoutingContext, actsForAgent, assertAdmin, assertMayChange, locate, readName } from "./access.ts";
+import {
+  type RoutingContext,
+  actsForAgent,
+  assertAdmin,
+  assertMayChange,
+  locate,
+  locateCaller,
+  readName,
+} from "./access.ts";
 import { ALL_OWNERS, type Gathered } from "./fleet.ts";
 import { poll, spawn, turn } from "./goals.ts";
 import { managersOfRepository } from "./repositories.ts";
@@ -65,7 +74,7 @@ function agentHandlers(context: RoutingContext): HandlerTable {
     ask: async (args, action) => shape.AskResult.parse(await turn(context, args, action)),
     // The agent is the caller, so nobody can take or end another's turn.
     "turn-yield": async (args, { caller }) => {
-      const { agentId, info } = await locate(context, caller, { name: caller.principal.actor, uid: caller.uid });
+      const { agentId, info } = await locateCaller(context, caller);
       return fleet.call(info.manager, "turn-yield", { agentId, ...args });
     },
     // The manager that will run the agent is not known yet.
@@ -205,12 +214,12 @@ async function forceDespawn(
 /** An agent's children cannot sign in without it, so they end with it. */
 export async function despawnChildren(
   { state, fleet }: RoutingContext,
-  parent: Pick<AgentRecord, "owner" | "name" | "uids">,
+  parent: Pick<AgentRecord, "owner" | "name" | "actor" | "uids">,
 ): Promise<void> {
   const children = (await state.heldNames()).filter(
     ({ owner, claimant }) =>
       owner === parent.owner &&
-      claimant?.caller.principal.actor === parent.name &&
+      claimant?.caller.principal.actor === actorOf(parent) &&
       parent.uids.includes(claimant.caller.uid),
   );
   const cause = { by: "manager", reason: `its parent ${parent.name} ended` };

@@ -4,6 +4,7 @@
  * If a manager crashed between claiming a name and writing the record, the name is released. If a backup was restored
  * without the manager's data directory, the agents are started again with new conversations.
  */
+import { possibleActors } from "../../../shared/agents/contract/substitute-actor.ts";
 import { pollInterval } from "../../../shared/core/async/timings.ts";
 import type { NameRow } from "../../../shared/agents/rows.ts";
 import type { HostedAgents } from "../host/agents.ts";
@@ -32,10 +33,13 @@ export function orphanRepair(
    * An agent that has not ended, but whose lifecycle no longer has an ACL row, must come from a backup.
    * `capabilitiesOf` returns `undefined` if that row is missing.
    */
-  const isRestored = async (row: RunningRow): Promise<boolean> =>
-    agents.ended(row.agentId) === undefined &&
-    (await state.capabilitiesOf({ principal: { owner: row.owner, actor: row.name }, uid: row.lifecycleUid })) ===
-      undefined;
+  const isRestored = async (row: RunningRow): Promise<boolean> => {
+    const { owner, agentId, lifecycleUid: uid } = row;
+    if (agents.ended(agentId) !== undefined) return false;
+    for (const actor of possibleActors(row))
+      if ((await state.capabilitiesOf({ principal: { owner, actor }, uid })) !== undefined) return false;
+    return true;
+  };
 
   /** The auth service accepts only the first new secret for a restored agent, so at most one manager starts it. */
   const recreate = async ({ claimant, name, lifecycleUid }: RunningRow): Promise<void> => {

@@ -94,6 +94,8 @@ export type AgentEnd = z.infer<typeof AgentEnd>;
 export const AgentInfo = z.object({
   name: token,
   owner: token,
+  /** Its actor, if that is not `name`, because its task moved while a broker was missing. */
+  actor: unlisted(token),
   /** The lifecycle UID. It is absent until the agent has an identity, and changes only when a backup is restored. */
   uid: uid.optional(),
   state: AgentState,

@@ -1,5 +1,6 @@
 /** Schemas of the commands with which other daemons obtain identities and credentials (§13.1). */
 import { z } from "zod";
+import { CotalError } from "../../core/contract/errors.ts";
 import { ID_TOKEN, USER_NKEY } from "../../core/contract/grammar.ts";
 import { RequestedCapabilities } from "../../endpoints/contract/wire/capabilities.ts";
 import { ActorRow, actorPermissionFields } from "../rows/actors.ts";
@@ -41,6 +42,12 @@ export const AgentEnrolArgs = z.strictObject({
   capabilities: RequestedCapabilities,
 });
 export type AgentEnrolArgs = z.infer<typeof AgentEnrolArgs>;
+
+/** The detail of an enrolment's error if the name's previous holder may still be connected to a missing broker. */
+export const NAME_AWAITS_BROKER = "ai.cotal.auth.name-awaits-broker";
+
+export const isNameAwaitingBroker = (thrown: unknown): boolean =>
+  thrown instanceof CotalError && thrown.details.some(({ kind }) => kind === NAME_AWAITS_BROKER);
 
 /** Identifies one enrolment. Unlike a UID, the digest is known before enrolment and stays the same after a restore. */
 export const AgentRef = z.strictObject({ owner, actor, secretDigest });

@@ -47,6 +47,7 @@ function openPrimary(ledger: MemoryLedger, over: Partial<AuthorityDeps> = {}) {
     authority: createAuthority(deps),
     enrol: (args: AgentEnrolArgs, caller = from("manager")) => handlers["agent-enrol"](args, caller),
     resume: (agent: AgentRef) => handlers["agent-resume"](agent, from("manager")),
+    takeOver: (agent: AgentRef) => handlers["agent-takeover"](agent, from("manager")),
     retire: (agent: AgentRef) => handlers["agent-retire"](agent, from("manager")),
     admit: (args: Partial<RunAdmitArgs> = {}) =>
       handlers["run-admit"]({ runId, starter: CLI, ...args }, from("workflow")),
@@ -64,6 +65,47 @@ async function setUp(capabilities = ["spawn", "run", "approve", "admin"], over: 
   const head = (actor: string) => ledger.row("records", `lifecycle.${OWNER}.${actor}`);
   return { ...primary, ledger, grant, spawner, bob, head };
 }
+
+describe("while a broker is missing", () => {
+  const NO_ANSWER = { kind: "unknown", code: "unavailable", why: "no answer", next: "wait" } as const;
+  const MISSING: Partial<AuthorityDeps> = {
+    missingServer: async () => "no answer from broker c",
+    evictAndVerify: async () => ({ ...NO_ANSWER, isPartialScan: true }),
+  };
+
+  test("an agent's restart finishes a takeover that an operator or a resumption cannot", async () => {
+    const { enrol, bob, authority, resume, takeOver, head } = await setUp(undefined, MISSING);
+    const { uid } = await enrol(bob);
+    await expect(authority.takeOver(BOB, uid, undefined)).rejects.toMatchObject({ code: "unavailable" });
+    expect(await resume(BOB)).toMatchObject({ uid });
+    expect(head("bob")).toMatchObject({ processEpoch: 1 });
+    expect(await takeOver(BOB)).toEqual({ epoch: 2 });
+    expect(await authority.enrol(BOB, { by: "agent", secret })).toMatchObject({ uid });
+  });
+
+  test.each<[string, Partial<AuthorityDeps>]>([
+    ["in strict mode", { isStrict: true }],
+    ["if no broker was searched", { evictAndVerify: async () => NO_ANSWER }],
+    ["if another broker has a connection", { evictAndVerify: async () => ({ kind: "some", count: 1 }) }],
+    ["if the scan is incomplete for another reason", { missingServer: async () => undefined }],
+  ])("W131.09 an agent's restart waits %s", async (_when, over) => {
+    const { enrol, bob, takeOver, head } = await setUp(undefined, { ...MISSING, ...over });
+    await enrol(bob);
+    await expect(takeOver(BOB)).rejects.toThrow("still connected");
+    expect(head("bob")).toMatchObject({ processEpoch: 1 });
+  });
+
+  test("an agent can be retired during a takeover, but its name stays reserved", async () => {
+    const { enrol, bob, authority, retire, head } = await setUp(undefined, MISSING);
+    const { uid } = await enrol(bob);
+    await expect(authority.takeOver(BOB, uid, undefined)).rejects.toMatchObject({ code: "unavailable" });
+    await retire(BOB);
+    const successor = { ...bob, secretDigest: "0".repeat(64) };
+    await expect(enrol(successor)).rejects.toMatchObject({ details: [{ kind: "ai.cotal.auth.name-awaits-broker" }] });
+    expect(head("bob")).toMatchObject({ lifecycleUid: uid, state: "retiring" });
+    expect(await enrol({ ...successor, actor: "bob_2" })).toMatchObject({ actor: "bob_2" });
+  });
+});
 
 describe("a managed agent", () => {
   test("is enrolled once, however many requests race, and signs in with its secret", async () => {

@@ -58,6 +58,7 @@ export function memoryAuthorityDeps(ledger: LedgerStore, over: Partial<Authority
     isPrimary: () => true,
     verifyClaim: () => Promise.resolve(true),
     executor: () => EXECUTOR,
+    missingServer: () => Promise.resolve(undefined),
     connectionLiveness: () => Promise.resolve(LIVE),
     primary: () => undefined,
     makeDurables: async (p, uid, role) => {

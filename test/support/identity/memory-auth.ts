@@ -103,6 +103,7 @@ export function memoryAuth(options: MemoryAuthOptions = {}): MemoryAuth {
     isPrimary: () => true,
     verifyClaim: () => Promise.resolve(true),
     executor: () => EXECUTOR,
+    missingServer: () => Promise.resolve(undefined),
     connectionLiveness: () => Promise.resolve(LIVE),
     primary: () => undefined,
     makeDurables: () => Promise.resolve(),

@@ -1,4 +1,5 @@
 /** Finds the agents on automatic standby that have messages. It polls, so that they need no connection. */
+import { actorOf } from "../../../../shared/agents/contract/substitute-actor.ts";
 import {
   MAX_UNREAD_INBOXES,
   type MemberPending,
@@ -35,10 +36,10 @@ export function messagePoll({ unread }: HostContext, hosted: HostedAgents): () =
     // A role request that another holder takes or returns does not change the version.
     const maxAgeMs = oldestFirst.some(({ record }) => record.persona.role !== undefined) ? REPAIR_MS : EXPIRY_MS;
     const unlessVersion = oldest !== undefined && performance.now() - oldest.at < maxAgeMs ? oldest.version : undefined;
-    const inboxes = [...batch.values()].map(({ owner, name, uids }) => ({
-      owner,
-      actor: name,
-      uid: uids.at(-1) ?? "",
+    const inboxes = [...batch.values()].map((record) => ({
+      owner: record.owner,
+      actor: actorOf(record),
+      uid: record.uids.at(-1) ?? "",
     }));
     const { version, members } = await unread({ inboxes, unlessVersion });
     for (const [agent, { launches, uids }] of members === undefined ? [] : batch) {

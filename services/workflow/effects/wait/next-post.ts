@@ -8,6 +8,7 @@ import { type ChannelAccess, checkAdmission } from "../../driver/admission.ts";
 import { chainOf } from "../../store/chains.ts";
 import { nextMatch, textOf } from "../../store/watcher.ts";
 import type { EffectContext } from "../effect.ts";
+import { resolveSender } from "./awaited-actor.ts";
 import { type Loss, findLoss } from "./lost-posts.ts";
 import { claimPost } from "./post-claims.ts";
 import { inheritedPosts, parentOf } from "./post-cursors.ts";
@@ -25,7 +26,8 @@ export async function observePost(
   access: ChannelAccess,
 ): Promise<Observation> {
   const { after, checked, loss: lossAtStart } = Position.parse(request.external);
-  const watch = watchFor(run, request.input.event, after, access);
+  const { event, agent } = await resolveSender(run, request.input.event);
+  const watch = watchFor(run, event, after, access);
   if (lossAtStart !== undefined) return { kind: "lost", loss: lossAtStart };
 
   const post = await findPost(run, request, watch, access);
@@ -38,7 +40,8 @@ export async function observePost(
     const loss = wasWatchingForText ? undefined : await lossAfter(run, request, checked);
     if (loss !== undefined) return { kind: "lost", loss };
   }
-  return { kind: "happened", result: post.result, matched: post.seq };
+  const result = agent === undefined ? post.result : { ...post.result, from: agent };
+  return { kind: "happened", result, matched: post.seq };
 }
 
 /** Moves `watch.after` past each post that it reads, so that a post which does not count cannot wake the run again. */
@@ -83,7 +86,8 @@ export async function lossAfter(
   seenAt?: number,
 ): Promise<Loss | undefined> {
   const access = await checkAdmission(run.host.store, run.admission);
-  const watch = watchFor(run, request.input.event, checked, access);
+  const { event } = await resolveSender(run, request.input.event);
+  const watch = watchFor(run, event, checked, access);
   const awaitedSender = watch.post?.from;
   const isFromCountedSender = async ({ subject, data }: StoredEntry): Promise<boolean> => {
     const read = readDelivery(subject, data);

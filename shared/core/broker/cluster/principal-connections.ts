@@ -28,7 +28,14 @@ import { type Principal, dotForm } from "../../contract/principals.ts";
 export type PrincipalConnections =
   | { readonly kind: "none" }
   | { readonly kind: "some"; readonly count: number }
-  | { readonly kind: "unknown"; readonly code: ErrorCode; readonly why: string; readonly next: string };
+  | {
+      readonly kind: "unknown";
+      readonly code: ErrorCode;
+      readonly why: string;
+      readonly next: string;
+      /** Set if the servers that did answer were searched, and have no connection left. */
+      readonly isPartialScan?: true;
+    };
 
 export type ScanConnection = Pick<NatsConnection, "info" | "request" | "requestMany">;
 
