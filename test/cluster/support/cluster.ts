@@ -6,14 +6,17 @@ import { until } from "../../support/until.ts";
 import { dataDirectory, initialise, installMachine } from "./deployment.ts";
 import type { Fault } from "./faults.ts";
 import type { History, HistoryEvent } from "./history.ts";
+import { createProject } from "./laptop/project.ts";
 import { type Machine, createMachine } from "./machine.ts";
 import { type Network, createNetwork } from "./network.ts";
-import { DAEMONS, MACHINES, type MachineName, SPACE } from "./topology.ts";
+import { DAEMONS, HOSTS, type HostName, LAPTOP, MACHINES, type MachineName, SPACE } from "./topology.ts";
 
 export type Cluster = {
   readonly root: string;
   readonly network: Network;
-  readonly machines: Readonly<Record<MachineName, Machine>>;
+  readonly machines: Readonly<Record<HostName, Machine>>;
+  /** Those of `machines` that are in use. */
+  readonly hosts: readonly HostName[];
   readonly history: History;
   readonly record: (event: HistoryEvent) => void;
   /** The machine whose auth service last became the primary. */
@@ -23,7 +26,7 @@ export type Cluster = {
 const START_LIMIT_MS = 180_000;
 
 /** Resolves once the space is set up. `logs` gets a file for each process, and `history.jsonl`. */
-export async function startCluster(fixture: Fixture, logs: string): Promise<Cluster> {
+export async function startCluster(fixture: Fixture, logs: string, hasLaptop: boolean): Promise<Cluster> {
   const { root } = fixture;
   mkdirSync(logs, { recursive: true });
   const network = await createNetwork(fixture);
@@ -33,23 +36,45 @@ export async function startCluster(fixture: Fixture, logs: string): Promise<Clus
     appendFileSync(join(logs, "history.jsonl"), `${JSON.stringify(event)}\n`);
   };
   let primary: MachineName | undefined;
-  const onPrimary = (machine: MachineName): void => {
+  const onPrimary = (machine: HostName): void => {
+    if (machine === LAPTOP) return;
     if (primary !== undefined) record({ type: "takeover", of: "primary", machine, at: Date.now() });
     primary = machine;
   };
-  const create = (name: MachineName): Machine => createMachine(name, { root, logs, network, record, onPrimary });
-  const machines = { a: create("a"), b: create("b"), c: create("c") };
-  fixture.defer(() => Promise.all(Object.values(machines).flatMap(({ processes, kill }) => processes.map(kill))));
+  const create = (name: HostName): Machine =>
+    createMachine(name, { root, logs, hasLaptop, network, record, onPrimary });
+  const machines = { a: create("a"), b: create("b"), c: create("c"), laptop: create(LAPTOP) };
+  const hosts = hasLaptop ? HOSTS : MACHINES;
+  fixture.defer(() => Promise.all(hosts.map((name) => killMachine({ network, machines }, name))));
 
-  await boot({ root, network, machines });
+  if (hasLaptop) {
+    mkdirSync(join(root, LAPTOP));
+    createProject(root);
+    machines.laptop.start("client");
+  }
+  await boot({ root, network, machines, hosts });
   const currentPrimary = (): MachineName => {
     if (primary === undefined) throw new Error("no auth service has logged that it is the primary");
     return primary;
   };
-  return { root, network, machines, history, record, primary: currentPrimary };
+  return { root, network, machines, hosts, history, record, primary: currentPrimary };
 }
 
-async function boot({ root, network, machines }: Pick<Cluster, "root" | "network" | "machines">): Promise<void> {
+async function killMachine(
+  { network, machines }: Pick<Cluster, "network" | "machines">,
+  name: HostName,
+): Promise<void> {
+  const exits = machines[name].processes.map(machines[name].kill);
+  network.signalAll(name, "SIGKILL");
+  await Promise.all(exits);
+}
+
+async function boot({
+  root,
+  network,
+  machines,
+  hosts,
+}: Pick<Cluster, "root" | "hosts" | "network" | "machines">): Promise<void> {
   const untilReady = (scope: "broker" | "all"): Promise<void> =>
     until("the cluster has started", async () => (await unready(machines, scope)).join(", ") || true, START_LIMIT_MS);
   await initialise(root, network, "broker");
@@ -60,7 +85,7 @@ async function boot({ root, network, machines }: Pick<Cluster, "root" | "network
   }
   await untilReady("broker");
   await initialise(root, network, "spaces", SPACE);
-  for (const name of MACHINES) DAEMONS[name].forEach(machines[name].start);
+  for (const name of hosts) DAEMONS[name].forEach(machines[name].start);
   await untilReady("all");
   await machines.a.run({ name: "set-up" });
 }
@@ -85,16 +110,18 @@ export async function inject(
   const machine = cluster.machines[on];
   const victims = target === "machine" ? machine.processes : [target];
   const isFatal = action === "kill" || action === "wipe";
+  const signal = (name: "SIGSTOP" | "SIGCONT"): void =>
+    target === "machine" ? network.signalAll(on, name) : machine.signal(target, name);
   // The network goes first, so that a dead machine sends no resets and a frozen one no acknowledgements.
   if (target === "machine") await network.isolateMachine(on);
   else if (action === "partition") await network.isolateBroker(on);
-  if (action === "freeze") for (const name of victims) machine.signal(name, "SIGSTOP");
-  if (isFatal) await Promise.all(victims.map(machine.kill));
+  if (action === "freeze") signal("SIGSTOP");
+  if (isFatal) await (target === "machine" ? killMachine(cluster, on) : machine.kill(target));
   return async () => {
     await network.heal();
+    if (action === "freeze") signal("SIGCONT");
     for (const name of victims) {
       if (action === "wipe") rmSync(dataDirectory(root, on, name), { recursive: true, force: true });
-      if (action === "freeze") machine.signal(name, "SIGCONT");
       if (isFatal) machine.start(name);
     }
   };

@@ -4,9 +4,19 @@ import { join } from "node:path";
 import { execa } from "execa";
 import { findBroker } from "../../../launcher/broker/binary.ts";
 import type { DaemonName } from "../../../shared/identity/keys/daemons.ts";
-import { programFile, sourceFile } from "../../support/programs/programs.ts";
+import { BUILD_DIRECTORY, programFile, sourceFile } from "../../support/programs/programs.ts";
+import { managerSettings } from "./laptop/project.ts";
 import type { Network } from "./network.ts";
-import { MACHINES, type MachineName, type ProcessName, SERVERS, SPACE, addressOf, healthPort } from "./topology.ts";
+import {
+  LAPTOP,
+  MACHINES,
+  type HostName,
+  type ProcessName,
+  SERVERS,
+  SPACE,
+  addressOf,
+  healthPort,
+} from "./topology.ts";
 
 type Env = Readonly<Record<string, string | undefined>>;
 export type Program = { readonly command: readonly string[]; readonly env: Env };
@@ -27,9 +37,11 @@ const BROKER_ENVIRONMENT: Env = {
   GOGC: "400",
 };
 
+/** The other clients leave most of two cores to agents and tasks. */
+const ROUND_WITH_LAPTOP_MS = 20_000;
+
 /** What a process stores on its machine's disk. */
-export const dataDirectory = (root: string, machine: MachineName, name: ProcessName): string =>
-  join(root, machine, name);
+export const dataDirectory = (root: string, machine: HostName, name: ProcessName): string => join(root, machine, name);
 
 /** Runs the deployment's set-up program: `broker` before the brokers start, and `spaces` afterwards. */
 export async function initialise(root: string, network: Network, ...args: readonly string[]): Promise<void> {
@@ -45,7 +57,7 @@ export async function initialise(root: string, network: Network, ...args: readon
 }
 
 /** Copies the shipped broker configuration, changing only the data directory. */
-export function installMachine(root: string, machine: MachineName): void {
+export function installMachine(root: string, machine: HostName): void {
   const directory = join(root, machine);
   mkdirSync(join(directory, "workspace"), { recursive: true });
   const shipped = readFileSync(join(CHECKOUT, "nats-server.conf"), "utf8");
@@ -55,7 +67,7 @@ export function installMachine(root: string, machine: MachineName): void {
   symlinkSync(join(root, "broker", "trust"), join(directory, "trust"));
 }
 
-export function programOf(root: string, machine: MachineName, name: ProcessName): Program {
+export function programOf(root: string, machine: HostName, name: ProcessName, hasLaptop: boolean): Program {
   if (name === "broker") {
     return {
       command: [findBroker(process.env).path, "-c", join(root, machine, "nats-cluster.conf")],
@@ -63,8 +75,13 @@ export function programOf(root: string, machine: MachineName, name: ProcessName)
     };
   }
   if (name === "client") {
-    const main = join(import.meta.dirname, "client", "main.ts");
-    const env = { ...NODE_ENVIRONMENT, COTAL_TEST_ROUND_MS: process.env["COTAL_TEST_ROUND_MS"] };
+    const main = join(import.meta.dirname, machine === LAPTOP ? "laptop" : "client", "main.ts");
+    const env = {
+      ...NODE_ENVIRONMENT,
+      HOME: join(root, machine),
+      [BUILD_DIRECTORY]: process.env[BUILD_DIRECTORY],
+      COTAL_TEST_ROUND_MS: process.env["COTAL_TEST_ROUND_MS"] ?? (hasLaptop ? String(ROUND_WITH_LAPTOP_MS) : undefined),
+    };
     return { command: [process.execPath, main, root, machine], env };
   }
   return {
@@ -77,16 +94,19 @@ export function programOf(root: string, machine: MachineName, name: ProcessName)
       COTAL_HEALTH_PORT: String(healthPort(machine, name)),
       [`COTAL_${name.toUpperCase()}_KEYS`]: join(root, "keys", name, "{space}"),
       ...daemonSettings(root, machine)[name],
+      ...(name === "auth" && hasLaptop && { COTAL_AUTH_POLICY: "auto" }),
+      ...(name === "manager" && hasLaptop && managerSettings(root)),
     },
   };
 }
 
-function daemonSettings(root: string, machine: MachineName): Partial<Record<DaemonName, Env>> {
+function daemonSettings(root: string, machine: HostName): Partial<Record<DaemonName, Env>> {
   const exchangeFile = join(root, machine, "exchange-{space}.json");
   return {
     provisioner: { COTAL_REPLICAS: "3" },
     auth: {
       COTAL_AUTH_DEV_ISSUER: "true",
+      COTAL_AUTH_ROLES: machine === LAPTOP ? "edge" : undefined,
       COTAL_AUTH_SLEEP_AFTER_SECONDS: "10",
       COTAL_AUTH_LOOPBACK: `${SPACE}=127.0.0.1:7480`,
       COTAL_AUTH_LOOPBACK_SECRET_FILE: join(root, "keys", "auth", "{space}", "face.capability"),

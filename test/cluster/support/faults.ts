@@ -7,8 +7,8 @@ export type Fault = {
   /** `wipe` is a kill that also loses the disk. A broker's `partition` cuts it off only from the other brokers. */
   readonly action: "kill" | "freeze" | "partition" | "wipe";
   readonly target: "machine" | "broker" | DaemonName;
-  /** `primary` is whichever machine has the auth primary when the fault begins. */
-  readonly on: MachineName | "primary";
+  /** `primary` is whichever machine has the auth primary when the fault begins. `task` is that of a coder in its turn. */
+  readonly on: MachineName | "primary" | "task";
 };
 
 const ACTIONS = ["kill", "freeze", "partition", "wipe"] as const;
@@ -23,9 +23,12 @@ function faultsOf(target: Fault["target"]): Fault[] {
 
 export const faultName = ({ action, target, on }: Fault): string => `${action}:${target}:${on}`;
 
+/** These need the laptop. */
+const TASK_FAULTS = ACTIONS.map((action): Fault => ({ action, target: "machine", on: "task" }));
+
 /** Takes a name such as `kill:machine:primary` or `freeze:workflow:a`. */
 export function namedFault(name: string): Fault {
-  const all = (["machine", "broker", ...DAEMON_NAMES] as const).flatMap(faultsOf);
+  const all = (["machine", "broker", ...DAEMON_NAMES] as const).flatMap(faultsOf).concat(TASK_FAULTS);
   const fault = all.find((each) => faultName(each) === name);
   if (fault === undefined) throw new Error(`there is no fault ${name}; choose from ${all.map(faultName).join(" ")}`);
   return fault;

@@ -1,6 +1,6 @@
 /** What a fault test records, and the views of that record that the checks use. No I/O. */
 import type { Fault } from "./faults.ts";
-import type { MachineName, ProcessName } from "./topology.ts";
+import type { HostName, MachineName, ProcessName } from "./topology.ts";
 
 export const WORK_KINDS = [
   "post",
@@ -19,11 +19,13 @@ export const WORK_KINDS = [
   "revoke",
   "return",
 ] as const;
-export type WorkKind = (typeof WORK_KINDS)[number];
+/** The work of the laptop, in a trial that has one. */
+export const EVERYDAY_KINDS = ["echo", "tail", "mcp", "call", "service", "schedule", "agent", "task"] as const;
+export type WorkKind = (typeof WORK_KINDS | typeof EVERYDAY_KINDS)[number];
 
 export type EventBody =
-  /** `recipients` are the machines whose clients must all receive a message. */
-  | { type: "begun"; id: string; kind: WorkKind; recipients: readonly MachineName[] }
+  /** `recipients` are the machines whose clients must all receive a message. The work cannot succeed without `needs`. */
+  | { type: "begun"; id: string; kind: WorkKind; recipients: readonly MachineName[]; needs?: MachineName | undefined }
   /** Cotal has said that the work is stored. `ref` finds it again. */
   | { type: "acknowledged"; id: string; ref: string }
   /** A handler was called. It could recognise a repeat only by the `key` and `attempt` that Cotal gave it. */
@@ -38,7 +40,7 @@ export type EventBody =
   | { type: "access"; actor: string; via: "exchange" | "token" | "session"; begunAt: number; isAllowed: boolean }
   /** The inbox of the actor that is about to return has fallen asleep. */
   | { type: "asleep" }
-  | { type: "takeover"; of: "run" | "primary" }
+  | { type: "takeover"; of: "run" | "primary" | "task" }
   /** A process ended although the test did not kill it. */
   | { type: "exited"; process: ProcessName }
   | { type: "fault"; fault: Fault }
@@ -46,7 +48,7 @@ export type EventBody =
   | { type: "recovered" };
 
 /** `at` is in epoch milliseconds. All machines share one clock. */
-export type HistoryEvent = Readonly<EventBody & { at: number; machine: MachineName }>;
+export type HistoryEvent = Readonly<EventBody & { at: number; machine: HostName }>;
 export type History = readonly HistoryEvent[];
 export type EventOf<Type extends EventBody["type"]> = Extract<HistoryEvent, { type: Type }>;
 

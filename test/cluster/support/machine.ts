@@ -12,7 +12,7 @@ import type { Job } from "./client/main.ts";
 import { programOf } from "./deployment.ts";
 import type { HistoryEvent } from "./history.ts";
 import type { Network } from "./network.ts";
-import { DAEMONS, type MachineName, type ProcessName } from "./topology.ts";
+import { DAEMONS, LAPTOP, type HostName, type ProcessName } from "./topology.ts";
 
 export type Machine = {
   readonly processes: readonly ProcessName[];
@@ -27,16 +27,21 @@ export type Machine = {
 type Dependencies = {
   readonly root: string;
   readonly logs: string;
+  readonly hasLaptop: boolean;
   readonly network: Network;
   readonly record: (event: HistoryEvent) => void;
-  readonly onPrimary: (machine: MachineName) => void;
+  readonly onPrimary: (machine: HostName) => void;
 };
 
 const TOOK_OVER_RUN = "Took over a run";
+const TOOK_OVER_TASK = "Took over a task";
 const RESTART_MS = 1000;
 const JOB_LIMIT_MS = 600_000;
 
-export function createMachine(machine: MachineName, { root, logs, network, record, onPrimary }: Dependencies): Machine {
+export function createMachine(
+  machine: HostName,
+  { root, logs, hasLaptop, network, record, onPrimary }: Dependencies,
+): Machine {
   const running = new Map<ProcessName, ChildProcess>();
 
   const log = (name: ProcessName, line: string): void => {
@@ -44,10 +49,11 @@ export function createMachine(machine: MachineName, { root, logs, network, recor
     printed(name, `${line}\n`);
     if (line.includes(BECAME_PRIMARY)) onPrimary(machine);
     if (line.includes(TOOK_OVER_RUN)) record({ type: "takeover", of: "run", machine, at: Date.now() });
+    if (line.includes(TOOK_OVER_TASK)) record({ type: "takeover", of: "task", machine, at: Date.now() });
   };
 
   const start = (name: ProcessName): void => {
-    const { command, env } = programOf(root, machine, name);
+    const { command, env } = programOf(root, machine, name, hasLaptop);
     const isClient = name === "client";
     const child = spawn(...network.on(machine, ...command), {
       env,
@@ -65,7 +71,7 @@ export function createMachine(machine: MachineName, { root, logs, network, recor
   };
 
   return {
-    processes: ["broker", ...DAEMONS[machine], "client"],
+    processes: [...(machine === LAPTOP ? [] : ["broker" as const]), ...DAEMONS[machine], "client"],
     start,
     kill: async (name) => {
       const child = running.get(name);

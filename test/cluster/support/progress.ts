@@ -1,9 +1,9 @@
 /** Works out from a history whether work moved, and for how long it stood still. No I/O. */
-import { type FaultPeriod, type Operation, WORK_KINDS, type WorkKind } from "./history.ts";
-import { type MachineName, machinesExcept } from "./topology.ts";
+import { EVERYDAY_KINDS, type FaultPeriod, type Operation, WORK_KINDS, type WorkKind } from "./history.ts";
+import { type HostName, LAPTOP, machinesExcept } from "./topology.ts";
 
 /** A span of time, and the machine whose clients are not expected to work during it. */
-export type Span = { readonly from: number; readonly to: number; readonly faulty?: MachineName };
+export type Span = { readonly from: number; readonly to: number; readonly faulty?: HostName };
 
 export const spanOf = ({ at, healedAt, machine }: FaultPeriod): Span => ({ from: at, to: healedAt, faulty: machine });
 
@@ -12,12 +12,12 @@ export function measuredSpanOf(period: FaultPeriod): Span {
   return { ...spanOf(period), to: period.recoveredAt < Infinity ? period.recoveredAt : period.healedAt };
 }
 
-function firstEffectAt({ effects }: Operation, on?: MachineName): number {
+function firstEffectAt({ effects }: Operation, on?: HostName): number {
   return Math.min(...effects.filter(({ machine }) => on === undefined || machine === on).map(({ at }) => at));
 }
 
 /** When the work had succeeded and reached all healthy recipients, or `Infinity`. */
-export function completedAt(operation: Operation, faulty?: MachineName): number {
+export function completedAt(operation: Operation, faulty?: HostName): number {
   const recipients = operation.recipients.filter((machine) => machine !== faulty);
   const times = recipients.map((machine) => firstEffectAt(operation, machine));
   if (operation.kind === "role") times.push(firstEffectAt(operation));
@@ -25,29 +25,36 @@ export function completedAt(operation: Operation, faulty?: MachineName): number 
 }
 
 /** A slow run has moved once its long call has started. */
-function progressedAt(operation: Operation, faulty?: MachineName): number {
+function progressedAt(operation: Operation, faulty?: HostName): number {
   return operation.kind === "slow-run" ? firstEffectAt(operation) : completedAt(operation, faulty);
 }
 
-/** Leaves out the work of the faulty machine's client, and messages to that client alone. */
-function healthyWork(operations: readonly Operation[], faulty?: MachineName): Operation[] {
+/** Leaves out the work of the faulty machine's client, messages to that client alone, and work for an agent there. */
+function healthyWork(operations: readonly Operation[], faulty?: HostName): Operation[] {
   return operations.filter(
-    ({ machine, recipients }) => machine !== faulty && !(recipients.length === 1 && recipients[0] === faulty),
+    ({ machine, recipients, needs = machine }) =>
+      machine !== faulty && needs !== faulty && !(recipients.length === 1 && recipients[0] === faulty),
   );
 }
 
 /** For each healthy client, the times within the span at which work that was begun within it moved. */
 function progressTimes(operations: readonly Operation[], kind: WorkKind, { from, to, faulty }: Span) {
   const begun = healthyWork(operations, faulty).filter((each) => each.kind === kind && each.at >= from);
-  return machinesExcept(faulty).map((machine) => {
+  const clients: HostName[] = EVERYDAY_KINDS.some((each) => each === kind) ? [LAPTOP] : machinesExcept(faulty);
+  return clients.map((machine) => {
     const times = begun.filter((each) => each.machine === machine).map((each) => progressedAt(each, faulty));
     return { machine, times: times.filter((at) => at < to).toSorted((one, other) => one - other) };
   });
 }
 
+/** The kinds of work that a trial must complete. */
+export function kindsOf(operations: readonly Operation[]): readonly WorkKind[] {
+  return operations.some(({ machine }) => machine === LAPTOP) ? [...WORK_KINDS, ...EVERYDAY_KINDS] : WORK_KINDS;
+}
+
 /** Names each kind of work that did not move for some healthy client. */
 export function stalledWork(operations: readonly Operation[], span: Span): string[] {
-  return WORK_KINDS.flatMap((kind) =>
+  return kindsOf(operations).flatMap((kind) =>
     progressTimes(operations, kind, span)
       .filter(({ times }) => times.length === 0)
       .map(({ machine }) => `${kind} on ${machine}`),

@@ -1,7 +1,7 @@
 /** Describes a fault test's history for a person. */
 import { faultName } from "./faults.ts";
-import { type History, WORK_KINDS, eventsOf, faultPeriods, operationsOf } from "./history.ts";
-import { longestRequest, longestStandstill, measuredSpanOf } from "./progress.ts";
+import { type History, eventsOf, faultPeriods, operationsOf } from "./history.ts";
+import { kindsOf, longestRequest, longestStandstill, measuredSpanOf } from "./progress.ts";
 
 const NAME_WIDTH = 32;
 
@@ -14,9 +14,10 @@ export function reportOf(history: History): string {
 
 function table(history: History, title: string, measure: typeof longestStandstill): string {
   const operations = operationsOf(history);
-  const heads = WORK_KINDS.map((kind) => kind.padStart(3));
+  const kinds = kindsOf(operations);
+  const heads = kinds.map((kind) => kind.padStart(3));
   const rows = faultPeriods(history).map((period) => {
-    const seconds = WORK_KINDS.map((kind) => Math.round(measure(operations, kind, measuredSpanOf(period)) / 1000));
+    const seconds = kinds.map((kind) => Math.round(measure(operations, kind, measuredSpanOf(period)) / 1000));
     const cells = seconds.map((value, index) => String(value).padStart(heads[index]?.length ?? 0));
     return [`${faultName(period.fault)} (${period.machine})`.padEnd(NAME_WIDTH), ...cells].join(" ");
   });

@@ -4,16 +4,20 @@ import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { createFixture } from "../../support/spaces/fixture.ts";
+import { until } from "../../support/until.ts";
 import { type Violation, checkHistory, missingProgress } from "./checker.ts";
 import { type Cluster, inject, startCluster, unready } from "./cluster.ts";
 import { type Fault, faultName } from "./faults.ts";
 import { type History, faultPeriods, operationsOf } from "./history.ts";
+import { turnGate } from "./laptop/project.ts";
 import { spanOf, stalledWork, steadyMs, unfinishedWork } from "./progress.ts";
 import { reportOf } from "./report.ts";
-import { MACHINES } from "./topology.ts";
+import { LAPTOP, MACHINES, type MachineName } from "./topology.ts";
 
 export type TrialOptions = {
   readonly faults?: readonly Fault[];
+  /** Adds the everyday clients, managed agents and `cotal do`, and slows the other work down. */
+  readonly hasLaptop?: boolean;
   /** How long the workload runs before the first fault, once every kind of work has moved. */
   readonly calmMs?: number;
   /** Limits each client's requests of each kind, so that a slow machine builds no backlog. Not for use with faults. */
@@ -44,7 +48,7 @@ export async function runTrial(options: TrialOptions): Promise<Trial> {
   print(`Logs are in ${logs}`);
   const fixture = createFixture();
   try {
-    const cluster = await startCluster(fixture, logs);
+    const cluster = await startCluster(fixture, logs, options.hasLaptop === true);
     const unfinished = await exercise(cluster, options);
     await options.beforeReadBack?.(cluster);
     await readBack(cluster);
@@ -63,9 +67,9 @@ export async function runTrial(options: TrialOptions): Promise<Trial> {
 /** Returns the work that is still unfinished at the end. */
 async function exercise(cluster: Cluster, options: TrialOptions): Promise<string[]> {
   const { faults = [], calmMs = 0, limitMs = DEFAULT_LIMIT_MS } = options;
-  const { history, machines } = cluster;
+  const { history, machines, hosts } = cluster;
   // All clients join the channel before any posts to it.
-  await Promise.all(MACHINES.map((name) => machines[name].run({ name: "connect" })));
+  await Promise.all(hosts.map((name) => machines[name].run({ name: "connect" })));
   const stalled = await waitUntilWorking(cluster, limitMs, options.maxRequests);
   if (stalled.length > 0) throw new Error(`the cluster does not work even without a fault: ${stalled.join(", ")}`);
   await sleep(calmMs);
@@ -73,7 +77,7 @@ async function exercise(cluster: Cluster, options: TrialOptions): Promise<string
     const hasRecovered = await runFault(cluster, fault, limitMs);
     if (!hasRecovered) break;
   }
-  await Promise.all(MACHINES.map((name) => machines[name].run({ name: "stop-work" })));
+  await Promise.all(hosts.map((name) => machines[name].run({ name: "stop-work" })));
   const span = { from: Infinity, to: Infinity };
   return waitForNone("Finished", limitMs, () => unfinishedWork(operationsOf(history), faultPeriods(history), span));
 }
@@ -81,10 +85,12 @@ async function exercise(cluster: Cluster, options: TrialOptions): Promise<string
 /** Leaves the fault in place until all work has moved. Returns whether the cluster recovered afterwards. */
 async function runFault(cluster: Cluster, fault: Fault, limitMs: number): Promise<boolean> {
   const { history, record } = cluster;
-  const machine = fault.on === "primary" ? cluster.primary() : fault.on;
+  const machine = await machineOf(cluster, fault, limitMs);
+  if (cluster.hosts.includes(LAPTOP)) await cluster.machines.laptop.run({ name: "avoid-broker", machine });
   print(`Fault ${faultPeriods(history).length + 1}: ${faultName(fault)} (${machine})`);
   record({ type: "fault", fault, machine, at: Date.now() });
   const heal = await inject(cluster, fault, machine);
+  turnGate(cluster.root).open();
 
   await waitForNone("Progress", limitMs, () => reasonsToHold(history));
   record({ type: "healed", machine, at: Date.now() });
@@ -92,6 +98,14 @@ async function runFault(cluster: Cluster, fault: Fault, limitMs: number): Promis
   const missing = await waitUntilWorking(cluster, limitMs);
   if (missing.length === 0) record({ type: "recovered", machine, at: Date.now() });
   return missing.length === 0;
+}
+
+async function machineOf({ root, primary }: Cluster, { on }: Fault, limitMs: number): Promise<MachineName> {
+  if (on !== "task") return on === "primary" ? primary() : on;
+  const gate = turnGate(root);
+  gate.close();
+  await until("a coder is in its turn", () => gate.holder() !== undefined, limitMs);
+  return gate.holder()!;
 }
 
 function reasonsToHold(history: History): string[] {
@@ -105,12 +119,16 @@ function reasonsToHold(history: History): string[] {
 }
 
 /** Waits until every machine has passed its health checks, and every kind of work has moved for every client. */
-function waitUntilWorking({ machines, history }: Cluster, limitMs: number, maxRequests?: number): Promise<string[]> {
+function waitUntilWorking(
+  { machines, hosts, history }: Cluster,
+  limitMs: number,
+  maxRequests?: number,
+): Promise<string[]> {
   const span = { from: Date.now(), to: Infinity };
   const unchecked = new Set(MACHINES);
   return waitForNone("Working", limitMs, async () => {
     // A client that was restarted needs this again. One that is down is reported by its health check.
-    await Promise.allSettled(MACHINES.map((name) => machines[name].run({ name: "start-work", maxRequests })));
+    await Promise.allSettled(hosts.map((name) => machines[name].run({ name: "start-work", maxRequests })));
     const missing = stalledWork(operationsOf(history), span);
     for (const name of unchecked) {
       const failing = await unready(machines, "all", [name]);
@@ -136,14 +154,14 @@ async function waitForNone(goal: string, limitMs: number, find: () => string[] |
   return missing;
 }
 
-async function readBack({ history, machines }: Cluster): Promise<void> {
+async function readBack({ history, machines, hosts }: Cluster): Promise<void> {
   const acknowledged = operationsOf(history).flatMap(({ id, kind, machine, acknowledged: event }) =>
     event === undefined ? [] : [{ id, kind, machine, ref: event.ref }],
   );
-  const jobs = MACHINES.map(async (name) => {
+  const jobs = hosts.map(async (name) => {
     await machines[name].run({ name: "read-back", items: acknowledged.filter(({ machine }) => machine === name) });
   });
   await Promise.all(jobs);
   // This also waits for the last of their output.
-  await Promise.all(MACHINES.map((name) => machines[name].kill("client")));
+  await Promise.all(hosts.map((name) => machines[name].kill("client")));
 }

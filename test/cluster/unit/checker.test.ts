@@ -4,6 +4,7 @@ import { seeded } from "../../support/random/seeded.ts";
 import { checkHistory } from "../support/checker.ts";
 import { faultName, namedFault, randomFaults } from "../support/faults.ts";
 import {
+  EVERYDAY_KINDS,
   type EventBody,
   type History,
   type HistoryEvent,
@@ -12,9 +13,9 @@ import {
   operationsOf,
 } from "../support/history.ts";
 import { longestStandstill, steadyMs } from "../support/progress.ts";
-import { type MachineName, machinesExcept } from "../support/topology.ts";
+import { type HostName, type MachineName, machinesExcept } from "../support/topology.ts";
 
-const event = (second: number, body: EventBody, machine: MachineName = "a"): HistoryEvent => ({
+const event = (second: number, body: EventBody, machine: HostName = "a"): HistoryEvent => ({
   ...body,
   machine,
   at: second * 1000,
@@ -24,7 +25,7 @@ const without = (history: History, ...types: EventBody["type"][]): History =>
   history.filter(({ type }) => !types.includes(type));
 
 /** Work that succeeds at once. */
-function work(kind: WorkKind, second = 0, machine: MachineName = "a", id = "x"): History {
+function work(kind: WorkKind, second = 0, machine: HostName = "a", id = "x"): History {
   const recipients = kind === "post" || kind === "dm" ? machinesExcept(machine) : [];
   const handlers = recipients.length > 0 ? recipients : [machine];
   return [
@@ -127,6 +128,24 @@ describe("progress", () => {
     expect(checkHistory(outage(kind, 201))).toEqual([
       { rule: "no-progress", detail: `during fault 1 (kill:machine:c): ${kind} on b` },
     ]);
+  });
+
+  const laptopWork = (late?: WorkKind): History =>
+    EVERYDAY_KINDS.flatMap((kind) => work(kind, kind === late ? 201 : 110, "laptop", kind));
+
+  test.each(EVERYDAY_KINDS)("with a laptop, %s must move too", (kind) => {
+    expect(checkHistory([...outage(), ...laptopWork(kind)])).toEqual([
+      { rule: "no-progress", detail: `during fault 1 (kill:machine:c): ${kind} on laptop` },
+    ]);
+  });
+
+  test("only the agent of the faulty machine may fail", () => {
+    const failedAgent = (needs: MachineName): History => [
+      event(150, { type: "begun", id: "x", kind: "agent", recipients: [], needs }, "laptop"),
+      event(150, { type: "failed", id: "x", outcome: undefined, message: "" }, "laptop"),
+    ];
+    expect(rulesBrokenBy(outage(), laptopWork(), failedAgent("c"))).toEqual([]);
+    expect(rulesBrokenBy(outage(), laptopWork(), failedAgent("b"))).toEqual(["no-progress"]);
   });
 
   test("a success in the first moments of a fault is not enough", () => {

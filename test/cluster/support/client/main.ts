@@ -3,23 +3,22 @@ import { jetstreamManager } from "@nats-io/jetstream";
 import { join } from "node:path";
 import { answerParent } from "../../../bench/support/child.ts";
 import { connectStoreObserver } from "../../../support/spaces/store-observer.ts";
-import type { WorkKind } from "../history.ts";
-import { DAEMONS, brokerUrl, healthPort } from "../topology.ts";
+import { DAEMONS, type MachineName, brokerUrl, healthPort } from "../topology.ts";
 import { startApplication } from "./application.ts";
-import { log, machine, record, root } from "./context.ts";
+import { machine, root } from "./context.ts";
 import { PROBE_INTERVAL_MS, identityWork, revokedGuests, tryToSignIn } from "./identities.ts";
 import { returningActor } from "./returning.ts";
 import { setUpSpace } from "./set-up.ts";
-import { type Work, schedule } from "./work.ts";
+import { type Acknowledged, type Work, readBackWork, schedule } from "./work.ts";
 import { workloadOf } from "./workload.ts";
-
-type Acknowledged = { readonly id: string; readonly kind: WorkKind; readonly ref: string };
 
 export type Job =
   | { readonly name: "set-up" | "connect" | "stop-work" }
   | { readonly name: "start-work"; readonly maxRequests: number | undefined }
   | { readonly name: "health"; readonly scope: "broker" | "all" }
   | { readonly name: "read-back"; readonly items: readonly Acknowledged[] }
+  /** For the laptop. A new `cotal` command takes one address, so its user must give that of a working broker. */
+  | { readonly name: "avoid-broker"; readonly machine: MachineName }
   /** Plants a loss, for the test of the checker. */
   | { readonly name: "delete-message"; readonly stream: string; readonly subject: string };
 
@@ -57,19 +56,8 @@ async function unhealthy(scope: "broker" | "all"): Promise<string[]> {
   return (await Promise.all(checks)).flat();
 }
 
-/** Work that cannot be read gets no event, and so counts as lost. */
 async function readBack(items: readonly Acknowledged[]): Promise<void> {
-  const readers = (await connectOnce()).map(async (work) => {
-    if (work.readBack === undefined) return;
-    for (const { id, ref } of items.filter(({ kind }) => kind === work.kind)) {
-      try {
-        record({ type: "read-back", id, results: await work.readBack(ref) });
-      } catch (error) {
-        log(`cannot read back ${id}`, error);
-      }
-    }
-  });
-  await Promise.all(readers);
+  await readBackWork(await connectOnce(), items);
   for (const guest of revokedGuests()) await tryToSignIn(guest);
 }
 
@@ -92,6 +80,8 @@ answerParent(async (job: Job) => {
       return undefined;
     case "stop-work":
       return (await timers)?.forEach(clearInterval);
+    case "avoid-broker":
+      return undefined;
     case "health":
       return unhealthy(job.scope);
     case "read-back":

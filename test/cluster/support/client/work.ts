@@ -2,17 +2,20 @@
 import { toCotalError } from "../../../../shared/core/contract/errors.ts";
 import type { WorkKind } from "../history.ts";
 import type { MachineName } from "../topology.ts";
-import { machine, record } from "./context.ts";
+import { host, log, record } from "./process.ts";
 
 export type Work = {
   readonly kind: WorkKind;
   readonly recipients?: readonly MachineName[];
+  readonly needs?: MachineName;
   readonly canBegin?: () => boolean;
   /** Calls `acknowledge` once Cotal has stored the work. Returns the result that `readBack` must find later. */
   readonly perform: (id: string, acknowledge: (ref: string) => void) => Promise<string | undefined>;
   /** Returns every stored result of acknowledged work. */
   readonly readBack?: (ref: string) => Promise<string[]>;
 };
+
+export type Acknowledged = { readonly id: string; readonly kind: WorkKind; readonly ref: string };
 
 /** How often a client begins each kind of work. Three clients at this rate keep one or two cores busy. */
 const ROUND_MS = Number(process.env["COTAL_TEST_ROUND_MS"] ?? 5000);
@@ -33,10 +36,10 @@ export function schedule(workload: readonly Work[], maxRequests = Infinity): Nod
   }, ROUND_MS / workload.length);
 }
 
-async function performOnce({ kind, recipients = [], perform }: Work): Promise<void> {
+export async function performOnce({ kind, needs, recipients = [], perform }: Work): Promise<void> {
   count += 1;
-  const id = `${kind}-${machine}-${process.pid}-${count}`;
-  record({ type: "begun", id, kind, recipients });
+  const id = `${kind}-${host}-${process.pid}-${count}`;
+  record({ type: "begun", id, kind, recipients, needs });
   try {
     const result = await perform(id, (ref) => record({ type: "acknowledged", id, ref }));
     record({ type: "succeeded", id, result });
@@ -44,4 +47,19 @@ async function performOnce({ kind, recipients = [], perform }: Work): Promise<vo
     const { code, outcome } = toCotalError(thrown);
     record({ type: "failed", id, outcome, message: `${code}: ${String(thrown)}` });
   }
+}
+
+/** Work that cannot be read gets no event, and so counts as lost. */
+export async function readBackWork(workload: readonly Work[], items: readonly Acknowledged[]): Promise<void> {
+  const readers = workload.map(async (work) => {
+    if (work.readBack === undefined) return;
+    for (const { id, ref } of items.filter(({ kind }) => kind === work.kind)) {
+      try {
+        record({ type: "read-back", id, results: await work.readBack(ref) });
+      } catch (error) {
+        log(`cannot read back ${id}`, error);
+      }
+    }
+  });
+  await Promise.all(readers);
 }

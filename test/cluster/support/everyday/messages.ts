@@ -20,7 +20,7 @@ import {
 const addressOf = ({ me }: Session, actor: string): string => `${me.principal.owner}.${actor}`;
 
 /** Reads the inbox with the manual's loop. Returns a function that waits for a message which contains an id. */
-function readInbox(user: User, session: Session): Request {
+export function readInbox(user: User, session: Session): Request {
   const texts: string[] = [];
   const read = async (): Promise<void> => {
     for await (const item of session.inbox()) texts.push(item.text);
