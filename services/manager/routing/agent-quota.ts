@@ -1,4 +1,5 @@
 /** Ends the agents of failed runs, on any manager, when a new agent needs their share of its owner's quota. */
+import { possibleActors } from "../../../shared/agents/contract/substitute-actor.ts";
 import type { NameRow } from "../../../shared/agents/rows.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import type { Principal } from "../../../shared/core/contract/principals.ts";
@@ -38,7 +39,9 @@ async function oldestOfFailedRuns(
   tried: ReadonlySet<string>,
 ): Promise<NameRow | undefined> {
   const oldestFirst = (await state.heldNames())
-    .filter(({ owner, name, agentId }) => owner === spawner.owner && name !== spawner.actor && !tried.has(agentId))
+    .filter(
+      (row) => row.owner === spawner.owner && !possibleActors(row).includes(spawner.actor) && !tried.has(row.agentId),
+    )
     .toSorted((a, b) => (a.claimant?.gen ?? 0) - (b.claimant?.gen ?? 0));
   for (const row of oldestFirst) {
     const runId = row.claimant?.args.run;
