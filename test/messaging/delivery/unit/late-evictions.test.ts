@@ -1,14 +1,17 @@
 /** Evictions that a missing server could not confirm. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { createLateEvictions } from "../../../../services/delivery/connections/late-evictions.ts";
+import {
+  type LateEvictionDeps,
+  createLateEvictions,
+} from "../../../../services/delivery/connections/late-evictions.ts";
 
 test("a server that returns is searched once, so that the principal can connect to it again", async () => {
   const stopping = new AbortController();
   onTestFinished(() => stopping.abort());
   const servers = ["a", "b", "c"].map((id) => ({ id, name: id }));
   const connections = servers.map(({ id }) => ({ server: id, cid: 1 }));
-  const listServers = vi.fn(async () => ({ servers, gap: undefined, silent: [] }));
+  const listServers = vi.fn<LateEvictionDeps["listServers"]>(async () => ({ servers, gap: undefined, silent: [] }));
   const closed: unknown[] = [];
   const evictLater = createLateEvictions({
     listServers,
