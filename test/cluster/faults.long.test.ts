@@ -1,5 +1,5 @@
 /** The faults that matter most, and proof that the test notices a real loss. */
-import { describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { namedFault } from "./support/faults.ts";
 import { eventsOf } from "./support/history.ts";
 import { canCreateNetwork } from "./support/network.ts";
@@ -7,6 +7,9 @@ import { runTrial } from "./support/trial.ts";
 
 describe.runIf(canCreateNetwork())("three machines", { timeout: 900_000 }, () => {
   test("A.06 work continues and nothing is lost while the primary is frozen, cut off or dead", async () => {
+    // At the full rate, two slow cores need over 30 seconds for the requests that pile up during a takeover.
+    vi.stubEnv("COTAL_TEST_ROUND_MS", process.env["COTAL_TEST_ROUND_MS"] ?? "8000");
+    onTestFinished(() => void vi.unstubAllEnvs());
     const faults = ["freeze:auth:primary", "partition:broker:primary", "kill:machine:primary"].map(namedFault);
     const { history, violations } = await runTrial({ faults });
 
