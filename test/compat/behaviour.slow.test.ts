@@ -6,7 +6,7 @@ import manifest from "../../package.json" with { type: "json" };
 import { matching } from "../support/programs/cli.ts";
 import { DIFFERENCES, type Difference } from "./behaviour/differences.ts";
 import { prepareReleasedTests, releasedTestFiles, runReleasedFile } from "./behaviour/released-tests.ts";
-import { CHECKOUT, FOURTH_RELEASE, LAST_TWO_RELEASES, hasRelease, replaceIn, scratchDirectory } from "./release.ts";
+import { CHECKOUT, FIFTH_RELEASE, LAST_TWO_RELEASES, hasRelease, replaceIn, scratchDirectory } from "./release.ts";
 
 const PROBE = "test/cli/probe.test.ts";
 const EXPECTS_RELEASE = `
@@ -14,32 +14,32 @@ import { execa } from "execa";
 import { expect, test } from "vitest";
 import { connect } from "cotal";
 import { connect as todays } from ${JSON.stringify(join(CHECKOUT.root, "shared/sdk/index.ts"))};
-import { runInProcess } from "../support/cli-in-process.ts";
-import { cli } from "../support/cli.ts";
+import { runInProcess } from "../support/programs/cli-in-process.ts";
+import { cli } from "../support/programs/cli.ts";
 
-test("the bundle", async () => expect((await cli(["--version"])).out).toContain("0.4.0"));
-test("the worker", async () => expect((await runInProcess(["--version"])).out).toContain("0.4.0"));
-test("bin.js", async () => expect((await execa("node", ["cli/bin.js", "--version"])).stdout).toContain("0.4.0"));
+test("the bundle", async () => expect((await cli(["--version"])).out).toContain("0.5.0"));
+test("the worker", async () => expect((await runInProcess(["--version"])).out).toContain("0.5.0"));
+test("bin.js", async () => expect((await execa("node", ["cli/bin.js", "--version"])).stdout).toContain("0.5.0"));
 test("the SDK", () => expect(connect).toBe(todays));`;
 
 test.runIf(hasRelease)("a release's tests reach this checkout, and fail until a difference is listed", async () => {
   const root = scratchDirectory();
-  await prepareReleasedTests(root, FOURTH_RELEASE, []);
+  await prepareReleasedTests(root, FIFTH_RELEASE, []);
   writeFileSync(join(root, PROBE), EXPECTS_RELEASE);
   expect(await runReleasedFile(root, PROBE)).toMatchObject({ passed: 1, problems: matching(/Failed Tests 3/) });
-  replaceIn(root, PROBE, "0.4.0", manifest.version);
+  replaceIn(root, PROBE, "0.5.0", manifest.version);
   expect(await runReleasedFile(root, PROBE)).toEqual({ passed: 4, skipped: 0, problems: "" });
 });
 
 test.runIf(hasRelease)("an expected difference that does not occur fails", async () => {
   const file = "test/workflows/cli-simulate.test.ts";
   const difference = (edit: [string, string]): Difference[] => [
-    { releases: [FOURTH_RELEASE], file, kind: "corrected result", reason: "An example.", edits: [edit] },
+    { releases: [FIFTH_RELEASE], file, kind: "corrected result", reason: "An example.", edits: [edit] },
   ];
   const root = scratchDirectory();
-  await prepareReleasedTests(root, FOURTH_RELEASE, difference(['state: "completed"', 'state: "finished"']));
+  await prepareReleasedTests(root, FIFTH_RELEASE, difference(['state: "completed"', 'state: "finished"']));
   expect(await runReleasedFile(root, file)).toMatchObject({ problems: matching(/- +"state": "finished"/) });
-  const misspelt = prepareReleasedTests(scratchDirectory(), FOURTH_RELEASE, difference(["no such text", ""]));
+  const misspelt = prepareReleasedTests(scratchDirectory(), FIFTH_RELEASE, difference(["no such text", ""]));
   await expect(misspelt).rejects.toThrow('does not contain "no such text"');
 });
 

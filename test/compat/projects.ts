@@ -39,6 +39,7 @@ const DAEMONS = withDaemons("manager", "workflow");
 const worktreeFiles = (cli: Cli) => [
   ...globSync(".cotal/worktrees/*/SCRIPTED.md", { cwd: cli.project }),
   ...globSync(".local/share/cotal/worktrees/*/*/SCRIPTED.md", { cwd: cli.home }),
+  ...globSync("cotal-worktrees/*/*/SCRIPTED.md", { cwd: cli.home }),
 ];
 const setSchedule = (cli: Cli, name: string, cron: string) =>
   cli.json("run", "schedule", "set", "standard.js", "--name", name, "--cron", cron, ...OPTIONS);

@@ -18,18 +18,28 @@ export const THIRD_RELEASE = "c66fca15";
 export const FOURTH_RELEASE = "1fd6b643";
 /** Adds reviews and sleeping spaces. */
 export const FIFTH_RELEASE = "92cbe911";
-export const RELEASES = [FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE];
-export const NEWEST_RELEASE = FIFTH_RELEASE;
+/** Adds sleeping inboxes, and passes access to services on to runs and agents. */
+export const SIXTH_RELEASE = "d07077f6";
+export const RELEASES = [FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE, SIXTH_RELEASE];
+export const NEWEST_RELEASE = SIXTH_RELEASE;
 export const LAST_TWO_RELEASES = RELEASES.slice(-2);
 
 /** A copy of Cotal: its package directory and the program that runs its CLI. */
 export type Version = { readonly root: string; readonly program: string };
 export const CHECKOUT: Version = { root: join(import.meta.dirname, "..", ".."), program: programFile("cli/main") };
 
-/** False in a shallow clone. Run `git fetch --unshallow` there to enable the tests that need a release. */
-export const hasRelease = RELEASES.every(
-  (commit) => !execaSync({ cwd: CHECKOUT.root, reject: false })`git cat-file -e ${commit}`.failed,
-);
+/** Whether a clone has every release. In CI, a missing one throws, because skipped comparisons would look like a pass. */
+export function hasReleasesIn(clone: string, env: NodeJS.ProcessEnv): boolean {
+  const missing = RELEASES.filter(
+    (commit) => execaSync({ cwd: clone, reject: false })`git cat-file -e ${commit}`.failed,
+  );
+  if (missing.length === 0) return true;
+  if (env["CI"] === undefined) return false;
+  throw new Error(`This clone lacks the releases ${missing.join(", ")}. Run git fetch --unshallow.`);
+}
+
+/** False in a shallow clone, where the tests that need a release are skipped. */
+export const hasRelease = hasReleasesIn(CHECKOUT.root, process.env);
 
 /** A directory that is removed after the current test. */
 export function scratchDirectory() {
@@ -69,9 +79,10 @@ async function fillCompileCache(root: string): Promise<void> {
     });
 }
 
-/** Extracts a release, and bundles its programs if it has a build script. */
-export async function installRelease(commit: string): Promise<Version> {
+/** Extracts a release, and bundles its programs if it has a build script. `edit` can change its source first. */
+export async function installRelease(commit: string, edit?: (root: string) => void): Promise<Version> {
   const root = await extractRelease(commit);
+  edit?.(root);
   const build = join(root, "scripts", "build.ts");
   if (!existsSync(build)) {
     await fillCompileCache(root);

@@ -4,16 +4,16 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 import { TEAM } from "../agents/support/static-team.ts";
 import { textsOf } from "../support/programs/cli.ts";
-import { CHECKOUT, NEWEST_RELEASE, cliAt, hasRelease, installRelease, last, scratchDirectory } from "./release.ts";
+import { CHECKOUT, FIFTH_RELEASE, cliAt, hasRelease, installRelease, last, scratchDirectory } from "./release.ts";
 
 const GRANT = ["--owner", "acme", "--subscribe", "general", "--capability", "spawn,run"];
 const LEAD = ["--creds", "lead.creds"];
 
 test.runIf(hasRelease)(
-  `a credentials file of ${NEWEST_RELEASE} keeps its rights, and starts agents and runs once it is renewed`,
+  `a credentials file of ${FIFTH_RELEASE} keeps its rights, and starts agents and runs once it is renewed`,
   async () => {
     const home = scratchDirectory();
-    const released = cliAt(await installRelease(NEWEST_RELEASE), home);
+    const released = cliAt(await installRelease(FIFTH_RELEASE), home);
     await released.up("--auth", "static");
     const minted = await last(released, "mint", ...GRANT, "--actor", "lead", "--out", "lead.creds");
     await released.json("mint", ...GRANT, "--actor", "leaver", "--out", "leaver.creds");

@@ -15,6 +15,7 @@ import {
   LAST_TWO_RELEASES,
   NEWEST_RELEASE,
   SECOND_RELEASE,
+  SIXTH_RELEASE,
   THIRD_RELEASE,
   cliAt,
   extractRelease,
@@ -123,6 +124,7 @@ test.runIf(hasRelease).each([
   { release: THIRD_RELEASE, expected: ["audit.js", "do.js", "release.js", "review.js"] },
   { release: FOURTH_RELEASE, expected: ["audit.js", "do-plan.js", "do.js", "release.js", "review.js"] },
   { release: FIFTH_RELEASE, expected: ["audit.js", "release.js", "review.js"] },
+  { release: SIXTH_RELEASE, expected: ["audit.js", "do-plan.js", "do.js", "release.js", "review.js"] },
 ])("the example workflows of $release still compile", async ({ release, expected }) => {
   const examples = join(await extractRelease(release, "examples/workflows"), "examples", "workflows");
   const files = globSync("*.js", { cwd: examples }).sort();

@@ -1,4 +1,4 @@
-/** Tasks that the newest release left at each of their stages end in this version, after an upgrade and after a restore. */
+/** Tasks that a release left at each of their stages end in this version, after an upgrade and after a restore. */
 import { cpSync, existsSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
@@ -9,6 +9,7 @@ import { expectPlanCompletes, leavePlanWaiting } from "./plan.ts";
 import {
   CHECKOUT,
   type Cli,
+  LAST_TWO_RELEASES,
   NEWEST_RELEASE,
   POLL,
   approvalFrom,
@@ -64,8 +65,8 @@ async function leaveReview(cli: Cli) {
   return runs.find(({ name }) => name === "cotal-review")?.["runId"];
 }
 
-async function leaveWork(home: string) {
-  const release = await installRelease(NEWEST_RELEASE);
+async function leaveWork(commit: string, home: string) {
+  const release = await installRelease(commit);
   const released = cliAt(release, home);
   createRepository(released.project, PLANNED_PERSONA);
   await released.up(DAEMONS);
@@ -91,11 +92,11 @@ async function expectWorkEnds(cli: Cli, { plan, review, tasks }: Awaited<ReturnT
   expect(git(cli.project, "status", "--porcelain")).toBe("");
 }
 
-test.runIf(hasRelease)(
-  `a plan, a review and tasks at every stage of ${NEWEST_RELEASE} end after an upgrade`,
-  async () => {
+test.runIf(hasRelease).each(LAST_TWO_RELEASES)(
+  "a plan, a review and tasks at every stage of %s end after an upgrade",
+  async (commit) => {
     const upgraded = cliAt(CHECKOUT, scratchDirectory());
-    const work = await leaveWork(upgraded.home);
+    const work = await leaveWork(commit, upgraded.home);
     await upgraded.up(DAEMONS);
     await expectWorkEnds(upgraded, work);
   },
@@ -106,7 +107,7 @@ test.runIf(hasRelease)(
   `a plan, a review and tasks at every stage of ${NEWEST_RELEASE} end after a restore of its backup`,
   async () => {
     const restored = cliAt(CHECKOUT, scratchDirectory());
-    const work = await leaveWork(restored.home);
+    const work = await leaveWork(NEWEST_RELEASE, restored.home);
     // The manual tells operators to save the manager's data and the worktrees with a backup.
     const [managed, saved] = [join(restored.state, "spaces", "main", "managed"), join(restored.home, "managed")];
     cpSync(managed, saved, { recursive: true });

@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { runsOf } from "../../shared/workflows/client/runs.ts";
-import { extractRelease, hasRelease } from "../compat/release.ts";
+import { SIXTH_RELEASE, extractRelease, hasRelease } from "../compat/release.ts";
 import { startLink } from "../support/broker/tcp-link.ts";
 import { until } from "../support/until.ts";
 import { type WorkflowSpace, startWorkflowSpace } from "../support/workflows/workflow-space.ts";
@@ -79,7 +79,7 @@ test.each(["stopped", "restarted"])("the outcome stays unknown if the instance t
 
 test.skipIf(!hasRelease)("an instance of 0.6.0 executes no inquiry, and its lost reply stays unknown", async () => {
   const { link, service, call, lose } = await setUp("caller");
-  const root = await extractRelease("d07077f6", "shared", "package.json");
+  const root = await extractRelease(SIXTH_RELEASE, "shared", "package.json");
   const { hostEndpoint } = await import(join(root, "shared/sdk/endpoint/index.ts"));
   const { instanceId: instance } = await service.start({ serve: hostEndpoint });
   await pastClockMargin();

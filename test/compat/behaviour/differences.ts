@@ -4,7 +4,7 @@
  * Each difference edits the release's file, so that the rest of its test still runs. Write the edit so that it passes
  * only with today's behaviour. The test then fails if the difference no longer occurs.
  */
-import { FIFTH_RELEASE, FOURTH_RELEASE } from "../release.ts";
+import { FIFTH_RELEASE, SIXTH_RELEASE } from "../release.ts";
 
 export type Difference = {
   readonly releases: readonly string[];
@@ -17,22 +17,26 @@ export type Difference = {
   readonly edits: readonly (readonly [released: string, today: string])[];
 };
 
-const FOURTH = [FOURTH_RELEASE];
-const BOTH = [FOURTH_RELEASE, FIFTH_RELEASE];
-
-const DO = "test/workflows/cli-do.slow.test.ts";
-const FORGE = "test/workflows/cli-do-forge.long.test.ts";
+const FIFTH = [FIFTH_RELEASE];
+const BOTH = [FIFTH_RELEASE, SIXTH_RELEASE];
 
 const IN_CLI_TESTS: readonly Difference[] = [
   {
     releases: BOTH,
     file: "test/messaging/cli-delivery.*",
     kind: "addition",
+    reason: "The delivery service has the new command `unread`, and the test allows no others.",
+    edits: [['"roster",\n          "watch",', '"roster", "unread", "watch",']],
+  },
+  {
+    releases: FIFTH,
+    file: "test/messaging/cli-delivery.*",
+    kind: "addition",
     reason: "`cotal groups` has the new field `isFixed`, and the test allows no other fields.",
     edits: [['inForce: 1, state: "changed" }', 'inForce: 1, state: "changed", isFixed: false }']],
   },
   {
-    releases: BOTH,
+    releases: FIFTH,
     file: "test/endpoints/cli-endpoints.*",
     kind: "addition",
     reason: "`groups-set` has the new argument `automatic`, so one of the provisioner's digests is new.",
@@ -44,7 +48,7 @@ const IN_CLI_TESTS: readonly Difference[] = [
     ],
   },
   {
-    releases: BOTH,
+    releases: FIFTH,
     file: "test/cli/faults.*",
     kind: "text for people",
     reason: "`up` returns before other spaces open, so `doctor` reports a broken one, instead of a warning of `up`.",
@@ -57,7 +61,7 @@ const IN_CLI_TESTS: readonly Difference[] = [
     ],
   },
   {
-    releases: BOTH,
+    releases: FIFTH,
     file: "test/cli/mistakes.*",
     kind: "corrected result",
     reason: "A space whose streams are lost used to start empty and look healthy. It now waits for the operator.",
@@ -72,7 +76,7 @@ const IN_CLI_TESTS: readonly Difference[] = [
     ],
   },
   {
-    releases: BOTH,
+    releases: FIFTH,
     file: "test/messaging/cli-late.*",
     kind: "corrected result",
     reason: "One deleted stream now counts as lost data, so only a new space meets the test's conflict.",
@@ -87,14 +91,14 @@ const IN_CLI_TESTS: readonly Difference[] = [
     ],
   },
   {
-    releases: BOTH,
+    releases: FIFTH,
     file: "test/cli/owner-me.*",
     kind: "text for people",
     reason: "A static space now has schedules, so the refusal of `--owner me` is about sign-in instead of workflows.",
     edits: [['toContain("auth mode user")', 'toContain("credential files instead of sign-in")']],
   },
   {
-    releases: BOTH,
+    releases: FIFTH,
     file: "test/identity/cli-login-provider.*",
     kind: "internal",
     reason: "The sign-in's lock is now a lock on one empty file, which stays, instead of a file for each holder.",
@@ -103,14 +107,14 @@ const IN_CLI_TESTS: readonly Difference[] = [
     ],
   },
   {
-    releases: [FIFTH_RELEASE],
+    releases: FIFTH,
     file: "test/changes/review/cli-review.slow.test.ts",
     kind: "corrected result",
     reason: "A reviewer's test that does not build no longer dismisses its finding, which stays an opinion.",
     edits: [["[...FOUR_RESULTS, ", '[...FOUR_RESULTS.slice(0, 3), "Blocking opinion (its test does not build)", ']],
   },
   {
-    releases: [FIFTH_RELEASE],
+    releases: FIFTH,
     file: "test/changes/forge/cli-do-forge.long.test.ts",
     kind: "text for people",
     reason: "The comment on an issue gives the reason for the task's end as a quotation.",
@@ -121,68 +125,11 @@ const IN_CLI_TESTS: readonly Difference[] = [
       ],
     ],
   },
-  {
-    releases: FOURTH,
-    file: DO,
-    kind: "corrected result",
-    reason: "A check that succeeds without using the changed code is `unconfirmed` instead of `passed`.",
-    edits: [["Attempt 2.*passed", "Attempt 2.*unconfirmed"]],
-  },
-  {
-    releases: FOURTH,
-    file: DO,
-    kind: "internal",
-    reason: "The test takes an attempt's name from its directory, which is now `RUN--NAME` instead of `RUN.NAME`.",
-    edits: [["${PWD##*.}", "${PWD##*--}"]],
-  },
-  {
-    releases: FOURTH,
-    file: DO,
-    kind: "addition",
-    reason: "An unedited `do.js` of 0.3.0 now stands for the built-in workflow, so options that were refused work.",
-    edits: [
-      [
-        'expect((await cotal("do", "x", "--attempts", "2")).err).toContain("cannot make several attempts");',
-        'const [run] = (await cotal("do", "x", "--attempts", "2", "--attach", "do.js", "--detach", "--json")).items();',
-      ],
-      [
-        'expect((await cotal("do", "x", "--attach", "do.js")).err).toContain("cannot attach files");',
-        'expect(await cotal("run", "cancel", run.runId)).toMatchObject({ code: 0 });',
-      ],
-    ],
-  },
-  {
-    releases: FOURTH,
-    file: DO,
-    kind: "text for people",
-    reason: "The agents of a task are named on one line.",
-    edits: [[String.raw`/coder +codex\n +reviewer +codex/`, "/coder: codex +reviewer: codex/"]],
-  },
-  {
-    releases: FOURTH,
-    file: "test/workflows/cli-do-continue.slow.test.ts",
-    kind: "text for people",
-    reason: "The refusal names what the workflow cannot do, instead of a field of its input.",
-    edits: [["does not read the input's field earlier", "cannot continue a task"]],
-  },
-  {
-    releases: FOURTH,
-    file: FORGE,
-    kind: "internal",
-    reason:
-      "The coder is on standby while its pull request waits. The test's agent forgets its turns when it restarts.",
-    edits: [
-      [
-        '[{ "a.txt": "one" }, { "a.txt": "two" }]',
-        '["if grep -qs one a.txt; then echo two > a.txt; else echo one > a.txt; fi"]',
-      ],
-    ],
-  },
 ];
 
 const IN_MANUALS: readonly Difference[] = [
   {
-    releases: [FIFTH_RELEASE],
+    releases: FIFTH,
     file: "docs/tutorial.md",
     kind: "text for people",
     reason: "The evidence counts the changed lines that ran, instead of saying that the check read their file.",
@@ -194,7 +141,7 @@ const IN_MANUALS: readonly Difference[] = [
     ],
   },
   {
-    releases: [FIFTH_RELEASE],
+    releases: FIFTH,
     file: "docs/tutorial.md",
     kind: "corrected result",
     reason:
@@ -206,13 +153,6 @@ const IN_MANUALS: readonly Difference[] = [
       ],
       ["2 files changed, +2 -1", "3 files changed, +3 -1"],
     ],
-  },
-  {
-    releases: FOURTH,
-    file: "README.md",
-    kind: "text for people",
-    reason: "The question about a change offers two more keys.",
-    edits: [["[n] no  [l] later", "[n] no  [o] open in editor  [!] shell  [l] later"]],
   },
 ];
 

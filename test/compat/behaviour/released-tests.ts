@@ -16,7 +16,7 @@ import { z } from "zod";
 import { ADMISSION_FOLDER } from "../../support/harness/admission.ts";
 import { TERMINAL_WAIT_LIMIT_MS } from "../../support/programs/terminal.ts";
 import { WAIT_LIMIT_MS } from "../../support/until.ts";
-import { CHECKOUT, FOURTH_RELEASE, extractInto, replaceIn } from "../release.ts";
+import { CHECKOUT, FIFTH_RELEASE, extractInto, replaceIn } from "../release.ts";
 import type { Difference } from "./differences.ts";
 
 const VITEST = join(CHECKOUT.root, "node_modules", "vitest", "vitest.mjs");
@@ -65,19 +65,13 @@ function redirectToCheckout(root: string): void {
   }
 }
 
-/** The tests of 0.4.0 have short waits, and one has a PATH of six programs. Later ones have what this gives them. */
-function relaxFourthRelease(root: string): void {
-  replaceIn(root, "test/support/until.ts", "25_000", String(WAIT_LIMIT_MS));
-  replaceIn(root, "test/support/cli.ts", "20_000", String(WAIT_LIMIT_MS));
-  replaceIn(root, "test/workflows/cli-do.slow.test.ts", '"grep", "xargs"]', '"grep", "xargs", "mv", "chmod", "awk"]');
-}
-
 /** Extracts a release into an empty directory, points its tests at this checkout, and applies the differences. */
 export async function prepareReleasedTests(root: string, commit: string, differences: readonly Difference[]) {
   await extractInto(root, commit);
   redirectToCheckout(root);
-  replaceIn(root, onlyFile(root, "test/support/**/terminal.ts"), "60_000", String(TERMINAL_WAIT_LIMIT_MS));
-  if (commit === FOURTH_RELEASE) relaxFourthRelease(root);
+  // Later releases already wait this long.
+  if (commit === FIFTH_RELEASE)
+    replaceIn(root, onlyFile(root, "test/support/**/terminal.ts"), "60_000", String(TERMINAL_WAIT_LIMIT_MS));
   for (const { file, edits } of differences.filter(({ releases }) => releases.includes(commit))) {
     for (const [released, today] of edits) replaceIn(root, onlyFile(root, file), released, today);
   }
