@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { ErrorCode, badRequest, notExecuted } from "../../shared/core/contract/errors.ts";
 import type { Credentials } from "../../shared/identity/client/identity.ts";
 import { readWorkflow } from "../../shared/workflows/client/read-workflow.ts";
-import { LIMITS } from "../../shared/workflows/language/index.ts";
+import { sizeProblem } from "../../shared/workflows/language/syntax/bundle.ts";
 import { isLocal } from "../agents/team-personas.ts";
 import { localWorkspace } from "../core/connection/project-notices.ts";
 import { warnOfUnusedSettings } from "../core/connection/project-space.ts";
@@ -34,8 +34,9 @@ const HANDLERS: Handlers = {
     if (!findWorkflows(directory).some((each) => each.file === file))
       throw notExecuted(ErrorCode.NotFound, `the project has no workflow ${file}`, "reload the page");
     const workflow = readWorkflow(join(directory, file));
-    if (Buffer.byteLength(workflow.source) <= LIMITS.sourceBytes) return workflow;
-    throw badRequest(`${file} and its imports have more than ${LIMITS.sourceBytes / 1024} KiB`, "make them smaller");
+    const problem = sizeProblem(workflow.source);
+    if (problem === undefined) return workflow;
+    throw badRequest(`cannot use ${file}: ${problem}`, "make it or its imports smaller");
   },
   prepareTask: async ({ target, credentials, directory }, { task, ...options }) => {
     const notes: string[] = [];

@@ -4,6 +4,7 @@ import { WORKFLOW_CLUSTER } from "../../../shared/workflows/contract/commands.ts
 import type { Caller } from "../../../shared/core/contract/principals.ts";
 import type { RunSummary } from "../../../shared/workflows/contract/shapes.ts";
 import { type HandlerTable, handlersOf } from "../../../shared/endpoints/server/handlers.ts";
+import { expandSource } from "../../../shared/workflows/source-encoding.ts";
 import type { HostContext } from "../context.ts";
 import { isOperator } from "./access.ts";
 import { answerRun, cancelRun, resumeRun, signalRun } from "./control.ts";
@@ -26,8 +27,8 @@ export function workflowHandlers(host: HostContext): HandlerTable {
     isOperator(host, caller) ? { ...run, task: undefined } : run;
   return handlersOf(WORKFLOW_CLUSTER, {
     "run-start": (args, { caller, traceparent }) =>
-      startRun(host, { ...args, traceparent, starter: { ...caller.principal, uid: caller.uid } }),
-    "run-fork": (args, { caller }) => changing(forkRun, host, caller, args),
+      startRun(host, { ...expandSource(args), traceparent, starter: { ...caller.principal, uid: caller.uid } }),
+    "run-fork": (args, { caller }) => changing(forkRun, host, caller, expandSource(args)),
     "run-list": async (args, { caller }) => {
       const page = await listRuns(host, caller, args);
       return { ...page, runs: page.runs.map((run) => shownTo(caller, run)) };
@@ -38,7 +39,7 @@ export function workflowHandlers(host: HostContext): HandlerTable {
     "run-cancel": async ({ runId, reason }, { caller }) =>
       shownTo(caller, await cancelRun(host, caller, runId, reason)),
     "run-resume": async ({ runId }, { caller }) => shownTo(caller, await resumeRun(host, caller, runId)),
-    "run-migrate": (args, { caller }) => changing(migrateRun, host, caller, args),
+    "run-migrate": (args, { caller }) => changing(migrateRun, host, caller, expandSource(args)),
     "run-signal": (args, { caller }) => signalRun(host, caller, args),
     "run-prune": async ({ olderThanMs }) => {
       const result = await pruneRuns(host, olderThanMs);
@@ -46,7 +47,7 @@ export function workflowHandlers(host: HostContext): HandlerTable {
       if (result.pruned > 0 && result.remaining === 0) await pause(1.5 * REMOVAL_MS, host.stopping);
       return result;
     },
-    "schedule-set": (args, { caller }) => setSchedule(host, caller, args),
+    "schedule-set": (args, { caller }) => setSchedule(host, caller, expandSource(args)),
     "schedule-list": async (_, { caller }) => ({ schedules: await listSchedules(host, caller) }),
     "schedule-delete": (args, { caller }) => deleteSchedule(host, caller, args),
   });

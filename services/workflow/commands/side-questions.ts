@@ -5,7 +5,7 @@
 import { isObject } from "../../../shared/core/contract/json.ts";
 import { type CotalError, ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
-import { isBuiltInFile } from "../../../shared/workflows/client/built-in.ts";
+import { isBuiltInFile } from "../../../shared/workflows/language/syntax/bundle.ts";
 import { type JournalEntry, describeSteps } from "../../../shared/workflows/language/index.ts";
 import type { RunRow } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";

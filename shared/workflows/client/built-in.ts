@@ -6,13 +6,11 @@
  */
 import { readFileSync, readdirSync } from "node:fs";
 import { shippedFile } from "../../core/shipped-files.ts";
-import { type BundledFile, importedPath } from "../language/syntax/bundle.ts";
+import { BUILT_IN_FOLDER, type BundledFile, importedPath } from "../language/syntax/bundle.ts";
 import { parseProgram } from "../language/syntax/parse.ts";
 
 export const BUILT_IN_IMPORT = "cotal/workflows/do";
 
-/** Where the built-in files appear in a stored source, so that they cannot be confused with the user's. */
-const STORED_FOLDER = "node_modules/cotal/";
 const ENTRY = "workflows/do.ts";
 /** The entry imports only these. Listing them saves parsing each one to find its imports. */
 const IMPORTED_FOLDERS = ["workflows/do", "workflows/lib"];
@@ -28,10 +26,8 @@ const IMPORTED_FILES = [
 /** The files outside `workflows` that any built-in workflow imports. They are written in the workflow language. */
 export const SHARED_FILES = [...IMPORTED_FILES, "shared/changes/contract/evidence-text.ts"];
 
-export const STORED_ENTRY = STORED_FOLDER + ENTRY;
+export const STORED_ENTRY = BUILT_IN_FOLDER + ENTRY;
 export const STORED_IMPORT = `./${STORED_ENTRY}`;
-
-export const isBuiltInFile = (storedPath: string): boolean => storedPath.startsWith(STORED_FOLDER);
 
 /** Replaces each import of the built-in workflow with `STORED_IMPORT`. Line numbers stay the same. */
 export function redirectBuiltInImports(source: string): string {
@@ -53,7 +49,7 @@ export function builtInFiles(importers: readonly string[]): BundledFile[] {
   const entryAliases = new Set(importers.map((importer) => importedPath(importer, STORED_IMPORT)));
   entryAliases.delete(STORED_ENTRY);
   return [ENTRY, ...inFolders, ...IMPORTED_FILES].map((path) => ({
-    file: STORED_FOLDER + path,
+    file: BUILT_IN_FOLDER + path,
     aliases: path === ENTRY ? [...entryAliases] : [],
     source: readFileSync(shippedFile(path), "utf8"),
   }));

@@ -1,7 +1,7 @@
 /** The SDK for workflow runs and their schedules. */
 import type { z } from "zod";
 import { retry } from "../../core/async/retry.ts";
-import { CotalError, ErrorCode, badRequest, malformedReply } from "../../core/contract/errors.ts";
+import { CotalError, ErrorCode, badRequest, malformedReply, toCotalError } from "../../core/contract/errors.ts";
 import { assertExactJson } from "../../core/contract/exact-json.ts";
 import type { CommandName } from "../../endpoints/contract/schema/declare.ts";
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
@@ -13,6 +13,7 @@ import * as shape from "../contract/shapes.ts";
 import { addBuiltinEndpoint } from "../../endpoints/client/builtin-digests.ts";
 import type { Call } from "../../endpoints/client/caller.ts";
 import { mayRetryCall } from "../../endpoints/client/retry.ts";
+import { compressSource } from "../source-encoding.ts";
 import { startOnce } from "./start-once.ts";
 import type { FollowOptions, RunEvent, Runs } from "./types.ts";
 
@@ -39,7 +40,8 @@ export function runsOf(session: { readonly call: Call }): Runs {
     deadlineMs = DEADLINE_MS,
   ): Promise<z.output<S>> => {
     assertExactJson(args, "args");
-    const parsed = reply.safeParse((await session.call(EndpointName.Workflow, command, args, { deadlineMs })).data);
+    const send = (sent: object) => session.call(EndpointName.Workflow, command, sent, { deadlineMs });
+    const parsed = reply.safeParse((await compressIfLarge(args, send)).data);
     if (parsed.success) return parsed.data;
     throw malformedReply(`the reply to ${command} is malformed`);
   };
@@ -91,6 +93,16 @@ export function runsOf(session: { readonly call: Call }): Runs {
     deleteSchedule: (schedule, options) => call("schedule-delete", { ...options, schedule }, shape.Schedule),
   };
   return runs;
+}
+
+async function compressIfLarge<Reply>(args: object, send: (args: object) => Promise<Reply>): Promise<Reply> {
+  const compressed = compressSource(args);
+  if (compressed === undefined) return send(args);
+  return send(compressed).catch((thrown: unknown) => {
+    // Hosts up to 0.6.0 take only plain text.
+    if (toCotalError(thrown).code === ErrorCode.ContractMismatch) return send(args);
+    throw thrown;
+  });
 }
 
 /**

@@ -151,8 +151,11 @@ export const StartArgs = z.strictObject({
 });
 export type StartArgs = z.infer<typeof StartArgs>;
 
+/** With `deflate`, `source` is the Base64 of its zlib-compressed text. */
+const encoding = { sourceEncoding: added(5, z.literal("deflate")) };
+
 /** `LanguageOption` and `BudgetOption` as the SDK sends them. */
-const runOptions = { language: added(2, z.enum(["1", "2"])), budget: added(2, Budget) };
+const runOptions = { language: added(2, z.enum(["1", "2"])), budget: added(2, Budget), ...encoding };
 
 export const StartRequest = StartArgs.extend(runOptions);
 export type StartRequest = z.infer<typeof StartRequest>;
@@ -239,6 +242,7 @@ export const MigrateArgs = RunArgs.extend({
   dryRun: z.boolean().optional(),
 });
 export type MigrateArgs = z.infer<typeof MigrateArgs>;
+export const MigrateRequest = MigrateArgs.extend(encoding);
 
 /** `orphans` lists the keys of recorded steps that the new program does not reach. */
 export const Migrated = z.object({
@@ -259,6 +263,7 @@ export const ForkArgs = RunArgs.extend({
   overrides: added(3, z.array(stepKey).max(100)),
 });
 export type ForkArgs = z.infer<typeof ForkArgs>;
+export const ForkRequest = ForkArgs.extend(encoding);
 
 export const PruneArgs = z.strictObject({ olderThanMs: count });
 export const Pruned = z.object({ pruned: count, remaining: count });

@@ -3,7 +3,10 @@
  * (`effectCeiling`) are in `pins.ts`, because each run records its own.
  */
 export const LIMITS = {
+  /** The files that the user wrote. */
   sourceBytes: 256 * 1024,
+  /** A stored source, with Cotal's built-in files. It shares a row of at most 1 MiB with the run's input. */
+  bundleBytes: 768 * 1024,
   /** Levels of the syntax tree. */
   syntaxDepth: 200,
   callDepth: 1000,

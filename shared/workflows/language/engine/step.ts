@@ -10,6 +10,7 @@ import { assertRecordable, canonicalFields, measure, toResult } from "../runtime
 import { Halt, SIZE } from "../runtime/meter.ts";
 import { ProgramError, type Value, type ValueRecord, fault } from "../runtime/values.ts";
 import { atOnce } from "../runtime/work.ts";
+import { sizeProblem } from "../syntax/bundle.ts";
 import type { JournalEntry, JsonRecord, StepKind } from "../types.ts";
 import type { Arguments } from "./arguments.ts";
 import { type Branch, CANCELLED, FATAL_KIND } from "./branch.ts";
@@ -26,6 +27,17 @@ function hashInput(kind: StepKind, name: string, input: JsonRecord, { hashed }: 
   // "fail" and "proceed" only decide how the program reads an expiry, so a migration may swap them.
   else if (kind === "checkpoint" && input["onExpiry"] !== "escalate") fields = { ...input, onExpiry: undefined };
   return digest(atOnce(canonicalFields(fields, hashed)));
+}
+
+/** A child's source has the limits of any program, and does not count against the limit of its input. */
+function assertInputFits(kind: StepKind, input: JsonRecord, branch: Branch): void {
+  const { source } = input;
+  const hasProgram = kind === "child" && typeof source === "string";
+  assertRecordable(hasProgram ? { ...input, source: "" } : input, `the input of ${kind}`, branch);
+  if (!hasProgram) return;
+  branch.meter.flatten(source);
+  const problem = sizeProblem(source);
+  if (problem !== undefined) throw new Halt("L5006", `cannot start the child: ${problem}`);
 }
 
 export class Step {
@@ -48,7 +60,7 @@ export class Step {
   /** Looks the step up in the journal, and halts the run if it was recorded with other inputs. */
   constructor(kind: StepKind, { name, input }: Arguments, branch: Branch) {
     if (kind !== "ask" && isInside("once", branch.path)) throw fault("L4028");
-    assertRecordable(input, `the input of ${kind}`, branch);
+    assertInputFits(kind, input, branch);
     const label = `${kind}:${name}`;
     this.branch = branch;
     this.kind = kind;

@@ -12,12 +12,17 @@ import { posix } from "node:path";
 import { z } from "zod";
 import { parseJson } from "../../../core/contract/json.ts";
 import type { SourceFile } from "../diagnostics.ts";
+import { LIMITS } from "../limits.ts";
 
 export type BundledFile = SourceFile & { readonly aliases: readonly string[] };
 
 const HEADER = "\n//# imported ";
 const Paths = z.tuple([z.string()], z.string());
 
+/** Where Cotal's own files appear in a bundle, so that they cannot be confused with the user's. */
+export const BUILT_IN_FOLDER = "node_modules/cotal/";
+
+export const isBuiltInFile = (path: string): boolean => path.startsWith(BUILT_IN_FOLDER);
 export const isRelative = (specifier: string): boolean => /^\.\.?(?:\/|$)/.test(specifier);
 export const importedPath = (importer: string, specifier: string): string =>
   posix.join(posix.dirname(importer), specifier);
@@ -56,4 +61,19 @@ export function unpack(bundle: string): Map<string, SourceFile> {
     for (const path of [file, ...aliases]) files.set(path, imported);
   }
   return files;
+}
+
+/**
+ * Says why a bundle is too large, if it is. Built-in files do not count against the user's limit. They may be those of
+ * any release, so only their paths identify them, and `bundleBytes` bounds what can be stored under such a path.
+ */
+export function sizeProblem(bundle: string): string | undefined {
+  const total = Buffer.byteLength(bundle);
+  if (total <= LIMITS.sourceBytes) return undefined;
+  const imported = filesOf(bundle).filter(({ file }) => !isBuiltInFile(file));
+  const ownText = [mainSource(bundle), ...imported.map(({ source }) => source)].join("");
+  if (Buffer.byteLength(ownText) > LIMITS.sourceBytes)
+    return `the source, with any files that it imports, is larger than ${LIMITS.sourceBytes / 1024} KiB`;
+  if (total <= LIMITS.bundleBytes) return undefined;
+  return `the source, with Cotal's built-in files, is larger than ${LIMITS.bundleBytes / 1024} KiB`;
 }

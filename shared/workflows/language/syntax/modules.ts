@@ -8,7 +8,7 @@ import { parseJson } from "../../../core/contract/json.ts";
 import type { Problem, SourceFile } from "../diagnostics.ts";
 import { adviceForModule } from "./advice.ts";
 import { Bindings } from "./bindings.ts";
-import { importedPath, isRelative, unpack } from "./bundle.ts";
+import { importedPath, isBuiltInFile, isRelative, sizeProblem, unpack } from "./bundle.ts";
 import { normalise } from "./normalise.ts";
 import { parseProgram } from "./parse.ts";
 import { checkSubset } from "./subset.ts";
@@ -26,6 +26,7 @@ import {
   replaceNode,
 } from "./tree.ts";
 
+/** Applies separately to the user's files and to the built-in ones. */
 const MAX_FILES = 200;
 
 type Module = {
@@ -59,6 +60,11 @@ export function link(
   problems: Problem[],
   reporter: Reporter,
 ): ast.Program | undefined {
+  const tooLarge = sizeProblem(bundle);
+  if (tooLarge !== undefined) {
+    problems.push({ code: "L1101", message: tooLarge });
+    return undefined;
+  }
   const { error } = reporter;
   const loaded = new Map<string, Module | undefined>();
   const ordered: Module[] = [];
@@ -87,6 +93,12 @@ export function link(
     return module;
   };
 
+  const isOneTooMany = ({ file }: SourceFile): boolean => {
+    if (loaded.has(file)) return false;
+    const ofSameKind = [...loaded.keys()].filter((path) => path !== "" && isBuiltInFile(path) === isBuiltInFile(file));
+    return ofSameKind.length >= MAX_FILES;
+  };
+
   const loadImport = (importer: string, literal: ast.Literal): Module | undefined => {
     const specifier = String(literal.value);
     const file = isRelative(specifier) ? (files ??= unpack(bundle)).get(importedPath(importer, specifier)) : undefined;
@@ -96,7 +108,7 @@ export function link(
       const fix =
         "check the path of the .js, .ts or .json file; in the SDK, read the workflow with `readWorkflow`, which includes its imports";
       error("L1102", literal, `cannot find "${specifier}"`, fix);
-    } else if (loaded.size > MAX_FILES && !loaded.has(file.file))
+    } else if (isOneTooMany(file))
       error("L1101", literal, `the program imports more than ${MAX_FILES} files`, "combine some of them");
     else return load(file);
     return undefined;

@@ -37,9 +37,9 @@ const FREE_TOKENS = 20_000;
 
 /** Adds to `problems`, and returns the tree if there is one to validate. */
 export function parseProgram(source: string, problems: Problem[], standard = false): Program | undefined {
-  if (Buffer.byteLength(source) > LIMITS.sourceBytes) {
-    const message = `the source, with any files that it imports, is larger than ${LIMITS.sourceBytes / 1024} KiB`;
-    problems.push({ code: "L1101", message });
+  // `link` applies the lower limit on the user's files.
+  if (Buffer.byteLength(source) > LIMITS.bundleBytes) {
+    problems.push({ code: "L1101" });
     return undefined;
   }
   if (!source.isWellFormed()) {

@@ -178,5 +178,5 @@ test("the largest plan stays within a run's limits", { tags: "long" }, async () 
 test("a task's program may hold any line separator, and one that is too large for a plan is refused", async () => {
   const taskSource = `${TASK}\r\nlog("\u2028");\n//# imported`;
   expect(await simulate([task("a")], { taskSource })).toMatchObject({ state: "completed", starts: "a@0" });
-  expect(() => planSource(`//${"x".repeat(LIMITS.sourceBytes - 10_000)}`)).toThrow("more than 256 KiB");
+  expect(() => planSource(`//${"x".repeat(LIMITS.sourceBytes)}`)).toThrow("larger than 256 KiB");
 });
