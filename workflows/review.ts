@@ -7,9 +7,9 @@ import { review } from "./lib/findings.ts";
 import { reserveManager } from "./lib/manager.ts";
 import { excerptOf, firstLineOf } from "./lib/text.ts";
 import { type Change, testCommits, tryToRemoveWorktree } from "./lib/worktrees.ts";
-import { conclude } from "./review/conclusion.ts";
+import { conclude, isAmbiguous } from "./review/conclusion.ts";
 import { type Input, type Pull, readInput } from "./review/input.ts";
-import { reviewerPrompt } from "./review/prompt.ts";
+import { CLARIFY_PROMPT, reviewerPrompt } from "./review/prompt.ts";
 import { beginReport, finishReport, readPull } from "./review/pull-request.ts";
 
 const WORKTREE = "review";
@@ -36,10 +36,23 @@ function assertReviewable({ files, evidence: { tests } }: Change): void {
   );
 }
 
+/** Asks once whether the review happened. Without an answer, the verdict stays ambiguous, and does not pass. */
+async function clarify(reviewer: Cotal.Agent, verdict: Cotal.Verdict): Promise<Cotal.Verdict> {
+  try {
+    const schema = { reviewed: "boolean" } as const;
+    const { reviewed } = await ask(reviewer, { name: "clarify", prompt: CLARIFY_PROMPT, schema });
+    return { ...verdict, reviewed };
+  } catch (error) {
+    log(`The reviewer did not say whether it read the change: ${firstLineOf(asStepError(error).message, 300)}`);
+    return verdict;
+  }
+}
+
 async function askReviewer(input: Input, pull: Pull | null, change: Change): Promise<Cotal.Verdict> {
   const reviewer = await spawn(input.reviewer, { name: "reviewer", worktree: WORKTREE });
   cotal.defer(() => cotal.despawn(reviewer), { name: "agent" });
-  const verdict = await review(reviewer, reviewerPrompt(input, pull, change), { change, check: input.check });
+  const given = await review(reviewer, reviewerPrompt(input, pull, change), { change, check: input.check });
+  const verdict = isAmbiguous(given) ? await clarify(reviewer, given) : given;
   return input.sameProgram === null ? verdict : { ...verdict, sameProgram: input.sameProgram };
 }
 

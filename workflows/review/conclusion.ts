@@ -43,13 +43,15 @@ function problemsOf({ tests, findings }: Cotal.Evidence, verdict: Cotal.Verdict 
   ].flatMap((problem) => problem ?? []);
 }
 
+/** A refusal with an empty list of findings may be an opinion, or mean that the reviewer could not read the change. */
+export const isAmbiguous = ({ approved, reviewed, findings }: Cotal.Verdict): boolean =>
+  reviewed === undefined && !approved && findings?.length === 0;
+
 function whyNotReviewed(verdict: Cotal.Verdict | null): string | null {
   if (verdict === null) return "the reviewer gave no answer";
-  const { approved, reviewed, findings } = verdict;
-  if (reviewed === false) return "the reviewer could not review the change";
-  // A reviewer that has a list of findings, and has read the change, would put its reason there.
-  const isUnexplained = reviewed === undefined && !approved && findings?.length === 0;
-  return isUnexplained ? "the reviewer neither approved nor found a problem" : null;
+  if (verdict.reviewed === false) return "the reviewer could not review the change";
+  if (!isAmbiguous(verdict)) return null;
+  return "the reviewer neither approved nor found a problem, and did not answer reviewed: true";
 }
 
 function strictProblemsOf(verdict: Cotal.Verdict | null, { isScripted }: Input): string[] {

@@ -1,4 +1,4 @@
-/** The first prompt of the reviewer of `cotal review`. */
+/** The prompts that only the reviewer of `cotal review` gets. */
 import { howToReview } from "../lib/review-rules.ts";
 import { evidenceText } from "../lib/reviewer-evidence.ts";
 import { paragraphs } from "../lib/text.ts";
@@ -15,3 +15,7 @@ export function reviewerPrompt({ purpose, checkLabel, isTrusted }: Input, pull: 
     howToReview(checkLabel, mayRunCode),
   );
 }
+
+export const CLARIFY_PROMPT =
+  "You did not approve the change, and listed no findings. Set reviewed to true if you read the change and your " +
+  "feedback is your opinion of it. Set it to false if you could not read it, for example because a tool was denied.";
