@@ -144,14 +144,18 @@ async function checkPermissions(context: TeamContext, starts: readonly TeamChang
 }
 
 function excessOf(
-  grant: (ActorPermissions & { readonly services?: readonly string[] | undefined }) | undefined,
+  grant:
+    | (ActorPermissions & Partial<Record<"services" | "passedOnServices", readonly string[] | undefined>>)
+    | undefined,
   wanted: ActorPermissions,
 ): string | undefined {
   const personal = wanted.capabilities.find((capability) => PERSONAL_CAPABILITIES.includes(capability));
   if (personal !== undefined) return `the capability ${personal} is for people`;
-  const capabilities = wanted.capabilities.filter((capability) => !isInheritable(capability, grant?.services ?? []));
+  const services = grant?.passedOnServices ?? grant?.services ?? [];
+  const capabilities = wanted.capabilities.filter((capability) => !isInheritable(capability, services));
   const excess = grant && excessDelegation(grant, { ...wanted, capabilities });
-  return excess && `${excess}, which you may not`;
+  const isWithheld = capabilities.some((capability) => isInheritable(capability, grant?.services ?? []));
+  return excess && `${excess}, which you may not${isWithheld ? " pass on (see cotal service pass-on)" : ""}`;
 }
 
 /** Returns the findings of a manager that could start the agent, or else why none can. */

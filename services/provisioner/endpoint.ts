@@ -29,6 +29,7 @@ import { TRAIT_CLUSTER } from "../../shared/delegation/contract/traits.ts";
 import { SERVICE_CLUSTER } from "../../shared/user-services/contract.ts";
 import { servedCommands } from "../../shared/profiles/command-rows.ts";
 import type { BuiltinCluster } from "../../shared/endpoints/contract/builtin.ts";
+import { markEarlierGrants } from "./user-services/earlier-grants.ts";
 
 const namesOf = (...clusters: BuiltinCluster[]): string[] =>
   clusters.flatMap(({ commands }) => commands.map(({ name }) => name));
@@ -62,6 +63,7 @@ export async function serveProvisioner(
   const revision = await registerInstance(context, record);
   scope.onRenew(context.builtins.check);
   const report = (state: string) => writeStatus(context, record, { epoch, state, observedSpecRevision: revision });
+  if (context.settings.auth === "user") await markEarlierGrants(context, instance.stateStore.nc);
   const recordWriter = startRecordWriter(context, hooks);
   scope.onStop(recordWriter.stop);
   await recordWriter.begun;

@@ -42,6 +42,8 @@ export type GrantedCommand = {
   readonly modes?: readonly AuthzMode[];
   /** Whether the holder may call all instances at once. */
   readonly scatter: boolean;
+  /** Whether the holder may use the mode `any`, if the command has it. */
+  readonly anyTarget?: boolean;
   /** Whether the command is submitted instead of called. */
   readonly journal?: boolean;
 };

@@ -8,7 +8,8 @@
  * 2. Every permission applies to the front account. Clients cannot reach the store account.
  * 3. Every publish grant fixes the sender tokens to the holder's, so senders cannot be forged (§3).
  * 4. A capability that names an endpoint grants only commands of user-defined endpoints. Targeted commands are limited
- *    to the modes `self`, `owner`, `child` and `ledger`, and to actors of the holder's owner (§13.2).
+ *    to the modes `self`, `owner`, `child` and `ledger`, and to actors of the holder's owner. Only the capability
+ *    `any-target` adds the mode `any`, for every owner's actors (§13.2).
  */
 import { AuthzMode, DESCRIBE, Route, type TargetBlock, endpointSubjects } from "../endpoints/contract/wire/grammar.ts";
 import { ProbedService, spaceSubjects } from "../core/contract/subjects.ts";
@@ -95,7 +96,7 @@ export function agentRows(scope: AgentScope): Row[] {
   ];
 }
 
-/** Builds the target part of a subject, for the only modes that a capability can grant (invariant 4). */
+/** Builds the target part of a subject, for the modes that an endpoint's capability grants (invariant 4). */
 const TARGETS: Partial<Record<AuthzMode, (owner: string) => TargetBlock>> = {
   [AuthzMode.Self]: () => ({ mode: AuthzMode.Self }),
   [AuthzMode.Owner]: (owner) => ({ mode: AuthzMode.Owner, owner }),
@@ -103,9 +104,14 @@ const TARGETS: Partial<Record<AuthzMode, (owner: string) => TargetBlock>> = {
   [AuthzMode.Ledger]: (owner) => ({ mode: AuthzMode.Ledger, owner }),
 };
 
+function targetOf({ anyTarget }: GrantedCommand, mode: AuthzMode, owner: string): TargetBlock | undefined {
+  if (mode === AuthzMode.Any && anyTarget === true) return { mode, owner: "*" };
+  return TARGETS[mode]?.(owner);
+}
+
 /** One target per grantable mode. `[undefined]` stands for a command that takes no target. */
-const targetsOf = ({ modes }: GrantedCommand, owner: string): (TargetBlock | undefined)[] =>
-  modes?.flatMap((mode) => TARGETS[mode]?.(owner) ?? []) ?? [undefined];
+const targetsOf = (granted: GrantedCommand, owner: string): (TargetBlock | undefined)[] =>
+  granted.modes?.flatMap((mode) => targetOf(granted, mode, owner) ?? []) ?? [undefined];
 
 /** Whoever may call a command may also choose its instance, and ask that instance to describe itself. */
 function instanceRows({ space, holder, commands }: AgentScope): Row[] {
@@ -136,7 +142,7 @@ function capabilityRows({ space, holder }: HolderScope, granted: GrantedCommand)
     return routes.map((route) => pub(front, ep.grant({ route, endpoint, command }, holder), ROUTE_REASONS[route]));
   }
   return Object.values(AuthzMode).flatMap((mode) => {
-    const target = modes.includes(mode) ? TARGETS[mode]?.(holder.principal.owner) : undefined;
+    const target = modes.includes(mode) ? targetOf(granted, mode, holder.principal.owner) : undefined;
     if (target === undefined) return [];
     return [pub(front, ep.grant({ route: Route.One, endpoint, command, target }, holder), "§13.9 by capability")];
   });

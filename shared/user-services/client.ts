@@ -2,7 +2,7 @@
 import { eachPage } from "../core/async/each-page.ts";
 import { type RetryPolicy, retry } from "../core/async/retry.ts";
 import { badRequest, retryAfterOf } from "../core/contract/errors.ts";
-import { parseDotForm } from "../core/contract/principals.ts";
+import { type Principal, parseDotForm } from "../core/contract/principals.ts";
 import { SERVICE_CLUSTER, type ServiceAnswer, ServiceCaller, type ServiceStatus } from "./contract.ts";
 import { type Call, callBuiltin } from "../endpoints/client/caller.ts";
 
@@ -10,8 +10,18 @@ import { type Call, callBuiltin } from "../endpoints/client/caller.ts";
 export type Services = {
   /** Lists services and proposals (services awaiting approval), oldest first. The operator sees all owners'. */
   readonly list: () => Promise<ServiceStatus[]>;
-  /** Sets the commands that an actor may call once it next connects. Default: all that are approved now. */
-  readonly allow: (endpoint: string, actor: string, commands?: readonly string[]) => Promise<ServiceCaller>;
+  /**
+   * Sets the commands that an actor may call once it next connects. Default: all that are approved now. `passOn` says
+   * whether its runs and agents may call them too. Default: as before, or true for a new caller.
+   */
+  readonly allow: (
+    endpoint: string,
+    actor: string,
+    commands?: readonly string[],
+    options?: { readonly passOn?: boolean | undefined },
+  ) => Promise<ServiceCaller>;
+  /** Changes only `passOn`: for one actor, or else for the callers that have `needsChoice`. Returns those callers. */
+  readonly setPassOn: (endpoint: string, passOn: boolean, actor?: string) => Promise<ServiceCaller[]>;
   /** Reverses `allow`. The service refuses the actor's calls within a second. */
   readonly disallow: (endpoint: string, actor: string) => Promise<void>;
   readonly callers: (endpoint: string) => Promise<ServiceCaller[]>;
@@ -27,18 +37,30 @@ export async function callService(call: Call, args: object, deadlineMs = DEADLIN
   return callBuiltin(call, SERVICE_CLUSTER, "service", args, { deadlineMs });
 }
 
+function parseActor(id: string): Principal {
+  const actor = parseDotForm(id);
+  if (actor === undefined) throw badRequest(`${JSON.stringify(id)} is not an actor`, "write it as OWNER.ACTOR");
+  return actor;
+}
+
 /**
  * Returns the API for user-owned services.
  * @example await servicesOf(session).allow("com.example.notes", `${session.me.principal.owner}.cli`, ["search"]);
  */
 export function servicesOf({ call }: { readonly call: Call }): Services {
-  const allow: Services["allow"] = async (endpoint, id, commands) => {
-    const actor = parseDotForm(id);
-    if (actor === undefined) throw badRequest(`${JSON.stringify(id)} is not an actor`, "write it as OWNER.ACTOR");
-    return ServiceCaller.parse((await callService(call, { op: "allow", endpoint, actor, commands })).callers?.[0]);
+  const callPassOn = (args: object) =>
+    callBuiltin(call, SERVICE_CLUSTER, "service-pass-on", args, { deadlineMs: DEADLINE_MS });
+  const allow: Services["allow"] = async (endpoint, id, commands, { passOn } = {}) => {
+    const args = { op: "allow", endpoint, actor: parseActor(id), commands };
+    const { callers } = await (passOn === undefined ? callService(call, args) : callPassOn({ ...args, passOn }));
+    return ServiceCaller.parse(callers?.[0]);
   };
   return {
     allow,
+    setPassOn: async (endpoint, passOn, id) => {
+      const actor = id === undefined ? undefined : parseActor(id);
+      return (await callPassOn({ op: "choose", endpoint, actor, passOn })).callers;
+    },
     disallow: async (endpoint, actor) => void (await allow(endpoint, actor, [])),
     callers: async (endpoint) => (await callService(call, { op: "callers", endpoint })).callers ?? [],
     list: async () => {

@@ -1,8 +1,9 @@
-/** Contracts of `service`, which users call on the provisioner, and `service-authority`, which it calls on `auth`. */
+/** Contracts of the commands that users call on the provisioner, and of `service-authority`, which it calls on `auth`. */
 import { z } from "zod";
 import { CallerViewAnswer } from "../endpoints/contract/caller-view.ts";
 import { RegisterAnswer, ServiceRegisterArgs, ServiceRenewArgs } from "../spaces/contract/provisioner-shapes.ts";
 import { defineBuiltinCluster, write } from "../endpoints/contract/builtin.ts";
+import { unlisted } from "../endpoints/contract/schema/unlisted.ts";
 import { EndpointName } from "../endpoints/contract/wire/names.ts";
 import { InstanceLogin } from "../identity/rows/logins.ts";
 import { LifecycleRef } from "../identity/rows/runs.ts";
@@ -11,6 +12,7 @@ import { Proposal } from "./rows.ts";
 const { endpoint, instanceId, name } = Proposal.shape;
 const { clusterDigests, artifacts, userKey } = ServiceRegisterArgs.shape;
 const actor = LifecycleRef.omit({ uid: true });
+const commands = z.array(z.string().max(64)).max(64).optional();
 const count = z.int().nonnegative();
 
 const variant = <const Op extends string, Shape extends z.ZodRawShape>(op: Op, shape: Shape) =>
@@ -36,7 +38,14 @@ export type ServiceStatus = z.infer<typeof ServiceStatus>;
 
 export const isApproved = ({ state }: ServiceStatus): boolean => ["approved", "ready", "stopped"].includes(state);
 
-export const ServiceCaller = z.object({ id: z.string(), commands: z.array(z.string()) });
+export const ServiceCaller = z.object({
+  id: z.string(),
+  commands: z.array(z.string()),
+  /** Whether its workflow runs and agents may call them too. */
+  passOn: unlisted(z.boolean()),
+  /** True if an earlier release allowed it, and the owner has yet to choose `passOn`. */
+  needsChoice: unlisted(z.boolean()),
+});
 /** An actor (`owner.actor`) and the commands that a service's owner lets it call. */
 export type ServiceCaller = z.infer<typeof ServiceCaller>;
 
@@ -51,10 +60,20 @@ export const ServiceArgs = z.discriminatedUnion("op", [
   // Without `name`, applies to every instance of the endpoint.
   variant("revoke", { endpoint, name: name.optional() }),
   // Replaces the commands that `actor` may call. The default is all approved commands, and `[]` allows none.
-  variant("allow", { endpoint, actor, commands: z.array(z.string().max(64)).max(64).optional() }),
+  variant("allow", { endpoint, actor, commands }),
   variant("callers", { endpoint }),
 ]);
 export type ServiceArgs<Op = string> = Extract<z.infer<typeof ServiceArgs>, { op: Op }>;
+
+/** These need a second command, because released clients fix the schema of `service`. Both are idempotent. */
+export const PassOnArgs = z.discriminatedUnion("op", [
+  // Like `allow` above, and stores the choice in the same write.
+  variant("allow", { endpoint, actor, commands, passOn: z.boolean() }),
+  // Changes only the choice. Without `actor`, applies to the callers that have `needsChoice`.
+  variant("choose", { endpoint, actor: actor.optional(), passOn: z.boolean() }),
+]);
+export type PassOnArgs<Op = string> = Extract<z.infer<typeof PassOnArgs>, { op: Op }>;
+export const PassOnAnswer = z.object({ callers: z.array(ServiceCaller) });
 
 /** A caller's capabilities for the endpoint, and the further commands that its owner allows. */
 export const ServiceView = CallerViewAnswer.extend({ commands: z.array(z.string()).optional() });
@@ -74,8 +93,11 @@ export type ServiceAnswer = z.infer<typeof ServiceAnswer>;
 export const SERVICE_CLUSTER = defineBuiltinCluster({
   endpoint: EndpointName.Provisioner,
   urn: "ai.cotal.services.v1",
-  revision: 1,
-  commands: [write("service", ServiceArgs, ServiceAnswer, { callers: ["agent", "operator"] })],
+  revision: 2,
+  commands: [
+    write("service", ServiceArgs, ServiceAnswer, { callers: ["agent", "operator"] }),
+    write("service-pass-on", PassOnArgs, PassOnAnswer, { callers: ["cap:approve", "operator"] }),
+  ],
 });
 
 /** Steps on a service's instance authority. `stage` freezes the instance's gate, and `activate` opens it. */

@@ -33,9 +33,23 @@ export type Proposal = z.infer<typeof Proposal>;
 /** `services.<owner>`: that owner's proposals, oldest first. One row lets a compare-and-set enforce `maxPerOwner`. */
 export const ProposalsRow = z.object({ proposals: z.array(Proposal) });
 
+const ServiceGrant = ServiceCommand.extend({
+  endpoint,
+  owner: z.string(),
+  /** Whether the grantee's runs and agents may call it too. Releases up to 0.6.0 neither read nor keep this field. */
+  passOn: z.boolean().optional(),
+  /** Set if an upgrade turned `passOn` off for a grant that 0.6.0 passed on, and the owner has not chosen since. */
+  isAssumed: z.boolean().optional(),
+});
+export type ServiceGrant = z.infer<typeof ServiceGrant>;
+
+/** A grant without the field was last written by 0.6.0, which passed every grant on. The provisioner marks older ones. */
+export const isPassedOn = ({ passOn }: Pick<ServiceGrant, "passOn">): boolean => passOn ?? true;
+export const needsChoice = ({ passOn, isAssumed }: ServiceGrant): boolean => passOn === undefined || isAssumed === true;
+
 /** `servicepolicy.<uid>`: the commands that owners of services let one lifecycle call. */
 export const CallerPolicyRow = z.object({
   grantee: LifecycleRef,
-  grants: z.array(ServiceCommand.extend({ endpoint, owner: z.string() })),
+  grants: z.array(ServiceGrant),
 });
 export type CallerPolicyRow = z.infer<typeof CallerPolicyRow>;

@@ -137,7 +137,42 @@ test("W131S.11 cotal team up accepts a persona that lists an allowed service", a
   writeFileSync(file, "apiVersion: cotal/v1\nkind: Mesh\nagents:\n  member:\n    persona: personas/reader.md\n");
   const up = (actor: string) => space.run("team", "up", file, "--as", actor);
   expect((await up("other")).err).toContain("which you may not");
+  await servicesOf(space.session).setPassOn(ENDPOINT, false, user.me.id);
+  expect((await up("user")).err).toContain("which you may not pass on");
+  await servicesOf(space.session).setPassOn(ENDPOINT, true, user.me.id);
   const { code, err } = await up("user");
   expect({ code, err }).toMatchObject({ code: 0 });
   expect(await ask("member", "read")).toBe("was read");
+});
+
+test("only the service's owner chooses whether access is passed on, and a repeated allow keeps the choice", async () => {
+  const services = servicesOf(space.session);
+  await allow("read");
+  await agentsOf(user).spawn({ persona: "reader", name: "early" });
+  expect(await ask("early", "read")).toBe("was read");
+
+  const allowed = await space.run("service", "allow", ENDPOINT, "user", "--no-pass-on");
+  expect(allowed.err).toContain("add --pass-on");
+  expect(await allow("read", "write")).toMatchObject({ passOn: false });
+  // Without an actor, the command leaves a choice as it is.
+  expect(await services.setPassOn(ENDPOINT, true)).toEqual([]);
+  const stranger = await space.openStranger("mallory", "approve");
+  const choose = (by: Session, id = user.me.id) => failure(servicesOf(by).setPassOn(ENDPOINT, true, id));
+  expect(await choose(user)).toMatchObject({ code: "permission-denied" });
+  expect(await choose(stranger)).toMatchObject({ code: "not-found" });
+  expect(await choose(space.session, stranger.me.id)).toMatchObject({ code: "not-found" });
+
+  const before = writes;
+  await expect.poll(() => ask("early", "read"), WAIT).toBe("refused");
+  const refused = await runWorkflow("user", callStep("write"));
+  expect([refused.code, writes]).toEqual([1, before]);
+  expect(refused.out + refused.err).toContain("--pass-on");
+  const { next } = await failure(agentsOf(user).spawn({ persona: "reader", name: "late" }));
+  expect(next).toContain(`cotal service pass-on ${ENDPOINT} on ${user.me.id}`);
+  expect((await space.run("call", ENDPOINT, "read", "--as", "user")).out).toContain("was read");
+
+  await space.json("service", "pass-on", ENDPOINT, "on", "user");
+  expect(await services.callers(ENDPOINT)).toEqual([{ id: user.me.id, commands: ["read", "write"], passOn: true }]);
+  await expect.poll(() => ask("early", "read"), WAIT).toBe("was read");
+  expect([(await runWorkflow("user", callStep("write"))).code, writes]).toEqual([0, before + 1]);
 });

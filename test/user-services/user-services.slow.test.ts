@@ -153,7 +153,7 @@ test("W131S.29 W131S.35 a service is approved once, serves allowed callers, and 
   await upgrade.started;
   expect(await read()).toBe("v2");
   expect((await restarted.closed)?.code).toBe(DENIED);
-  expect(await sdk.servicesOf(ann).callers(endpoint)).toEqual([{ id, commands: ["read"] }]);
+  expect(await sdk.servicesOf(ann).callers(endpoint)).toEqual([{ id, commands: ["read"], passOn: true }]);
 
   await sdk.servicesOf(ann).disallow(endpoint, id);
   await expect.poll(read, WAIT).toContain("you may not call");

@@ -50,7 +50,10 @@ export function registerDo(program: Command): void {
       "--continue [run]",
       "follow up on a task that has ended, with its conversation, work and options (default: your latest)",
     )
-    .option("--repository <name>", "one of the space's repositories, such as acme/shop (default: that of this clone)")
+    .option(
+      "--repository <name>",
+      'one of the space\'s repositories, such as acme/shop (default: that of this clone; with ".", never another)',
+    )
     .option("--coder <agent>", "a preset or persona, or a list for attempts (default: an installed agent, or scripted)")
     .option("--attempts <n>", `give the task to n coders, at most ${MAX_ATTEMPTS}, and pick one result`, Number)
     .option(

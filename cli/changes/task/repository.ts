@@ -15,6 +15,9 @@ import { runGit } from "../../core/git.ts";
 
 export type ChosenRepository = { readonly name: string; readonly isOneOfSeveral: boolean };
 
+/** As `--repository`, it refuses a task in a clone of a repository that the space does not serve. */
+const THIS_CLONE = ".";
+
 /** Lists the names of the running managers' `COTAL_MANAGER_REPOSITORY`. */
 export async function configuredRepositories(agents: Agents): Promise<string[]> {
   const { managers } = await agents.managers();
@@ -42,13 +45,14 @@ export function notServedError(wanted: string, served: readonly { readonly name:
 }
 
 /**
- * Takes the first of `wanted`, the repository that the user is in a clone of, and the space's only one. Returns
- * `undefined` if none is wanted and the managers work in their own checkouts.
+ * Takes the first of `given`, the repository that the user is in a clone of, and the space's only one. Returns
+ * `undefined` if none is named and the managers work in their own checkouts.
  */
 export async function chooseRepository(
   { session, directory }: Pick<Context, "session" | "directory">,
-  wanted: string | undefined,
+  given: string | undefined,
 ): Promise<ChosenRepository | undefined> {
+  const wanted = given === THIS_CLONE ? undefined : given;
   const agents = agentsOf(session);
   const configured = await configuredRepositories(agents);
   if (wanted === undefined && configured.length === 0) return undefined;
@@ -82,7 +86,8 @@ export async function chooseTaskRepository(
     const [only, ...others] = await configuredRepositories(agentsOf(context.session));
     if (only === undefined || others.length > 0) throw thrown;
     const message = `this directory is a clone of another repository, but the task works in ${only}`;
-    if (!(await confirmDespite(context, message, `to confirm that, add --repository ${only}`))) throw thrown;
+    const next = `to confirm that, add --repository ${only}; "--repository ${THIS_CLONE}" refuses such a task instead`;
+    if (!(await confirmDespite(context, message, next))) throw thrown;
     return { name: only, isOneOfSeveral: false };
   }
 }

@@ -29,6 +29,8 @@ async function showGroups({ options, out, target: getTarget }: Invocation<object
     client.askDelivery("groups-show", {}, GroupsShowAnswer),
   );
   const item = { kind: "groups", wanted, inForce, state, isFixed } as const;
+  if (isFixed === false && wanted > 1)
+    out.note("The number follows the delivery service's instances. To keep one group, run cotal groups set 1.");
   // `changed` means that no change is in progress: the number in force is the one that was requested.
   if (state === "changed") return out.item(item, `Member groups: ${inForce}`);
   out.item(item, `Member groups: ${inForce}, changing to ${wanted}`);

@@ -82,6 +82,7 @@ async function up({ options, out }: Invocation<UpOptions>): Promise<void> {
     personas: options.personas,
   };
   if (runningStack(launchOptions.state) === undefined) await provideBroker(out);
+  const mayBeUpgrade = knownSpaces(launchOptions.state).length > 0;
   const steps: StackEvent[] = [];
   const report = (event: StackEvent): void => {
     if (event.kind === "step") steps.push(event);
@@ -91,12 +92,27 @@ async function up({ options, out }: Invocation<UpOptions>): Promise<void> {
   if (options.detach === true) {
     const started = await startUnlessRunning(launchOptions, report);
     printReady(out, started ?? (await joinRunning(launchOptions, out)), steps, true);
+    if (started !== undefined && mayBeUpgrade) await warnOfEarlierCallers(out, started);
     return;
   }
   // A closed terminal or pipe must stop the child processes cleanly instead of exiting at once.
   const until = outputFailureSignal();
-  await runStack({ ...launchOptions, report, until, ready: (details) => printReady(out, details, steps, false) });
+  const ready = (details: StackInfo): void => {
+    printReady(out, details, steps, false);
+    if (mayBeUpgrade) void warnOfEarlierCallers(out, details);
+  };
+  await runStack({ ...launchOptions, report, until, ready });
   out.item({ kind: "stopped", state: launchOptions.state }, "Stopped.");
+}
+
+async function warnOfEarlierCallers(out: Output, { state, space, server, auth }: StackInfo): Promise<void> {
+  if (auth !== "user") return;
+  const { passOnNotes } = await import("../../user-services/doctor.ts");
+  // The space has started, so a failure here must not fail the command. `cotal doctor` repeats the check, and reports it.
+  const notes = await passOnNotes({ state, space, server, auth, hasExplicitServer: false, channels: [] }).catch(
+    () => [],
+  );
+  for (const { message, next } of notes) warn(out, message, next);
 }
 
 function parseOptionalDaemons(list: string): string[] {

@@ -41,6 +41,7 @@ import { checkComposeServices } from "./compose-services.ts";
 import { type OptionalDaemon, isLaunched, withCoreDaemon, withDaemon, withEdgeAdvice } from "./silent-daemons.ts";
 import { LOST_CALLS_CHECK, lostCallFindings } from "../../endpoints/doctor.ts";
 import { servingFindings } from "../../serving/doctor.ts";
+import { passOnNotes } from "../../user-services/doctor.ts";
 import { managerFindings } from "../../agents/doctor/managers.ts";
 import { type OwnAgents, checkOwnAgents } from "../../agents/doctor/own-agents.ts";
 import type { Output } from "../../core/output/output.ts";
@@ -108,6 +109,9 @@ export async function diagnose(
     managerFindings(client, has["sign-in"] ? checkOwn : undefined);
   const signIn: Check["run"] = (at) =>
     checkSignIn(at, credentials).catch((thrown) => Promise.reject(withEdgeAdvice(at, thrown)));
+  let spaceResults: Promise<Results> | undefined;
+  const checkSpaceOnce = async (): Promise<Results> =>
+    (spaceResults ??= checkSpace(target, credentials ?? operatorCredentials(target)));
   const all: readonly Check[] = [
     { name: "broker binary", needs: ["launcher"], run: checkBinary },
     { name: "daemons", needs: ["launcher"], run: checkProcesses },
@@ -133,7 +137,20 @@ export async function diagnose(
     },
     { name: "agents", needs: ["broker", "auth", "operator"], ...viaDaemon("manager", managers) },
     { name: "agents", needs: ["broker", "sign-in", "user"], run: async () => (await checkOwn?.())?.findings },
-    { name: "space", needs: ["broker"], run: (at) => checkSpace(at, credentials ?? operatorCredentials(at)) },
+    { name: "space", needs: ["broker"], run: checkSpaceOnce },
+    {
+      name: "service callers",
+      needs: ["broker", "sign-in", "operator"],
+      // If the provisioner does not answer, the check above reports that.
+      run: async (at) =>
+        everyService
+          ? checkSpaceOnce().then(
+              () => passOnNotes(at),
+              () => undefined,
+            )
+          : undefined,
+      mayBeDenied: true,
+    },
     {
       name: LOST_CALLS_CHECK,
       needs: ["broker", "operator"],

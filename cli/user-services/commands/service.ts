@@ -1,12 +1,12 @@
 /** `cotal service`: lists and revokes user-owned services, and sets who may call them. */
-import type { Command } from "commander";
+import { Argument, type Command } from "commander";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { isNoRespondersError } from "../../../shared/endpoints/client/call-errors.ts";
 import type { Call } from "../../../shared/endpoints/client/caller.ts";
 import { DESCRIBE } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { type Services, servicesOf } from "../../../shared/user-services/client.ts";
-import type { ServiceStatus } from "../../../shared/user-services/contract.ts";
+import type { ServiceCaller, ServiceStatus } from "../../../shared/user-services/contract.ts";
 import { memberCredentials } from "../../identity/identity.ts";
 import { operatorCredentials, withClient } from "../../core/connection/operator.ts";
 import { collectList } from "../../core/exit.ts";
@@ -17,7 +17,12 @@ import { endpointName } from "../../endpoints/commands/endpoints.ts";
 
 const PROBES_AT_ONCE = 8;
 
-type Options = { readonly operator?: boolean; readonly command?: string[]; readonly name?: string };
+type Options = {
+  readonly operator?: boolean;
+  readonly command?: string[];
+  readonly name?: string;
+  readonly passOn?: boolean;
+};
 
 export function registerService(program: Command): void {
   const group = program
@@ -31,12 +36,17 @@ export function registerService(program: Command): void {
       .option("--operator", "use the operator's credential, for any owner's service");
   handle(add("list", "List your services, including those that await your approval."), list);
   handle(
-    add("allow <endpoint> <actor>", "Let one of your actors, or OWNER.ACTOR, call a service.").option(
-      "--command <names>",
-      "only these commands (default: all)",
-      collectList,
-    ),
+    add("allow <endpoint> <actor>", "Let one of your actors, or OWNER.ACTOR, call a service.")
+      .option("--command <names>", "only these commands (default: all)", collectList)
+      .option("--pass-on", "let its workflow runs and agents call the service too (default for a new caller)")
+      .option("--no-pass-on", "let only the actor itself call the service"),
     allow,
+  );
+  handle(
+    add("pass-on <endpoint>", "Choose whether a caller's workflow runs and agents may call a service too.")
+      .addArgument(new Argument("<choice>", "whether they may").choices(["on", "off"]))
+      .argument("[actor]", "default: the callers from earlier releases for which you have not chosen"),
+    choosePassOn,
   );
   handle(add("disallow <endpoint> <actor>", "Stop letting an actor call a service."), disallow);
   handle(add("callers <endpoint>", "List the actors that you let call a service."), callers);
@@ -118,13 +128,33 @@ async function list(invocation: Invocation<Options>): Promise<void> {
 async function allow(invocation: Invocation<Options>, endpoint = "", actor = ""): Promise<void> {
   const { options, out } = invocation;
   const caller = await withServices(invocation, (services, qualify) =>
-    services.allow(endpointName(endpoint), qualify(actor), options.command),
+    services.allow(endpointName(endpoint), qualify(actor), options.command, { passOn: options.passOn }),
   );
   out.item(
     { kind: "caller", endpoint, ...caller },
     `Allowed ${actor} to call ${endpoint}: ${caller.commands.join(", ")}.`,
   );
+  if (caller.passOn === true)
+    out.note("Its workflow runs and agents may call it too. To prevent that, add --no-pass-on.");
+  if (caller.passOn === false) out.note("Its workflow runs and agents may not call it. To let them, add --pass-on.");
   out.note("If it is connected now, this applies when it reconnects.");
+}
+
+async function choosePassOn(
+  invocation: Invocation<Options>,
+  endpoint = "",
+  choice = "",
+  actor?: string,
+): Promise<void> {
+  const { out } = invocation;
+  const changed = await withServices(invocation, (services, qualify) =>
+    services.setPassOn(endpointName(endpoint), choice === "on", actor === undefined ? undefined : qualify(actor)),
+  );
+  for (const caller of changed) {
+    const text = `The runs and agents of ${caller.id} ${caller.passOn === true ? "may" : "may not"} call ${endpoint}.`;
+    out.item({ kind: "caller", endpoint, ...caller }, text);
+  }
+  if (changed.length === 0) out.note("Nothing changed, because no caller awaits a choice. Name an actor to change it.");
 }
 
 function disallow(invocation: Invocation<Options>, endpoint = "", actor = ""): Promise<void> {
@@ -138,13 +168,19 @@ function disallow(invocation: Invocation<Options>, endpoint = "", actor = ""): P
   });
 }
 
+function passOnText({ passOn, needsChoice }: ServiceCaller): string {
+  // A provisioner of an earlier release does not say.
+  if (passOn === undefined) return "unknown";
+  return `${passOn ? "on" : "off"}${needsChoice === true ? " (not chosen)" : ""}`;
+}
+
 async function callers(invocation: Invocation<Options>, endpoint = ""): Promise<void> {
   const { out } = invocation;
   const found = await withServices(invocation, (services) => services.callers(endpointName(endpoint)));
   for (const caller of found) out.item({ kind: "caller", endpoint, ...caller });
-  const rows = found.map(({ id, commands }) => [id, commands.join(", ")]);
+  const rows = found.map((caller) => [caller.id, caller.commands.join(", "), passOnText(caller)]);
   if (rows.length === 0) out.note(`No callers. Add one with cotal service allow ${endpoint} ACTOR.`);
-  else out.lines(...tableWithHeader(["ACTOR", "COMMANDS"], rows));
+  else out.lines(...tableWithHeader(["ACTOR", "COMMANDS", "PASS-ON"], rows));
 }
 
 async function revoke(invocation: Invocation<Options>, endpoint = ""): Promise<void> {

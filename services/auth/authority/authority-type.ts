@@ -27,6 +27,7 @@ import type { UnfinishedOperationPage } from "./operations.ts";
 import type { RetirementProgress } from "./retire.ts";
 import type { ActorPermissions } from "./envelope.ts";
 import type { Profile } from "../../../shared/identity/contract/profile.ts";
+import type { ServiceCommand } from "../../../shared/user-services/server/access.ts";
 
 /** The identity claims (`act`) of a verified bearer (§10). */
 export type BearerAct = WithoutName<Bearer>;
@@ -70,7 +71,7 @@ export type BearerCheck =
       /** The commands that the actor's capabilities allow. Empty for a bearer with a view. */
       readonly allowed: AllowedCommands;
       /** Further commands that the owners of services allow. */
-      readonly serviceCommands?: AllowedCommands["commands"] | undefined;
+      readonly serviceCommands?: readonly ServiceCommand[] | undefined;
       /** Expiry of the root credential in Unix seconds. */
       readonly rootExpires: number;
       readonly snapshot: CheckSnapshot;

@@ -57,6 +57,7 @@ import type { SelectionWindows } from "./selection-windows.ts";
 import type { FullStore } from "./full-store.ts";
 import type { Profile } from "../../../shared/identity/contract/profile.ts";
 import { grantAdvice } from "../../../shared/core/contract/grant-advice.ts";
+import { isPassedOn } from "../../../shared/user-services/rows.ts";
 
 export type ExchangeOptions = {
   readonly space: string;
@@ -298,7 +299,9 @@ async function issueBearer(
     throw new CotalError(checked.code, checked.reason, { next: "ask the operator of the space: cotal actor list" });
   }
   const { allowSubscribe, allowPublish, capabilities, role } = actor;
-  const services = checked.serviceCommands && [...new Set(checked.serviceCommands.map(({ endpoint }) => endpoint))];
+  const [services, passedOnServices] = [checked.serviceCommands, checked.serviceCommands?.filter(isPassedOn)].map(
+    (commands) => commands && [...new Set(commands.map(({ endpoint }) => endpoint))],
+  );
   const body: ExchangeAnswer = {
     bearer: signed,
     expiresAt: exp,
@@ -306,7 +309,9 @@ async function issueBearer(
     lifecycleUid: uid,
     sentinel,
     ...(servers === undefined ? {} : { servers: [...servers] }),
-    ...(claim.view === undefined ? { grant: { allowSubscribe, allowPublish, capabilities, role, services } } : {}),
+    ...(claim.view === undefined
+      ? { grant: { allowSubscribe, allowPublish, capabilities, role, services, passedOnServices } }
+      : {}),
   };
   return { status: 200, body };
 }

@@ -23,7 +23,8 @@ import {
 import { type ActorRow, actorKey } from "../../../shared/identity/rows/actors.ts";
 import { CHAT_PARENT } from "../../../shared/identity/rows/chat-sessions.ts";
 import { isRunActor, runActor } from "../../../shared/identity/rows/runs.ts";
-import { commandsOfActor, isInheritable } from "../../../shared/user-services/server/access.ts";
+import { isPassedOn } from "../../../shared/user-services/rows.ts";
+import { type ServiceCommand, commandsOfActor, isInheritable } from "../../../shared/user-services/server/access.ts";
 import { readActor } from "../authority/actor-reads.ts";
 import { grantOnce, revokeIfCurrent } from "../authority/actors.ts";
 import { type AuthorityDeps, retryLedgerConflicts } from "../authority/dependencies.ts";
@@ -69,7 +70,7 @@ export async function enrolAgent(
   if (args.actor === CHAT_PARENT) {
     throw notExecuted(ErrorCode.Conflict, `the name ${args.actor} is reserved for people`, "choose another name");
   }
-  const lists = delegatedLists(spawner, await servicesOf(deps, spawner.parent, args), args);
+  const lists = delegatedLists(spawner, await serviceCommandsOf(deps, spawner.parent, args), args);
   const { parent } = spawner;
   const agent = { owner: parent.owner, actor: args.actor, secretDigest: args.secretDigest };
   const found = await readActor(deps.ledger, agent);
@@ -147,17 +148,20 @@ async function resolveSpawner({ ledger }: AuthorityDeps, spawner: AgentEnrolArgs
   return { parent: starter, limit: lists };
 }
 
-/** The user-owned services that the parent may call. They are looked up only if the agent asks for an endpoint. */
-async function servicesOf({ ledger }: AuthorityDeps, parent: ActorRow, args: AgentEnrolArgs): Promise<string[]> {
+/** The parent's commands of user-owned services. They are looked up only if the agent asks for an endpoint. */
+async function serviceCommandsOf(
+  { ledger }: AuthorityDeps,
+  parent: ActorRow,
+  args: AgentEnrolArgs,
+): Promise<ServiceCommand[]> {
   if (endpointCapabilities(args.capabilities).length === 0) return [];
-  const commands = await commandsOfActor(ledger, parent);
-  return commands.map(({ endpoint }) => endpoint);
+  return commandsOfActor(ledger, parent);
 }
 
 /** Returns the new agent's permissions. Throws if the spawner may not delegate them. */
 function delegatedLists(
   { parent, limit }: Spawner,
-  services: readonly string[],
+  allowed: readonly ServiceCommand[],
   args: AgentEnrolArgs,
 ): ActorPermissions & { readonly inheritedCapabilities: readonly string[] } {
   const { actor, allowSubscribe, allowPublish, role } = args;
@@ -169,11 +173,20 @@ function delegatedLists(
   const implied = args.capabilities.includes(Spawn) && limit.capabilities.includes(AssignRoles) ? [AssignRoles] : [];
   const wanted = grantedCapabilities([...args.capabilities, ...implied]);
   const isHeld = (name: string): boolean => limit.capabilities.some((held) => containsCapability(held, name));
+  const services = allowed.filter(isPassedOn).map(({ endpoint }) => endpoint);
   const inheritedCapabilities = wanted.filter((name) => !isHeld(name) && isInheritable(name, services));
   const capabilities = wanted.filter((name) => !inheritedCapabilities.includes(name));
   const lists = { allowSubscribe, allowPublish, role, capabilities };
   const excess = excessDelegation(limit, lists);
   if (excess === undefined) return { ...lists, inheritedCapabilities };
+  const missing = capabilities.filter((name) => !isHeld(name));
+  const withheld = allowed.find(({ endpoint }) => missing.some((name) => isInheritable(name, [endpoint])))?.endpoint;
+  if (withheld !== undefined) {
+    throw denied(
+      `cannot spawn ${actor}: its spawner ${dotForm(parent)} may call ${withheld}, but may not pass that on`,
+      `ask the service's owner to run cotal service pass-on ${withheld} on ${dotForm(parent)}`,
+    );
+  }
   throw denied(
     `cannot spawn ${actor}: ${excess}, which its spawner ${dotForm(parent)} may not`,
     `remove that from the persona, or ask the operator for it; giving a role needs the capability ${AssignRoles}`,

@@ -9,7 +9,12 @@ import { delegationViolation, readActor } from "../authority/actor-reads.ts";
 import { grantAdvice } from "../../../shared/core/contract/grant-advice.ts";
 
 /** Capabilities that are never delegated to an agent or a run. */
-export const PERSONAL_CAPABILITIES: readonly string[] = [CapabilityName.Approve, CapabilityName.Review, Scope.Admin];
+export const PERSONAL_CAPABILITIES: readonly string[] = [
+  CapabilityName.Approve,
+  CapabilityName.Review,
+  CapabilityName.AnyTarget,
+  Scope.Admin,
+];
 
 export const denied = (message: string, next = "ask the operator for a grant: cotal actor grant"): CotalError =>
   notExecuted(ErrorCode.PermissionDenied, message, next);

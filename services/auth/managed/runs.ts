@@ -3,7 +3,7 @@
  *
  * Invariants
  * 1. A run may do only what both its ceiling and its starter's current grant allow.
- *    It may also call the user-owned services that its starter may call now.
+ *    It may also call the user-owned services that its starter may pass on now.
  * 2. Admission only reserves a UID. The first login activates the lifecycle, which has no inbox.
  * 3. A login checks the run again after recording its credential, so no credential is returned after a retirement.
  */
@@ -33,6 +33,7 @@ import { signerFor } from "../../../shared/daemon/keys.ts";
 import { mintUser } from "../../../shared/profiles/jwt.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { isPassedOn } from "../../../shared/user-services/rows.ts";
 import { commandsOfActor } from "../../../shared/user-services/server/access.ts";
 import type { AuthKeys } from "../keys.ts";
 import { activationRequestFor } from "../authority/activation.ts";
@@ -52,6 +53,8 @@ export type RunDeps = AuthorityDeps & {
 };
 
 const readRun = (ledger: LedgerStore, actor: string) => readRow(ledger, "auth", runGrantKey(actor), RunGrantRow);
+const withoutPersonal = (capabilities: readonly string[]): string[] =>
+  capabilities.filter((name) => !PERSONAL_CAPABILITIES.includes(name));
 const runEnded = () => denied("the run has ended or was never admitted", "start or resume a run");
 
 export async function admitRun(deps: AuthorityDeps, args: RunAdmitArgs): Promise<AdmittedRun> {
@@ -88,7 +91,7 @@ async function ensureGrant(deps: AuthorityDeps, args: RunAdmitArgs): Promise<Run
     uid: generateLifecycleUid(deps.random),
     state: "active",
     starter: { owner: starter.owner, actor: starter.actor, uid: starter.lifecycleUid },
-    ceiling: { ...lists, capabilities: capabilities.filter((name) => !PERSONAL_CAPABILITIES.includes(name)) },
+    ceiling: { ...lists, capabilities: withoutPersonal(capabilities) },
     revision,
   };
   const key = runGrantKey(who.actor);
@@ -107,7 +110,8 @@ export async function requireRun(ledger: LedgerStore, actor: string) {
   const lists: RunCeiling = {
     allowSubscribe: intersectChannelLists(ceiling.allowSubscribe, starter.allowSubscribe),
     allowPublish: intersectChannelLists(ceiling.allowPublish, starter.allowPublish),
-    capabilities: intersectCapabilities(ceiling.capabilities, starter.capabilities),
+    // A ceiling that 0.6.0 stored can have `any-target`, which that version did not know.
+    capabilities: intersectCapabilities(withoutPersonal(ceiling.capabilities), starter.capabilities),
     role: ceiling.role === starter.role ? ceiling.role : undefined,
   };
   return { run, starter, lists };
@@ -167,7 +171,7 @@ async function mintForFront(
     const scope = { ...holderScope, ...lists, commands: allowed, serves: false };
     return mintUser({ ...signerFor(deps.keys, "front"), profile: "agent", scope, limits: deps.limits(), ...key });
   };
-  return mint([...commands, ...ofServices]).catch((error: unknown) => {
+  return mint([...commands, ...ofServices.filter(isPassedOn)]).catch((error: unknown) => {
     // The JWT is too large. The owner of a service must not be able to prevent a login.
     if (isCode(error, ErrorCode.ResourceExhausted)) return mint(commands);
     throw error;

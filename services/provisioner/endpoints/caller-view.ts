@@ -9,7 +9,7 @@
  */
 import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
-import { parseCapability } from "../../../shared/endpoints/contract/wire/capabilities.ts";
+import { CapabilityName, parseCapability } from "../../../shared/endpoints/contract/wire/capabilities.ts";
 import type { CallerViewAnswer, CallerViewArgs } from "../../../shared/endpoints/contract/caller-view.ts";
 import { AclRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import { endpointOwner } from "../../../shared/endpoints/server/records.ts";
@@ -26,7 +26,10 @@ export async function callerView(
   if (context.settings.auth === "open") return { capabilities: null };
   if ((await endpointOwner(context, endpoint)) !== requester.principal.owner) throw notOwner(endpoint);
   const grant = await bucketOf(context, "acl").readIfValid(ledgerKey.acl(caller, caller.uid), AclRow);
-  return { capabilities: (grant?.value.capabilities ?? []).filter((text) => isForEndpoint(text, endpoint)) };
+  const held = grant?.value.capabilities ?? [];
+  const capabilities = held.filter((text) => isForEndpoint(text, endpoint));
+  const anyTarget = capabilities.length > 0 && held.includes(CapabilityName.AnyTarget);
+  return { capabilities, ...(anyTarget && { anyTarget }) };
 }
 
 function isForEndpoint(text: string, endpoint: string): boolean {

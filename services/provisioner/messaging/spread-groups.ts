@@ -29,6 +29,7 @@ type Deps = Pick<SpaceContext, "space" | "store" | "names" | "writer">;
 const POLL_MS = pollInterval(2500);
 /** Groups are removed only after this long without a change, so that a restart or a failover removes none. */
 const SHRINK_AFTER_MS = pollInterval(300_000);
+const FIX_ADVICE = "to choose the number yourself, run cotal groups set N";
 
 export function spreadGroups(scope: SpaceScope, deps: Deps): void {
   const readMembers = trackMemberLoads(deps);
@@ -44,7 +45,8 @@ export function spreadGroups(scope: SpaceScope, deps: Deps): void {
     if (processes.length === 0 || performance.now() - listed.since < LEASE_TTL_MS) return;
     const members = processes.length > 1 ? await readMembers() : [];
     const groups = await unlessConflict(reassign(deps, processes, members));
-    if (groups !== undefined) scope.log.info("Assigned the member groups", { groups, processes: processes.length });
+    if (groups !== undefined)
+      scope.log.info("Assigned the member groups", { groups, processes: processes.length, next: FIX_ADVICE });
     hasWarned = false;
   });
 }

@@ -5,11 +5,22 @@
  * Invariant: an owner never changes a caller's grant, closes its connections or touches another owner's entries.
  */
 import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
-import { type Principal, dotForm } from "../../../shared/core/contract/principals.ts";
+import { type Principal, dotForm, samePrincipal } from "../../../shared/core/contract/principals.ts";
 import { recordFilter, recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 import { HeadRow } from "../../../shared/identity/rows/ledger.ts";
-import { type ServiceArgs, type ServiceCaller, isApproved } from "../../../shared/user-services/contract.ts";
-import { CallerPolicyRow, type Proposal } from "../../../shared/user-services/rows.ts";
+import {
+  type PassOnArgs,
+  type ServiceArgs,
+  type ServiceCaller,
+  isApproved,
+} from "../../../shared/user-services/contract.ts";
+import {
+  CallerPolicyRow,
+  type Proposal,
+  type ServiceGrant,
+  isPassedOn,
+  needsChoice,
+} from "../../../shared/user-services/rows.ts";
 import { commandsOfCaller } from "../../../shared/user-services/server/access.ts";
 import type { LifecycleRef } from "../../../shared/identity/rows/runs.ts";
 import { grantsOf } from "../context.ts";
@@ -24,8 +35,8 @@ const MAX_FROM_ONE_OWNER = 24;
 /** The limits count subjects: a targeted command needs one for each of its modes, and any other command needs one. */
 const subjectCount = (grants: Grants): number => grants.reduce((sum, { modes }) => sum + (modes?.length ?? 1), 0);
 
-const commandsIn = (grants: readonly Pick<Grants[number], "endpoint" | "command">[], endpoint: string): string[] =>
-  grants.filter((grant) => grant.endpoint === endpoint).map(({ command }) => command);
+const ofEndpoint = <Grant extends { readonly endpoint: string }>(grants: readonly Grant[], endpoint: string): Grant[] =>
+  grants.filter((grant) => grant.endpoint === endpoint);
 
 /** Includes the commands that the caller inherits. */
 export async function allowedCommands(
@@ -33,7 +44,8 @@ export async function allowedCommands(
   endpoint: string,
   caller: LifecycleRef,
 ): Promise<string[]> {
-  return [...new Set(commandsIn(await commandsOfCaller(grantsOf(context), caller), endpoint))];
+  const allowed = ofEndpoint(await commandsOfCaller(grantsOf(context), caller), endpoint);
+  return [...new Set(allowed.map(({ command }) => command))];
 }
 
 async function activeUid(context: ServiceContext, actor: Principal): Promise<string | undefined> {
@@ -48,7 +60,7 @@ async function activeUid(context: ServiceContext, actor: Principal): Promise<str
 export async function allowCaller(
   context: ServiceContext,
   proposals: readonly Proposal[],
-  { endpoint, actor, commands }: ServiceArgs<"allow">,
+  { endpoint, actor, commands, passOn }: ServiceArgs<"allow"> & { readonly passOn?: boolean },
 ): Promise<ServiceCaller> {
   const approved = new Map<string, Grants[number]>();
   for (const { proposal, status } of await withStatuses(context, proposals)) {
@@ -68,18 +80,53 @@ export async function allowCaller(
     throw notExecuted(ErrorCode.NotFound, `${dotForm(actor)} is not an active actor`, "it must have signed in once");
   }
   const grants = [...approved.values()].filter(({ command }) => commands?.includes(command) ?? true);
-  await replaceGrants(context, { ...actor, uid }, endpoint, grants);
-  return { id: dotForm(actor), commands: commandsIn(grants, endpoint) };
+  const stored = await changeGrants(context, { ...actor, uid }, endpoint, ([earlier]) => {
+    // Repeating an `allow` must not undo the owner's choice.
+    const keepsChoice = passOn === undefined && earlier !== undefined;
+    const choice = keepsChoice ? { passOn: earlier.passOn, isAssumed: earlier.isAssumed } : { passOn: passOn ?? true };
+    return grants.map((grant) => ({ ...grant, ...choice }));
+  });
+  return describeCaller(actor, stored);
 }
 
-async function replaceGrants(
+/** Returns the callers that it applied to. After a crash, repeating it completes the rest. */
+export async function choosePassOn(
+  context: ServiceContext,
+  { endpoint, actor, passOn }: PassOnArgs<"choose">,
+): Promise<ServiceCaller[]> {
+  // The row may have changed since the scan, and a choice that was made meanwhile stays.
+  const choose = (grant: ServiceGrant): ServiceGrant =>
+    actor !== undefined || needsChoice(grant) ? { ...grant, passOn, isAssumed: undefined } : grant;
+  const callers: ServiceCaller[] = [];
+  for (const { grantee, grants } of await activeGrantees(context, endpoint)) {
+    const isMeant = actor === undefined ? grants.some(needsChoice) : samePrincipal(grantee, actor);
+    if (!isMeant) continue;
+    const stored = await changeGrants(context, grantee, endpoint, (current) => current.map(choose));
+    callers.push(describeCaller(grantee, stored));
+  }
+  if (actor === undefined || callers.length > 0) return callers;
+  const next = `see cotal service callers ${endpoint}`;
+  throw notExecuted(ErrorCode.NotFound, `${dotForm(actor)} is not a caller of ${endpoint}`, next);
+}
+
+/** `grants` are those of one endpoint. */
+const describeCaller = (actor: Principal, grants: Grants): ServiceCaller => ({
+  id: dotForm(actor),
+  commands: grants.map(({ command }) => command),
+  passOn: grants.some(isPassedOn),
+  needsChoice: grants.some(needsChoice) || undefined,
+});
+
+/** Replaces the grantee's grants of one endpoint by compare-and-set, and returns the new ones. */
+async function changeGrants(
   { state }: ServiceContext,
-  grantee: CallerPolicyRow["grantee"],
+  grantee: LifecycleRef,
   endpoint: string,
-  added: Grants,
-): Promise<void> {
-  await recordsOf(state).update(recordKey("servicepolicy", grantee), (current): CallerPolicyRow => {
+  change: (current: Grants) => Grants,
+): Promise<Grants> {
+  const row = await recordsOf(state).update(recordKey("servicepolicy", grantee), (current): CallerPolicyRow => {
     const before = current === undefined ? [] : CallerPolicyRow.parse(current).grants;
+    const added = change(ofEndpoint(before, endpoint));
     const grants = [...before.filter((grant) => grant.endpoint !== endpoint), ...added];
     const own = grants.filter(({ owner }) => owner === added[0]?.owner);
     if (subjectCount(own) <= MAX_FROM_ONE_OWNER && subjectCount(grants) <= MAX_PER_CALLER) return { grantee, grants };
@@ -89,23 +136,29 @@ async function replaceGrants(
       `name fewer commands, or ask the operator to grant it the capability ${endpoint}`,
     );
   });
+  return ofEndpoint(row?.grants ?? [], endpoint);
 }
 
-async function* granteesOf(context: ServiceContext, endpoint: string) {
+async function* granteesOf(context: ServiceContext, endpoint: string): AsyncGenerator<CallerPolicyRow> {
   for await (const { value } of scanRows(context, recordFilter("servicepolicy"), CallerPolicyRow)) {
-    const commands = commandsIn(value.grants, endpoint);
-    if (commands.length > 0) yield { grantee: value.grantee, commands };
+    const grants = ofEndpoint(value.grants, endpoint);
+    if (grants.length > 0) yield { grantee: value.grantee, grants };
   }
+}
+
+async function activeGrantees(context: ServiceContext, endpoint: string): Promise<CallerPolicyRow[]> {
+  const active: CallerPolicyRow[] = [];
+  for await (const row of granteesOf(context, endpoint)) {
+    if ((await activeUid(context, row.grantee)) === row.grantee.uid) active.push(row);
+  }
+  return active;
 }
 
 export async function listCallers(context: ServiceContext, endpoint: string): Promise<ServiceCaller[]> {
-  const callers: ServiceCaller[] = [];
-  for await (const { grantee, commands } of granteesOf(context, endpoint)) {
-    if ((await activeUid(context, grantee)) === grantee.uid) callers.push({ id: dotForm(grantee), commands });
-  }
-  return callers;
+  return (await activeGrantees(context, endpoint)).map(({ grantee, grants }) => describeCaller(grantee, grants));
 }
 
 export async function removeAllCallers(context: ServiceContext, endpoint: string): Promise<void> {
-  for await (const { grantee } of granteesOf(context, endpoint)) await replaceGrants(context, grantee, endpoint, []);
+  for await (const { grantee } of granteesOf(context, endpoint))
+    await changeGrants(context, grantee, endpoint, () => []);
 }

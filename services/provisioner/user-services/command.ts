@@ -11,9 +11,11 @@ import { dotForm, type Caller } from "../../../shared/core/contract/principals.t
 import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { recordFilter } from "../../../shared/endpoints/rows/record-kinds.ts";
 import {
+  type PassOnArgs,
   SERVICE_CLUSTER,
   type ServiceAnswer,
   type ServiceArgs,
+  type ServiceCaller,
   isApproved,
 } from "../../../shared/user-services/contract.ts";
 import { type Proposal, ProposalsRow } from "../../../shared/user-services/rows.ts";
@@ -21,7 +23,7 @@ import { type HandlerTable, handlersOf } from "../../../shared/endpoints/server/
 import { approvalFilter } from "../checkpoints/resume.ts";
 import { callerView } from "../endpoints/caller-view.ts";
 import type { SpaceContext } from "../context.ts";
-import { allowCaller, allowedCommands, listCallers, removeAllCallers } from "./callers.ts";
+import { allowCaller, allowedCommands, choosePassOn, listCallers, removeAllCallers } from "./callers.ts";
 import { assertMayHost, registerApproved, revokeService } from "./instance.ts";
 import { propose } from "./propose.ts";
 import { type ServiceContext, noService, proposalsOf, runStep, scanRows, statusOf, withStatuses } from "./store.ts";
@@ -29,18 +31,16 @@ import { grantAdvice } from "../../../shared/core/contract/grant-advice.ts";
 
 export function serviceHandlers(context: SpaceContext, state: ServiceContext["state"]): HandlerTable {
   const { registration } = context;
+  const requireSignIn = (): ServiceContext => {
+    if (registration?.serviceStep === undefined) {
+      const next = "host the endpoint without the service option";
+      throw notExecuted(ErrorCode.FailedPrecondition, "user-owned services need a space with sign-in", next);
+    }
+    return { ...context, state, registration: { ...registration, serviceStep: registration.serviceStep } };
+  };
   return handlersOf(SERVICE_CLUSTER, {
-    service: async (args, { caller }) => {
-      if (registration?.serviceStep === undefined) {
-        const next = "host the endpoint without the service option";
-        throw notExecuted(ErrorCode.FailedPrecondition, "user-owned services need a space with sign-in", next);
-      }
-      return serviceCommand(
-        { ...context, state, registration: { ...registration, serviceStep: registration.serviceStep } },
-        caller,
-        args,
-      );
-    },
+    service: async (args, { caller }) => serviceCommand(requireSignIn(), caller, args),
+    "service-pass-on": async (args, { caller }) => ({ callers: await passOnCommand(requireSignIn(), caller, args) }),
   });
 }
 
@@ -68,6 +68,11 @@ export async function serviceCommand(
       await managedBy(context, caller, args);
       return { callers: await listCallers(context, args.endpoint) };
   }
+}
+
+async function passOnCommand(context: ServiceContext, caller: Caller, args: PassOnArgs): Promise<ServiceCaller[]> {
+  const proposals = await managedBy(context, caller, args);
+  return args.op === "allow" ? [await allowCaller(context, proposals, args)] : choosePassOn(context, args);
 }
 
 /** The operator shares its owner with the daemons, which have no permission to call this command. */

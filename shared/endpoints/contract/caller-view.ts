@@ -1,6 +1,7 @@
 /** Schemas of `caller-view`, which an endpoint uses to look up a caller's capabilities. */
 import { z } from "zod";
 import { LIFECYCLE_UID, OWNER_TOKEN, PRINCIPAL_TOKEN } from "../../core/contract/grammar.ts";
+import { unlisted } from "./schema/unlisted.ts";
 import { isEndpointName } from "./wire/names.ts";
 
 export const CallerViewArgs = z.strictObject({
@@ -20,5 +21,7 @@ export const CallerViewAnswer = z.looseObject({
    * `null` in an open space, which has no access control.
    */
   capabilities: z.array(z.string()).nullable(),
+  /** Whether those capabilities also allow the target mode `any`. */
+  anyTarget: unlisted(z.boolean()),
 });
 export type CallerViewAnswer = z.infer<typeof CallerViewAnswer>;

@@ -8,6 +8,7 @@
  */
 import {
   type Capability,
+  CapabilityName,
   SERVE_CAPABILITY,
   grantsCommand,
   parseCapability,
@@ -39,10 +40,12 @@ export async function resolveCapabilities(
   }
   const endpoints = [...byEndpoint.keys()].toSorted();
   const heads = await Promise.all(endpoints.map((endpoint) => readHead(ledger, endpoint)));
+  const commands = heads.flatMap((head) =>
+    head === undefined ? [] : allowedCommands(head, byEndpoint.get(head.endpoint) ?? []),
+  );
+  const anyTarget = capabilities.includes(CapabilityName.AnyTarget);
   return {
-    commands: heads.flatMap((head) =>
-      head === undefined ? [] : allowedCommands(head, byEndpoint.get(head.endpoint) ?? []),
-    ),
+    commands: anyTarget ? commands.map((command) => ({ ...command, anyTarget })) : commands,
     serves: capabilities.includes(SERVE_CAPABILITY),
     unregistered: endpoints.filter((_, index) => heads[index] === undefined),
   };

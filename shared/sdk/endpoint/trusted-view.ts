@@ -87,7 +87,7 @@ export function trustedView(options: TrustedViewOptions): ViewOf {
 
 type EndpointCapability = Extract<Capability, { kind: "endpoint" }>;
 
-/** A capability lets a caller act only on itself or on other actors of its owner. */
+/** Without `any-target`, a capability lets a caller act only on itself or on other actors of its owner. */
 const ALLOWED_MODES: ReadonlySet<AuthzMode> = new Set([
   AuthzMode.Self,
   AuthzMode.Owner,
@@ -97,7 +97,7 @@ const ALLOWED_MODES: ReadonlySet<AuthzMode> = new Set([
 
 function viewFromCapabilities(
   { endpoint, contract }: TrustedViewOptions,
-  { capabilities, commands = [] }: ServiceView,
+  { capabilities, anyTarget = false, commands = [] }: ServiceView,
 ): TrustedView {
   // `null` means an open space, which has no access control.
   if (capabilities === null) return { admits: () => true };
@@ -112,10 +112,12 @@ function viewFromCapabilities(
       if (command === WorkerCommand.Lease || command === WorkerCommand.Commit)
         return workerEndpointsOf(capabilities).includes(endpoint);
       const document = contract.commands.get(command)?.document;
-      if (document === undefined || (mode !== undefined && !ALLOWED_MODES.has(mode))) return false;
+      if (document === undefined) return false;
+      const isGranted = granted.some((held) => grantsCommand(held, { command, capability: document.capability }));
+      if (mode === AuthzMode.Any) return isGranted && anyTarget;
+      if (mode !== undefined && !ALLOWED_MODES.has(mode)) return false;
       // The owner of a user-owned service can allow commands without a capability.
-      if (commands.includes(command)) return true;
-      return granted.some((capability) => grantsCommand(capability, { command, capability: document.capability }));
+      return isGranted || commands.includes(command);
     },
   };
 }

@@ -118,7 +118,7 @@ function callerChecks(
     }
     if (!current.admits(command, undefined)) {
       const who = isRunActor(context.caller.principal.actor)
-        ? "ACTOR, for the actor that started this run"
+        ? "ACTOR --pass-on, for the actor that started this run"
         : context.from;
       const next = `ask its owner to run cotal service allow ${endpoint} ${who}`;
       throw notExecuted(ErrorCode.PermissionDenied, `you may not call ${endpoint} ${command}`, next);

@@ -83,7 +83,15 @@ describe("syntax", () => {
 
 describe("granting", () => {
   test("the valid scopes are the view scopes and serve", () => {
-    expect(CAPABILITY_WORDS).toEqual([...Object.values(Scope), "serve", "run", "approve", "review", "assign-roles"]);
+    expect(CAPABILITY_WORDS).toEqual([
+      ...Object.values(Scope),
+      "serve",
+      "run",
+      "approve",
+      "review",
+      "assign-roles",
+      "any-target",
+    ]);
     expect(grantedCapabilities(CAPABILITY_WORDS)).toEqual([...CAPABILITY_WORDS].toSorted());
   });
 

@@ -47,6 +47,7 @@ export function operator(who: Who): Expected[] {
           "traits",
           "trait-add",
           "service",
+          "service-pass-on",
           "trait-check",
         ),
         ...calls(who, "pools"),

@@ -36,6 +36,7 @@ const COMMANDS = [
   "traits",
   "trait-add",
   "service",
+  "service-pass-on",
   "trait-check",
   "anchor-add",
   "anchor-revoke",

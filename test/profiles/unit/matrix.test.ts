@@ -387,6 +387,7 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
           "trait-add",
           "trait-check",
           "service",
+          "service-pass-on",
           "pools",
         ].map(call),
         ...["channels", "roster", "artifacts", "endpoints"].map(read),

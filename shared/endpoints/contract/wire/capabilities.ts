@@ -21,7 +21,7 @@ import { Scope } from "./views.ts";
 /** Allows registering and serving the endpoints assigned to the actor's owner. */
 export const SERVE_CAPABILITY = "serve";
 
-/** Capabilities for agents and workflows. */
+/** Capabilities for agents, workflows and targeted commands. */
 export const CapabilityName = {
   Spawn: Scope.Spawn,
   Run: "run",
@@ -31,6 +31,8 @@ export const CapabilityName = {
   Review: "review",
   /** Allows giving a child actor any role. Otherwise a child can hold only its parent's role. */
   AssignRoles: "assign-roles",
+  /** Adds the target mode `any` to the commands of the actor's other capabilities. It is never passed on (§13.2). */
+  AnyTarget: "any-target",
 } as const;
 
 /** Maximum number of capabilities per actor (§9). */

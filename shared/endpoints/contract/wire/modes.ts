@@ -17,7 +17,7 @@ export const AuthzMode = {
   Self: "self",
   /** An actor of one owner. */
   Owner: "owner",
-  /** Anyone's actor: for operators only. */
+  /** Anyone's actor. The caller also needs the capability `any-target`. */
   Any: "any",
   /** An agent that the caller spawned, or a run that it started. The host verifies this on every call. */
   Child: "child",
