@@ -1,5 +1,5 @@
 /** Runs a release beside this checkout. It is extracted from Git history, so no keys or data are committed. */
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { execa, execaSync } from "execa";
@@ -58,6 +58,15 @@ export async function extractInto(root: string, commit: string, ...paths: string
 export async function extractRelease(commit = FIRST_RELEASE, ...paths: string[]) {
   const root = scratchDirectory();
   await extractInto(root, commit, ...paths);
+  return root;
+}
+
+/** Returns a copy of this checkout's source in which a test can plant a break. It is removed after the current test. */
+export function copyCheckout(): string {
+  const root = scratchDirectory();
+  for (const path of ["package.json", "shared", "services", "cli", "workflows", "test/support"])
+    cpSync(join(CHECKOUT.root, path), join(root, path), { recursive: true });
+  symlinkSync(join(CHECKOUT.root, "node_modules"), join(root, "node_modules"));
   return root;
 }
 

@@ -11,13 +11,15 @@ import {
   FIFTH_RELEASE,
   FOURTH_RELEASE,
   POLL,
+  SIXTH_RELEASE,
   approvalFrom,
+  cliAt,
   follow,
   hasRelease,
   last,
   scratchDirectory,
 } from "./release.ts";
-import { LANDED, SCRIPTED, answerWhenAsked, startProject, startTask } from "./task-project.ts";
+import { DAEMONS, LANDED, SCRIPTED, answerWhenAsked, startProject, startTask } from "./task-project.ts";
 
 /** The command uses none of a worktree's variables, so only the project's history can tell what it is for. */
 async function projectWithTeardown(commit: string) {
@@ -76,6 +78,26 @@ describe.runIf(hasRelease)("the command teardown", { timeout: 400_000 }, () => {
     appendFileSync(join(cli.project, "cotal.yaml"), "    automatic: true\n");
     await land(cli, await startTask(cli, "Marked"));
     expect(calls()).toBe(3);
+  });
+
+  test.each([
+    { name: "0.5.0", commit: FIFTH_RELEASE, ran: 1 },
+    { name: "0.6.0", commit: SIXTH_RELEASE, ran: 0 },
+  ])("of $name is skipped by a new manager, which names the setting that runs it", async ({ commit, ran }) => {
+    const { released, calls } = await projectWithTeardown(commit);
+    await land(released, await startTask(released, "Before"));
+    expect(calls()).toBe(ran);
+    await released.json("down");
+
+    const cli = cliAt(CHECKOUT, scratchDirectory(), released.project);
+    await cli.up(DAEMONS);
+    const started = await cli.run("do", "After", ...SCRIPTED, "--detach");
+    expect(started.stderr).toContain("automatic: true");
+    await land(cli, /Started run (\S+)\./.exec(started.stdout)[1]);
+    expect(calls()).toBe(ran);
+    appendFileSync(join(cli.project, "cotal.yaml"), "    automatic: true\n");
+    await land(cli, await startTask(cli, "Marked"));
+    expect(calls()).toBe(ran + 1);
   });
 
   test.each(["finished", "unfinished"])("of 0.5.0 still runs by itself, if its first task is %s", async (state) => {

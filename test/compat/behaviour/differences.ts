@@ -20,6 +20,12 @@ export type Difference = {
 const FIFTH = [FIFTH_RELEASE];
 const BOTH = [FIFTH_RELEASE, SIXTH_RELEASE];
 
+const DIGESTS = 'builtinContract("provisioner").clusterDigests';
+const newProvisionerDigests = (count: number): Difference["edits"][number] => [
+  `clusterDigests: ${DIGESTS}`,
+  `clusterDigests: expect.toSatisfy((today) => ${DIGESTS}.filter((each) => !today.includes(each)).length === ${count})`,
+];
+
 const IN_CLI_TESTS: readonly Difference[] = [
   {
     releases: BOTH,
@@ -39,13 +45,15 @@ const IN_CLI_TESTS: readonly Difference[] = [
     releases: FIFTH,
     file: "test/endpoints/cli-endpoints.*",
     kind: "addition",
-    reason: "`groups-set` has the new argument `automatic`, so one of the provisioner's digests is new.",
-    edits: [
-      [
-        'clusterDigests: builtinContract("provisioner").clusterDigests',
-        'clusterDigests: expect.toSatisfy((today) => builtinContract("provisioner").clusterDigests.filter((each) => !today.includes(each)).length === 1)',
-      ],
-    ],
+    reason: "`groups-set` has the new argument `automatic`, and `service-pass-on` is new, so two digests differ.",
+    edits: [newProvisionerDigests(2)],
+  },
+  {
+    releases: [SIXTH_RELEASE],
+    file: "test/endpoints/cli-endpoints.*",
+    kind: "addition",
+    reason: "The provisioner has the new command `service-pass-on`, so one of its digests differs.",
+    edits: [newProvisionerDigests(1)],
   },
   {
     releases: FIFTH,

@@ -1,0 +1,53 @@
+/** What a release's grants and personas allow does not grow, except as rights/widenings.ts explains. */
+import { describe, expect, test } from "vitest";
+import { including } from "../support/programs/cli.ts";
+import { CHECKOUT, FIFTH_RELEASE, RELEASES, copyCheckout, hasRelease, replaceIn } from "./release.ts";
+import { type Gain, gainsSince, isBefore } from "./rights/compare.ts";
+import { rightsOfGrant, storeGrant } from "./rights/grants.ts";
+import { loadVersion } from "./rights/version.ts";
+import { WIDENINGS } from "./rights/widenings.ts";
+
+function unexplained(commit: string, gains: readonly Gain[]): string[] {
+  const later = WIDENINGS.filter(({ after }) => !isBefore(after, commit));
+  const isExplained = ({ holds, right }: Gain): boolean =>
+    later.some(({ given, rights }) => rights.includes(right) && given.some((each) => holds.includes(each)));
+  return gains.filter((gain) => !isExplained(gain)).map(({ holder, right }) => `${holder}: ${right}`);
+}
+
+describe.runIf(hasRelease)("the grants and personas", () => {
+  test.each(RELEASES)("of %s have gained exactly the listed rights", async (commit) => {
+    const gains = await gainsSince(commit, CHECKOUT.root);
+    expect(unexplained(commit, gains)).toEqual([]);
+    const listed = WIDENINGS.filter(({ after }) => after === commit).flatMap(({ rights }) => rights);
+    expect(listed.filter((right) => !gains.some((gain) => gain.right === right))).toEqual([]);
+  });
+
+  test("fail the check if an actor, a run, an agent or a persona gains a right", async () => {
+    const root = copyCheckout();
+    replaceIn(root, "shared/user-services/rows.ts", "passOn ?? true", "true");
+    replaceIn(root, "shared/identity/server/capabilities.ts", "CapabilityName.AnyTarget", '"admin"');
+    replaceIn(root, "shared/user-services/contract.ts", '"cap:approve"', '"agent"');
+    replaceIn(root, "services/auth/managed/delegator.ts", "CapabilityName.Review,", "");
+    replaceIn(root, "shared/agents/files/persona-file.ts", '"ask"', '"allow"');
+    expect(unexplained(FIFTH_RELEASE, await gainsSince(FIFTH_RELEASE, root))).toEqual(
+      including(
+        "grant service-allow, run: pub ep.one.com_example_notes.write.OWNER.ACTOR.UID.*",
+        "grant service-allow, agent with com.example.notes: pub ep.one.com_example_notes.write.OWNER.ACTOR.UID.*",
+        "grant everything, actor: pub ep.one.com_example_fleet.stop.any.*.OWNER.ACTOR.UID.*",
+        "grant nothing, actor: pub ep.one.provisioner.service-pass-on.OWNER.ACTOR.UID.*",
+        "grant everything, run: has review",
+        "persona plain: execute git push",
+      ),
+    );
+  });
+});
+
+test("W132.08 the credentials of an actor's runs and agents get its mode owner, but never its mode any", async () => {
+  const current = await loadVersion(CHECKOUT.root);
+  const ledger = await storeGrant(current, { capabilities: ["any-target", "com.example.fleet", "run", "spawn"] });
+  const byHolder = Object.entries(await rightsOfGrant(current, current, ledger));
+  const holdersOf = (text: string) =>
+    byHolder.filter(([, rights]) => rights.some((right) => right.includes(text))).map(([holder]) => holder);
+  expect(holdersOf(".stop.owner.")).toEqual(["actor", "run", "agent with com.example.fleet"]);
+  expect([holdersOf(".stop.any."), holdersOf("any-target")]).toEqual([["actor"], ["actor"]]);
+});
