@@ -1,4 +1,5 @@
 /** `cotal spawn --resume`: sends an agent's transcript to the manager that will run its successor. */
+import { brokersAt } from "../../shared/core/broker/connection/addresses.ts";
 import { agentsOf } from "../../shared/sdk/agents/agents.ts";
 import { transferTranscript } from "../../shared/agents/client/transfer.ts";
 import type { Session } from "../../shared/sdk/index.ts";
@@ -31,7 +32,7 @@ export async function sendTranscript(
     const to = on === undefined ? (await agents.get(agent)).manager : await instanceIdOf(session, on);
     const entries: LogEntry[] = [];
     for await (const entry of agents.logs(agent, { limit: MAX_ENTRIES })) entries.push(entry);
-    const broker = { servers: [target.server], ...(target.server.startsWith("tls:") && { tls: {} }) };
+    const broker = brokersAt(target.server);
     const resume = await transferTranscript(session, { ...broker, credentials, to, entries });
     invocation.out.note(`Transferred ${plural(entries.length, "line")} of the transcript of ${agent}.`);
     return { on: to, resume };

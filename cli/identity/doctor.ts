@@ -20,13 +20,19 @@ type ScanResult = { readonly unfinished: readonly Operation[]; readonly unreadab
 const RESCAN_DELAY_MS = TIMINGS.settleMs + 1500;
 const CHECK = "lifecycles";
 
-export async function frozenGateFindings(client: Pick<CommandClient, "askAuth">): Promise<readonly Finding[]> {
+export async function frozenGateFindings(
+  client: Pick<CommandClient, "askAuth">,
+  isServerMissing: boolean,
+): Promise<readonly Finding[]> {
   const first = await scan(client);
   if (first.unfinished.length > 0) await sleep(RESCAN_DELAY_MS);
   const second = first.unfinished.length > 0 ? await scan(client) : first;
   const firstScanOpIds = new Set(first.unfinished.map(({ opId }) => opId));
+  const unfinished = second.unfinished.filter(({ opId }) => firstScanOpIds.has(opId));
+  const waitsForServer = ({ kind }: Operation): boolean => isServerMissing && kind === "retirement";
   return [
-    ...second.unfinished.filter(({ opId }) => firstScanOpIds.has(opId)).map(finding),
+    ...unfinished.filter((operation) => !waitsForServer(operation)).map(finding),
+    ...waitingRetirements(unfinished.filter(waitsForServer).length),
     ...second.unreadable.map((key): Finding => ({
       check: CHECK,
       level: "error",
@@ -54,6 +60,19 @@ function finding({ owner, actor, lifecycleUid, kind, opId }: Operation): Finding
     message: `${principal} (${lifecycleUid}) cannot sign in: ${kind} ${opId} is unfinished`,
     next: completionAdvice(kind, principal, lifecycleUid),
   };
+}
+
+/** Each run that ends is retired, and no retirement can finish until every server confirms the disconnection. */
+function waitingRetirements(count: number): Finding[] {
+  if (count === 0) return [];
+  return [
+    {
+      check: CHECK,
+      level: "warning",
+      message: `ended runs and revoked actors wait for the missing server to confirm that they are disconnected (${count} in all)`,
+      next: "start or replace that server, and then check again",
+    },
+  ];
 }
 
 function completionAdvice(kind: string, principal: string, uid: string): string {

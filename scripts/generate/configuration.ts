@@ -97,7 +97,7 @@ const CLI_ENVIRONMENT: readonly (readonly [string, string, string])[] = [
   [
     "COTAL_SERVER",
     "the broker started from the state directory",
-    "Broker address or join link. Overridden by `--server`.",
+    "Broker address or join link. For a cluster, list every broker's address, separated by commas. Overridden by `--server`.",
   ],
   [
     "COTAL_IDP_ISSUER",

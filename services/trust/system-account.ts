@@ -8,6 +8,7 @@
  * 3. A missing or truncated reply never proves that a user is disconnected.
  */
 import { z } from "zod";
+import { brokersAt } from "../../shared/core/broker/connection/addresses.ts";
 import { nowSeconds } from "../../shared/core/keys/lifetimes.ts";
 import { retry } from "../../shared/core/async/retry.ts";
 import { sys } from "../../shared/core/contract/broker-subjects.ts";
@@ -36,7 +37,7 @@ export function connectSystem(
   attempts = STARTING_ATTEMPTS,
 ): Promise<Connection> {
   return openConnection({
-    servers: [server],
+    ...brokersAt(server),
     authenticator: { jwt: () => credential.jwt, sign: credential.sign },
     inboxPrefix: inboxPrefix(credential.view.uid, credential.view.inboxNonce),
     name: "cotal trust",

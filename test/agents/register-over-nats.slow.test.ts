@@ -142,6 +142,7 @@ test("W136R.08 the broker admits only the first manager with the right secret, u
   await space.json("manager", "remove", login.broker.instanceId);
   await expect(attempt({})).rejects.toMatchObject(REJECTED);
   expect(() => attempt({ server: "nats://broker.invalid:4222" })).toThrow("only over TLS");
+  expect(() => attempt({ server: "nats://127.0.0.1:1,nats://broker.invalid:4222" })).toThrow("only over TLS");
 });
 
 test("W136R.08 W136R.11 a bootstrap connection registers only its own environment until that is removed, and nobody else may", async () => {

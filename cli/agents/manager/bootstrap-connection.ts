@@ -1,5 +1,6 @@
 /** Sends the registration steps of an environment's manager over NATS, each on a connection of its own (§13.6). */
 import { hash, randomBytes } from "node:crypto";
+import { brokersAt } from "../../../shared/core/broker/connection/addresses.ts";
 import type { Register } from "../../../shared/agents/manager-process.ts";
 import { type Connection, openConnection } from "../../../shared/core/broker/connection/connect.ts";
 import { watchDenials } from "../../../shared/core/broker/connection/denials.ts";
@@ -53,7 +54,7 @@ export async function openBootstrapConnection(login: BootstrapLogin): Promise<Co
   const { instanceId, sentinel } = login.broker;
   try {
     return await openConnection({
-      servers: [login.server],
+      ...brokersAt(login.server),
       name: connId(instanceId, BOOTSTRAP_INBOX),
       inboxPrefix: inboxPrefix(instanceId, BOOTSTRAP_INBOX),
       authenticator: { jwt: () => sentinel, token: () => bootstrapToken(login) },

@@ -5,6 +5,7 @@
 import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
 import type { z } from "zod";
+import { brokersAt } from "../../../shared/core/broker/connection/addresses.ts";
 import { type Connection, openConnection } from "../../../shared/core/broker/connection/connect.ts";
 import { type Call, callOn } from "../../../shared/endpoints/client/caller.ts";
 import { type EndpointClient, createEndpointClient } from "../../../shared/endpoints/client/endpoint-client.ts";
@@ -118,10 +119,9 @@ export async function connectAs(
     target,
     () =>
       openConnection({
-        servers: [target.server],
+        ...brokersAt(target.server),
         reconnect,
         ...identityConnectOptions(identity),
-        ...(target.server.startsWith("tls:") ? { tls: {} } : {}),
       }),
     credentials,
   );

@@ -6,6 +6,7 @@
  *    `join`) reconnect indefinitely.
  * 2. Session events that matter to the user are printed to standard error, once each.
  */
+import { brokersAt } from "../../../shared/core/broker/connection/addresses.ts";
 import { connect } from "../../../shared/sdk/session/session.ts";
 import type { SessionEvent } from "../../../shared/messaging/client/events.ts";
 import type { SessionOptions } from "../../../shared/sdk/session/options.ts";
@@ -89,13 +90,12 @@ export async function openSession(
         ownPosts: true,
         // Keep pulls short, because shutdown waits for outstanding ones.
         limits: { pullExpiresMs: 500 },
-        servers: [target.server],
+        ...brokersAt(target.server),
         space: target.space,
         credentials,
         presence: isLongRunning,
         signal: giveUp.signal,
         onEvent,
-        ...(target.server.startsWith("tls:") ? { tls: {} } : {}),
         ...(role === undefined ? {} : { role }),
         ...overrides,
       });

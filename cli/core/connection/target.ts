@@ -11,6 +11,7 @@ import {
   linkAddress,
   parseJoinLink,
 } from "../../../shared/identity/contract/join-link.ts";
+import { splitAddresses } from "../../../shared/core/broker/connection/addresses.ts";
 import { unlessFailing } from "../../../shared/core/files.ts";
 import { storedAuthMode } from "../../../shared/identity/keys/space-file.ts";
 import type { AuthMode } from "../../../shared/core/contract/space-settings.ts";
@@ -43,7 +44,7 @@ export type Target = {
   /** Path of the state directory. */
   readonly state: string;
   readonly space: string;
-  /** `nats://host:port`, `tls://host:port` or a WebSocket URL, without credentials. */
+  /** `nats://host:port`, `tls://host:port` or a WebSocket URL, without credentials. Commas separate those of a cluster. */
   readonly server: string;
   /** True if the server came from `--server` or `COTAL_SERVER` rather than from the state directory. */
   readonly hasExplicitServer: boolean;
@@ -101,7 +102,7 @@ export function locateSpace(options: CommonOptions): Target {
       ...(auth === undefined ? {} : { auth }),
     };
   }
-  return isJoinLink(address) ? fromLink(state, options, address) : fromUrl(state, options, address);
+  return isJoinLink(address) ? fromLink(state, options, address) : fromAddresses(state, options, address);
 }
 
 /** An empty `COTAL_SERVER` counts as unset. */
@@ -135,11 +136,11 @@ function fromLink(state: string, options: CommonOptions, text: string): Target {
   };
 }
 
-function fromUrl(state: string, options: CommonOptions, text: string): Target {
+function parseAddress(text: string): string {
   const server = text.includes("://") ? text : `nats://${text}`;
-  if (!URL.canParse(server) || !/^(?:nats|tls|wss?):$/.test(new URL(server).protocol)) {
+  if (text === "" || !URL.canParse(server) || !/^(?:nats|tls|wss?):$/.test(new URL(server).protocol)) {
     throw new UsageError("--server is neither an address nor a join link", {
-      next: "use the form nats://host:4222, host:4222, wss://host/path or cotal://host:4222/space",
+      next: "use the form nats://host:4222, host:4222, wss://host/path or cotal://host:4222/space; separate a cluster's addresses with commas",
     });
   }
   const url = new URL(server);
@@ -148,6 +149,11 @@ function fromUrl(state: string, options: CommonOptions, text: string): Target {
       next: "use --creds FILE",
     });
   }
+  return server;
+}
+
+function fromAddresses(state: string, options: CommonOptions, text: string): Target {
+  const server = splitAddresses(text).map(parseAddress).join(",");
   return {
     state,
     space: spaceOf(options),

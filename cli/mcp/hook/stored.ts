@@ -1,5 +1,6 @@
 /** Lists an agent's stored messages while no `cotal mcp` runs for it. It pulls nothing and has no presence. */
 import { randomBytes } from "node:crypto";
+import { brokersAt } from "../../../shared/core/broker/connection/addresses.ts";
 import { openConnection } from "../../../shared/core/broker/connection/connect.ts";
 import { durableState } from "../../../shared/core/broker/consumers/durable-state.ts";
 import { leaderNext } from "../../../shared/core/broker/storage/leader.ts";
@@ -90,8 +91,7 @@ async function openSpaceInbox(target: Target, credentials: Credentials): Promise
   const reconnect = { kind: "bounded", attempts: 1 } as const;
   const identity = await openIdentity({ credentials, space }, randomBytes, { reconnect });
   const { principal, uid } = identity;
-  const tls = server.startsWith("tls:") ? { tls: {} } : {};
-  const connect = () => openConnection({ servers: [server], reconnect, ...identityConnectOptions(identity), ...tls });
+  const connect = () => openConnection({ ...brokersAt(server), reconnect, ...identityConnectOptions(identity) });
   const { nc } = await withConnectAdvice(target, connect, credentials);
   const stream = spaceNames(space).dm;
   const list = async (): Promise<UnreadReport> => {

@@ -28,8 +28,13 @@ import type { Target } from "../../core/connection/target.ts";
 
 export const BROKER_CHECK = "broker servers";
 
-/** `stopsSpace` means that no daemon can be checked through this server. */
-export type BrokerFaults = { readonly findings: readonly Finding[]; readonly stopsSpace: boolean };
+export type BrokerFaults = {
+  readonly findings: readonly Finding[];
+  /** No daemon can be checked through this server. */
+  readonly stopsSpace: boolean;
+  /** The cluster works, but one of its servers does not answer. */
+  readonly isServerMissing?: boolean;
+};
 
 /** Only the cluster's leader names the silent members, and its election takes up to nine seconds. */
 const ELECTION_MS = 12_000;
@@ -54,6 +59,7 @@ export async function findBrokerFaults(target: Target): Promise<BrokerFaults | u
     return {
       findings: [...silentFindings(health), ...lost, ...raftGroupFindings(health)],
       stopsSpace: lost.length > 0,
+      isServerMissing: !isComplete(health),
     };
   } finally {
     await connection.close();

@@ -129,7 +129,11 @@ export async function diagnose(
       needs: ["sign-in"],
       run: async (at) => (everyService ? websocketFindings(at) : undefined),
     },
-    { name: "lifecycles", needs: ["broker", "sign-in", "operator"], run: checkLifecycles },
+    {
+      name: "lifecycles",
+      needs: ["broker", "sign-in", "operator"],
+      run: (at) => checkLifecycles(at, broker?.isServerMissing === true),
+    },
     {
       name: "workflows",
       needs: ["broker", "auth", "operator"],
@@ -252,8 +256,10 @@ function deduplicate(findings: Results): Results {
   });
 }
 
-const checkLifecycles: Check["run"] = (at) =>
-  withClient(at, operatorCredentials(at), (client) => withCoreDaemon(at, "auth", () => frozenGateFindings(client)));
+const checkLifecycles = (at: Target, isServerMissing: boolean): Promise<readonly Finding[]> =>
+  withClient(at, operatorCredentials(at), (client) =>
+    withCoreDaemon(at, "auth", () => frozenGateFindings(client, isServerMissing)),
+  );
 
 async function checkBinary(): Promise<Results> {
   return versionNotes(await brokerVersion(findBroker(process.env)));

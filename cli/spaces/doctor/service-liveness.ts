@@ -1,6 +1,7 @@
 /** For `cotal status`: probes whether a service (a "plane" in §6.1) responds, using the operator's credential. */
 import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
+import { brokersAt } from "../../../shared/core/broker/connection/addresses.ts";
 import { openConnection } from "../../../shared/core/broker/connection/connect.ts";
 import { watchDenials } from "../../../shared/core/broker/connection/denials.ts";
 import { identityConnectOptions } from "../../../shared/identity/client/identity.ts";
@@ -26,7 +27,7 @@ export async function serviceLiveness(
   try {
     const identity = await openIdentity({ credentials: { kind: "static", file }, space }, randomBytes, { reconnect });
     const connection = await openConnection({
-      servers: [server],
+      ...brokersAt(server),
       reconnect,
       timeoutMs: CONNECT_TIMEOUT_MS,
       ...identityConnectOptions(identity),

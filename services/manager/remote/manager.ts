@@ -1,4 +1,5 @@
 /** A manager outside the deployment. It has no key of the space (§13.1). */
+import { brokersAt } from "../../../shared/core/broker/connection/addresses.ts";
 import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
 import type { Log } from "../../../shared/daemon/process/log.ts";
 import { compileContract } from "../../../shared/endpoints/contract/schema/contract.ts";
@@ -31,7 +32,7 @@ const MAX_READ_BYTES = 16 * 1024;
 export async function runRemoteManager(options: RemoteOptions): Promise<void> {
   const { space, server, hosting: settings, log, signal } = options;
   const unlock = settings && lockDirectory(settings.data, "stop it, or choose another --name");
-  const broker = { servers: [server], ...(server.startsWith("tls:") && { tls: {} }) };
+  const broker = brokersAt(server);
   let hosting: Hosting | undefined;
   let instanceId = "";
   const link: Link = new Link({

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { UsageError } from "../../../cli/core/exit.ts";
 import { resolveTarget, requireUserAuth } from "../../../cli/core/connection/target.ts";
+import { brokersAt } from "../../../shared/core/broker/connection/addresses.ts";
 import { ownIdentity } from "../../../shared/daemon/process/process-identity.ts";
 import { writeStackRecord } from "../../../shared/local/stack-record.ts";
 import { defaultState, prepareState, writeSavedSettings } from "../../../shared/local/state-folder.ts";
@@ -21,6 +22,23 @@ afterEach(() => rmSync(state, { recursive: true, force: true }));
 describe("the server", () => {
   test("a fresh folder means the default port on this machine", () => {
     expect(resolveTarget({ state })).toMatchObject({ server: "nats://127.0.0.1:4222", space: "main" });
+  });
+
+  test.each([
+    ["nats://a:1,nats://b:2,nats://c:3", { servers: ["nats://a:1", "nats://b:2", "nats://c:3"] }],
+    ["a:1, [::1]:2", { servers: ["nats://a:1", "nats://[::1]:2"] }],
+    ["a:1,tls://b:2", { servers: ["nats://a:1", "tls://b:2"], tls: {} }],
+    ["wss://a/x,y,wss://b/z", { servers: ["wss://a/x,y", "wss://b/z"] }],
+  ])("%s names several brokers", (server, options) => {
+    expect(brokersAt(resolveTarget({ state, server }).server)).toEqual(options);
+  });
+
+  test.each([
+    ["a:1,", "neither an address"],
+    ["a:1,http://b:2", "neither an address"],
+    ["a:1,user:password@b:2", "contains a secret"],
+  ])("%s is refused for its second address", (server, reason) => {
+    expect(() => resolveTarget({ state, server })).toThrow(reason);
   });
 
   test("a remembered port is used while nothing runs, the running stack's address otherwise", () => {
