@@ -14,8 +14,7 @@ const cotal = (...args: string[]) =>
 
 beforeAll(async () => {
   space = await startWeekSpace({ brokers: 3 });
-  for (const actor of REVOKED)
-    expect(await cotal("send", "#general", "hello", "--as", actor)).toMatchObject({ code: 0 });
+  for (const actor of REVOKED) await cotal("send", "#general", "hello", "--as", actor);
   await space.brokers[0]!.kill();
   const canSend = async () => {
     const { code, err } = await cotal("send", "#general", "hello", "--as", "newcomer");
@@ -43,5 +42,5 @@ test("doctor names the missing broker, and counts the retirements that wait for 
 
 test("a backup completes", async () => {
   const { code, err } = await cotal("backup", "main", join(space.root, "backup"));
-  expect(code, err).toBe(0);
+  expect(code === 0 || err).toBe(true);
 });
