@@ -25,7 +25,7 @@ beforeAll(async () => {
 afterAll(() => space?.stop());
 
 test("a command fails with only the first address, and works with all three", async () => {
-  expect((await cotal("who", "--server", space.servers[0]!)).err).toContain("cannot connect");
+  expect((await cotal("who", "--server", space.servers[0]!)).out).toContain("cannot connect");
   expect(await cotal("who")).toMatchObject({ code: 0 });
 });
 
