@@ -1,16 +1,17 @@
 /** Managed agents while one of three brokers stays dead. The tests share one run, and build on each other. */
 import { readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { managerEnv } from "../../launcher/stack/managed-agents.ts";
 import { daemonEnv } from "../../launcher/stack/settings.ts";
 import { AgentFile } from "../../services/manager/runner/files.ts";
+import { MIN_FREEZE_MS, signInAgainAfterFreeze } from "../../services/manager/runner/freeze.ts";
 import { approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
 import { managedAgent } from "../../shared/identity/client/managed-agent.ts";
 import type { DaemonName } from "../../shared/identity/keys/daemons.ts";
 import { signedIn } from "../../shared/local/signed-in.ts";
 import { agentsOf } from "../../shared/sdk/agents/agents.ts";
-import { type SessionOptions, connect } from "../../shared/sdk/index.ts";
+import { type Session, type SessionOptions, connect } from "../../shared/sdk/index.ts";
 import { runsOf } from "../../shared/workflows/client/runs.ts";
 import { freePort } from "../support/broker/nats-server.ts";
 import { REPOSITORY, createServedRepository, serveGit } from "../support/changes/git-server.ts";
@@ -32,6 +33,8 @@ const SOURCE = `
 let space: TestBrokers & Awaited<ReturnType<typeof addDaemons>>;
 let manager: Awaited<ReturnType<typeof space.startManager>>;
 let name: string;
+/** A connection of the last replacement. */
+let agentSession: Session;
 
 async function addDaemons({ root, state, servers, defer }: TestBrokers) {
   const port = await freePort();
@@ -125,14 +128,38 @@ test("a second move revokes the first replacement", async () => {
   });
 });
 
+/** To a process, a freeze is a jump of the clock. */
+function simulateFreeze(): void {
+  const realNow = Date.now;
+  const clock = vi.spyOn(Date, "now").mockImplementation(() => realNow() + 2 * MIN_FREEZE_MS);
+  onTestFinished(() => clock.mockRestore());
+}
+
+test("an agent that was frozen, but not replaced, signs in again and can send", async () => {
+  const events: string[] = [];
+  const session = await connect({ ...manager.agentLogin(), onEvent: ({ type }) => void events.push(type) });
+  onTestFinished(() => session.close());
+  signInAgainAfterFreeze(session);
+  simulateFreeze();
+  await expect.poll(() => events.join(), PATIENT).toMatch(/down.*\bup/);
+  await session.send("general", "after the freeze");
+});
+
 test("a replacement does not pass for a person, even on a connection that outlives its identity", async () => {
-  const session = await connect(manager.agentLogin());
-  space.defer(() => session.close());
+  agentSession = await connect(manager.agentLogin());
+  space.defer(() => agentSession.close());
   await space.agents.definePersona("other", "---\nagent: scripted\n---\n");
-  await expect(agentsOf(session).removePersona("other")).rejects.toThrow("a managed agent cannot");
+  await expect(agentsOf(agentSession).removePersona("other")).rejects.toThrow("a managed agent cannot");
   // Now nothing closes the connection, as on a broker that has just returned.
   await space.delivery.kill();
   await space.agents.despawn(name);
-  await expect(agentsOf(session).removePersona("other")).rejects.toThrow("a managed agent cannot");
+  await expect(agentsOf(agentSession).removePersona("other")).rejects.toThrow("a managed agent cannot");
   expect(await space.agents.removePersona("other")).toMatchObject({ changed: true });
+});
+
+test("such a connection can send until its agent resumes from a freeze, and then ends", async () => {
+  signInAgainAfterFreeze(agentSession);
+  await agentSession.send("general", "before the freeze");
+  simulateFreeze();
+  expect(await agentSession.closed).toMatchObject({ code: expect.stringMatching(/unauthenticated|permission-denied/) });
 });

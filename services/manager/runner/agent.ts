@@ -13,6 +13,7 @@ import type { Child } from "./drivers/child.ts";
 import { type TerminalDriver, openTerminal } from "./drivers/terminal.ts";
 import { isOwnTool } from "./drivers/vendors.ts";
 import { AgentFile } from "./files.ts";
+import { signInAgainAfterFreeze } from "./freeze.ts";
 import { standbyControl } from "./standby.ts";
 import { openToolSocket } from "./tools/socket.ts";
 import { notAcceptedError, senderFilter } from "../../../shared/agents/files/accept-from.ts";
@@ -84,6 +85,7 @@ async function openSession(runner: RunnerContext, store: Store): Promise<Session
   const options = managedAgent(join(runner.dir, AgentFile.Access));
   const session = await connect({ ...options, deferPresence: true, signal: runner.stopping });
   void session.closed.then(runner.fail);
+  signInAgainAfterFreeze(session);
   await joinChannels(runner, session, store);
   return session;
 }
