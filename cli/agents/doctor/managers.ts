@@ -139,7 +139,8 @@ function fleetFindings(
   // Leave out managers that run no agents themselves.
   const hosts = managers.filter(({ execution }) => execution !== "none");
   if (hosts.length > 0 && hosts.every(({ agents, capacity }) => agents >= capacity)) {
-    findings.push(warning("every manager is full", "despawn agents, or raise COTAL_MANAGER_CAPACITY"));
+    const next = "despawn agents that no run needs, or raise COTAL_MANAGER_CAPACITY";
+    findings.push(warning("every manager is full", next));
   }
   return findings;
 }

@@ -48,7 +48,7 @@ export function defaultTargetCheck(
       throw notExecuted(ErrorCode.PermissionDenied, `you may no longer call ${endpoint} ${command}`, next);
     }
     throw new CotalError(ErrorCode.Expired, `${dotForm(target)} is not active under this lifecycle`, {
-      next: "address the actor's current lifecycle",
+      next: "address the actor's current lifecycle; a new actor must have signed in once",
       details: state === "unmapped" ? [{ kind: DetailKind.TargetUnmapped }] : [],
     });
   };

@@ -39,7 +39,7 @@ export async function resolveCommand(
       ErrorCode.NotFound,
       `${descriptor.endpoint} has no command ${JSON.stringify(name)} available to you`,
       {
-        next: `describe the endpoint to list its commands; if you lack access, ask the operator for the capability ${descriptor.endpoint}, or a service's owner for cotal service allow (with --pass-on, for runs and agents)`,
+        next: `describe the endpoint to list its commands; if you lack access, ask the operator for the capability ${descriptor.endpoint} (and any-target, for the mode any), or a service's owner for cotal service allow (with --pass-on, for runs and agents)`,
       },
     );
   }

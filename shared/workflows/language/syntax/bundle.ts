@@ -73,7 +73,7 @@ export function sizeProblem(bundle: string): string | undefined {
   const imported = filesOf(bundle).filter(({ file }) => !isBuiltInFile(file));
   const ownText = [mainSource(bundle), ...imported.map(({ source }) => source)].join("");
   if (Buffer.byteLength(ownText) > LIMITS.sourceBytes)
-    return `the source, with any files that it imports, is larger than ${LIMITS.sourceBytes / 1024} KiB`;
+    return `the source, with any files of yours that it imports, is larger than ${LIMITS.sourceBytes / 1024} KiB`;
   if (total <= LIMITS.bundleBytes) return undefined;
   return `the source, with Cotal's built-in files, is larger than ${LIMITS.bundleBytes / 1024} KiB`;
 }
