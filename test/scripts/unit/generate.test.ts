@@ -91,7 +91,7 @@ test("the reference pages include every released export, command and metric", ()
   const surface = read("test/compat/surface.txt");
   // The modules for workflows, `cotal/workflow` and `cotal/workflows/do`, have pages of their own.
   const headings =
-    surface.match(/(?<=^export (?!cotal\/workflow(?:s\/do)? )\S+ )\w+|(?<=^command )cotal(?: [a-z]+)+/gm) ?? [];
+    surface.match(/(?<=^export (?!cotal\/workflow(?:s\/do)? )\S+ )\w+|(?<=^command )cotal(?: [a-z][a-z-]*)+/gm) ?? [];
   const metrics = surface.match(/(?<=^metric cotal_[a-z]+)_\w+/gm) ?? [];
   expect(headings).toEqual(expect.arrayContaining(["connect", "cotal actor grant"]));
   expect(metrics).toContain("_plane_held");
