@@ -20,6 +20,8 @@ int node_start(int argc, char **argv) __asm__("_ZN4node5StartEiPPc");
 int main(int argc, char **argv) {
   // libuv expects the first and last arguments to be in the memory that the kernel gave them.
   if (argc < 2 || access(BLOB, R_OK) != 0) return node_start(argc, argv);
+  // Yarn passes its own flags to its workers, and a worker refuses --snapshot-blob.
+  if (strstr(argv[1], "yarn") != NULL) return node_start(argc, argv);
   char *all[argc + 2];
   all[0] = argv[0];
   all[1] = "--snapshot-blob=" BLOB;
