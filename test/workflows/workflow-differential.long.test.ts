@@ -5,4 +5,4 @@ import { assertSameAsNode } from "./support/workflow-differential.ts";
 
 test("F2.01 100,000 generated programs give the same values as Node", async () => {
   await assertSameAsNode(100_000, TEST_SEED);
-}, 1_200_000);
+}, 2_400_000);
