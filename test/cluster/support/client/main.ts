@@ -17,7 +17,7 @@ export type Job =
   | { readonly name: "start-work"; readonly maxRequests: number | undefined }
   | { readonly name: "health"; readonly scope: "broker" | "all" }
   | { readonly name: "read-back"; readonly items: readonly Acknowledged[] }
-  /** For the laptop. A new `cotal` command takes one address, so its user must give that of a working broker. */
+  /** For the laptop. It gives each `cotal` command only one address, which must be that of a working broker. */
   | { readonly name: "avoid-broker"; readonly machine: MachineName }
   /** Plants a loss, for the test of the checker. */
   | { readonly name: "delete-message"; readonly stream: string; readonly subject: string };
