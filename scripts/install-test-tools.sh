@@ -16,6 +16,8 @@ runs() { grep -qE "$1" <<<"$files"; }
 has() { command -v "$1" >/dev/null; }
 provide() { printf 'export %s=%q\n' "$1" "$2" >&3; }
 as_root() { if ((EUID == 0)); then "$@"; else sudo -n "$@"; fi; }
+can_build_base_images() { ((EUID == 0)) && grep -qs '^12\.' /etc/debian_version && [[ $(uname -m) == x86_64 ]]; }
+lacks_registry() { ! timeout 30 docker manifest inspect node:24-bookworm-slim &>/dev/null; }
 
 packages=()
 # Usage: need PROGRAM PACKAGE...
@@ -73,6 +75,10 @@ if runs '^test/container/long/machines\.' && [[ -z ${SSHD_BIN:-} ]]; then
   # Debian's package would start a server on this machine.
   micromamba create -qy -p "$1/ssh" --override-channels -c conda-forge openssh
   provide SSHD_BIN "$1/ssh/bin/sshd"
+fi
+
+if runs '^test/container/' && [[ ! -v COTAL_TEST_DOCKER_SETUP ]] && can_build_base_images && lacks_registry; then
+  provide COTAL_TEST_DOCKER_SETUP "$PWD/scripts/offline-images.sh"
 fi
 
 if runs '^test/package/node-26\.' && [[ -z ${NODE_26_BIN:-} ]]; then

@@ -1,12 +1,12 @@
 /**
  * Checks whether this machine can run the container tests.
  *
- * A machine without access to an image registry can provide an idempotent `offline-images` script next to the
- * checkout. It runs first, to start Docker and create the base images. If it does not create a pinned image, the tests
- * use its nearest one.
+ * On a machine without an image registry, COTAL_TEST_DOCKER_SETUP names a program such as `scripts/offline-images.sh`.
+ * It runs first, to start Docker and create the base images. If it does not create a pinned image, the tests use its
+ * nearest one.
  */
 import { spawnSync } from "node:child_process";
-import { existsSync, readFileSync, realpathSync } from "node:fs";
+import { readFileSync, realpathSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 
 export type Docker =
@@ -22,9 +22,10 @@ const LOCAL_BROKER = "cotal-test-nats:local";
 const LOCAL_ALERTMANAGER = "cotal-test-alertmanager:local";
 
 export function findDocker(root: string): Docker {
-  const tool = join(root, "..", "shared", "tools", "offline-images");
-  if (existsSync(tool) && process.getuid?.() === 0) {
-    const { status } = spawnSync(tool, [], { stdio: ["ignore", 2, "inherit"], timeout: PREPARE_MS });
+  const tool = process.env["COTAL_TEST_DOCKER_SETUP"] ?? "";
+  if (tool !== "") {
+    const { status, error } = spawnSync(tool, [], { stdio: ["ignore", 2, "inherit"], timeout: PREPARE_MS });
+    if (error !== undefined) return { kind: "broken", reason: `cannot run ${tool}: ${error.message}` };
     if (status !== 0) return { kind: "broken", reason: `${tool} exited with ${status ?? "a signal"}` };
     if (!useLocalImages(root)) return { kind: "broken", reason: `cannot build ${LOCAL_BROKER} from NATS_SERVER_BIN` };
   }
