@@ -241,6 +241,10 @@ services:
     environment:
       <<: *space
       COTAL_DELIVERY_KEYS: /keys/{space}
+      COTAL_DELIVERY_FILE_MAX_MIB: ${COTAL_DELIVERY_FILE_MAX_MIB:-}
+      COTAL_DELIVERY_FILE_QUOTA_MIB: ${COTAL_DELIVERY_FILE_QUOTA_MIB:-}
+      COTAL_DELIVERY_FILE_SPACE_MIB: ${COTAL_DELIVERY_FILE_SPACE_MIB:-}
+      COTAL_DELIVERY_FILE_RETENTION_SECONDS: ${COTAL_DELIVERY_FILE_RETENTION_SECONDS:-}
     volumes: ["keys-delivery:/keys:ro,nocopy"]
     deploy: { resources: { limits: { cpus: "1", memory: 384m } } }
 

@@ -3,7 +3,7 @@
  *
  * Writes continue meanwhile, so data is saved in this order: Serving's stream, workflows, consumers, memberships,
  * fan-out markers, members' copies of posts (`dlv`), posts (`chat`), direct messages, role requests (`task`), goals,
- * settings, read lists, ledger.
+ * files, settings, read lists, ledger.
  *
  * Invariants
  * 1. Consumer positions are saved before messages. A message acknowledged in between is redelivered; none is skipped.
@@ -24,6 +24,7 @@ import { SPACE_KEY } from "../../shared/messaging/contract/channel-config.ts";
 import { SpaceSettings } from "../../shared/core/contract/space-settings.ts";
 import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
 import { consumerLines } from "./consumers.ts";
+import { FILES_FILE, fileLines } from "./files.ts";
 import { sealFolder } from "./folder.ts";
 import {
   CONSUMERS,
@@ -102,6 +103,8 @@ export async function backUp(options: BackupOptions): Promise<Manifest> {
     };
   }
   await write(GOALS, goalLines(nc, space));
+  // A file is uploaded before its message is sent, so saving files later includes those of every saved message.
+  await write(FILES_FILE, fileLines(nc, space));
   for (const part of rows) await write(partFile(part), rowLines(nc, space, part));
   for (const name of [OWNER_SECRET, DEV_PERSON]) {
     if (name === OWNER_SECRET || existsSync(join(folder, name))) files.push(await digestFile(folder, name));

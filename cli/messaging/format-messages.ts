@@ -10,11 +10,26 @@ import { AUTOMATIC_PART } from "../../shared/messaging/contract/parts.ts";
 import type { Item, Output, WriteResult } from "../core/output/output.ts";
 import { indented, oneLine } from "../core/output/text.ts";
 import type { Names } from "../../shared/identity/contract/people.ts";
+import type { SavedFile } from "./files.ts";
+import { safeFileName } from "../../shared/messaging/client/files/names.ts";
 
 const WIRE_KINDS = { chat: MessageKind.Channel, dm: MessageKind.Dm, ask: MessageKind.Anycast } as const;
 
-export function printMessage(out: Output, item: InboxItem, viewerOwner: string, names: Names): Promise<WriteResult> {
-  return out.write(toJson(item), toLine(out, item, viewerOwner, names));
+export function printMessage(
+  out: Output,
+  item: InboxItem,
+  viewerOwner: string,
+  names: Names,
+  files: readonly SavedFile[] = [],
+): Promise<WriteResult> {
+  const lines = [toLine(out, item, viewerOwner, names), ...files.map(savedLine)];
+  return out.write({ ...toJson(item), ...(files.length > 0 && { files }) }, lines.join("\n"));
+}
+
+function savedLine(file: SavedFile): string {
+  return "path" in file
+    ? `  Saved ${oneLine(file.path)}`
+    : `  Cannot save ${safeFileName(file.name)}: ${oneLine(file.error.message)}`;
 }
 
 function toJson(item: InboxItem): Item {
@@ -45,11 +60,13 @@ function toLine(out: Output, item: InboxItem, viewerOwner: string, names: Names)
   return item.historical ? `${prefix} ${body} ${out.style("dim", "(earlier)")}` : `${prefix} ${body}`;
 }
 
-/** Non-text parts appear as `[kind]`. */
+/** Parts other than text and files appear as `[kind]`. */
 function textOf({ parts, text }: InboxItem): string {
   const placeholders = parts
     .filter(({ kind }) => kind !== "text" && kind !== AUTOMATIC_PART)
-    .map(({ kind }) => `[${kind}]`);
+    .map((part) =>
+      part.kind === "artifact" ? `[file ${safeFileName(part.name)}, ${part.size} bytes]` : `[${part.kind}]`,
+    );
   return [text, ...placeholders].filter((part) => part !== "").join(" ");
 }
 

@@ -14,8 +14,9 @@ import { Exit } from "../core/exit.ts";
 import { printMessage } from "./format-messages.ts";
 import { type Output, outputFailureSignal, writeErrorExit } from "../core/output/output.ts";
 import { namesFor } from "../../shared/messaging/client/presence/people.ts";
+import { type SaveOption, isUnsaved, saveFiles } from "./files.ts";
 
-export type ListenFor = {
+export type ListenFor = SaveOption & {
   readonly count?: number | undefined;
   readonly timeoutMs?: number | undefined;
   /** Whether to receive direct messages, and requests for the session's role. */
@@ -39,6 +40,7 @@ export async function listen(session: Session, out: Output, options: ListenFor):
   const stop = AbortSignal.any([signals.stop, broken, timeout.signal]);
   const inbox = session.inbox({ dm, role });
   let printed = 0;
+  let hasUnsaved = false;
   try {
     while (!stop.aborted && printed < (count ?? Infinity)) {
       const item = (await unlessAborted(inbox.next(), stop))?.value;
@@ -49,7 +51,12 @@ export async function listen(session: Session, out: Output, options: ListenFor):
       }
       const names = out.json ? {} : await unlessAborted(namesFor(session, [item.from.id]), stop);
       if (names === undefined) break;
-      const result = await unlessAborted(printMessage(out, item, session.me.principal.owner, names), stop);
+      const files = await saveFiles(session, item.parts, options.save, stop).catch((error: unknown) => {
+        if (!stop.aborted) throw error;
+      });
+      if (files === undefined) break;
+      hasUnsaved ||= files.some(isUnsaved);
+      const result = await unlessAborted(printMessage(out, item, session.me.principal.owner, names, files), stop);
       if (result === undefined) break;
       if (result !== "written") return writeErrorExit(result);
       item.ack();
@@ -60,7 +67,7 @@ export async function listen(session: Session, out: Output, options: ListenFor):
     await inbox.return?.();
   }
   if (broken.aborted) return writeErrorExit(broken.reason);
-  if (count === undefined || printed >= count) return Exit.Done;
+  if (count === undefined || printed >= count) return hasUnsaved ? Exit.Refused : Exit.Done;
   if (signals.stop.aborted) return Exit.Refused;
   throw new CotalError(ErrorCode.DeadlineExceeded, `timed out after ${printed} of ${count} messages`, {
     next: "increase --timeout, or read earlier messages with cotal history",

@@ -11,16 +11,23 @@ import type { Disconnect } from "../../shared/daemon/request-limits.ts";
 import type { SpaceScope } from "../../shared/daemon/scope.ts";
 import { READS_CLUSTER } from "../../shared/spaces/contract/reads.ts";
 import type { DeliveryCommand, ReadCommand } from "../../shared/endpoints/client/builtin-digests.ts";
+import { FILES_CLUSTER, MAX_CHUNK_TEXT } from "../../shared/messaging/contract/files.ts";
 
 const commandSet = (...names: (DeliveryCommand | ReadCommand)[]): ReadonlySet<string> => new Set(names);
 
 const READS: ReadonlySet<string> = new Set(READS_CLUSTER.commands.map(({ name }) => name));
+const FILES: ReadonlySet<string> = new Set(FILES_CLUSTER.commands.map(({ name }) => name));
 /** Delivery status queries, which are expensive and never urgent. */
 const STATUS_QUERIES = commandSet("pending", "proof");
 const DAEMON_ONLY = commandSet("evict-principals", "principal-liveness", "reload-creds", "acl-swept");
 
 /** A member's request names an ID or one channel of up to 4,096 characters. */
 const MAX_MEMBER_REQUEST_BYTES = 16 * 1024;
+
+function maxRequestBytes(command: string): number {
+  if (DAEMON_ONLY.has(command)) return Infinity;
+  return MAX_MEMBER_REQUEST_BYTES + (command === "file-write" ? MAX_CHUNK_TEXT : 0);
+}
 
 /** A command uses the first lane that lists it, or else the lane `members`. */
 const LANES = [
@@ -30,6 +37,7 @@ const LANES = [
   ["watches", commandSet("watch")],
   ["reads", READS],
   ["pages", commandSet("durable-page")],
+  ["files", FILES],
   ["proofs", STATUS_QUERIES],
   ["daemons", DAEMON_ONLY],
 ] as const;
@@ -48,10 +56,10 @@ export async function serveDelivery(
   const served = await serveAndRegister(scope, instance, {
     endpoint: EndpointName.Delivery,
     handlers,
-    connectionFor: (command) => (READS.has(command) ? readFront : instance.front).nc,
+    connectionFor: (command) => (READS.has(command) || command === "file-read" ? readFront : instance.front).nc,
     lane: deliveryLane,
     disconnect,
-    maxRequestBytes: (command) => (DAEMON_ONLY.has(command) ? Infinity : MAX_MEMBER_REQUEST_BYTES),
+    maxRequestBytes,
   });
   scope.onStop(served.stop);
 }

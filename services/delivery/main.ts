@@ -4,10 +4,22 @@ import { deliveryConfig } from "./config.ts";
 import { openSpace } from "./open-space.ts";
 import { deliveryTelemetry } from "./telemetry/telemetry.ts";
 import { openUnauthenticatedSpace } from "./unauthenticated-space.ts";
+import { fileTelemetry } from "./telemetry/files.ts";
+
+const MIB = 2 ** 20;
 
 void runSpaceDaemon("delivery", deliveryConfig, (context) => {
-  const { mode, membershipSeconds } = context.values;
+  const { mode, membershipSeconds, fileMaxMib, fileQuotaMib, fileSpaceMib, fileRetentionSeconds } = context.values;
   const telemetry = deliveryTelemetry(context);
-  if (mode === "open") return openUnauthenticatedSpace;
-  return (scope) => openSpace(scope, telemetry(scope.space), membershipSeconds * 1000, context.values);
+  const fileMetrics = fileTelemetry(context.metrics);
+  const limits = {
+    maxBytes: fileMaxMib * MIB,
+    quotaBytes: fileQuotaMib * MIB,
+    spaceBytes: fileSpaceMib * MIB,
+    retentionSeconds: fileRetentionSeconds,
+  };
+  const files = (space: string) => ({ limits, telemetry: fileMetrics(space) });
+  if (mode === "open") return (scope) => openUnauthenticatedSpace(scope, files(scope.space));
+  return (scope) =>
+    openSpace(scope, telemetry(scope.space), membershipSeconds * 1000, context.values, files(scope.space));
 });

@@ -20,6 +20,7 @@ import { watchHeartbeats } from "./connections/watch-heartbeats.ts";
 import { serveDelivery } from "./endpoint.ts";
 import { superviseGroups } from "./fanout/groups.ts";
 import { openFeed } from "./feed/open-feed.ts";
+import { type FileOptions, serveFiles } from "./files/files.ts";
 import { createHandledReports, subscribeToReports } from "./handled/reports.ts";
 import { serveJetStreamApi } from "./jetstream-api/serve.ts";
 import { readDeliveryKeys } from "./keys.ts";
@@ -36,6 +37,7 @@ export async function openSpace(
   telemetry: SpaceTelemetry,
   feedIntervalMs: number,
   limits: PrincipalLimits,
+  files: FileOptions,
 ): Promise<OpenedSpace> {
   const { space, connect } = scope;
   const keys = readDeliveryKeys(scope.keysPattern, space);
@@ -128,9 +130,11 @@ export async function openSpace(
   });
   const disconnect = startMonitor(scope, identity, system, limits);
   await serveJetStreamApi(scope, identity, disconnect);
+  const mediator = createMediator(space, readStore.nc, storedAcl(readStore.nc, space));
   await serveDelivery(scope, instance, readFront, disconnect, {
     ...deliveryHandlers({ checker, anycast, groups, store: store.nc, space, reload, setting: wantedGroups }),
-    ...readHandlers(createMediator(space, readStore.nc, storedAcl(readStore.nc, space)), scope),
+    ...readHandlers(mediator, scope),
+    ...serveFiles(scope, store.nc, mediator, files),
   });
   await anycast.start();
   return { summary: summarise(instance) };

@@ -1,6 +1,6 @@
 /**
- * Serves an open space. Without identities there are no offline copies and no takes, so only reads are served. They
- * still go through this service, so that clients read the same way in every space.
+ * Serves an open space. Without identities there are no offline copies and no takes, so only reads and files are
+ * served. They still go through this service, so that clients read the same way in every space.
  */
 import { DELIVERY_CLUSTER } from "../../shared/messaging/contract/delivery.ts";
 import { CotalError, ErrorCode, Outcome, isUnreachable } from "../../shared/core/contract/errors.ts";
@@ -10,18 +10,21 @@ import type { SpaceScope } from "../../shared/daemon/scope.ts";
 import { findSettings, notSetUp } from "../../shared/daemon/space-settings.ts";
 import { waitFor } from "../../shared/daemon/wait.ts";
 import { serveDelivery } from "./endpoint.ts";
+import { type FileOptions, serveFiles } from "./files/files.ts";
 import { createMediator, readHandlers } from "./mediator/mediator.ts";
 import { openAcl } from "./mediator/read-list.ts";
 
-export async function openUnauthenticatedSpace(scope: SpaceScope): Promise<OpenedSpace> {
+export async function openUnauthenticatedSpace(scope: SpaceScope, files: FileOptions): Promise<OpenedSpace> {
   const { space } = scope;
   const instance = await joinOpenSpace(scope);
   const { nc } = instance.front;
   await waitFor(scope, { ...notSetUp(space), retryIf: isUnreachable }, () => findSettings(nc, space));
-  // Reads use the same connection as other commands, and no caller is ever disconnected. Only reads are accepted.
+  const mediator = createMediator(space, nc, openAcl);
+  // Reads use the same connection as other commands, and no caller is ever disconnected.
   await serveDelivery(scope, instance, instance.front, undefined, {
     ...Object.fromEntries(DELIVERY_CLUSTER.commands.map(({ name }) => [name, () => Promise.reject(unsupported(name))])),
-    ...readHandlers(createMediator(space, nc, openAcl), scope),
+    ...readHandlers(mediator, scope),
+    ...serveFiles(scope, nc, mediator, files),
   });
   return { summary: summarise(instance) };
 }

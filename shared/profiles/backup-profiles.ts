@@ -15,6 +15,7 @@ import { goalBackupRows, goalRestoreRows } from "../actions/permissions.ts";
 import { Account, type Row, pub, sub, type HolderScope } from "../core/contract/permission-row.ts";
 import { stateRecordRows } from "../checkpoints/permissions.ts";
 import { runBackupRows, runRestoreRows } from "../workflows/permissions/host.ts";
+import { fileSubjects } from "../messaging/contract/file-store.ts";
 
 const { Store: store } = Account;
 
@@ -43,11 +44,11 @@ const inbox = (scope: HolderScope): Row =>
   sub(store, inboxGrant(scope.holder.uid, scope.inboxNonce), "§9 own reply inbox");
 
 export function backupReaderRows(scope: HolderScope): Row[] {
-  const { chat, dm, task, dlv, bucket } = spaceNames(scope.space);
+  const { chat, dm, task, dlv, files, bucket } = spaceNames(scope.space);
   const messageStreams = [chat, dm, task, dlv];
   return [
     inbox(scope),
-    ...[...messageStreams, ...READ_BUCKETS.map((key) => bucketStream(bucket[key]))].flatMap((stream) => [
+    ...[...messageStreams, files, ...READ_BUCKETS.map((key) => bucketStream(bucket[key]))].flatMap((stream) => [
       pub(store, jsApi.streamInfo(stream), "read stream state"),
       pub(store, jsApi.messageGet(stream), "read every message from the leader"),
     ]),
@@ -66,8 +67,9 @@ export function spaceRestorerRows(scope: HolderScope): Row[] {
   const { bucket, ...streams } = spaceNames(scope.space);
   const { chat, dm, task, dlv } = streams;
   const messageStreams = [chat, dm, task, dlv];
+  const files = fileSubjects(scope.space);
   const allStreams = [...Object.values(streams), ...Object.values(bucket).map(bucketStream)];
-  const readableStreams = [...messageStreams, ...READ_BUCKETS.map((key) => bucketStream(bucket[key]))];
+  const readableStreams = [...messageStreams, streams.files, ...READ_BUCKETS.map((key) => bucketStream(bucket[key]))];
   return [
     inbox(scope),
     pub(store, sys.ownConnections, "§8.1 check that no one else is connected"),
@@ -91,6 +93,7 @@ export function spaceRestorerRows(scope: HolderScope): Row[] {
     ...[subjects.srvAll, jsApi.streamPurge(streams.srv), jsApi.messageGet(streams.srv)].map((subject) =>
       pub(store, subject, "restore serving data"),
     ),
+    ...[files.allChunks, files.allRecords, files.allIndex].map((subject) => pub(store, subject, "restore files")),
     ...WRITTEN_BUCKETS.map((key) => pub(store, kvKey(bucket[key], ">"), "restore bucket entries")),
     ...runRestoreRows(scope.space),
     ...goalRestoreRows(scope.space),

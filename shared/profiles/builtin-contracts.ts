@@ -26,6 +26,7 @@ import { REMOTE_CLUSTER } from "../agents/contract/remote.ts";
 import { TRANSFER_BUCKET_CLUSTER, TRANSFER_CLUSTER } from "../agents/contract/transfer.ts";
 import { IDENTITY_RETENTION_CLUSTER, RETENTION_CLUSTER } from "../spaces/contract/retention.ts";
 import { type BuiltinCluster } from "../endpoints/contract/builtin.ts";
+import { FILES_CLUSTER } from "../messaging/contract/files.ts";
 
 export const BUILTIN_CLUSTERS: readonly BuiltinCluster[] = [
   PROVISIONER_CLUSTER,
@@ -44,6 +45,7 @@ export const BUILTIN_CLUSTERS: readonly BuiltinCluster[] = [
   IDENTITY_RETENTION_CLUSTER,
   DELIVERY_CLUSTER,
   READS_CLUSTER,
+  FILES_CLUSTER,
   MANAGER_CLUSTER,
   ATTACH_CLUSTER,
   REMOTE_CLUSTER,

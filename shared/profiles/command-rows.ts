@@ -1,6 +1,6 @@
 /** Derives the permissions to call and to serve built-in commands from their contracts (§13.9). */
 import { submitterRows } from "../actions/permissions.ts";
-import { Account, type HolderScope, type Row, pub } from "../core/contract/permission-row.ts";
+import { Account, type HolderScope, type Row, pub, recent } from "../core/contract/permission-row.ts";
 import type { CallerName, SecondServer } from "../endpoints/contract/builtin.ts";
 import { DESCRIBE, type EndpointName, endpointSubjects } from "../endpoints/contract/wire/grammar.ts";
 import { anyInstanceGrant } from "../endpoints/contract/wire/rail-grants.ts";
@@ -24,10 +24,13 @@ export function callRows(scope: HolderScope, caller: CallerName): Row[] {
   return [
     ...commands
       .filter((command) => command.class === "ephemeral")
-      .map(({ endpoint, name, byInstance }) =>
-        byInstance ? anyInstanceGrant(space, holder, endpoint, name) : ep.oneGrant(endpoint, name, holder),
-      )
-      .map((subject) => pub(Account.Front, subject, why)),
+      .map(({ endpoint, name, byInstance, isRecent }) => {
+        const subject = byInstance
+          ? anyInstanceGrant(space, holder, endpoint, name)
+          : ep.oneGrant(endpoint, name, holder);
+        const row = pub(Account.Front, subject, why);
+        return isRecent ? recent(row) : row;
+      }),
     ...[...new Set(actions.map(({ endpoint }) => endpoint))].flatMap((endpoint) =>
       submitterRows(
         scope,

@@ -9,7 +9,7 @@
  */
 import type { Account } from "../core/contract/permission-row.ts";
 import { type BuiltProfile, PROFILES, type ScopeOf, isBuilt, profileRows } from "./matrix.ts";
-import { MAX_GRANT_BYTES, checkGrantSize, checkJwtSize, withoutExtras } from "./size-limits.ts";
+import { MAX_GRANT_BYTES, checkGrantSize, checkJwtSize, withoutExtras, withoutRecent } from "./size-limits.ts";
 import { type Permissions, permissionsOf } from "./permissions.ts";
 import { CotalError, ErrorCode, Outcome, badRequest, notExecuted } from "../core/contract/errors.ts";
 import { USER_NKEY } from "../core/contract/grammar.ts";
@@ -97,9 +97,11 @@ export async function mintUser<Name extends BuiltProfile>(request: MintRequest<N
       request.signer,
     ),
   });
-  const full = sign(permissionsOf(rows, request.account));
-  const { jwt, permissions } =
-    full.jwt.length <= MAX_JWT_BYTES ? full : sign(permissionsOf(withoutExtras(rows), request.account));
+  let signed = sign(permissionsOf(rows, request.account));
+  for (const reduce of [withoutRecent, withoutExtras]) {
+    if (signed.jwt.length > MAX_JWT_BYTES) signed = sign(permissionsOf(reduce(rows), request.account));
+  }
+  const { jwt, permissions } = signed;
   const { scope } = request;
   // The grant limit applies to agents, the only scope with `serves`. A JWT is longer than the grant that it contains,
   // so most logins can skip measuring the grant.

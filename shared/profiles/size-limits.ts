@@ -73,6 +73,7 @@ export function checkGrantSize(scope: AgentScope): void {
   throw tooLarge("grant", size, MAX_GRANT_BYTES, [...allowSubscribe, ...allowPublish, ...commandNames]);
 }
 
+export const withoutRecent = (rows: readonly Row[]): Row[] => rows.filter(({ isRecent }) => isRecent !== true);
 export const withoutExtras = (rows: readonly Row[]): Row[] => rows.filter(({ isExtra }) => isExtra !== true);
 
 function subjectBytes(scope: AgentScope): number {

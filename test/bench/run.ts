@@ -40,6 +40,7 @@ import { runList } from "./workflow/run-list.ts";
 import { isFull, repeated, sized } from "./support/rounds.ts";
 import { serviceCall } from "./call/service-call.ts";
 import { serving } from "./serving/serving.ts";
+import { files } from "./space/files.ts";
 import { storage, storageRun } from "./space/storage.ts";
 import { workflowMemory, workflowReplay } from "./workflow/scale.ts";
 import { workflowStall } from "./workflow/stall.ts";
@@ -102,6 +103,7 @@ const FROM_CHECKOUT: Benches = {
   "workflow-memory": workflowMemory,
   "workflow-stall": workflowStall,
   serving,
+  files,
   storage,
   "storage-run": storageRun,
   spaces: manySpaces,

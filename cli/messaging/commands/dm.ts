@@ -11,6 +11,7 @@ import { examples } from "../../core/output/help.ts";
 import { namesFor } from "../../../shared/messaging/client/presence/people.ts";
 import { isUserSpace } from "../../../shared/local/sign-in/sign-in.ts";
 import { personAddress } from "../../../shared/messaging/client/publish/recipient.ts";
+import { type FileOption, fileOption, withFiles } from "../files.ts";
 
 export function registerDm(program: Command): void {
   const command = program
@@ -18,12 +19,13 @@ export function registerDm(program: Command): void {
     .description(
       "Send a direct message. <who> is one of your own actors, a person, an online peer's name, or OWNER.ACTOR.",
     )
+    .addOption(fileOption())
     .addHelpText("after", examples("dm bob 'Can you review this?' --as alice", "dm bob - < report.txt"));
-  handle(command, dm);
+  handle<FileOption>(command, dm);
 }
 
 async function dm(
-  { options, out, target: getTarget }: Invocation<object>,
+  { options, out, target: getTarget }: Invocation<FileOption>,
   who = "",
   ...words: string[]
 ): Promise<void> {
@@ -35,7 +37,8 @@ async function dm(
     const names = isUserSpace(target) ? await namesFor(session, [to]) : {};
     const name = who === to || personAddress(names, who) !== undefined ? undefined : who;
     const label = peerLabel({ id: to, name }, session.me.principal.owner, names);
-    printSent(out, await session.dm(to, text), { to }, label);
+    const parts = await withFiles(session, text, { kind: "dm", to }, options.file);
+    printSent(out, await session.dm(to, parts), { to }, label);
     const namesakes = Object.values(names).filter((each) => each !== label && each.replace(/-\d+$/, "") === label);
     if (namesakes.length > 0)
       out.note(`There is also ${namesakes.join(", ")}. See who is who with: cotal who --people`);

@@ -8,8 +8,9 @@ import { listen } from "../listen.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { withSession } from "../../core/connection/session.ts";
 import { examples } from "../../core/output/help.ts";
+import { type SaveOption, saveOption } from "../files.ts";
 
-type TailOptions = {
+type TailOptions = SaveOption & {
   readonly channel?: string[];
   readonly dm?: boolean;
   readonly role?: boolean | string;
@@ -30,6 +31,7 @@ export function registerTail(program: Command): void {
     .option("--channel <channels>", "channels or patterns to read, comma-separated or repeated", collectChannels)
     .option("--dm", "read direct messages")
     .option("--role [role]", "take requests for a role (default: the role in the credentials file)")
+    .addOption(saveOption())
     .option("--count <n>", "exit after this many messages", wholeNumber("--count", 1, 1_000_000_000))
     .option(
       "--timeout <s>",
@@ -78,6 +80,7 @@ async function tail({ options, out, target: getTarget }: Invocation<TailOptions>
       count,
       dm,
       role,
+      save: options.save,
       only: channels,
       timeoutMs: timeout === undefined ? undefined : timeout * 1000,
     });

@@ -25,6 +25,7 @@ import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes
 import { describeLoss, streamNames } from "../../../shared/spaces/stream-record.ts";
 import { connectAs } from "../../core/connection/operator.ts";
 import type { Target } from "../../core/connection/target.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
 
 export const BROKER_CHECK = "broker servers";
 
@@ -107,7 +108,9 @@ async function lostStreamFindings(connection: Connection, space: string): Promis
   try {
     const present = await listStreams(connection, space);
     const lost = streamNames(space).filter((name) => !present.includes(name));
-    return lost.length === 0 ? [] : [{ check: "store shape", level: "error", ...describeLoss(space, lost) }];
+    // Versions up to 0.6.0 have no stream for files. If a later one has lost only that, its provisioner reports it.
+    const isIntact = lost.every((name) => name === spaceNames(space).files);
+    return isIntact ? [] : [{ check: "store shape", level: "error", ...describeLoss(space, lost) }];
   } catch (thrown) {
     // No answer is not a loss. The provisioner's checks report streams that are unavailable.
     if (isUnreachable(thrown)) return [];

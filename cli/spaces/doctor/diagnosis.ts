@@ -50,6 +50,7 @@ import { notificationFindings, triggerFindings } from "../../webhooks/doctor.ts"
 import { readTriggers } from "../../webhooks/triggers/store.ts";
 import { isRenewalOverdue } from "../../../shared/core/keys/lifetimes.ts";
 import { deploymentOf } from "../../../shared/core/keys/deployment.ts";
+import { FILES_CHECK, fileFindings } from "../../messaging/doctor.ts";
 import { WEBSOCKET_CHECK, websocketFindings } from "./websocket.ts";
 import { BROKER_CHECK, type BrokerFaults, findBrokerFaults } from "./broker-faults.ts";
 
@@ -159,6 +160,12 @@ export async function diagnose(
       name: LOST_CALLS_CHECK,
       needs: ["broker", "operator"],
       run: (at) => withClient(at, operatorCredentials(at), lostCallFindings),
+      mayBeDenied: true,
+    },
+    {
+      name: FILES_CHECK,
+      needs: ["broker", "operator"],
+      run: async (at) => (everyService ? withClient(at, operatorCredentials(at), fileFindings) : undefined),
       mayBeDenied: true,
     },
     {

@@ -71,6 +71,8 @@ export function kvKeyOf(bucket: string, subject: string): string | undefined {
 /** Chunks and metadata of an object store (ADR-20). */
 export const objectChunks = (bucket: string, id: string) => `$O.${bucket}.C.${id}`;
 export const objectMeta = (bucket: string, name: string) => `$O.${bucket}.M.${name}`;
+/** Not part of ADR-20: the index of a space's files. */
+export const objectIndex = (bucket: string, key: string) => `$O.${bucket}.I.${key}`;
 
 export const sys = {
   all: "$SYS.>",

@@ -35,6 +35,7 @@ export function spaceNames(space: string) {
     epc: `EPC_${space}`,
     wfj: `WFJ_${space}`,
     srv: `SRV_${space}`, // Commands sent over HTTP, and their outcomes.
+    files: objectStream(filesBucket(space)),
     bucket: {
       presence: `cotal_presence_${space}`,
       channels: `cotal_channels_${space}`, // Channel and space settings.
@@ -67,6 +68,11 @@ export function bucketStream(bucket: string): string {
 
 export function objectStream(bucket: string): string {
   return `OBJ_${bucket}`;
+}
+
+/** The object store that has the bytes of `artifact` parts (§5). */
+export function filesBucket(space: string): string {
+  return `cotal_files_${space}`;
 }
 
 /** The object store to which agent transcripts are uploaded for one manager instance (§8). */

@@ -20,7 +20,7 @@ export type HolderScope = {
 export const Account = { Front: "front", Store: "store", Auth: "auth", System: "system" } as const;
 export type Account = (typeof Account)[keyof typeof Account];
 
-export type Row = { readonly isExtra?: true } & (
+export type Row = { readonly isExtra?: true; readonly isRecent?: true } & (
   | {
       readonly account: Account;
       readonly op: "pub";
@@ -42,6 +42,9 @@ export type Row = { readonly isExtra?: true } & (
  * credential that would be too large with such rows is minted without them, so that every existing grant stays valid.
  */
 export const extra = (row: Row): Row => ({ ...row, isExtra: true });
+
+/** An extra row that was added after version 0.6.0. Such rows are left out first, so they never displace a released one. */
+export const recent = (row: Row): Row => ({ ...row, isExtra: true, isRecent: true });
 
 export const pub = (account: Account, subject: string, why: string): Row => ({ account, op: "pub", subject, why });
 

@@ -28,6 +28,7 @@ export const LABEL_NAMES = [
   "stream",
   "server",
   "state",
+  "direction",
   "duty",
   "group",
   "connection",

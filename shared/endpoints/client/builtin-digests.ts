@@ -8,6 +8,7 @@ import type { ClusterDeclaration, CommandDeclaration, CommandName } from "../con
 import { zodClosure } from "../contract/schema/zod-schema.ts";
 import { AUTH_CLUSTER } from "../../identity/contract/commands.ts";
 import { DELIVERY_CLUSTER } from "../../messaging/contract/delivery.ts";
+import { FILES_CLUSTER } from "../../messaging/contract/files.ts";
 import { EndpointName } from "../contract/wire/names.ts";
 import { PROVISIONER_CLUSTER } from "../../spaces/contract/provisioner.ts";
 import { READS_CLUSTER } from "../../spaces/contract/reads.ts";
@@ -24,7 +25,7 @@ export type ReadCommand = CommandName<typeof READS_CLUSTER>;
 const CLUSTERS = new Map<string, readonly ClusterDeclaration[]>([
   [EndpointName.Provisioner, [PROVISIONER_CLUSTER, STATE_CLUSTER]],
   [EndpointName.Auth, [AUTH_CLUSTER]],
-  [EndpointName.Delivery, [DELIVERY_CLUSTER, READS_CLUSTER]],
+  [EndpointName.Delivery, [DELIVERY_CLUSTER, READS_CLUSTER, FILES_CLUSTER]],
 ]);
 
 /**

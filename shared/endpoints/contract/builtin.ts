@@ -35,6 +35,8 @@ type Access = {
   readonly callers: readonly CallerName[];
   /** Callers address one instance by its id, instead of any instance. */
   readonly byInstance?: true;
+  /** A credential that would otherwise be too large goes without this command (see `recent`). */
+  readonly isRecent?: true;
   readonly servedBy?: SecondServer;
   /** Sees the arguments before they are validated, and throws if the specification requires a particular error. */
   readonly screen?: (args: unknown) => void;

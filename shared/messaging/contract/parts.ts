@@ -24,6 +24,7 @@ export const Part = z.union([TextPart, DataPart, ArtifactPart, ExtensionPart]);
 
 export type TextPart = { kind: "text"; text: string };
 export type DataPart = { kind: "data"; data: Json };
+/** Refers to a file by its digest. The name, media type and size are the sender's claims. */
 export type ArtifactPart = {
   kind: "artifact";
   name: string;

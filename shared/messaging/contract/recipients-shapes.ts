@@ -6,10 +6,14 @@ import { parseDotForm } from "../../core/contract/principals.ts";
 
 const principalId = z.string().refine((text) => parseDotForm(text) !== undefined, "not in the form owner.actor");
 
-export const RecipientsArgs = z.union([
+export const Destination = z.union([
   z.strictObject({ kind: z.literal("chat"), channel: z.string().refine(isChannel, "not a concrete channel") }),
   z.strictObject({ kind: z.literal("dm"), to: principalId }),
   z.strictObject({ kind: z.literal("ask"), role: z.string().regex(ROLE_TOKEN) }),
+]);
+
+export const RecipientsArgs = z.union([
+  ...Destination.options,
   /** Finds actors of the caller's own owner, by the `ACTOR` part of their address or the name in their grant. */
   z.strictObject({ kind: z.literal("name"), name: z.string().min(1).max(MAX_NAME_LENGTH) }),
 ]);

@@ -9,6 +9,7 @@ import { type BucketKey, bucketStream, leaseGrant, spaceNames } from "../../core
 import { LIVE_QUEUE, ProbedService, TAKE_QUEUE, spaceSubjects } from "../../core/contract/subjects.ts";
 import { Account, type Row, pub, queueSub, sub, inbox } from "../../core/contract/permission-row.ts";
 import { type ServeScope, callerRows } from "../../endpoints/permissions.ts";
+import { fileSubjects } from "../contract/file-store.ts";
 
 const { Front: front, Store: store } = Account;
 
@@ -26,6 +27,7 @@ export function deliveryRows(scope: ServeScope): Row[] {
     ...livenessRows(scope),
     ...roleRequestRows(scope),
     ...fanoutRows(scope),
+    ...fileRows(scope),
     ...deliveryStatusRows(scope),
   ];
 }
@@ -47,6 +49,7 @@ export function deliveryReaderRows(scope: ServeScope): Row[] {
     pub(store, jsApi.consumerInfo(names.dm, "*"), "first sequence of an actor's direct messages"),
     pub(store, jsApi.streamInfo(names.dm), "last sequence of direct messages"),
     sub(store, spaceSubjects(scope.space).instAll, "wake callers that wait for a direct message"),
+    pub(store, jsApi.messageGet(names.files), "§5 read files"),
     pub(store, jsApi.messageGet(names.epc), "read contract artifacts"),
     ...[jsApi.messageGet(names.epf), jsApi.directGet(names.epf)].map((subject) =>
       pub(store, subject, "§13.4 read a caller's goals"),
@@ -99,6 +102,19 @@ function fanoutRows({ space }: ServeScope): Row[] {
     pub(store, jsApi.streamInfo(bucketStream(names.bucket.membership)), "§8 read the membership feed's age"),
     pub(store, jsApi.streamInfo(bucketStream(names.bucket.leases)), "read the broker's clock"),
     pub(store, kvKey(names.bucket.leases, leaseGrant("delivery")), "hold member group leases"),
+  ];
+}
+
+function fileRows({ space }: ServeScope): Row[] {
+  const { files } = spaceNames(space);
+  const { allChunks, allRecords, allIndex } = fileSubjects(space);
+  return [
+    ...[allChunks, allRecords, allIndex].map((subject) => pub(store, subject, "§5 store files")),
+    pub(store, jsApi.messageGet(files), "§5 verify an upload"),
+    ...[jsApi.directGet(files), jsApi.streamInfo(files)].map((subject) =>
+      pub(store, subject, "count each owner's files"),
+    ),
+    pub(store, jsApi.streamPurge(files), "remove files"),
   ];
 }
 

@@ -16,6 +16,7 @@ import type { LivenessGrade } from "../../messaging/contract/liveness.ts";
 import type { RosterEntry } from "../../messaging/contract/presence.ts";
 import { createSentRequests } from "../../messaging/client/tasks/sent-requests.ts";
 import { callOn } from "../../endpoints/client/caller.ts";
+import { createFiles } from "../../messaging/client/files/files.ts";
 import { createChannels } from "../../messaging/client/channels/channels.ts";
 import { type Outgoing, createComposer } from "../../messaging/client/publish/compose.ts";
 import { watchDenials } from "../../core/broker/connection/denials.ts";
@@ -302,6 +303,7 @@ function buildSession(deps: SessionDeps): {
     },
     roster,
     resolve,
+    files: createFiles({ call, resolve, isClosed: () => nc.isClosed() }),
     watchRoster: (onChange) => {
       const watch = watchRoster({ nc, space, reads, events, onChange, isUp, now: Date.now });
       watches.add(watch);

@@ -1,4 +1,5 @@
 /** The public session API. */
+import type { Files } from "../../messaging/client/files/files.ts";
 import type { Principal } from "../../core/contract/principals.ts";
 import type { ProbedService } from "../../core/contract/subjects.ts";
 import type { CotalError } from "../../core/contract/errors.ts";
@@ -122,6 +123,8 @@ export type Session = {
   readonly asked: Asked;
   /** Delivery status of your inbox and sent messages. Not available in an open space. */
   readonly proof: Proofs;
+  /** Uploads and downloads the files that messages refer to. */
+  readonly files: Files;
 
   /** Joins a channel, or a pattern such as `team.>`. Resolves once the broker has accepted the subscription (§7). */
   readonly join: (channel: string, options?: JoinOptions) => Promise<Joined>;

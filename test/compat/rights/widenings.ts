@@ -44,6 +44,8 @@ export const WIDENINGS: readonly Widening[] = [
     rights: calls("provisioner", "service-pass-on"),
     reason: "It already chooses the callers of its owner's services.",
   },
+  { after: SIXTH_RELEASE, given: MEMBER, rights: calls("delivery", "file-write"), reason: "The caller's own files." },
+  { after: SIXTH_RELEASE, given: READER, rights: calls("delivery", "file-read"), reason: MEDIATED },
 
   {
     after: FIFTH_RELEASE,

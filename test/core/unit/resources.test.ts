@@ -69,6 +69,11 @@ const TABLE: readonly (readonly [string, readonly string[], Partial<StreamSpec>]
   ["WFJ_team", ["cotal.team.wfj.*"], { discard: "new", deny_delete: true }],
   ["SRV_team", ["cotal.team.srv.>"], { discard: "new", allow_atomic: true, allow_direct: true, deny_delete: true }],
   [
+    "OBJ_cotal_files_team",
+    ["C", "M", "I"].map((kind) => `$O.cotal_files_team.${kind}.>`),
+    { discard: "new", allow_direct: true, allow_rollup_hdrs: true, allow_msg_ttl: true },
+  ],
+  [
     "KV_cotal_presence_team",
     ["$KV.cotal_presence_team.>"],
     {
@@ -162,6 +167,7 @@ describe("PH.02 stream configuration", () => {
         "CHAT",
         "DLV",
         "SRV",
+        "OBJ_cotal_files",
         "EPC",
         "EPF",
         "KV_cotal_accepted",
@@ -187,6 +193,7 @@ describe("PH.02 stream configuration", () => {
       "EPF_team",
       "EPT_team",
       "SRV_team",
+      "OBJ_cotal_files_team",
       ...["records", "auth", "admission", "workflow"].map((b) => `KV_cotal_${b}_team`),
     ]);
   });

@@ -66,6 +66,7 @@ export function agent(who: Who): Expected[] {
           "proof",
           "recipients",
           "own-dms",
+          "file-write",
           "goal",
           "goals",
         ),

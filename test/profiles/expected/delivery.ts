@@ -33,6 +33,8 @@ const COMMANDS = [
   "unread",
   "pending",
   "groups-show",
+  "file-write",
+  "file-usage",
   "proof",
   "members",
   "reload-creds",
@@ -87,6 +89,7 @@ export function deliveryReader(who: Who): Expected[] {
         ...pub(`$JS.API.STREAM.INFO.DM_${s}`, `$JS.API.CONSUMER.INFO.DM_${s}.*`),
         ...["acl", "channels", "records"].flatMap((bucket) => pub(`$JS.API.STREAM.MSG.GET.KV_cotal_${bucket}_${s}`)),
         ...pub(
+          `$JS.API.STREAM.MSG.GET.OBJ_cotal_files_${s}`,
           `$JS.API.STREAM.MSG.GET.EPE_${s}`,
           `$JS.API.STREAM.INFO.EPE_${s}`,
           `$JS.API.STREAM.MSG.GET.EPF_${s}`,
@@ -209,6 +212,12 @@ export function delivery(who: Who): Expected[] {
           `$KV.cotal_anycast_${s}.r.>`,
         ),
         ...pub(`cotal.${s}.inst.*.*.${dot(who)}`, `$JS.API.STREAM.MSG.GET.DM_${s}`, `$JS.API.STREAM.INFO.DM_${s}`),
+        ...pub(...["C", "M", "I"].map((kind) => `$O.cotal_files_${s}.${kind}.>`)),
+        ...pub(
+          ...["STREAM.MSG.GET", "STREAM.INFO", "STREAM.PURGE", "DIRECT.GET"].map(
+            (verb) => `$JS.API.${verb}.OBJ_cotal_files_${s}`,
+          ),
+        ),
         // For the status of a sleeping inbox.
         ...pub(`$JS.API.STREAM.MSG.GET.KV_cotal_records_${s}`, `$JS.API.CONSUMER.CREATE.DM_${s}.*.cotal.${s}.inst.>`),
         ...pub(`$JS.API.DIRECT.GET.DLV_${s}`, `$JS.API.CONSUMER.RESET.DLV_${s}.*`),

@@ -65,6 +65,7 @@ export const STREAMS = [
   "EPC",
   "WFJ",
   "SRV",
+  "OBJ_cotal_files",
 ];
 export const BUCKETS = [
   "presence",
@@ -100,7 +101,17 @@ export const callsOf = (endpoint: string, who: Who, ...commands: readonly string
 export const ISSUED_FAMILIES = ["v1", "attempt.v1", "bysource.v1"];
 
 /** Mediated reads available to every member. */
-export const MEMBER_READS = ["channels", "roster", "frontier", "history", "artifacts", "endpoints", "records", "watch"];
+export const MEMBER_READS = [
+  "channels",
+  "roster",
+  "frontier",
+  "history",
+  "artifacts",
+  "endpoints",
+  "records",
+  "watch",
+  "file-read",
+];
 
 /** A static credential also has the inbox that is named after its key (§10). */
 export const keyInbox = (who: Who): Line[] => sub(`_INBOX_${who.userKey}.>`);

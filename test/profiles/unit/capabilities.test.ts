@@ -233,9 +233,12 @@ describe("PD.12 the largest credentials", () => {
   test("the built-in permissions of the longest names leave room for the largest grant", async () => {
     const holder = { principal: { ...principal, actor: "a".repeat(64) }, uid: "u".repeat(32) };
     const names = { space: "s".repeat(32), holder, role: "r".repeat(64) };
-    const { jwt } = await mint({ ...worstAgent, ...names, commands: [], capabilities: CAPABILITY_WORDS });
+    const scope = { ...worstAgent, ...names, commands: [], capabilities: CAPABILITY_WORDS };
+    const { jwt } = await mint(scope);
+    const recent = profileRows("agent", scope).filter(({ isRecent }) => isRecent);
+    const droppable = (recent.map(({ subject }) => subject).join("").length * 4) / 3;
     // JSON quoting and base64 add about half.
-    expect(jwt.length + MAX_GRANT_BYTES * 1.5).toBeLessThan(MAX_JWT_BYTES);
+    expect(jwt.length - droppable + MAX_GRANT_BYTES * 1.5).toBeLessThan(MAX_JWT_BYTES);
   });
 
   test("the largest grant of commands still fits, without the rows for single instances", async () => {
@@ -249,6 +252,23 @@ describe("PD.12 the largest credentials", () => {
       capabilities: CAPABILITY_WORDS,
     });
     expect(permissions.pub.allow.filter((entry) => entry.includes(".say-"))).toHaveLength(80);
+  });
+
+  test("a growing credential loses its recent rows before its released ones", async () => {
+    const holder = { principal: { ...principal, actor: "a".repeat(64) }, uid: "u".repeat(32) };
+    const commands = Array.from({ length: 35 }, (_, at) => ({ ...say, command: `say-${at}` }));
+    const scope = { ...worstAgent, space: "s".repeat(32), holder, commands, capabilities: CAPABILITY_WORDS };
+    const stages = new Set<string>();
+    for (let count = 0; count < 32; count += 1) {
+      const allowSubscribe = Array.from({ length: count }, (_, at) => String(at).padEnd(200, "c"));
+      const allowed = (await mint({ ...scope, allowSubscribe })).permissions.pub.allow.join(" ");
+      stages.add(`files ${allowed.includes(".file-read.")}, instances ${allowed.includes(".*.say-0.")}`);
+    }
+    expect([...stages]).toEqual([
+      "files true, instances true",
+      "files false, instances true",
+      "files false, instances false",
+    ]);
   });
 
   test("too many commands are rejected, naming an entry and a remedy", async () => {

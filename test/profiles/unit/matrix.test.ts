@@ -329,7 +329,17 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
   };
   const call = (command: string) => `pub cotal.main.ep.one.provisioner.${command}.<me>.*`;
   const read = (command: string) => `pub cotal.main.ep.one.delivery.${command}.<me>.*`;
-  const READS = ["channels", "roster", "frontier", "history", "artifacts", "endpoints", "records", "watch"];
+  const READS = [
+    "channels",
+    "roster",
+    "frontier",
+    "history",
+    "artifacts",
+    "endpoints",
+    "records",
+    "watch",
+    "file-read",
+  ];
   const reads = [call("space"), ...READS.map(read)];
   const rail = "sub cotal.main.ep.reply.*.*.*.<me>.*";
   const FEED = "pub cotal.main.ep.one.delivery.members.<me>.*";
@@ -396,6 +406,7 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
         ),
         "pub cotal.main.ep.one.delivery.pending.<me>.*",
         "pub cotal.main.ep.one.delivery.groups-show.<me>.*",
+        "pub cotal.main.ep.one.delivery.file-usage.<me>.*",
         "pub cotal.main.ep.one.*.describe.<me>.*",
         ...["manager", "delivery"].flatMap((service) => [
           `sub cotal.main.live.${service}.${OPERATOR}.>`,
@@ -563,6 +574,7 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
           "proof",
           "recipients",
           "own-dms",
+          "file-write",
           "goal",
           "goals",
         ].map((command) => `pub cotal.main.ep.one.delivery.${command}.<me>.*`),
@@ -601,7 +613,7 @@ describe("the daemons' profiles", () => {
     expect(rows).toHaveLength(3);
   });
 
-  test("no daemon can delete or purge a stream; only listed message deletes and a short-lived purge credential exist", () => {
+  test("no daemon can delete a stream; only the listed message deletes and purges exist", () => {
     const destructive = everyRow.filter(
       ({ name, row }) =>
         name !== "space-restorer" && /STREAM\.(DELETE|PURGE|MSG\.DELETE)|^\$JS\.API\.STREAM\.>/.test(row.subject),
@@ -612,6 +624,7 @@ describe("the daemons' profiles", () => {
       "delivery pub $JS.API.STREAM.MSG.DELETE.DLV_main",
       "delivery pub $JS.API.STREAM.MSG.DELETE.KV_cotal_anycast_main",
       "delivery pub $JS.API.STREAM.MSG.DELETE.TASK_main",
+      "delivery pub $JS.API.STREAM.PURGE.OBJ_cotal_files_main",
       "history-purger pub $JS.API.STREAM.PURGE.CHAT_main",
       "membership-rw pub $JS.API.STREAM.MSG.DELETE.KV_cotal_membership_main",
       "provisioner pub $JS.API.STREAM.MSG.DELETE.KV_cotal_leases_main",

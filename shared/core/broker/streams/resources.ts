@@ -8,10 +8,11 @@
  *    publisher's headers could then affect other users' messages.
  * 3. `adjustable` lists the fields that an operator may change. They are set at creation and never checked for drift.
  */
-import { kvAll, objectChunks, objectMeta } from "../../contract/broker-subjects.ts";
+import { kvAll, objectChunks, objectIndex, objectMeta } from "../../contract/broker-subjects.ts";
 import {
   type BucketKey,
   bucketStream,
+  filesBucket,
   objectStream,
   spaceNames,
   transferBucket,
@@ -106,6 +107,7 @@ const HISTORY_LIMIT = ["max_age", "max_msgs_per_subject"] as const;
 /** All streams and buckets of a space (§8), except `transferStream`, which is created on demand. */
 export function spaceStreams(space: string, options: SpaceOptions): readonly StreamSpec[] {
   const names = spaceNames(space);
+  const files = filesBucket(space);
   const patterns = spaceSubjects(space);
   const stream = (name: string, subjects: readonly string[], definition: Definition = {}): StreamSpec =>
     buildSpec(name, subjects, definition, options);
@@ -175,6 +177,13 @@ export function spaceStreams(space: string, options: SpaceOptions): readonly Str
     stream(names.wfj, [patterns.wfjAll], { discard: "new", deny_delete: true }),
     // Inputs and records of Serving services, append-only. Some commits are atomic batches.
     stream(names.srv, [patterns.srvAll], { discard: "new", allow_atomic: true, allow_direct: true, deny_delete: true }),
+    // Files. Only the delivery service writes them. The record of a removed file is replaced by one that has a TTL.
+    stream(names.files, [objectChunks(files, ">"), objectMeta(files, ">"), objectIndex(files, ">")], {
+      discard: "new",
+      allow_direct: true,
+      allow_rollup_hdrs: true,
+      allow_msg_ttl: true,
+    }),
     ...bucketSpecs(space, options),
   ];
 }

@@ -11,12 +11,18 @@ export type SubjectCounts = {
   readonly isComplete: boolean;
 };
 
-export async function subjectCounts(nc: NatsConnection, stream: string, filter: string): Promise<SubjectCounts> {
-  const body = { subjects_filter: filter };
+/** `offset` is the number of subjects that earlier responses listed. */
+export async function subjectCounts(
+  nc: NatsConnection,
+  stream: string,
+  filter: string,
+  offset = 0,
+): Promise<SubjectCounts> {
+  const body = { subjects_filter: filter, offset };
   const ask = () => apiRequest(nc, jsApi.streamInfo(stream), `count messages in ${stream}`, body);
   const response = await leaderAnswer(nc, stream, ask);
   const { subjects } = objectIn(response, "state");
   const bySubject = Object.entries((subjects ?? {}) as Record<string, number>).toSorted(([, a], [, b]) => b - a);
   const total = response["total"] === undefined ? bySubject.length : numberIn(response, "total");
-  return { bySubject, isComplete: total <= bySubject.length };
+  return { bySubject, isComplete: total <= offset + bySubject.length };
 }

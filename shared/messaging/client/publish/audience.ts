@@ -116,10 +116,10 @@ export function createAudienceCache(call: Call, now: () => number): AudienceCach
     return cached ?? (isSlow ? undefined : pending) ?? UNAVAILABLE;
   };
 
-  return { forSend, lookUp: async (destination) => lookUp(validated(destination)) };
+  return { forSend, lookUp: async (destination) => lookUp(validDestination(destination)) };
 }
 
-function validated(destination: Destination): Destination {
+export function validDestination(destination: Destination): Destination {
   if (destination.kind === "chat") return { kind: "chat", channel: concreteChannel(destination.channel) };
   const parsed = RecipientsArgs.safeParse(destination).data;
   if (parsed !== undefined && parsed.kind !== "name") return parsed;

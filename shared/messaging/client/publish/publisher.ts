@@ -250,7 +250,7 @@ function checkLimits(
   if (bytes.length + HEADER_OVERHEAD + msgId.length > limit) {
     return badRequest(
       `the message is ${bytes.length} bytes, but the limit is ${limit} including headers`,
-      "store the content elsewhere and send an artifact part with its digest",
+      "send the content as a file: use --file, or an artifact part from session.files.upload",
     );
   }
   if (count < options.maxPending && total + bytes.length <= options.maxPendingBytes) return undefined;

@@ -20,3 +20,10 @@ export function hash(algorithm: string, data: Uint8Array | string): string {
   if (algorithm !== "sha256") throw new RangeError(`the browser's build has no ${algorithm}`);
   return sha256(typeof data === "string" ? new TextEncoder().encode(data) : data);
 }
+
+/** `digest` returns hexadecimal. */
+export function createHash(algorithm: string): { update: (data: Uint8Array) => void; digest: () => string } {
+  if (algorithm !== "sha256") throw new RangeError(`the browser's build has no ${algorithm}`);
+  const state = sha256.create();
+  return { update: (data) => void state.update(data), digest: () => state.hex() };
+}
