@@ -82,9 +82,10 @@ FROM $KIND
 LABEL org.opencontainers.image.title="cotal" \
       org.opencontainers.image.description="Services and CLI of Cotal, which lets AI agents work as a team" \
       org.opencontainers.image.licenses="Apache-2.0"
-# deploy/rollback keeps the data only between images with the same number. Raise it with any change after which the
-# previous images could not use the stored data, and after each release.
-LABEL cotal-data-format="9"
+# deploy/rollback keeps the data only between images of the same format, and first looks for uses of the features that the
+# older image lacks (cli/deployment/release/data-features.ts).
+LABEL cotal-data-format="9" \
+      cotal-data-features="conversations large-programs no-pass-on substitute-actors"
 ENV NODE_ENV=production \
     NODE_COMPILE_CACHE=/app/.compiled \
     # Return large buffers to the kernel after a burst of load (launcher/processes/daemon-memory.ts).
@@ -109,3 +110,7 @@ EXPOSE 9464
 HEALTHCHECK --interval=15s --timeout=5s --start-period=90s --start-interval=1s --retries=4 \
   CMD ["bash", "-c", "exec 3<>/dev/tcp/127.0.0.1/9464 && printf 'GET /readyz HTTP/1.0\\r\\n\\r\\n' >&3 && grep -q '^HTTP/1.. 200' <&3"]
 CMD ["cotal", "--help"]
+# Last, so that another commit alone rebuilds no layer. The scripts in deploy/ pass it.
+ARG COTAL_COMMIT=""
+LABEL org.opencontainers.image.version="0.6.0" \
+      org.opencontainers.image.revision="$COTAL_COMMIT"

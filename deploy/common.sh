@@ -42,9 +42,8 @@ project_name() { lenient_config | sed -n 's/^name: //p'; }
 core_image() { lenient_config --images trust; }
 manager_image() { lenient_config manager | sed -n '/^  manager:$/,/^  [a-z]/s/^    image: //p'; }
 
-# Usage: data_format IMAGE
-# Prints nothing for version 0.5.0 and earlier.
-data_format() { docker image inspect --format '{{index .Config.Labels "cotal-data-format"}}' "$1"; }
+# Usage: image_label IMAGE LABEL
+image_label() { docker image inspect --format "{{index .Config.Labels \"$2\"}}" "$1"; }
 
 # Usage: has_steps IMAGE
 # False for the versions before 0.5.0.
@@ -54,16 +53,34 @@ has_steps() { docker run --rm --network none "$1" test -e cli/deployment/main.ts
 # because Compose labels each build with its service, so the other build would look like a new version.
 has_one_image() { [ "$(core_image)" = "$(manager_image)" ]; }
 
-# Builds the image in which the steps run.
-build_core_image() {
-  if has_one_image; then builder=manager; else builder=trust; fi
-  docker compose build $builder >&2
+core_builder() { if has_one_image; then echo manager; else echo trust; fi; }
+
+# Prints the checkout's commit, with -dirty if its files have been edited, or nothing without Git.
+commit() { [ ! -e .git ] || git describe --always --dirty --abbrev=40 --exclude '*' 2>/dev/null || true; }
+
+# True after a rollback, or an upgrade with --release. A build would then change the version without a backup.
+is_release_held() {
+  id=$(docker image inspect --format '{{.Id}}' "$(core_image)" 2>/dev/null) &&
+    grep -qs "\"heldImage\": *\"$id\"" deploy/setup.json
 }
+
+# Usage: build_services [SERVICE...]
+build_services() {
+  if is_release_held; then
+    echo "Not building, because the deployment's release is not from this checkout. deploy/upgrade changes it." >&2
+  else
+    docker compose build --build-arg "COTAL_COMMIT=$(commit)" "$@" >&2
+  fi
+}
+
+# Builds the image in which the steps run.
+build_core_image() { build_services "$(core_builder)"; }
 
 build_images() {
   builders=''
   if has_one_image; then builders=$(docker compose config --services | grep -vx trust); fi
-  docker compose build $builders >&2
+  # shellcheck disable=SC2086 # A list of services.
+  build_services $builders
 }
 
 # A deployment of deploy/setup keeps the agents' programs away from the daemons that hold keys. Naming the core image
@@ -88,8 +105,13 @@ step() {
 }
 
 # Like step, for one that must create no volume or network.
-step_without_service() {
-  set -- "$(core_image)" node cli/deployment/main.ts "$@"
+step_without_service() { step_in_image "$(core_image)" "$@"; }
+
+# Usage: step_in_image IMAGE STEP [ARGUMENT...]
+step_in_image() {
+  step_image=$1
+  shift
+  set -- "$step_image" node cli/deployment/main.ts "$@"
   [ -z "$backup" ] || set -- --volume "$backup:/backup:ro" "$@"
   state=${project:-$(project_name)}_state
   if docker volume inspect "$state" >/dev/null 2>&1; then set -- --volume "$state:/state:ro" "$@"; fi

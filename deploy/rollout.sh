@@ -1,5 +1,8 @@
 # Generates the Compose files from the deployment's description, and makes the containers match them. It needs common.sh.
 # A step cannot reach Docker, so these functions pass it Docker's answers in files, and take the actions that it plans.
+# Lists of container ids, services and machines have no special characters, and are split on purpose. Commands in single
+# quotes are for a container's shell.
+# shellcheck disable=SC2016,SC2046,SC2086
 facts=.cotal/deploy
 HEALTH_SECONDS=300
 # A broker may first have to copy all the data.
@@ -25,12 +28,28 @@ end_change() {
   rm -rf $facts
 }
 
-# Also checks the image that runs, so that only deploy/upgrade, which takes a backup, changes the data's format.
+# Also checks the image that runs, so that only deploy/upgrade, which takes a backup, changes the version.
 has_current_image() {
+  version=$(image_label "$(core_image)" org.opencontainers.image.version)
   for image in "$(core_image)" $(running_core_image); do
-    grep -q "cotal-data-format=\"$(data_format "$image")\"" Dockerfile || return 1
+    grep -q "cotal-data-format=\"$(image_label "$image" cotal-data-format)\"" Dockerfile || return 1
+    [ "$(image_label "$image" org.opencontainers.image.version)" = "$version" ] || return 1
   done
 }
+
+# While this file has the name of a script, cotal doctor reports that the script has not finished.
+UNFINISHED=/desk/run/unfinished
+in_operator_state() { quietly run --rm --no-deps -T --entrypoint sh cli -c "$1" </dev/null; }
+unfinished_script() { in_operator_state "[ ! -e $UNFINISHED ] || cat $UNFINISHED"; }
+
+# Usage: mark_unfinished SCRIPT
+mark_unfinished() {
+  in_operator_state "umask 077 && mkdir -p /desk/run && echo $1 >$UNFINISHED"
+  [ ! -d .cotal/desk/run ] || echo "$1" >.cotal$UNFINISHED
+}
+
+# The file stays, because deploy/desk deletes nothing in a copy.
+mark_finished() { mark_unfinished ''; }
 
 require_current_image() {
   [ -n "$(image_id broker "$(core_image)")" ] || fail "the images are missing; run docker compose up -d --wait first"
@@ -93,9 +112,8 @@ distribute() {
   done
 }
 
-# Usage: plan [SELECTION...]
-# See `selector` in cli/deployment/change/units.ts.
-plan() {
+# Collects what the step `plan` needs.
+describe_machines() {
   distribute
   echo broker $(other_machines) >$facts/machine-names
   for machine in broker $(other_machines); do
@@ -105,7 +123,6 @@ plan() {
     for image in $(images_of "$machine"); do echo "$image $(image_id "$machine" "$image")"; done >"$facts/$machine.images"
     inspect_containers "$machine" >"$facts/$machine.containers"
   done
-  step_without_service plan "$@"
 }
 
 # The following functions act on $service of $machine.
@@ -184,8 +201,10 @@ follow_plan() {
 }
 
 # Usage: roll_out [SELECTION...]
+# See `selector` in cli/deployment/change/units.ts.
 roll_out() {
-  plan "$@"
+  describe_machines
+  step_without_service plan "$@"
   follow_plan
   # Those of a script that was killed.
   [ $# -gt 0 ] || stop_substitutes

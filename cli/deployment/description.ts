@@ -11,6 +11,7 @@ import { parseJson } from "../../shared/core/contract/json.ts";
 import type { Checkout } from "./checkout.ts";
 import { latestCluster } from "../../services/trust/broker-stores.ts";
 import { VOLUMES } from "./backup/manifest.ts";
+import { Release } from "./release/release.ts";
 
 export const DESCRIPTION = "deploy/setup.json";
 
@@ -52,6 +53,10 @@ export type Cluster = z.infer<typeof Cluster>;
 const Counts = z.record(z.string(), z.int().min(1).max(MAX_INSTANCES));
 
 const Description = z.looseObject({
+  /** What `deploy/upgrade` or `deploy/rollback` last deployed. */
+  release: Release.optional(),
+  /** Its core image, if it was not built from this checkout. While that is in use, only `deploy/upgrade` builds. */
+  heldImage: z.string().optional(),
   /** For each space, how many instances of a daemon serve it, including the shared ones. */
   spaces: z.record(z.string().regex(SPACE_TOKEN), Counts).default({}),
   /** The containers of each service on the first machine. Those of a daemon are shared by all spaces. */

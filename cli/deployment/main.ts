@@ -18,7 +18,8 @@ import {
   replaceMachine,
   useOneBroker,
 } from "./change/machines.ts";
-import { countLosses, describeRestore, restoreImageNames } from "./change/rollback.ts";
+import { countLosses, describeRestore } from "./release/losses.ts";
+import { runReleaseStep } from "./release/steps.ts";
 import { scale } from "./change/scale.ts";
 import { writePlan } from "./change/units.ts";
 import { baseFiles, finishGrowth, generate, stageGrowth } from "./generate/generate.ts";
@@ -79,8 +80,8 @@ async function runStep([step, ...args]: readonly string[], out: Output): Promise
       return describeRestore(BACKUP, out);
     case "count-losses":
       return countLosses(BACKUP, out);
-    case "restore-image-names":
-      return restoreImageNames(checkout);
+    case "release":
+      return runReleaseStep(checkout, args, out);
     default:
       throw new UsageError(`there is no step ${step}`, { next: "use the scripts in deploy/" });
   }

@@ -62,13 +62,14 @@ function rank({ kind }: Unit): number {
   return STATELESS_SERVICES.includes(kind) ? STATELESS_SERVICES.indexOf(kind) : STATELESS_SERVICES.length;
 }
 
-export function planRollout(units: readonly Unit[]): Action[] {
+/** A rollback replaces the daemons `backwards`, so that none is newer than those that it calls. */
+export function planRollout(units: readonly Unit[], { backwards = false } = {}): Action[] {
   const wanted = units.filter(({ replicas }) => replicas > 0);
   const others = wanted.filter(({ kind }) => !FOUNDATION.includes(kind));
   const stages = [
     others.filter(({ runsOnce }) => runsOnce),
     ...FOUNDATION.map((name) => wanted.filter(({ kind }) => kind === name)),
-    others.filter(({ runsOnce }) => !runsOnce).toSorted((a, b) => rank(a) - rank(b)),
+    others.filter(({ runsOnce }) => !runsOnce).toSorted((a, b) => (backwards ? rank(b) - rank(a) : rank(a) - rank(b))),
   ];
   const unwanted = units.filter(({ replicas }) => replicas === 0);
   return [

@@ -86,7 +86,7 @@ function unitsOn(checkout: Checkout, machine: string): Selectable[] {
   });
 }
 
-/** The arguments are nothing for every service, `brokers`, `space NAME`, or `daemons NAME=COUNT...`. */
+/** The arguments are nothing or `backwards` for every service, `brokers`, `space NAME`, or `daemons NAME=COUNT...`. */
 function selector([scope, ...names]: readonly string[]): (unit: Selectable) => boolean {
   if (scope === "brokers") return ({ kind }) => BROKER_KINDS.includes(kind);
   if (scope === "space") return ({ space }) => space === names[0];
@@ -97,6 +97,8 @@ function selector([scope, ...names]: readonly string[]): (unit: Selectable) => b
 export function writePlan(checkout: Checkout, args: readonly string[]): void {
   const machines = parseRows(readFact(checkout, "machine-names")).flat();
   const units = machines.flatMap((machine) => unitsOn(checkout, machine)).filter(selector(args));
-  const rows = planRollout(units).map((action) => action.filter((field) => field !== undefined));
+  const rows = planRollout(units, { backwards: args[0] === "backwards" }).map((action) =>
+    action.filter((field) => field !== undefined),
+  );
   writeFact(checkout, "plan", formatRows(rows));
 }

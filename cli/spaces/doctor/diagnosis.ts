@@ -51,6 +51,7 @@ import { readTriggers } from "../../webhooks/triggers/store.ts";
 import { isRenewalOverdue } from "../../../shared/core/keys/lifetimes.ts";
 import { deploymentOf } from "../../../shared/core/keys/deployment.ts";
 import { FILES_CHECK, fileFindings } from "../../messaging/doctor.ts";
+import { ROLLOUT_CHECK, rolloutFindings } from "./unfinished-rollout.ts";
 import { WEBSOCKET_CHECK, websocketFindings } from "./websocket.ts";
 import { BROKER_CHECK, type BrokerFaults, findBrokerFaults } from "./broker-faults.ts";
 
@@ -122,6 +123,7 @@ export async function diagnose(
       needs: ["broker", "unlaunched"],
       run: (at) => checkDelivery(at, credentials ?? operatorCredentials(at)),
     },
+    { name: ROLLOUT_CHECK, needs: ["compose"], run: async ({ state }) => rolloutFindings(state) },
     { name: "broker limits", needs: ["auth"], run: (at) => checkServers(at, hasBrokerFault) },
     { name: "operator credential", needs: ["auth"], run: checkOperatorCredential },
     { name: "sign-in", needs: ["broker", "sign-in"], run: signIn },

@@ -197,7 +197,10 @@ export async function composeProject(options: ComposeOptions = {}): Promise<Comp
       await compose("--profile", "*", "down", "--volumes", "--remove-orphans", "--timeout", "15");
       // What deploy/grow and deploy/upgrade keep.
       await run("sh", ["-c", `docker volume ls -q --filter name=^${name}_ | xargs -r docker volume rm`]);
-      await run("sh", ["-c", `docker image ls --format '${name}-kept:{{.Tag}}' ${name}-kept | xargs -r docker rmi -f`]);
+      await run("sh", [
+        "-c",
+        `docker image ls --format '{{.Repository}}:{{.Tag}}' ${name}-release | xargs -r docker rmi -f`,
+      ]);
       rmSync(state, { recursive: true, force: true });
     },
   };

@@ -33,3 +33,9 @@ export function commitNextVersion(root: string): string {
 export function editFile(root: string, file: string, from: string, to: string): void {
   writeFileSync(join(root, file), readFileSync(join(root, file), "utf8").replace(from, to));
 }
+
+/** Returns commands that kill a script and its children once a condition holds, and print its output until then. */
+export const killWhen = (script: string, condition: string): string => `setsid ${script} >killed.log 2>&1 &
+  trap 'cat killed.log' EXIT
+  until ${condition}; do kill -0 $!; sleep 1; done
+  kill -KILL -$!`;

@@ -6,6 +6,7 @@ import manifest from "../../../package.json" with { type: "json" };
 test.each([
   ["package-lock.json", /"name": "cotal",\s+"version": "(.+)"/g],
   ["deploy/helm/cotal/Chart.yaml", /^(?:appVersion|version): (.+)/gm],
+  ["Dockerfile", /image\.version="(.+)"/g],
   ["docs/install.md", /cotal-(?:client-)?(\S+)\.tgz/g],
   ["docs/operations/upgrade.md", /^# Upgrade to (.+)/gm],
 ])("%s names the package's version", (file, pattern) => {

@@ -1,4 +1,4 @@
-/** The steps of `deploy/rollback`. They run in the newer version, before the checkout goes back. */
+/** Tells the operator what a rollback loses if it restores the upgrade's backup. */
 import { join } from "node:path";
 import { knownSpaces } from "../../../shared/local/state-folder.ts";
 import { Line, partFile } from "../../../shared/backup/format.ts";
@@ -10,21 +10,6 @@ import type { Output } from "../../core/output/output.ts";
 import { plural } from "../../core/output/text.ts";
 import { VOLUMES, readManifest, verify } from "../backup/manifest.ts";
 import { backUpSpaces } from "../backup/save.ts";
-import type { Checkout } from "../checkout.ts";
-import { parseRows } from "../docker-facts.ts";
-import { EnvFile } from "../env-file.ts";
-
-/** `deploy/upgrade` lists the service, image name and image id of each container here. */
-const PREVIOUS_IMAGES = ".cotal/upgrade/images";
-
-/** The setting that names the image of each of these services. */
-const IMAGE_SETTINGS = new Map([
-  ["manager", "COTAL_IMAGE"],
-  ["provisioner", "COTAL_CORE_IMAGE"],
-  ["broker", "COTAL_BROKER_IMAGE"],
-  ["prometheus", "COTAL_PROMETHEUS_IMAGE"],
-  ["alertmanager", "COTAL_ALERTMANAGER_IMAGE"],
-]);
 
 export async function describeRestore(folder: string, out: Output): Promise<void> {
   const { takenAt } = await verify(folder);
@@ -57,14 +42,4 @@ export async function countLosses(folder: string, out: Output): Promise<void> {
     const isNew = !spaces.some(({ name }) => name === space);
     out.lines(`  ${space} would ${isNew ? "be deleted, with" : "lose at least"} ${losses.join(", ")}.`);
   }
-}
-
-/** Undoes an operator's change of the image names in `.env`, with which an upgrade from a registry begins. */
-export function restoreImageNames(checkout: Checkout): void {
-  const env = new EnvFile(checkout, ".env");
-  for (const [service = "", image = ""] of parseRows(checkout.read(PREVIOUS_IMAGES) ?? "")) {
-    const setting = IMAGE_SETTINGS.get(service);
-    if (setting !== undefined && env.get(setting) !== undefined) env.set(setting, image);
-  }
-  env.save();
 }

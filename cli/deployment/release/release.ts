@@ -1,0 +1,84 @@
+/** A release is the set of images that a deployment runs. Its name depends on their ids, so it never means other images. */
+import { createHash } from "node:crypto";
+import { z } from "zod";
+
+/** Set in the Dockerfile. */
+const ImageLabel = {
+  Version: "org.opencontainers.image.version",
+  Commit: "org.opencontainers.image.revision",
+  DataFormat: "cotal-data-format",
+  DataFeatures: "cotal-data-features",
+} as const;
+
+const ReleaseImage = z.object({
+  /** `core`, or the main service that runs it. */
+  role: z.string(),
+  /** What the Compose files call it. The scripts point this name at the release that is to run. */
+  name: z.string(),
+  id: z.string(),
+  /** False for an image that Compose only pulls, such as the broker's. */
+  isBuilt: z.boolean(),
+});
+export type ReleaseImage = z.infer<typeof ReleaseImage>;
+
+export const Release = z.object({
+  /** Such as `0.7.0-5d41402a-7c211433`: the version, the commit, and a digest of the images' ids. */
+  name: z.string(),
+  commit: z.string().optional(),
+  /** The id of the daemons' image. */
+  core: z.string(),
+  /** 0 up to version 0.5.0. */
+  format: z.int(),
+  /** The additions to that format which it understands (`data-features.ts`). */
+  features: z.array(z.string()),
+  images: z.array(ReleaseImage),
+});
+export type Release = z.infer<typeof Release>;
+
+export type Labels = Readonly<Record<string, string>>;
+
+/** `labels` are those of the image `core`. */
+export function releaseOf(core: string, labels: Labels, images: readonly ReleaseImage[]): Release {
+  const format = Number(labels[ImageLabel.DataFormat] ?? 0);
+  const features = labels[ImageLabel.DataFeatures]?.split(" ").filter((feature) => feature !== "");
+  // An image up to 0.6.0 has the standard labels only if it inherits them from its base.
+  const ownLabels = features === undefined ? {} : labels;
+  const version = ownLabels[ImageLabel.Version] ?? (format === 0 ? "before-0.6.0" : "0.6.0");
+  const commit = ownLabels[ImageLabel.Commit] || undefined;
+  const ids = new Set([core, ...images.filter(({ isBuilt }) => isBuilt).map(({ id }) => id)]);
+  const digest = createHash("sha256")
+    .update([...ids].toSorted().join())
+    .digest("hex");
+  const shortCommit = commit?.replace(/^[0-9a-f]+/, (hash) => hash.slice(0, 8));
+  const name = [version, shortCommit, digest.slice(0, 8)].filter((part) => part !== undefined).join("-");
+  return { name, commit, core, format, features: features ?? [], images: [...images] };
+}
+
+/** The tag that keeps an image, whatever happens to its name in the Compose files. */
+export function tagOf(repository: string, release: Release, { role, id, isBuilt }: ReleaseImage): string {
+  if (isBuilt) return `${repository}:${release.name}-${role}`;
+  return `${repository}:${role}-${id.replace("sha256:", "").slice(0, 12)}`;
+}
+
+export const hasSameImages = (a: Release, b: Release): boolean =>
+  a.images.every(({ id }) => b.images.some((image) => image.id === id));
+
+export const featuresMissingFrom = (older: Release, newer: Release): string[] =>
+  newer.features.filter((feature) => !older.features.includes(feature));
+
+/** The last upgrade. It is not in the description, because a restore replaces that, and the images are on this machine. */
+export const UPGRADE_FILE = ".cotal/upgrade.json";
+
+export const Upgrade = z.object({
+  /** `replacing` while an upgrade or a rollback replaces containers, and `restoring` while a rollback replaces the data. */
+  stage: z.enum(["replacing", "done", "restoring"]),
+  from: Release,
+  to: Release,
+  /** The directory of the upgrade's backup, in the checkout. */
+  backup: z.string().optional(),
+  /** The addresses of the machines at that time. */
+  machines: z.array(z.string()),
+  /** The services that had several containers. Version 0.5.0 has no description that would store them. */
+  scale: z.record(z.string(), z.int()),
+});
+export type Upgrade = z.infer<typeof Upgrade>;
