@@ -103,7 +103,10 @@ distribute() {
   done <$facts/pulls
   for machine in $(other_machines); do
     for image in $(images_of "$machine"); do
-      [ "$(image_id broker "$image")" != "$(image_id "$machine" "$image")" ] || continue
+      id=$(image_id broker "$image")
+      [ "$id" != "$(image_id "$machine" "$image")" ] || continue
+      # In a rollback, the machine usually still has the image.
+      if docker_on "$machine" tag "$id" "$image" 2>/dev/null; then continue; fi
       echo "Copying the image $image to $machine."
       docker save "$image" | docker_on "$machine" load --quiet >/dev/null
     done

@@ -34,6 +34,7 @@ need /usr/bin/python3-config python3-dev
   packages+=(python3-{pip,pytest,setuptools,venv,wheel})
 if runs "$CHROMIUM_TESTS"; then need "${CHROMIUM_BIN:-chromium}" chromium fonts-dejavu-core; fi
 if runs '^test/(browser|container/long)/websocket\.'; then need /usr/sbin/nginx nginx; fi
+if runs '^test/deploy/shellcheck\.'; then need shellcheck shellcheck; fi
 if runs "$NETWORK_TESTS"; then need ip iproute2; fi
 if runs "$LANGUAGE_TESTS"; then
   for program in cargo cmake g++ meson perl phpunit rake; do need "$program" "$program"; done

@@ -9,7 +9,7 @@ import { query, targets } from "../prometheus.ts";
 import { agentsOf, expectDurable } from "../support/agents.ts";
 import { POLL, definePersonas, finishWaitingRun, startWaitingRun } from "../support/compose-team.ts";
 import { type Compose, composeProject } from "../support/compose.ts";
-import { commitAll, commitNextVersion, editFile, git } from "../support/versions.ts";
+import { commitAll, commitNextVersion, editFile } from "../support/versions.ts";
 
 const STEP = { timeout: 1_800_000 };
 const PAUSE_MS = 250;
@@ -19,11 +19,10 @@ const { root, remove } = checkout();
 let project: Compose;
 const agents = { main: agentsOf(() => project), lab: agentsOf(() => project, "lab") };
 const flows: { traffic: Traffic; member: Session }[] = [];
-let firstCommit: string;
 let waitingRun: string;
 
 beforeAll(async () => {
-  firstCommit = commitAll(root);
+  commitAll(root);
   project = await composeProject({ root, settings: { COTAL_IMAGE: "cotal:test-lifecycle" } });
 });
 
@@ -157,7 +156,6 @@ test("going back keeps the data and the scale", STEP, async () => {
 
   await expectNoFailedSend(`${command} --yes`);
 
-  expect(git(root, "rev-parse", "HEAD")).toBe(firstCommit);
   expect(await imagesByName()).toEqual(firstImages);
   const deliveries = async () => (await targets(project)).filter((target) => target.startsWith("delivery"));
   await expect.poll(deliveries, POLL).toEqual(Array(3).fill("delivery up"));

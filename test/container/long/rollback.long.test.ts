@@ -39,10 +39,12 @@ test("0.5.0 upgrades without a failed send, and goes back", { timeout: 3_000_000
   // A second upgrade changes nothing, so the way back stays.
   expect(await project.shell("deploy/upgrade --no-backup")).not.toContain("Replaced");
 
-  const warning = await project.shell("deploy/rollback", 2);
+  // This repository has the release under another commit.
+  const rollback = `deploy/rollback --to ${release}`;
+  const warning = await project.shell(rollback, 2);
   expect(warning).toMatch(/everything since then is lost[^]*main would lose at least [1-9]\d* posts.*changes to 1 run/);
   expect(await project.json("history", "notes")).toHaveLength(2);
-  expect(await project.shell("deploy/rollback --yes")).toMatch(/previous version runs again[^]*CLI version: 0\.5\.0/);
+  expect(await project.shell(`${rollback} --yes`)).toMatch(/previous version runs again[^]*CLI version: 0\.5\.0/);
 
   expect(git(root, "rev-parse", "HEAD")).toBe(release);
   expect(git(root, "status", "--short")).toBe("");

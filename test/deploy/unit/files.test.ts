@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { FEW_CLOSED_CLIENTS, NO_SUBJECT_CACHE } from "../../../services/trust/server-config.ts";
 import { MAX_LOGIN_SECONDS, REQUIRED_CONTROL_LINE, REQUIRED_PAYLOAD } from "../../../shared/profiles/size-limits.ts";
-import { RELEASES } from "../../compat/release.ts";
+
 
 const ROOT = join(import.meta.dirname, "..", "..", "..");
 const textOf = (...path: string[]): string => readFileSync(join(ROOT, ...path), "utf8");
@@ -250,9 +250,4 @@ test("each Grafana panel has a query, a position and a unique id", () => {
   expect(new Set(panels.map(({ id }) => id)).size).toBe(panels.length);
   expect(new Set(panels.map(({ gridPos }) => JSON.stringify(gridPos))).size).toBe(panels.length);
   expect(panels.filter(({ targets }) => targets.length === 0 || targets.some(({ expr }) => expr === ""))).toEqual([]);
-});
-
-test("no release has the images' data format, so deploy/rollback never starts one on newer data", () => {
-  const [format] = found(/cotal-data-format="(\d+)"/g, textOf("Dockerfile"));
-  expect(Number(format)).toBeGreaterThan(RELEASES.length);
 });

@@ -46,6 +46,11 @@ test("daemons are replaced in the documented order", () => {
   expect(removed).toEqual(order.map((name) => `remove ${name}#0`));
 });
 
+test("a rollback replaces them in the opposite order", () => {
+  const actions = planRollout(["provisioner", "manager", "workflow"].map((name) => unit(name)), { backwards: true });
+  expect(actions.filter(([verb]) => verb === "remove").map(([, , service]) => service)).toEqual(["workflow", "manager", "provisioner"]);
+});
+
 test("instances that cannot run beside the new version all stop first", () => {
   const incompatible = [{ isCompatible: false }];
   expect(changes(unit("workflow", incompatible), unit("workflow-for-lab-1", incompatible)).slice(0, 3)).toEqual([
