@@ -5,6 +5,7 @@ cd "$(dirname "$0")/.."
 
 project=''
 OVERLAY=compose.generated.yml
+# shellcheck disable=SC2034 # Not every script uses it.
 MANAGERS='manager(-.*)?'
 BROKERS='broker(-[0-9]+)?'
 
@@ -171,6 +172,7 @@ running_core_image() {
 
 # Usage: doctor_of SPACE [OPTION]
 # An empty SPACE stands for the space of the triggers and the notifier.
+# shellcheck disable=SC2016 # The container's shell expands them.
 doctor_of() {
   quietly run --rm --no-deps -T --entrypoint sh cli \
     -c 'cotal doctor --space "${1:-$COTAL_WEBHOOK_SPACE}" $2 2>&1' sh "$1" "${2:-}" </dev/null
@@ -188,7 +190,7 @@ report_on() {
     sleep 5
   done
   printf '%s\n' "$report"
-  return $code
+  return "$code"
 }
 
 refresh_desk() { if [ -d .cotal/desk ]; then deploy/desk >/dev/null; fi; }
@@ -212,5 +214,5 @@ check_spaces() {
     echo "Space $space:"
     report_on "$space" 6 || has_only_warnings "$space" || result=$code
   done
-  return $result
+  return "$result"
 }

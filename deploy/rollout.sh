@@ -231,6 +231,7 @@ check_machines() {
 
 # Usage: restore_backup [--keep-paused]
 # Fills empty volumes from $backup, and starts everything. On one machine, it also works with the images of 0.5.0.
+# shellcheck disable=SC2094,SC2120 # It only reads the archives, and its option is optional.
 restore_backup() {
   if [ -n "$(other_machines)" ]; then roll_out brokers; else docker compose up --detach --wait $(services "$BROKERS") >&2; fi
   for archive in "$backup"/manager*.tar; do

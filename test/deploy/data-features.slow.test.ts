@@ -13,10 +13,11 @@ import { personaText } from "../support/spaces/managed-space.ts";
 
 let space: LocalSpace;
 let owner: Session;
+const server = () => `127.0.0.1:${space.port}`;
 
 beforeAll(async () => {
   space = await startLocalSpace(withDaemons("manager", "workflow"));
-  owner = await connect({ servers: [space.server], credentials: signedIn({ actor: "cli", state: space.state }) });
+  owner = await connect({ servers: [server()], credentials: signedIn({ actor: "cli", state: space.state }) });
 });
 
 afterAll(async () => {
@@ -24,7 +25,7 @@ afterAll(async () => {
   await space.stop();
 });
 
-const uses = () => findUses({ state: space.state, server: space.server, space: "main" }, Object.keys(DATA_FEATURES));
+const uses = () => findUses({ state: space.state, server: server(), space: "main" }, Object.keys(DATA_FEATURES));
 
 test("a large program counts until its run has ended and its schedule is deleted", async () => {
   const runs = runsOf(owner);

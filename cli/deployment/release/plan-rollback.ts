@@ -93,7 +93,12 @@ function planDataCheck(deployment: Deployment, older: Release, newer: Release, r
   const isSafe: Action = ["print", "Nothing is lost, because that release can use the current data."];
   if (unknown.length === 0) return [isSafe];
   if (request.isForced) return [["print", "The data is kept, without a check that this release can use all of it."]];
-  return [...startBrokers(deployment), ["check-data", newer.core, ...unknown], isSafe];
+  return [
+    ...startBrokers(deployment),
+    ["check-data", newer.core, ...unknown],
+    isSafe,
+    ["print", "Data that it does not know, such as the files of messages, stays stored, but is not in its backups."],
+  ];
 }
 
 function planDeletion(deployment: Deployment, upgrade: Upgrade, request: RollbackRequest): Action[] {

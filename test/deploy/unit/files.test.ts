@@ -5,7 +5,6 @@ import { describe, expect, test } from "vitest";
 import { FEW_CLOSED_CLIENTS, NO_SUBJECT_CACHE } from "../../../services/trust/server-config.ts";
 import { MAX_LOGIN_SECONDS, REQUIRED_CONTROL_LINE, REQUIRED_PAYLOAD } from "../../../shared/profiles/size-limits.ts";
 
-
 const ROOT = join(import.meta.dirname, "..", "..", "..");
 const textOf = (...path: string[]): string => readFileSync(join(ROOT, ...path), "utf8");
 const found = (pattern: RegExp, text: string): string[] => [

@@ -47,8 +47,15 @@ test("daemons are replaced in the documented order", () => {
 });
 
 test("a rollback replaces them in the opposite order", () => {
-  const actions = planRollout(["provisioner", "manager", "workflow"].map((name) => unit(name)), { backwards: true });
-  expect(actions.filter(([verb]) => verb === "remove").map(([, , service]) => service)).toEqual(["workflow", "manager", "provisioner"]);
+  const actions = planRollout(
+    ["provisioner", "manager", "workflow"].map((name) => unit(name)),
+    { backwards: true },
+  );
+  expect(actions.filter(([verb]) => verb === "remove").map(([, , service]) => service)).toEqual([
+    "workflow",
+    "manager",
+    "provisioner",
+  ]);
 });
 
 test("instances that cannot run beside the new version all stop first", () => {

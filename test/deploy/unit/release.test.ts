@@ -61,7 +61,8 @@ function deployment(running: string, built: string, more: Partial<Deployment> = 
 
 const DOWN = { containers: [] };
 const lines = ({ actions }: Pick<Plan, "actions">): string[] => actions.map((action) => action.join(" "));
-const verbs = ({ actions }: Plan): string[] => actions.map(([verb]) => verb).filter((verb) => !/^(?:tag|print)$/.test(verb));
+const verbs = ({ actions }: Plan): string[] =>
+  actions.map(([verb]) => verb).filter((verb) => !/^(?:tag|print)$/.test(verb));
 const upgraded = (from: string, to: string, more: Partial<Upgrade> = {}): Upgrade => ({
   ...(planUpgrade(deployment(from, to), "backups/1").upgrade ?? expect.unreachable()),
   stage: "done",
@@ -71,7 +72,10 @@ const upgraded = (from: string, to: string, more: Partial<Upgrade> = {}): Upgrad
 describe("images", () => {
   test("a build writes no name of the Compose files, and builds a shared image once", () => {
     const manager = { image: "shop-release:build-manager" };
-    expect(buildOverlay(deployment("v6", "v7")).services).toEqual({ trust: { image: "shop-release:build-core" }, manager });
+    expect(buildOverlay(deployment("v6", "v7")).services).toEqual({
+      trust: { image: "shop-release:build-core" },
+      manager,
+    });
     expect(buildOverlay(deployment("v6", "v7", { project: projectWith("cotal:local") })).services).toEqual({ manager });
   });
 
@@ -83,7 +87,9 @@ describe("images", () => {
 
   test("a named release is pulled instead of built, unless Compose would pull another over it", () => {
     const actions = planImages(deployment("v6", "v7"), "hub/cotal:1").filter(([verb]) => verb !== "tag");
-    expect(actions).toEqual(["hub/cotal:1-core", "hub/cotal:1-manager", "nats:2"].map((name) => ["pull-if-missing", name]));
+    expect(actions).toEqual(
+      ["hub/cotal:1-core", "hub/cotal:1-manager", "nats:2"].map((name) => ["pull-if-missing", name]),
+    );
     const pulling = deployment("v6", "v7", { project: projectWith("hub/core", "always") });
     expect(planImages(pulling)).toContainEqual(["pull", "hub/core"]);
     expect(() => planImages(pulling, "hub/cotal:1")).toThrow("would have no effect");
@@ -101,7 +107,9 @@ describe("images", () => {
     const { from: described } = upgraded("v6", "v7");
     expect(currentRelease(deployment("v7", "v8", { described }))?.core).toBe("v7-core");
     expect(currentRelease(deployment("v7", "v8", { described, ...DOWN }))?.core).toBe("v6-core");
-    expect(currentRelease(deployment("v7", "v8", { described: upgraded("v5", "v7").from, ...DOWN }))?.core).toBe("v7-core");
+    expect(currentRelease(deployment("v7", "v8", { described: upgraded("v5", "v7").from, ...DOWN }))?.core).toBe(
+      "v7-core",
+    );
   });
 
   test("services that run another release are found", () => {
@@ -146,7 +154,9 @@ describe("an upgrade", () => {
 
   test("continues without a backup only if its first attempt took one", () => {
     const again = (backup?: string) =>
-      verbs(planUpgrade(deployment("v7", "v7", { upgrade: upgraded("v6", "v7", { stage: "replacing", backup }) }), "2"));
+      verbs(
+        planUpgrade(deployment("v7", "v7", { upgrade: upgraded("v6", "v7", { stage: "replacing", backup }) }), "2"),
+      );
     expect([again("1")[0], again()[0]]).toEqual(["try-back-up", "back-up"]);
   });
 
@@ -157,7 +167,8 @@ describe("an upgrade", () => {
   });
 
   test("refuses an older release, and half-restored data", () => {
-    for (const older of ["v5", "v6"]) expect(() => planUpgrade(deployment("v7", older), "1")).toThrow("may not understand");
+    for (const older of ["v5", "v6"])
+      expect(() => planUpgrade(deployment("v7", older), "1")).toThrow("may not understand");
     const upgrade = upgraded("v6", "v7", { stage: "restoring" });
     expect(() => planUpgrade(deployment("v7", "v8", { upgrade, ...DOWN }), "1")).toThrow("has not finished");
   });
