@@ -153,6 +153,7 @@ services:
       - keys-workflow:/keys/workflow
       - keys-manager:/keys/manager
       - desk:/desk
+      - backup-status:/status
     depends_on:
       broker: { condition: service_healthy }
 
@@ -330,9 +331,10 @@ services:
     restart: unless-stopped
     environment:
       COTAL_MONITORED: ${COTAL_MONITORED-console,renewer,prometheus}
+      COTAL_BACKUP_MAX_AGE_HOURS: ${COTAL_BACKUP_MAX_AGE_HOURS:-}
       # A lookup of a stopped service can occupy a thread for seconds.
       UV_THREADPOOL_SIZE: "32"
-    volumes: ["renewer-status:/status/renewer:ro", "broker-status:/status/brokers:ro"]
+    volumes: ["renewer-status:/status/renewer:ro", "broker-status:/status/brokers:ro", "backup-status:/status/backup:ro"]
     networks: [plane, outside]
     # Plain HTTP, so both must stay on 127.0.0.1.
     ports:
@@ -465,6 +467,7 @@ volumes:
   workspace:
   desk:
   prometheus:
+  backup-status:
   # In memory, so that a full disk does not stop the reports.
   renewer-status: &status { driver_opts: { type: tmpfs, device: tmpfs, o: "size=1m,uid=1000,gid=1000,mode=700" } }
   broker-status: *status

@@ -3,6 +3,8 @@
 #   docker compose -f docker-compose.yml -f deploy/cluster.yml up -d
 # On one machine this protects only against process crashes. For several, see docs/operations/machines.md.
 x-servers: &servers nats://broker:4222,nats://broker-2:4222,nats://broker-3:4222
+# In lame-duck mode, a broker hands its streams to the others, and then closes its connections gradually.
+x-lame-duck: &lame-duck { stop_signal: SIGUSR2, stop_grace_period: 60s }
 
 services:
   trust:
@@ -10,11 +12,13 @@ services:
     volumes: [broker-2-data:/broker/data-2, broker-3-data:/broker/data-3]
 
   broker:
+    <<: *lame-duck
     command: [-c, /etc/nats/nats-cluster.conf]
     volumes: ["./deploy/nats-cluster.conf:/etc/nats/nats-cluster.conf:ro"]
 
   broker-2:
     extends: { file: docker-compose.yml, service: broker }
+    <<: *lame-duck
     command: [-c, /etc/nats/nats-cluster.conf]
     ports: !reset []
     environment: { NATS_SERVER_NAME: broker-2 }
@@ -24,6 +28,7 @@ services:
 
   broker-3:
     extends: { file: docker-compose.yml, service: broker }
+    <<: *lame-duck
     command: [-c, /etc/nats/nats-cluster.conf]
     ports: !reset []
     environment: { NATS_SERVER_NAME: broker-3 }
@@ -54,6 +59,15 @@ services:
     environment: { COTAL_SERVERS: *servers }
 
   console:
+    environment: { COTAL_SERVERS: *servers }
+
+  cli:
+    environment: { COTAL_SERVERS: *servers }
+
+  notifier:
+    environment: { COTAL_SERVERS: *servers }
+
+  triggers:
     environment: { COTAL_SERVERS: *servers }
 
   delivery:

@@ -1169,3 +1169,21 @@ tests:
             exp_annotations:
               summary: Tasks in main wait for a manager that does not answer
               runbook: docs/operations/monitoring.md#respond-to-an-alert
+
+  # A backup is due after five minutes, and is taken after ten.
+  - name: CotalBackupOld
+    interval: 1m
+    input_series:
+      - { series: "cotal_proxy_backup_due_seconds", values: "300x9 90000x5" }
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: CotalBackupOld
+      - eval_time: 6m
+        alertname: CotalBackupOld
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations:
+              summary: The newest backup is too old, or there is none
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+      - eval_time: 11m
+        alertname: CotalBackupOld

@@ -79,7 +79,7 @@ groups:
       - alert: CotalServiceDown
         # The second line skips the first start, when the proxy is up long before the renewer.
         expr: |
-          max by (job) (label_replace(cotal_proxy_service_state, "job", "$1", "service", "(.+)")) == 0
+          min by (job) (label_replace(cotal_proxy_service_state, "job", "$1", "service", "(.+)")) == 0
           and on () {__name__=~"cotal_[a-z]+_check_state", check=~"loop:space:.+"}
         for: 30s
         labels: { severity: critical }
@@ -382,6 +382,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The certificate of the server {{ $labels.server }} expires within 14 days"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
+      - alert: CotalBackupOld
+        expr: max(time() - cotal_proxy_backup_due_seconds) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "The newest backup is too old, or there is none"
           runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalRepositoryUnusable
         expr: min by (space, repository) (cotal_manager_repository_usable) == 0

@@ -25,7 +25,7 @@ const OPERATOR_STATE = "/desk";
 
 const [step = "", space = ""] = process.argv.slice(2);
 const { COTAL_SERVERS: servers = "", COTAL_SPACES: listed = "", COTAL_MANAGER_DATA: dataPattern = "" } = process.env;
-const location = { state: STATE, space, server: servers.split(",")[0] ?? "" };
+const location = { state: STATE, space, server: servers };
 /** A manager whose data directory has no `{space}` serves one space, which may be another. */
 const managerData = dataPattern.includes("{space}") ? [dataPattern.replaceAll("{space}", space)] : [];
 const out = createOutput(false);

@@ -9,7 +9,8 @@ import { type RequestListener, type ServerResponse, createServer, request as htt
 import { pipeline } from "node:stream";
 import { FIRST_EXCHANGE_PORT, LAST_EXCHANGE_PORT } from "../../shared/identity/keys/exchange-port.ts";
 import { connector, forwardingServer } from "./forward.ts";
-import { metricsText, readStatus, watchPrometheus } from "./status.ts";
+import { metricsText, readStatus, readStatusWithCapacity } from "./status.ts";
+import { startWatchdogs } from "./watchdog.ts";
 
 const MAX_CONNECTIONS = 4096;
 const METRICS_PORT = 9464;
@@ -28,7 +29,8 @@ function routeExchanges(host: string): RequestListener {
   const connectTo = connector(host);
   return (request, response) => {
     const { method, headers, url = "/" } = request;
-    if (url === "/status") return void respond(response, "application/json", readStatus().then(JSON.stringify));
+    if (url === "/status")
+      return void respond(response, "application/json", readStatusWithCapacity().then(JSON.stringify));
     const [, digits = FIRST_EXCHANGE_PORT, path = url] = /^\/exchange\/(\d{4})(\/.*)$/.exec(url) ?? [];
     const port = Number(digits);
     if (port < FIRST_EXCHANGE_PORT || port > LAST_EXCHANGE_PORT) return void response.writeHead(404).end();
@@ -55,6 +57,6 @@ if (routes.length > 0) {
   createServer((_request, response) => {
     void respond(response, "text/plain; version=0.0.4", readStatus().then(metricsText));
   }).listen(METRICS_PORT);
-  void watchPrometheus();
+  startWatchdogs();
 }
 process.once("SIGTERM", () => process.exit());

@@ -4,12 +4,11 @@
  * The renewer has no network, and the broker's monitoring port is private to its container. Both write a file to a
  * volume instead, and a file that is no longer being written counts as missing.
  */
-import { once } from "node:events";
-import { readFileSync, readdirSync, statSync } from "node:fs";
-import { type IncomingMessage, request } from "node:http";
+import { existsSync, readFileSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { z } from "zod";
+import { Forecast, forecasts, historyQuery } from "./forecast.ts";
+import { tryRequest } from "./probe.ts";
 
 export const Status = z.object({
   /** `problem` completes a sentence about the service, and is absent if it works. */
@@ -22,23 +21,28 @@ export const Status = z.object({
       memory: z.number().optional(),
       /** When the certificate that it has loaded expires, in Unix seconds. Absent without TLS. */
       certificateEnd: z.number().optional(),
+      /** The two fractions of which `disk` is the larger. */
+      fileSystem: z.number().optional(),
+      store: z.number().optional(),
+      started: z.string().optional(),
     }),
   ),
+  /** In Unix seconds. Present if backups have a maximum age. `newest` is 0 if there is none. */
+  backup: z.object({ newest: z.number(), due: z.number() }).optional(),
+  /** Absent without Prometheus. */
+  capacity: z.array(Forecast).optional(),
 });
 export type Status = z.infer<typeof Status>;
 
-const PROBE_MS = 3000;
 const RENEWER_SILENCE_MS = 15_000;
 const BROKER_SILENCE_MS = 60_000;
-const PROMETHEUS_CHECK_MS = 5000;
-const PROMETHEUS_SILENCE_MS = 40_000;
 
 const ADDRESSES: Readonly<Record<string, string>> = {
   console: "http://console:7680/livez",
   prometheus: "http://prometheus:9090/-/ready",
   alertmanager: "http://alertmanager:9093/-/ready",
 };
-const MONITORED = [
+export const MONITORED = [
   ...(process.env["COTAL_MONITORED"] ?? "").split(",").map((name) => name.trim()),
   ...(process.env["COTAL_ALERTMANAGER"] === "true" ? ["alertmanager"] : []),
 ].filter((name) => name !== "");
@@ -50,6 +54,7 @@ const BrokerFile = z.object({
   memoryLimit: z.string(),
   varz: z.object({
     server_name: z.string(),
+    start: z.string().optional(),
     mem: z.number(),
     tls_cert_not_after: z.string().optional(),
     // Both are absent while JetStream is off, as it is after the disk has filled up.
@@ -60,7 +65,7 @@ const BrokerFile = z.object({
   }),
 });
 
-/** `volumes` is the parent of the renewer's and the brokers' volumes. */
+/** `volumes` is the parent of the status volumes. */
 export async function readStatus(monitored = MONITORED, volumes = "/status"): Promise<Status> {
   const services = monitored.map(async (service) => ({
     service,
@@ -68,7 +73,27 @@ export async function readStatus(monitored = MONITORED, volumes = "/status"): Pr
   }));
   const folder = join(volumes, "brokers");
   const files = readdirSync(folder).filter((name) => name.endsWith(".json"));
-  return { services: await Promise.all(services), brokers: files.flatMap((name) => brokerUse(join(folder, name))) };
+  return {
+    services: await Promise.all(services),
+    brokers: files.flatMap((name) => brokerUse(join(folder, name))),
+    backup: backupTimes(join(volumes, "backup", "newest")),
+  };
+}
+
+/** Adds what only `cotal doctor` needs. */
+export async function readStatusWithCapacity(): Promise<Status> {
+  if (!MONITORED.includes("prometheus")) return readStatus();
+  const now = Math.floor(Date.now() / 1000);
+  const [status, history] = await Promise.all([readStatus(), tryRequest(`http://prometheus:9090${historyQuery(now)}`)]);
+  return { ...status, capacity: history === undefined ? [] : forecasts(JSON.parse(history), now) };
+}
+
+/** A maximum age that is not a number makes every backup overdue, so that the mistake is noticed. */
+function backupTimes(path: string): Status["backup"] {
+  const hours = process.env["COTAL_BACKUP_MAX_AGE_HOURS"];
+  if (!hours) return undefined;
+  const newest = existsSync(path) ? Date.parse(readFileSync(path, "utf8")) / 1000 || 0 : 0;
+  return { newest, due: newest + (Number.isFinite(Number(hours)) ? Number(hours) * 3600 : 0) };
 }
 
 function readIfRecent(path: string, maxAgeMs: number): string | undefined {
@@ -82,23 +107,10 @@ function renewerProblem(path: string): string | undefined {
   return status === "ok" ? undefined : "cannot renew credentials";
 }
 
-async function httpProblem(service: string): Promise<string | undefined> {
+export async function httpProblem(service: string): Promise<string | undefined> {
   const address = ADDRESSES[service];
   if (address === undefined) return "is in COTAL_MONITORED, but cannot be monitored";
-  return (await succeeds(address)) ? undefined : "does not answer";
-}
-
-/** Avoids `fetch`, whose library would take more memory than the rest of the proxy. */
-async function succeeds(url: string, json?: object): Promise<boolean> {
-  const post = json === undefined ? {} : { method: "POST", headers: { "content-type": "application/json" } };
-  const sent = request(url, { ...post, agent: false, signal: AbortSignal.timeout(PROBE_MS) });
-  sent.on("error", () => undefined).end(JSON.stringify(json));
-  try {
-    const [response] = (await once(sent, "response")) as [IncomingMessage];
-    return response.resume().statusCode === 200;
-  } catch {
-    return false;
-  }
+  return (await tryRequest(address)) === undefined ? "does not answer" : undefined;
 }
 
 function brokerUse(path: string): Status["brokers"] {
@@ -110,14 +122,24 @@ function brokerUse(path: string): Status["brokers"] {
   const memory = Number(memoryLimit) > 0 ? { memory: varz.mem / Number(memoryLimit) } : {};
   // Without TLS, the time is absent or in the year 1.
   const certificateEnd = Date.parse(varz.tls_cert_not_after ?? "") / 1000;
-  const disk = Math.max(store, diskUsed / (diskUsed + diskFree));
-  return [{ server: varz.server_name, disk, ...memory, ...(certificateEnd > 0 && { certificateEnd }) }];
+  const fileSystem = diskUsed / (diskUsed + diskFree);
+  const use = { disk: Math.max(store, fileSystem), fileSystem, store, ...memory };
+  return [{ server: varz.server_name, started: varz.start, ...use, ...(certificateEnd > 0 && { certificateEnd }) }];
 }
 
-export function metricsText({ services, brokers }: Status): string {
+/** The series that `forecast.ts` reads back. */
+function useSamples({ server, started = "", fileSystem, store, memory }: Status["brokers"][number]): string[] {
+  const labels = `server=${JSON.stringify(server)},started=${JSON.stringify(started)}`;
+  return Object.entries({ disk: fileSystem, store, memory }).flatMap(([resource, ratio]) =>
+    ratio === undefined ? [] : `cotal_proxy_broker_use_ratio{${labels},resource="${resource}"} ${ratio}`,
+  );
+}
+
+const gaugeHeader = (name: string, help: string): string[] => [`# HELP ${name} ${help}`, `# TYPE ${name} gauge`];
+
+export function metricsText({ services, brokers, backup }: Status): string {
   const gauge = (name: string, help: string, label: string, values: (readonly [string, number | undefined])[]) => [
-    `# HELP ${name} ${help}`,
-    `# TYPE ${name} gauge`,
+    ...gaugeHeader(name, help),
     ...values.flatMap(([key, value]) =>
       value === undefined ? [] : `${name}{${label}=${JSON.stringify(key)}} ${value}`,
     ),
@@ -135,23 +157,10 @@ export function metricsText({ services, brokers }: Status): string {
       "server",
       use("certificateEnd"),
     ),
+    ...gaugeHeader("cotal_proxy_broker_use_ratio", "The used fraction of a resource, for each start of a broker."),
+    ...brokers.flatMap(useSamples),
+    ...gaugeHeader("cotal_proxy_backup_due_seconds", "When the newest backup becomes too old."),
+    ...(backup === undefined ? [] : [`cotal_proxy_backup_due_seconds ${backup.due}`]),
     "",
   ].join("\n");
-}
-
-/** Prometheus cannot report its own failure, so this sends that one alert to Alertmanager directly. */
-export async function watchPrometheus(): Promise<void> {
-  if (!MONITORED.includes("alertmanager") || !MONITORED.includes("prometheus")) return;
-  const labels = { alertname: "CotalServiceDown", job: "prometheus", severity: "critical" };
-  const annotations = {
-    summary: "Prometheus does not answer, so no other alert can fire",
-    runbook: "docs/operations/monitoring.md#respond-to-an-alert",
-  };
-  for (let seenAt = performance.now(); ; await sleep(PROMETHEUS_CHECK_MS)) {
-    if ((await httpProblem("prometheus")) === undefined) seenAt = performance.now();
-    if (performance.now() - seenAt < PROMETHEUS_SILENCE_MS) continue;
-    // The alert resolves by itself once it is no longer repeated.
-    const endsAt = new Date(Date.now() + PROMETHEUS_SILENCE_MS).toISOString();
-    await succeeds("http://alertmanager:9093/api/v2/alerts", [{ labels, annotations, endsAt }]);
-  }
 }

@@ -175,7 +175,7 @@ function initSpace(name: string, port: number): void {
   linkFolders(name);
   // An existing space keeps its mode.
   const modeOption = storedAuthMode(VOLUMES.state, name) === undefined ? ["--auth", newSpaceMode()] : [];
-  runTrust("space", "--space", name, "--server", SERVER.split(",")[0] ?? "", ...modeOption);
+  runTrust("space", "--space", name, "--server", SERVER, ...modeOption);
   const accessSecret = readOrCreateFile(
     join(VOLUMES.keys, "auth", name, ACCESS_SECRET_FILE),
     () => randomBytes(32).toString("base64url"),

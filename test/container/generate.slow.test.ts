@@ -120,6 +120,22 @@ test("the other machines get their share of the instances, and no secret of the 
   ]);
 });
 
+test("the tools know every broker, and the second machine watches the first", async () => {
+  const { services } = await deployment(["deploy/alerts.yml"], { cluster: MACHINES, tls: true });
+
+  const first = services({ COMPOSE_PROFILES: "cli,notify,triggers" });
+  const second = services({ COMPOSE_FILE: "deploy/generated/cluster-1/broker-2.yml" });
+  for (const name of ["cli", "notifier", "triggers"]) {
+    expect(first[name].environment).toMatchObject({
+      COTAL_SERVER: "tls://broker:4222",
+      COTAL_SERVERS: "tls://broker:4222,tls://10.0.0.2:4222,tls://10.0.0.3:4222",
+    });
+  }
+  expect([first.broker.stop_signal, second["broker-2"].stop_signal]).toEqual(["SIGUSR2", "SIGUSR2"]);
+  expect(second.proxy.environment.COTAL_FIRST_MACHINE).toBe("10.0.0.1");
+  expect(second.alertmanager.environment).toEqual(first.alertmanager.environment);
+});
+
 test("scaling names standbys, and stores nothing from a wrong command", async () => {
   const { checkout, scale: run } = await deployment([], {});
   expect(await run("lab", "auth-plane=2")).toContain("only standbys");

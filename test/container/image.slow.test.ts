@@ -94,6 +94,9 @@ describe("an agent in a container of its own", { timeout: 300_000 }, () => {
     expect((await space.create("--network", "none")).err).toMatch(
       /network none cannot reach the broker at 127.*ECONNREFUSED/,
     );
+    expect((await space.create("--network", "none", "--broker", "127.0.0.1:1,127.0.0.1:2")).err).toContain(
+      "127.0.0.1:1 (ECONNREFUSED) or 127.0.0.1:2 (ECONNREFUSED)",
+    );
     await space.expectNothingLeft();
   });
 });

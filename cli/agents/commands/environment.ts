@@ -90,7 +90,7 @@ async function create(invocation: Invocation<CreateOptions>, given = ""): Promis
   const { network = LOOPBACK_URL.test(server) ? "host" : DOCKER_DEFAULTS.network, ttl: ttlMs = DEFAULT_TTL_MS } =
     options;
   if (network === "host") out.note("The container shares this machine's network, including its loopback ports.");
-  const provider = providerOf(target, { ...options, network, broker: server.includes(",") ? undefined : server });
+  const provider = providerOf(target, { ...options, network, broker: server });
   const { id, expires } = await withClient(target, operatorCredentials(target), ({ call }) =>
     withSession(sessionOptions, (session) => {
       const { space, principal } = session.me;

@@ -6,6 +6,7 @@
  * 2. A container stops at its expiry, or after five minutes without a bootstrap file, even if its creator was killed.
  */
 import { execFile } from "node:child_process";
+import { splitAddresses } from "../../../shared/core/broker/connection/addresses.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import { readScript, shellScript } from "../../../shared/core/scripts.ts";
@@ -19,7 +20,7 @@ export type DockerOptions = {
   readonly cpus: string;
   /** An absolute path to mount as the agent's workspace. */
   readonly workspace?: string | undefined;
-  /** The URL of a broker that a new container must be able to reach. */
+  /** The URLs of the brokers, separated by commas. A new container must be able to reach one. */
   readonly broker?: string | undefined;
 };
 
@@ -74,18 +75,28 @@ export function dockerProvider(scope: string, options: DockerOptions = DOCKER_DE
   };
 }
 
-/** Without this, a wrong network would show only as a manager that never registers. */
-async function assertReachable(id: string, broker: string, network: string): Promise<void> {
+/** Returns the address and the reason if the container cannot connect to it. */
+async function connectionFailure(id: string, broker: string): Promise<string | undefined> {
   const { protocol, hostname, port } = new URL(broker.includes("://") ? broker : `nats://${broker}`);
   const address = [hostname.replace(/^\[|\]$/g, ""), port || (DEFAULT_PORTS[protocol] ?? "4222")];
   const tryConnect = readScript("cli/agents/environments/scripts/try-connect.cjs");
   const { stdout } = await docker(["exec", containerName(id), "node", "-e", tryConnect, "--", ...address]);
-  if (stdout.trim() === "connected") return;
+  return stdout.trim() === "connected" ? undefined : `${address.join(":")} (${stdout.trim()})`;
+}
+
+/** Without this, a wrong network would show only as a manager that never registers. */
+async function assertReachable(id: string, brokers: string, network: string): Promise<void> {
+  const failures: string[] = [];
+  for (const broker of splitAddresses(brokers)) {
+    const failure = await connectionFailure(id, broker);
+    if (failure === undefined) return;
+    failures.push(failure);
+  }
   const next =
     network === "host"
       ? "in Docker Desktop, turn on host networking under Settings, Resources, Network; or pass --network, --broker and --exchange"
       : "pass --broker and --exchange with the addresses on that network, or choose another --network";
-  const message = `a container on the network ${network} cannot reach the broker at ${address.join(":")} (${stdout.trim()})`;
+  const message = `a container on the network ${network} cannot reach the broker at ${failures.join(" or ")}`;
   throw new CotalError(ErrorCode.Unavailable, message, { next });
 }
 

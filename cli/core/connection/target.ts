@@ -152,8 +152,17 @@ function parseAddress(text: string): string {
   return server;
 }
 
+/**
+ * In a Compose container, the first broker of `COTAL_SERVERS` stands for all. Its `COTAL_SERVER` cannot list them,
+ * because after a rollback the same settings must work for version 0.6.0, which takes only one address.
+ */
+function withOtherBrokers(text: string): string {
+  const { COTAL_DEPLOYMENT: deployment, COTAL_SERVERS: all = "" } = process.env;
+  return deployment === "compose" && splitAddresses(all)[0] === text ? all : text;
+}
+
 function fromAddresses(state: string, options: CommonOptions, text: string): Target {
-  const server = splitAddresses(text).map(parseAddress).join(",");
+  const server = splitAddresses(withOtherBrokers(text)).map(parseAddress).join(",");
   return {
     state,
     space: spaceOf(options),

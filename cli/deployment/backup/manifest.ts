@@ -1,9 +1,6 @@
 /** The files of a deployment's backup, and the manifest that completes it. */
-import { createHash } from "node:crypto";
-import { createReadStream, existsSync } from "node:fs";
-import { open } from "node:fs/promises";
+import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { pipeline } from "node:stream/promises";
 import gt from "semver/functions/gt.js";
 import valid from "semver/functions/valid.js";
 import { z } from "zod";
@@ -12,8 +9,9 @@ import { damagedBackup } from "../../../shared/backup/format.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { listIfThere, readIfThere } from "../../../shared/core/files.ts";
 import { writePrivateInSharedFolder } from "../../../shared/identity/keys/folder.ts";
+import { MANIFEST, digestOf, flush } from "./live/archives.ts";
 
-export const MANIFEST = "deployment.json";
+export { MANIFEST };
 /** Besides these, deploy/backup writes `SERVICE.tar` with the volumes of each manager. */
 export const ARCHIVES = { spaces: "spaces.tar", webhooks: "webhooks.tar", host: "host.tar" } as const;
 
@@ -33,21 +31,6 @@ const Manifest = z.object({
 export type Manifest = z.infer<typeof Manifest>;
 
 const archivesIn = (folder: string): string[] => listIfThere(folder).filter((name) => name.endsWith(".tar"));
-
-async function digestOf(path: string): Promise<string> {
-  const hash = createHash("sha256");
-  await pipeline(createReadStream(path), hash);
-  return hash.digest("hex");
-}
-
-async function flush(path: string): Promise<void> {
-  const handle = await open(path);
-  try {
-    await handle.sync();
-  } finally {
-    await handle.close();
-  }
-}
 
 /** Writes the manifest once every archive is on disk. */
 export async function seal(folder: string, contents: Pick<Manifest, "checkout" | "spaces">): Promise<Manifest> {

@@ -16,6 +16,7 @@ import { issueIdentity } from "../../webhooks/identity.ts";
 import { CONTAINER_USER, type Checkout, setOwner } from "../checkout.ts";
 import { becomeContainerUser, runProgram } from "../programs.ts";
 import { restoreHostFiles } from "./host-files.ts";
+import { recordBackup } from "./live/archives.ts";
 import { ARCHIVES, VOLUMES, readManifest, verify } from "./manifest.ts";
 import { brokerOptions } from "./save.ts";
 
@@ -31,7 +32,7 @@ export async function unpackHostFiles(checkout: Checkout, folder: string, out: O
 }
 
 export async function restoreSpaces(folder: string, out: Output): Promise<void> {
-  const { spaces } = readManifest(folder);
+  const { spaces, takenAt } = readManifest(folder);
   const extract = (archive: string, target: string): Promise<string> =>
     runProgram(`unpack ${archive}`, ["tar", "-xpf", join(folder, archive), "--numeric-owner", "-C", target]);
   const asUser = (action: string, ...command: string[]): Promise<string> =>
@@ -55,6 +56,7 @@ export async function restoreSpaces(folder: string, out: Output): Promise<void> 
     out.lines(`Restored the space ${name}.`);
   }
   await extract(ARCHIVES.webhooks, VOLUMES.desk);
+  recordBackup(takenAt);
 }
 
 /** The deployment's replica count replaces the backup's, so that a restore can change the number of brokers. */

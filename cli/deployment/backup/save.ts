@@ -1,4 +1,4 @@
-/** The step of `deploy/backup` that adds everything but the managers' volumes, and completes the backup. */
+/** The step of `deploy/backup` that saves everything but the managers' volumes. */
 import { existsSync, statSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
 import { webhookPaths } from "../../../launcher/stack/notifier.ts";
@@ -10,7 +10,8 @@ import { formatBytes, table } from "../../core/output/text.ts";
 import { CONTAINER_USER, type Checkout, setOwner } from "../checkout.ts";
 import { runProgram } from "../programs.ts";
 import { archiveHostFiles } from "./host-files.ts";
-import { ARCHIVES, MANIFEST, VOLUMES, seal } from "./manifest.ts";
+import { Mirror } from "./live/mirror.ts";
+import { ARCHIVES, MANIFEST, type Manifest, VOLUMES, seal } from "./manifest.ts";
 
 const CONTENTS: Readonly<Record<string, string>> = {
   [ARCHIVES.spaces]: "messages, runs, approvals and permissions",
@@ -20,8 +21,7 @@ const CONTENTS: Readonly<Record<string, string>> = {
 
 /** The options with which the CLI reaches the broker from the container of `spaces`. */
 export function brokerOptions(): string[] {
-  const [server = ""] = (process.env["COTAL_SERVERS"] ?? "").split(",");
-  return ["--state", VOLUMES.state, "--server", server];
+  return ["--state", VOLUMES.state, "--server", process.env["COTAL_SERVERS"] ?? ""];
 }
 
 /** Writes a backup of each space to the temporary volume. */
@@ -33,20 +33,32 @@ export async function backUpSpaces(names: readonly string[]): Promise<void> {
   }
 }
 
-export async function saveBackup(checkout: Checkout, folder: string, out: Output): Promise<void> {
+/** Returns the manifest's list of the spaces. */
+export async function archiveSpaces(folder: string): Promise<Manifest["spaces"]> {
   const names = knownSpaces(VOLUMES.state);
   if (names.length === 0) throw notExecuted(ErrorCode.NotFound, "this deployment has no space", "run deploy/setup");
-  // The archives get their mode before they have any content.
-  process.umask(0o077);
   await backUpSpaces(names);
   await archive(join(folder, ARCHIVES.spaces), VOLUMES.scratch, names);
-  const webhooks = names.map((space) => dirname(webhookPaths({ state: VOLUMES.desk, space }).actors));
-  const existing = webhooks.filter((path) => existsSync(path)).map((path) => relative(VOLUMES.desk, path));
-  await archive(join(folder, ARCHIVES.webhooks), VOLUMES.desk, existing);
-  const outside = await archiveHostFiles(checkout, join(folder, ARCHIVES.host));
-
   const added = addedSpaces("provisioner", join(VOLUMES.keys, "provisioner", "{space}"));
-  const spaces = names.map((name) => ({ name, isAdded: added.includes(name) }));
+  return names.map((name) => ({ name, isAdded: added.includes(name) }));
+}
+
+async function archiveWebhooks(folder: string): Promise<void> {
+  // No space has a dot in its name.
+  const copy = join(VOLUMES.scratch, ".desk");
+  new Mirror(VOLUMES.desk, copy).settle();
+  const webhooks = knownSpaces(VOLUMES.state).map((space) => dirname(webhookPaths({ state: copy, space }).actors));
+  const existing = webhooks.filter((path) => existsSync(path)).map((path) => relative(copy, path));
+  await archive(join(folder, ARCHIVES.webhooks), copy, existing);
+}
+
+export async function saveBackup(checkout: Checkout, folder: string, out: Output): Promise<void> {
+  // The archives get their mode before they have any content.
+  process.umask(0o077);
+  // First, so that the backup has the run of each event that a trigger has recorded as handled.
+  await archiveWebhooks(folder);
+  const spaces = await archiveSpaces(folder);
+  const outside = await archiveHostFiles(checkout, join(folder, ARCHIVES.host));
   const archives = Object.keys((await seal(folder, { checkout: checkout.hostRoot, spaces })).archives);
   for (const name of [...archives, MANIFEST]) setOwner(join(folder, name), statSync(folder));
   const describe = (name: string): string[] => [

@@ -18,6 +18,12 @@ const CLIENT_TLS =
 const ROUTE_TLS =
   'tls { cert_file: "/cluster/cert.pem", key_file: "/cluster/key.pem", ca_file: "/cluster/ca.pem", timeout: 5 }';
 
+/** As in deploy/nats-cluster.conf and deploy/cluster.yml. */
+const LAME_DUCK = {
+  config: 'lame_duck_grace_period: "2s", lame_duck_duration: "30s"',
+  stop: { stop_signal: "SIGUSR2", stop_grace_period: "60s" },
+};
+
 /** The file that an overlay of the operator's makes the broker read. */
 function ownConfig({ base }: Layout): string | undefined {
   const file = relative(CONFIG_FOLDER, requireService(base, FIRST_BROKER).command?.[1] ?? "");
@@ -90,6 +96,7 @@ function configure(layout: Layout, broker: Placed): void {
     `include ${JSON.stringify(ownConfig(layout) ?? COMMON_CONFIG)}`,
     ...(addsClientTls(layout) ? [CLIENT_TLS] : []),
     ...clusterConfig(layout, broker.name),
+    ...(brokersOf(layout).length > 1 ? [LAME_DUCK.config] : []),
   ];
   const file = `${layout.folder}/${broker.name}.conf`;
   layout.files.set(file, `${lines.join("\n")}\n`);
@@ -117,6 +124,7 @@ function joinCluster(layout: Layout, broker: Placed, clusterNumber: number): voi
   const { name, machine } = broker;
   const data = dataVolume(clusterNumber, name);
   broker.environment["NATS_SERVER_NAME"] = name;
+  broker.stop = LAME_DUCK.stop;
   broker.labels[Label.InstanceOf] = FIRST_BROKER;
   broker.volumes.push(volume(data, "/data"), bind(clusterKeysOf(name), "/cluster"));
   publishPorts(layout, broker);
@@ -144,7 +152,7 @@ function connectToBrokers(layout: Layout, service: Placed): void {
   const addressOf = (broker: string): string =>
     isLocal(broker) ? `${broker}:${CLIENT_PORT}` : outsideAddress(layout, broker);
   if ("COTAL_SERVER" in environment) service.environment["COTAL_SERVER"] = urlOf(layout, addressOf(FIRST_BROKER));
-  if (!("COTAL_SERVERS" in environment)) return;
+  else if (!("COTAL_SERVERS" in environment)) return;
   const urls = brokersOf(layout).map((broker) => urlOf(layout, addressOf(broker)));
   service.environment["COTAL_SERVERS"] = urls.join(",");
   if ("COTAL_REPLICAS" in environment && urls.length > 1) service.environment["COTAL_REPLICAS"] = "3";

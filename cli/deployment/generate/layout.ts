@@ -16,6 +16,7 @@ export type Change = {
   /** Further services that must be healthy first. */
   waitsFor: string[];
   replicas?: number;
+  stop?: { readonly stop_signal: string; readonly stop_grace_period: string };
 };
 
 /** `from` is a service of the operator's Compose files. If it is `name`, that service itself is changed. */

@@ -1,7 +1,7 @@
-/** Lays out what only a deployment on three machines needs: the copying of keys, and the addresses of metrics. */
+/** Lays out what only a deployment on three machines needs: the copying of keys, and monitoring. */
 import { KEY_COPY_PORT } from "../../../shared/identity/keys/copy-port.ts";
 import { DAEMON_NAMES } from "../../../shared/identity/keys/daemons.ts";
-import { FIRST_BROKER } from "../description.ts";
+import { BROKERS, FIRST_BROKER } from "../description.ts";
 import { Label } from "../docker-facts.ts";
 import { RECOVERY_KEY, clusterKeysOf } from "./cluster-keys.ts";
 import { addInstance } from "./instances.ts";
@@ -30,9 +30,18 @@ export function layOutMachines(layout: Layout): void {
     keys.volumes.push(KEY_COPY, BROKER_TRUST, ...daemons.map((name) => volume(`keys-${name}`, `/keys/${name}`)));
     keys.environment["COTAL_KEYS_SOURCE"] = firstAddress;
     const proxy = addInstance(layout, machine, "proxy", "proxy");
-    Object.assign(proxy.environment, { COTAL_MONITORED: "", COTAL_ALERTMANAGER: "" });
+    Object.assign(proxy.environment, { COTAL_MONITORED: "", COTAL_ALERTMANAGER: "", COTAL_BACKUP_MAX_AGE_HOURS: "" });
   }
   publishMetrics(layout);
+  if ("alertmanager" in layout.base.services) watchFirstMachine(layout, firstAddress);
+}
+
+/** The first machine has Prometheus, so the second reports its loss, through an Alertmanager of its own. */
+function watchFirstMachine(layout: Layout, address: string): void {
+  const [, machine] = BROKERS;
+  addInstance(layout, machine, "alertmanager", "alertmanager");
+  const settings = { COTAL_ALERTMANAGER: "true", COTAL_FIRST_MACHINE: address };
+  Object.assign(layout.place("proxy", { machine }).environment, settings);
 }
 
 /** Compose's DNS ends at the machine, so Prometheus reads the other machines' addresses from a file. */

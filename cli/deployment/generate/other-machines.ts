@@ -58,6 +58,7 @@ function definitionOf(checkout: Checkout, layout: Layout, placed: Placed): objec
   const copied = mounts.flatMap((mount) => pathInCheckout(checkout, mount) ?? []);
   return {
     ...kept,
+    ...placed.stop,
     pull_policy: "never",
     command: placed.command ?? base.command,
     environment: { ...base.environment, ...placed.environment },

@@ -50,6 +50,7 @@ function definitionOf(layout: Layout, bases: Bases, service: Placed): object {
     ...(isCopy && { extends: bases.of(from), build: tagged("!reset", null) }),
     ...(name === "keys" && { profiles: tagged("!reset", []) }),
     command,
+    ...service.stop,
     environment: unlessEmpty(environment),
     labels: unlessEmpty(labels),
     networks: isCopy ? tagged("!override", networksOf(layout, service)) : unlessEmpty(networks),

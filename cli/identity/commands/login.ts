@@ -1,5 +1,6 @@
 /** `cotal login`: signs in and stores the result in the state directory for later commands. */
 import type { Command } from "commander";
+import { isWebSocketAddress } from "../../../shared/core/broker/connection/websocket-address.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { UsageError, argument, wholeNumber } from "../../core/exit.ts";
 import {
@@ -93,9 +94,10 @@ async function signIn({ options, out, target: getTarget }: Invocation<LoginOptio
       ...(expires === undefined ? [] : [["until", new Date(expires * 1000).toISOString()]]),
     ]),
   );
-  const [server] = servers ?? [];
-  if (exchange !== undefined && server !== undefined && !target.hasExplicitServer)
-    out.note(`To use the space, set COTAL_SERVER to ${oneLine(server)}`);
+  // One connection cannot use both WebSocket and TCP addresses.
+  const usable = servers?.filter((each) => isWebSocketAddress(each) === isWebSocketAddress(servers[0] ?? "")) ?? [];
+  if (exchange !== undefined && usable.length > 0 && !target.hasExplicitServer)
+    out.note(`To use the space, set COTAL_SERVER to ${oneLine(usable.join(","))}`);
 }
 
 /** Rejects malformed URLs as usage errors before any request is made. */

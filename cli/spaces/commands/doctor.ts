@@ -4,6 +4,7 @@ import manifest from "../../../package.json" with { type: "json" };
 import { type Diagnosis, asFinding, diagnose } from "../doctor/diagnosis.ts";
 import { wakeTarget } from "../../core/connection/connect.ts";
 import { Exit, UsageError } from "../../core/exit.ts";
+import { capacityLines } from "../doctor/capacity.ts";
 import { printFinding } from "../doctor/findings.ts";
 import { namedCredentials } from "../../identity/identity.ts";
 import { type Invocation, handle } from "../../program.ts";
@@ -15,7 +16,7 @@ export function registerDoctor(program: Command): void {
 
 async function doctor(invocation: Invocation<object>): Promise<Exit> {
   const { out } = invocation;
-  const { findings, notes = [], checked } = await runChecks(invocation);
+  const { findings, notes = [], checked, capacity } = await runChecks(invocation);
   for (const { check, message, next } of notes) {
     out.notice(
       { kind: "notice", about: check, message, next },
@@ -28,7 +29,11 @@ async function doctor(invocation: Invocation<object>): Promise<Exit> {
       ? `No problems found${notes.length === 0 ? "" : `, but see the ${plural(notes.length, "note")}`}. Checked: ${checked.join(", ")}.`
       : `${plural(findings.length, "problem")} found. Checked: ${checked.join(", ") || "nothing"}.`;
   const { version } = manifest;
-  out.item({ kind: "doctor", findings: findings.length, checked, version }, `${summary} CLI version: ${version}.`);
+  if (capacity !== undefined) for (const line of capacityLines(capacity)) out.note(line);
+  out.item(
+    { kind: "doctor", findings: findings.length, checked, version, capacity },
+    `${summary} CLI version: ${version}.`,
+  );
   return findings.length === 0 ? Exit.Done : Exit.Findings;
 }
 

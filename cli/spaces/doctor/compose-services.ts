@@ -23,7 +23,7 @@ function statusUrl(state: string): string | undefined {
   return ComposeFile.parse(JSON.parse(readFileSync(file, "utf8"))).status;
 }
 
-export async function checkComposeServices(target: Target): Promise<Finding[]> {
+export async function readComposeStatus(target: Target): Promise<Status> {
   const url = statusUrl(target.state);
   const unchecked = "so the console, the renewer and the monitoring services were not checked";
   if (url === undefined) {
@@ -33,7 +33,7 @@ export async function checkComposeServices(target: Target): Promise<Finding[]> {
   const status = await fetchBounded(new URL(url), { signal: AbortSignal.timeout(STATUS_MS) }, MAX_STATUS_BYTES)
     .then(async (response) => Status.parse(await response.json()))
     .catch(() => undefined);
-  if (status !== undefined) return statusFindings(target, status);
+  if (status !== undefined) return status;
   throw notExecuted(
     ErrorCode.Unavailable,
     `proxy does not answer, ${unchecked}`,
@@ -41,7 +41,7 @@ export async function checkComposeServices(target: Target): Promise<Finding[]> {
   );
 }
 
-export function statusFindings({ state }: Pick<Target, "state">, { services, brokers }: Status): Finding[] {
+export function statusFindings({ state }: Pick<Target, "state">, { services, brokers, backup }: Status): Finding[] {
   const findings = services.flatMap(({ service, problem }): Finding[] => {
     const next = containerAdvice(service, state) ?? "read its log";
     return problem === undefined ? [] : [{ check: service, level: "error", message: `${service} ${problem}`, next }];
@@ -60,7 +60,17 @@ export function statusFindings({ state }: Pick<Target, "state">, { services, bro
       findings.push({ check: `broker ${kind}`, level, message, next: advice[kind] });
     }
   }
-  return findings;
+  return [...findings, ...backupFindings(backup)];
+}
+
+function backupFindings(backup: Status["backup"]): Finding[] {
+  if (backup === undefined || backup.due * 1000 > Date.now()) return [];
+  const message =
+    backup.newest === 0
+      ? "backups are expected, but none has been taken"
+      : `the newest backup, of ${new Date(backup.newest * 1000).toISOString()}, is too old`;
+  const next = "run deploy/backup, and check .cotal/backup.log, crontab -l and COTAL_BACKUP_MAX_AGE_HOURS in .env";
+  return [{ check: "backup", level: "warning", message, next }];
 }
 
 function certificateFindings({ server, certificateEnd = Infinity }: Status["brokers"][number]): Finding[] {

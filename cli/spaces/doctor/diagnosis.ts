@@ -37,7 +37,8 @@ import {
   userCredentials,
 } from "../../../shared/local/sign-in/sign-in.ts";
 import type { Target } from "../../core/connection/target.ts";
-import { checkComposeServices } from "./compose-services.ts";
+import type { Status } from "../../../launcher/container/status.ts";
+import { readComposeStatus, statusFindings } from "./compose-services.ts";
 import { type OptionalDaemon, isLaunched, withCoreDaemon, withDaemon, withEdgeAdvice } from "./silent-daemons.ts";
 import { LOST_CALLS_CHECK, lostCallFindings } from "../../endpoints/doctor.ts";
 import { servingFindings } from "../../serving/doctor.ts";
@@ -59,6 +60,7 @@ export type Diagnosis = {
   readonly findings: readonly Finding[];
   readonly notes?: readonly Note[];
   readonly checked: readonly string[];
+  readonly capacity?: Status["capacity"];
 };
 
 type DiagnoseOptions = {
@@ -114,10 +116,12 @@ export async function diagnose(
   let spaceResults: Promise<Results> | undefined;
   const checkSpaceOnce = async (): Promise<Results> =>
     (spaceResults ??= checkSpace(target, credentials ?? operatorCredentials(target)));
+  let status: Status | undefined;
+  const checkContainers: Check["run"] = async (at) => statusFindings(at, (status = await readComposeStatus(at)));
   const all: readonly Check[] = [
     { name: "broker binary", needs: ["launcher"], run: checkBinary },
     { name: "daemons", needs: ["launcher"], run: checkProcesses },
-    { name: "containers", needs: ["compose"], run: checkComposeServices },
+    { name: "containers", needs: ["compose"], run: checkContainers },
     {
       name: "delivery",
       needs: ["broker", "unlaunched"],
@@ -190,6 +194,7 @@ export async function diagnose(
   return {
     findings: unique.filter((result) => result.level !== "note"),
     notes: unique.filter((result) => result.level === "note"),
+    capacity: status?.capacity,
     checked: [
       ...(broker?.ran === true ? [BROKER_CHECK] : []),
       ...ran.map(({ name }) => name),

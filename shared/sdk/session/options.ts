@@ -1,4 +1,5 @@
 /** Options for `connect`, and their defaults. */
+import { splitAddresses } from "../../core/broker/connection/addresses.ts";
 import type { ReconnectPolicy } from "../../core/broker/connection/connect.ts";
 import type { TlsOptions } from "@nats-io/transport-node";
 import { badRequest } from "../../core/contract/errors.ts";
@@ -54,8 +55,9 @@ export type Target = {
 
 export function resolveTarget(options: SessionOptions): Target {
   const link = options.link === undefined ? undefined : parseJoinLink(options.link);
-  const servers =
-    link === undefined ? options.servers : [link.webSocketPath === undefined ? link.server : linkAddress(link)];
+  // A program may pass on COTAL_SERVER, which can list a cluster.
+  const given = options.servers?.flatMap(splitAddresses);
+  const servers = link === undefined ? given : [link.webSocketPath === undefined ? link.server : linkAddress(link)];
   if (servers === undefined || servers.length === 0) {
     throw badRequest("no server was given", 'pass servers: ["host:4222"], or a join link');
   }

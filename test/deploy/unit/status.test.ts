@@ -3,6 +3,9 @@ import { mkdirSync, mkdtempSync, rmSync, utimesSync, writeFileSync } from "node:
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { recordBackup } from "../../../cli/deployment/backup/live/archives.ts";
+import { capacityLines } from "../../../cli/spaces/doctor/capacity.ts";
+import { forecasts } from "../../../launcher/container/forecast.ts";
 import { statusFindings } from "../../../cli/spaces/doctor/compose-services.ts";
 import { metricsText, readStatus } from "../../../launcher/container/status.ts";
 import { containerAdvice, setupCommand } from "../../../shared/core/keys/deployment.ts";
@@ -74,4 +77,43 @@ test("hints fit the deployment", () => {
   for (const hint of hints()) expect(hint).toContain("docker compose");
   vi.stubEnv("COTAL_DEPLOYMENT", "kubernetes");
   for (const hint of hints()) expect(hint).toContain("kubectl");
+});
+
+test.for([
+  ["", undefined, []],
+  ["26", undefined, ["none has been taken"]],
+  ["26", 25, []],
+  ["26", 27, ["too old"]],
+  ["a day", 1, ["too old"]],
+] as const)("with a maximum age of %j hours, a backup of age %s", async ([hours, age, messages]) => {
+  vi.stubEnv("COTAL_BACKUP_MAX_AGE_HOURS", hours);
+  mkdirSync(join(root, "backup"));
+  if (age !== undefined) recordBackup(new Date(Date.now() - age * 3_600_000).toISOString(), join(root, "backup"));
+  const status = await readStatus([], root);
+  expect(statusFindings({ state: root }, status)).toMatchObject(
+    messages.map((text) => ({ level: "warning", message: expect.stringContaining(text) })),
+  );
+  const due = /^cotal_proxy_backup_due_seconds (.+)/m.exec(metricsText(status))?.[1];
+  expect(Number(due) < Date.now() / 1000).toBe(messages.length > 0);
+});
+
+test("the days left are those of the limit that is reached first, since the broker's last start", () => {
+  const now = 1_800_000_000;
+  const series = (server: string, resource: string, used: number, perDay: number, { hours = 6, end = now } = {}) => ({
+    metric: { server, resource },
+    values: Array.from({ length: hours + 1 }, (_, n) => [
+      end - (hours - n) * 3600,
+      String(used - ((hours - n) * perDay) / 24),
+    ]),
+  });
+  const lines = (...result: object[]) => capacityLines(forecasts({ data: { result } }, now)).join("\n");
+  const steady = [series("a", "memory", 0.3, -0.01), series("a", "disk", 0.7, 0)];
+
+  expect(lines(...steady)).toMatch(/^.*memory left: over a year.*\n.*disk left: over a year.*$/);
+  expect(lines(...steady, series("a", "memory", 0.9, 1, { end: now - 3600 }))).toBe(lines(...steady));
+  expect(lines(...steady, series("b", "memory", 0.5, 0.04), series("a", "store", 0.1, 0.2))).toMatch(
+    /memory left: about 12 days on b.*\n.*disk left: about 4 days on a.*\n.*cotal limits set work/,
+  );
+  expect(lines(series("a", "disk", 1, 0))).toMatch(/memory left: not known.*\n.*less than a day/);
+  expect(lines(series("a", "disk", 0.5, 0.1, { hours: 1 }))).toContain("not known until");
 });

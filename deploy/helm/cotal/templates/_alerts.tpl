@@ -39,6 +39,9 @@ CotalServiceDown: |-
 {{/* Kubernetes has no source for this. Use the alerts of what issues the certificate. */}}
 CotalBrokerCertificateEnds: ""
 
+{{/* Only deploy/backup records its backups. */}}
+CotalBackupOld: ""
+
 {{- /* For nats-server, GB means GiB. */}}
 {{- $store := include "cotal.bytes" (.Values.broker.maxFileStore | replace "B" "i") }}
 {{- $claims := printf `{%s,persistentvolumeclaim=~"data-%s-broker-[0-9]"}` $namespace $release }}

@@ -9,6 +9,7 @@ data:
   nats-server.conf: | {{- .Files.Get "files/nats-server.conf" | replace `SYNC_INTERVAL: "1s"` $sync | trim | nindent 4 }}
   nats-cluster.conf: |
     include nats-server.conf
+    lame_duck_grace_period: "2s", lame_duck_duration: "30s"
     cluster {
       include trust/cluster.conf
       # Clients reconnect through the Service. Pod addresses change, and are unreachable from outside.

@@ -28,7 +28,7 @@ spec:
                 matchLabels: {{- include "cotal.labels" $component | nindent 18 }}
       {{- end }}
       automountServiceAccountToken: false
-      terminationGracePeriodSeconds: 30
+      terminationGracePeriodSeconds: 60
       securityContext: {{- include "cotal.podSecurity" . | nindent 8 }}
       initContainers:
         - name: check-store
@@ -49,6 +49,11 @@ spec:
             - { name: NATS_MAX_FILE_STORE, value: {{ quote $broker.maxFileStore }} }
             - { name: GOMEMLIMIT, value: {{ quote $broker.goMemoryLimit }} }
           ports: [{ name: client, containerPort: 4222 }, { name: route, containerPort: 6222 }]
+          # Lame-duck mode, in which the server ignores SIGTERM. One that is cut off must drop its clients at once instead.
+          lifecycle:
+            preStop:
+              exec:
+                command: [sh, -c, "if timeout 3 sh /etc/nats/live.sh http://127.0.0.1:8222; then kill -USR2 1; sleep 1; fi"]
           # The monitoring port has no authentication, so it listens on loopback only.
           # The startup probe waits for streams to catch up, which delays the next step of a rolling update.
           startupProbe:
