@@ -81,7 +81,7 @@ export const COMMAND_GROUPS: Readonly<Record<string, readonly CommandEntry[]>> =
   "Send and read messages": [
     command("send", "Post to a channel", () => import("./messaging/commands/send.ts")),
     command("dm", "Send a direct message", () => import("./messaging/commands/dm.ts")),
-    command("ask", "Send a request to one holder of a role", () => import("./messaging/commands/ask.ts")),
+    command("ask", "Ask a role or an agent, and wait for the answer", () => import("./messaging/commands/ask.ts")),
     command(
       "task",
       "Check or cancel a request sent with ask (not a task of do)",

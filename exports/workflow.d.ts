@@ -19,6 +19,18 @@ declare namespace Cotal {
   };
   type Schema = Record<string, keyof FieldTypes>;
   type Answer<S extends Schema> = { readonly [Field in keyof S]: FieldTypes[S[Field]] };
+  /** With `needs-input`, `text` is the agent's question. Answer it with another request in the same `thread`. */
+  type RequestResult<S extends Schema> = {
+    readonly id: string;
+    readonly thread: string;
+    readonly agent: string;
+    readonly text: string;
+    readonly files: readonly Data[];
+    readonly conversationLost: boolean;
+  } & (
+    | { readonly state: "answered"; readonly value: Answer<S> }
+    | { readonly state: "needs-input"; readonly value: null }
+  );
   type Callback<T, R = unknown> = (item: T, index: number) => R;
   type Branches = Record<string, () => unknown> | readonly (() => unknown)[];
   type Results<B> = { readonly [Key in keyof B]: B[Key] extends () => infer R ? Awaited<R> : never };
@@ -321,6 +333,12 @@ declare const cotal: {
   ): Promise<Cotal.Data>;
   /** Posts to a channel once. */
   post(channel: string | Cotal.Channel, text: string, options: Cotal.Named): Promise<{ readonly id: string }>;
+  /** Asks a running agent, or one holder of a role. It throws if the request fails or expires. */
+  request<const S extends Cotal.Schema>(
+    to: { role: string } | { agent: string },
+    text: string,
+    options: Cotal.Named & { thread?: string; schema?: S; deadline?: Cotal.Duration },
+  ): Promise<Cotal.RequestResult<S>>;
   /** Ends an agent before the run ends. */
   despawn(agent: Cotal.Agent, options?: Partial<Cotal.Named>): Promise<null>;
   /** Runs an entry of `commands` in cotal.yaml. `input` is written to its standard input as JSON. */

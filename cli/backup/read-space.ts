@@ -1,8 +1,8 @@
 /**
  * Backs up a running space.
  *
- * Writes continue meanwhile, so data is saved in this order: Serving's stream, workflows, consumers, memberships,
- * fan-out markers, members' copies of posts (`dlv`), posts (`chat`), direct messages, role requests (`task`), goals,
+ * Writes continue meanwhile, so data is saved in this order: Serving's stream, workflows, requests, consumers,
+ * memberships, fan-out markers, members' copies of posts (`dlv`), posts (`chat`), direct messages, role requests (`task`), goals,
  * files, settings, read lists, ledger.
  *
  * Invariants
@@ -48,6 +48,7 @@ import { digestFile, writeLines } from "../../shared/backup/lines.ts";
 import { lineOf, retryWhileLeaderless, storedMessages } from "../../shared/backup/messages.ts";
 import { endpointStateRows } from "./endpoint-state.ts";
 import { currentRows } from "../../shared/backup/stored-rows.ts";
+import { REQUESTS_FILE, requestLines } from "./requests.ts";
 import { SERVING_FILE, servingLines } from "./serving.ts";
 import { WORKFLOWS_FILE, workflowLines } from "./workflows.ts";
 
@@ -86,6 +87,8 @@ export async function backUp(options: BackupOptions): Promise<Manifest> {
   await write(SERVING_FILE, servingLines(nc, space));
   // A waiting step reads posts from a stored sequence. Save runs first, so that the saved posts reach that sequence.
   await write(WORKFLOWS_FILE, workflowLines(nc, space));
+  // A request refers to its messages by sequence, so it is saved before them too.
+  await write(REQUESTS_FILE, requestLines(nc, space));
   await write(CONSUMERS, consumerLines(nc, space));
   const [members, ...rows] = ROWS;
   await write(partFile(members), rowLines(nc, space, members));

@@ -11,6 +11,7 @@ const REPLACEMENTS_FOLDER = join(ROOT, "shared", "sdk", "browser", "replacements
 const REPLACEMENTS: ReadonlyMap<string, string> = new Map([
   ["@nats-io/transport-node", "nats.ts"],
   ["node:crypto", "crypto.ts"],
+  ["node:events", "events.ts"],
   ["node:perf_hooks", "timers.ts"],
   ["node:timers/promises", "timers.ts"],
   ["shared/core/broker/connection/http-port.ts", "unreachable.ts"],

@@ -89,6 +89,7 @@ export const EXAMPLE_HOLDERS: { readonly [Name in BuiltProfile]: ScopeOf<Name> }
   "ledger-reader": holder("auth_ledger", "authledgerauthledgerauthle"),
   "jetstream-responder": holder("delivery", "deliverydeliverydeliveryde"),
   "traffic-monitor": holder("delivery", "deliverydeliverydeliveryde"),
+  "request-sender": holder("delivery", "deliverydeliverydeliveryde"),
   "ledger-scanner": { ...holder("auth_ledger", "authledgerauthledgerauthle"), scans: "ledger" },
   "auth-edge": holder("auth", "authauthauthauthauthauthau"),
   "auth-server": {

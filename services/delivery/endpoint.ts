@@ -12,6 +12,7 @@ import type { SpaceScope } from "../../shared/daemon/scope.ts";
 import { READS_CLUSTER } from "../../shared/spaces/contract/reads.ts";
 import type { DeliveryCommand, ReadCommand } from "../../shared/endpoints/client/builtin-digests.ts";
 import { FILES_CLUSTER, MAX_CHUNK_TEXT } from "../../shared/messaging/contract/files.ts";
+import { REQUEST_LIMITS } from "../../shared/messaging/contract/requests.ts";
 
 const commandSet = (...names: (DeliveryCommand | ReadCommand)[]): ReadonlySet<string> => new Set(names);
 
@@ -26,6 +27,7 @@ const MAX_MEMBER_REQUEST_BYTES = 16 * 1024;
 
 function maxRequestBytes(command: string): number {
   if (DAEMON_ONLY.has(command)) return Infinity;
+  if (command === "request") return MAX_MEMBER_REQUEST_BYTES + REQUEST_LIMITS.contentBytes;
   return MAX_MEMBER_REQUEST_BYTES + (command === "file-write" ? MAX_CHUNK_TEXT : 0);
 }
 
@@ -37,6 +39,7 @@ const LANES = [
   ["watches", commandSet("watch")],
   ["reads", READS],
   ["pages", commandSet("durable-page")],
+  ["requests", commandSet("request")],
   ["files", FILES],
   ["proofs", STATUS_QUERIES],
   ["daemons", DAEMON_ONLY],

@@ -19,7 +19,8 @@ void runSpaceDaemon("delivery", deliveryConfig, (context) => {
     retentionSeconds: fileRetentionSeconds,
   };
   const files = (space: string) => ({ limits, telemetry: fileMetrics(space) });
-  if (mode === "open") return (scope) => openUnauthenticatedSpace(scope, files(scope.space));
+  if (mode === "open")
+    return (scope) => openUnauthenticatedSpace(scope, files(scope.space), telemetry(scope.space).requests);
   return (scope) =>
     openSpace(scope, telemetry(scope.space), membershipSeconds * 1000, context.values, files(scope.space));
 });

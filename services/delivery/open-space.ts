@@ -30,6 +30,7 @@ import { storedAcl } from "./mediator/read-list.ts";
 import { startMonitor } from "./monitor/monitor.ts";
 import type { PrincipalLimits } from "./monitor/types.ts";
 import { createCredentialReload } from "./reload.ts";
+import { trackRequests } from "./requests/tracker.ts";
 import type { SpaceTelemetry } from "./telemetry/telemetry.ts";
 
 export async function openSpace(
@@ -116,6 +117,15 @@ export async function openSpace(
     onEvent: telemetry.onAnycast,
   });
   scope.onStop(anycast.stop);
+  const request = trackRequests(scope, {
+    me: me.principal,
+    store: store.nc,
+    isOpen: false,
+    takeStatus: anycast.status,
+    telemetry: telemetry.requests,
+    openFront: async () =>
+      (await connect("requests", await identity.credential("request-sender", identity.front, {}))).nc,
+  });
 
   const stopping = new AbortController();
   scope.onStop(() => stopping.abort());
@@ -132,7 +142,7 @@ export async function openSpace(
   await serveJetStreamApi(scope, identity, disconnect);
   const mediator = createMediator(space, readStore.nc, storedAcl(readStore.nc, space));
   await serveDelivery(scope, instance, readFront, disconnect, {
-    ...deliveryHandlers({ checker, anycast, groups, store: store.nc, space, reload, setting: wantedGroups }),
+    ...deliveryHandlers({ checker, anycast, request, groups, store: store.nc, space, reload, setting: wantedGroups }),
     ...readHandlers(mediator, scope),
     ...serveFiles(scope, store.nc, mediator, files),
   });

@@ -1,8 +1,9 @@
 /**
- * Serves an open space. Without identities there are no offline copies and no takes, so only reads and files are
- * served. They still go through this service, so that clients read the same way in every space.
+ * Serves an open space. Without identities there are no offline copies and no takes, so only reads, files and
+ * requests are served. They still go through this service, so that clients read the same way in every space.
  */
 import { DELIVERY_CLUSTER } from "../../shared/messaging/contract/delivery.ts";
+import { RequestArgs } from "../../shared/messaging/contract/requests.ts";
 import { CotalError, ErrorCode, Outcome, isUnreachable } from "../../shared/core/contract/errors.ts";
 import { joinOpenSpace, summarise } from "../../shared/daemon/join.ts";
 import type { OpenedSpace } from "../../shared/daemon/run.ts";
@@ -13,16 +14,25 @@ import { serveDelivery } from "./endpoint.ts";
 import { type FileOptions, serveFiles } from "./files/files.ts";
 import { createMediator, readHandlers } from "./mediator/mediator.ts";
 import { openAcl } from "./mediator/read-list.ts";
+import type { RequestTelemetry } from "./requests/context.ts";
+import { trackRequests } from "./requests/tracker.ts";
 
-export async function openUnauthenticatedSpace(scope: SpaceScope, files: FileOptions): Promise<OpenedSpace> {
+export async function openUnauthenticatedSpace(
+  scope: SpaceScope,
+  files: FileOptions,
+  telemetry: RequestTelemetry,
+): Promise<OpenedSpace> {
   const { space } = scope;
   const instance = await joinOpenSpace(scope);
   const { nc } = instance.front;
   await waitFor(scope, { ...notSetUp(space), retryIf: isUnreachable }, () => findSettings(nc, space));
   const mediator = createMediator(space, nc, openAcl);
+  const me = instance.me.principal;
+  const request = trackRequests(scope, { me, store: nc, isOpen: true, telemetry, openFront: async () => nc });
   // Reads use the same connection as other commands, and no caller is ever disconnected.
   await serveDelivery(scope, instance, instance.front, undefined, {
     ...Object.fromEntries(DELIVERY_CLUSTER.commands.map(({ name }) => [name, () => Promise.reject(unsupported(name))])),
+    request: (args, { caller }) => request(RequestArgs.parse(args), caller),
     ...readHandlers(mediator, scope),
     ...serveFiles(scope, nc, mediator, files),
   });

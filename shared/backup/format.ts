@@ -8,7 +8,7 @@
  * - `consumers.jsonl`: the position of each durable consumer.
  * - `goals.jsonl`: each decision on a submission, and its result.
  * - `markers.jsonl`: the fan-out position of each member group.
- * - `files.jsonl`, `serving.jsonl`, `workflows.jsonl`: see the sources with those names in `cli/backup`.
+ * - `files.jsonl`, `requests.jsonl`, `serving.jsonl`, `workflows.jsonl`: see their sources in `cli/backup`.
  *
  * Invariants
  * 1. The manifest has a digest of every file, and one of its own content.

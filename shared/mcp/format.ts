@@ -8,7 +8,8 @@ import { keepStart } from "../core/contract/shorten.ts";
 import type { InboxItem } from "../messaging/client/inbox/item.ts";
 import { describeNotice, peerLabel } from "../messaging/client/publish/peer-label.ts";
 import type { CotalError } from "../core/contract/errors.ts";
-import { AUTOMATIC_PART } from "../messaging/contract/parts.ts";
+import { isControlPart } from "../messaging/contract/request-status.ts";
+import { ReplyPart } from "../messaging/contract/requests.ts";
 import { adviseTools } from "./advice.ts";
 
 /** Maximum size of a tool result, not counting a final summary line. */
@@ -36,7 +37,7 @@ export function countFitting(lines: readonly string[]): number {
 }
 
 /** Shortens `text` by a tenth at a time until its line fits in one result. `length` is how much of `text` it holds. */
-function fitPrefix(text: string, build: (prefix: string) => object): { line: string; length: number } {
+export function fitPrefix(text: string, build: (prefix: string) => object): { line: string; length: number } {
   for (let length = Math.min(text.length, MAX_RESULT_BYTES); ; length = Math.floor(length * 0.9)) {
     const prefix = keepStart(text, length);
     const line = jsonLine(build(prefix));
@@ -77,6 +78,7 @@ export function* messageLines(item: InboxItem, viewerOwner: string): Generator<s
     role: item.kind === "ask" ? clip(item.role) : undefined,
     id: clip(item.id),
     replyTo: clip(item.replyTo),
+    state: item.parts.flatMap((part) => ReplyPart.safeParse(part).data?.state ?? [])[0],
     sentAt: timeOf(item.ts),
   };
   let rest = bodyOf(item, viewerOwner);
@@ -101,7 +103,7 @@ function timeOf(epochMs: number): string | undefined {
 function bodyOf(item: InboxItem, viewerOwner: string): string {
   if (item.kind === "dm" && item.notice !== undefined) return describeNotice(item.notice, viewerOwner);
   const attachments = item.parts
-    .filter(({ kind }) => kind !== "text" && kind !== AUTOMATIC_PART)
+    .filter((part) => part.kind !== "text" && (!isControlPart(part) || "schema" in part))
     .map((part) => JSON.stringify(part));
   return [item.text, ...attachments].filter(Boolean).join("\n");
 }

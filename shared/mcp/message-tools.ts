@@ -9,7 +9,7 @@ import { type Tool, defineTool, isNotObserver, withoutAtSign } from "./tool.ts";
 
 const DEFAULT_LIMIT = 20;
 /** Below the 60 s after which MCP clients commonly give up. */
-const MAX_WAIT_SECONDS = 45;
+export const MAX_WAIT_SECONDS = 45;
 
 const Text = z.string().min(1);
 const ReplyTo = z.string().optional().describe("Id of the message you are answering");

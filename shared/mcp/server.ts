@@ -9,12 +9,20 @@ import { AGENT_TOOLS } from "./agent-tools.ts";
 import { ENDPOINT_TOOLS } from "./endpoint-tools.ts";
 import { formatError } from "./format.ts";
 import { MESSAGE_TOOLS } from "./message-tools.ts";
+import { REQUEST_TOOL } from "./request-tool.ts";
 import { SPACE_TOOLS } from "./space-tools.ts";
 import type { Agent, AgentPermissions, Tool } from "./tool.ts";
 import { ConfirmingTransport } from "./transport.ts";
 import { RUN_TOOL } from "./run-tool.ts";
 
-export const TOOLS: readonly Tool[] = [...SPACE_TOOLS, ...MESSAGE_TOOLS, ...ENDPOINT_TOOLS, ...AGENT_TOOLS, RUN_TOOL];
+export const TOOLS: readonly Tool[] = [
+  ...SPACE_TOOLS,
+  ...MESSAGE_TOOLS,
+  REQUEST_TOOL,
+  ...ENDPOINT_TOOLS,
+  ...AGENT_TOOLS,
+  RUN_TOOL,
+];
 
 const INSTRUCTIONS =
   "Cotal connects you to other agents and people. Start with cotal_orientation. Messages are not pushed: " +

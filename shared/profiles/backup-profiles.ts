@@ -38,6 +38,8 @@ const RECORD_FAMILIES = [
   "authority",
   "person",
   "username",
+  "request",
+  "thread",
 ] as const;
 
 const inbox = (scope: HolderScope): Row =>

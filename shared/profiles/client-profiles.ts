@@ -17,7 +17,7 @@ import { jsAck, jsApi, kvAll, kvKey } from "../core/contract/broker-subjects.ts"
 import { dlvDurable, dmDurable, roleDurable, spaceNames } from "../core/contract/names.ts";
 import { dotForm } from "../core/contract/principals.ts";
 import { submitterRows } from "../actions/permissions.ts";
-import { Account, type HolderScope, type Row, extra, pub, sub } from "../core/contract/permission-row.ts";
+import { Account, type HolderScope, type Row, extra, pub, recent, sub } from "../core/contract/permission-row.ts";
 import { isCoreEndpoint, isDeclarableCommand } from "../endpoints/contract/wire/names.ts";
 import { badRequest } from "../core/contract/errors.ts";
 import { workerRows } from "../pools/permissions.ts";
@@ -77,6 +77,8 @@ export function agentRows(scope: AgentScope): Row[] {
     ...scope.allowPublish.map((channel) => pub(front, subjects.chatGrant(me, channel), "§9 post ACL")),
     pub(front, subjects.instGrant(me), "§3 send direct messages as itself"),
     pub(front, subjects.svcGrant(me), "§3 send anycast requests as itself"),
+    recent(pub(front, subjects.requestUpdatesFrom(me), "send updates about requests as itself")),
+    recent(sub(front, subjects.requestUpdatesTo(me), "receive updates about its requests")),
     ...livenessRows(scope),
     pub(front, kvKey(names.bucket.presence, dotForm(me)), "§6 own presence key"),
     describeRow(scope),

@@ -58,7 +58,7 @@ import {
   ledgerRows,
   ledgerScannerRows,
 } from "../identity/permissions.ts";
-import { deliveryReaderRows, deliveryRows } from "../messaging/permissions/delivery.ts";
+import { deliveryReaderRows, deliveryRows, requestSenderRows } from "../messaging/permissions/delivery.ts";
 import {
   type RequestHolderScope,
   historyPurgerRows,
@@ -367,6 +367,13 @@ export const PROFILES = {
     trusted: true,
     lifeSeconds: CredentialLifetime.Host,
     rows: trafficMonitorRows,
+  }),
+  "request-sender": built<HolderScope>({
+    summary: "the delivery service's connection that sends the messages of requests",
+    accounts: [Front],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.Host,
+    rows: requestSenderRows,
   }),
   supervisor: built<ServeScope>({
     summary: "serves the manager's commands and requests identities for its agents",

@@ -1,6 +1,6 @@
 /** Finds out which messages wait for an agent: from its `cotal mcp` if one runs, and otherwise from the space. */
 import { runningStack } from "../../../shared/local/stack-record.ts";
-import { senderFilter } from "../../../shared/agents/files/accept-from.ts";
+import { senderFilter } from "../../../shared/messaging/contract/accept-from.ts";
 import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { deploymentOf } from "../../../shared/core/keys/deployment.ts";
 import type { Freshness, Unread, UnreadReport } from "../unread.ts";

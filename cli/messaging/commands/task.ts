@@ -1,4 +1,4 @@
-/** `cotal task`: shows or cancels one of the caller's own role requests (§8.1). */
+/** `cotal task`: shows or cancels one of the caller's own requests, by its id or its number in the role queue (§8.1). */
 import type { Command } from "commander";
 import type { AnycastStatus } from "../../../shared/messaging/contract/anycast.ts";
 import type { AskedRequest, Session } from "../../../shared/sdk/session/types.ts";
@@ -9,28 +9,60 @@ import { type Invocation, handle } from "../../program.ts";
 import { withSession } from "../../core/connection/session.ts";
 import { oneLine } from "../../core/output/text.ts";
 import { peerLabel } from "../../../shared/messaging/client/publish/peer-label.ts";
+import { REQUEST_ID } from "../../../shared/messaging/contract/requests.ts";
+import { type ResultOptions, printRequest, waitAndPrint } from "../request-result.ts";
 import { examples } from "../../core/output/help.ts";
 
-type Options = { readonly id?: string };
+type Options = ResultOptions & { readonly id?: string };
 type Action = (session: Session, request: AskedRequest) => Promise<AnycastStatus>;
 
 export function registerTask(program: Command): void {
   const task = program
     .command("task")
-    .description("Check or cancel your role requests. <seq> is the request number printed by cotal ask.")
+    .description(
+      "Check or cancel your requests. <seq> is the request number, or the id with req_, that cotal ask printed.",
+    )
     .addHelpText("after", examples("task status 7 --as alice", "task cancel 7 --as alice"));
-  addSubcommand(task, "status", "Show a request's status.", (session, request) => session.asked.status(request));
-  addSubcommand(task, "cancel", "Cancel a request that has not been taken.", (session, request) =>
-    session.asked.cancel(request),
+  addSubcommand(task, "status", "Show a request's status.", (session, request) => session.asked.status(request))
+    .option("--wait", "for an id: wait for the result")
+    .option("--stream", "for an id: wait, and print the text as it is written")
+    .option("--save <directory>", "for an id: save the answer's files in this directory");
+  addSubcommand(
+    task,
+    "cancel",
+    "Cancel a request. By its number, that works only until it is taken.",
+    (session, request) => session.asked.cancel(request),
   );
 }
 
-function addSubcommand(task: Command, name: "status" | "cancel", description: string, action: Action): void {
+function addSubcommand(task: Command, name: "status" | "cancel", description: string, action: Action): Command {
   const command = task
     .command(`${name} <seq>`)
     .description(description)
     .option("--id <id>", "also match this message id, in case the request number was reused");
-  handle<Options>(command, (invocation, seq) => run(invocation, name, action, seq));
+  handle<Options>(command, (invocation, seq) =>
+    REQUEST_ID.test(seq ?? "") ? runById(invocation, name, seq) : run(invocation, name, action, seq),
+  );
+  return command;
+}
+
+async function runById(
+  { options, out, target: getTarget }: Invocation<Options>,
+  name: "status" | "cancel",
+  id = "",
+): Promise<Exit> {
+  const target = getTarget();
+  const credentials = await memberCredentials(target, options, out);
+  return withSession({ target, credentials, out, isLongRunning: false }, async (session) => {
+    const request = session.requests.get(id);
+    if (options.wait === true || options.stream === true) return waitAndPrint(session, request, out, options);
+    if (name === "status") return printRequest(session, await request.status(), out, options);
+    const status = await request.cancel();
+    const isCancelled = status.state === "cancelled";
+    const outcome = isCancelled ? "is cancelled" : `had already ended as ${status.state}`;
+    out.item({ kind: "request", ...status }, `Request ${id} ${outcome}.`);
+    return isCancelled ? Exit.Done : Exit.Refused;
+  });
 }
 
 async function run(
@@ -40,6 +72,11 @@ async function run(
   text = "",
 ): Promise<Exit> {
   const seq = parseRequestNumber(text);
+  if ((options.wait ?? options.stream ?? options.save) !== undefined) {
+    throw new UsageError("a request that has only a number has no recorded result", {
+      next: "send it with cotal ask --wait",
+    });
+  }
   const { id } = options;
   const target = getTarget();
   const credentials = await memberCredentials(target, options, out);

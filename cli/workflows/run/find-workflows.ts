@@ -11,7 +11,7 @@ export type WorkflowFile = { readonly file: string; readonly summary: string };
 
 const FOLDERS = [".", "workflows", ".cotal/workflows"];
 const STEP =
-  /\bcotal\.(?:input|output|call|post|exec|diff|land|child)\b|\bawait (?:spawn|participant|checkpoint|sleep|wait|waitUntil|parallel|fanOut|race)\(/;
+  /\bcotal\.(?:input|output|call|post|request|exec|diff|land|child)\b|\bawait (?:spawn|participant|checkpoint|sleep|wait|waitUntil|parallel|fanOut|race)\(/;
 /** The line `await doTask({` of the `do.js` that `cotal init` writes. */
 const CALLS_BUILT_IN = /^await doTask\(/m;
 /** A workflow's main file exports at most its version, and imports no package. */

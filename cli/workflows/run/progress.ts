@@ -1,4 +1,5 @@
 /** Prints a run's steps and state, once or as they happen. */
+import { noteOnCtrlC } from "../../core/output/interrupt.ts";
 import { agentLabel, personaLabel } from "../../../shared/agents/contract/persona-label.ts";
 import { pause } from "../../../shared/core/async/wait.ts";
 import { readAllSteps } from "../../../shared/workflows/client/runs.ts";
@@ -88,6 +89,7 @@ export function stepDetail({ kind, result, error, child }: RunStep): string {
     turn: [fields["status"], fields["note"]].filter(Boolean).join(": "),
     checkpoint: fields["value"] ?? fields["status"],
     post: "",
+    request: fields["value"] ?? [fields["state"], fields["text"]].filter(Boolean).join(": "),
     child: child && `run ${child}${result === undefined ? "" : `: ${JSON.stringify(result)}`}`,
     exec: exec && (exec.stopped === undefined ? `exit code ${exec.exitCode}` : `stopped: ${exec.stopped}`),
     diff: change && diffDetail(change),
@@ -214,14 +216,7 @@ export function reportRun(out: Output, run: Run): Exit {
 
 /** Makes Ctrl-C say that the run continues, until the returned function is called. */
 export function noteOnInterrupt(out: Output, runId: string): () => void {
-  const interrupt = (): void => {
-    if (process.stdin.isRaw) process.stdin.setRawMode(false);
-    out.note("", `The run continues. Resume with: cotal run show ${runId} --follow`);
-    // Ending by the signal lets a calling shell stop too.
-    if (process.off("SIGINT", interrupt).listenerCount("SIGINT") === 0) process.kill(process.pid, "SIGINT");
-  };
-  process.on("SIGINT", interrupt);
-  return () => void process.off("SIGINT", interrupt);
+  return noteOnCtrlC(out, `The run continues. Resume with: cotal run show ${runId} --follow`);
 }
 
 /** Prints progress, and on a terminal takes answers, until the run ends or pauses. Returns the command's exit code. */

@@ -4,15 +4,22 @@ import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
 import type { WatchAnswer, WatchArgs } from "../../../shared/endpoints/contract/records.ts";
 import { readInbox } from "../../../shared/messaging/server/inbox-state.ts";
+import { type StreamPosition, entriesAfter } from "../../../shared/core/broker/storage/leader.ts";
+import { isReplyWatch } from "../../../shared/messaging/contract/direct-watch.ts";
+import { readDelivery } from "../../../shared/messaging/contract/message.ts";
+import { requestIdOf } from "../../../shared/messaging/contract/requests.ts";
 import type { Mediator } from "./dependencies.ts";
+
+const PAGE_MESSAGES = 200;
 
 export async function watchDirect(
   mediator: Mediator,
   caller: Caller,
-  { cursor, wait }: WatchArgs,
+  args: WatchArgs,
   stopping: AbortSignal,
 ): Promise<WatchAnswer> {
   const { store, names, subjects } = mediator;
+  const { cursor, wait } = args;
   await mediator.acl(caller);
   if (wait && cursor !== undefined) {
     const inbox = await readInbox(mediator, caller, "dm");
@@ -24,6 +31,22 @@ export async function watchDirect(
       after: Math.max(cursor, start - 1),
     };
     await waitForEntry(store, position, stopping);
+    if (isReplyWatch(args)) return listReplies(mediator, position);
   }
   return { events: [], cursor: (await streamState(store, names.dm)).lastSeq, more: false, gap: false };
+}
+
+async function listReplies({ store }: Mediator, position: StreamPosition): Promise<WatchAnswer> {
+  const repliedTo = new Set<string>();
+  let cursor = position.after;
+  let count = 0;
+  for await (const { seq, subject, data } of entriesAfter(store, position)) {
+    const read = readDelivery(subject, data);
+    const id = read.ok ? requestIdOf(read.delivery.message.replyTo) : undefined;
+    if (id !== undefined) repliedTo.add(id);
+    cursor = seq;
+    count += 1;
+    if (count === PAGE_MESSAGES) break;
+  }
+  return { events: [], repliedTo: [...repliedTo], cursor, more: count === PAGE_MESSAGES, gap: false };
 }

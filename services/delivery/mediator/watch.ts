@@ -35,7 +35,7 @@ import { eventFilter } from "../../../shared/endpoints/contract/events.ts";
 import { isStorable } from "../../../shared/endpoints/contract/storable.ts";
 import { endpointOwner, readRecord } from "../../../shared/endpoints/server/records.ts";
 import type { Mediator } from "./dependencies.ts";
-import { isDirectWatch } from "../../../shared/messaging/contract/direct-watch.ts";
+import { isDirectWatch, isReplyWatch } from "../../../shared/messaging/contract/direct-watch.ts";
 import { watchDirect } from "./direct-watch.ts";
 import { SNAPSHOT_BYTES, maxReplyBytes } from "./reply-limits.ts";
 import { createWriter } from "../../../shared/core/broker/storage/write.ts";
@@ -53,7 +53,7 @@ export async function watch(
   args: WatchArgs,
   stopping: AbortSignal,
 ): Promise<WatchAnswer> {
-  if (isDirectWatch(args)) return watchDirect(mediator, caller, args, stopping);
+  if (isDirectWatch(args) || isReplyWatch(args)) return watchDirect(mediator, caller, args, stopping);
   const source = sourceOf(mediator, args);
   await assertMayWatch(mediator, caller, args);
   if (args.wait && args.cursor !== undefined) {

@@ -6,6 +6,7 @@ import type { GroupEvent } from "../fanout/groups.ts";
 import { anycastTelemetry } from "./anycast.ts";
 import { feedTelemetry } from "./feed.ts";
 import { groupTelemetry } from "./groups.ts";
+import { requestTelemetry } from "./requests.ts";
 import { isRenewalOverdue } from "../../../shared/core/keys/lifetimes.ts";
 
 export type SpaceTelemetry = ReturnType<ReturnType<typeof deliveryTelemetry>>;
@@ -38,6 +39,7 @@ export function deliveryTelemetry(context: Pick<Context<unknown>, "log" | "metri
     labels: ["space"],
   });
   const [anycast, feed, groups] = [anycastTelemetry(context), feedTelemetry(context), groupTelemetry(context)];
+  const requests = requestTelemetry(context);
   return (space: string) => {
     let warned = false;
     let lastGap: string | undefined;
@@ -45,6 +47,7 @@ export function deliveryTelemetry(context: Pick<Context<unknown>, "log" | "metri
     return {
       onAnycast: (event: AnycastEvent) => anycast(space, event),
       onGroup: (event: GroupEvent) => groups(space, event),
+      requests: requests(space),
       onFeed: feed(space),
       onProbeDropped: () => dropped.inc({ space }),
       onScan: (whyIncomplete: string | undefined) => {

@@ -48,8 +48,8 @@ export async function startProcess(agent: Agent): Promise<void> {
   const { git } = agent.context.worktrees.tools;
   const base =
     record && usesBaseInstructions(persona) ? await commitSource(git, record.repository, record.start) : undefined;
-  const timings = goal.args.run === undefined ? {} : RUN_TIMINGS;
-  const runner = await startRunner(agent.directory, { ...launch, timings, fresh: restart?.fresh }, process.env, base);
+  const ofRun = goal.args.run === undefined ? { timings: {} } : { timings: RUN_TIMINGS, belongsToRun: true };
+  const runner = await startRunner(agent.directory, { ...launch, ...ofRun, fresh: restart?.fresh }, process.env, base);
   if (agent.context.closing.aborted) return runner.stop({ retire: false });
   watch(agent, runner, persona.agent === "program");
   if (restart !== undefined && agent.record.restart === restart) agent.save({ restart: undefined });

@@ -14,7 +14,7 @@ import { agentDownError, agentError } from "../errors.ts";
 import type { HostArgs, HostResult } from "../host-api.ts";
 import type { TurnResult } from "../runner/control/protocol.ts";
 import { readStatus } from "../runner/files.ts";
-import { notAcceptedError, senderFilter } from "../../../shared/agents/files/accept-from.ts";
+import { notAcceptedError, senderFilter } from "../../../shared/messaging/contract/accept-from.ts";
 import type { Agent } from "./agent.ts";
 
 /** Even after a deadline, a runner gets this long to return a result that it already has. */

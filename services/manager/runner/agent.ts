@@ -13,10 +13,9 @@ import type { Child } from "./drivers/child.ts";
 import { type TerminalDriver, openTerminal } from "./drivers/terminal.ts";
 import { isOwnTool } from "./drivers/vendors.ts";
 import { AgentFile } from "./files.ts";
-import { signInAgainAfterFreeze } from "./freeze.ts";
 import { standbyControl } from "./standby.ts";
 import { openToolSocket } from "./tools/socket.ts";
-import { notAcceptedError, senderFilter } from "../../../shared/agents/files/accept-from.ts";
+import { notAcceptedError, senderFilter } from "../../../shared/messaging/contract/accept-from.ts";
 import { createExchanges } from "./turns/exchanges.ts";
 import { admit, readInbox } from "./turns/intake.ts";
 import { createPermissions } from "./turns/permissions.ts";
@@ -25,6 +24,7 @@ import { InputQueue } from "./turns/queue.ts";
 import { declineUnreadMessages } from "./turns/retire.ts";
 import { Scheduler } from "./turns/scheduler.ts";
 import { type Store, openStore } from "./turns/store.ts";
+import { hasThreads, maxConcurrentTurns, threadOf } from "./turns/threads.ts";
 import type { TurnContext } from "./turns/turn.ts";
 import { createWorkflowTurns, workflowKey } from "./turns/workflow.ts";
 
@@ -34,6 +34,15 @@ const MAX_QUEUED_PROMPTS = 1000;
 /** `child` is the ACP program. Without one, the agent is started in a terminal. */
 export async function driveAgent(runner: RunnerContext, child: Child | undefined): Promise<Controls> {
   const { dir, launch, stopping } = runner;
+  if (child === undefined && hasThreads(launch.persona)) {
+    throw badRequest("a terminal agent has only one conversation", "remove conversations from its persona");
+  }
+  if (maxConcurrentTurns(runner) < (launch.persona.maxConcurrentTurns ?? 1)) {
+    runner.status.warn(
+      "concurrency",
+      "maxConcurrentTurns has no effect, because its conversations share one tool server",
+    );
+  }
   const store = openStore(dir);
   const permissions = createPermissions(runner, store);
   const tools = await openToolSocket(runner);
@@ -42,9 +51,11 @@ export async function driveAgent(runner: RunnerContext, child: Child | undefined
     openSession(runner, store),
     child === undefined
       ? openTerminal(runner)
-      : openAcp(runner, child, store, async (call) =>
-          isOwnTool(call, tools.names()) ? { allow: true } : permissions.request(call),
-        ),
+      : openAcp(runner, child, store, {
+          permit: async (call, thread) =>
+            isOwnTool(call, tools.names()) ? { allow: true } : permissions.request(call, thread),
+          onThreadClosed: tools.disconnect,
+        }),
   ]);
   stopping.throwIfAborted();
 
@@ -68,14 +79,13 @@ export async function driveAgent(runner: RunnerContext, child: Child | undefined
   await session.listen({ role: false });
   store.saveSoon();
   const scheduler = new Scheduler(context, driver);
-  driver.onQuestions?.((questions) => scheduler.turn?.ask(questions) ?? false);
-  tools.start({ ...context, turn: () => scheduler.turn });
+  tools.start((thread) => ({ ...context, thread, turn: () => scheduler.running.ofToolCall(thread) }));
   receiveUntilStopped(context, scheduler);
   publishPresence(context, scheduler);
   return {
     ...turnControls(context, scheduler),
     prepareStandby: standbyControl(context, scheduler, driver),
-    activity: () => driver.recentWork?.() ?? { calls: [], text: "" },
+    activity: () => scheduler.running.recentWork() ?? { calls: [], text: "" },
     ...("write" in driver ? terminalControls(context, scheduler, driver as TerminalDriver) : {}),
   };
 }
@@ -83,9 +93,9 @@ export async function driveAgent(runner: RunnerContext, child: Child | undefined
 /** Joins the channels at once, so that mentions are kept, but stays offline until the agent can take a turn. */
 async function openSession(runner: RunnerContext, store: Store): Promise<Session> {
   const options = managedAgent(join(runner.dir, AgentFile.Access));
-  const session = await connect({ ...options, deferPresence: true, signal: runner.stopping });
+  const limits = { roleHeld: maxConcurrentTurns(runner) };
+  const session = await connect({ ...options, limits, deferPresence: true, signal: runner.stopping });
   void session.closed.then(runner.fail);
-  signInAgainAfterFreeze(session);
   await joinChannels(runner, session, store);
   return session;
 }
@@ -106,7 +116,7 @@ function receiveUntilStopped(context: TurnContext, scheduler: Scheduler): void {
   context.onStop(async (how) => {
     stopReading();
     // A deliberate stop does not count as a failure of the current turn's inputs.
-    if (how !== "failure") scheduler.turn?.excuse();
+    if (how !== "failure") for (const turn of scheduler.running.all()) turn.excuse();
     store.save();
     void session.pauseRole();
     queue.release(queue.all());
@@ -155,10 +165,14 @@ function turnControls(context: TurnContext, scheduler: Scheduler): Controls {
     turnWithFiles: turn,
     steer: async (message) => {
       assertAccepted(context, message.from);
-      return { isQueued: (await scheduler.turn?.addMessage(message)) === true };
+      const workflowTurn = scheduler.running.all().find(({ key }) => workflows.get(key) !== undefined);
+      return { isQueued: (await workflowTurn?.addMessage(message)) === true };
     },
     cancelTurn: ({ id }) => {
-      if (scheduler.turn?.key === workflowKey(id)) scheduler.interrupt();
+      scheduler.running
+        .all()
+        .find(({ key }) => key === workflowKey(id))
+        ?.cancel("interrupted");
       workflows.settle(workflowKey(id), { status: "cancelled", note: "the turn was cancelled" });
     },
     prompt: ({ from, text }) => {
@@ -168,7 +182,8 @@ function turnControls(context: TurnContext, scheduler: Scheduler): Controls {
       if (queue.all().length >= MAX_QUEUED_PROMPTS)
         throw notExecuted(ErrorCode.ResourceExhausted, "the agent's queue is full");
       const lines = [jsonLine({ kind: "prompt", from, name: from.split(".")[1], text })];
-      queue.add({ key: randomUUID(), kind: "request", from, heading: Heading.Request, lines });
+      const thread = threadOf(context.launch.persona, from);
+      queue.add({ key: randomUUID(), kind: "request", from, heading: Heading.Request, lines, thread });
     },
     join: async ({ channel }) => void (await session.join(channel, { replay: false })),
     leave: async ({ channel }) => void (await session.leave(channel)),
@@ -180,7 +195,7 @@ function terminalControls(context: TurnContext, scheduler: Scheduler, terminal: 
     attach: terminal.attach,
     resize: terminal.resize,
     // A terminal program can be busy without a turn.
-    interrupt: () => (scheduler.turn === undefined ? terminal.cancel() : scheduler.interrupt()),
+    interrupt: () => (scheduler.running.isEmpty ? terminal.cancel() : scheduler.interrupt()),
     input: ({ from, data }) => {
       assertAccepted(context, from);
       terminal.write(data);

@@ -36,6 +36,8 @@ export function programTurns(
   let hasAsked = false;
   /** The turn that the program was last given, until it ends. */
   let current: string | undefined;
+  /** The program learns of a cancellation by asking for its turn again, so that request must not wait. */
+  let isCancellationUnseen = false;
 
   const next = (): ProgramTurn | undefined => {
     const id = queue.all()[0]?.key ?? "";
@@ -50,6 +52,7 @@ export function programTurns(
   const settle = (id: string, outcome: TurnOutcome): void => {
     if (current === id) {
       current = undefined;
+      isCancellationUnseen = outcome.status === "cancelled";
       const turns = status.get().turns + 1;
       transcript.add("turn", `Turn ${turns} ended: ${outcome.status}`);
       status.save({ state: "idle", turns });
@@ -77,7 +80,8 @@ export function programTurns(
       if (ended !== undefined) return (end(ended), {});
       hasAsked = true;
       asked.resolve();
-      if (queue.all().length === 0) await waitAtMost(added.promise, POLL_MS);
+      if (queue.all().length === 0 && !isCancellationUnseen) await waitAtMost(added.promise, POLL_MS);
+      isCancellationUnseen = false;
       return { turn: next() };
     },
   };

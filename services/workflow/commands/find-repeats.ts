@@ -22,6 +22,7 @@ type Reached = { readonly key: string; readonly entry: JournalEntry; readonly li
 const TARGETS: ReadonlyMap<string, readonly string[]> = new Map([
   ["call", ["endpoint", "command"]],
   ["post", ["channel"]],
+  ["request", ["to"]],
   ["exec", ["command"]],
   ["turn", ["agent"]],
   ["land", []],

@@ -16,7 +16,16 @@ import type { JournalEntry } from "../../../shared/workflows/language/types.ts";
 /** `cleanUp` is a `defer`, or a step of a `catch` or `finally` block. `step` is the first reused one that it may undo. */
 export type Undo = { readonly cleanUp: JournalEntry; readonly step: JournalEntry; readonly hasRun: boolean };
 
-const CHANGING_KINDS: ReadonlySet<string> = new Set(["call", "exec", "land", "child", "turn", "ask", "post"]);
+const CHANGING_KINDS: ReadonlySet<string> = new Set([
+  "call",
+  "exec",
+  "land",
+  "child",
+  "turn",
+  "ask",
+  "post",
+  "request",
+]);
 
 export const mayChange = ({ kind, requestId, readOnly, error }: JournalEntry): boolean =>
   CHANGING_KINDS.has(kind) &&

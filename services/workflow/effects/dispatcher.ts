@@ -31,6 +31,7 @@ import { RETRY_BACKOFF, failedStep, ignoreRejection, isRejection, runErrorOf } f
 import { notify } from "./notices.ts";
 import { participant } from "./participant.ts";
 import { post } from "./post.ts";
+import { agentRequest } from "./request.ts";
 import { receive, signal } from "./signals.ts";
 import { turnWait } from "./turn-wait.ts";
 import { sleep } from "./sleep.ts";
@@ -50,6 +51,7 @@ const EFFECTS: { readonly [K in EffectKind]: Effect<K> } = {
   conclave,
   call,
   post,
+  request: agentRequest,
   despawn,
   exec,
   diff,

@@ -1,6 +1,7 @@
 /** Lets an SDK program that a manager runs take workflow turns. */
+import { pause } from "../../core/async/wait.ts";
 import { isCode } from "../../core/broker/errors.ts";
-import { ErrorCode } from "../../core/contract/errors.ts";
+import { ErrorCode, notExecuted } from "../../core/contract/errors.ts";
 import { keepStart } from "../../core/contract/shorten.ts";
 import { callBuiltin } from "../../endpoints/client/caller.ts";
 import { LONG_POLL_DEADLINE_MS, retryTransient } from "../../endpoints/client/transient.ts";
@@ -11,7 +12,11 @@ import { MANAGER_CLUSTER } from "../contract/manager.ts";
 /** How a program ends a turn. The default `status` is `done`. A turn with a `schema` needs `value` instead. */
 export type TurnEnding = Omit<YieldedTurn, "id">;
 
+/** The second argument of the callback of `takeTurns`. `signal` is aborted within a second of a cancellation. */
+export type TurnControl = { readonly signal: AbortSignal };
+
 const MAX_ERROR_LENGTH = 2000;
+const CANCEL_POLL_MS = 500;
 
 /**
  * Passes each `turn` and `ask` for this `agent: program` to `handle`, one at a time, until the session closes. If
@@ -20,7 +25,7 @@ const MAX_ERROR_LENGTH = 2000;
  */
 export async function takeTurns(
   session: Pick<Session, "call" | "closed">,
-  handle: (turn: ProgramTurn) => TurnEnding | Promise<TurnEnding>,
+  handle: (turn: ProgramTurn, control: TurnControl) => TurnEnding | Promise<TurnEnding>,
 ): Promise<void> {
   const closing = new AbortController();
   void session.closed.then(() => closing.abort());
@@ -29,10 +34,31 @@ export async function takeTurns(
       () => callBuiltin(session.call, MANAGER_CLUSTER, "turn-yield", args, { deadlineMs: LONG_POLL_DEADLINE_MS }),
       closing.signal,
     );
+  const handleCancellable = async (turn: ProgramTurn): Promise<TurnEnding> => {
+    const [cancelled, handled] = [new AbortController(), new AbortController()];
+    const watch = async (): Promise<void> => {
+      do await pause(CANCEL_POLL_MS, handled.signal);
+      while (!handled.signal.aborted && (await send({})).turn?.id === turn.id);
+      if (!handled.signal.aborted) cancelled.abort(notExecuted(ErrorCode.Cancelled, "the turn was cancelled"));
+    };
+    let watching: Promise<void> | undefined;
+    const control = {
+      // A program that does not use the signal makes no calls for it.
+      get signal(): AbortSignal {
+        watching ??= watch().catch((error: unknown) => cancelled.abort(error));
+        return cancelled.signal;
+      },
+    };
+    try {
+      return await handle(turn, control);
+    } finally {
+      handled.abort();
+    }
+  };
   const take = async (turn: ProgramTurn): Promise<void> => {
     const { id } = turn;
     try {
-      await send({ ended: JSON.parse(JSON.stringify({ ...(await handle(turn)), id })) as YieldedTurn });
+      await send({ ended: JSON.parse(JSON.stringify({ ...(await handleCancellable(turn)), id })) as YieldedTurn });
     } catch (thrown) {
       const note = keepStart(thrown instanceof Error ? thrown.message : String(thrown), MAX_ERROR_LENGTH);
       await send({ ended: { id, status: "failed", note } }).catch((error: unknown) => {

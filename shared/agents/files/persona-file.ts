@@ -100,6 +100,14 @@ export function completePersona(draft: PersonaDraft, yaml: YamlFile, path: Field
     const problem = "agent: program signs in with a file of the state directory, which a sandbox hides";
     throw yaml.error([...path, "sandbox"], problem, "use agent: acp or terminal, or remove sandbox");
   }
+  if (draft.conversations === "per-thread" && (draft.agent === "terminal" || draft.agent === "program")) {
+    const problem = `Cotal cannot keep the conversations of agent: ${draft.agent} apart`;
+    throw yaml.error([...path, "conversations"], problem, "use an ACP agent, or remove this field");
+  }
+  if ((draft.maxConcurrentTurns ?? 1) > 1 && draft.conversations !== "per-thread") {
+    const problem = "one conversation has one turn at a time";
+    throw yaml.error([...path, "maxConcurrentTurns"], problem, "add conversations: per-thread");
+  }
   if (draft.stopWhenIdle !== undefined && workerEndpointsOf(draft.capabilities).length === 0) {
     throw yaml.error(
       [...path, "stopWhenIdle"],

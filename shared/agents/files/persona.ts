@@ -18,6 +18,7 @@ export const PRESET_NAMES = ["gemini", "opencode", "qwen", "claude", "codex", "s
 export type PresetName = (typeof PRESET_NAMES)[number];
 
 export const MAX_TEXT_LENGTH = 4096;
+const MAX_CONCURRENT_TURNS = 64;
 const MAX_LIST_LENGTH = 256;
 /** Node's timers fire at once for delays over 24.8 days. */
 const DURATION_FORMAT = { pattern: /^(\d{1,9}) ?(ms|[smhd])$/, minMs: 1, maxMs: 24 * 86_400_000 };
@@ -127,6 +128,13 @@ export const PersonaFields = z
     ),
     /** Senders who may prompt the agent. By default, the actors and runs of its owner. */
     acceptFrom: listOf(Text),
+    /** With `per-thread`, each sender and thread has a conversation of its own. */
+    conversations: z.enum(["shared", "per-thread"], "expected shared or per-thread"),
+    /** How many of those conversations can have a turn at once. Default: 1. */
+    maxConcurrentTurns: wholeNumber(1).refine(
+      (count) => count <= MAX_CONCURRENT_TURNS,
+      `expected at most ${MAX_CONCURRENT_TURNS}`,
+    ),
     /** In milliseconds after parsing. */
     turnTimeout: Duration,
     /** How long it may be silent in a turn, outside tool calls and approvals. In milliseconds after parsing. */

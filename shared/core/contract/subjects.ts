@@ -150,6 +150,11 @@ export function spaceSubjects(space: string) {
     /** A member's reports of the posts that it has handled live. */
     handled: (p: Principal, uid: string) => `${prefix}.handled.${principalTokens(p)}.${uidToken(uid)}`,
     handledAll: `${prefix}.handled.>`,
+    /** An update about an open request, such as more of its answer. It is not stored. */
+    requestUpdate: (to: Principal, from: Principal) =>
+      `${prefix}.update.${principalTokens(to)}.${principalTokens(from)}`,
+    requestUpdatesFrom: (from: Principal) => `${prefix}.update.*.*.${principalTokens(from)}`,
+    requestUpdatesTo: (to: Principal) => `${prefix}.update.${principalTokens(to)}.>`,
     /** Where the front account redirects a JetStream API request, which `rest` names without its `$JS.API.`. */
     jsApi: (rest: string) => `${prefix}.jsapi.${rest}`,
     epjAll: `${prefix}.epj.>`,

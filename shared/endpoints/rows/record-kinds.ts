@@ -15,7 +15,7 @@ import { type TokenName, type Values, form } from "../contract/wire/forms.ts";
  * The trusted component that writes a key. Clients never write records directly. Two are parts of the provisioner:
  * `record-writer` stores instances' status reports, and `state-writer` is its connection for checkpoints and the like.
  */
-export type RecordWriter = "provisioner" | "record-writer" | "state-writer" | "ledger" | "manager";
+export type RecordWriter = "provisioner" | "record-writer" | "state-writer" | "ledger" | "manager" | "delivery";
 /** Who may read a kind: any client, through a mediated read (`member`), or only daemons. */
 export type RecordReader = "member" | "daemon";
 
@@ -65,6 +65,10 @@ export const RECORD_KINDS = Object.freeze({
   assignment: { tokens: ["actor"], ...permanent, writer: "manager", reader: "daemon" },
   /** The worktrees, commits and prompts with which another manager can continue the run `id`. */
   taskwork: { tokens: ["id", "kind", "token"], ...permanent, writer: "manager", reader: "daemon" },
+  /** The state of a request that an actor has sent to an agent or a role. The row has a TTL. */
+  request: { tokens: ["owner", "actor", "id"], ...permanent, writer: "delivery", reader: "daemon" },
+  /** The open requests of an actor's thread, and the agent that has its conversation. The row has a TTL. */
+  thread: { tokens: ["owner", "actor", "id"], ...permanent, writer: "delivery", reader: "daemon" },
   /** A goal's current state. It has no `spec` row, because the acceptance fact holds the request. */
   goal: {
     tokens: ["endpoint", "owner", "actor", "uid", "goalId"],

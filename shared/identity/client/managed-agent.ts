@@ -9,7 +9,7 @@ import type { AgentCredentials, LocalCredentials } from "./identity.ts";
 /** Names the JSON file that holds an agent's `AgentAccess`. */
 export const ACCESS_VARIABLE = "COTAL_AGENT_FILE";
 
-export type AgentAccess = Pick<SessionOptions, "role" | "card" | "tls"> & {
+export type AgentAccess = Pick<SessionOptions, "role" | "card" | "tls" | "acceptFrom"> & {
   readonly servers: readonly string[];
   readonly space: string;
   readonly name: string;

@@ -12,7 +12,7 @@ export type Limits = {
   readonly maxPendingBytes: number;
   /** Maximum direct messages fetched but not yet handled. The rest wait at the broker. */
   readonly held: number;
-  /** Maximum role requests fetched but not yet handled. Keep it low: other holders cannot get these requests. */
+  /** Maximum role requests fetched but not yet handled. Other holders cannot get them. `onItem` defaults it to its `concurrency`. */
   readonly roleHeld: number;
   /** Maximum outstanding pull requests, each for one message. */
   readonly pulls: number;

@@ -3,13 +3,14 @@ import { z } from "zod";
 import { AnycastStatus } from "./anycast.ts";
 import { defineBuiltinCluster, read, write } from "../../endpoints/contract/builtin.ts";
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
+import { RequestArgs, RequestReport } from "./requests.ts";
 import * as shape from "./delivery-shapes.ts";
 import * as statusShape from "./delivery-status-shapes.ts";
 
 export const DELIVERY_CLUSTER = defineBuiltinCluster({
   endpoint: EndpointName.Delivery,
   urn: "ai.cotal.delivery.v1",
-  revision: 6,
+  revision: 7,
   commands: [
     write("evict-principals", shape.PrincipalsArgs, shape.PrincipalsAnswer, {
       callers: ["provisioner", "auth-server"],
@@ -24,6 +25,7 @@ export const DELIVERY_CLUSTER = defineBuiltinCluster({
     }),
     read("anycast-status", shape.AnycastArgs, AnycastStatus, { callers: ["agent"] }),
     write("anycast-cancel", shape.AnycastArgs, AnycastStatus, { callers: ["agent"] }),
+    write("request", RequestArgs, RequestReport, { callers: ["agent"], isRecent: true }),
     // Confirms that the service records takes, and returns the epoch (creation time) of the role request stream.
     read("anycast-takes", shape.AnycastTakesArgs, shape.AnycastTakesAnswer, { callers: ["agent"] }),
     // Whether the copies that a narrowed read list no longer allows have been removed.

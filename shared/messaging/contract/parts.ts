@@ -46,6 +46,13 @@ export function text(value: string): TextPart {
   return { kind: "text", text: value };
 }
 
+/** The text parts, joined with newlines. */
+export function textOfParts(parts: readonly Part[]): string {
+  const texts: string[] = [];
+  for (const part of parts) if (part.kind === "text" && "text" in part) texts.push(String(part.text));
+  return texts.join("\n");
+}
+
 type Field = { readonly name: string; readonly expected: string; readonly isValid: (value: unknown) => boolean };
 
 const isString = (value: unknown) => typeof value === "string";

@@ -7,7 +7,8 @@
 import { jsApi, kvAll, kvKey } from "../../core/contract/broker-subjects.ts";
 import { type BucketKey, bucketStream, leaseGrant, spaceNames } from "../../core/contract/names.ts";
 import { LIVE_QUEUE, ProbedService, TAKE_QUEUE, spaceSubjects } from "../../core/contract/subjects.ts";
-import { Account, type Row, pub, queueSub, sub, inbox } from "../../core/contract/permission-row.ts";
+import { Account, type HolderScope, type Row, pub, queueSub, sub, inbox } from "../../core/contract/permission-row.ts";
+import { recordFilter } from "../../endpoints/rows/record-kinds.ts";
 import { type ServeScope, callerRows } from "../../endpoints/permissions.ts";
 import { fileSubjects } from "../contract/file-store.ts";
 
@@ -26,6 +27,7 @@ export function deliveryRows(scope: ServeScope): Row[] {
     inbox(store, scope),
     ...livenessRows(scope),
     ...roleRequestRows(scope),
+    ...requestRows(scope),
     ...fanoutRows(scope),
     ...fileRows(scope),
     ...deliveryStatusRows(scope),
@@ -56,6 +58,27 @@ export function deliveryReaderRows(scope: ServeScope): Row[] {
     ),
     ...BUCKETS_READ_BY_KEY.map((key) => pub(store, jsApi.messageGet(streamOf(key)), "leader read of a row")),
     ...BUCKETS_READ_IN_PAGES.map((key) => pub(store, jsApi.directGet(streamOf(key)), "paged read of rows")),
+  ];
+}
+
+/** Allows recording the state of requests and threads. */
+function requestRows({ space }: ServeScope): Row[] {
+  const { records } = spaceNames(space).bucket;
+  return [
+    pub(store, kvKey(records, recordFilter("request")), "the state of requests"),
+    pub(store, kvKey(records, recordFilter("thread")), "the order of requests in threads"),
+    pub(store, jsApi.directGet(bucketStream(records)), "find open requests"),
+  ];
+}
+
+/** This connection can send in any actor's name, so it has a profile of its own and receives no client's messages. */
+export function requestSenderRows(scope: HolderScope): Row[] {
+  const subjects = spaceSubjects(scope.space);
+  return [
+    inbox(front, scope),
+    pub(front, subjects.instAll, "send a request to an agent, in its sender's name"),
+    pub(front, subjects.svcAll, "send a request to a role, in its sender's name"),
+    pub(front, subjects.requestUpdatesFrom(scope.holder.principal), "announce that a request's state has changed"),
   ];
 }
 

@@ -79,5 +79,5 @@ export type { Usage } from "../../agents/contract/usage.ts";
 export { attach } from "../../agents/client/attach.ts";
 export type { AttachEvent, AttachOptions, Attachment, DetachReason } from "../../agents/client/attachment.ts";
 export { type TransferOptions, transferTranscript } from "../../agents/client/transfer.ts";
-export { type TurnEnding, takeTurns } from "../../agents/client/turns.ts";
+export { type TurnControl, type TurnEnding, takeTurns } from "../../agents/client/turns.ts";
 export type { AddedLabel, LabelsAnswer, LabelsArgs } from "../../changes/contract/labels.ts";

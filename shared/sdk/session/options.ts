@@ -27,6 +27,8 @@ export type SessionOptions = {
   readonly name?: string;
   /** The role whose requests this session receives. It must be a single subject token (§3). */
   readonly role?: string;
+  /** Whose requests `onRequest` answers, as in a persona. Default: everyone's, but `managedAgent` sets the persona's. */
+  readonly acceptFrom?: readonly string[];
   /** Describes this agent to its peers in the roster. */
   readonly card?: CardOptions;
   /** Whether the inbox includes your own channel posts. `history` always does. Default: false. */

@@ -19,6 +19,7 @@ import { callOn } from "../../endpoints/client/caller.ts";
 import { createFiles } from "../../messaging/client/files/files.ts";
 import { createChannels } from "../../messaging/client/channels/channels.ts";
 import { type Outgoing, createComposer } from "../../messaging/client/publish/compose.ts";
+import { confirmLoginAfterFreeze } from "../../core/broker/connection/freeze.ts";
 import { watchDenials } from "../../core/broker/connection/denials.ts";
 import { type Events, createEvents } from "../../messaging/client/events.ts";
 import { createInFlightMessages } from "../../messaging/client/inbox/in-flight.ts";
@@ -46,6 +47,7 @@ import { DEFAULT_DEADLINE_MS } from "../../endpoints/contract/wire/envelope.ts";
 import { reachOf } from "../../messaging/client/channels/reach.ts";
 import { createReads } from "../../messaging/client/reads.ts";
 import { type OwnedWatch, readRoster, watchRoster } from "../../messaging/client/presence/roster.ts";
+import { createSessionRequests } from "../../messaging/client/requests/session-requests.ts";
 import { createSeen } from "../../messaging/client/inbox/seen.ts";
 import { createDeliveryOutageCheck } from "../../messaging/client/tasks/delivery-availability.ts";
 import type { Sent, Session, Waiting } from "./types.ts";
@@ -81,12 +83,19 @@ export async function connect(options: SessionOptions): Promise<Session> {
     ...(options.signal === undefined ? {} : { signal: options.signal }),
   };
   const identity = await openIdentity(target.identity, random, connectOptions);
-  const connection = await openConnection({
+  const login = {
     servers: target.servers,
     ...identityConnectOptions(identity),
-    ...connectOptions,
-    ...(target.tls === undefined ? {} : { tls: target.tls }),
-  });
+    ...(target.tls && { tls: target.tls }),
+  };
+  const connection = await openConnection({ ...login, ...connectOptions });
+  if (options.credentials.kind === "agent" && connection.info.cluster !== undefined) {
+    // Closing a connection would also close its credential provider.
+    const { credentialProvider: _, ...secondLogin } = login;
+    confirmLoginAfterFreeze(connection, () =>
+      openConnection({ ...secondLogin, reconnect: { kind: "bounded", attempts: 1 } }),
+    );
+  }
   try {
     const built = buildSession({ connection, identity, limits, events, options, random, channels: target.channels });
     handleStatus = built.handleStatus;
@@ -214,6 +223,16 @@ function buildSession(deps: SessionDeps): {
     probeService({ nc, space, me: principal, denials, random, timeoutMs: limits.probeTimeoutMs }, service);
   const isDeliveryDown = createDeliveryOutageCheck(() => liveness(ProbedService.Delivery), clock);
   const audiences = createAudienceCache(call, clock);
+  const requests = createSessionRequests({
+    nc,
+    space,
+    me: principal,
+    call,
+    isUp,
+    random,
+    acceptFrom: options.acceptFrom ?? ["*"],
+    session: () => session,
+  });
   const watches = new Set<OwnedWatch>();
 
   const publish = async (outgoing: Outgoing): Promise<Sent> => {
@@ -241,6 +260,7 @@ function buildSession(deps: SessionDeps): {
     for (const watch of watches) watch.stop();
     presence.stop();
     channels.stop();
+    requests.close();
     publisher.close();
   };
   const finish = (error: CotalError | undefined): void => {
@@ -266,6 +286,7 @@ function buildSession(deps: SessionDeps): {
       const [sent, mustWait] = await Promise.all([publish(outgoing), isDeliveryDown()]);
       return mustWait ? { ...sent, waitsFor: "delivery" } : sent;
     },
+    ...requests.api,
     audience: audiences.lookUp,
     // `asked` tracks the role requests that this actor sent. `proof` reports a sent message's delivery status.
     asked: createSentRequests(waitingRead, identity.mode, limits.readTimeoutMs),
@@ -278,11 +299,13 @@ function buildSession(deps: SessionDeps): {
     pauseRole: consumers.pauseRole,
     inbox: (listenOptions) => {
       const inbox = readers.iterate(listenOptions);
+      consumers.holdRoleRequests(limits.roleHeld);
       consumers.listenInBackground(listenOptions);
       return inbox;
     },
     onItem: (handler, { concurrency = 1, ...listenOptions } = {}) => {
       const handling = readers.handle(handler, concurrency);
+      if (options.limits?.roleHeld === undefined) consumers.holdRoleRequests(Math.min(concurrency, limits.held));
       consumers.listenInBackground(listenOptions);
       return handling;
     },
@@ -360,6 +383,7 @@ function buildSession(deps: SessionDeps): {
     publisher.resend();
     if (isPresent) presence.beat();
     consumers.reconnected();
+    requests.reconnected();
     channels.up();
     for (const watch of watches) watch.up();
   };

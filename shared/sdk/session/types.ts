@@ -23,6 +23,10 @@ import type { PresenceChange } from "../../messaging/client/presence/presence.ts
 import type { PullState } from "../../messaging/client/inbox/pull.ts";
 import type { Reach } from "../../messaging/client/channels/reach.ts";
 import type { RosterChange, RosterWatch } from "../../messaging/client/presence/roster.ts";
+import type { RequestOptions, SentRequest } from "../../messaging/client/requests/sent.ts";
+import type { RequestHandler, ServeOptions } from "../../messaging/client/requests/serve.ts";
+import type { Requests } from "../../messaging/client/requests/session-requests.ts";
+import type { RequestTarget } from "../../messaging/contract/requests.ts";
 import type { Goals } from "../../actions/client/types.ts";
 
 /** The result of a send. The message is stored in `stream` at sequence `seq`, but may not have been read yet. */
@@ -117,6 +121,15 @@ export type Session = {
   readonly dm: (who: string, content: Content, options?: MessageOptions) => Promise<Sent>;
   /** Sends a request to a role. One of the role's holders receives it. Resolves once it is stored, not answered. */
   readonly ask: (role: string, content: Content, options?: MessageOptions) => Promise<Sent>;
+  /**
+   * Asks an agent or one holder of a role, and resolves once the request is stored. Its `result` waits for the answer.
+   * @see docs/guides/requests.md#ask-from-a-program
+   */
+  readonly request: (to: RequestTarget, content: Content, options?: RequestOptions) => Promise<SentRequest>;
+  /** Reopens a request by its id. */
+  readonly requests: Requests;
+  /** Answers each request, direct message and role request with what `handler` returns. It reads the inbox. */
+  readonly onRequest: (handler: RequestHandler, options?: ServeOptions) => Handling;
   /** Asks now, without sending, whether anyone would receive a message. The state is `unknown` if the lookup fails. */
   readonly audience: (destination: Destination) => Promise<Audience>;
   /** Checks or cancels requests sent with `ask` (§8.1). Not available in an open space. */

@@ -24,7 +24,7 @@ const SCOPE_KINDS = new Set(["parallel", "race", "fanOut", "once"]);
 // An orphan is a recorded step that a migration's new program does not reach. The kinds in these two sets
 // never block a migration. They differ only in the verdict that the plan reports. Added steps are also kept.
 const IGNORED_ORPHANS = new Set([...SCOPE_KINDS, "sleep", "wait", "waitUntil", "monitor", "ask", "participant"]);
-const KEPT_ORPHANS = new Set(["turn", "call", "post", "despawn", "child", "signal", "defer"]);
+const KEPT_ORPHANS = new Set(["turn", "call", "post", "request", "despawn", "child", "signal", "defer"]);
 
 /** Lists the recorded steps. The journal holds only hashes of their inputs, so a replay recomputes them. */
 export async function describeSteps(program: Program, run: RunState): Promise<StepView[]> {

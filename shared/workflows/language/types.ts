@@ -5,6 +5,7 @@
  * escalation, the order of turns, and the worktree and handoff rules. The host stores entries and performs effects.
  * Codes such as L4002 are defined in `codes.ts`.
  */
+import type { RequestTarget } from "../../messaging/contract/requests.ts";
 import type { Json } from "../../core/contract/canonical.ts";
 
 export type JsonRecord = { [key: string]: Json };
@@ -161,6 +162,8 @@ type OwnInputs = {
   };
   /** Result: `{ id }`. */
   post: { channel: string; text: string };
+  /** Result: `{ id, state, thread, agent, text, value, files, conversationLost }`, if it is answered or needs input. */
+  request: { to: RequestTarget; text: string; thread?: string; schema?: AnswerSchema; deadline?: number };
   /** Ends an agent. Result: null, once the agent has ended. */
   despawn: { agent: string };
   /** Runs `source`, by default the run's own program, as another run. Result: its output. Fails with L4103 or L4105. */

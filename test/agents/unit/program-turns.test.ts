@@ -12,7 +12,12 @@ const from = "acme.cli";
 
 function setUp() {
   const dir = mkdtempSync(join(tmpdir(), "cotal-turns-"));
-  const context = { dir, launch: {} as Launch, status: openStatus(dir), transcript: openTranscript(dir, []) };
+  const context = {
+    dir,
+    launch: { persona: {} } as Launch,
+    status: openStatus(dir),
+    transcript: openTranscript(dir, []),
+  };
   onTestFinished(() => {
     context.transcript.flush();
     rmSync(dir, { recursive: true });

@@ -45,6 +45,12 @@ export const WIDENINGS: readonly Widening[] = [
     reason: "It already chooses the callers of its owner's services.",
   },
   { after: SIXTH_RELEASE, given: MEMBER, rights: calls("delivery", "file-write"), reason: "The caller's own files." },
+  {
+    after: SIXTH_RELEASE,
+    given: MEMBER,
+    rights: [...calls("delivery", "request"), "pub update.*.*.OWNER.ACTOR", "sub update.OWNER.ACTOR.>"],
+    reason: "The caller's own requests. It could already send a message to any actor or role.",
+  },
   { after: SIXTH_RELEASE, given: READER, rights: calls("delivery", "file-read"), reason: MEDIATED },
 
   {

@@ -211,6 +211,8 @@ describe("the kinds of records", () => {
       "personas owner manager daemon false",
       "assignment actor manager daemon false",
       "taskwork id.kind.token manager daemon false",
+      "request owner.actor.id delivery daemon false",
+      "thread owner.actor.id delivery daemon false",
       "goal endpoint.owner.actor.uid.goalId provisioner/provisioner daemon false",
       "lease endpoint.pool.owner.actor.uid.id provisioner/provisioner daemon false",
       "leasecall endpoint.pool.uid.id provisioner daemon false",

@@ -34,6 +34,7 @@ const COMMANDS = [
   "pending",
   "groups-show",
   "file-write",
+  "request",
   "file-usage",
   "proof",
   "members",
@@ -218,6 +219,8 @@ export function delivery(who: Who): Expected[] {
             (verb) => `$JS.API.${verb}.OBJ_cotal_files_${s}`,
           ),
         ),
+        ...pub(`$KV.cotal_records_${s}.request.*.*.*`, `$KV.cotal_records_${s}.thread.*.*.*`),
+        ...pub(`$JS.API.DIRECT.GET.KV_cotal_records_${s}`),
         // For the status of a sleeping inbox.
         ...pub(`$JS.API.STREAM.MSG.GET.KV_cotal_records_${s}`, `$JS.API.CONSUMER.CREATE.DM_${s}.*.cotal.${s}.inst.>`),
         ...pub(`$JS.API.DIRECT.GET.DLV_${s}`, `$JS.API.CONSUMER.RESET.DLV_${s}.*`),

@@ -103,6 +103,8 @@ export function spaceRestorer(who: Who): Expected[] {
             "authority",
             "person",
             "username",
+            "request",
+            "thread",
           ].map((family) => kv("records", `${family}.>`)),
         ),
       ],

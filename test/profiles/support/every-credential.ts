@@ -119,6 +119,7 @@ export async function mintProfileCredentials(space: TestSpace, profile: BuiltPro
     case "auth-edge":
     case "jetstream-responder":
     case "traffic-monitor":
+    case "request-sender":
     case "auth-ledger":
     case "ledger-reader":
     case "history-purger":

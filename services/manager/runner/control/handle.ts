@@ -88,10 +88,14 @@ export async function startRunner(
   const reportedCosts = failure === undefined ? last : last.map(([id, amount]) => [id, amount, true] as const);
   prepareDirectories(dir, launch.user);
   const input: RunnerInput = { launch, command: prepareCommand(dir, launch, env) };
-  const { description, tags, model } = launch.persona;
+  const { description, tags, model, acceptFrom = ["owner"] } = launch.persona;
   const card = { description, tags, meta: { connector: input.command.preset, model } };
   // Only an SDK program connects by itself, so no other agent needs to read its credential.
-  writeAccess(dir, { card, ...launch.access }, input.command.preset === "program" ? launch.user : undefined);
+  writeAccess(
+    dir,
+    { card, acceptFrom, ...launch.access },
+    input.command.preset === "program" ? launch.user : undefined,
+  );
   const status: RunnerStatus = { state: "starting", turns, tokens, cost, reportedCosts, permissions: [] };
   replaceFile(join(dir, AgentFile.Status), JSON.stringify(status));
 

@@ -31,6 +31,8 @@ export type Launch = {
   readonly project?: ProjectInstructions | undefined;
   /** Needed if the persona has a sandbox. */
   readonly place?: Omit<Sandbox, "hosts"> | undefined;
+  /** Whether a workflow run has spawned the agent. */
+  readonly belongsToRun?: boolean | undefined;
   /** Starts a new conversation instead of reopening the last one. */
   readonly fresh?: boolean | undefined;
   /** Set if the agent's own persona has a `fallback`. */
@@ -88,6 +90,8 @@ export const DEFAULT_TIMINGS = {
   toolsMs: 10_000,
   /** How long a permission request waits for a decision before it is denied. */
   approvalMs: 30 * 60_000,
+  /** How long a thread's conversation stays open without a turn. */
+  threadIdleMs: 10 * 60_000,
   /** How long the agent may take to become ready before its start fails. */
   startMs: 120_000,
 };

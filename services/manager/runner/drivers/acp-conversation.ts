@@ -14,7 +14,8 @@ import { isObject } from "../../../../shared/core/contract/json.ts";
 import type { RunnerContext } from "../context.ts";
 import { cannotAskWarning } from "../../../../shared/agents/programs/presets.ts";
 import { mustAsk, at } from "../../../../shared/agents/programs/presets/preset.ts";
-import type { Store } from "../turns/store.ts";
+import type { ConversationState, Store } from "../turns/store.ts";
+import { sharesToolServer } from "../turns/threads.ts";
 import type { UsageMeter } from "./acp-usage.ts";
 import { explainError } from "./vendors.ts";
 import { sandboxOf } from "../../../../shared/agents/sandbox/settings.ts";
@@ -29,8 +30,9 @@ export type Conversations = {
   readonly takesSystemPrompt: boolean;
   /** Whether the program says that it can reopen conversations, and has not failed to. */
   readonly canReopen: () => boolean;
+  readonly offersReopening: boolean;
   /** Reopens the conversation if possible, and otherwise starts one. Returns its session id. */
-  readonly open: (sessionId?: string) => Promise<string>;
+  readonly open: (memory: ConversationState, sessionId?: string, thread?: string) => Promise<string>;
   /** Frees what the agent program holds for a conversation. Never rejects. */
   readonly close: (sessionId: string) => Promise<void>;
   /** Call when the agent reports a change of mode. Returns it to the mode in which it asks. */
@@ -41,7 +43,7 @@ type Opened = Omit<NewSessionResponse, "sessionId">;
 
 /** The session id that the agent had before this runner started, unless it is to start afresh. */
 export function storedConversation({ launch, command }: RunnerContext, { state }: Store): string | undefined {
-  if (launch.fresh === true) state.conversation = undefined;
+  if (launch.fresh === true) state.conversation = state.threads = undefined;
   return state.conversation?.preset === command.preset ? state.conversation.sessionId : undefined;
 }
 
@@ -75,17 +77,21 @@ export async function initialize(
   let canReopen = Boolean(resume) || agentCapabilities?.loadSession === true;
   return {
     takesSystemPrompt,
+    offersReopening: canReopen,
     canReopen: () => canReopen,
     canSteer: at(meta, "steering", "supported") === true,
     // The vendors' programs introduce themselves. A script that stands in for one may parse its prompts.
     isModel: preset.isModel === true && Boolean(agentInfo),
     takesImages: agentCapabilities?.promptCapabilities?.image === true,
-    open: async (sessionId) => {
+    open: async (memory, sessionId, thread) => {
+      // The tools must know whose turn a call belongs to.
+      const toolArgs =
+        thread === undefined || sharesToolServer(command) ? command.mcp.args : [...command.mcp.args, thread];
       const params: NewSessionRequest = {
         cwd: launch.cwd,
         ...systemPrompt,
         mcpServers: [
-          { name: command.env["COTAL_MCP_NAME"] ?? "cotal", env: [], ...command.mcp },
+          { name: command.env["COTAL_MCP_NAME"] ?? "cotal", env: [], ...command.mcp, args: toolArgs },
           ...(command.servers ?? []).map(({ name, command: file, args }) => ({ name, command: file, args, env: [] })),
         ],
         _meta: preset.sessionMeta?.({ ...launch, env: command.env }) ?? {},
@@ -103,6 +109,8 @@ export async function initialize(
         }
       }
       const created = await agent.request("session/new", params);
+      // A restarted program may use an id again.
+      if (memory.answeredIn === created.sessionId) memory.answeredIn = memory.instructed = undefined;
       usage.created(created.sessionId);
       return prepare(created.sessionId, created);
     },

@@ -6,7 +6,7 @@
  */
 import type { RunnerContext } from "../context.ts";
 import { recentHistory } from "../resume.ts";
-import type { Store } from "../turns/store.ts";
+import { hasThreads } from "../turns/threads.ts";
 import type { Conversations } from "./acp-conversation.ts";
 import type { Driver, PromptResult } from "./driver.ts";
 import type { Explained } from "./vendors.ts";
@@ -15,29 +15,31 @@ export type Attempt = PromptResult & Pick<Explained, "conversation">;
 /** Prompts one conversation. Never rejects. */
 export type Send = (sessionId: string, text: string) => Promise<Attempt>;
 
-type Agent = Pick<Conversations, "open" | "close"> & {
+type Agent = Pick<Conversations, "close"> & {
+  /** Returns the session id for the first prompt. */
+  readonly first: () => Promise<string>;
+  readonly open: (sessionId?: string) => Promise<string>;
+  /** Stores the session id, for after a restart. */
+  readonly remember: (sessionId: string) => void;
   readonly send: Send;
   readonly explain: (error: unknown) => Promise<Explained>;
 };
 
 const MAX_ERRORS_IN_A_ROW = 2;
 
-export function recovering(context: RunnerContext, store: Store, first: string, agent: Agent): Driver["prompt"] {
-  const { transcript, status, command, dir } = context;
-  let sessionId = first;
+export function recovering(context: RunnerContext, agent: Agent): Driver["prompt"] {
+  const { transcript, status, launch, dir } = context;
+  let sessionId: string | undefined;
   let hasEnded = false;
   let errors = 0;
 
-  const remember = (): void => {
-    store.state.conversation = { preset: command.preset, sessionId };
-    store.saveSoon();
-  };
   const inCurrent = async (text: string): Promise<Attempt> => {
+    sessionId ??= await agent.first();
     if (hasEnded) {
       await agent.close(sessionId);
       sessionId = await agent.open(sessionId);
     }
-    remember();
+    agent.remember(sessionId);
     const result = await agent.send(sessionId, text);
     hasEnded = result.conversation === "ended";
     return result;
@@ -48,10 +50,10 @@ export function recovering(context: RunnerContext, store: Store, first: string, 
     const trial = await agent.open();
     const result = await agent.send(trial, text);
     const works = result.ended === "normally" && result.stoppedEarly === undefined;
-    if (trial !== sessionId) await agent.close(works ? sessionId : trial);
+    if (sessionId !== undefined && trial !== sessionId) await agent.close(works ? sessionId : trial);
     if (works) {
       [sessionId, hasEnded] = [trial, false];
-      remember();
+      agent.remember(trial);
       status.warn("conversation", `it started a new conversation, because the old one ${why}`);
     }
     return result;
@@ -61,7 +63,9 @@ export function recovering(context: RunnerContext, store: Store, first: string, 
     if (errors >= MAX_ERRORS_IN_A_ROW) return inNew("kept failing", text);
     const result = await inCurrent(text);
     if (result.conversation === "full") {
-      const retried = await inNew("was too long for the model", recentHistory(dir) + text);
+      // With threads, the transcript has the messages of all senders.
+      const history = hasThreads(launch.persona) ? "" : recentHistory(dir);
+      const retried = await inNew("was too long for the model", history + text);
       const tokens = retried.tokens === undefined ? result.tokens : retried.tokens + (result.tokens ?? 0);
       if (retried.conversation !== "full") return { ...retried, tokens };
       return {

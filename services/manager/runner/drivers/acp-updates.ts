@@ -10,7 +10,7 @@ import { CHANGES_FILES } from "../turns/rules.ts";
 import { diffsOf } from "../turns/tool-call.ts";
 import { trackRecentWork } from "./acp-recent-work.ts";
 import { outputOf, recordPlan, recordResult, streamedOutputOf, textRecorder } from "./acp-transcript.ts";
-import type { Activity, RunningCall } from "./driver.ts";
+import type { Activity, OutputListener, RunningCall } from "./driver.ts";
 import { isWork, tokensOf } from "./vendors.ts";
 
 const MAX_INPUT_LENGTH = 500;
@@ -42,6 +42,7 @@ export type TurnUpdates = {
 export function collectUpdates(
   { transcript, status, command, launch: { persona, cwd } }: RunnerContext,
   onWork: () => void,
+  listener?: OutputListener,
 ): TurnUpdates {
   const counts = { updates: 0, outputs: 0 };
   const ended = new Set<string>();
@@ -62,6 +63,7 @@ export function collectUpdates(
     const text = passage.take();
     messageId = undefined;
     recorder.end();
+    listener?.endPassage();
     const isBlank = text.trim() === "";
     collected = { ...collected, endedSilently: isBlank, ...(isBlank ? {} : { text: text.trim(), writtenAt: chunkAt }) };
   };
@@ -113,8 +115,10 @@ export function collectUpdates(
         counts.outputs += 1;
         passage.add(text);
         recorder.add(text);
+        listener?.text(text);
         chunkAt = performance.now();
       }
+      if (update.content.type !== "text") listener?.content(update.content);
       const used = tokensOf(update);
       if (used !== undefined) collected = { ...collected, tokens: (collected.tokens ?? 0) + used };
     },

@@ -15,6 +15,8 @@ import { at } from "../../../../shared/agents/programs/presets/preset.ts";
 
 /** An agent uses one conversation, and at times tries a new one beside it. */
 const MAX_CONVERSATIONS = 16;
+/** With threads, it has more open. The total of a closed one is stored with its thread. */
+const MAX_THREAD_CONVERSATIONS = 512;
 
 export type UsageMeter = {
   readonly created: (sessionId: string) => void;
@@ -24,7 +26,10 @@ export type UsageMeter = {
   readonly claudeMessage: (params: unknown) => void;
   readonly startPrompt: (sessionId: string) => void;
   /** Returns the prompt's tokens, given those that its response reports. */
-  readonly endPrompt: (reported: number | undefined) => number | undefined;
+  readonly endPrompt: (sessionId: string, reported: number | undefined) => number | undefined;
+  /** Forgets a conversation. Returns its total cost, to give to `reopening`. */
+  readonly closed: (sessionId: string) => number | undefined;
+  readonly reopening: (sessionId: string, total: number) => void;
 };
 
 export function openUsageMeter(context: RunnerContext, store: Store): UsageMeter {
@@ -32,7 +37,8 @@ export function openUsageMeter(context: RunnerContext, store: Store): UsageMeter
   /** By conversation. It is "unknown" until the first reading, if the saved totals were not found. */
   const tokenTotals = new Map<unknown, number | "unknown">();
   const replayedCosts = new Map<string, number>();
-  let inPrompt: number | undefined;
+  /** The tokens of each running prompt, by conversation. */
+  const inPrompt = new Map<unknown, number>();
   return {
     // A restarted program may use an id again.
     created: (sessionId) => continueCost(status, sessionId, 0),
@@ -55,7 +61,8 @@ export function openUsageMeter(context: RunnerContext, store: Store): UsageMeter
       const before = tokenTotals.get(sessionId) ?? 0;
       tokenTotals.set(sessionId, total);
       const tokens = before === "unknown" ? 0 : growth(before, total);
-      if (inPrompt !== undefined) return void (inPrompt += tokens);
+      const counted = inPrompt.get(sessionId);
+      if (counted !== undefined) return void inPrompt.set(sessionId, counted + tokens);
       countTokens(store.state, tokens, Date.now());
       store.saveSoon();
       status.save({ tokens: (status.get().tokens ?? 0) + tokens });
@@ -63,12 +70,24 @@ export function openUsageMeter(context: RunnerContext, store: Store): UsageMeter
     startPrompt: (sessionId) => {
       const total = replayedCosts.get(sessionId);
       if (total !== undefined) continueCost(status, sessionId, total);
-      replayedCosts.clear();
-      inPrompt = 0;
+      replayedCosts.delete(sessionId);
+      inPrompt.set(sessionId, 0);
     },
-    endPrompt: (reported) => {
-      const counted = inPrompt ?? 0;
-      inPrompt = undefined;
+    closed: (sessionId) => {
+      const { reportedCosts = [] } = status.get();
+      tokenTotals.delete(sessionId);
+      replayedCosts.delete(sessionId);
+      status.set({ reportedCosts: reportedCosts.filter(([id]) => id !== sessionId) });
+      return reportedCosts.find(([id]) => id === sessionId)?.[1];
+    },
+    reopening: (sessionId, total) => {
+      const { reportedCosts = [] } = status.get();
+      if (reportedCosts.some(([id]) => id === sessionId)) return;
+      status.set({ reportedCosts: [...reportedCosts, [sessionId, total]] });
+    },
+    endPrompt: (sessionId, reported) => {
+      const counted = inPrompt.get(sessionId) ?? 0;
+      inPrompt.delete(sessionId);
       return counted > (reported ?? 0) ? counted : reported;
     },
   };
@@ -87,7 +106,12 @@ function continueCost(status: StatusBoard, sessionId: string, total: number): vo
   });
 }
 
-export function countCost(status: StatusBoard, sessionId: string, { amount, currency }: Cost): void {
+export function countCost(
+  status: StatusBoard,
+  sessionId: string,
+  { amount, currency }: Cost,
+  hasThreads = false,
+): void {
   // OpenCode reports 0 for a model whose price it does not know.
   if (!Number.isFinite(amount) || amount <= 0 || !/^[A-Z]{3}$/.test(currency)) return;
   const { cost = { amount: 0, currency }, reportedCosts = [] } = status.get();
@@ -95,7 +119,8 @@ export function countCost(status: StatusBoard, sessionId: string, { amount, curr
   const [, last = 0, hasCrashed = false] = reportedCosts.find(([id]) => id === sessionId) ?? [];
   const added = growth(hasCrashed ? 0 : last, amount);
   if (added === 0) return;
-  const others = reportedCosts.filter(([id]) => id !== sessionId).slice(1 - MAX_CONVERSATIONS);
+  const limit = hasThreads ? MAX_THREAD_CONVERSATIONS : MAX_CONVERSATIONS;
+  const others = reportedCosts.filter(([id]) => id !== sessionId).slice(1 - limit);
   // One write holds both, so that a crash cannot make an amount count twice.
   status.save({ cost: { amount: cost.amount + added, currency }, reportedCosts: [...others, [sessionId, amount]] });
 }

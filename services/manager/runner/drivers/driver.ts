@@ -1,4 +1,5 @@
 /** What the turn scheduler needs from an ACP or terminal agent. */
+import type { ContentBlock } from "@agentclientprotocol/sdk";
 import type { AgentActivity } from "../../../../shared/agents/contract/activity.ts";
 import type { AgentQuestion } from "../../../../shared/agents/contract/questions.ts";
 import type { PresenceCondition } from "../../../../shared/messaging/contract/presence.ts";
@@ -16,6 +17,8 @@ export type PromptResult = { readonly tokens?: number | undefined } & (
       readonly stoppedEarly?: string | undefined;
       /** Set if the agent wrote nothing after its last tool call. */
       readonly endedSilently?: boolean;
+      /** Set if no earlier turn has ended in this conversation. */
+      readonly isNewConversation?: boolean;
     }
   | {
       readonly ended: "with-error";
@@ -53,9 +56,25 @@ export type Activity = {
  */
 export type Steered = "refused" | "cut-short" | { readonly wasHandled: () => boolean };
 
+/** Receives a turn's answer as it is written. */
+export type OutputListener = {
+  readonly text: (text: string) => void;
+  /** Tool calls divide the text into passages, of which the last is the answer. */
+  readonly endPassage: () => void;
+  /** Gets what is not text, such as an image. */
+  readonly content: (block: ContentBlock) => void;
+};
+
+/** A conversation that stays open until `release` is called. */
+export type HeldConversation = { readonly driver: Driver; readonly release: () => void };
+
 export type Driver = {
+  /** Returns a thread's own conversation. Absent if the program can have only one. */
+  readonly forThread?: (thread: string) => HeldConversation;
+  /** A running total of this conversation's cost. Absent if the agent has no other conversation. */
+  readonly spent?: () => number;
   /** Runs one turn, whose text has the paths of `files`. Never rejects. */
-  readonly prompt: (text: string, files?: readonly AttachedFile[]) => Promise<PromptResult>;
+  readonly prompt: (text: string, files?: readonly AttachedFile[], listener?: OutputListener) => Promise<PromptResult>;
   /** Whether the prompts are known to go to a language model, and not to a program that parses them. */
   readonly isModel?: boolean;
   /** Whether the conversation would survive a restart of the program. */

@@ -61,10 +61,11 @@ export function openPeer(input: Readable, output: Writable, methods: Record<stri
 }
 
 /** Connects to the runner's MCP socket at the first call. */
-export function toolCaller(path: string): CallTool {
+export function toolCaller(path: string, thread?: string): CallTool {
   let connected: Promise<Peer> | undefined;
   const open = async (): Promise<Peer> => {
     const socket = connect(path);
+    if (thread !== undefined) socket.write(`thread ${thread}\n`);
     const peer = openPeer(socket, socket, {});
     const clientInfo = { name: "cotal-scripted", version: "1" };
     await peer.request("initialize", { protocolVersion: "2025-06-18", capabilities: {}, clientInfo });

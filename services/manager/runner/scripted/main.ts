@@ -9,44 +9,56 @@ import type {
 } from "@agentclientprotocol/sdk";
 import { pause } from "../../../../shared/core/async/wait.ts";
 import type { Edit } from "./edits.ts";
-import { openPeer, toolCaller } from "./json-rpc.ts";
+import { type CallTool, openPeer, toolCaller } from "./json-rpc.ts";
 import { type Abilities, type EditOutcome, type Line, respond } from "./script.ts";
 import { EDIT_OPTION } from "../../../../shared/agents/programs/programs.ts";
 import { agentLabel } from "../../../../shared/agents/contract/persona-label.ts";
 
-const sessionId = "scripted";
-const callTool = toolCaller(process.env["COTAL_MCP_SOCKET"] ?? "");
+type Conversation = { readonly sessionId: string; readonly callTool: CallTool; turn: AbortController };
+type OpenParams = { readonly sessionId?: string; readonly mcpServers?: readonly { readonly args: string[] }[] };
+
 const edits = process.argv.includes(`--${EDIT_OPTION}`);
-let turn = new AbortController();
+const conversations = new Map<string, Conversation>();
 let toolCalls = 0;
 
 const runner = openPeer(process.stdin, process.stdout, {
   initialize: () => ({ protocolVersion: 1, agentCapabilities: { loadSession: true } }),
-  "session/new": () => ({ sessionId }),
-  "session/load": () => ({}),
-  "session/cancel": () => turn.abort(),
+  "session/new": (params: OpenParams) => ({ sessionId: open(params).sessionId }),
+  "session/load": (params: OpenParams) => ({ sessionId: open(params).sessionId }),
+  "session/cancel": ({ sessionId }: { sessionId: string }) => conversations.get(sessionId)?.turn.abort(),
   "session/prompt": takeTurn,
 });
 process.stdin.on("end", () => process.exit());
 
-const report = (update: SessionUpdate): void => runner.notify("session/update", { sessionId, update });
+/** It connects to the tools itself, but takes the thread from the arguments of `../bridge/main.ts`. */
+function open({ sessionId: earlier, mcpServers }: OpenParams): Conversation {
+  const [_bridge, _socket, thread] = mcpServers?.[0]?.args ?? [];
+  const sessionId = earlier ?? thread ?? "scripted";
+  const callTool = toolCaller(process.env["COTAL_MCP_SOCKET"] ?? "", thread);
+  const conversation = { sessionId, callTool, turn: new AbortController() };
+  conversations.set(sessionId, conversation);
+  return conversation;
+}
 
-const abilities: Abilities = {
+const report = (sessionId: string, update: SessionUpdate): void =>
+  runner.notify("session/update", { sessionId, update });
+
+const abilitiesIn = ({ sessionId, callTool, turn }: Conversation): Abilities => ({
   name: agentLabel(process.env["COTAL_AGENT_NAME"] ?? "scripted"),
   sleep: (ms) => pause(ms, turn.signal),
   callTool: async (title, rawInput) => {
     const toolCallId = String((toolCalls += 1));
-    report({ sessionUpdate: "tool_call", toolCallId, title, rawInput });
+    report(sessionId, { sessionUpdate: "tool_call", toolCallId, title, rawInput });
     const result = await callTool(title, rawInput).catch((error: Error) => ({ ok: false, text: error.message }));
-    report({ sessionUpdate: "tool_call_update", toolCallId, status: result.ok ? "completed" : "failed" });
+    report(sessionId, { sessionUpdate: "tool_call_update", toolCallId, status: result.ok ? "completed" : "failed" });
     return result;
   },
   askPermission: (title, command) =>
-    requestPermission({ kind: "execute", title, ...(edits && { rawInput: { command } }) }),
-  edit: edits ? editFile : undefined,
-};
+    requestPermission(sessionId, { kind: "execute", title, ...(edits && { rawInput: { command } }) }),
+  edit: edits ? (edit) => editFile(sessionId, edit) : undefined,
+});
 
-async function requestPermission(toolCall: Omit<ToolCallUpdate, "toolCallId">): Promise<boolean> {
+async function requestPermission(sessionId: string, toolCall: Omit<ToolCallUpdate, "toolCallId">): Promise<boolean> {
   const { outcome } = await runner.request<RequestPermissionResponse>("session/request_permission", {
     sessionId,
     toolCall: { toolCallId: String((toolCalls += 1)), ...toolCall },
@@ -58,13 +70,18 @@ async function requestPermission(toolCall: Omit<ToolCallUpdate, "toolCallId">): 
   return outcome.outcome === "selected" && outcome.optionId === "allow";
 }
 
-async function editFile({ file, apply }: Edit): Promise<EditOutcome> {
+async function editFile(sessionId: string, { file, apply }: Edit): Promise<EditOutcome> {
   const path = resolve(file);
   const oldText = existsSync(path) ? readFileSync(path, "utf8") : null;
   const newText = apply(oldText ?? "");
   if (newText === undefined) return "no-match";
   const content = [{ type: "diff" as const, path, oldText, newText }];
-  const isAllowed = await requestPermission({ kind: "edit", title: `Edit ${file}`, locations: [{ path }], content });
+  const isAllowed = await requestPermission(sessionId, {
+    kind: "edit",
+    title: `Edit ${file}`,
+    locations: [{ path }],
+    content,
+  });
   if (!isAllowed) return "denied";
   mkdirSync(dirname(path), { recursive: true });
   writeFileSync(path, newText);
@@ -75,13 +92,20 @@ async function editFile({ file, apply }: Edit): Promise<EditOutcome> {
  * A prompt ends with a heading (see `../turns/prompts.ts`) and the JSON lines of the message that the turn is for.
  * Under the heading "Channel posts", they need no answer.
  */
-async function takeTurn({ prompt }: { prompt: { text: string }[] }): Promise<PromptResponse> {
-  turn = new AbortController();
+async function takeTurn({
+  sessionId,
+  prompt,
+}: {
+  sessionId: string;
+  prompt: { text: string }[];
+}): Promise<PromptResponse> {
+  const conversation = conversations.get(sessionId) ?? open({ sessionId });
+  const turn = (conversation.turn = new AbortController());
   const lines = prompt.flatMap(({ text }) => text.split("\n"));
   const [heading = "", line = "{}"] = lines.slice(lines.findLastIndex((text) => !text.startsWith("{")));
   if (heading.startsWith("Channel posts")) return { stopReason: "end_turn" };
-  const text = await respond(abilities, JSON.parse(line) as Line, heading.startsWith("A reply"));
+  const text = await respond(abilitiesIn(conversation), JSON.parse(line) as Line, heading.startsWith("A reply"));
   if (turn.signal.aborted) return { stopReason: "cancelled" };
-  report({ sessionUpdate: "agent_message_chunk", content: { type: "text", text: `[scripted] ${text}` } });
+  report(sessionId, { sessionUpdate: "agent_message_chunk", content: { type: "text", text: `[scripted] ${text}` } });
   return { stopReason: "end_turn" };
 }

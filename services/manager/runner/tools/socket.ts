@@ -5,32 +5,44 @@ import type { RunnerContext } from "../context.ts";
 import { listen } from "../control/socket.ts";
 import { agentSocketPath } from "../files.ts";
 import { baseInstructions } from "../turns/prompts.ts";
+import { THREAD_LIMITS, hasThreads } from "../turns/threads.ts";
 import { type ToolHost, toolAgent } from "./tool-agent.ts";
+
+type HostOf = (thread: string | undefined) => ToolHost;
 
 export type ToolSocket = {
   /** Tool calls wait for `start`. Listing tools works before it, because agents list them while they start. */
-  readonly start: (host: ToolHost) => void;
+  readonly start: (hostOf: HostOf) => void;
+  /** Ends the connections of a thread whose conversation was closed, so that their processes exit. */
+  readonly disconnect: (thread: string) => void;
   readonly names: () => readonly string[];
 };
 
 const MAX_CONNECTIONS = 16;
+/** What `../bridge/main.ts` writes first for a thread's conversation. */
+const THREAD_LINE = /^thread (\w+)\n/;
 
 export async function openToolSocket(context: RunnerContext): Promise<ToolSocket> {
   const { launch, preset, status, transcript } = context;
   const { allowSubscribe, allowPublish, capabilities = [] } = launch.persona;
   const permissions = { allowSubscribe, allowPublish, capabilities, role: launch.access.role };
   const warning = `it has not connected to Cotal's tools; ${preset.toolsHint ?? "check that it supports MCP servers"}`;
-  const host = deferred<ToolHost>();
-  const agent = host.promise.then((started) => toolAgent(started, permissions));
+  const started = deferred<HostOf>();
+  const threads = new Map<Socket, string | undefined>();
+  const maxConnections = MAX_CONNECTIONS + (hasThreads(launch.persona) ? 2 * THREAD_LIMITS.openIfNotReopenable : 0);
   let names: readonly string[] = [];
-  let connections = 0;
 
   const serve = async (socket: Socket): Promise<void> => {
+    const thread = hasThreads(launch.persona) ? await readThreadLine(socket) : undefined;
+    if (socket.destroyed) return;
+    threads.set(socket, thread);
+    const host = started.promise.then((hostOf) => hostOf(thread));
+    const agent = host.then((ready) => toolAgent(ready, permissions));
     const [{ TOOLS, serveTools }, { turnTools }] = await Promise.all([
       import("../../../../shared/mcp/server.ts"),
       import("./turn-tools.ts"),
     ]);
-    const tools = [...TOOLS, ...turnTools(host.promise)];
+    const tools = [...TOOLS, ...turnTools(host)];
     names = tools.map(({ name }) => name);
     status.warn("tools", undefined);
     const closed = new AbortController();
@@ -53,14 +65,17 @@ export async function openToolSocket(context: RunnerContext): Promise<ToolSocket
     socket.destroy();
   };
   await listen(agentSocketPath(context.dir, launch, "mcp"), launch.user, (socket) => {
-    socket.on("close", () => (connections -= 1));
-    if ((connections += 1) > MAX_CONNECTIONS) socket.destroy();
+    socket.on("close", () => threads.delete(socket));
+    if (threads.set(socket, undefined).size > maxConnections) socket.destroy();
     else serve(socket).catch(context.fail);
   });
   return {
     names: () => names,
-    start: (started) => {
-      host.resolve(started);
+    disconnect: (thread) => {
+      for (const [socket, own] of threads) if (own === thread) socket.destroy();
+    },
+    start: (hostOf) => {
+      started.resolve(hostOf);
       // The scripted agent connects only when it needs a tool.
       if (preset.driver !== "acp" || context.command.preset === "scripted") return;
       setTimeout(() => {
@@ -68,4 +83,13 @@ export async function openToolSocket(context: RunnerContext): Promise<ToolSocket
       }, context.timings.toolsMs);
     },
   };
+}
+
+/** Returns the thread that a connection names first, if it does. The rest stays unread. */
+async function readThreadLine(socket: Socket): Promise<string | undefined> {
+  await new Promise((resolve) => socket.once("readable", resolve).once("close", resolve));
+  const chunk = (socket.read() as Buffer | null) ?? Buffer.alloc(0);
+  const [line = "", thread] = THREAD_LINE.exec(chunk.toString("latin1")) ?? [];
+  if (chunk.length > line.length) socket.unshift(chunk.subarray(line.length));
+  return thread;
 }

@@ -13,20 +13,34 @@ import type { Agent, AgentPermissions } from "../../../../shared/mcp/tool.ts";
 import { concreteChannel } from "../../../../shared/core/contract/channels.ts";
 import { dotForm } from "../../../../shared/core/contract/principals.ts";
 import { namesPeer } from "../../../../shared/core/contract/agent-names.ts";
+import type { SentRequest } from "../../../../shared/messaging/client/requests/sent.ts";
+import { notAcceptedError } from "../../../../shared/messaging/contract/accept-from.ts";
+import { text } from "../../../../shared/messaging/contract/parts.ts";
+import type { RequestStatus } from "../../../../shared/messaging/contract/request-status.ts";
+import { REQUEST_ID, isOpenState } from "../../../../shared/messaging/contract/requests.ts";
+import { messageKey } from "../turns/intake.ts";
+import { stateParts } from "../turns/replies.ts";
+import { hasThreads, rememberThread } from "../turns/threads.ts";
 import { contextIdOf } from "../turns/exchanges.ts";
 import { fitting, isPost } from "../turns/queue.ts";
 import { type Input, type Request, pushBounded } from "../turns/store.ts";
 import type { Turn, TurnContext } from "../turns/turn.ts";
 
-export type ToolHost = TurnContext & { readonly turn: () => Turn | undefined };
+export type ToolHost = TurnContext & { readonly thread: string | undefined; readonly turn: () => Turn | undefined };
 
-type Send = (options: MessageOptions) => Promise<Sent>;
+type Send<Result = Sent> = (options: MessageOptions) => Promise<Result>;
 
 const MAX_DELEGATIONS = 128;
 
 export function toolAgent(host: ToolHost, permissions: AgentPermissions): Agent {
   return {
-    session: { ...host.session, ...filteredReads(host), ...linkedSends(host), ...tracedCalls(host) },
+    session: {
+      ...host.session,
+      ...filteredReads(host),
+      ...linkedSends(host),
+      ...linkedRequests(host),
+      ...tracedCalls(host),
+    },
     inbox: turnInbox(host),
     permissions,
     resolveRecipient: async (who) => dotForm(await resolveRecipient(host.session, who)),
@@ -63,13 +77,14 @@ function linkedSends(host: ToolHost): Pick<Session, "send" | "dm" | "ask"> {
   const { session } = host;
   return {
     dm: (to, content, options = {}) => {
-      const send: Send = (linked) => session.dm(to, content, linked);
       const turn = host.turn();
-      return turn?.request?.from === to
-        ? sendAnswer(turn, turn.request, content, send, options)
-        : sendQuestion(host, send, options, to);
+      if (turn?.request?.from !== to) return askPeer(host, (linked) => session.dm(to, content, linked), options, to);
+      // Only the end of the turn ends a tracked request.
+      const progress = stateParts(turn.request, "working");
+      const marked = progress.length > 0 && typeof content === "string" ? [text(content), ...progress] : content;
+      return sendAnswer(turn, turn.request, content, (linked) => session.dm(to, marked, linked), options);
     },
-    ask: (role, content, options = {}) => sendQuestion(host, (linked) => session.ask(role, content, linked), options),
+    ask: (role, content, options = {}) => askPeer(host, (linked) => session.ask(role, content, linked), options),
     send: (channel, content, options = {}) => {
       const send: Send = (linked) => session.send(channel, content, linked);
       const turn = host.turn();
@@ -96,7 +111,54 @@ async function sendAnswer(
   return sent;
 }
 
-function sendQuestion(host: ToolHost, send: Send, options: MessageOptions, to?: string): Promise<Sent> {
+/** An answer that the model has read as a tool's result starts no turn. A later one does. */
+function linkedRequests(host: ToolHost): Pick<Session, "request" | "requests"> {
+  const { session, queue, accepts } = host;
+  const markRead = (status: RequestStatus): RequestStatus => {
+    if (!isOpenState(status.state)) host.turn()?.awaited.delete(status.id);
+    if (status.agent === undefined || status.replyId === undefined) return status;
+    if (!accepts(status.agent)) throw notAcceptedError(session.me.name, status.agent);
+    queue.markRead(messageKey("dm", status.agent, status.replyId));
+    return status;
+  };
+  const link = (request: SentRequest): SentRequest => ({
+    ...request,
+    status: () => request.status().then(markRead),
+    result: (options) => request.result(options).then(markRead),
+    cancel: () => request.cancel().then(markRead),
+  });
+  return {
+    request: (to, content, options = {}) => {
+      // Two of this agent's conversations must not share one at the peer, even if the model gives them one name.
+      const own = host.turn()?.thread ?? host.thread;
+      const needsPrefix = own !== undefined && options.thread !== undefined && !isOwnThreadName(options.thread, own);
+      const thread = needsPrefix ? `${own}/${options.thread}` : options.thread;
+      return askPeer(host, () => session.request(to, content, { ...options, thread }), {}).then(link);
+    },
+    requests: { ...session.requests, get: (id) => link(session.requests.get(id)) },
+  };
+}
+
+const isOwnThreadName = (name: string, own: string): boolean => REQUEST_ID.test(name) || name.startsWith(`${own}/`);
+
+async function askPeer<Result extends { readonly id: string }>(
+  host: ToolHost,
+  send: Send<Result>,
+  options: MessageOptions,
+  to?: string,
+): Promise<Result> {
+  const turn = host.turn();
+  const sent = await sendQuestion(host, send, options, to);
+  turn?.awaited.add(sent.id);
+  return sent;
+}
+
+function sendQuestion<Result extends { readonly id: string }>(
+  host: ToolHost,
+  send: Send<Result>,
+  options: MessageOptions,
+  to?: string,
+): Promise<Result> {
   const { store, sending, exchanges } = host;
   const turn = host.turn();
   if (turn === undefined) return send(options);
@@ -110,9 +172,12 @@ function sendQuestion(host: ToolHost, send: Send, options: MessageOptions, to?: 
   }).then((sent) => {
     turn.hasSent = true;
     exchanges.sent(sent.id, exchange);
+    if (hasThreads(host.launch.persona)) rememberThread(store, sent.id, turn.thread);
     if (request === undefined) return sent;
     turn.hasAskedPeer = true;
-    pushBounded(store.state.delegations, { id: sent.id, to, at: Date.now(), request }, MAX_DELEGATIONS);
+    // A message without `replyTo` does not show which thread it is for.
+    const unmarkedFrom = hasThreads(host.launch.persona) ? undefined : to;
+    pushBounded(store.state.delegations, { id: sent.id, to: unmarkedFrom, at: Date.now(), request }, MAX_DELEGATIONS);
     store.save();
     return sent;
   });
@@ -130,7 +195,8 @@ function turnInbox(host: ToolHost): BatchInbox {
     queue.all().filter((input) => {
       const isOwnReply =
         input.kind === "reply" && (input.request === undefined || input.request.id === turn?.request?.id);
-      return (isPost(input) || isOwnReply) && turn?.inputs.includes(input) !== true;
+      const isOwnThread = input.thread === (turn === undefined ? host.thread : turn.thread);
+      return (isPost(input) || isOwnReply) && isOwnThread && turn?.inputs.includes(input) !== true;
     });
   return {
     read: async (limit, waitMs, signal) => {
@@ -155,6 +221,7 @@ function turnInbox(host: ToolHost): BatchInbox {
           if (inputs.some(({ request }) => request !== undefined)) {
             turn.answer = undefined;
             turn.hasAskedPeer = false;
+            turn.awaited.clear();
           }
         },
       };

@@ -1,37 +1,42 @@
-/** The MCP tools with which a model settles a workflow's `turn` or `ask`. */
+/** The MCP tools with which a model settles a workflow's `turn` or `ask`, or a tracked request. */
 import { z } from "zod";
 import { type Tool, defineTool } from "../../../../shared/mcp/tool.ts";
 import { QUESTION_LIMITS } from "../../../../shared/agents/contract/questions.ts";
 import { ErrorCode, badRequest, notExecuted } from "../../../../shared/core/contract/errors.ts";
 import type { TurnOutcome, WorkflowTurn } from "../control/protocol.ts";
 import { fitAnswer } from "../long-text.ts";
+import { parseAnswer } from "../turns/answers.ts";
 import { questionsIn, withQuestions } from "../turns/questions.ts";
 import { workflowKey } from "../turns/workflow.ts";
 import type { ToolHost } from "./tool-agent.ts";
 
+/** What waits for the turn. Only a workflow's turn has an `id`. */
+type Awaited = Partial<Pick<WorkflowTurn, "id" | "schema">>;
+
 export function turnTools(started: Promise<ToolHost>): Tool[] {
-  const settle = async (outcomeOf: (workflow: WorkflowTurn, earlier?: TurnOutcome) => TurnOutcome): Promise<string> => {
+  const settle = async (outcomeOf: (awaited: Awaited, earlier?: TurnOutcome) => TurnOutcome): Promise<string> => {
     const host = await started;
     const turn = host.turn();
-    const workflow = turn && host.workflows.get(turn.key);
-    if (turn === undefined || workflow === undefined) {
+    const awaited = turn && (turn.request?.tracked ?? host.workflows.get(turn.key));
+    if (turn === undefined || awaited === undefined) {
       throw notExecuted(ErrorCode.FailedPrecondition, "no workflow is waiting for this turn", "answer in plain text");
     }
-    turn.outcome = outcomeOf(workflow, turn.outcome);
+    turn.outcome = outcomeOf(awaited, turn.outcome);
     return "Recorded. End your turn now.";
   };
   return [
     defineTool({
       name: "cotal_yield",
-      description: "End a workflow turn as blocked, or hand it off to another agent.",
+      description: "End a workflow turn or request as blocked, or hand it off to another agent.",
       input: z.object({
         status: z.enum(["done", "blocked", "handoff"]),
         to: z.string().max(128).optional().describe("For a handoff: the agent's name"),
         note: z.string().optional(),
       }),
       run: ({ status, to = "", note = "" }) =>
-        settle(({ schema }, earlier) => {
-          if (schema !== undefined) throw badRequest("this turn is a question", "call cotal_answer");
+        settle(({ id, schema }, earlier) => {
+          const failsRequest = id === undefined && status !== "done";
+          if (schema !== undefined && !failsRequest) throw badRequest("this turn is a question", "call cotal_answer");
           // A model that has asked may also report that it is blocked, which must not withdraw its questions.
           if (earlier !== undefined && questionsIn(earlier).length > 0) return earlier;
           if (status === "handoff" && to === "") throw badRequest("a handoff needs the field to");
@@ -44,19 +49,21 @@ export function turnTools(started: Promise<ToolHost>): Tool[] {
     }),
     defineTool({
       name: "cotal_ask_user",
-      description: "End a workflow turn with a question for the user. The answer starts your next turn.",
+      description: "End a workflow turn or request with a question for the user. The answer starts your next turn.",
       input: z.object({
         question: z.string().min(1).max(QUESTION_LIMITS.text),
         choices: z.array(z.string().min(1).max(QUESTION_LIMITS.label)).max(QUESTION_LIMITS.choices).optional(),
       }),
       run: ({ question, choices = [] }) =>
-        settle((workflow, earlier) =>
-          withQuestions(workflow, earlier, [{ text: question, choices: choices.map((label) => ({ label })) }]),
+        settle((awaited, earlier) =>
+          withQuestions(awaited.id === undefined ? {} : awaited, earlier, [
+            { text: question, choices: choices.map((label) => ({ label })) },
+          ]),
         ),
     }),
     defineTool({
       name: "cotal_answer",
-      description: "Answer a workflow's question.",
+      description: "Answer a question that has a schema.",
       input: z.object({
         // Several model APIs reject or empty an object parameter that declares no properties.
         value: z
@@ -67,6 +74,7 @@ export function turnTools(started: Promise<ToolHost>): Tool[] {
         const { workflows } = await started;
         return settle(({ id, schema }) => {
           if (schema === undefined) throw badRequest("this turn is not a question", "end it with a summary");
+          if (id === undefined) return { status: "answered", value: parseAnswer(value, schema) };
           return workflows.readAnswer(workflowKey(id), value, schema);
         });
       },

@@ -1,7 +1,8 @@
-/** Checks a model's answer to a workflow's `ask`. */
+/** Checks a model's answer to a workflow's `ask`, or to a request with a schema. */
 import { fieldType, parseJson } from "../../../../shared/core/contract/json.ts";
 import { type Json, nonJsonPath } from "../../../../shared/core/contract/canonical.ts";
 import { badRequest } from "../../../../shared/core/contract/errors.ts";
+import { schemaMismatch } from "../../../../shared/messaging/contract/answer-schema.ts";
 
 /** Half of what a step's result can have, so that a workflow can add to an answer and still return it. */
 const MAX_ANSWER_BYTES = 128 * 1024;
@@ -18,13 +19,9 @@ export function parseAnswer(text: string, schema: Readonly<Record<string, string
   // Starting at depth 4 leaves room within the nesting limit for the documents that will contain the answer.
   const unsupported = nonJsonPath(value, "value", 4);
   if (unsupported !== undefined) throw badRequest(`${unsupported} is out of range or nested too deeply`, next);
-  const answer = value as Record<string, Json>;
-  const problems = Object.entries(schema).flatMap(([field, type]) => {
-    if (!Object.hasOwn(answer, field)) return [`field ${field} is missing`];
-    return fieldType(answer[field]) === type ? [] : [`field ${field} must be ${type}, not ${fieldType(answer[field])}`];
-  });
-  if (problems.length > 0) throw badRequest(problems.join("; "), next);
-  return answer;
+  const mismatch = schemaMismatch(value, schema);
+  if (mismatch !== undefined) throw badRequest(mismatch, next);
+  return value as Record<string, Json>;
 }
 
 /** Models often write the object in their text, alone or in a code block, instead of calling the tool. */

@@ -26,13 +26,20 @@ const IMAGE_SIGNATURES = {
 export function attachFiles({ dir, launch }: Place, { files = [] }: WorkflowTurn): AttachedFile[] {
   return files.map(({ name, sha256, source }) => {
     const bytes = readFileSync(source);
-    const fileName = `${PREFIX}${sha256.slice(0, 12)}-${name.replace(/[^\w.-]+/g, "_").slice(-100)}`;
-    const path = replaceFile(join(readableDirectory(dir, launch), fileName), bytes, launch.user);
-    const start = bytes.toString("hex", 0, 12);
-    const [imageType] = Object.entries(IMAGE_SIGNATURES).find(([, signature]) => signature.test(start)) ?? [];
-    if (imageType === undefined) return { name, path, text: textOf(bytes) };
-    return bytes.length > MAX_IMAGE_BYTES ? { name, path } : { name, path, imageType };
+    const path = replaceFile(join(readableDirectory(dir, launch), attachedName(sha256, name)), bytes, launch.user);
+    return describeFile(name, path, bytes);
   });
+}
+
+/** The agent may read a file with such a name without asking. */
+export const attachedName = (id: string, name: string): string =>
+  `${PREFIX}${id.slice(0, 12)}-${name.replace(/[^\w.-]+/g, "_").slice(-100)}`;
+
+export function describeFile(name: string, path: string, bytes: Buffer): AttachedFile {
+  const start = bytes.toString("hex", 0, 12);
+  const [imageType] = Object.entries(IMAGE_SIGNATURES).find(([, signature]) => signature.test(start)) ?? [];
+  if (imageType === undefined) return { name, path, text: textOf(bytes) };
+  return bytes.length > MAX_IMAGE_BYTES ? { name, path } : { name, path, imageType };
 }
 
 /** Some programs cannot read outside their directory, so the prompt has the end of a log, where its error usually is. */

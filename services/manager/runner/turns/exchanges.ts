@@ -6,14 +6,13 @@
  * agents. A person's message, a workflow's turn and a turn that does work each start a new exchange.
  */
 import type { InboxItem } from "../../../../shared/messaging/client/inbox/item.ts";
-import { isPerson } from "./replies.ts";
+import { answeredId, exchangeIn, isPerson } from "./replies.ts";
 import { type Exchange, type ExchangeCount, type Input, type Store, pushBounded } from "./store.ts";
 
 const DEFAULT_MAX_TURNS = 8;
 /** A question and its answer are never a loop, however many an agent sends at once. */
 const FIRST_COUNTED_HOP = 3;
 const MAX_EXCHANGES = 128;
-const CONTEXT_ID = /^([\w-]{22,36})#(\d{1,9})$/;
 
 export type Exchanges = {
   /** Returns the exchange of an incoming message, if it is part of one. */
@@ -40,9 +39,9 @@ export function createExchanges(store: Store, holdMs: number, maxTurns = DEFAULT
     maxTurns,
     of: (item) => {
       if (isPerson(item.from.id)) return undefined;
-      const [, id, hops] = CONTEXT_ID.exec(item.contextId ?? "") ?? [];
-      if (id !== undefined) return { id, hops: Number(hops) };
-      const question = sent.find(([sentId]) => sentId === item.replyTo)?.[1];
+      const named = exchangeIn(item);
+      if (named !== undefined) return named;
+      const question = sent.find(([sentId]) => sentId === answeredId(item))?.[1];
       return question && { ...question, hops: question.hops + 1 };
     },
     sent: (id, exchange) => void pushBounded(sent, [id, exchange], MAX_EXCHANGES),

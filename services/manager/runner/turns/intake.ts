@@ -5,9 +5,14 @@ import type { Session } from "../../../../shared/sdk/session/types.ts";
 import { messageLines } from "../../../../shared/mcp/format.ts";
 import { covers } from "../../../../shared/core/contract/channels.ts";
 import { toCotalError } from "../../../../shared/core/contract/errors.ts";
-import { Heading, delegatedReplyHeading } from "./prompts.ts";
+import { termsOf } from "../../../../shared/messaging/client/requests/work.ts";
+import { ROLE_OFFERS } from "../../../../shared/messaging/contract/accept-from.ts";
+import { filesIn, isControlPart } from "../../../../shared/messaging/contract/request-status.ts";
+import { ReplyPart } from "../../../../shared/messaging/contract/requests.ts";
+import { Heading, delegatedReplyHeading, requestHeading } from "./prompts.ts";
 import { isAddressed, matchDelegation, requestOf, sendRefusal } from "./replies.ts";
 import type { Input } from "./store.ts";
+import { threadOfMessage } from "./threads.ts";
 import type { TurnContext } from "./turn.ts";
 
 /** A session holds at most 192 unacknowledged posts. These limits leave room for posts that mention the agent. */
@@ -16,13 +21,17 @@ const MAX_POSTS = 120;
 /** Limits queued mentions, because live channels have no backpressure. */
 const MAX_MENTIONS = 500;
 const OVERFLOW_DELAY_MS = 30_000;
-/** A refused role request is first offered again, because another holder of the role may accept its sender. */
-const ROLE_OFFERS = 4;
 
 /** Identifies a message across redeliveries. If it has no id, its stream sequence is used, or else a random value. */
 export function keyOf({ kind, from, id, receivedSeq, ts }: InboxItem): string {
-  const identity = JSON.stringify([kind, from.id, id === "" ? [receivedSeq ?? randomUUID(), ts] : id]);
-  return createHash("sha256").update(identity).digest("base64url").slice(0, 22);
+  return messageKey(kind, from.id, id === "" ? [receivedSeq ?? randomUUID(), ts] : id);
+}
+
+export function messageKey(kind: InboxItem["kind"], sender: string, id: unknown): string {
+  return createHash("sha256")
+    .update(JSON.stringify([kind, sender, id]))
+    .digest("base64url")
+    .slice(0, 22);
 }
 
 /** Passes posts and direct messages to `receive` until the session ends or the returned function is called. */
@@ -50,16 +59,26 @@ export function admit(context: TurnContext, item: InboxItem): void {
   const { queue, launch } = context;
   const isMuted = item.kind === "chat" && covers(launch.persona.muted ?? [], item.channel);
   if (isMuted || item.historical || (item.kind === "dm" && item.notice !== undefined)) return item.ack();
+  if (isProgressReport(item)) return item.ack();
   if (!context.accepts(item.from.id)) return refuse(context, item);
   const key = keyOf(item);
   if (queue.mergeRedelivery(key, item)) return;
-  const lines = [...messageLines(item, context.session.me.principal.owner)];
+  const classified = classify(context, item);
+  const files = isAddressed(item, context.session.me.name) ? filesIn(item.parts) : [];
+  // The prompt of a tracked request lists its files and schema apart from its text.
+  const parts =
+    termsOf(item) === undefined
+      ? item.parts
+      : item.parts.filter((part) => part.kind !== "artifact" && !isControlPart(part));
+  const lines = [...messageLines({ ...item, parts }, context.session.me.principal.owner)];
   const input: Input = {
     key,
     from: item.from.id,
     lines,
     exchange: context.exchanges.of(item),
-    ...classify(context, item),
+    thread: classified.kind === "quiet-post" || classified.kind === "post" ? undefined : threadOfMessage(context, item),
+    ...(files.length > 0 && { files }),
+    ...classified,
   };
   if (item.kind === "chat") {
     const sameKind = queue.all().filter(({ kind }) => kind === input.kind);
@@ -69,6 +88,10 @@ export function admit(context: TurnContext, item: InboxItem): void {
   queue.add(input, item);
 }
 
+/** A turn for such a reply would be taken for the turn that has the peer's answer. */
+const isProgressReport = ({ parts, replyTo }: InboxItem): boolean =>
+  replyTo !== undefined && parts.some((part) => ReplyPart.safeParse(part).data?.state === "working");
+
 function classify(
   { session, store, launch }: TurnContext,
   item: InboxItem,
@@ -77,11 +100,12 @@ function classify(
     return { kind: "quiet-post", heading: Heading.Posts };
   }
   const request = requestOf(item, session.me);
-  if (item.kind === "ask") return { kind: "role-request", heading: Heading.Request, request };
+  const heading = requestHeading(request?.tracked);
+  if (item.kind === "ask") return { kind: "role-request", heading, request };
   const delegated = matchDelegation(store.state.delegations, item);
   if (delegated !== undefined)
     return { kind: "reply", heading: delegatedReplyHeading(delegated.from), request: delegated };
-  if (request !== undefined) return { kind: "request", heading: Heading.Request, request };
+  if (request !== undefined) return { kind: "request", heading, request };
   return isAddressed(item, session.me.name)
     ? { kind: "reply", heading: Heading.Reply }
     : { kind: "post", heading: Heading.Posts };

@@ -22,14 +22,21 @@ const MAX_TITLE_LENGTH = 2000;
 const MAX_CALL_BYTES = 60_000;
 
 export type Permissions = {
-  readonly request: (toolCall: ToolCallUpdate) => Promise<Decision>;
+  readonly request: (toolCall: ToolCallUpdate, thread?: string) => Promise<Decision>;
   readonly decide: Commands["decide"];
-  readonly withdrawAll: () => void;
+  /** Both apply to one conversation: that of the thread, or the main one. */
+  readonly withdrawAll: (thread?: string) => void;
+  readonly isWaiting: (thread?: string) => boolean;
 };
 
 type Shown = Omit<PermissionRequest, "id" | "expiresAt">;
 /** `name` is the call's title in the transcript. `exact` is set if the answer can be "always". */
-type Question = { readonly name: string; readonly shown: Shown; readonly exact: ExactCommand | undefined };
+type Question = {
+  readonly name: string;
+  readonly shown: Shown;
+  readonly exact: ExactCommand | undefined;
+  readonly thread: string | undefined;
+};
 type OpenRequest = Question & {
   readonly request: PermissionRequest;
   readonly settle: (decision: Decision, how: string) => void;
@@ -45,6 +52,7 @@ export function createPermissions(context: RunnerContext, store: Store): Permiss
     status.warn("rules", "its permissionRules may not apply, because under permissions: allow it need not ask");
   }
   const open = new Map<string, OpenRequest>();
+  const openIn = (thread?: string): OpenRequest[] => [...open.values()].filter((each) => each.thread === thread);
   const publish = (): void => {
     status.set({ permissions: Array.from(open.values(), ({ request }) => request) });
   };
@@ -64,7 +72,7 @@ export function createPermissions(context: RunnerContext, store: Store): Permiss
       publish();
     });
   return {
-    request: async (call) => {
+    request: async (call, thread) => {
       const name = transcript.clean(call.title ?? "", MAX_TITLE_LENGTH) || "a tool call";
       const decided = (allow: boolean, how: string): Decision => {
         transcript.add("permission", `${how}: ${name}`);
@@ -83,7 +91,7 @@ export function createPermissions(context: RunnerContext, store: Store): Permiss
       if (preapproval === "own-rule") return decided(true, "Allowed by your rules for Claude Code");
       const exact = ruled === undefined ? exactCommand(facts, cwd) : undefined;
       if (exact !== undefined && isAlwaysAllowed(store, exact)) return decided(true, "Allowed by an earlier approval");
-      if (open.size >= MAX_OPEN) return decided(false, "Denied: too many open requests");
+      if (openIn(thread).length >= MAX_OPEN) return decided(false, "Denied: too many open requests");
 
       const title = headingOf(call, facts, name);
       const detail = describeToolCall(call, facts, title, transcript);
@@ -97,6 +105,7 @@ export function createPermissions(context: RunnerContext, store: Store): Permiss
       return ask({
         name,
         exact,
+        thread,
         shown: fits({ title, detail, details }) ? { title, detail, details } : { title, detail },
       });
     },
@@ -114,8 +123,9 @@ export function createPermissions(context: RunnerContext, store: Store): Permiss
       allowAlways(store, exact);
       settle({ allow }, `Approved${who}, for good`);
     },
-    withdrawAll: () => {
-      for (const { settle } of open.values()) settle({ allow: undefined }, "Withdrawn");
+    isWaiting: (thread) => openIn(thread).length > 0,
+    withdrawAll: (thread) => {
+      for (const { settle } of openIn(thread)) settle({ allow: undefined }, "Withdrawn");
     },
   };
 }

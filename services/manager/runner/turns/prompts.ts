@@ -1,6 +1,7 @@
 /** Everything that the runner itself says to a model. Text from peers appears only in JSON lines and text blocks. */
 import { jsonLine } from "../../../../shared/mcp/format.ts";
 import type { AttachedFile, Launch, WorkflowTurn } from "../control/protocol.ts";
+import type { TrackedRequest } from "./store.ts";
 
 export function baseInstructions({ access, persona }: Launch): string {
   const role = access.role === undefined ? "" : ` with the role ${access.role}`;
@@ -40,6 +41,23 @@ export const Heading = {
 /** For a peer's reply to a question that the agent asked while it worked on a request from `requester`. */
 export const delegatedReplyHeading = (requester: string): string =>
   `A reply to what you asked for ${requester}. Your answer goes to ${requester}:`;
+
+export function requestHeading(tracked: TrackedRequest | undefined): string {
+  if (tracked === undefined) return Heading.Request;
+  const answering =
+    tracked.schema === undefined
+      ? "Your final text is the answer."
+      : "You must call cotal_answer with a JSON object that has the fields and types in schema.";
+  const otherwise =
+    "If you need more from the sender, call cotal_ask_user. If you cannot do it, call cotal_yield as blocked.";
+  return `A request for you. ${answering} ${otherwise} To return files, create the directory saveFilesIn and save them there:`;
+}
+
+/** Adds fields to the first of a message's JSON lines. */
+export const withFields = ([first = "{}", ...rest]: readonly string[], fields: object): string[] => [
+  jsonLine({ ...(JSON.parse(first) as object), ...fields }),
+  ...rest,
+];
 
 export function workflowHeading({ schema }: WorkflowTurn): string {
   return schema === undefined

@@ -10,7 +10,7 @@ import type { TurnOutcome, WorkflowTurn } from "../control/protocol.ts";
 
 /** Adds questions to those that the turn has asked so far. Throws if it can take no more. */
 export function withQuestions(
-  { schema }: WorkflowTurn,
+  { schema }: Pick<WorkflowTurn, "schema">,
   earlier: TurnOutcome | undefined,
   added: readonly AgentQuestion[],
 ): TurnOutcome {

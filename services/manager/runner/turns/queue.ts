@@ -77,6 +77,13 @@ export class InputQueue extends EventEmitter<{ added: [] }> {
     for (const acknowledger of acknowledgers) acknowledger?.ack();
   }
 
+  /** Finishes a message that the model has read in another way, whether or not it has arrived. */
+  markRead(key: string): void {
+    const input = this.#entries.get(key)?.input;
+    if (input === undefined) pushBounded(this.#store.state.handled, key, MAX_HANDLED);
+    else this.finish([input]);
+  }
+
   /** Takes a role request from the broker for good, so that others can be fetched while it waits. */
   adopt(input: Input): void {
     const entry = this.#entries.get(input.key);
@@ -123,8 +130,9 @@ export class InputQueue extends EventEmitter<{ added: [] }> {
   next(
     batchMs: number,
     isHeld: (input: Input) => boolean,
+    isConversationFree: (input: Input) => boolean = () => true,
   ): { readonly inputs: Input[]; readonly dueAt: number } | undefined {
-    const all = this.all();
+    const all = this.all().filter(isConversationFree);
     const person = all.find(isFromPerson);
     const ready = person === undefined ? all.filter((input) => !isHeld(input)) : [person];
     const failed = ready.find((input) => this.failures(input) !== undefined);
@@ -132,8 +140,13 @@ export class InputQueue extends EventEmitter<{ added: [] }> {
     const untried = all.filter((input) => isPost(input) && this.failures(input) === undefined);
     const posts = fitting(untried.slice(0, MAX_POSTS_PER_TURN), MAX_POSTS_LENGTH);
     const addressed = ready.find((input) => !isPost(input));
+    // Posts belong to the main conversation, and must not be discarded with a request that its sender cancels.
+    if (addressed !== undefined && (addressed.thread ?? addressed.request?.tracked) !== undefined)
+      return { inputs: [addressed], dueAt: 0 };
     if (addressed !== undefined) return { inputs: [addressed, ...posts], dueAt: 0 };
-    const oldest = [...this.#entries.values()].find(({ input }) => input.kind === "post" && !isHeld(input));
+    const oldest = [...this.#entries.values()].find(
+      ({ input }) => input.kind === "post" && !isHeld(input) && isConversationFree(input),
+    );
     return oldest === undefined ? undefined : { inputs: posts, dueAt: oldest.at + batchMs };
   }
 

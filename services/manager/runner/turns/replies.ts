@@ -9,12 +9,16 @@ import { ErrorCode, toCotalError } from "../../../../shared/core/contract/errors
 import { MAX_NAME_LENGTH } from "../../../../shared/core/contract/grammar.ts";
 import { AUTOMATIC_PART, type Part, text } from "../../../../shared/messaging/contract/parts.ts";
 import { isMentioned } from "../../../../shared/core/contract/agent-names.ts";
+import { termsOf } from "../../../../shared/messaging/client/requests/work.ts";
+import { REPLY_PART, type ReplyPart, requestIdOf } from "../../../../shared/messaging/contract/requests.ts";
 import { fitAnswer } from "../long-text.ts";
-import type { Delegation, Request } from "./store.ts";
+import type { Delegation, Exchange, Request } from "./store.ts";
 
 /** How long a direct message without `replyTo` is taken as the answer to an open question. */
 const UNMARKED_REPLY_MS = 10 * 60_000;
 const MAX_ID_LENGTH = 256;
+const MAX_CONTEXT_LENGTH = 4096;
+const EXCHANGE_CONTEXT = /^([\w-]{22,36})#(\d{1,9})$/;
 
 /** People send as the actor `cli`, and expect an answer to their replies too. */
 export const isPerson = (sender: string): boolean => sender.endsWith(".cli");
@@ -23,6 +27,16 @@ export function isAddressed(item: InboxItem, name: string): boolean {
   return item.kind !== "chat" || isMentioned(item.mentions, name);
 }
 
+/** Returns the exchange that a managed agent has put in its message's `contextId`. See `exchanges.ts`. */
+export function exchangeIn(item: InboxItem): Exchange | undefined {
+  if (isPerson(item.from.id) || termsOf(item) !== undefined) return undefined;
+  const [, id, hops] = EXCHANGE_CONTEXT.exec(item.contextId ?? "") ?? [];
+  return id === undefined ? undefined : { id, hops: Number(hops) };
+}
+
+/** The id of the message or tracked request that this one replies to. */
+export const answeredId = ({ replyTo }: InboxItem): string | undefined => requestIdOf(replyTo) ?? replyTo;
+
 /** Returns the message as a request, or undefined if its sender expects no answer. */
 export function requestOf(item: InboxItem, me: Session["me"]): Request | undefined {
   const isNotice = item.kind === "dm" && item.notice !== undefined;
@@ -30,11 +44,14 @@ export function requestOf(item: InboxItem, me: Session["me"]): Request | undefin
   const isReply = item.kind !== "ask" && item.replyTo !== undefined && !isPerson(item.from.id);
   const isAutomatic = item.parts.some(({ kind }) => kind === AUTOMATIC_PART);
   if (isNotice || isReply || isAutomatic || item.from.id === me.id || !isAddressed(item, me.name)) return undefined;
+  const terms = termsOf(item);
   return {
     id: item.id.slice(0, MAX_ID_LENGTH),
     from: item.from.id,
     name: keepStart(item.from.name, MAX_NAME_LENGTH),
     channel: item.kind === "chat" ? item.channel : undefined,
+    contextId: exchangeIn(item) === undefined ? item.contextId?.slice(0, MAX_CONTEXT_LENGTH) : undefined,
+    tracked: terms && item.kind !== "chat" ? { schema: terms.schema, isFollowUp: terms.isFollowUp } : undefined,
   };
 }
 
@@ -46,16 +63,28 @@ export function matchDelegation(delegations: readonly Delegation[], item: InboxI
   // A message that a managed peer sends during a turn has a `contextId`, so its own question is not taken as an answer.
   const isUnmarked = item.kind === "dm" && (item.replyTo ?? item.contextId) === undefined && !isPerson(item.from.id);
   const match = delegations.find(({ id, to, at }) =>
-    isUnmarked ? to === item.from.id && Date.now() - at < UNMARKED_REPLY_MS : id === item.replyTo,
+    isUnmarked ? to === item.from.id && Date.now() - at < UNMARKED_REPLY_MS : id === answeredId(item),
   );
   // Clear `to`, so that later direct messages without `replyTo` from this peer are not taken as answers too.
   if (match !== undefined) match.to = undefined;
   return match?.request;
 }
 
+/** The part with which a reply states the result of a tracked request. */
+export function stateParts({ tracked }: Request, state: ReplyPart["state"]): ReplyPart[] {
+  if (tracked === undefined) return [];
+  return [{ kind: REPLY_PART, state, ...(tracked.conversationLost === true && { conversationLost: true }) }];
+}
+
 /** Answers a mention in its channel if the agent may post there, and anything else by direct message. */
-export async function sendAutomatic(session: Session, request: Request, body: string): Promise<void> {
-  const parts: Part[] = [text(fitAnswer(body)), { kind: AUTOMATIC_PART }];
+export async function sendAutomatic(
+  session: Session,
+  request: Request,
+  body: string,
+  state: ReplyPart["state"] = "working",
+  attached: readonly Part[] = [],
+): Promise<void> {
+  const parts: Part[] = [text(fitAnswer(body)), ...attached, { kind: AUTOMATIC_PART }, ...stateParts(request, state)];
   const options = { replyTo: request.id, ...(request.contextId !== undefined && { contextId: request.contextId }) };
   if (request.channel !== undefined) {
     try {
@@ -70,7 +99,7 @@ export async function sendAutomatic(session: Session, request: Request, body: st
 
 /** Tells a sender privately what became of a request. `what` continues a sentence that starts with the agent's name. */
 export function sendNotice(session: Session, request: Request, what: string): Promise<void> {
-  return sendAutomatic(session, { ...request, channel: undefined }, `${session.me.name} ${what}`);
+  return sendAutomatic(session, { ...request, channel: undefined }, `${session.me.name} ${what}`, "failed");
 }
 
 export const sendRefusal = (session: Session, request: Request, why: string): Promise<void> =>

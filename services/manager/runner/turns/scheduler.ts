@@ -2,8 +2,8 @@
  * Decides when the agent takes a turn, and reports its state.
  *
  * Invariants
- * 1. One turn runs at a time.
- * 2. Role requests are fetched only while the agent is idle, or needs one to try. A paused agent returns the one it holds.
+ * 1. One turn runs at a time in each conversation. `running-turns.ts` decides how many can run together.
+ * 2. Role requests are fetched only while the agent could start a turn, or needs one to try. A paused agent returns the one it holds.
  * 3. No turn starts before the reset time of a usage limit, unless a person lifts it or a fallback is due.
  */
 import { backoffDelay } from "../../../../shared/core/async/backoff.ts";
@@ -16,7 +16,9 @@ import { FallbackOffer } from "./fallback-offer.ts";
 import { reachedLimit } from "./limits.ts";
 import type { InputQueue } from "./queue.ts";
 import type { Input } from "./store.ts";
-import { Turn, type TurnContext, type TurnError } from "./turn.ts";
+import { RunningTurns } from "./running-turns.ts";
+import { takesRoleRequests } from "./threads.ts";
+import type { Turn, TurnContext, TurnError } from "./turn.ts";
 
 /** Why no turn may start, and until when. */
 type Delay = { readonly reason: string; readonly until: number; readonly code?: ConditionCode };
@@ -33,17 +35,13 @@ const ROLE_SEARCH_MS = 3000;
 
 export class Scheduler {
   readonly #context: TurnContext;
-  readonly #driver: Driver;
-  #turn: Turn | undefined;
+  readonly running: RunningTurns;
   /** The last turn, if it failed and its inputs will be tried again. `count` is the number of failures in a row. */
   #retry: (Delay & { readonly turn: Turn; readonly count: number }) | undefined;
-  /** The latest turn that someone waited for. Text that the agent writes between turns is for that person. */
-  #lastRequested: Turn | undefined;
   #rateLimits = 0;
   /** From the last turn's error, or from another agent of the same account. */
   #usageLimit: UsageLimit | undefined;
   readonly #offer: FallbackOffer;
-  #worksInBackground = false;
   #timer: NodeJS.Timeout | undefined;
   /** Set while no turn may start, because the manager is about to stop the runner. */
   #stopExpected: NodeJS.Timeout | undefined;
@@ -52,21 +50,13 @@ export class Scheduler {
 
   constructor(context: TurnContext, driver: Driver) {
     this.#context = context;
-    this.#driver = driver;
+    this.running = new RunningTurns(context, driver, () => this.#advance());
     this.#offer = new FallbackOffer(context);
-    context.queue.on("added", () => (this.#turn === undefined ? this.#advance() : this.#turn.steer()));
-    driver.onBackground?.({
-      text: (text) => void this.#lastRequested?.followUp(text),
-      busy: (isBusy) => {
-        this.#worksInBackground = isBusy;
-        this.#advance();
-      },
+    context.queue.on("added", () => {
+      for (const turn of this.running.all()) turn.steer();
+      this.#advance();
     });
     this.#advance();
-  }
-
-  get turn(): Turn | undefined {
-    return this.#turn;
   }
 
   /** False if a role request that still arrives must go back to the broker. */
@@ -76,7 +66,7 @@ export class Scheduler {
 
   /** What is holding the agent up, for its presence. */
   get condition(): ConditionCode | undefined {
-    return this.#turn === undefined ? this.#delay()?.code : undefined;
+    return this.running.isEmpty ? this.#delay()?.code : undefined;
   }
 
   pause(reason: string): void {
@@ -113,15 +103,14 @@ export class Scheduler {
   answerOffer(id: string, isApproved: boolean): boolean {
     if (!this.#offer.answer(id, isApproved)) return false;
     // A retry may be running, and its result then decides.
-    if (isApproved && this.#turn === undefined) this.#context.status.set({ needsFallback: true });
+    if (isApproved && this.running.isEmpty) this.#context.status.set({ needsFallback: true });
     return true;
   }
 
   /** Pauses the agent, and cancels its running turn so that it is repeated afterwards. Safe to repeat. */
   suspend(reason: string): void {
     if (this.#context.store.state.paused === undefined) this.pause(reason);
-    if (this.#turn !== undefined) this.#turn.cancel("suspended");
-    else if (this.#worksInBackground) this.#driver.cancel();
+    this.running.cancelAll("suspended");
   }
 
   /** Starts no turn for this long. If the runner is still there afterwards, its manager has changed its mind or died. */
@@ -144,11 +133,11 @@ export class Scheduler {
 
   /** Cancels the running turn, or the one that waits to be retried. */
   interrupt(): void {
-    if (this.#turn !== undefined) return this.#turn.cancel("interrupted");
-    if (this.#worksInBackground) this.#driver.cancel();
+    this.running.cancelAll("interrupted");
+    if (!this.running.isEmpty) return;
     const turn = this.#retry?.turn;
     if (turn === undefined || !this.#context.queue.all().some(({ key }) => key === turn.key)) return;
-    this.#start(turn, () => turn.setAside("cancelled", "its turn was interrupted"));
+    this.#start(turn.inputs, (again) => again.setAside("cancelled", "its turn was interrupted"));
   }
 
   #everyTurnFails(): boolean {
@@ -205,29 +194,49 @@ export class Scheduler {
 
   #advance(): void {
     const { queue, status, stopping } = this.#context;
-    if (this.#turn !== undefined || this.#stopExpected !== undefined || stopping.aborted) return;
+    if (this.#stopExpected !== undefined || stopping.aborted) return;
+    if (!this.running.isEmpty) return this.#startMore();
     const hold = this.#hold();
     clearTimeout(this.#timer);
     this.#reportUsageLimit();
     const delay = this.#delay();
     const searchMs = delay === undefined ? this.#remainingSearchMs() : 0;
     if (searchMs > 0) return this.#searchRoleQueue(searchMs);
-    // A prompt would mix the answer of the work in the background with its own.
-    const next = this.#worksInBackground ? undefined : this.#nextTurn();
+    const next = this.#nextTurn();
     if (delay === undefined && next !== undefined && next.dueAt <= Date.now()) {
-      const turn = new Turn(this.#context, this.#driver, next.inputs);
-      return this.#start(turn, () => turn.run());
+      this.#start(next.inputs, (turn) => turn.run());
+      return this.#startMore();
     }
     const wakeAt = delay?.until ?? Math.min(next?.dueAt ?? Infinity, hold?.until ?? Infinity);
     if (wakeAt !== Infinity)
       this.#timer = setTimeout(() => this.#advance(), Math.min(CLOCK_CHECK_MS, Math.max(0, wakeAt - Date.now())));
     const isPaused = delay !== undefined && delay.code !== "retrying";
     if (isPaused) queue.release(queue.all().filter(({ kind }) => kind === "role-request"));
-    const isIdle = delay === undefined && !this.#worksInBackground;
+    const isIdle = delay === undefined && !this.running.hasUnfinishedWork;
     // An agent that only holds an exchange shows as paused, so that a person looks at it, but still takes other work.
     if (isIdle && hold !== undefined) status.set({ state: "paused", reason: hold.reason });
     else status.set({ state: isPaused ? "paused" : isIdle ? "idle" : "working", reason: delay?.reason });
-    this.#updateRole(isIdle);
+    this.#updateRole(delay === undefined && this.running.canTakeRoleRequest());
+  }
+
+  /** Starts turns beside those that are running. After an outage, a single turn must succeed first. */
+  #startMore(): void {
+    const mayStart = (): boolean =>
+      this.#retry === undefined &&
+      this.#usageLimit === undefined &&
+      this.#delay() === undefined &&
+      this.running.hasRoom();
+    clearTimeout(this.#timer);
+    while (mayStart()) {
+      const next = this.#nextTurn();
+      if (next === undefined) break;
+      if (next.dueAt > Date.now()) {
+        this.#timer = setTimeout(() => this.#advance(), next.dueAt - Date.now());
+        break;
+      }
+      this.#start(next.inputs, (turn) => turn.run());
+    }
+    this.#updateRole(mayStart());
   }
 
   readonly #isHeld = (input: Input): boolean => this.#context.exchanges.holdOf(input) !== undefined;
@@ -235,8 +244,11 @@ export class Scheduler {
   /** While every turn fails, a new message goes first. Its turn shows whether the agent or the others are at fault. */
   #nextTurn(): ReturnType<InputQueue["next"]> {
     const { queue, timings } = this.#context;
-    const untried = this.#everyTurnFails() ? queue.untried(this.#isHeld) : undefined;
-    return untried === undefined ? queue.next(timings.batchMs, this.#isHeld) : { inputs: [untried], dueAt: 0 };
+    const isFree = (input: Input): boolean => this.running.isConversationFree(input);
+    const untried = this.#everyTurnFails()
+      ? queue.untried((input) => this.#isHeld(input) || !isFree(input))
+      : undefined;
+    return untried === undefined ? queue.next(timings.batchMs, this.#isHeld, isFree) : { inputs: [untried], dueAt: 0 };
   }
 
   #remainingSearchMs(): number {
@@ -280,42 +292,47 @@ export class Scheduler {
     return { reason, until };
   }
 
-  #start(turn: Turn, run: Turn["run"]): void {
-    const { status, timings, fail } = this.#context;
-    this.#turn = turn;
-    if (turn.inputs.some(({ kind, request }) => kind === "workflow" || request)) this.#lastRequested = turn;
+  #start(inputs: readonly Input[], run: (turn: Turn) => ReturnType<Turn["run"]>): void {
+    const { status, fail } = this.#context;
+    const { turn, driver } = this.running.add(inputs);
     // Without a reset time, only a retry that gets to work shows that the limit has ended.
     const progressCheck =
-      this.#usageLimit &&
-      setInterval(() => this.#driver.hasWorked?.() === true && this.#endUsageLimit(), PROGRESS_CHECK_MS);
-    const startedAt = Date.now();
-    run().then((result) => {
-      const error = result && this.#everyTurnFails() ? { ...result, outage: result.outage ?? "failed" } : result;
+      this.#usageLimit && setInterval(() => driver.hasWorked?.() === true && this.#endUsageLimit(), PROGRESS_CHECK_MS);
+    const [startedAt, retryAtStart] = [Date.now(), this.#retry];
+    run(turn).then((result) => {
       clearInterval(progressCheck);
-      const count = (this.#retry?.count ?? 0) + 1;
-      this.#turn = undefined;
-      this.#retry = error && {
-        turn,
-        count,
-        code: error.outage ?? "retrying",
-        reason: `${causeOf(error)}: ${error.message}`,
-        until: Date.now() + backoffDelay({ baseMs: timings.retryMs, capMs: MAX_RETRY_MS, jitter: 0.25 }, count - 1),
-      };
-      this.#rateLimits = error?.outage === "rate_limit" ? this.#rateLimits + 1 : 0;
-      if (error && (isQuotaEnd(error) || this.#rateLimits >= MAX_RATE_LIMITS)) {
-        this.#usageLimit = { message: error.message, resetsAt: error.resetsAt, seenAt: Date.now() };
-        this.#awaitFallback(error);
-      } else if ((this.#usageLimit?.seenAt ?? Infinity) <= startedAt) {
-        // A limit that another agent has reported during the turn still applies.
-        this.#endUsageLimit();
-      }
+      const error = result && this.#everyTurnFails() ? { ...result, outage: result.outage ?? "failed" } : result;
+      const isThreadsOwnFailure = turn.thread !== undefined && error !== undefined && error.outage === undefined;
+      // An outage fails all turns that run together, which must count as one failure.
+      const isOutdated = this.#retry !== undefined && this.#retry !== retryAtStart;
+      this.running.remove(turn, isThreadsOwnFailure);
+      if (!isThreadsOwnFailure && !isOutdated) this.#recordResult(turn, error, startedAt);
       this.#advance();
     }, fail);
     // An outage is not over until a turn has succeeded.
     const isOutage = this.#retry !== undefined && this.#retry.code !== "retrying";
     const reason = isOutage ? `retrying after ${this.#retry?.reason}` : undefined;
     status.set({ state: "working", reason, needsFallback: undefined, usageLimit: undefined });
-    this.#updateRole(false);
+  }
+
+  #recordResult(turn: Turn, error: TurnError | undefined, startedAt: number): void {
+    const count = (this.#retry?.count ?? 0) + 1;
+    const backoff = { baseMs: this.#context.timings.retryMs, capMs: MAX_RETRY_MS, jitter: 0.25 };
+    this.#retry = error && {
+      turn,
+      count,
+      code: error.outage ?? "retrying",
+      reason: `${causeOf(error)}: ${error.message}`,
+      until: Date.now() + backoffDelay(backoff, count - 1),
+    };
+    this.#rateLimits = error?.outage === "rate_limit" ? this.#rateLimits + 1 : 0;
+    if (error && (isQuotaEnd(error) || this.#rateLimits >= MAX_RATE_LIMITS)) {
+      this.#usageLimit = { message: error.message, resetsAt: error.resetsAt, seenAt: Date.now() };
+      this.#awaitFallback(error);
+    } else if ((this.#usageLimit?.seenAt ?? Infinity) <= startedAt) {
+      // A limit that another agent has reported during the turn still applies.
+      this.#endUsageLimit();
+    }
   }
 
   /** Asks the manager to replace this runner, if another persona can take over. The turn is retried if it does not. */
@@ -326,11 +343,11 @@ export class Scheduler {
     this.#context.status.set({ needsFallback: true });
   }
 
-  #updateRole(isIdle: boolean): void {
+  #updateRole(hasRoom: boolean): void {
     const { session, queue, transcript } = this.#context;
     // Keep listening while a role request is queued: pausing would give it back, and the session fetches no other.
-    const wanted = isIdle || queue.all().some(({ kind }) => kind === "role-request");
-    if (session.me.role === undefined || wanted === this.#fetchesRole) return;
+    const wanted = hasRoom || queue.all().some(({ kind }) => kind === "role-request");
+    if (!takesRoleRequests(this.#context) || wanted === this.#fetchesRole) return;
     this.#fetchesRole = wanted;
     this.#roleChange = this.#roleChange
       .then(() => (this.#fetchesRole ? session.listen() : session.pauseRole()))

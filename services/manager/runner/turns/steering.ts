@@ -36,7 +36,9 @@ export function createSteering(
   let isClosed = launch.persona.steer === false;
 
   // The final text goes to everyone whose message the turn handled, so it must not reach a new audience.
-  const mayJoin = ({ from, request }: Input): boolean =>
+  const mayJoin = ({ from, request, files }: Input): boolean =>
+    request?.tracked === undefined &&
+    files === undefined &&
     request?.channel === first?.request?.channel &&
     (from === first?.from || from === `${session.me.principal.owner}.cli`);
   const send = async (input: Input, steer: NonNullable<Driver["steer"]>): Promise<void> => {
@@ -58,7 +60,11 @@ export function createSteering(
       .all()
       .find(
         (input) =>
-          input.kind === "request" && isFromPerson(input) && input.key !== first?.key && !injected.has(input.key),
+          input.kind === "request" &&
+          isFromPerson(input) &&
+          input.thread === first?.thread &&
+          input.key !== first?.key &&
+          !injected.has(input.key),
       );
     if (next === undefined || !mayJoin(next)) return;
     sending = send(next, driver.steer).finally(() => {

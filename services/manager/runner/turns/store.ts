@@ -1,6 +1,8 @@
 /** The state that a runner saves to disk, so that the agent can continue after a restart. Every list is bounded. */
 import { join } from "node:path";
 import type { Usage as ReportedUsage } from "../../../../shared/agents/contract/usage.ts";
+import type { ArtifactPart } from "../../../../shared/messaging/contract/parts.ts";
+import type { RequestPart } from "../../../../shared/messaging/contract/requests.ts";
 import { AgentFile, readJson, replaceFile } from "../files.ts";
 
 /** A message whose sender (principal `from`, display `name`) expects an answer. `channel` is set for a mention. */
@@ -11,6 +13,15 @@ export type Request = {
   readonly channel?: string | undefined;
   /** To send with the answer. */
   readonly contextId?: string | undefined;
+  /** Set if the delivery service records the result, which the answer must then state. */
+  readonly tracked?: TrackedRequest | undefined;
+};
+
+export type TrackedRequest = Pick<RequestPart, "schema" | "isFollowUp"> & {
+  /** Whether its first turn lacked the thread's earlier conversation. */
+  conversationLost?: boolean;
+  /** Why each earlier answer did not match the schema. */
+  mismatches?: string[];
 };
 
 /** A message that the agent sent while it worked on `request`. `to` is set for a direct message without a reply yet. */
@@ -44,15 +55,31 @@ export type Input = {
   /** What the turn's final text answers. */
   readonly request?: Request | undefined;
   readonly exchange?: Exchange | undefined;
+  /** Names its conversation, unless that is the agent's main one. See `threads.ts`. */
+  readonly thread?: string | undefined;
+  /** To download before its turn. */
+  readonly files?: readonly ArtifactPart[] | undefined;
 };
 
 /** Amounts by the epoch millisecond at which they stop counting, oldest first. */
 export type Usage = [expiresAt: number, amount: number][];
 
-export type StoredState = {
+export type ConversationState = {
   conversation?: { readonly preset: string; readonly sessionId: string } | undefined;
   /** A digest of the conversation's id and the instructions that it was given. */
-  instructed?: string;
+  instructed?: string | undefined;
+  /** The id of the conversation in which a turn has last ended. */
+  answeredIn?: string | undefined;
+};
+
+/** `cost` is the total that the program had reported when the conversation was closed. */
+export type ThreadState = ConversationState & { readonly thread: string; cost?: number | undefined };
+
+export type StoredState = ConversationState & {
+  /** The most recently used comes last. */
+  threads?: ThreadState[] | undefined;
+  /** The latest messages that the agent has sent, with their threads, so that a reply returns to the same conversation. */
+  sentFrom?: [messageId: string, thread: string | null][];
   /** The value of `Launch.fallback.switches` for which `conversation` was opened. */
   switches?: number;
   /** The commands that need no more approval. */

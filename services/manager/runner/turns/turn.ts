@@ -15,18 +15,18 @@ import { ErrorCode, notExecuted, toCotalError } from "../../../../shared/core/co
 import type { RunnerContext } from "../context.ts";
 import type { TurnOutcome } from "../control/protocol.ts";
 import type { Driver, PromptResult } from "../drivers/driver.ts";
-import type { SenderFilter } from "../../../../shared/agents/files/accept-from.ts";
+import type { SenderFilter } from "../../../../shared/messaging/contract/accept-from.ts";
 import { type AddedMessage, type AddedMessages, createAddedMessages } from "./added-messages.ts";
 import { type Exchanges, contextIdOf, nextInExchange } from "./exchanges.ts";
 import { type TurnEnd, answerRequest, answerSteered } from "./final-text.ts";
 import { countTurn } from "./limits.ts";
-import { watchForLongCalls } from "./long-calls.ts";
+import { MessageWork } from "./message-work.ts";
 import type { Permissions } from "./permissions.ts";
 import { Heading, hungCallLine, readable } from "./prompts.ts";
 import { questionsIn, withQuestions } from "./questions.ts";
 import { type InputQueue, isFromPerson, isPost } from "./queue.ts";
 import { isPerson, sendAutomatic, sendRefusal } from "./replies.ts";
-import { DEFAULT_STALL_MS, formatDuration, watchForStall } from "./stall.ts";
+import { stallError, watchTurn } from "./watch-turn.ts";
 import { type Steering, createSteering } from "./steering.ts";
 import type { Exchange, Input, Request, Store } from "./store.ts";
 import { withTextBlock } from "./text-block.ts";
@@ -49,10 +49,9 @@ export type TurnContext = RunnerContext & {
 
 export type TurnError = Extract<PromptResult, { ended: "with-error" }>;
 type Cancellation = "interrupted" | "suspended" | "timed-out" | "stalled";
+type Phase = "preparing" | "prompting" | Cancellation | "settling";
 
 const MAX_FAILURES = 3;
-const DEFAULT_TIMEOUT_MS = 30 * 60_000;
-const TIMEOUT_CHECK_MS = 1000;
 const HIDDEN_STOP = "it gave no final text, which this program also does after a refusal or at a token limit";
 
 export class Turn {
@@ -60,12 +59,16 @@ export class Turn {
   inputs: readonly Input[];
   /** The key of the first input, which is the one that the turn is for. */
   readonly key: string;
+  /** Names its conversation, unless that is the main one. */
+  readonly thread: string | undefined;
   /** The message that the turn must answer, if its first input expects an answer. */
   readonly request: Request | undefined;
   /** The last message that the model sent to the requester with a tool, and when (`performance.now()`). */
   answer: { readonly content: unknown; readonly at: number } | undefined;
   /** Whether the model has asked a peer, whose reply will start a turn that answers `request`. */
   hasAskedPeer = false;
+  /** The ids of its unanswered direct messages and requests to peers. A tracked request stays open for them. */
+  readonly awaited = new Set<string>();
   /** Whether the model has sent any message with a tool. */
   hasSent = false;
   /** Set by `cotal_yield`, `cotal_answer` and a question for a person. */
@@ -75,16 +78,19 @@ export class Turn {
   readonly #driver: Driver;
   readonly #steering: Steering;
   readonly #added: AddedMessages;
+  readonly #message: MessageWork | undefined;
   /** The input's failure count if this turn is a retry. A retry always starts with a single input. */
   readonly #earlierFailures: number | undefined;
-  #phase: "prompting" | Cancellation | "settling" = "settling";
+  #phase: Phase = "settling";
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(context: TurnContext, driver: Driver, inputs: Input[]) {
+  constructor(context: TurnContext, driver: Driver, inputs: readonly Input[]) {
     const [first] = inputs;
     this.inputs = inputs;
     this.key = first?.key ?? "";
     this.request = first?.request;
+    this.thread = first?.thread;
+    this.#message = first && MessageWork.isNeeded(first) ? new MessageWork(context, first) : undefined;
     this.#context = context;
     this.#driver = driver;
     this.#earlierFailures = first && context.queue.failures(first);
@@ -99,6 +105,31 @@ export class Turn {
 
   /** Returns the error if the inputs are to be tried again. */
   async run(): Promise<TurnError | undefined> {
+    if (this.#message === undefined) return this.#attempt();
+    try {
+      return await this.#prepareAndAttempt(this.#message);
+    } finally {
+      this.#message.end();
+    }
+  }
+
+  async #prepareAndAttempt(message: MessageWork): Promise<TurnError | undefined> {
+    this.#phase = "preparing";
+    const problem = await message.prepare(() => this.cancel("interrupted"));
+    const phase = this.#beginSettling();
+    if (this.#context.stopping.aborted || phase === "suspended") return undefined;
+    if (phase === "interrupted") return this.setAside("cancelled", "its turn was interrupted");
+    return problem === undefined ? this.#attempt() : this.setAside("failed", problem);
+  }
+
+  /** Returns the phase that has ended. */
+  #beginSettling(): Phase {
+    const phase = this.#phase;
+    this.#phase = "settling";
+    return phase;
+  }
+
+  async #attempt(): Promise<TurnError | undefined> {
     const { queue, store, status, stopping } = this.#context;
     // If a turn with several inputs fails, the cause is unknown, so each gets a count of 0. The queue retries every
     // input that has a count, even 0, in a turn of its own.
@@ -106,14 +137,13 @@ export class Turn {
     if (failures > MAX_FAILURES) return this.setAside("failed", `its turn failed or crashed ${MAX_FAILURES} times`);
     for (const input of this.inputs) queue.setFailures(input, failures);
 
-    const costBefore = status.get().cost?.amount ?? 0;
+    const costBefore = this.#spent();
     const result = await this.#prompt();
     if (stopping.aborted) return undefined;
-    const phase = this.#phase;
-    this.#phase = "settling";
+    const phase = this.#beginSettling();
     const timedOut: TurnError = { ended: "with-error", message: "the turn took longer than turnTimeout" };
     // Whatever the agent answers to the cancellation, it has not finished.
-    const ending = phase === "timed-out" ? timedOut : phase === "stalled" ? this.#stallError() : result;
+    const ending = phase === "timed-out" ? timedOut : phase === "stalled" ? stallError(this.#context) : result;
     const isFinished = result.ended === "normally" && (this.outcome !== undefined || result.stoppedEarly === undefined);
     const isCutShort = phase === "interrupted" || (phase === "suspended" && !isFinished);
     const hasAsked = ending.ended === "normally" && questionsIn(this.outcome).length > 0;
@@ -128,12 +158,14 @@ export class Turn {
     if (ending.outage !== undefined) this.excuse();
     if (ending.outage !== undefined || failures < MAX_FAILURES) return ending;
     const mayBeAgentsFault = ending !== timedOut && store.state.failedBeforeSuccess?.includes(this.key) !== true;
+    const why = `its turn failed ${MAX_FAILURES} times (${ending.message})`;
     // If the previous message failed too, the agent is probably at fault. Giving up would discard its whole queue.
     if (store.state.isFailing === true && mayBeAgentsFault) {
-      this.excuse();
+      // The sender of a tracked request waits for a result, and can ask again. The agent still pauses.
+      if (this.request?.tracked === undefined) this.excuse();
+      else await this.setAside("failed", why);
       return { ...ending, outage: "failed" };
     }
-    const why = `its turn failed ${MAX_FAILURES} times (${ending.message})`;
     store.state.isFailing = mayBeAgentsFault;
     status.warn("turn", `${TurnWarning.GaveUp}: ${why}`);
     return this.setAside("failed", why);
@@ -141,17 +173,21 @@ export class Turn {
 
   cancel(why: Cancellation): void {
     if (this.#phase === "suspended" && why === "interrupted") this.#phase = why;
+    if (this.#phase === "preparing") {
+      this.#phase = why;
+      return this.#message?.stopPreparing();
+    }
     if (this.#phase !== "prompting") return;
     this.#phase = why;
     this.#driver.cancel();
-    this.#context.permissions.withdrawAll();
+    this.#context.permissions.withdrawAll(this.thread);
     clearTimeout(this.#timer);
     this.#timer = setTimeout(() => void this.#abandon(), this.#context.timings.cancelMs);
   }
 
-  /** Makes questions for a person the turn's outcome. Returns false unless a workflow can take them. */
+  /** Makes questions for a person the turn's outcome. Returns false unless a workflow or a tracked request can take them. */
   ask(questions: readonly AgentQuestion[]): boolean {
-    const workflow = this.#context.workflows.get(this.key);
+    const workflow = this.request?.tracked === undefined ? this.#context.workflows.get(this.key) : {};
     if (workflow === undefined || this.#phase !== "prompting") return false;
     try {
       this.outcome = withQuestions(workflow, this.outcome, questions);
@@ -182,7 +218,9 @@ export class Turn {
   /** Returns the request, marked so that its answer continues the exchange if the turn is part of one. */
   replyTo(request: Request): Request {
     const exchange = this.nextInExchange();
-    return exchange.hops === 1 || (isPerson(request.from) && request.channel === undefined)
+    return exchange.hops === 1 ||
+      request.contextId !== undefined ||
+      (isPerson(request.from) && request.channel === undefined)
       ? request
       : { ...request, contextId: contextIdOf(exchange) };
   }
@@ -211,14 +249,15 @@ export class Turn {
   /** Gives up on the inputs, and tells whoever waits for them. */
   async setAside(status: "failed" | "cancelled", why: string): Promise<undefined> {
     const { session, queue, workflows, transcript } = this.#context;
-    transcript.add("runner", `Set aside the message from ${this.inputs[0]?.from}: ${why}`);
-    if (!(await this.#reply((request) => sendRefusal(session, request, why)))) return;
+    const ended = this.#message?.whyUnneeded();
+    transcript.add("runner", `Set aside the message from ${this.inputs[0]?.from}: ${ended ?? why}`);
+    if (ended === undefined && !(await this.#reply((request) => sendRefusal(session, request, why)))) return;
     workflows.settle(this.key, { status, note: why });
     queue.finish(this.inputs);
   }
 
   async #prompt(): Promise<PromptResult> {
-    const { transcript, launch, status, permissions } = this.#context;
+    const { transcript, permissions, workflows } = this.#context;
     const posts = this.inputs.filter(isPost).flatMap(({ lines }) => lines);
     const text = [
       ...this.#retryLines(),
@@ -226,22 +265,22 @@ export class Turn {
       ...this.inputs.flatMap((input) => (isPost(input) ? [] : [input.heading, ...this.#linesOf(input)])),
     ].join("\n");
     this.#phase = "prompting";
-    const result = this.#driver.prompt(text, this.#context.workflows.filesOf(this.key));
+    const result = this.#driver.prompt(
+      text,
+      this.#message?.files ?? workflows.filesOf(this.key),
+      this.#message?.listener,
+    );
     for (const { lines } of this.inputs) for (const line of lines) transcript.add("prompt", readable(line));
 
-    // Time spent waiting for a person does not count.
-    let remainingMs = launch.persona.turnTimeout ?? DEFAULT_TIMEOUT_MS;
-    const stepMs = Math.min(remainingMs, TIMEOUT_CHECK_MS);
-    this.#timer = setInterval(() => {
-      if (status.get().state !== "waiting" && (remainingMs -= stepMs) <= 0) this.cancel("timed-out");
-    }, stepMs);
-    const stopWatching = this.#watchForStall();
-    const stopWatchingCalls = this.#watchForLongCalls();
+    const stopWatching = watchTurn(this.#context, this.#driver, {
+      keys: this.inputs.map(({ key }) => key),
+      isWaiting: () => this.#isWaiting(),
+      cancel: (why) => this.cancel(why),
+    });
     return result.finally(() => {
-      stopWatchingCalls?.();
-      stopWatching?.();
+      stopWatching();
       clearTimeout(this.#timer);
-      permissions.withdrawAll();
+      permissions.withdrawAll(this.thread);
     });
   }
 
@@ -252,50 +291,18 @@ export class Turn {
     return this.#earlierFailures === undefined ? [] : [Heading.Retry];
   }
 
-  #linesOf({ kind, lines }: Input): readonly string[] {
+  #linesOf({ key, kind, lines }: Input): readonly string[] {
+    if (key === this.key && this.#message !== undefined) return this.#message.lines();
     if (kind !== "workflow" || this.#driver.isModel !== true) return lines;
     return lines.map((line) => withTextBlock(line, this.#context.preset.expands));
   }
 
   /** Whether the agent waits for a person, or has been told to stop. */
   #isWaiting(): boolean {
-    return this.#context.status.get().state === "waiting" || this.#phase !== "prompting";
-  }
-
-  #watchForLongCalls(): (() => void) | undefined {
-    const { stallTimeout = DEFAULT_STALL_MS, turnTimeout = DEFAULT_TIMEOUT_MS } = this.#context.launch.persona;
-    const { runningCalls } = this.#driver;
-    if (runningCalls === undefined) return undefined;
-    return watchForLongCalls(this.#context, {
-      afterMs: Math.ceil(Math.min(stallTimeout, turnTimeout) / 2),
-      keys: this.inputs.map(({ key }) => key),
-      runningCalls,
-      isWaiting: () => this.#isWaiting() || this.#context.stopping.aborted,
-    });
-  }
-
-  #watchForStall(): (() => void) | undefined {
-    const { launch, status, transcript } = this.#context;
-    const { activity } = this.#driver;
-    if (activity === undefined) return undefined;
-    return watchForStall(launch.persona.stallTimeout ?? DEFAULT_STALL_MS, {
-      activity,
-      isWaiting: () => this.#isWaiting(),
-      warn: (text) => {
-        status.warn("stall", text);
-        if (text !== undefined) transcript.add("runner", `Warning: ${text}`);
-      },
-      onStall: () => {
-        status.count("stall");
-        status.warn("turn", `${TurnWarning.Failed}: ${this.#stallError().message}`);
-        this.cancel("stalled");
-      },
-    });
-  }
-
-  #stallError(): TurnError {
-    const limit = formatDuration(this.#context.launch.persona.stallTimeout ?? DEFAULT_STALL_MS);
-    return { ended: "with-error", message: `it was interrupted after ${limit} of silence, its stallTimeout` };
+    const { status, permissions } = this.#context;
+    const awaitsPerson =
+      this.thread === undefined ? status.get().state === "waiting" : permissions.isWaiting(this.thread);
+    return awaitsPerson || this.#phase !== "prompting";
   }
 
   /** Stops the runner, which is the only way to end a turn that the agent will not cancel. */
@@ -305,12 +312,16 @@ export class Turn {
     this.#context.fail(notExecuted(ErrorCode.DeadlineExceeded, "the agent did not end a cancelled turn"));
   }
 
+  #spent(): number {
+    return this.#driver.spent?.() ?? this.#context.status.get().cost?.amount ?? 0;
+  }
+
   #count(how: string, result: PromptResult, costBefore: number): void {
     const { status, store, transcript, workflows } = this.#context;
     const { turns, tokens: total, cost: totalCost } = status.get();
     const { tokens } = result;
-    const cost =
-      totalCost && totalCost.amount > costBefore ? { ...totalCost, amount: totalCost.amount - costBefore } : undefined;
+    const amount = this.#spent() - costBefore;
+    const cost = totalCost && amount > 0 ? { ...totalCost, amount } : undefined;
     // A provider outage with no reported usage does not count against the agent's limits.
     if (result.ended === "normally" || result.outage === undefined || (tokens ?? cost) !== undefined) {
       countTurn(store.state, tokens ?? 0, Date.now());
@@ -331,7 +342,13 @@ export class Turn {
     store.state.isFailing = undefined;
     if (store.state.hungCall?.keys.includes(this.key) === true) store.state.hungCall = undefined;
     status.warn("turn", undefined);
-    if (!(await this.#reply((request) => answerRequest(this.#context, this, request, ending)))) return;
+    const tracked = this.#message?.answer;
+    const result = tracked?.conclude(this, ending);
+    // The input stays queued, and its next prompt says what was wrong.
+    if (result === "ask-again") return void this.inputs.forEach((input) => queue.setFailures(input, undefined));
+    const answer = (request: Request): Promise<void> =>
+      tracked && result ? tracked.send(result) : answerRequest(this.#context, this, request, ending);
+    if (!(await this.#reply(answer))) return;
     for (const input of this.inputs) queue.setFailures(input, undefined);
     store.state.failedBeforeSuccess = store.state.failures.filter(([, count]) => count > 0).map(([key]) => key);
     queue.finish(this.inputs.filter(({ kind }) => kind !== "workflow"));

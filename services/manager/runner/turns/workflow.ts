@@ -14,6 +14,7 @@ import { workflowHeading, workflowLine } from "./prompts.ts";
 import type { InputQueue } from "./queue.ts";
 import { type Store, pushBounded } from "./store.ts";
 import type { RunnerContext } from "../context.ts";
+import { threadOf } from "./threads.ts";
 import { attachFiles } from "./attached-files.ts";
 
 const MAX_STORED_RESULTS = 256;
@@ -69,6 +70,7 @@ export function createWorkflowTurns(
       key,
       kind: "workflow",
       from: turn.from,
+      thread: threadOf(context.launch.persona, turn.from),
       heading: workflowHeading(turn),
       lines: [workflowLine(turn, problem, files)],
     });
@@ -149,6 +151,11 @@ function outcomeOf({ turn, refusal }: OpenTurn, text: string, stoppedEarly: stri
     return { status: "blocked", note: fitAnswer(`${note}\n\n${text}`.trim()) };
   }
   if (schema === undefined) return { status: "done", note: fitAnswer(text) || NO_ANSWER };
+  return answerInText(text, schema, refusal);
+}
+
+/** `refusal` is why the turn's last call of `cotal_answer` was refused. */
+export function answerInText(text: string, schema: Schema, refusal?: string): TurnOutcome {
   if (objectIn(text) === "") {
     const why = refusal === undefined ? "" : `: ${refusal}`;
     return { status: "unanswered", note: `the turn ended without a valid cotal_answer call${why}` };

@@ -55,6 +55,8 @@ export type InboxConsumers = {
   /** Calls `listen` in the background and passes a failure to the inbox reader. */
   readonly listenInBackground: (options: ListenOptions | undefined) => void;
   readonly pauseRole: () => Promise<void>;
+  /** Changes how many role requests may be unacknowledged at once. */
+  readonly holdRoleRequests: (count: number) => void;
   readonly state: (rail: DurableRail) => PullState | "closed";
   /** The number of messages received and not yet acknowledged, over all three consumers. */
   readonly held: () => number;
@@ -72,6 +74,7 @@ export function createInboxConsumers(options: InboxConsumersOptions): InboxConsu
   const readers = new Map<DurableRail, DurableReader>();
   const notices = createNoticeVerifier(identity.mode === "open" ? undefined : options.daemons);
   let taker: Taker | undefined;
+  let roleHeld = limits.roleHeld;
   let closed = false;
   let pausing: Promise<void> | undefined;
 
@@ -100,7 +103,7 @@ export function createInboxConsumers(options: InboxConsumersOptions): InboxConsu
       stream: STREAM[rail](names),
       replyPrefix: `${identity.inboxPrefix}.pull.${generateNonce(options.random)}.`,
       expected: target === undefined ? { space, kind } : { space, kind, target },
-      capacity: isRoleQueue ? limits.roleHeld : limits.held,
+      capacity: isRoleQueue ? () => roleHeld : limits.held,
       maxOutstanding: isRoleQueue ? limits.roleHeld : limits.pulls,
       expiresMs: limits.pullExpiresMs,
       ackWaitMs: limits.ackWaitMs,
@@ -177,6 +180,7 @@ export function createInboxConsumers(options: InboxConsumersOptions): InboxConsu
         mailbox.fail(error);
       });
     },
+    holdRoleRequests: (count) => void (roleHeld = count),
     state: (rail) => readers.get(rail)?.state() ?? "closed",
     held: () => [...readers.values()].reduce((sum, reader) => sum + reader.held(), 0),
     disconnected: () => {

@@ -39,7 +39,7 @@ export type DurableOptions = {
   readonly replyPrefix: string;
   /** Deliveries that do not match are terminated. */
   readonly expected: { readonly space: string; readonly kind: DeliveryKind; readonly target?: string };
-  readonly capacity: number;
+  readonly capacity: number | (() => number);
   /** Maximum number of pulls in flight. Each asks for one message and expires after `expiresMs`. */
   readonly maxOutstanding: number;
   readonly expiresMs: number;
@@ -180,7 +180,7 @@ export function createDurableReader(options: DurableOptions): DurableReader {
     replyPrefix: options.replyPrefix,
     expiresMs: options.expiresMs,
     maxOutstanding: options.maxOutstanding,
-    freeCapacity: () => (catchUp?.isActive() === true ? 0 : options.capacity - holds.size()),
+    freeCapacity: () => (catchUp?.isActive() === true ? 0 : currentCapacity(options) - holds.size()),
     isUp: options.isUp,
     absence: createAbsenceCheck(options),
     backlog: () => backlog,
@@ -232,3 +232,6 @@ function isExpected({ subject }: Delivery, expected: DurableOptions["expected"])
   if (subject.space !== expected.space || subject.kind !== expected.kind) return false;
   return expected.target === undefined || subject.rest === expected.target;
 }
+
+const currentCapacity = ({ capacity }: DurableOptions): number =>
+  typeof capacity === "number" ? capacity : capacity();

@@ -1,5 +1,5 @@
 import type { Delivery } from "../../contract/message.ts";
-import type { Part } from "../../contract/parts.ts";
+import { type Part, textOfParts } from "../../contract/parts.ts";
 import { MessageKind } from "../../contract/message.ts";
 import type { AnycastNotice } from "../../contract/anycast.ts";
 import type { AckHandle } from "./in-flight.ts";
@@ -85,7 +85,7 @@ export function makeItem(delivery: Delivery, source: ItemSource): InboxItem {
     id: message.id,
     from: role === undefined ? { id: delivery.from, name } : { id: delivery.from, name, role },
     parts: message.parts,
-    text: textOf(message.parts),
+    text: textOfParts(message.parts),
     ts: message.ts,
     mentions: message.mentions ?? [],
     historical: source.historical ?? false,
@@ -102,10 +102,4 @@ export function makeItem(delivery: Delivery, source: ItemSource): InboxItem {
   // The hold updates `item.deliveries` on redelivery. A getter would give each item its own V8 hidden class.
   hold?.trackDeliveries(item);
   return item as InboxItem;
-}
-
-function textOf(parts: readonly Part[]): string {
-  const texts: string[] = [];
-  for (const part of parts) if (part.kind === "text" && "text" in part) texts.push(String(part.text));
-  return texts.join("\n");
 }

@@ -111,6 +111,7 @@ const COTAL_FUNCTIONS = {
     if (branch.depth > 0) throw unsupported("L2032", "a branch cannot set the run's output");
     return after(paced(recordableJson(value, "output", branch), branch), (json) => void (branch.walk.output = json));
   }, 1),
+  request: effect("request"),
 };
 
 /** A program can list the members of `cotal`, so their order must not change. */

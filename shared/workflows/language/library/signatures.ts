@@ -7,6 +7,7 @@ import { containedIn, isChannel, isChannelPattern } from "../../../core/contract
 import { COMMAND_TOKEN, NOT_ONE_LINE, ROLE_TOKEN } from "../../../core/contract/grammar.ts";
 import { isObject } from "../../../core/contract/json.ts";
 import { EndpointName } from "../../../endpoints/contract/wire/names.ts";
+import { REQUEST_LIMITS } from "../../../messaging/contract/requests.ts";
 import type { Code } from "../codes.ts";
 import { LIMITS } from "../limits.ts";
 import type { Context } from "../runtime/values.ts";
@@ -55,6 +56,10 @@ const Persona = z.union(
   "expected a name or { persona, model?, variant? }",
 );
 const Name = z.string().regex(ROLE_TOKEN, "expected up to 64 letters, digits, - and _");
+const RequestTarget = z.union(
+  [z.strictObject({ role: Name }), z.strictObject({ agent: Label })],
+  'expected { role: "NAME" } or { agent: "NAME" }',
+);
 const Filled = z.string().regex(/\S/, "expected text that is not blank");
 const Patterns = z
   .array(
@@ -278,6 +283,16 @@ export const OWN_SIGNATURES: Readonly<Record<OwnStepKind, Signature>> = {
     ["endpoint", "command", "args"],
   ),
   post: signature({ channel, text }, { name }, ["channel", "text"]),
+  request: signature(
+    { to: { schema: RequestTarget }, text },
+    {
+      name,
+      thread: { schema: Label },
+      schema: answerSchema,
+      deadline: { schema: Interval.refine((ms) => ms <= REQUEST_LIMITS.maxTimeoutMs, "expected at most 7d") },
+    },
+    ["to", "text", "thread", "schema"],
+  ),
   despawn: signature({ agent }, { name: optionalName }, ["agent"]),
   child: signature({ input: anyJson }, { name, source: text }, ["input", "source"]),
   signal: signature({ topic: { schema: Name }, value: anyJson }, { name, to: { schema: z.literal("parent") } }, [

@@ -73,6 +73,8 @@ function ownPlaceholder(request: EffectRequest): Json | undefined {
       return { status: "done", note: "text" };
     case "ask":
       return fill(request.input.schema);
+    case "request":
+      return request.input.schema === undefined ? { text: "text" } : { value: fill(request.input.schema) };
     case "checkpoint":
       return fill(AnswerFields.safeParse(request.input.schema).data ?? { approved: "boolean" });
     case "wait":

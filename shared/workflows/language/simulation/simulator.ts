@@ -206,6 +206,8 @@ export class Simulator implements Host {
         return this.#send(request.input);
       case "post":
         return { id: request.requestId };
+      case "request":
+        return requestResult(request, answer);
       case "despawn":
         this.#despawned.add(request.input.agent);
         return null;
@@ -258,4 +260,10 @@ function timedOut(steps: StepTable, { kind, name }: EffectRequest, at: number): 
   return kind === "call"
     ? { status: "failed", error: { code: "L4000", kind: "deadline-exceeded", message } }
     : failure("L4003", message);
+}
+
+/** A script gives the answer's text, or those fields of the result that matter to it. */
+function requestResult({ requestId: id, input }: EffectRequest<"request">, answer: Json): Json {
+  const defaults = { id, state: "answered", thread: input.thread ?? id, agent: "simulation", text: "", value: null };
+  return { ...defaults, files: [], conversationLost: false, ...(isObject(answer) ? answer : { text: answer }) };
 }

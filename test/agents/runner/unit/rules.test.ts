@@ -10,7 +10,7 @@ import {
   outputRecorder,
   readTranscript,
 } from "../../../../services/manager/runner/transcript.ts";
-import { senderFilter } from "../../../../shared/agents/files/accept-from.ts";
+import { senderFilter } from "../../../../shared/messaging/contract/accept-from.ts";
 import { countTurn, reachedLimit } from "../../../../services/manager/runner/turns/limits.ts";
 
 const [own, other] = [`u_${"a".repeat(26)}`, `u_${"b".repeat(26)}`];

@@ -36,6 +36,15 @@ export function rejectPendingFlushes(nc: NatsConnection): void {
   protocolOf(nc).resetOutbound();
 }
 
+/** Keeps outgoing bytes in nats.js's buffer while `mayWrite` returns false. Returns a function that tries again. */
+export function guardWrites(nc: NatsConnection, mayWrite: () => boolean): () => void {
+  const protocol = protocolOf(nc);
+  const flush = protocol["flushPending"].bind(protocol);
+  return (protocol["flushPending"] = () => {
+    if (mayWrite()) flush();
+  });
+}
+
 /** Writes what nats.js has buffered to the current socket, without waiting for its next flush. */
 export function writeBuffered(nc: NatsConnection): void {
   const { outbound, transport } = protocolOf(nc);

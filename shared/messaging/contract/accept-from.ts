@@ -2,6 +2,9 @@
 import { type CotalError, ErrorCode, notExecuted } from "../../core/contract/errors.ts";
 import { DERIVED_OWNER_TOKEN } from "../../core/contract/grammar.ts";
 
+/** A refused role request is first offered again, because another holder of the role may accept its sender. */
+export const ROLE_OFFERS = 4;
+
 export type SenderFilter = (sender: string) => boolean;
 
 /**
@@ -9,14 +12,20 @@ export type SenderFilter = (sender: string) => boolean;
  * `OWNER.ACTOR`, or another owner as `OWNER.*` or as its token.
  */
 export function senderFilter(owner: string, acceptFrom: readonly string[] = ["owner"]): SenderFilter {
-  const allowed = new Set(
-    acceptFrom.map((entry) => {
-      if (entry === "owner") return `${owner}.*`;
-      if (entry === "*" || entry.includes(".")) return entry;
-      return DERIVED_OWNER_TOKEN.test(entry) ? `${entry}.*` : `${owner}.${entry.replaceAll("-", "_")}`;
-    }),
-  );
+  const allowed = new Set(acceptFrom.map((entry) => patternOf(entry, owner)));
   return (sender) => allowed.has("*") || allowed.has(sender) || allowed.has(`${sender.split(".")[0]}.*`);
+}
+
+/** Returns `*`, `OWNER.*` or `OWNER.ACTOR`. */
+function patternOf(entry: string, owner: string): string {
+  if (entry === "owner") return `${owner}.*`;
+  if (entry === "*" || entry.includes(".")) return entry;
+  return DERIVED_OWNER_TOKEN.test(entry) ? `${entry}.*` : `${owner}.${entry.replaceAll("-", "_")}`;
+}
+
+export function acceptsSeveralOwners(acceptFrom: readonly string[] = []): boolean {
+  const owners = new Set(acceptFrom.map((entry) => patternOf(entry, "owner").split(".")[0]));
+  return owners.has("*") || owners.size > 1;
 }
 
 export const notAcceptedError = (agent: string, sender: string): CotalError =>

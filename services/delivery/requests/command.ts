@@ -1,0 +1,136 @@
+/** The `request` command. A caller learns nothing about a request that it has neither sent nor received. */
+import { randomBytes } from "node:crypto";
+import { retryOnConflict } from "../../../shared/core/broker/errors.ts";
+import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
+import { canonicalDigest } from "../../../shared/core/contract/canonical.ts";
+import { type CotalError, ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import { type Caller, dotForm, parseDotForm } from "../../../shared/core/contract/principals.ts";
+import { type Part, checkParts } from "../../../shared/messaging/contract/parts.ts";
+import { isControlPart } from "../../../shared/messaging/contract/request-status.ts";
+import {
+  REQUEST_LIMITS,
+  type RequestArgs,
+  type RequestReport,
+  type SendRequestArgs,
+  checkRequestSize,
+  requestIdOf,
+} from "../../../shared/messaging/contract/requests.ts";
+import { type RequestRow, requestIdFor } from "../../../shared/messaging/server/request-rows.ts";
+import { MAX_WRITE_ATTEMPTS, type RequestContext, changeRequest, readRequest, writeRequest } from "./context.ts";
+import { mayAnswer, readReply } from "./replies.ts";
+import { announceChange, endRequest, settle } from "./settle.ts";
+import { advance } from "./threads.ts";
+
+export async function handleRequest(
+  context: RequestContext,
+  args: RequestArgs,
+  caller: Caller,
+): Promise<RequestReport> {
+  if (args.op === "send") return reportWithReply(context, await advance(context, await create(context, args, caller)));
+  if ("messageId" in args) return reportOf(await checkAsRecipient(context, args, dotForm(caller.principal)));
+
+  let request = (await readRequest(context, caller.principal, args.id))?.value;
+  if (request?.sender.uid !== lifecycleOf(context, caller)) throw unknownRequest();
+  if (args.op === "cancel") {
+    // An answer that has already arrived stands.
+    request = await endRequest(context, await settle(context, request), { state: "cancelled", at: Date.now() });
+  }
+  return reportWithReply(context, await advance(context, request));
+}
+
+/** In an open space, an actor has no lasting lifecycle. */
+const lifecycleOf = ({ isOpen }: RequestContext, { uid }: Caller): string => (isOpen ? "" : uid);
+
+function create(context: RequestContext, args: SendRequestArgs, caller: Caller): Promise<RequestRow> {
+  const { to, parts, name, thread, schema, timeoutMs = REQUEST_LIMITS.defaultTimeoutMs } = args;
+  checkRequestSize(parts);
+  checkParts(parts);
+  if (parts.some(isControlPart)) throw badRequest("a request cannot have one of Cotal's own parts");
+  const id = requestIdFor(caller.principal, args.key);
+  const digest = canonicalDigest([to, thread ?? null, schema ?? null, (parts as Part[]).map(contentOf)]);
+  const sender = { ...caller.principal, uid: lifecycleOf(context, caller) };
+
+  return retryOnConflict(MAX_WRITE_ATTEMPTS, async () => {
+    const [existing, after] = await Promise.all([readRequest(context, sender, id), lastSequences(context)]);
+    if (existing?.value.sender.uid === sender.uid) {
+      if (existing.value.digest === digest) return existing.value;
+      throw badRequest(`the idempotency key belongs to ${id}, which is a different request`, "use a new key");
+    }
+    const createdAt = Date.now();
+    const request: RequestRow = {
+      v: 1,
+      id,
+      messageId: `${id}-${randomBytes(8).toString("hex")}`,
+      sender,
+      to,
+      thread,
+      schema,
+      digest,
+      createdAt,
+      expiresAt: createdAt + timeoutMs,
+      after,
+      unsent: { name, parts },
+    };
+    await writeRequest(context, request, existing?.revision);
+    return request;
+  });
+}
+
+/** A sender that repeats a request may have uploaded its files again. */
+const contentOf = (part: Part): unknown => (part.kind === "artifact" ? [part.name, part.digest] : part);
+
+async function lastSequences({ store, space }: RequestContext): Promise<RequestRow["after"]> {
+  const names = spaceNames(space);
+  const [dm, task] = await Promise.all([streamState(store, names.dm), streamState(store, names.task)]);
+  return { dm: dm.lastSeq, task: task.lastSeq };
+}
+
+async function checkAsRecipient(
+  context: RequestContext,
+  { op, sender, messageId }: Extract<RequestArgs, { messageId: string }>,
+  agent: string,
+): Promise<RequestRow> {
+  const principal = parseDotForm(sender);
+  const stored = principal && (await readRequest(context, principal, requestIdOf(messageId) ?? ""))?.value;
+  if (stored?.messageId !== messageId || !(await mayAnswer(context, stored, agent))) throw unknownRequest();
+  // The recipient has the message, even if the row does not show yet that it was sent.
+  const request = await advance(context, { ...stored, unsent: undefined });
+  if (op === "check" || request.end !== undefined || request.agent === agent) return request;
+  const { row } = await changeRequest(context, request, () => ({ agent, unsent: undefined }));
+  // The agent gets the state in this reply.
+  await announceChange(context, { ...row, agent: undefined });
+  return row;
+}
+
+function reportOf({ id, to, thread = id, expiresAt, schema, agent, end }: RequestRow): RequestReport {
+  return {
+    id,
+    state: end?.state ?? (agent === undefined ? "waiting" : "working"),
+    to,
+    thread,
+    expiresAt,
+    hasSchema: schema !== undefined,
+    ...(agent !== undefined && { agent }),
+    ...(end !== undefined && { endedAt: end.at, conversationLost: end.conversationLost === true }),
+    ...(end?.reason !== undefined && { reason: end.reason }),
+  };
+}
+
+async function reportWithReply(context: RequestContext, request: RequestRow): Promise<RequestReport> {
+  if (request.end?.replySeq === undefined) return reportOf(request);
+  const reply = await readReply(context, request, request.end.replySeq);
+  if (reply !== undefined) return { ...reportOf(request), reply: { id: reply.message.id, parts: reply.message.parts } };
+  throw notExecuted(
+    ErrorCode.NotFound,
+    `${request.id} ended as ${request.end.state}, but its reply is no longer stored`,
+    "ask the operator to raise the history limit of direct messages",
+  );
+}
+
+const unknownRequest = (): CotalError =>
+  notExecuted(
+    ErrorCode.NotFound,
+    "this actor has no such request",
+    "use the actor that sent it; a result can be fetched for seven days",
+  );

@@ -1,0 +1,74 @@
+/** What the request tracker of one space depends on, and its access to request rows. */
+import type { NatsConnection } from "@nats-io/transport-node";
+import { type Row, bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
+import { retryOnConflict } from "../../../shared/core/broker/errors.ts";
+import type { Principal } from "../../../shared/core/contract/principals.ts";
+import { AclRow } from "../../../shared/identity/rows/ledger.ts";
+import type { RequestState } from "../../../shared/messaging/contract/requests.ts";
+import { RequestRow, requestKey, requestTtlSeconds } from "../../../shared/messaging/server/request-rows.ts";
+import type { Anycast } from "../anycast/anycast.ts";
+import type { ReplyIndex } from "./reply-index.ts";
+
+export type RequestTelemetry = {
+  readonly onEnded: (state: RequestState) => void;
+  readonly onSwept: (open: number, oldestAgeMs: number) => void;
+  readonly onError: (error: unknown) => void;
+};
+
+export type RequestContext = {
+  readonly space: string;
+  readonly me: Principal;
+  readonly store: NatsConnection;
+  /** The connection that sends requests in their senders' names. It is opened on first use. */
+  readonly front: () => Promise<NatsConnection>;
+  /** An open space has no ledger, so nobody's role or existence can be checked. */
+  readonly isOpen: boolean;
+  readonly takeStatus?: Anycast["status"];
+  readonly replies: ReplyIndex;
+  readonly telemetry: RequestTelemetry;
+};
+
+export const MAX_WRITE_ATTEMPTS = 32;
+
+export function readRequest(
+  context: RequestContext,
+  sender: Principal,
+  id: string,
+): Promise<Row<RequestRow> | undefined> {
+  return bucketOf(context, "records").read(requestKey(sender, id), RequestRow);
+}
+
+/** Throws `conflict` if the row has changed. */
+export async function writeRequest(
+  context: RequestContext,
+  row: RequestRow,
+  ifRevision: number | undefined,
+): Promise<void> {
+  const ttlSeconds = requestTtlSeconds(row, Date.now());
+  await bucketOf(context, "records").put(requestKey(row.sender, row.id), row, { ifRevision, ttlSeconds });
+}
+
+/** Applies `change` unless the request has ended, or `change` returns undefined. Returns the row as it is then. */
+export function changeRequest(
+  context: RequestContext,
+  request: RequestRow,
+  change: (current: RequestRow) => Partial<RequestRow> | undefined,
+): Promise<{ readonly row: RequestRow; readonly isChanged: boolean }> {
+  return retryOnConflict(MAX_WRITE_ATTEMPTS, async () => {
+    const stored = await readRequest(context, request.sender, request.id);
+    // A later actor of the same name can have replaced the row.
+    if (stored?.value.messageId !== request.messageId) return { row: request, isChanged: false };
+    const fields = stored.value.end === undefined ? change(stored.value) : undefined;
+    if (fields === undefined) return { row: stored.value, isChanged: false };
+    const row = { ...stored.value, ...fields };
+    await writeRequest(context, row, stored.revision);
+    return { row, isChanged: true };
+  });
+}
+
+/** `address` is `owner.actor`. */
+export async function holdsRole(context: RequestContext, address: string, role: string): Promise<boolean> {
+  if (context.isOpen) return true;
+  const lifecycles = await bucketOf(context, "acl").list(`${address}.*`, AclRow);
+  return lifecycles.some(({ value }) => value.role === role);
+}

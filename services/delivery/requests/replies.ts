@@ -1,0 +1,61 @@
+/** Decides whether a reply ends a request, and how. */
+import { type StoredEntry, leaderGet } from "../../../shared/core/broker/storage/leader.ts";
+import { isBounded } from "../../../shared/core/contract/canonical.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
+import { DEFAULT_LIMITS } from "../../../shared/core/contract/space-settings.ts";
+import { schemaMismatch } from "../../../shared/messaging/contract/answer-schema.ts";
+import { type CotalMessage, readDelivery } from "../../../shared/messaging/contract/message.ts";
+import { structuredAnswerIn } from "../../../shared/messaging/contract/request-status.ts";
+import { REPLY_PART, ReplyPart } from "../../../shared/messaging/contract/requests.ts";
+import type { RequestEnd, RequestRow } from "../../../shared/messaging/server/request-rows.ts";
+import { type RequestContext, holdsRole } from "./context.ts";
+
+export type Reply = { readonly entry: StoredEntry; readonly message: CotalMessage };
+
+/** An answer is nested this deep in the documents that carry it on, such as a run's journal. */
+const ENCLOSING_DEPTH = 8;
+
+/** Returns undefined unless the message at `seq` is a reply to the request. */
+export async function readReply(
+  { store, space }: RequestContext,
+  request: RequestRow,
+  seq: number,
+): Promise<Reply | undefined> {
+  const entry = await leaderGet(store, spaceNames(space).dm, seq);
+  if (entry === undefined) return undefined;
+  const read = readDelivery(entry.subject, entry.data, entry.headers?.keys());
+  if (!read.ok || read.delivery.target !== dotForm(request.sender)) return undefined;
+  const { message } = read.delivery;
+  return message.replyTo === request.messageId ? { entry, message } : undefined;
+}
+
+/** Whether the request was sent to this actor, or to its role. */
+export async function mayAnswer(context: RequestContext, request: RequestRow, address: string): Promise<boolean> {
+  const { route = request.to, agent, seq, sender, messageId } = request;
+  if ("agent" in route) return route.agent === address;
+  if (agent === address || (await holdsRole(context, address, route.role))) return true;
+  // A holder may have been retired since it answered.
+  const take = seq === undefined ? undefined : await context.takeStatus?.(dotForm(sender), { seq, id: messageId });
+  return take?.state === "taken" && take.taker.id === address;
+}
+
+/** Returns undefined for a reply that only reports progress. */
+export function endOf({ schema, previousAgent }: RequestRow, { entry, message }: Reply): RequestEnd | undefined {
+  const at = entry.timeMs;
+  const part = message.parts.find(({ kind }) => kind === REPLY_PART) ?? { kind: REPLY_PART, state: "answered" };
+  const declared = ReplyPart.safeParse(part).data;
+  if (declared === undefined) return { state: "failed", at, reason: `the reply has an invalid ${REPLY_PART} part` };
+  const { state } = declared;
+  if (state === "working") return undefined;
+  if (entry.data.length > DEFAULT_LIMITS.agent.payload || !isBounded(message, ENCLOSING_DEPTH)) {
+    return { state: "failed", at, reason: "the reply is too large or nested too deeply; send it as a file" };
+  }
+
+  const hasChangedAgent = previousAgent !== undefined && previousAgent !== message.from.id;
+  const end = { state, at, replySeq: entry.seq, conversationLost: declared.conversationLost ?? hasChangedAgent };
+  if (state !== "answered" || schema === undefined) return end;
+  const mismatch = schemaMismatch(structuredAnswerIn(message.parts), schema);
+  if (mismatch === undefined) return end;
+  return { ...end, state: "failed", reason: `the answer does not match the schema: ${mismatch}` };
+}

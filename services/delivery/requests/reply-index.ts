@@ -1,0 +1,74 @@
+/**
+ * Finds the replies to a request among its sender's direct messages.
+ *
+ * Each message costs a read. A sender with many open requests would have the same messages read for each of them, so
+ * the replies in the range that has been read are remembered for a few minutes.
+ */
+import type { NatsConnection } from "@nats-io/transport-node";
+import { LRUCache } from "lru-cache";
+import pLimit, { type LimitFunction } from "p-limit";
+import { entriesAfter } from "../../../shared/core/broker/storage/leader.ts";
+import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
+import { readDelivery } from "../../../shared/messaging/contract/message.ts";
+import { requestIdOf } from "../../../shared/messaging/contract/requests.ts";
+import type { RequestRow } from "../../../shared/messaging/server/request-rows.ts";
+
+/** Returns the sequences of the messages that name the request in `replyTo`, in order, and how far it has searched. */
+export type ReplyIndex = (request: RequestRow) => Promise<{ readonly seqs: number[]; readonly searchedTo: number }>;
+
+/** The messages in the range `after < seq <= upTo` have been read. */
+type SearchedRange = {
+  after: number;
+  upTo: number;
+  readonly byMessageId: Map<string, Set<number>>;
+  readonly oneAtATime: LimitFunction;
+};
+
+const CACHE = { max: 1000, ttl: 5 * 60_000, ttlAutopurge: true } as const;
+const MAX_IDS_PER_SENDER = 50_000;
+
+export function createReplyIndex(store: NatsConnection, space: string): ReplyIndex {
+  const stream = spaceNames(space).dm;
+  const ranges = new LRUCache<string, SearchedRange>(CACHE);
+  let reconnects = 0;
+  const countReconnects = async (): Promise<void> => {
+    for await (const { type } of store.status()) if (type === "reconnect") reconnects += 1;
+  };
+  void countReconnects();
+
+  const search = async ({ byMessageId }: SearchedRange, filter: string, after: number, upTo: number): Promise<void> => {
+    if (after >= upTo) return;
+    for await (const { seq, subject, data } of entriesAfter(store, { stream, filter, after })) {
+      if (seq > upTo) return;
+      const read = readDelivery(subject, data);
+      const replyTo = read.ok ? read.delivery.message.replyTo : undefined;
+      if (replyTo === undefined || requestIdOf(replyTo) === undefined) continue;
+      byMessageId.set(replyTo, (byMessageId.get(replyTo) ?? new Set<number>()).add(seq));
+    }
+  };
+  const rangeOf = (filter: string, after: number): SearchedRange => {
+    // A restarted broker may have lost its newest messages, and then uses their sequences again.
+    const key = `${reconnects} ${filter}`;
+    const known = ranges.get(key);
+    if (known !== undefined && known.byMessageId.size <= MAX_IDS_PER_SENDER) return known;
+    const range = { after, upTo: after, byMessageId: new Map(), oneAtATime: pLimit(1) };
+    ranges.set(key, range);
+    return range;
+  };
+
+  return async ({ sender, messageId, after: { dm: after } }) => {
+    const filter = spaceSubjects(space).instTo(sender);
+    const { lastSeq } = await streamState(store, stream);
+    const range = rangeOf(filter, after);
+    return range.oneAtATime(async () => {
+      await search(range, filter, after, range.after);
+      range.after = Math.min(range.after, after);
+      await search(range, filter, range.upTo, lastSeq);
+      range.upTo = Math.max(range.upTo, lastSeq);
+      const seqs = [...(range.byMessageId.get(messageId) ?? [])].toSorted((a, b) => a - b);
+      return { seqs, searchedTo: range.upTo };
+    });
+  };
+}

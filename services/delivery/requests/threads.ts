@@ -1,0 +1,82 @@
+/**
+ * Keeps the requests of a thread in order.
+ *
+ * Invariant: a request is sent only after the one before it has ended. The order thus holds for every kind of recipient
+ * and across redeliveries, and it is known which holder of a role has the conversation.
+ */
+import { retryOnConflict } from "../../../shared/core/broker/errors.ts";
+import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
+import { canonicalJson } from "../../../shared/core/contract/canonical.ts";
+import { REQUEST_ID, REQUEST_LIMITS } from "../../../shared/messaging/contract/requests.ts";
+import {
+  type RequestRow,
+  THREAD_TTL_SECONDS,
+  ThreadRow,
+  threadKey,
+} from "../../../shared/messaging/server/request-rows.ts";
+import { MAX_WRITE_ATTEMPTS, type RequestContext, readRequest } from "./context.ts";
+import { sendRequest } from "./send.ts";
+import { endRequest, settle } from "./settle.ts";
+
+/** Takes every step that is due for a request and its thread. Any process may call it at any time. */
+export async function advance(context: RequestContext, stored: RequestRow): Promise<RequestRow> {
+  const request = await settle(context, stored);
+  if (request.thread === undefined && request.end === undefined) return sendRequest(context, request);
+  if (request.end === undefined && request.unsent === undefined) return request;
+
+  if (request.end === undefined && !(await joinThread(context, request))) {
+    const reason = `its thread already has ${REQUEST_LIMITS.openPerThread} open requests`;
+    return endRequest(context, request, { state: "failed", at: Date.now(), reason });
+  }
+  // The follow-ups of a request without a thread have its id as their thread.
+  await sendNext(context, { ...request, thread: request.thread ?? request.id });
+  return request;
+}
+
+/** Returns false if the thread is full. */
+function joinThread(context: RequestContext, request: RequestRow): Promise<boolean> {
+  const [records, key] = [bucketOf(context, "records"), threadKey(request)];
+  return retryOnConflict(MAX_WRITE_ATTEMPTS, async () => {
+    const stored = await records.read(key, ThreadRow);
+    const thread = stored?.value.sender.uid === request.sender.uid ? stored.value : await newThread(context, request);
+    if (thread.queue.includes(request.id)) return true;
+    if (thread.queue.length >= REQUEST_LIMITS.openPerThread) return false;
+    const joined = { ...thread, queue: [...thread.queue, request.id] };
+    await records.put(key, joined, { ifRevision: stored?.revision, ttlSeconds: THREAD_TTL_SECONDS });
+    return true;
+  });
+}
+
+/** A thread that is named after a request continues that request. */
+async function newThread(
+  context: RequestContext,
+  { sender, to, messageId, thread = "" }: RequestRow,
+): Promise<ThreadRow> {
+  const first = REQUEST_ID.test(thread) ? (await readRequest(context, sender, thread))?.value : undefined;
+  const isOwn = first?.sender.uid === sender.uid;
+  const continues = isOwn && first.thread === undefined && canonicalJson(first.to) === canonicalJson(to);
+  if (continues) return { v: 1, sender, conversation: first.messageId, queue: [first.id] };
+  return { v: 1, sender, conversation: messageId, queue: [] };
+}
+
+/** Removes the ended requests from the front of `member`'s thread, and sends the first open one. */
+async function sendNext(context: RequestContext, member: RequestRow): Promise<void> {
+  const [records, key] = [bucketOf(context, "records"), threadKey(member)];
+  for (;;) {
+    const thread = await records.read(key, ThreadRow);
+    const [firstId, ...queue] = thread?.value.queue ?? [];
+    if (thread === undefined || firstId === undefined) return;
+    const stored = await readRequest(context, member.sender, firstId);
+    const first = stored && (await sendRequest(context, await settle(context, stored.value), thread.value));
+    if (first !== undefined && first.end === undefined) return;
+    const shortened = { ...thread.value, ...(first && conversationAfter(first)), queue };
+    // After a conflict, the next round reads the thread again.
+    await records.tryPut(key, shortened, { ifRevision: thread.revision, ttlSeconds: THREAD_TTL_SECONDS });
+  }
+}
+
+function conversationAfter({ end, agent, route }: RequestRow): Partial<ThreadRow> {
+  if (end?.state === "answered" || end?.state === "needs-input") return { agent, isAgentAbsent: false };
+  const wasIgnored = end?.state === "expired" && route !== undefined && agent === undefined;
+  return wasIgnored ? { isAgentAbsent: true } : {};
+}

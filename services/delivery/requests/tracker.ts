@@ -1,0 +1,28 @@
+/** Starts the tracking of one space's requests. */
+import type { NatsConnection } from "@nats-io/transport-node";
+import type { Caller } from "../../../shared/core/contract/principals.ts";
+import { type SpaceScope, stopSignal } from "../../../shared/daemon/scope.ts";
+import type { RequestArgs, RequestReport } from "../../../shared/messaging/contract/requests.ts";
+import { handleRequest } from "./command.ts";
+import type { RequestContext } from "./context.ts";
+import { createReplyIndex } from "./reply-index.ts";
+import { sweepRequests } from "./sweep.ts";
+
+export type RequestCommand = (args: RequestArgs, caller: Caller) => Promise<RequestReport>;
+
+type TrackerOptions = Omit<RequestContext, "space" | "replies" | "front"> & {
+  readonly openFront: () => Promise<NatsConnection>;
+};
+
+export function trackRequests(scope: SpaceScope, { openFront, ...options }: TrackerOptions): RequestCommand {
+  const { space } = scope;
+  let opening: Promise<NatsConnection> | undefined;
+  const front = (): Promise<NatsConnection> =>
+    (opening ??= openFront().catch((error: unknown) => {
+      opening = undefined;
+      throw error;
+    }));
+  const context = { ...options, space, front, replies: createReplyIndex(options.store, space) };
+  void sweepRequests(context, stopSignal(scope));
+  return (args, caller) => handleRequest(context, args, caller);
+}

@@ -1,0 +1,32 @@
+/** Metrics and logs for requests. They never include a request's content or thread. */
+import type { Context } from "../../../shared/daemon/process/lifecycle.ts";
+import type { RequestTelemetry } from "../requests/context.ts";
+
+export function requestTelemetry({
+  log,
+  metrics,
+}: Pick<Context<unknown>, "log" | "metrics">): (space: string) => RequestTelemetry {
+  const ended = metrics.counter({
+    name: `${metrics.prefix}agent_requests_ended_total`,
+    help: "Requests to agents and roles that have ended, by state.",
+    labels: ["space", "state"],
+  });
+  const open = metrics.gauge({
+    name: `${metrics.prefix}agent_requests_open`,
+    help: "Requests to agents and roles that have not ended. Every process reports those of the whole space.",
+    labels: ["space"],
+  });
+  const oldest = metrics.gauge({
+    name: `${metrics.prefix}agent_request_oldest_seconds`,
+    help: "Age of the oldest request that has not ended, or 0.",
+    labels: ["space"],
+  });
+  return (space) => ({
+    onEnded: (state) => ended.inc({ space, state }),
+    onSwept: (count, oldestAgeMs) => {
+      open.set({ space }, count);
+      oldest.set({ space }, oldestAgeMs / 1000);
+    },
+    onError: (error) => log.warn("Cannot check the open requests; trying again", { space, error }),
+  });
+}

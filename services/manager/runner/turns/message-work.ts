@@ -1,0 +1,90 @@
+/** What a turn does around its prompt if its message has files, or is a tracked request. */
+import { retry } from "../../../../shared/core/async/retry.ts";
+import { isUnreachable, toCotalError } from "../../../../shared/core/contract/errors.ts";
+import type { RequestWork } from "../../../../shared/messaging/client/requests/work.ts";
+import type { Session } from "../../../../shared/sdk/session/types.ts";
+import type { RunnerContext } from "../context.ts";
+import type { AttachedFile } from "../control/protocol.ts";
+import type { OutputListener } from "../drivers/driver.ts";
+import { withFields } from "./prompts.ts";
+import { downloadFiles } from "./received-files.ts";
+import type { Input } from "./store.ts";
+import { TrackedAnswer } from "./tracked-answer.ts";
+
+type Context = RunnerContext & { readonly session: Session };
+
+export class MessageWork {
+  files: readonly AttachedFile[] = [];
+  /** Set for a tracked request. */
+  readonly answer: TrackedAnswer | undefined;
+
+  readonly #context: Context;
+  readonly #input: Input;
+  readonly #preparing = new AbortController();
+  #work: RequestWork | undefined;
+  #fileError: string | undefined;
+  #isInPassage = false;
+
+  static isNeeded({ request, files }: Input): boolean {
+    return request?.tracked !== undefined || files !== undefined;
+  }
+
+  constructor(context: Context, input: Input) {
+    const { request } = input;
+    this.#context = context;
+    this.#input = input;
+    this.answer = request?.tracked && new TrackedAnswer(context, request, request.tracked);
+  }
+
+  /** Returns why the request must fail, if it must. `onUnneeded` is called if it is cancelled or has ended. */
+  async prepare(onUnneeded: () => void): Promise<string | undefined> {
+    const { session, timings } = this.#context;
+    const { request, files = [] } = this.#input;
+    if (request?.tracked !== undefined) {
+      this.#work = await session.requests.begin({ id: request.id, from: { id: request.from } });
+      if (this.#work.signal.aborted) return void onUnneeded();
+      this.#work.signal.addEventListener("abort", onUnneeded);
+    }
+    const { signal } = this.#preparing;
+    try {
+      // The files of an ordinary message may be stored elsewhere, so its turn goes ahead without them.
+      const policy = { retryIf: isUnreachable, delay: timings.retryMs, signal, attempts: this.answer ? Infinity : 1 };
+      this.files = await retry(policy, () => downloadFiles(this.#context, files, signal));
+    } catch (thrown) {
+      this.#fileError = `its files cannot be fetched: ${toCotalError(thrown).message}`;
+    }
+    return this.answer && this.#fileError;
+  }
+
+  stopPreparing(): void {
+    this.#preparing.abort();
+  }
+
+  whyUnneeded(): string | undefined {
+    return this.#work?.signal.aborted === true ? toCotalError(this.#work.signal.reason).message : undefined;
+  }
+
+  /** The message's lines for the prompt. */
+  lines(): string[] {
+    const attachedFiles = this.files.length === 0 ? undefined : this.files;
+    return withFields(this.#input.lines, { ...this.answer?.promptFields(), attachedFiles, fileError: this.#fileError });
+  }
+
+  /** Streams the latest passage that is not blank, because that becomes the answer. */
+  readonly listener: OutputListener = {
+    text: (text) => {
+      if (this.#isInPassage) return this.#work?.write(text);
+      if (text.trim() === "") return;
+      this.#isInPassage = true;
+      this.#work?.restart();
+      this.#work?.write(text.trimStart());
+    },
+    endPassage: () => void (this.#isInPassage = false),
+    content: (block) => this.answer?.files.addContent(block),
+  };
+
+  end(): void {
+    this.#work?.end();
+    this.answer?.cleanUp();
+  }
+}

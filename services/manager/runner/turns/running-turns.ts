@@ -1,0 +1,109 @@
+/** Keeps track of which conversations are busy, and of whether another turn can run beside the others. */
+import type { AgentActivity } from "../../../../shared/agents/contract/activity.ts";
+import type { Driver, HeldConversation } from "../drivers/driver.ts";
+import type { Input } from "./store.ts";
+import { hasThreads, maxConcurrentTurns } from "./threads.ts";
+import { Turn, type TurnContext } from "./turn.ts";
+
+/** Undefined stands for the main conversation. */
+type Thread = string | undefined;
+type Running = HeldConversation & { readonly turn: Turn };
+
+export class RunningTurns {
+  readonly #context: TurnContext;
+  readonly #main: Driver;
+  readonly #onChange: () => void;
+  readonly #turns = new Map<Thread, Running>();
+  /** Conversations that work between turns. A prompt would mix the answer of that work with its own. */
+  readonly #inBackground = new Map<Thread, Driver>();
+  /** Threads that wait to repeat a failed turn. They do not hold up the others. */
+  readonly #retrying = new Set<Thread>();
+  /** Each conversation's latest turn that someone waited for. Text that is written between turns is for that person. */
+  readonly #lastRequested = new WeakMap<Driver, Turn>();
+  /** The keys of inputs that may have crashed the last runner. They are retried one at a time, to find out which. */
+  readonly #suspects: ReadonlySet<string>;
+
+  constructor(context: TurnContext, main: Driver, onChange: () => void) {
+    this.#context = context;
+    this.#main = main;
+    this.#onChange = onChange;
+    this.#suspects = new Set(context.store.state.failures.flatMap(([key, count]) => (count > 0 ? key : [])));
+  }
+
+  get isEmpty(): boolean {
+    return this.#turns.size === 0;
+  }
+
+  /** Whether there is work although no turn is running. */
+  get hasUnfinishedWork(): boolean {
+    return this.#inBackground.size + this.#retrying.size > 0;
+  }
+
+  all(): Turn[] {
+    return Array.from(this.#turns.values(), ({ turn }) => turn);
+  }
+
+  hasRoom(): boolean {
+    return this.#turns.size < maxConcurrentTurns(this.#context);
+  }
+
+  canTakeRoleRequest(): boolean {
+    return hasThreads(this.#context.launch.persona) || this.#inBackground.size === 0;
+  }
+
+  isConversationFree({ thread }: Input): boolean {
+    if (this.#turns.has(thread) || this.#inBackground.has(thread) || this.#retrying.has(thread)) return false;
+    const isSuspect = ({ key }: Pick<Input, "key">): boolean => this.#suspects.has(key);
+    if (!this.all().some(isSuspect)) return true;
+    return !this.#context.queue.all().some((input) => input.thread === thread && isSuspect(input));
+  }
+
+  /** A tool server that names no thread serves the main conversation, or all of them if only one runs at a time. */
+  ofToolCall(thread: Thread): Turn | undefined {
+    if (thread === undefined && maxConcurrentTurns(this.#context) === 1) return this.all()[0];
+    return this.#turns.get(thread)?.turn;
+  }
+
+  /** That of the oldest running turn. */
+  recentWork(): AgentActivity | undefined {
+    const [oldest] = this.#turns.values();
+    return oldest?.driver.recentWork?.();
+  }
+
+  /** Creates the turn for these inputs. The caller runs it, and then calls `remove`. */
+  add(inputs: readonly Input[]): Running {
+    const thread = inputs[0]?.thread;
+    const own = thread === undefined ? undefined : this.#main.forThread?.(thread);
+    const { driver, release } = own ?? { driver: this.#main, release: () => undefined };
+    const turn = new Turn(this.#context, driver, inputs);
+    if (inputs.some(({ kind, request }) => kind === "workflow" || request)) this.#lastRequested.set(driver, turn);
+    driver.onQuestions?.((questions) => turn.ask(questions));
+    driver.onBackground?.({
+      text: (text) => void this.#lastRequested.get(driver)?.followUp(text),
+      busy: (isBusy) => {
+        if (isBusy) this.#inBackground.set(thread, driver);
+        else this.#inBackground.delete(thread);
+        this.#onChange();
+      },
+    });
+    const running = { turn, driver, release };
+    this.#turns.set(thread, running);
+    return running;
+  }
+
+  remove({ thread }: Turn, isToBeRepeated: boolean): void {
+    this.#turns.get(thread)?.release();
+    this.#turns.delete(thread);
+    if (!isToBeRepeated) return;
+    this.#retrying.add(thread);
+    setTimeout(() => {
+      this.#retrying.delete(thread);
+      this.#onChange();
+    }, this.#context.timings.retryMs);
+  }
+
+  cancelAll(why: "interrupted" | "suspended"): void {
+    for (const turn of this.all()) turn.cancel(why);
+    for (const [thread, driver] of this.#inBackground) if (!this.#turns.has(thread)) driver.cancel();
+  }
+}

@@ -1,0 +1,65 @@
+/**
+ * Decides which conversation an input belongs to, under `conversations: per-thread`.
+ *
+ * Within the runner, a thread is a digest of a sender and its request's `conversation`, or else its `contextId`.
+ * Channel posts have no thread, and go to the main conversation,
+ * because their senders read each other's text anyway.
+ */
+import { createHash } from "node:crypto";
+import type { Persona } from "../../../../shared/agents/files/persona.ts";
+import type { InboxItem } from "../../../../shared/messaging/client/inbox/item.ts";
+import { termsOf } from "../../../../shared/messaging/client/requests/work.ts";
+import type { Session } from "../../../../shared/sdk/session/types.ts";
+import type { AgentCommand, RunnerInput } from "../control/protocol.ts";
+import { answeredId, exchangeIn } from "./replies.ts";
+import { type Store, pushBounded } from "./store.ts";
+
+export const THREAD_LIMITS = {
+  /** Open conversations, unless `maxConcurrentTurns` is higher. Some programs start a process for each. */
+  open: 8,
+  /** Closing a conversation of such a program loses it. */
+  openIfNotReopenable: 256,
+  /** Conversations that can be reopened. */
+  remembered: 1000,
+} as const;
+
+/** More than the delegations that are stored, so that each of those finds its thread. */
+const MAX_SENT_MESSAGES = 512;
+
+export const hasThreads = ({ conversations }: Persona): boolean => conversations === "per-thread";
+
+/** OpenCode starts one tool server for all its conversations, so a tool call does not show which one makes it. */
+export const sharesToolServer = ({ preset }: AgentCommand): boolean => preset === "opencode";
+
+export const maxConcurrentTurns = ({ launch: { persona }, command }: RunnerInput): number =>
+  hasThreads(persona) && !sharesToolServer(command) ? (persona.maxConcurrentTurns ?? 1) : 1;
+
+/** A run's agent ends with the run, and with it the conversations that it has. */
+export const takesRoleRequests = ({ launch, session }: RunnerInput & { readonly session: Session }): boolean =>
+  session.me.role !== undefined && !(hasThreads(launch.persona) && launch.belongsToRun === true);
+
+export function threadOf(persona: Persona, sender: string, contextId = ""): string | undefined {
+  if (!hasThreads(persona)) return undefined;
+  return createHash("sha256")
+    .update(JSON.stringify([sender, contextId]))
+    .digest("hex")
+    .slice(0, 32);
+}
+
+export function threadOfMessage(
+  { launch, store }: RunnerInput & { readonly store: Store },
+  item: InboxItem,
+): string | undefined {
+  if (!hasThreads(launch.persona)) return undefined;
+  const answered = item.kind === "ask" ? undefined : answeredId(item);
+  const question = store.state.sentFrom?.find(([id]) => id === answered);
+  if (question !== undefined) return question[1] ?? undefined;
+  if (item.kind === "chat") return undefined;
+  return threadOf(launch.persona, item.from.id, termsOf(item)?.conversation ?? exchangeIn(item)?.id ?? item.contextId);
+}
+
+/** Notes the conversation from which the agent has sent a message. */
+export function rememberThread(store: Store, messageId: string, thread: string | undefined): void {
+  pushBounded((store.state.sentFrom ??= []), [messageId, thread ?? null], MAX_SENT_MESSAGES);
+  store.saveSoon();
+}

@@ -1,0 +1,112 @@
+/** Makes the end of a turn the result of a tracked request. Only a complete answer counts as `answered`. */
+import type { Json } from "../../../../shared/core/contract/canonical.ts";
+import { isUnreachable, toCotalError } from "../../../../shared/core/contract/errors.ts";
+import type { Part } from "../../../../shared/messaging/contract/parts.ts";
+import type { ReplyPart } from "../../../../shared/messaging/contract/requests.ts";
+import type { Session } from "../../../../shared/sdk/session/types.ts";
+import type { RunnerContext } from "../context.ts";
+import type { TurnOutcome } from "../control/protocol.ts";
+import { AnswerFiles } from "./answer-files.ts";
+import type { TurnEnd } from "./final-text.ts";
+import { questionsIn } from "./questions.ts";
+import { sendAutomatic, sendNotice } from "./replies.ts";
+import type { Request, TrackedRequest } from "./store.ts";
+import { answerInText } from "./workflow.ts";
+
+type Context = RunnerContext & { readonly session: Session };
+type Result = { readonly state: ReplyPart["state"]; readonly text: string; readonly value?: Json };
+
+/** What the model did with tools. See `Turn`. */
+type ToolUse = {
+  readonly outcome: TurnOutcome | undefined;
+  readonly answer: { readonly content: unknown; readonly at: number } | undefined;
+  readonly awaited: ReadonlySet<string>;
+};
+
+/** How many turns the agent gets to give an answer that matches the schema. */
+const SCHEMA_ATTEMPTS = 3;
+
+export class TrackedAnswer {
+  readonly files: AnswerFiles;
+  readonly #context: Context;
+  readonly #request: Request;
+  readonly #tracked: TrackedRequest;
+  /** Set if a later turn continues the request, and will send the files. */
+  #continues = false;
+
+  constructor(context: Context, request: Request, tracked: TrackedRequest) {
+    this.#context = context;
+    this.#request = request;
+    this.#tracked = tracked;
+    this.files = new AnswerFiles(context, request);
+  }
+
+  promptFields(): object {
+    const { schema, mismatches } = this.#tracked;
+    return {
+      thread: this.#request.contextId,
+      schema,
+      lastAttempt: mismatches?.at(-1),
+      saveFilesIn: this.files.directory,
+    };
+  }
+
+  conclude(tools: ToolUse, ending: TurnEnd): Result | "ask-again" {
+    this.#tracked.conversationLost ??= this.#tracked.isFollowUp === true && ending.isNewConversation === true;
+    const result = this.#resultOf(tools, ending);
+    this.#continues = result === "ask-again" || result.state === "working";
+    return result;
+  }
+
+  #resultOf(tools: ToolUse, ending: TurnEnd): Result | "ask-again" {
+    const { outcome } = tools;
+    const text = textOf(tools, ending);
+    if (outcome?.status === "answered") return { state: "answered", text: "", value: outcome.value };
+    if (outcome?.status === "done") return { state: "answered", text: text || (outcome.note ?? "") };
+    if (outcome !== undefined) {
+      const state = questionsIn(outcome).length > 0 ? "needs-input" : "failed";
+      return { state, text: outcome.note ?? (text || `The agent ended its turn as ${outcome.status}.`) };
+    }
+    if (ending.stoppedEarly !== undefined) {
+      return { state: "failed", text: `The agent stopped early: ${ending.stoppedEarly}.\n\n${text}`.trim() };
+    }
+    if (tools.awaited.size > 0) return { state: "working", text };
+    if (this.#context.preset.hidesEarlyStops === true && ending.endedSilently === true && tools.answer === undefined) {
+      return { state: "failed", text: "The agent gave no final text, as after a refusal or at a token limit." };
+    }
+    const { schema } = this.#tracked;
+    if (schema === undefined) return { state: "answered", text };
+
+    const found = answerInText(text, schema);
+    if (found.status === "answered") return { state: "answered", text: "", value: found.value };
+    const attempts = (this.#tracked.mismatches ??= []).push(found.note ?? "");
+    if (attempts < SCHEMA_ATTEMPTS) return "ask-again";
+    return { state: "failed", text: `No answer matched the schema in ${attempts} turns: ${found.note}` };
+  }
+
+  /** Throws only if sending it again may help. */
+  async send({ state, text, value }: Result): Promise<void> {
+    const { session } = this.#context;
+    try {
+      const attached: Part[] = state === "working" ? [] : await this.files.upload();
+      if (value !== undefined) attached.push({ kind: "data", data: value });
+      if (state === "answered" && text === "" && attached.length === 0) {
+        await sendNotice(session, this.#request, `ended its turn without an answer; see cotal logs ${session.me.name}`);
+      } else await sendAutomatic(session, this.#request, text, state, attached);
+    } catch (thrown) {
+      if (isUnreachable(thrown)) throw thrown;
+      await sendNotice(session, this.#request, `could not send its answer: ${toCotalError(thrown).message}`);
+    }
+  }
+
+  cleanUp(): void {
+    if (!this.#continues) this.files.remove();
+  }
+}
+
+/** The model may have sent the answer with a tool and then only remarked on that, so the result has both. */
+function textOf({ answer }: ToolUse, { text, writtenAt = Infinity }: TurnEnd): string {
+  if (typeof answer?.content !== "string") return text;
+  const isNew = writtenAt > answer.at && text !== answer.content;
+  return isNew ? `${answer.content}\n\n${text}`.trim() : answer.content;
+}

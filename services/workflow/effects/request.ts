@@ -1,0 +1,115 @@
+/** `cotal.request`: asks a running agent or a role. The step's request id is the idempotency key, so it asks once. */
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
+import { isCode } from "../../../shared/core/broker/errors.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
+import { readRoster } from "../../../shared/messaging/client/presence/roster.ts";
+import { resolveName } from "../../../shared/messaging/client/publish/recipient.ts";
+import { createReads } from "../../../shared/messaging/client/reads.ts";
+import { callRequestCommand } from "../../../shared/messaging/client/requests/link.ts";
+import { text } from "../../../shared/messaging/contract/parts.ts";
+import { statusOfReport } from "../../../shared/messaging/contract/request-status.ts";
+import {
+  REQUEST_LIMITS,
+  type RequestArgs,
+  type RequestReport,
+  type RequestTarget,
+  checkRequestSize,
+  isOpenState,
+} from "../../../shared/messaging/contract/requests.ts";
+import { requestIdFor, requestKey } from "../../../shared/messaging/server/request-rows.ts";
+import { failure } from "../../../shared/workflows/language/engine/outcomes.ts";
+import { LIMITS } from "../../../shared/workflows/language/limits.ts";
+import type { EffectOutcome, EffectRequest } from "../../../shared/workflows/language/types.ts";
+import { withCurrentLogin } from "./current-login.ts";
+import { type Effect, type EffectContext, type Progress, succeeded, waiting } from "./effect.ts";
+import { failedStep } from "./failures.ts";
+
+type Step = EffectRequest<"request">;
+
+const LOOKUP_DEADLINE_MS = 10_000;
+/** After the deadline, because the delivery service's clock may be behind. */
+const OVERDUE_POLL_MS = 500;
+
+export const agentRequest: Effect<"request"> = {
+  advance: async (run, step) => {
+    const { records } = run.host.store;
+    const key = requestKey(run.admission.identity, idOf(run, step));
+    // The row is read first, so that any later change wakes the run.
+    const row = await records.get(key);
+    const remainingMs = Math.ceil(deadlineOf(step) - run.host.now());
+    // A row is kept until after the deadline, so this also covers a run that was paused until the row was removed.
+    if (row === undefined && remainingMs <= 0) return expired(step, deadlineOf(step));
+    const report = (row && (await readReport(run, step))) ?? (await send(run, step, Math.max(1, remainingMs)));
+    if (!isOpenState(report.state)) return outcomeOf(step, report);
+    const watch = { stream: records.stream, filter: records.subject(key), after: row?.revision ?? 0 };
+    return waiting({ watches: [watch], at: Math.max(report.expiresAt, run.host.now() + OVERDUE_POLL_MS) });
+  },
+  peek: async (run, step): Promise<Progress | undefined> => {
+    const report = await readReport(run, step);
+    if (report === undefined || isOpenState(report.state) || report.state === "cancelled") return undefined;
+    return outcomeOf(step, report);
+  },
+  stop: async (run, step) => void (await command(run, { op: "cancel", id: idOf(run, step) })),
+};
+
+const idOf = ({ admission }: EffectContext, { requestId }: Pick<Step, "requestId">): string =>
+  requestIdFor(admission.identity, requestId);
+
+const deadlineOf = ({ dueAt, startedAt }: Step): number => dueAt ?? startedAt + REQUEST_LIMITS.defaultTimeoutMs;
+
+const command = (run: EffectContext, args: RequestArgs): Promise<RequestReport> =>
+  withCurrentLogin(run, EndpointName.Delivery, ({ call }) => callRequestCommand(call, args));
+
+async function readReport(run: EffectContext, step: Step): Promise<RequestReport | undefined> {
+  try {
+    return await command(run, { op: "status", id: idOf(run, step) });
+  } catch (error) {
+    if (isCode(error, ErrorCode.NotFound)) return undefined;
+    throw error;
+  }
+}
+
+async function send(run: EffectContext, { input, requestId: key }: Step, timeoutMs: number): Promise<RequestReport> {
+  const { thread, schema } = input;
+  const parts = [text(input.text)];
+  checkRequestSize(parts);
+  const to = await resolveTarget(run, input.to);
+  const options = { ...(thread !== undefined && { thread }), ...(schema !== undefined && { schema }) };
+  const limitedMs = Math.min(timeoutMs, REQUEST_LIMITS.maxTimeoutMs);
+  return command(run, { op: "send", key, to, parts, name: `run-${run.row.runId}`, timeoutMs: limitedMs, ...options });
+}
+
+async function resolveTarget({ host, admission, client }: EffectContext, to: RequestTarget): Promise<RequestTarget> {
+  if ("role" in to) return to;
+  const { call } = await client();
+  const roster = () => readRoster(createReads(call, LOOKUP_DEADLINE_MS), { rejected: () => undefined }, host.now);
+  try {
+    const lookup = { call, roster, owner: admission.identity.owner, deadlineMs: LOOKUP_DEADLINE_MS };
+    return { agent: dotForm(await resolveName(lookup, to.agent)) };
+  } catch (error) {
+    // The host would retry a conflict, but an ambiguous name stays so.
+    throw isCode(error, ErrorCode.Conflict) ? notExecuted(ErrorCode.BadRequest, error.message, error.next) : error;
+  }
+}
+
+function outcomeOf(step: Step, report: RequestReport): EffectOutcome {
+  const { id, state, thread, agent, text: answer, value = null, files, conversationLost } = statusOfReport(report);
+  const endedAt = Math.max(step.startedAt, report.endedAt ?? 0);
+  if (state === "expired") return expired(step, endedAt);
+  if (state === "failed" || state === "cancelled") {
+    const code = state === "failed" ? ErrorCode.FailedPrecondition : ErrorCode.Cancelled;
+    return { ...failedStep({ code, message: `the request to ${nameOf(step)} ended as ${state}: ${answer}` }), endedAt };
+  }
+  const result = { id, state, thread, agent, text: answer, value, files, conversationLost };
+  if (Buffer.byteLength(JSON.stringify(result)) <= LIMITS.valueBytes) return succeeded(result, endedAt);
+  const message = `the answer of ${nameOf(step)} is larger than ${LIMITS.valueBytes / 1024} KiB`;
+  return { ...failedStep({ code: ErrorCode.ResourceExhausted, message }), endedAt };
+}
+
+const nameOf = ({ input: { to } }: Step): string => ("role" in to ? `the role ${to.role}` : to.agent);
+
+const expired = (step: Step, endedAt: number): EffectOutcome => ({
+  ...failure("L4003", `${nameOf(step)} did not answer before the deadline`, ErrorCode.DeadlineExceeded),
+  endedAt,
+});

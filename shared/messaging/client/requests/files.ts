@@ -1,0 +1,31 @@
+/** Uploads the files of a request or an answer. */
+import type { Session } from "../../../sdk/session/types.ts";
+import type { ArtifactPart } from "../../contract/parts.ts";
+import type { Destination } from "../../contract/recipients-shapes.ts";
+import type { FileSource } from "../files/chunks.ts";
+import { mediaTypeOf } from "../files/names.ts";
+import type { RequestTarget } from "../../contract/requests.ts";
+
+/** A file to send with a request or an answer. */
+export type FileToSend = {
+  readonly name: string;
+  readonly mediaType?: string | undefined;
+  /** A Node stream also works, such as that of `createReadStream`. */
+  readonly content: string | FileSource;
+};
+
+export const destinationOf = (target: RequestTarget): Destination =>
+  "role" in target ? { kind: "ask", role: target.role } : { kind: "dm", to: target.agent };
+
+export async function uploadAll(
+  session: Session,
+  files: readonly FileToSend[],
+  reader: RequestTarget,
+): Promise<ArtifactPart[]> {
+  const parts: ArtifactPart[] = [];
+  for (const { name, content, mediaType = mediaTypeOf(name) } of files) {
+    const source = typeof content === "string" ? new TextEncoder().encode(content) : content;
+    parts.push(await session.files.upload(source, { name, mediaType, to: destinationOf(reader) }));
+  }
+  return parts;
+}

@@ -1,0 +1,111 @@
+/** Implements `session.request` and `session.requests.get`. */
+import { badRequest } from "../../../core/contract/errors.ts";
+import { isObject } from "../../../core/contract/json.ts";
+import { type RandomBytes, dotForm, generateNonce } from "../../../core/contract/principals.ts";
+import type { Session } from "../../../sdk/session/types.ts";
+import type { AnswerSchema } from "../../contract/answer-schema.ts";
+import { type Part, checkParts, text } from "../../contract/parts.ts";
+import { type RequestStatus, statusOfReport } from "../../contract/request-status.ts";
+import { REQUEST_ID, type RequestTarget, SendRequestArgs, checkRequestSize } from "../../contract/requests.ts";
+import type { Content } from "../publish/compose.ts";
+import { resolveRecipient } from "../publish/recipient.ts";
+import type { TextChange } from "./drafts.ts";
+import { type FileToSend, uploadAll } from "./files.ts";
+import type { Follow } from "./follow.ts";
+import type { RequestLink } from "./link.ts";
+
+/** Options of `session.request`. */
+export type RequestOptions = {
+  /** Your requests with the same thread and target are handled in order, by the same holder of a role. */
+  readonly thread?: string | undefined;
+  /** The fields that the answer must have. The result then has them in `value`. */
+  readonly schema?: AnswerSchema | undefined;
+  readonly files?: readonly FileToSend[] | undefined;
+  /** The request expires after this time. Default: one day. Maximum: seven days. */
+  readonly timeoutMs?: number | undefined;
+  /** A repeat with the same key sends nothing, and returns the same request. Use it to continue after a restart. */
+  readonly idempotencyKey?: string | undefined;
+};
+
+/** A request that this actor has sent. A `signal` only ends the wait, and does not cancel the request. */
+export type SentRequest = {
+  readonly id: string;
+  readonly status: () => Promise<RequestStatus>;
+  /** Waits until the request has ended, also through restarts of the space. Check the result's `state`. */
+  readonly result: (options?: { readonly signal?: AbortSignal }) => Promise<RequestStatus>;
+  /** Yields the answer as it is written, until the request has ended. A slow reader gets fewer, larger changes. */
+  readonly stream: (options?: { readonly signal?: AbortSignal }) => AsyncIterable<TextChange>;
+  /** Ends the request and interrupts its agent. If it has already ended, returns that result. */
+  readonly cancel: () => Promise<RequestStatus>;
+};
+
+type SenderOptions = {
+  readonly session: () => Session;
+  readonly link: RequestLink;
+  readonly follow: Follow;
+  readonly random: RandomBytes;
+};
+
+export function createRequestSender({ session, link, follow, random }: SenderOptions): {
+  readonly send: Session["request"];
+  readonly get: (id: string) => SentRequest;
+} {
+  /** The latest unfinished send of each thread. */
+  const sending = new Map<string, Promise<unknown>>();
+
+  const get = (id: string): SentRequest => {
+    if (!REQUEST_ID.test(id)) throw badRequest("this is not a request id", "use the id that starts with req_");
+    return {
+      id,
+      status: async () => statusOfReport(await link.command({ op: "status", id })),
+      cancel: async () => statusOfReport(await link.command({ op: "cancel", id })),
+      stream: ({ signal } = {}) => follow(id, true, signal),
+      // Without text, the first value is the result.
+      result: async ({ signal } = {}) => (await follow(id, false, signal).next()).value as RequestStatus,
+    };
+  };
+  const sendNow = async (target: RequestTarget, content: Content, options: RequestOptions): Promise<SentRequest> => {
+    const { thread, schema, timeoutMs, files = [], idempotencyKey: key = generateNonce(random) } = options;
+    const parts = partsOf(content);
+    const to = await resolveTarget(session(), target);
+    const args = parseArgs({ op: "send", key, to, parts, name: session().me.name, thread, schema, timeoutMs });
+    const uploaded = await uploadAll(session(), files, to);
+    return get((await link.command({ ...args, parts: [...parts, ...uploaded] })).id);
+  };
+  /** Calls in one thread keep their order, even if the caller does not await each. */
+  const send: Session["request"] = (target, content, options = {}) => {
+    const { thread } = options;
+    const run = (): Promise<SentRequest> => sendNow(target, content, options);
+    if (thread === undefined) return run();
+    const sent = (sending.get(thread) ?? Promise.resolve()).then(run, run);
+    sending.set(thread, sent);
+    return sent.finally(() => {
+      if (sending.get(thread) === sent) sending.delete(thread);
+    });
+  };
+  return { send, get };
+}
+
+function partsOf(content: Content): readonly Part[] {
+  const parts = typeof content === "string" ? [text(content)] : content;
+  if (!Array.isArray(parts)) throw badRequest("a request's content must be a string or a list of parts");
+  checkParts(parts);
+  checkRequestSize(parts);
+  return parts;
+}
+
+async function resolveTarget(session: Session, target: unknown): Promise<RequestTarget> {
+  const { role, agent } = isObject(target) ? target : {};
+  if (typeof role === "string" && agent === undefined) return { role };
+  if (typeof agent === "string" && role === undefined)
+    return { agent: dotForm(await resolveRecipient(session, agent)) };
+  throw badRequest("a request needs either a role or an agent", 'pass { role: "triage" } or { agent: "alice" }');
+}
+
+function parseArgs(args: Record<keyof SendRequestArgs, unknown>): SendRequestArgs {
+  const given = Object.entries(args).filter(([, value]) => value !== undefined);
+  const parsed = SendRequestArgs.safeParse(Object.fromEntries(given));
+  if (parsed.success) return parsed.data;
+  const problems = parsed.error.issues.map(({ path, message }) => `${path.join(".")}: ${message}`);
+  throw badRequest(`the request is invalid: ${problems.join("; ")}`);
+}

@@ -1,0 +1,143 @@
+/**
+ * Implements `session.onRequest`.
+ *
+ * Invariant: a request is acknowledged only after its reply is stored, or after it has ended without one.
+ */
+import { retry } from "../../../core/async/retry.ts";
+import type { Json } from "../../../core/contract/canonical.ts";
+import { badRequest, isUnreachable } from "../../../core/contract/errors.ts";
+import { isObject } from "../../../core/contract/json.ts";
+import { keepStart } from "../../../core/contract/shorten.ts";
+import type { Session } from "../../../sdk/session/types.ts";
+import type { AnswerSchema } from "../../contract/answer-schema.ts";
+import { AUTOMATIC_PART, type ArtifactPart, type Part, text } from "../../contract/parts.ts";
+import { dataIn, filesIn } from "../../contract/request-status.ts";
+import { REPLY_PART, type ReplyPart, requestIdOf } from "../../contract/requests.ts";
+import { ROLE_OFFERS, senderFilter } from "../../contract/accept-from.ts";
+import type { Handler, Handling } from "../inbox/inbox.ts";
+import type { InboxItem } from "../inbox/item.ts";
+import { type FileToSend, uploadAll } from "./files.ts";
+import { type RequestWork, termsOf } from "./work.ts";
+
+/** What the callback of `session.onRequest` gets. */
+export type IncomingRequest = Pick<InboxItem, "from" | "text" | "parts"> &
+  Omit<RequestWork, "end"> & {
+    /** It stays the same if the request is delivered again after a crash. */
+    readonly id: string;
+    /** The sender's name for the thread. Two senders can choose the same. */
+    readonly thread: string | undefined;
+    /** The key under which to store the thread's conversation. No other sender's request has it. */
+    readonly conversation: string;
+    /** Whether an earlier request of the thread has been answered. */
+    readonly isFollowUp: boolean;
+    /** The request's JSON data. */
+    readonly value: Json | undefined;
+    /** Fetch them with `session.files`. */
+    readonly files: readonly ArtifactPart[];
+    /** The fields that the answer's `value` must have. */
+    readonly schema: AnswerSchema | undefined;
+  };
+
+/** What the callback of `session.onRequest` returns, unless that is only text. */
+export type RequestAnswer = {
+  /** Default: `answered`. With `needs-input`, `text` is a question, which the sender answers in the same thread. */
+  readonly state?: "answered" | "needs-input" | "failed";
+  readonly text?: string;
+  readonly value?: Json;
+  readonly files?: readonly FileToSend[];
+  /** Whether you lacked the earlier conversation of a follow-up. Default: true if another agent had it. */
+  readonly conversationLost?: boolean;
+};
+
+/** The callback of `session.onRequest`. If it throws, the request fails, and the sender gets the error's message. */
+export type RequestHandler = (request: IncomingRequest) => Promise<RequestAnswer | string> | RequestAnswer | string;
+
+/** Options of `session.onRequest`. */
+export type ServeOptions = {
+  /** How many requests are handled at once. Default: 1. */
+  readonly concurrency?: number;
+  /** Gets all other messages: posts, replies and notices. Without it, they are acknowledged unread. */
+  readonly otherwise?: Handler;
+};
+
+type Server = { readonly session: Session; readonly closing: AbortSignal; readonly acceptFrom: readonly string[] };
+
+const MAX_ERROR_LENGTH = 2000;
+const RETRY_MS = 1000;
+
+export function serveRequests(server: Server, handler: RequestHandler, options: ServeOptions = {}): Handling {
+  const { session } = server;
+  const { concurrency = 1, otherwise } = options;
+  const accepts = senderFilter(session.me.principal.owner, server.acceptFrom);
+  const receive: Handler = async (item) => {
+    if (!expectsAnswer(item)) return otherwise?.(item);
+    if (accepts(item.from.id)) return answer(server, item, handler);
+    if (item.kind === "ask" && item.deliveries < ROLE_OFFERS) return item.nak(0);
+    return reply(server, item, { state: "failed", text: `you are not in the acceptFrom list of ${session.me.name}` });
+  };
+  return session.onItem(receive, { concurrency, durable: otherwise !== undefined });
+}
+
+function expectsAnswer(item: InboxItem): boolean {
+  if (item.kind !== "dm") return item.kind === "ask";
+  const isAutomatic = item.parts.some(({ kind }) => kind === AUTOMATIC_PART);
+  return item.replyTo === undefined && item.notice === undefined && !isAutomatic;
+}
+
+async function answer(server: Server, item: InboxItem, handler: RequestHandler): Promise<void> {
+  const { end, ...work } = await server.session.requests.begin(item);
+  const terms = termsOf(item);
+  const request: IncomingRequest = {
+    ...work,
+    id: requestIdOf(item.id) ?? item.id,
+    from: item.from,
+    text: item.text,
+    parts: item.parts,
+    thread: item.contextId,
+    conversation: `${item.from.id} ${terms?.conversation ?? item.contextId ?? ""}`,
+    isFollowUp: terms?.isFollowUp === true,
+    value: dataIn(item.parts),
+    files: filesIn(item.parts),
+    schema: terms?.schema,
+  };
+  try {
+    if (work.signal.aborted) return;
+    const result = await runHandler(handler, request).catch(failureOf);
+    if (!work.signal.aborted) await reply(server, item, result);
+  } catch (error) {
+    // After a temporary failure, the request is delivered again.
+    if (isUnreachable(error)) throw error;
+    await reply(server, item, { state: "failed", text: `the answer could not be sent: ${failureOf(error).text}` });
+  } finally {
+    end();
+  }
+}
+
+async function runHandler(handler: RequestHandler, request: IncomingRequest): Promise<RequestAnswer> {
+  const result = await handler(request);
+  if (typeof result === "string") return { text: result };
+  const hasContent = isObject(result) && (result.text ?? result.value ?? result.files) !== undefined;
+  if (!hasContent) throw badRequest("the agent's handler returned neither text, a value nor files");
+  return result;
+}
+
+const failureOf = (thrown: unknown): RequestAnswer => ({
+  state: "failed",
+  text: keepStart(thrown instanceof Error ? thrown.message : String(thrown), MAX_ERROR_LENGTH, "…"),
+});
+
+async function reply({ session, closing }: Server, item: InboxItem, result: RequestAnswer): Promise<void> {
+  const { state = "answered", value, files = [], conversationLost } = result;
+  const ending: ReplyPart = { kind: REPLY_PART, state, ...(conversationLost !== undefined && { conversationLost }) };
+  const parts: Part[] = [
+    ...(result.text === undefined ? [] : [text(result.text)]),
+    ...(value === undefined ? [] : [{ kind: "data", data: value } as const]),
+    ...(await uploadAll(session, files, { agent: item.from.id })),
+    ending,
+  ];
+  const options = { replyTo: item.id, ...(item.contextId !== undefined && { contextId: item.contextId }) };
+  // Waiting for the broker is cheaper than doing the work again.
+  await retry({ retryIf: isUnreachable, delay: RETRY_MS, signal: closing }, () =>
+    session.dm(item.from.id, parts, options),
+  );
+}

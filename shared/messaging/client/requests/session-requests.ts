@@ -1,0 +1,55 @@
+/** Assembles the parts of a session that send and answer requests. */
+import { setMaxListeners } from "node:events";
+import type { NatsConnection } from "@nats-io/transport-node";
+import type { Principal, RandomBytes } from "../../../core/contract/principals.ts";
+import type { Call } from "../../../endpoints/client/caller.ts";
+import type { Session } from "../../../sdk/session/types.ts";
+import { createFollower } from "./follow.ts";
+import { createRequestLink } from "./link.ts";
+import { type SentRequest, createRequestSender } from "./sent.ts";
+import { serveRequests } from "./serve.ts";
+import { type ReceivedMessage, type RequestWork, beginWork } from "./work.ts";
+
+/** Access to requests by their ids. */
+export type Requests = {
+  /** Reopens a request that this actor has sent, also in another session. */
+  readonly get: (id: string) => SentRequest;
+  /** For a program that reads its inbox itself: marks a request as `working`, for streaming and cancellation. */
+  readonly begin: (message: ReceivedMessage) => Promise<RequestWork>;
+};
+
+type Dependencies = {
+  readonly nc: NatsConnection;
+  readonly space: string;
+  readonly me: Principal;
+  readonly call: Call;
+  readonly isUp: () => boolean;
+  readonly random: RandomBytes;
+  readonly acceptFrom: readonly string[];
+  readonly session: () => Session;
+};
+
+export type SessionRequests = {
+  readonly api: Pick<Session, "request" | "requests" | "onRequest">;
+  readonly reconnected: () => void;
+  readonly close: () => void;
+};
+
+export function createSessionRequests(dependencies: Dependencies): SessionRequests {
+  const { session, call, random, acceptFrom } = dependencies;
+  const closed = new AbortController();
+  const closing = closed.signal;
+  // Every call that waits for a retry listens to it.
+  setMaxListeners(0, closing);
+  const link = createRequestLink({ ...dependencies, closing });
+  const sender = createRequestSender({ session, link, random, follow: createFollower(link, call) });
+  return {
+    api: {
+      request: sender.send,
+      requests: { get: sender.get, begin: (message) => beginWork(link, message) },
+      onRequest: (handler, options) => serveRequests({ session: session(), closing, acceptFrom }, handler, options),
+    },
+    reconnected: () => link.recheck(),
+    close: () => closed.abort(),
+  };
+}

@@ -1,0 +1,93 @@
+/** A recipient's work on one request: it learns of a cancellation, and streams its answer. */
+import { deferred } from "../../../core/async/deferred.ts";
+import { waitAtMost } from "../../../core/async/wait.ts";
+import { isCode } from "../../../core/broker/errors.ts";
+import { ErrorCode, notExecuted } from "../../../core/contract/errors.ts";
+import type { Part } from "../../contract/parts.ts";
+import { REQUEST_PART, RequestPart, type RequestState, isOpenState, requestIdOf } from "../../contract/requests.ts";
+import { DraftWriter } from "./drafts.ts";
+import type { RequestLink } from "./link.ts";
+
+/** The result of `session.requests.begin`. */
+export type RequestWork = {
+  /** Aborted when nobody needs the answer any more. Check it before you start, because that can already be so. */
+  readonly signal: AbortSignal;
+  /** Shows the sender more of the answer. It never waits, and the text is not stored. */
+  readonly write: (text: string) => void;
+  /** Makes the next text replace what was written so far. */
+  readonly restart: () => void;
+  /** Call it when you have replied or given up. */
+  readonly end: () => void;
+};
+
+/** Identifies a received message. An item of the inbox will do. */
+export type ReceivedMessage = { readonly id: string; readonly from: { readonly id: string } };
+
+/** The state is read at least this often, in case an update was lost. */
+const POLL_MS = 5000;
+
+/** Returns the terms of a message that `session.request` has sent, and undefined for any other message. */
+export function termsOf({
+  id,
+  parts,
+}: {
+  readonly id: string;
+  readonly parts: readonly Part[];
+}): RequestPart | undefined {
+  if (requestIdOf(id) === undefined) return undefined;
+  return RequestPart.safeParse(parts.find(({ kind }) => kind === REQUEST_PART)).data;
+}
+
+/** Never rejects. If the state cannot be read, the work goes ahead, because a reply needs only the broker. */
+export async function beginWork(link: RequestLink, { id: messageId, from }: ReceivedMessage): Promise<RequestWork> {
+  const unneeded = new AbortController();
+  const untracked: RequestWork = { signal: unneeded.signal, write: ignore, restart: ignore, end: ignore };
+  const id = requestIdOf(messageId);
+  if (id === undefined) return untracked;
+
+  let op: "begin" | "check" = "begin";
+  const readState = async (): Promise<RequestState | "untracked" | "unknown"> => {
+    try {
+      const { state } = await link.command({ op, sender: from.id, messageId });
+      op = "check";
+      if (!isOpenState(state)) unneeded.abort(notExecuted(ErrorCode.Cancelled, `the request has ended as ${state}`));
+      return state;
+    } catch (error) {
+      // A credential from an earlier version allows neither this command nor updates.
+      return isCode(error, ErrorCode.PermissionDenied) || isCode(error, ErrorCode.NotFound) ? "untracked" : "unknown";
+    }
+  };
+  if ((await readState()) === "untracked" || unneeded.signal.aborted) return untracked;
+
+  let hasEnded = false;
+  let woken = deferred<void>();
+  const draft = new DraftWriter(id, (update) => link.send(from.id, update));
+  const stopListening = link.listen(id, ({ kind }, sender) => {
+    if (kind === "resend" && sender === from.id) draft.resend();
+    if (kind === "changed") woken.resolve();
+  });
+  const watch = async (): Promise<void> => {
+    while (!unneeded.signal.aborted) {
+      await waitAtMost(woken.promise, POLL_MS);
+      woken = deferred();
+      if (hasEnded || link.closing.aborted) return;
+      await readState();
+    }
+  };
+  void watch();
+  return {
+    signal: unneeded.signal,
+    write: (text) => (hasEnded || unneeded.signal.aborted ? undefined : draft.write(text)),
+    restart: () => draft.restart(),
+    end: () => {
+      if (hasEnded) return;
+      hasEnded = true;
+      stopListening();
+      woken.resolve();
+      // This makes the service read the reply now. Otherwise the sender's next read or the service's sweep does.
+      link.command({ op: "check", sender: from.id, messageId }).catch(ignore);
+    },
+  };
+}
+
+const ignore = (): void => undefined;

@@ -1,0 +1,21 @@
+/** The schema of a structured answer, to a request or to a workflow's `ask`. */
+import { z } from "zod";
+import { fieldType, isObject } from "../../core/contract/json.ts";
+
+const MAX_FIELDS = 64;
+
+export const AnswerSchema = z
+  .record(z.string().max(128), z.enum(["string", "number", "boolean", "array", "record", "null"]))
+  .refine((fields) => Object.keys(fields).length <= MAX_FIELDS, `at most ${MAX_FIELDS} fields are allowed`);
+/** The type of each field that an answer must have, as in `{ category: "string", urgent: "boolean" }`. */
+export type AnswerSchema = Readonly<z.infer<typeof AnswerSchema>>;
+
+/** Names each field that is missing or has the wrong type. Returns undefined for a valid answer. */
+export function schemaMismatch(answer: unknown, schema: Readonly<Record<string, string>>): string | undefined {
+  if (!isObject(answer)) return "the answer is not an object";
+  const problems = Object.entries(schema).flatMap(([field, type]) => {
+    if (!Object.hasOwn(answer, field)) return [`field ${field} is missing`];
+    return fieldType(answer[field]) === type ? [] : [`field ${field} must be ${type}, not ${fieldType(answer[field])}`];
+  });
+  return problems.length === 0 ? undefined : problems.join("; ");
+}

@@ -1,0 +1,64 @@
+/** A request's status as programs get it, from the delivery service's report. */
+import type { Json } from "../../core/contract/canonical.ts";
+import { parseJson } from "../../core/contract/json.ts";
+import { AUTOMATIC_PART, type ArtifactPart, type DataPart, type Part, textOfParts } from "./parts.ts";
+import { REPLY_PART, REQUEST_PART, type RequestReport, type RequestState, type RequestTarget } from "./requests.ts";
+
+/** The state of a request and, once it has ended, its result. */
+export type RequestStatus = {
+  readonly id: string;
+  readonly state: RequestState;
+  readonly to: RequestTarget;
+  /** Give this as the `thread` of a follow-up. Without a thread of its own, it is the request's id. */
+  readonly thread: string;
+  /** The agent that works on the request or has ended it, as `owner.actor`. */
+  readonly agent?: string;
+  /** The answer, the agent's question, or why the request failed. */
+  readonly text: string;
+  /** The answer's JSON data. If the request had a schema and is `answered`, it matches that schema. */
+  readonly value?: Json;
+  /** Fetch them with `session.files`. */
+  readonly files: readonly ArtifactPart[];
+  /** The id of the direct message that ended the request. */
+  readonly replyId?: string;
+  /** True if the agent answered a follow-up without the thread's earlier conversation. */
+  readonly conversationLost: boolean;
+  /** In epoch milliseconds. */
+  readonly expiresAt: number;
+  readonly endedAt?: number;
+};
+
+/** Whether a part is for Cotal itself, and not for the message's reader. */
+export const isControlPart = ({ kind }: Pick<Part, "kind">): boolean =>
+  kind === AUTOMATIC_PART || kind === REQUEST_PART || kind === REPLY_PART;
+
+export const filesIn = (parts: readonly Part[]): ArtifactPart[] =>
+  parts.filter((part): part is ArtifactPart => part.kind === "artifact");
+
+export const dataIn = (parts: readonly Part[]): Json | undefined =>
+  parts.find((part): part is DataPart => part.kind === "data")?.data;
+
+/** A client that sends only text can give a structured answer as JSON. */
+export const structuredAnswerIn = (parts: readonly Part[]): Json | undefined =>
+  dataIn(parts) ?? (parseJson(textOfParts(parts)) as Json | undefined);
+
+export function statusOfReport(report: RequestReport): RequestStatus {
+  const { id, state, to, thread, agent, reply, expiresAt, endedAt } = report;
+  // The service has validated the message.
+  const parts = (reply?.parts ?? []) as Part[];
+  const value = report.hasSchema && state === "answered" ? structuredAnswerIn(parts) : dataIn(parts);
+  return {
+    id,
+    state,
+    to,
+    thread,
+    ...(agent !== undefined && { agent }),
+    text: report.reason ?? textOfParts(parts),
+    ...(value !== undefined && { value }),
+    files: filesIn(parts),
+    ...(reply !== undefined && { replyId: reply.id }),
+    conversationLost: report.conversationLost === true,
+    expiresAt,
+    ...(endedAt !== undefined && { endedAt }),
+  };
+}

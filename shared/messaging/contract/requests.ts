@@ -1,0 +1,133 @@
+/**
+ * Requests: messages whose result the delivery service records. See docs/guides/requests.md.
+ *
+ * A request arrives as an ordinary direct message or role request, and a direct message with `replyTo` answers it.
+ */
+import { z } from "zod";
+import { badRequest } from "../../core/contract/errors.ts";
+import { encodeJson } from "../../core/contract/json.ts";
+import { ROLE_TOKEN } from "../../core/contract/grammar.ts";
+import { parseDotForm } from "../../core/contract/principals.ts";
+import { AnswerSchema } from "./answer-schema.ts";
+
+const DAY_MS = 86_400_000;
+
+export const REQUEST_LIMITS = {
+  /** Leaves room for the envelope in a message of 256 KiB. */
+  contentBytes: 240 * 1024,
+  /** Of a thread's name, and of an idempotency key. */
+  nameLength: 256,
+  openPerThread: 100,
+  defaultTimeoutMs: DAY_MS,
+  maxTimeoutMs: 7 * DAY_MS,
+  /** How long a result can be fetched. */
+  resultRetentionMs: 7 * DAY_MS,
+  /** How long a thread without requests remembers the agent that has its conversation. */
+  threadRetentionMs: 30 * DAY_MS,
+} as const;
+
+export function checkRequestSize(parts: readonly unknown[]): void {
+  const [bytes, limit] = [encodeJson(parts).length, REQUEST_LIMITS.contentBytes];
+  if (bytes > limit)
+    throw badRequest(`the request has ${bytes} bytes, over the limit of ${limit}`, "send it as a file");
+}
+
+export const REQUEST_ID = /^req_[0-9a-f]{24}$/;
+/** A request's id can be derived from its idempotency key, so the id of its message also has a random part. */
+const MESSAGE_ID = /^(req_[0-9a-f]{24})-[0-9a-f]{16}$/;
+
+/** Returns the request that a message with this id belongs to, if any. */
+export const requestIdOf = (messageId: string | undefined): string | undefined => MESSAGE_ID.exec(messageId ?? "")?.[1];
+
+const RequestId = z.string().regex(REQUEST_ID, "not a request id");
+const Address = z.string().refine((text) => parseDotForm(text) !== undefined, "not in the form owner.actor");
+const Name = z.string().min(1).max(REQUEST_LIMITS.nameLength);
+
+export const RequestTarget = z.union([
+  z.strictObject({ role: z.string().regex(ROLE_TOKEN) }),
+  z.strictObject({ agent: Address }),
+]);
+/** Who gets a request: one holder of a role, or one agent. */
+export type RequestTarget = { readonly role: string } | { readonly agent: string };
+
+export const END_STATES = ["answered", "needs-input", "failed", "cancelled", "expired"] as const;
+export const RequestState = z.enum(["waiting", "working", ...END_STATES]);
+/** A request is `waiting` until an agent starts on it, and then `working`. The other states are final. */
+export type RequestState = z.infer<typeof RequestState>;
+
+export const isOpenState = (state: RequestState): boolean => state === "waiting" || state === "working";
+
+export const SendRequestArgs = z.object({
+  op: z.literal("send"),
+  /** A repeat with the same key returns the same request. */
+  key: Name,
+  to: RequestTarget,
+  parts: z.array(z.unknown()).min(1),
+  /** The sender's display name. */
+  name: z.string().max(REQUEST_LIMITS.nameLength),
+  thread: Name.optional(),
+  schema: AnswerSchema.optional(),
+  timeoutMs: z.int().min(1).max(REQUEST_LIMITS.maxTimeoutMs).optional(),
+});
+export type SendRequestArgs = z.infer<typeof SendRequestArgs>;
+
+/** One command has all operations, because each command enlarges every member's JWT. */
+export const RequestArgs = z.union([
+  SendRequestArgs,
+  z.object({ op: z.enum(["status", "cancel"]), id: RequestId }),
+  /** For the recipient. `begin` also records that it works on the request. Neither returns the answer. */
+  z.object({ op: z.enum(["begin", "check"]), sender: Address, messageId: z.string().regex(MESSAGE_ID) }),
+]);
+export type RequestArgs = z.infer<typeof RequestArgs>;
+
+export const RequestReport = z.object({
+  id: RequestId,
+  state: RequestState,
+  to: RequestTarget,
+  thread: z.string(),
+  expiresAt: z.number(),
+  hasSchema: z.boolean(),
+  agent: z.string().optional(),
+  endedAt: z.number().optional(),
+  reply: z.object({ id: z.string(), parts: z.array(z.unknown()) }).optional(),
+  /** Why the service itself failed or cancelled the request. */
+  reason: z.string().optional(),
+  conversationLost: z.boolean().optional(),
+});
+export type RequestReport = z.infer<typeof RequestReport>;
+
+/** The part that the delivery service adds to a request's message. */
+export const REQUEST_PART = "ai.cotal.request";
+export const RequestPart = z.object({
+  kind: z.literal(REQUEST_PART),
+  expiresAt: z.number(),
+  schema: AnswerSchema.optional(),
+  /** The same for all requests of a thread, but not for a later actor that has the same name and thread. */
+  conversation: z.string().max(REQUEST_LIMITS.nameLength),
+  /** Set if an earlier request of the thread has been answered. */
+  isFollowUp: z.boolean().optional(),
+});
+export type RequestPart = z.infer<typeof RequestPart>;
+
+/** An optional part of a reply. Without it, the reply is the answer. `working` leaves the request open. */
+export const REPLY_PART = "ai.cotal.reply";
+export const ReplyPart = z.object({
+  kind: z.literal(REPLY_PART),
+  state: z.enum(["working", "answered", "needs-input", "failed"]),
+  conversationLost: z.boolean().optional(),
+});
+export type ReplyPart = z.infer<typeof ReplyPart>;
+
+/** The longest text that is streamed, in characters. No answer is longer. */
+export const MAX_DRAFT_LENGTH = 256 * 1024;
+
+/** What the parties of a request send each other while it is open. Updates are not stored, and can be lost. */
+export const RequestUpdate = z.union([
+  /** The state may have changed. It only prompts a read, so anyone may send it. */
+  z.object({ kind: z.literal("changed"), id: RequestId }),
+  /** The text at `offset` of an unfinished answer. Each attempt at the answer has its own random `draft`. */
+  z.object({ kind: z.literal("text"), id: RequestId, draft: z.string(), offset: z.int().min(0), text: z.string() }),
+  /** Asks the agent for all of its unfinished answer. */
+  z.object({ kind: z.literal("resend"), id: RequestId }),
+]);
+export type RequestUpdate = z.infer<typeof RequestUpdate>;

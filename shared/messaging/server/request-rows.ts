@@ -1,0 +1,79 @@
+/** The rows of requests and threads, in the records bucket. The broker removes each when its TTL ends. */
+import { z } from "zod";
+import { canonicalDigest, digestHex } from "../../core/contract/canonical.ts";
+import type { Principal } from "../../core/contract/principals.ts";
+import { recordKey } from "../../endpoints/rows/record-kinds.ts";
+import { AnswerSchema } from "../contract/answer-schema.ts";
+import { END_STATES, REQUEST_LIMITS, RequestTarget } from "../contract/requests.ts";
+
+const Sender = z.object({ owner: z.string(), actor: z.string(), uid: z.string() });
+export type Sender = z.infer<typeof Sender>;
+
+export const RequestEnd = z.looseObject({
+  state: z.enum(END_STATES),
+  at: z.number(),
+  /** The sequence of the direct message that ended the request. */
+  replySeq: z.int().optional(),
+  reason: z.string().optional(),
+  conversationLost: z.boolean().optional(),
+});
+export type RequestEnd = z.infer<typeof RequestEnd>;
+
+export const RequestRow = z.looseObject({
+  v: z.literal(1),
+  id: z.string(),
+  messageId: z.string(),
+  sender: Sender,
+  to: RequestTarget,
+  thread: z.string().optional(),
+  schema: AnswerSchema.optional(),
+  /** Of the arguments, to refuse the same idempotency key for a different request. */
+  digest: z.string(),
+  createdAt: z.number(),
+  expiresAt: z.number(),
+  /** The request's message and its answer have higher sequences than these. */
+  after: z.object({ dm: z.int(), task: z.int() }),
+  /** The content, until its message is stored. */
+  unsent: z.object({ name: z.string(), parts: z.array(z.unknown()) }).optional(),
+  /** Where the message goes. It is stored before the message is sent, so that a repeat goes to the same subject. */
+  route: RequestTarget.optional(),
+  /** The agent that had the thread's conversation when the route was chosen. */
+  previousAgent: z.string().optional(),
+  /** The message's sequence in the role queue or among the direct messages, if known. */
+  seq: z.int().optional(),
+  agent: z.string().optional(),
+  end: RequestEnd.optional(),
+});
+export type RequestRow = z.infer<typeof RequestRow>;
+
+export const ThreadRow = z.looseObject({
+  v: z.literal(1),
+  sender: Sender,
+  /** The message id of its first request. */
+  conversation: z.string(),
+  /** The ids of its open requests, oldest first. Only the first is sent. */
+  queue: z.array(z.string()),
+  /** The agent that has the conversation. */
+  agent: z.string().optional(),
+  /** Set if that agent has let a request expire without starting on it. */
+  isAgentAbsent: z.boolean().optional(),
+});
+export type ThreadRow = z.infer<typeof ThreadRow>;
+
+const shortDigest = (value: unknown): string => digestHex(canonicalDigest(value)).slice(0, 24);
+
+export const requestIdFor = ({ owner, actor }: Principal, key: string): string =>
+  `req_${shortDigest([owner, actor, key])}`;
+
+export const requestKey = ({ owner, actor }: Principal, id: string): string =>
+  recordKey("request", { owner, actor, id });
+
+export const threadKey = ({ sender: { owner, actor }, to, thread }: RequestRow): string =>
+  recordKey("thread", { owner, actor, id: shortDigest([to, thread]) });
+
+export const THREAD_TTL_SECONDS = REQUEST_LIMITS.threadRetentionMs / 1000;
+
+export function requestTtlSeconds({ end, expiresAt }: RequestRow, now: number): number {
+  const openMs = end === undefined ? Math.max(0, expiresAt - now) : 0;
+  return Math.ceil((openMs + REQUEST_LIMITS.resultRetentionMs) / 1000);
+}

@@ -1,0 +1,239 @@
+/** Tracked requests and threads, with real runners. */
+import { randomBytes } from "node:crypto";
+import { mkdirSync, readdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
+import type { Session } from "../../../shared/sdk/index.ts";
+import { OWNER, type Runners, runnersOf } from "../../support/agents/runners.ts";
+import { THREAD_AGENT, closedIn, promptsIn } from "../../support/agents/thread-agent.ts";
+import { take } from "../../support/spaces/sessions.ts";
+import { type TestSpace, startSpace } from "../../support/spaces/space.ts";
+
+const POLL = { timeout: 30_000 };
+const THREADS = { conversations: "per-thread", maxConcurrentTurns: 16 } as const;
+const SCRIPTED = { agent: "scripted", command: undefined } as const;
+const failedWith = (pattern: RegExp) => ({ state: "failed", text: expect.stringMatching(pattern) });
+
+let space: TestSpace;
+let runners: Runners;
+let count = 0;
+
+beforeAll(async () => {
+  space = await startSpace();
+  runners = runnersOf(space);
+});
+afterAll(async () => {
+  await runners.stopAll();
+  await space.stop();
+});
+
+async function sender(owner = OWNER): Promise<Session> {
+  const session = await space.sessions.minted({ owner, actor: `sender${(count += 1)}` });
+  onTestFinished(() => session.close());
+  return session;
+}
+
+async function start(persona = {}, timings = {}) {
+  const name = `agent${(count += 1)}`;
+  const cwd = join(space.root, name);
+  mkdirSync(cwd);
+  const agent = await runners.start(
+    name,
+    { agent: "acp", command: THREAD_AGENT, role: name, ...persona },
+    timings,
+    cwd,
+  );
+  onTestFinished(() => agent.runner.stop());
+  const ann = await sender();
+  const send = (text: string, options = {}, from = ann) => from.request({ role: name }, text, options);
+  const ask = async (...args: Parameters<typeof send>) => (await send(...args)).result();
+  const restart = async (launch = {}) => (await agent.runner.stop(), agent.restart(launch));
+  return { agent, name, cwd, ann, send, ask, restart };
+}
+
+describe("an agent with one conversation", () => {
+  test("shares it among threads, and copies contextId to its replies", async () => {
+    const { agent, ann, ask } = await start();
+    await ann.dm(agent.id, "one", { contextId: "ticket-1" });
+    expect(await take(ann, 1)).toMatchObject([{ text: "one;", contextId: "ticket-1" }]);
+    expect(await ask("two", { thread: "ticket-2" })).toMatchObject({ state: "answered", text: "one;two;" });
+    expect(agent.runner.status().warning).not.toMatch(/several owners/);
+  });
+
+  test("warns if several owners can prompt it, and refuses other owners by default", async () => {
+    const [open, closed, stranger] = [
+      await start({ acceptFrom: ["*"] }),
+      await start(),
+      await sender(`u_${"b".repeat(26)}`),
+    ];
+    expect(open.agent.runner.status().warning).toMatch(/several owners/);
+    expect(await open.ask("hello", {}, stranger)).toMatchObject({ state: "answered" });
+    expect(await closed.ask("hello", {}, stranger)).toMatchObject(failedWith(/acceptFrom/));
+    expect(promptsIn(closed.cwd)).toEqual([]);
+  });
+});
+
+describe.each([{}, THREADS])("with the persona %j", (persona) => {
+  test("only a complete answer counts as answered", async () => {
+    const { ask } = await start(persona);
+    const schema = { urgent: "boolean" };
+    expect(await ask("silent")).toMatchObject(failedWith(/without an answer/));
+    expect(await ask("refuse")).toMatchObject(failedWith(/stopped early/));
+    expect([await ask("bad"), await ask("bad")]).toMatchObject(Array(2).fill(failedWith(/cannot read this ticket/)));
+    expect(await ask('json {"urgent":1}', { schema })).toMatchObject(failedWith(/must be boolean/));
+    expect(await ask('json {"urgent":true}', { schema })).toMatchObject({ state: "answered", value: { urgent: true } });
+  });
+
+  test("text is streamed, a retry starts it again, and a cancellation ends the turn", async () => {
+    const { agent, cwd, send } = await start(persona);
+    const changes = [];
+    for await (const change of (await send("hold fail")).stream()) {
+      changes.push(change);
+      writeFileSync(join(cwd, "fail"), "");
+    }
+    expect(changes[0]).toEqual({ text: "Working", added: "Working", isRestart: false });
+    expect([changes[1].isRestart, changes.at(-1).text]).toEqual([true, "Working, done"]);
+
+    const held = await send("hold never");
+    for await (const _ of held.stream()) await held.cancel();
+    await expect.poll(agent.log, POLL).toMatch(/was interrupted[^]*ended as cancelled/);
+    await expect.poll(() => agent.runner.status().state, POLL).toBe("idle");
+  });
+});
+
+test("a file of 5 MB goes to the agent and back, and a link is never followed", async () => {
+  const { ann, ask, cwd } = await start(THREADS);
+  const content = randomBytes(5_000_000);
+  const { files } = await ask("copy", { files: [{ name: "../../in.bin", content }] });
+  expect(files.map(({ name }) => name)).toEqual(["note.txt", "copy.bin"]);
+  expect(content.equals(await ann.files.read(files[1]))).toBe(true);
+  await expect.poll(() => readdirSync(cwd), POLL).toEqual(["prompts.jsonl"]);
+
+  const outside = join(space.root, "outside");
+  mkdirSync(outside);
+  writeFileSync(join(outside, "secret"), "secret");
+  expect(await ask(`link ${outside}/secret`)).toMatchObject({ ...failedWith(/is a link/), files: [] });
+  expect(await ask(`linkdir ${outside}`)).toMatchObject({ ...failedWith(/not a readable directory/), files: [] });
+  expect(await ask([{ ...files[0], digest: `sha256:${"0".repeat(64)}` }])).toMatchObject(
+    failedWith(/cannot be fetched/),
+  );
+  expect(readdirSync(outside)).toEqual(["secret"]);
+});
+
+describe("an agent with threads", () => {
+  test("has a conversation for each sender and thread, also after closing it and after a restart", async () => {
+    const { agent, ann, ask, cwd, restart } = await start(THREADS, { threadIdleMs: 100 });
+    for (const [contextId, text] of [
+      ["x", "x;"],
+      ["y", "y;"],
+      ["x", "x;x;"],
+    ]) {
+      await ann.dm(agent.id, contextId, { contextId });
+      expect(await take(ann, 1)).toMatchObject([{ text, contextId }]);
+    }
+    await ask("a1", { thread: "a" });
+    expect(await ask("b1", { thread: "b" })).toMatchObject({ text: "b1;" });
+    expect(await ask("other", { thread: "a" }, await sender())).toMatchObject({ text: "other;" });
+    await expect.poll(() => new Set(closedIn(cwd)).size, POLL).toBe(5);
+    expect(await ask("a2", { thread: "a" })).toMatchObject({ text: "a1;a2;" });
+    await restart();
+    expect(await ask("b2", { thread: "b" })).toMatchObject({ text: "b1;b2;", conversationLost: false });
+  });
+
+  test("keeps eight conversations open", async () => {
+    const { ask, cwd } = await start({ conversations: "per-thread" });
+    const { thread } = await ask("first");
+    for (let index = 0; index < 8; index += 1) await ask("filler");
+    expect(closedIn(cwd)).toEqual([promptsIn(cwd)[0].sessionId]);
+    expect(await ask("again", { thread })).toMatchObject({ text: "first;again;" });
+  });
+
+  test("reports a conversation that its program cannot reopen", async () => {
+    const { ask, restart } = await start(
+      { ...THREADS, command: [...THREAD_AGENT, "--forgetful"] },
+      { threadIdleMs: 1 },
+    );
+    const { thread } = await ask("one");
+    expect(await ask("two", { thread })).toMatchObject({ text: "one;two;", conversationLost: false });
+    await restart();
+    expect(await ask("three", { thread })).toMatchObject({ text: "three;", conversationLost: true });
+  });
+
+  test("prompts no program that has only one session", async () => {
+    const { ask, cwd } = await start({ ...THREADS, command: [...THREAD_AGENT, "--one-session"] });
+    expect(await ask("hello")).toMatchObject(failedWith(/same session id/));
+    expect(promptsIn(cwd)).toEqual([]);
+  });
+
+  test("runs sixteen turns at once", async () => {
+    const { ask } = await start(THREADS);
+    const results = await Promise.all(Array.from({ length: 16 }, () => ask("gather 16")));
+    expect(results).toMatchObject(Array(16).fill({ text: "together" }));
+  });
+
+  test("fails only the request that crashes its program", async () => {
+    const { agent, ann, ask, cwd } = await start(THREADS);
+    const innocent = await ann.request({ agent: agent.id }, "hold go");
+    await expect.poll(() => promptsIn(cwd), POLL).toHaveLength(1);
+    const guilty = await ann.request({ agent: agent.id }, "crash");
+    await agent.restart();
+    await expect.poll(() => promptsIn(cwd), POLL).toHaveLength(3);
+    expect(await ask("meanwhile")).toMatchObject({ state: "answered" });
+    writeFileSync(join(cwd, "go"), "");
+    expect(await innocent.result()).toMatchObject({ state: "answered" });
+    await agent.restart();
+    await agent.restart();
+    expect(await guilty.result()).toMatchObject(failedWith(/crashed 3 times/));
+  });
+
+  test("leaves role requests to others if a run has spawned it", async () => {
+    const { agent, ann, send, restart } = await start(THREADS);
+    await restart({ belongsToRun: true });
+    const request = await send("for the role");
+    expect(await (await ann.request({ agent: agent.id }, "direct")).result()).toMatchObject({ text: "direct;" });
+    expect(await request.status()).toMatchObject({ state: "waiting" });
+    await restart();
+    expect(await request.result()).toMatchObject({ state: "answered" });
+  });
+
+  test("applies each tool call, approval and peer's reply to its own request", async () => {
+    const { agent, ask } = await start({ ...THREADS, ...SCRIPTED });
+    const peer = await sender();
+    peer.onRequest(({ text }) => text.toUpperCase());
+    const approval = ask("run make");
+    await expect.poll(() => agent.runner.status().permissions, POLL).toHaveLength(1);
+    const results = await Promise.all([
+      ask("choose tea or coffee"),
+      ask("yield blocked"),
+      ask("anything", { schema: { count: "number" } }),
+      ...["first", "second"].map((word) => ask(`ask ${peer.me.name} ${word}`)),
+    ]);
+    expect(results).toMatchObject([
+      { state: "needs-input", text: "Which one?\n- tea\n- coffee" },
+      { state: "failed" },
+      { state: "answered", value: { count: 1 } },
+      { state: "answered", text: expect.stringMatching(/says: FIRST$/) },
+      { state: "answered", text: expect.stringMatching(/says: SECOND$/) },
+    ]);
+    await agent.runner.call("decide", { id: agent.runner.status().permissions[0].id, allow: true });
+    expect((await approval).text).toContain("approved");
+  });
+});
+
+test("cotal_request returns a peer's answer in pages, and that answer starts no turn", async () => {
+  const agent = await runners.start("caller", { agent: "acp" });
+  const [ann, peer] = [await sender(), await sender()];
+  peer.onRequest(() => `${"x".repeat(20_000)}end`);
+  const call = async (args: object) => JSON.parse((await agent.tool("cotal_request", args)).text);
+  const request = await ann.request({ agent: agent.id }, "first");
+  const turn = await agent.nextTurn();
+  const page = await call({ agent: peer.me.name, text: "hello", role: "", thread: "" });
+  expect(page).toMatchObject({ state: "answered", next: expect.stringContaining(`offset ${page.text.length}`) });
+  expect(page.text + (await call({ id: page.id, offset: page.text.length })).text).toBe(`${"x".repeat(20_000)}end`);
+  await agent.tool("cotal_dm", { to: ann.me.id, text: "It is 42." });
+  expect(await request.status()).toMatchObject({ state: "working" });
+  turn.end("I have sent it.");
+  expect(await request.result()).toMatchObject({ state: "answered", text: "It is 42.\n\nI have sent it." });
+  await ann.dm(agent.id, "second");
+  expect((await agent.nextTurn()).text).toContain("second");
+});

@@ -1,0 +1,95 @@
+/**
+ * An ACP agent with any number of sessions, which it stores as files in its working directory. It logs each prompt to
+ * `prompts.jsonl`, and by default answers with all the messages of that session. A message's first word can be a command.
+ */
+import { createHash, randomUUID } from "node:crypto";
+import { appendFileSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { setTimeout as sleep } from "node:timers/promises";
+
+const canReopen = !process.argv.includes("--forgetful");
+const cancelled = new Set();
+let gathered = 0;
+
+const send = (message) => process.stdout.write(`${JSON.stringify({ jsonrpc: "2.0", ...message })}\n`);
+const log = (file, entry) => appendFileSync(file, `${JSON.stringify(entry)}\n`);
+
+async function prompt({ sessionId, prompt: blocks }) {
+  const full = blocks.at(-1).text;
+  const message = JSON.parse(full.split("\n").at(-1));
+  const [command, argument] = message.text.split(" ");
+  const emit = (content) =>
+    send({
+      method: "session/update",
+      params: { sessionId, update: { sessionUpdate: "agent_message_chunk", content } },
+    });
+  const say = (text) => emit({ type: "text", text });
+  const waitUntil = async (isReady) => {
+    while (!isReady() && !cancelled.has(sessionId)) await sleep(20);
+  };
+  const commands = {
+    bad: () => Promise.reject(new Error("cannot read this ticket")),
+    crash: () => process.exit(1),
+    silent: () => undefined,
+    refuse: () => (say("No."), "refusal"),
+    json: () => say(message.lastAttempt === undefined ? "{}" : argument),
+    /** Waits until the file exists. Fails the first attempt if the file says so. */
+    hold: async () => {
+      say("Working");
+      await waitUntil(() => existsSync(argument));
+      if (argument.endsWith("fail") && !full.includes("An earlier attempt")) throw new Error("try again");
+      say(", done");
+    },
+    gather: async () => {
+      gathered += 1;
+      await waitUntil(() => gathered >= Number(argument));
+      say("together");
+    },
+    slow: async () => {
+      say("Started");
+      await sleep(Number(argument));
+    },
+    copy: () => {
+      const bytes = readFileSync(message.attachedFiles[0].path);
+      mkdirSync(message.saveFilesIn);
+      writeFileSync(join(message.saveFilesIn, "copy.bin"), bytes);
+      emit({ type: "resource", resource: { uri: "file:///note.txt", text: "a note" } });
+      say(createHash("sha256").update(bytes).digest("hex"));
+    },
+    link: () => (mkdirSync(message.saveFilesIn), symlinkSync(argument, join(message.saveFilesIn, "link")), say("ok")),
+    linkdir: () => (symlinkSync(argument, message.saveFilesIn), say("ok")),
+  };
+  const recite = () => {
+    appendFileSync(`session-${sessionId}`, `${message.text};`);
+    say(readFileSync(`session-${sessionId}`, "utf8"));
+  };
+  cancelled.delete(sessionId);
+  log("prompts.jsonl", { sessionId, text: message.text, full });
+  const stopReason = await (commands[command] ?? recite)();
+  return { stopReason: cancelled.has(sessionId) ? "cancelled" : stopReason === "refusal" ? stopReason : "end_turn" };
+}
+
+const methods = {
+  initialize: () => ({
+    protocolVersion: 1,
+    agentCapabilities: { loadSession: canReopen, sessionCapabilities: { close: {} } },
+  }),
+  "session/new": () => ({ sessionId: process.argv.includes("--one-session") ? "only" : randomUUID() }),
+  "session/load": () => ({}),
+  "session/close": ({ sessionId }) => (log("closed.jsonl", sessionId), {}),
+  "session/cancel": ({ sessionId }) => cancelled.add(sessionId),
+  "session/prompt": prompt,
+};
+
+createInterface({ input: process.stdin })
+  .on("close", () => process.exit())
+  .on("line", async (line) => {
+    const { id, method, params } = JSON.parse(line);
+    try {
+      const result = await methods[method](params);
+      if (id !== undefined) send({ id, result });
+    } catch (error) {
+      send({ id, error: { code: -32603, message: error.message } });
+    }
+  });
