@@ -6,7 +6,7 @@ import { findUses } from "../../cli/deployment/release/check-data.ts";
 import { managerEnv } from "../../launcher/stack/managed-agents.ts";
 import { daemonEnv } from "../../launcher/stack/settings.ts";
 import { AgentFile } from "../../services/manager/runner/files.ts";
-import { MIN_FREEZE_MS, signInAgainAfterFreeze } from "../../services/manager/runner/freeze.ts";
+import { MIN_FREEZE_MS } from "../../shared/core/broker/connection/freeze.ts";
 import { approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
 import { managedAgent } from "../../shared/identity/client/managed-agent.ts";
 import type { DaemonName } from "../../shared/identity/keys/daemons.ts";
@@ -140,14 +140,13 @@ function simulateFreeze(): void {
   onTestFinished(() => clock.mockRestore());
 }
 
-test("an agent that was frozen, but not replaced, signs in again and can send", async () => {
+test("an agent that was frozen, but not replaced, loses neither its connection nor a call", async () => {
   const events: string[] = [];
   const session = await connect({ ...manager.agentLogin(), onEvent: ({ type }) => void events.push(type) });
   onTestFinished(() => session.close());
-  signInAgainAfterFreeze(session);
   simulateFreeze();
-  await expect.poll(() => events.join(), PATIENT).toMatch(/down.*\bup/);
-  await session.send("general", "after the freeze");
+  await Promise.all([session.send("general", "after the freeze"), session.space()]);
+  expect(events).not.toContain("down");
 });
 
 test("a replacement does not pass for a person, even on a connection that outlives its identity", async () => {
@@ -162,9 +161,10 @@ test("a replacement does not pass for a person, even on a connection that outliv
   expect(await space.agents.removePersona("other")).toMatchObject({ changed: true });
 });
 
-test("such a connection can send until its agent resumes from a freeze, and then ends", async () => {
-  signInAgainAfterFreeze(agentSession);
-  await agentSession.send("general", "before the freeze");
+test("such a connection can send until its agent resumes from a freeze, and not one message after that", async () => {
+  const before = await agentSession.send("general", "before the freeze");
   simulateFreeze();
+  await expect(agentSession.send("general", "at once after the freeze")).rejects.toMatchObject({ code: "unavailable" });
+  expect((await space.session.send("general", "the next post")).seq).toBe(before.seq + 1);
   expect(await agentSession.closed).toMatchObject({ code: expect.stringMatching(/unauthenticated|permission-denied/) });
 });
