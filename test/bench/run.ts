@@ -38,6 +38,7 @@ import { projects } from "./space/projects.ts";
 import { recovery } from "./space/recovery.ts";
 import { runList } from "./workflow/run-list.ts";
 import { isFull, repeated, sized } from "./support/rounds.ts";
+import { requests } from "./manager/requests.ts";
 import { serviceCall } from "./call/service-call.ts";
 import { serving } from "./serving/serving.ts";
 import { files } from "./space/files.ts";
@@ -58,6 +59,7 @@ const INSTALLED: Benches = {
   cli,
   "client-import": clientImport,
   live,
+  requests,
   "service-call": serviceCall,
   callout,
   durable,
