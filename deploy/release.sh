@@ -164,6 +164,7 @@ take_action() {
       planner_step release record
       ;;
     mark-unfinished) with_core_image "$planner" mark_unfinished "${0##*/}" ;;
+    mark-finished) mark_finished ;;
     delete-data) delete_data ;;
     restore-image-names) planner_step release restore-image-names ;;
     check-out) check_out "$2" ;;

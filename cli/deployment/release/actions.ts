@@ -20,6 +20,7 @@ export type Action =
       | "back-up-current"
       | "record"
       | "mark-unfinished"
+      | "mark-finished"
       | "delete-data"
       | "restore-image-names"
       | "generate"

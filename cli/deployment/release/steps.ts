@@ -47,6 +47,8 @@ type Staged = z.infer<typeof Staged>;
 
 const readList = (checkout: Checkout, name: string): unknown => JSON.parse(readFact(checkout, name) || "[]");
 const readStaged = (checkout: Checkout): Staged => Staged.parse(JSON.parse(readFact(checkout, "outcome.json")));
+const writeStaged = (checkout: Checkout, staged: Staged): void =>
+  writeFact(checkout, "outcome.json", JSON.stringify(staged));
 
 function readUpgrade(checkout: Checkout): Upgrade | undefined {
   const text = checkout.read(UPGRADE_FILE);
@@ -91,7 +93,9 @@ function readRequest(checkout: Checkout, [files, ...flags]: readonly string[]): 
 function store(checkout: Checkout, { release, upgrade, isHeld }: Staged): void {
   if (upgrade === undefined) rmSync(checkout.path(UPGRADE_FILE), { force: true });
   else checkout.write(UPGRADE_FILE, `${JSON.stringify(upgrade, undefined, 2)}\n`, "public");
-  saveDescription(checkout, { ...readDescription(checkout), release, heldImage: isHeld ? release.core : undefined });
+  const heldImage = isHeld ? release.core : undefined;
+  // Version 0.5.0 expects only the answers of deploy/setup in that file.
+  if (release.format > 0) saveDescription(checkout, { ...readDescription(checkout), release, heldImage });
   for (const path of [ATTEMPT_FILE, ...EARLIER_RECORDS]) rmSync(checkout.path(path), { recursive: true, force: true });
 }
 
@@ -104,9 +108,14 @@ function finish(checkout: Checkout, deployment: Deployment, { keepsWayBack }: { 
       `these services do not run ${release.name}: ${stray.join(", ")}`,
       "check the image names in your shell and your overlays",
     );
-  store(checkout, { ...staged, upgrade: keepsWayBack ? upgrade && { ...upgrade, stage: "done" } : undefined });
+  writeStaged(checkout, { ...staged, upgrade: keepsWayBack ? upgrade && { ...upgrade, stage: "done" } : undefined });
   const kept = upgrade === undefined ? [release] : [release, upgrade.from, upgrade.to];
-  return [...planCleanUp(deployment, kept), ["print", `The deployment runs ${release.name}.`]];
+  return [
+    ["mark-finished"],
+    ["record"],
+    ...planCleanUp(deployment, kept),
+    ["print", `The deployment runs ${release.name}.`],
+  ];
 }
 
 /** Undoes an operator's change of the image names in `.env`. */
@@ -124,7 +133,7 @@ function plan(checkout: Checkout, [name, ...args]: readonly string[]): readonly 
   const deployment = readDeployment(checkout);
   const [first, second] = args.map((arg) => arg || undefined);
   const stage = ({ actions, ...outcome }: Plan, isHeld: boolean): readonly Action[] => {
-    writeFact(checkout, "outcome.json", JSON.stringify({ ...outcome, isHeld }));
+    writeStaged(checkout, { ...outcome, isHeld });
     return actions;
   };
   writeFact(checkout, "build.yml", JSON.stringify(buildOverlay(deployment)));
