@@ -85,7 +85,7 @@ LABEL org.opencontainers.image.title="cotal" \
 # deploy/rollback keeps the data only between images of the same format, and first looks for uses of the features that the
 # older image lacks (cli/deployment/release/data-features.ts).
 LABEL cotal-data-format="9" \
-      cotal-data-features="conversations large-programs no-pass-on substitute-actors"
+      cotal-data-features="conversations large-programs no-pass-on requests substitute-actors"
 ENV NODE_ENV=production \
     NODE_COMPILE_CACHE=/app/.compiled \
     # Return large buffers to the kernel after a burst of load (launcher/processes/daemon-memory.ts).

@@ -51,3 +51,16 @@ test("a persona counts only while it keeps its conversations apart", async () =>
   await define("shared");
   expect(await uses()).toEqual([]);
 });
+
+test("a request, and a run that will send one, count until they have ended", async () => {
+  const request = await owner.request({ role: "helper" }, "hello");
+  const source = `await checkpoint("go", "Continue?", { timeout: "1d" });
+await cotal.request({ role: "helper" }, "hello", { name: "ask" });`;
+  const { runId } = await runsOf(owner).start({ source });
+
+  expect(await uses()).toEqual([expect.stringContaining(request.id), expect.stringContaining(runId)]);
+
+  await request.cancel();
+  await runsOf(owner).cancel(runId);
+  await expect.poll(uses).toEqual([]);
+});

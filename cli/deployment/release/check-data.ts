@@ -64,7 +64,7 @@ function usesInPersonaFiles(checkout: Checkout): string[] {
 export async function checkData(checkout: Checkout, features: readonly string[], out: Output): Promise<void> {
   const uses = features.includes("conversations") ? usesInPersonaFiles(checkout) : [];
   becomeContainerUser();
-  const [server = ""] = (process.env["COTAL_SERVERS"] ?? "").split(",");
+  const server = process.env["COTAL_SERVERS"] ?? "";
   for (const space of knownSpaces(VOLUMES.state)) {
     const found = await findUses({ state: VOLUMES.state, server, space }, features);
     uses.push(...found.map((use) => `Space ${space}: ${use}`));

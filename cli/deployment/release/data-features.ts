@@ -14,6 +14,7 @@ import { parseJson } from "../../../shared/core/contract/json.ts";
 import { type BucketKey, spaceNames } from "../../../shared/core/contract/names.ts";
 import { recordFilter } from "../../../shared/endpoints/rows/record-kinds.ts";
 import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
+import { RequestRow } from "../../../shared/messaging/server/request-rows.ts";
 import { CallerPolicyRow, isPassedOn } from "../../../shared/user-services/rows.ts";
 import { ProgramRow, RunRow, ScheduleRow, workflowKey } from "../../../shared/workflows/rows/runs.ts";
 
@@ -32,15 +33,33 @@ export const rowReader = (nc: NatsConnection, space: string): ReadRows =>
 const EARLIER_SOURCE_BYTES = 256 * 1024;
 const isLarge = ({ source }: ProgramRow): boolean => Buffer.byteLength(source) > EARLIER_SOURCE_BYTES;
 
-async function* largePrograms(read: ReadRows): AsyncGenerator<string> {
-  const problem = "has more than 256 KiB of source, which that release cannot load";
+/** The unfinished runs and the schedules whose program has a problem. */
+async function* programsWith(
+  read: ReadRows,
+  hasProblem: (program: ProgramRow) => boolean,
+  problem: string,
+): AsyncGenerator<string> {
   for await (const { runId, programHash, end } of read("workflow", workflowKey.states, RunRow)) {
     if (end !== undefined) continue;
     for await (const program of read("workflow", workflowKey.program(runId, programHash), ProgramRow))
-      if (isLarge(program)) yield `The run ${runId} ${problem}. Let it finish, or cancel it.`;
+      if (hasProblem(program)) yield `The run ${runId} ${problem}. Let it finish, or cancel it.`;
   }
   for await (const { schedule, program } of read("workflow", workflowKey.schedulesOf("*"), ScheduleRow))
-    if (isLarge(program)) yield `The schedule ${schedule} ${problem}. Delete it.`;
+    if (hasProblem(program)) yield `The schedule ${schedule} ${problem}. Delete it.`;
+}
+
+const largePrograms = (read: ReadRows): AsyncIterable<string> =>
+  programsWith(read, isLarge, "has more than 256 KiB of source, which that release cannot load");
+
+/** A mention in a comment or a string counts too. */
+const mentionsRequest = ({ source }: ProgramRow): boolean => /\bcotal(?:\s|\/\/\|)*\.\s*request\b/.test(source);
+
+async function* requests(read: ReadRows): AsyncGenerator<string> {
+  for await (const { id, sender, end, expiresAt } of read("records", recordFilter("request"), RequestRow)) {
+    if (end !== undefined || expiresAt <= Date.now()) continue;
+    yield `The request ${id} of ${sender.owner}.${sender.actor} is open, and that release cannot complete it. Wait for its answer, or cancel it.`;
+  }
+  yield* programsWith(read, mentionsRequest, "mentions cotal.request, which that release lacks");
 }
 
 async function* substituteActors(read: ReadRows): AsyncGenerator<string> {
@@ -84,5 +103,6 @@ export const DATA_FEATURES: Readonly<Record<string, (read: ReadRows) => AsyncIte
   conversations: storedConversations,
   "large-programs": largePrograms,
   "no-pass-on": keptServiceAccess,
+  requests,
   "substitute-actors": substituteActors,
 };
