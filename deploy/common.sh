@@ -6,8 +6,7 @@ cd "$(dirname "$0")/.."
 project=''
 OVERLAY=compose.generated.yml
 # shellcheck disable=SC2034 # Not every script uses it.
-MANAGERS='manager(-.*)?'
-BROKERS='broker(-[0-9]+)?'
+MANAGERS='manager(-.*)?' BROKERS='broker(-[0-9]+)?'
 
 fail() {
   echo "deploy/${0##*/}: $1" >&2

@@ -28,7 +28,7 @@ const ALL_KEYS = { state: true, desk: true, ...Object.fromEntries(DAEMON_NAMES.m
 /** Each service's volumes and write access. A daemon has only its own keys. */
 const MOUNTS: Readonly<Record<string, Readonly<Record<string, boolean>>>> = {
   trust: { state: true, "broker-trust": true, "broker-data": true },
-  spaces: ALL_KEYS,
+  spaces: { ...ALL_KEYS, "backup-status": true },
   renewer: { ...ALL_KEYS, "renewer-status": true },
   broker: { "broker-trust": false, "broker-data": true, "broker-status": true },
   provisioner: { "keys-provisioner": false },
@@ -38,7 +38,7 @@ const MOUNTS: Readonly<Record<string, Readonly<Record<string, boolean>>>> = {
   workflow: { "keys-workflow": false },
   serving: { "keys-serving": false },
   manager: { "keys-manager": false, managed: true, workspace: true },
-  proxy: { "renewer-status": false, "broker-status": false },
+  proxy: { "renewer-status": false, "broker-status": false, "backup-status": false },
   console: {},
   prometheus: { prometheus: true },
 };

@@ -3,7 +3,18 @@ import { join } from "node:path";
 import { execa } from "execa";
 import { expect, test } from "vitest";
 
-const SCRIPTS = ["apply", "build", "rollback", "scale", "upgrade"].map((name) => `deploy/${name}`);
+const SCRIPTS = [
+  "apply",
+  "backup",
+  "build",
+  "connect",
+  "desk",
+  "rescue",
+  "restore",
+  "rollback",
+  "scale",
+  "upgrade",
+].map((name) => `deploy/${name}`);
 
 const run = execa({ cwd: join(import.meta.dirname, "../.."), reject: false });
 const isInstalled = !(await run`shellcheck --version`).failed;

@@ -3,8 +3,8 @@
  *
  * Invariants
  * 1. The other machines can read only the keys of the daemons that they run, and the broker's public configuration.
- * 2. The remaining keys, such as the operator key, are encrypted with the recovery key, which those machines never get.
- *    They store them so that the first machine can be replaced.
+ * 2. The remaining keys, such as the operator key, are encrypted with the recovery key, which those machines never store.
+ *    They keep them for `deploy/replace` and `deploy/rescue`.
  * 3. A copy never replaces that of another deployment, such as one that was started on empty volumes by mistake.
  */
 import { createCipheriv, createDecipheriv, randomBytes } from "node:crypto";

@@ -64,7 +64,7 @@ test("a backup, even one that is killed, stops no service, restarts no agent and
   await backups;
   await Promise.all([inManager(project, "touch /tmp/enough"), committing]);
 
-  const filters = ["project=" + project.name, "oneoff=False"].map((label) => `-f label=com.docker.compose.${label}`);
+  const filters = [`project=${project.name}`, "oneoff=False"].map((label) => `-f label=com.docker.compose.${label}`);
   const events = `docker events --since ${since} --until 0s ${filters.join(" ")} --format '{{.Action}}'`;
   const actions = await project.shell(events);
   expect(actions).toContain("exec_start");

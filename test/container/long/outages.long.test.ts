@@ -115,7 +115,10 @@ test("the manual's first run completes", async () => {
 });
 
 test("the broker's use of disk and memory is measured", async () => {
-  const ratios = await query(project.prometheus, '0 < {__name__=~"cotal_proxy_broker_.*", server="broker"} < 1');
+  const ratios = await query(
+    project.prometheus,
+    '0 < {__name__=~"cotal_proxy_broker_(disk|memory)_ratio", server="broker"} < 1',
+  );
   expect(ratios).toHaveLength(2);
 });
 

@@ -7,7 +7,7 @@ import { pruneBackups } from "../../../cli/deployment/backup/live/prune.ts";
 import { checkoutWith } from "../support.ts";
 
 const shell = (cwd: string, script: string): string => execFileSync("sh", ["-ec", script], { cwd, encoding: "latin1" });
-const LISTING = "find . ! -type p -printf '%p %y %m %U %n %Ts %l\\n' | sort; grep -r '' . | sort";
+const LISTING = "find . ! -type p -printf '%p %y %m %U %n %Ts %l\\n' | sort; find . -type f -exec cksum {} + | sort";
 const COMMIT = "git add .; git -c user.name=a -c user.email=a@example.com commit -qm change";
 
 describe.skipIf(process.platform !== "linux")("a mirror", () => {
@@ -20,7 +20,7 @@ describe.skipIf(process.platform !== "linux")("a mirror", () => {
     const changes = [
       `mkdir -p a/b c; echo 1 >a/b/f; echo 2 >c/g; ln c/g h; ln -s ${outside} link; mkfifo pipe; echo 3 >"$(printf '\\377')"`,
       `echo 4 >h; chmod 2750 c; mv a moved; ln -s ${outside} a; rm link; mkdir link; echo 5 >link/new`,
-      "rm -r a c; mv moved a; echo 6 >c; chmod 755 c; touch -d 2001-01-01 h",
+      "rm -r a c; mv moved a; seq 400000 >c; chmod 755 c; touch -d 2001-01-01 h",
     ];
     for (const change of changes) {
       shell(source, change);

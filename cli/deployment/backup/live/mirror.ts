@@ -8,7 +8,7 @@
  */
 import * as fs from "node:fs";
 
-const { O_RDONLY, O_NOFOLLOW, O_NONBLOCK, COPYFILE_FICLONE } = fs.constants;
+const { O_RDONLY, O_NOFOLLOW, O_NONBLOCK } = fs.constants;
 const MAX_PASSES = 5;
 /** A file that changes twice within one tick of the kernel's clock keeps its timestamp. */
 const CLOCK_TICK_MS = 20;
@@ -32,6 +32,20 @@ function unlessReplaced<T>(read: () => T): T | undefined {
     if (REPLACED.includes((thrown as NodeJS.ErrnoException).code ?? "")) return undefined;
     throw thrown;
   }
+}
+
+const chunk = Buffer.allocUnsafe(2 ** 20);
+
+/** Ends even if the file shrinks or keeps growing meanwhile. */
+function copyContents(source: number, target: Buffer, size: number): void {
+  const copy = fs.openSync(target, "wx");
+  for (let left = size; left > 0;) {
+    const length = fs.readSync(source, chunk, 0, Math.min(left, chunk.length), null);
+    if (length === 0) break;
+    fs.writeFileSync(copy, chunk.subarray(0, length));
+    left -= length;
+  }
+  fs.closeSync(copy);
 }
 
 function copyAttributes(target: Buffer, stats: fs.Stats): void {
@@ -146,7 +160,7 @@ export class Mirror {
     const other = this.#linkable.get(version);
     if (other !== undefined && this.#versions.get(other) === version) fs.linkSync(bytes(this.#target + other), target);
     else {
-      fs.copyFileSync(pathOf(descriptor), target, COPYFILE_FICLONE);
+      copyContents(descriptor, target, stats.size);
       copyAttributes(target, stats);
     }
     if (isSettled) this.#versions.set(path, version);
