@@ -1,6 +1,6 @@
 /** Prints the status or the result of a request, for `cotal ask` and `cotal task`. */
 import { peerLabel } from "../../shared/messaging/client/publish/peer-label.ts";
-import type { SentRequest } from "../../shared/messaging/client/requests/sent.ts";
+import type { SentRequest } from "../../shared/messaging/client/requests/types.ts";
 import type { RequestStatus } from "../../shared/messaging/contract/request-status.ts";
 import type { RequestState } from "../../shared/messaging/contract/requests.ts";
 import type { Session } from "../../shared/sdk/session/types.ts";

@@ -3,7 +3,7 @@ import { z } from "zod";
 import { pause } from "../core/async/wait.ts";
 import { badRequest } from "../core/contract/errors.ts";
 import { parseJson } from "../core/contract/json.ts";
-import type { SentRequest } from "../messaging/client/requests/sent.ts";
+import type { SentRequest } from "../messaging/client/requests/types.ts";
 import { AnswerSchema } from "../messaging/contract/answer-schema.ts";
 import type { RequestStatus } from "../messaging/contract/request-status.ts";
 import { isOpenState } from "../messaging/contract/requests.ts";

@@ -93,17 +93,18 @@ export type { TakeCause } from "../messaging/client/tasks/take-causes.ts";
 export type { LivenessGrade } from "../messaging/contract/liveness.ts";
 export type { SpaceSettings } from "../core/contract/space-settings.ts";
 export { DEFAULT_LIMITS, type Limits } from "../messaging/client/limits.ts";
-export type { RequestOptions, SentRequest } from "../messaging/client/requests/sent.ts";
 export type {
+  FileToSend,
   IncomingRequest,
   RequestAnswer,
   RequestHandler,
+  RequestOptions,
+  Requests,
+  SentRequest,
   ServeOptions,
-} from "../messaging/client/requests/serve.ts";
-export type { Requests } from "../messaging/client/requests/session-requests.ts";
+} from "../messaging/client/requests/types.ts";
 export type { ReceivedMessage, RequestWork } from "../messaging/client/requests/work.ts";
 export type { TextChange } from "../messaging/client/requests/drafts.ts";
-export type { FileToSend } from "../messaging/client/requests/files.ts";
 export type { AnswerSchema } from "../messaging/contract/answer-schema.ts";
 export type { RequestStatus } from "../messaging/contract/request-status.ts";
 export type { RequestState, RequestTarget } from "../messaging/contract/requests.ts";

@@ -67,8 +67,15 @@ export function changeRequest(
 }
 
 /** `address` is `owner.actor`. */
+const activeLifecycles = (context: RequestContext, address: string): Promise<Row<AclRow>[]> =>
+  bucketOf(context, "acl").list(`${address}.*`, AclRow);
+
 export async function holdsRole(context: RequestContext, address: string, role: string): Promise<boolean> {
-  if (context.isOpen) return true;
-  const lifecycles = await bucketOf(context, "acl").list(`${address}.*`, AclRow);
-  return lifecycles.some(({ value }) => value.role === role);
+  return context.isOpen || (await activeLifecycles(context, address)).some(({ value }) => value.role === role);
+}
+
+/** A request in a role's queue can wait for a future holder. */
+export async function isRecipientGone(context: RequestContext, { route }: RequestRow): Promise<boolean> {
+  if (context.isOpen || route === undefined || "role" in route) return false;
+  return (await activeLifecycles(context, route.agent)).length === 0;
 }

@@ -13,16 +13,18 @@ import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import { readDelivery } from "../../../shared/messaging/contract/message.ts";
 import type { RequestUpdate } from "../../../shared/messaging/contract/requests.ts";
 import type { RequestEnd, RequestRow } from "../../../shared/messaging/server/request-rows.ts";
-import { type RequestContext, changeRequest } from "./context.ts";
+import { type RequestContext, changeRequest, isRecipientGone } from "./context.ts";
 import { endOf, mayAnswer, readReply } from "./replies.ts";
 
 /** A search over this many sequences is recorded, so that another process need not repeat it. */
 const LONG_SEARCH = 10_000;
+const NO_RECIPIENT = "the agent that it was sent to has been retired, or does not exist";
 
-/** Ends the request if it has been answered in time, or has expired. */
+/** Ends the request if it has been answered in time, has expired, or can no longer be answered. */
 export async function settle(context: RequestContext, request: RequestRow): Promise<RequestRow> {
   if (request.end !== undefined) return request;
-  // Read the clock first, so that the search finds every reply from before that time.
+  // These are read first, so that the search finds every reply from before.
+  const hasNoRecipient = await isRecipientGone(context, request);
   const hasExpired = Date.now() >= request.expiresAt;
   const { seqs, searchedTo } = await context.replies(request);
   for (const seq of seqs) {
@@ -33,6 +35,7 @@ export async function settle(context: RequestContext, request: RequestRow): Prom
       return endRequest(context, request, end, agent);
   }
   if (hasExpired) return endRequest(context, request, { state: "expired", at: request.expiresAt });
+  if (hasNoRecipient) return endRequest(context, request, { state: "failed", at: Date.now(), reason: NO_RECIPIENT });
   if (request.unsent !== undefined || searchedTo - request.after.dm < LONG_SEARCH) return request;
   return (await changeRequest(context, request, ({ after }) => ({ after: { ...after, dm: searchedTo } }))).row;
 }

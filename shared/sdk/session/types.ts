@@ -23,9 +23,13 @@ import type { PresenceChange } from "../../messaging/client/presence/presence.ts
 import type { PullState } from "../../messaging/client/inbox/pull.ts";
 import type { Reach } from "../../messaging/client/channels/reach.ts";
 import type { RosterChange, RosterWatch } from "../../messaging/client/presence/roster.ts";
-import type { RequestOptions, SentRequest } from "../../messaging/client/requests/sent.ts";
-import type { RequestHandler, ServeOptions } from "../../messaging/client/requests/serve.ts";
-import type { Requests } from "../../messaging/client/requests/session-requests.ts";
+import type {
+  RequestHandler,
+  RequestOptions,
+  Requests,
+  SentRequest,
+  ServeOptions,
+} from "../../messaging/client/requests/types.ts";
 import type { RequestTarget } from "../../messaging/contract/requests.ts";
 import type { Goals } from "../../actions/client/types.ts";
 

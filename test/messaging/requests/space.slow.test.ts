@@ -6,6 +6,7 @@ import { signedIn } from "../../../shared/local/signed-in.ts";
 import { readStackRecord } from "../../../shared/local/stack-record.ts";
 import { readDirectMessages } from "../../../shared/sdk/index.ts";
 import { THREAD_AGENT, promptsIn } from "../../support/agents/thread-agent.ts";
+import { matching } from "../../support/programs/cli.ts";
 import { sourceFile } from "../../support/programs/programs.ts";
 import { type ManagedSpace, credentialsOf, sigkill, startManagedSpace } from "../../support/spaces/managed-space.ts";
 
@@ -76,6 +77,14 @@ test("a later actor of the same name gets neither the result nor the conversatio
   await expect(later.requests.get(request.id).status()).rejects.toMatchObject({ code: "not-found" });
   const again = await later.request({ agent: "one" }, "new", { thread: "t" });
   expect(await again.result()).toMatchObject({ text: "new;" });
+});
+
+test("a request fails when its recipient is retired", async () => {
+  await space.openSession(signedIn({ actor: "leaver", state: space.state }));
+  const request = await space.session.request({ agent: "leaver" }, "hello");
+  expect(await request.status()).toMatchObject({ state: "waiting" });
+  await space.json("actor", "revoke", "leaver");
+  expect(await request.result()).toMatchObject({ state: "failed", text: matching(/retired/) });
 });
 
 test("a workflow asks a role and a running agent once, although its host is killed", async () => {
@@ -158,13 +167,13 @@ test("200 tickets from 20 senders each get their own result once, across a resta
   for (const [index, session] of senders.entries()) {
     const expected = ticketsOf(index).map((text) =>
       // A turn that the restart has interrupted is repeated in its conversation.
-      text.startsWith("bad")
-        ? { state: "failed" }
-        : { state: "answered", text: expect.stringMatching(`^(${text};)+$`) },
+      text.startsWith("bad") ? { state: "failed" } : { state: "answered", text: matching(new RegExp(`^(${text};)+$`)) },
     );
     expect(results[index]).toMatchObject(expected);
     const replies = (await readDirectMessages(session)).messages.filter(({ replyTo }) => replyTo !== undefined);
-    expect(replies.map(({ id }) => id).toSorted()).toEqual(results[index].map(({ replyId }) => replyId).toSorted());
+    expect(replies.map(({ id }) => id).toSorted()).toEqual(
+      results[index].map(({ replyId }) => String(replyId)).toSorted(),
+    );
   }
   expect(new Set(results.flat().map(({ agent }) => agent)).size).toBe(2);
   const sessions = Map.groupBy(ticketPrompts(), ({ sessionId }) => sessionId);

@@ -82,14 +82,16 @@ const methods = {
   "session/prompt": prompt,
 };
 
+async function receive(line) {
+  const { id, method, params } = JSON.parse(line);
+  try {
+    const result = await methods[method](params);
+    if (id !== undefined) send({ id, result });
+  } catch (error) {
+    send({ id, error: { code: -32603, message: error.message } });
+  }
+}
+
 createInterface({ input: process.stdin })
   .on("close", () => process.exit())
-  .on("line", async (line) => {
-    const { id, method, params } = JSON.parse(line);
-    try {
-      const result = await methods[method](params);
-      if (id !== undefined) send({ id, result });
-    } catch (error) {
-      send({ id, error: { code: -32603, message: error.message } });
-    }
-  });
+  .on("line", (line) => void receive(line));

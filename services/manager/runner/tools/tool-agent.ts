@@ -13,7 +13,7 @@ import type { Agent, AgentPermissions } from "../../../../shared/mcp/tool.ts";
 import { concreteChannel } from "../../../../shared/core/contract/channels.ts";
 import { dotForm } from "../../../../shared/core/contract/principals.ts";
 import { namesPeer } from "../../../../shared/core/contract/agent-names.ts";
-import type { SentRequest } from "../../../../shared/messaging/client/requests/sent.ts";
+import type { SentRequest } from "../../../../shared/messaging/client/requests/types.ts";
 import { notAcceptedError } from "../../../../shared/messaging/contract/accept-from.ts";
 import { text } from "../../../../shared/messaging/contract/parts.ts";
 import type { RequestStatus } from "../../../../shared/messaging/contract/request-status.ts";

@@ -42,7 +42,10 @@ export class MessageWork {
     const { request, files = [] } = this.#input;
     if (request?.tracked !== undefined) {
       this.#work = await session.requests.begin({ id: request.id, from: { id: request.from } });
-      if (this.#work.signal.aborted) return void onUnneeded();
+      if (this.#work.signal.aborted) {
+        onUnneeded();
+        return undefined;
+      }
       this.#work.signal.addEventListener("abort", onUnneeded);
     }
     const { signal } = this.#preparing;

@@ -345,7 +345,10 @@ export class Turn {
     const tracked = this.#message?.answer;
     const result = tracked?.conclude(this, ending);
     // The input stays queued, and its next prompt says what was wrong.
-    if (result === "ask-again") return void this.inputs.forEach((input) => queue.setFailures(input, undefined));
+    if (result === "ask-again") {
+      for (const input of this.inputs) queue.setFailures(input, undefined);
+      return;
+    }
     const answer = (request: Request): Promise<void> =>
       tracked && result ? tracked.send(result) : answerRequest(this.#context, this, request, ending);
     if (!(await this.#reply(answer))) return;

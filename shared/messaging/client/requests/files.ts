@@ -2,17 +2,9 @@
 import type { Session } from "../../../sdk/session/types.ts";
 import type { ArtifactPart } from "../../contract/parts.ts";
 import type { Destination } from "../../contract/recipients-shapes.ts";
-import type { FileSource } from "../files/chunks.ts";
 import { mediaTypeOf } from "../files/names.ts";
 import type { RequestTarget } from "../../contract/requests.ts";
-
-/** A file to send with a request or an answer. */
-export type FileToSend = {
-  readonly name: string;
-  readonly mediaType?: string | undefined;
-  /** A Node stream also works, such as that of `createReadStream`. */
-  readonly content: string | FileSource;
-};
+import type { FileToSend } from "./types.ts";
 
 export const destinationOf = (target: RequestTarget): Destination =>
   "role" in target ? { kind: "ask", role: target.role } : { kind: "dm", to: target.agent };

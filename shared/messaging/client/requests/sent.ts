@@ -3,41 +3,15 @@ import { badRequest } from "../../../core/contract/errors.ts";
 import { isObject } from "../../../core/contract/json.ts";
 import { type RandomBytes, dotForm, generateNonce } from "../../../core/contract/principals.ts";
 import type { Session } from "../../../sdk/session/types.ts";
-import type { AnswerSchema } from "../../contract/answer-schema.ts";
 import { type Part, checkParts, text } from "../../contract/parts.ts";
 import { type RequestStatus, statusOfReport } from "../../contract/request-status.ts";
 import { REQUEST_ID, type RequestTarget, SendRequestArgs, checkRequestSize } from "../../contract/requests.ts";
 import type { Content } from "../publish/compose.ts";
 import { resolveRecipient } from "../publish/recipient.ts";
-import type { TextChange } from "./drafts.ts";
-import { type FileToSend, uploadAll } from "./files.ts";
+import { uploadAll } from "./files.ts";
 import type { Follow } from "./follow.ts";
 import type { RequestLink } from "./link.ts";
-
-/** Options of `session.request`. */
-export type RequestOptions = {
-  /** Your requests with the same thread and target are handled in order, by the same holder of a role. */
-  readonly thread?: string | undefined;
-  /** The fields that the answer must have. The result then has them in `value`. */
-  readonly schema?: AnswerSchema | undefined;
-  readonly files?: readonly FileToSend[] | undefined;
-  /** The request expires after this time. Default: one day. Maximum: seven days. */
-  readonly timeoutMs?: number | undefined;
-  /** A repeat with the same key sends nothing, and returns the same request. Use it to continue after a restart. */
-  readonly idempotencyKey?: string | undefined;
-};
-
-/** A request that this actor has sent. A `signal` only ends the wait, and does not cancel the request. */
-export type SentRequest = {
-  readonly id: string;
-  readonly status: () => Promise<RequestStatus>;
-  /** Waits until the request has ended, also through restarts of the space. Check the result's `state`. */
-  readonly result: (options?: { readonly signal?: AbortSignal }) => Promise<RequestStatus>;
-  /** Yields the answer as it is written, until the request has ended. A slow reader gets fewer, larger changes. */
-  readonly stream: (options?: { readonly signal?: AbortSignal }) => AsyncIterable<TextChange>;
-  /** Ends the request and interrupts its agent. If it has already ended, returns that result. */
-  readonly cancel: () => Promise<RequestStatus>;
-};
+import type { RequestOptions, SentRequest } from "./types.ts";
 
 type SenderOptions = {
   readonly session: () => Session;
@@ -91,7 +65,7 @@ function partsOf(content: Content): readonly Part[] {
   if (!Array.isArray(parts)) throw badRequest("a request's content must be a string or a list of parts");
   checkParts(parts);
   checkRequestSize(parts);
-  return parts;
+  return parts as Part[];
 }
 
 async function resolveTarget(session: Session, target: unknown): Promise<RequestTarget> {

@@ -4,61 +4,19 @@
  * Invariant: a request is acknowledged only after its reply is stored, or after it has ended without one.
  */
 import { retry } from "../../../core/async/retry.ts";
-import type { Json } from "../../../core/contract/canonical.ts";
 import { badRequest, isUnreachable } from "../../../core/contract/errors.ts";
 import { isObject } from "../../../core/contract/json.ts";
 import { keepStart } from "../../../core/contract/shorten.ts";
 import type { Session } from "../../../sdk/session/types.ts";
-import type { AnswerSchema } from "../../contract/answer-schema.ts";
-import { AUTOMATIC_PART, type ArtifactPart, type Part, text } from "../../contract/parts.ts";
+import { AUTOMATIC_PART, type Part, text } from "../../contract/parts.ts";
 import { dataIn, filesIn } from "../../contract/request-status.ts";
 import { REPLY_PART, type ReplyPart, requestIdOf } from "../../contract/requests.ts";
 import { ROLE_OFFERS, senderFilter } from "../../contract/accept-from.ts";
 import type { Handler, Handling } from "../inbox/inbox.ts";
 import type { InboxItem } from "../inbox/item.ts";
-import { type FileToSend, uploadAll } from "./files.ts";
-import { type RequestWork, termsOf } from "./work.ts";
-
-/** What the callback of `session.onRequest` gets. */
-export type IncomingRequest = Pick<InboxItem, "from" | "text" | "parts"> &
-  Omit<RequestWork, "end"> & {
-    /** It stays the same if the request is delivered again after a crash. */
-    readonly id: string;
-    /** The sender's name for the thread. Two senders can choose the same. */
-    readonly thread: string | undefined;
-    /** The key under which to store the thread's conversation. No other sender's request has it. */
-    readonly conversation: string;
-    /** Whether an earlier request of the thread has been answered. */
-    readonly isFollowUp: boolean;
-    /** The request's JSON data. */
-    readonly value: Json | undefined;
-    /** Fetch them with `session.files`. */
-    readonly files: readonly ArtifactPart[];
-    /** The fields that the answer's `value` must have. */
-    readonly schema: AnswerSchema | undefined;
-  };
-
-/** What the callback of `session.onRequest` returns, unless that is only text. */
-export type RequestAnswer = {
-  /** Default: `answered`. With `needs-input`, `text` is a question, which the sender answers in the same thread. */
-  readonly state?: "answered" | "needs-input" | "failed";
-  readonly text?: string;
-  readonly value?: Json;
-  readonly files?: readonly FileToSend[];
-  /** Whether you lacked the earlier conversation of a follow-up. Default: true if another agent had it. */
-  readonly conversationLost?: boolean;
-};
-
-/** The callback of `session.onRequest`. If it throws, the request fails, and the sender gets the error's message. */
-export type RequestHandler = (request: IncomingRequest) => Promise<RequestAnswer | string> | RequestAnswer | string;
-
-/** Options of `session.onRequest`. */
-export type ServeOptions = {
-  /** How many requests are handled at once. Default: 1. */
-  readonly concurrency?: number;
-  /** Gets all other messages: posts, replies and notices. Without it, they are acknowledged unread. */
-  readonly otherwise?: Handler;
-};
+import { uploadAll } from "./files.ts";
+import type { IncomingRequest, RequestAnswer, RequestHandler, ServeOptions } from "./types.ts";
+import { termsOf } from "./work.ts";
 
 type Server = { readonly session: Session; readonly closing: AbortSignal; readonly acceptFrom: readonly string[] };
 

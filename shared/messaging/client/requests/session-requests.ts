@@ -6,17 +6,9 @@ import type { Call } from "../../../endpoints/client/caller.ts";
 import type { Session } from "../../../sdk/session/types.ts";
 import { createFollower } from "./follow.ts";
 import { createRequestLink } from "./link.ts";
-import { type SentRequest, createRequestSender } from "./sent.ts";
+import { createRequestSender } from "./sent.ts";
 import { serveRequests } from "./serve.ts";
-import { type ReceivedMessage, type RequestWork, beginWork } from "./work.ts";
-
-/** Access to requests by their ids. */
-export type Requests = {
-  /** Reopens a request that this actor has sent, also in another session. */
-  readonly get: (id: string) => SentRequest;
-  /** For a program that reads its inbox itself: marks a request as `working`, for streaming and cancellation. */
-  readonly begin: (message: ReceivedMessage) => Promise<RequestWork>;
-};
+import { beginWork } from "./work.ts";
 
 type Dependencies = {
   readonly nc: NatsConnection;

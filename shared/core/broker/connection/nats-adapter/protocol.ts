@@ -38,9 +38,9 @@ export function rejectPendingFlushes(nc: NatsConnection): void {
 
 /** Keeps outgoing bytes in nats.js's buffer while `mayWrite` returns false. Returns a function that tries again. */
 export function guardWrites(nc: NatsConnection, mayWrite: () => boolean): () => void {
-  const protocol = protocolOf(nc);
-  const flush = protocol["flushPending"].bind(protocol);
-  return (protocol["flushPending"] = () => {
+  const protocol = protocolOf(nc) as unknown as { flushPending: () => void };
+  const flush = protocol.flushPending.bind(protocol);
+  return (protocol.flushPending = () => {
     if (mayWrite()) flush();
   });
 }
