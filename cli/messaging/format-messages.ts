@@ -6,7 +6,7 @@
 import type { InboxItem } from "../../shared/messaging/client/inbox/item.ts";
 import { describeNotice, peerLabel } from "../../shared/messaging/client/publish/peer-label.ts";
 import { MessageKind } from "../../shared/messaging/contract/message.ts";
-import { AUTOMATIC_PART } from "../../shared/messaging/contract/parts.ts";
+import { isControlPart } from "../../shared/messaging/contract/request-status.ts";
 import type { Item, Output, WriteResult } from "../core/output/output.ts";
 import { indented, oneLine } from "../core/output/text.ts";
 import type { Names } from "../../shared/identity/contract/people.ts";
@@ -63,7 +63,7 @@ function toLine(out: Output, item: InboxItem, viewerOwner: string, names: Names)
 /** Parts other than text and files appear as `[kind]`. */
 function textOf({ parts, text }: InboxItem): string {
   const placeholders = parts
-    .filter(({ kind }) => kind !== "text" && kind !== AUTOMATIC_PART)
+    .filter((part) => part.kind !== "text" && !isControlPart(part))
     .map((part) =>
       part.kind === "artifact" ? `[file ${safeFileName(part.name)}, ${part.size} bytes]` : `[${part.kind}]`,
     );
