@@ -334,7 +334,8 @@ services:
       COTAL_BACKUP_MAX_AGE_HOURS: ${COTAL_BACKUP_MAX_AGE_HOURS:-}
       # A lookup of a stopped service can occupy a thread for seconds.
       UV_THREADPOOL_SIZE: "32"
-    volumes: ["renewer-status:/status/renewer:ro", "broker-status:/status/brokers:ro", "backup-status:/status/backup:ro"]
+    volumes:
+      ["renewer-status:/status/renewer:ro", "broker-status:/status/brokers:ro", "backup-status:/status/backup:ro"]
     networks: [plane, outside]
     # Plain HTTP, so both must stay on 127.0.0.1.
     ports:
