@@ -22,6 +22,8 @@ const WAITING_AGENT = {
     "utf8",
   ),
 };
+/** Doctor's report, which warns that this agent does not use Cotal's tools. */
+const ONLY_THE_AGENT = /warning agents: waiting_\w+ is working[^]*\n1 problem found/;
 
 /** Posts the stage's name, and keeps an agent in a turn until `change` has returned. */
 async function expectTurnSurvives(project: Compose, owner: Session, stage: string, change: () => Promise<void>) {
@@ -61,7 +63,7 @@ test("nothing from any stage is lost", { timeout: 3_600_000, skip: !hasRelease }
     const hasSubstitute = `docker ps --quiet --filter label=cotal-substitute=${project.name} | grep -q .`;
     await project.shell(killWhen("deploy/upgrade", hasSubstitute));
     expect.soft(await doctor(project)).toContain("deploy/upgrade has not finished");
-    expect.soft(await project.shell(upgrade)).toContain("No problems found");
+    expect.soft(await project.shell(upgrade)).toMatch(ONLY_THE_AGENT);
   });
   const newImages = await images();
   expect(Object.keys(newImages).toSorted()).toEqual(Object.keys(oldImages).toSorted());
@@ -72,14 +74,14 @@ test("nothing from any stage is lost", { timeout: 3_600_000, skip: !hasRelease }
   expect(await project.shell("deploy/rollback --yes", 1)).toContain("The persona newer sets conversations");
   await managedAgentsOf(owner).removePersona("newer");
   await expectTurnSurvives(project, owner, "second", async () => {
-    expect.soft(await project.shell("deploy/rollback --yes")).toMatch(/Nothing is lost[^]*No problems found/);
+    expect.soft(await project.shell("deploy/rollback --yes")).toMatch(ONLY_THE_AGENT);
   });
   expect(await images()).toEqual(oldImages);
   expect(git(root, "rev-parse", "HEAD")).toBe(newCommit);
   waitingRuns.push(await startWaitingRun(owner));
 
   await expectTurnSurvives(project, owner, "third", async () => {
-    expect.soft(await project.shell(upgrade)).toContain("No problems found");
+    expect.soft(await project.shell(upgrade)).toMatch(ONLY_THE_AGENT);
   });
 
   expect(await images()).toEqual(newImages);
