@@ -9,7 +9,7 @@ exec 3>&1 >&2
 
 CHROMIUM_TESTS='^test/(browser/|console/.*\.long\.|webhooks/.*\.(slow|long)\.)'
 GITEA_TESTS='^test/(changes|container|deploy|package|webhooks)/.*\.(slow|long)\.'
-LANGUAGE_TESTS='^test/(changes/(evidence|setup|worktrees)/[^.]*|package/projects)\.long\.'
+LANGUAGE_TESTS='^test/(changes/(evidence|setup|worktrees)/[^.]*|package/projects|agents/a2a/frameworks)\.long\.'
 NETWORK_TESTS='^test/(cluster/|agent-programs/|agents/remote|container/long/machines)'
 
 runs() { grep -qE "$1" <<<"$files"; }

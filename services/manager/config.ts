@@ -2,6 +2,7 @@
 import { type SettingValues, setting } from "../../shared/daemon/process/config.ts";
 import { STRICT, line, onOff, oneOf, wholeNumber } from "../../shared/daemon/process/settings.ts";
 import { defineDaemonConfig } from "../../shared/daemon/config.ts";
+import { ORIGINS_VARIABLE, parseOrigins } from "../../shared/agents/programs/a2a-server.ts";
 import { FORGE_SETTINGS } from "./changes/forge/settings.ts";
 import { DEFAULT_MIN_FREE_MIB } from "./changes/waits/disk.ts";
 import { DEFAULT_KEEP_FAILED_SECONDS, DEFAULT_STANDBY_SECONDS } from "./host/run-agents/limits.ts";
@@ -123,6 +124,14 @@ const SETTINGS = {
     default: 8,
     doc: "The largest compressed size of a worktree's new commits that is copied to the store. A task with more continues, but cannot move to another manager.",
     example: "32",
+  }),
+  a2aOrigins: setting<string | undefined>({
+    env: ORIGINS_VARIABLE,
+    schema: line
+      .refine((list) => !parseOrigins(list).includes(undefined), "expected origins, separated by commas")
+      .optional(),
+    doc: "The origins that [A2A agents](../guides/a2a.md#addresses-and-credentials) may call, besides the `url` in a persona file on this host.",
+    example: "http://triage:9000,https://files.example.com",
   }),
   keepAwake: setting({
     env: "COTAL_MANAGER_KEEP_AWAKE",

@@ -15,6 +15,8 @@ const MAX_HISTORY_CHECKS = 10;
 const canJoin = (permissions: AgentPermissions): boolean =>
   isNotObserver(permissions) && permissions.allowSubscribe.length > 0;
 
+const MAX_SKILLS_LENGTH = 600;
+
 export const SPACE_TOOLS: readonly Tool[] = [
   defineTool({
     name: "cotal_orientation",
@@ -49,12 +51,16 @@ export const SPACE_TOOLS: readonly Tool[] = [
       const peers = (await session.roster())
         .filter(({ id }) => id !== session.me.id)
         .toSorted((a, b) => Number(b.live) - Number(a.live))
-        .map(({ id, name, role, status, activity }) => ({
+        .map(({ id, name, role, status, activity, skills }) => ({
           id,
           name: peerLabel({ id, name }, session.me.principal.owner),
           role: clip(role),
           status,
           activity: clip(activity),
+          skills: clip(
+            skills?.map((skill) => [skill.name, skill.description].filter(Boolean).join(": ")).join("; "),
+            MAX_SKILLS_LENGTH,
+          ),
         }));
       return formatList(peers, "No peers are online.");
     },

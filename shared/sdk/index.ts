@@ -87,7 +87,7 @@ export type { FileSource } from "../messaging/client/files/chunks.ts";
 export { saveFile, uploadFile } from "../messaging/client/files/disk.ts";
 export type { FileTransferOptions, FileUploadOptions, Files } from "../messaging/client/files/files.ts";
 export { type ArtifactPart, type Part, text, verifyArtifact } from "../messaging/contract/parts.ts";
-export type { RosterEntry } from "../messaging/contract/presence.ts";
+export type { RosterEntry, RosterSkill } from "../messaging/contract/presence.ts";
 export type { AnycastStatus } from "../messaging/contract/anycast.ts";
 export type { TakeCause } from "../messaging/client/tasks/take-causes.ts";
 export type { LivenessGrade } from "../messaging/contract/liveness.ts";

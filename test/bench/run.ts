@@ -38,6 +38,7 @@ import { projects } from "./space/projects.ts";
 import { recovery } from "./space/recovery.ts";
 import { runList } from "./workflow/run-list.ts";
 import { isFull, repeated, sized } from "./support/rounds.ts";
+import { a2a } from "./manager/a2a.ts";
 import { requests } from "./manager/requests.ts";
 import { serviceCall } from "./call/service-call.ts";
 import { serving } from "./serving/serving.ts";
@@ -60,6 +61,7 @@ const INSTALLED: Benches = {
   "client-import": clientImport,
   live,
   requests,
+  a2a,
   "service-call": serviceCall,
   callout,
   durable,

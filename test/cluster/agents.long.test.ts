@@ -6,6 +6,7 @@ import { findUses } from "../../cli/deployment/release/check-data.ts";
 import { managerEnv } from "../../launcher/stack/managed-agents.ts";
 import { daemonEnv } from "../../launcher/stack/settings.ts";
 import { AgentFile } from "../../services/manager/runner/files.ts";
+import { streamState } from "../../shared/core/broker/streams/ensure.ts";
 import { MIN_FREEZE_MS } from "../../shared/core/broker/connection/freeze.ts";
 import { approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
 import { managedAgent } from "../../shared/identity/client/managed-agent.ts";
@@ -165,6 +166,6 @@ test("such a connection can send until its agent resumes from a freeze, and not 
   const before = await agentSession.send("general", "before the freeze");
   simulateFreeze();
   await expect(agentSession.send("general", "at once after the freeze")).rejects.toMatchObject({ code: "unavailable" });
-  expect((await space.session.send("general", "the next post")).seq).toBe(before.seq + 1);
+  expect((await streamState(await space.store(), "CHAT_main")).lastSeq).toBe(before.seq);
   expect(await agentSession.closed).toMatchObject({ code: expect.stringMatching(/unauthenticated|permission-denied/) });
 });

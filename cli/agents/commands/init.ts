@@ -6,7 +6,7 @@ import { shippedFile } from "../../../shared/core/shipped-files.ts";
 import { installedPreset, isOnPath } from "../../../shared/agents/programs/find.ts";
 import { PROGRAMS, installCommand } from "../../../shared/agents/programs/programs.ts";
 import { parsePersona } from "../../../shared/agents/files/persona-file.ts";
-import { COMMAND_PRESETS, PRESET_NAMES, type PresetName } from "../../../shared/agents/files/persona.ts";
+import { COMPLETE_PRESETS, type PresetName } from "../../../shared/agents/files/persona.ts";
 import { PERSONA_FOLDER, TEAM_FILE } from "../../../shared/agents/files/team-file.ts";
 import { offerInstall } from "../install-program.ts";
 import { checkInThisShell, printLaunchFindings } from "../launch-findings.ts";
@@ -44,11 +44,12 @@ ${instructions}
 `;
 
 export function registerInit(program: Command): void {
-  const presets = PRESET_NAMES.filter((name) => !COMMAND_PRESETS.some((other) => other === name));
   const command = program
     .command("init [directory]")
     .description("Write a team of two agents, a review workflow and the workflow of cotal do. Existing files are kept.")
-    .addOption(new Option("--agent <preset>", "agent program (default: one on PATH, or scripted)").choices(presets));
+    .addOption(
+      new Option("--agent <preset>", "agent program (default: one on PATH, or scripted)").choices(COMPLETE_PRESETS),
+    );
   handle<InitOptions>(command, init);
 }
 

@@ -16,7 +16,7 @@ import {
   parsePersonaDraft,
   readPersonaFile,
 } from "../../../shared/agents/files/persona-file.ts";
-import { COMMAND_PRESETS, PRESET_NAMES, type Persona } from "../../../shared/agents/files/persona.ts";
+import { COMPLETE_PRESETS, type Persona, type PresetName } from "../../../shared/agents/files/persona.ts";
 import { PERSONA_FOLDER } from "../../../shared/agents/files/team-file.ts";
 import type { Agents } from "../../../shared/sdk/agents/agents.ts";
 import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
@@ -54,7 +54,6 @@ type Place = Pick<AgentOptions, "fallback" | "permissions" | "sandbox" | "isConf
   readonly preapproved?: Persona["preapproved"];
 };
 
-const PRESETS = PRESET_NAMES.filter((name) => !COMMAND_PRESETS.some((other) => other === name));
 const EDIT_WORKTREE = { decision: "allow", tool: "edit", path: "**" } as const;
 const INSTRUCTIONS = {
   coder: "You implement changes in this project. Keep each change small, and summarise what you did.",
@@ -62,8 +61,8 @@ const INSTRUCTIONS = {
   planner: "You split goals into small tasks for coders in this project. You only read files.",
 };
 
-const presetNamed = (name: string | undefined): (typeof PRESETS)[number] | undefined =>
-  PRESETS.find((preset) => preset === name);
+const presetNamed = (name: string | undefined): PresetName | undefined =>
+  COMPLETE_PRESETS.find((preset) => preset === name);
 
 const programOf = (name: string | undefined): Program | undefined => PROGRAMS[presetNamed(name) ?? "scripted"];
 
@@ -74,8 +73,8 @@ export const personaDirectory = ({ state, space }: Target, project: string): str
 export async function chooseAgents(given: AgentOptions, isLocal: boolean, out: Output): Promise<Record<Job, string>> {
   // This machine's programs say nothing about those of another manager.
   if (!isLocal) return { coder: given.coder ?? "coder", reviewer: given.reviewer ?? "reviewer" };
-  const having = (command: "program" | "vendorCommand"): (typeof PRESETS)[number][] =>
-    PRESETS.filter((name) => isOnPath(PROGRAMS[name]?.[command], process.env));
+  const having = (command: "program" | "vendorCommand"): PresetName[] =>
+    COMPLETE_PRESETS.filter((name) => isOnPath(PROGRAMS[name]?.[command], process.env));
   const signIn = { env: process.env, cwd: process.cwd(), platform: process.platform };
   const signedIn = having("program").filter((name) => SIGN_IN_CHECKS[name]?.(signIn) !== "missing");
   const installed = signedIn.length > 0 ? signedIn : having("program");
@@ -153,7 +152,7 @@ export async function installAgent(
   const needsSandbox = sandbox || place.isConfined === true;
   const fallback = place.fallback === name ? undefined : place.fallback;
   const unknown = new UsageError(`--${job}: no preset or persona is named ${name}`, {
-    next: `use ${PRESETS.join(", ")}, or a persona from cotal persona list`,
+    next: `use ${COMPLETE_PRESETS.join(", ")}, or a persona from cotal persona list`,
   });
   if (!ID_TOKEN.test(name)) throw unknown;
   const preset = presetNamed(name);

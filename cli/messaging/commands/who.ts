@@ -51,15 +51,20 @@ async function who(invocation: Invocation<WhoOptions>, channel?: string): Promis
     isOperator(credentials) ? undefined : me.owner,
     names,
   );
+  const hasSkills = entries.some(({ skills }) => skills !== undefined);
   const rows = entries.map((entry) => [
     label(entry),
     entry.status,
     oneLine(entry.role ?? "-"),
     oneLine(entry.activity ?? "-"),
+    ...(hasSkills ? [oneLine(entry.skills?.map(({ name }) => name).join(", ") ?? "-")] : []),
   ]);
   for (const { kind: type, ...entry } of entries) out.item({ kind: "member", type, ...entry });
   if (rows.length === 0) out.lines("No one is online.");
-  out.lines(...tableWithHeader(["name", "status", "role", "activity"], rows), ...footer);
+  out.lines(
+    ...tableWithHeader(["name", "status", "role", "activity", ...(hasSkills ? ["skills"] : [])], rows),
+    ...footer,
+  );
   if (roster.unreadable > 0) out.note(`Skipped ${plural(roster.unreadable, "unreadable record")}.`);
 }
 

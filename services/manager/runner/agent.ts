@@ -1,6 +1,7 @@
-/** Assembles an ACP or terminal agent: its session, driver, tools, queue and scheduler. */
+/** Assembles an ACP, A2A or terminal agent: its session, driver, tools, queue and scheduler. */
 import { randomUUID } from "node:crypto";
 import { join } from "node:path";
+import { hasThreads } from "../../../shared/agents/files/persona.ts";
 import { managedAgent } from "../../../shared/identity/client/managed-agent.ts";
 import { connect } from "../../../shared/sdk/session/session.ts";
 import type { Session } from "../../../shared/sdk/session/types.ts";
@@ -8,8 +9,9 @@ import { jsonLine } from "../../../shared/mcp/format.ts";
 import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { joinChannels, rememberChannels } from "./channels.ts";
 import type { Controls, RunnerContext } from "./context.ts";
-import { openAcp } from "./drivers/acp.ts";
+import type { AcpHooks } from "./drivers/acp.ts";
 import type { Child } from "./drivers/child.ts";
+import type { Driver } from "./drivers/driver.ts";
 import { type TerminalDriver, openTerminal } from "./drivers/terminal.ts";
 import { isOwnTool } from "./drivers/vendors.ts";
 import { AgentFile } from "./files.ts";
@@ -24,17 +26,17 @@ import { InputQueue } from "./turns/queue.ts";
 import { declineUnreadMessages } from "./turns/retire.ts";
 import { Scheduler } from "./turns/scheduler.ts";
 import { type Store, openStore } from "./turns/store.ts";
-import { hasThreads, maxConcurrentTurns, threadOf } from "./turns/threads.ts";
+import { maxConcurrentTurns, threadOf } from "./turns/threads.ts";
 import type { TurnContext } from "./turns/turn.ts";
 import { createWorkflowTurns, workflowKey } from "./turns/workflow.ts";
 
 const MAX_PROMPT_LENGTH = 64 * 1024;
 const MAX_QUEUED_PROMPTS = 1000;
 
-/** `child` is the ACP program. Without one, the agent is started in a terminal. */
+/** `child` is the agent's program, unless that runs in a terminal or on its own. */
 export async function driveAgent(runner: RunnerContext, child: Child | undefined): Promise<Controls> {
   const { dir, launch, stopping } = runner;
-  if (child === undefined && hasThreads(launch.persona)) {
+  if (runner.preset.driver === "terminal" && hasThreads(launch.persona)) {
     throw badRequest("a terminal agent has only one conversation", "remove conversations from its persona");
   }
   if (maxConcurrentTurns(runner) < (launch.persona.maxConcurrentTurns ?? 1)) {
@@ -47,16 +49,12 @@ export async function driveAgent(runner: RunnerContext, child: Child | undefined
   const permissions = createPermissions(runner, store);
   const tools = await openToolSocket(runner);
   stopping.throwIfAborted();
-  const [connected, driver] = await Promise.all([
-    openSession(runner, store),
-    child === undefined
-      ? openTerminal(runner)
-      : openAcp(runner, child, store, {
-          permit: async (call, thread) =>
-            isOwnTool(call, tools.names()) ? { allow: true } : permissions.request(call, thread),
-          onThreadClosed: tools.disconnect,
-        }),
-  ]);
+  const hooks: AcpHooks = {
+    permit: async (call, thread) =>
+      isOwnTool(call, tools.names()) ? { allow: true } : permissions.request(call, thread),
+    onThreadClosed: tools.disconnect,
+  };
+  const [connected, driver] = await Promise.all([openSession(runner, store), openDriver(runner, child, store, hooks)]);
   stopping.throwIfAborted();
 
   const session = rememberChannels(connected, store);
@@ -88,6 +86,19 @@ export async function driveAgent(runner: RunnerContext, child: Child | undefined
     activity: () => scheduler.running.recentWork() ?? { calls: [], text: "" },
     ...("write" in driver ? terminalControls(context, scheduler, driver as TerminalDriver) : {}),
   };
+}
+
+/** Loads only the library of the agent's protocol. */
+async function openDriver(
+  runner: RunnerContext,
+  child: Child | undefined,
+  store: Store,
+  hooks: AcpHooks,
+): Promise<Driver> {
+  const { a2a } = runner.command;
+  if (a2a !== undefined) return (await import("./drivers/a2a/driver.ts")).openA2a(runner, a2a, store);
+  if (child === undefined) return openTerminal(runner);
+  return (await import("./drivers/acp.ts")).openAcp(runner, child, store, hooks);
 }
 
 /** Joins the channels at once, so that mentions are kept, but stays offline until the agent can take a turn. */

@@ -23,9 +23,10 @@ const SECRET_NAME = /KEY|TOKEN|SECRET|PASSW/i;
 const MIN_SECRET_LENGTH = 8;
 
 async function run(dir: string, input: RunnerInput): Promise<void> {
+  const { a2a } = input.command;
   const secrets = Object.entries(input.command.env)
     .flatMap(([name, value]) => (SECRET_NAME.test(name) ? [value] : []))
-    .concat(serverSecrets(input, SECRET_NAME))
+    .concat(serverSecrets(input, SECRET_NAME), a2a?.secrets ?? [], Object.values(a2a?.headers ?? {}))
     .filter((value) => value.length >= MIN_SECRET_LENGTH);
   const stopping = new AbortController();
   const stopped = deferred<{ how: StopReason; failure: Failure | undefined }>();
@@ -58,7 +59,9 @@ async function run(dir: string, input: RunnerInput): Promise<void> {
     notExecuted(
       ErrorCode.DeadlineExceeded,
       `${input.launch.access.name} was not ready after ${startMs / 1000} s${lastOutput(context)}`,
-      "check that its program speaks ACP, and run cotal doctor",
+      a2a === undefined
+        ? "check that its program speaks ACP, and run cotal doctor"
+        : `check that its command serves an agent card at ${new URL(a2a.url).origin}`,
     ),
   ).then(controls.resolve, context.fail);
 
@@ -76,7 +79,8 @@ async function startAgent(context: RunnerContext): Promise<Controls> {
     context.status.warn(warning, warning);
   await Promise.all([superviseSandbox(context), serveServerSettings(context)]);
   context.stopping.throwIfAborted();
-  const child = context.preset.driver === "terminal" ? undefined : await startChild(context);
+  const needsChild = context.preset.driver !== "terminal" && context.command.file !== "";
+  const child = needsChild ? await startChild(context) : undefined;
   if (context.preset.driver === "program") {
     context.status.set({ state: "idle" });
     return programControls(context);
@@ -103,11 +107,12 @@ function programControls(context: RunnerContext): Controls {
 }
 
 async function main(): Promise<void> {
-  // The ACP SDK then yields with `setImmediate`. A channel's first message would load all of Node's `fetch`.
-  Reflect.deleteProperty(globalThis, "MessageChannel");
   // Without complete input, the manager died before it could record this process.
   const input = parseOwn<RunnerInput>(await text(process.stdin));
-  if (input !== undefined) await run(process.argv[2] ?? "", input);
+  if (input === undefined) return;
+  // The ACP SDK then yields with `setImmediate`. A channel's first message would load all of Node's `fetch`.
+  if (input.command.a2a === undefined) Reflect.deleteProperty(globalThis, "MessageChannel");
+  await run(process.argv[2] ?? "", input);
 }
 
 void main()

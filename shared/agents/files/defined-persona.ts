@@ -5,6 +5,7 @@ import { type ParsedPersona, parsePersona } from "./persona-file.ts";
 const FILE_ONLY_FIELDS = [
   "command",
   "env",
+  "headers",
   "launchOptions",
   "mcpServers",
   "capabilities",
@@ -26,7 +27,8 @@ export function parseStoredPersona(text: string, file: string): ParsedPersona {
   } = parsePersona(text, file);
   const ignored =
     mcpServers === undefined ? [] : [`${file}: mcpServers: has an effect only in a file on the manager's host`];
-  return withoutFileOnlyFields({ persona, warnings: [...warnings, ...ignored] }, file);
+  const marked = persona.agent === "a2a" ? { ...persona, isFromClient: true as const } : persona;
+  return withoutFileOnlyFields({ persona: marked, warnings: [...warnings, ...ignored] }, file);
 }
 
 /** Throws if the persona has one. */

@@ -6,7 +6,8 @@ import { readTextFile } from "../../core/text-file.ts";
 import { containedIn } from "../../core/contract/channels.ts";
 import { badRequest } from "../../core/contract/errors.ts";
 import { parseFrontMatter } from "./loose-front-matter.ts";
-import { COMMAND_PRESETS, FIELD_NAMES, type Persona, PersonaFields } from "./persona.ts";
+import { A2aFields } from "./a2a-fields.ts";
+import { COMMAND_PRESETS, FIELD_NAMES, type Persona, PersonaFields, hasThreads } from "./persona.ts";
 import { IGNORED_FIELDS, convertSubagentFields, toPersonaName } from "./subagent-fields.ts";
 import { type FieldPath, type YamlFile, omitEmpty, similarName } from "./yaml-file.ts";
 import { workerEndpointsOf } from "../../pools/contract/subjects.ts";
@@ -18,7 +19,7 @@ export const MAX_PERSONA_BYTES = 64 * 1024;
 export type ParsedPersona = { readonly persona: Persona; readonly warnings: readonly string[] };
 
 /** What a file states, before defaults are filled in. */
-export type PersonaDraft = PersonaFields & Pick<Persona, "name" | "instructions" | "metadata">;
+export type PersonaDraft = PersonaFields & A2aFields & Pick<Persona, "name" | "instructions" | "metadata">;
 
 export const readPersonaFile = (path: string): ParsedPersona =>
   parsePersona(readTextFile(path, MAX_PERSONA_BYTES), path);
@@ -65,11 +66,12 @@ export function parsePersonaFields(
   given: Readonly<Record<string, unknown>>,
   yaml: YamlFile,
   path: FieldPath = [],
-): PersonaFields & Pick<Persona, "metadata"> {
+): PersonaFields & A2aFields & Pick<Persona, "metadata"> {
+  const a2aFields = given["agent"] === "a2a" ? yaml.parse(A2aFields, given, path) : {};
   const warn = (key: string, problem: string): void => void yaml.warnings.push(yaml.describe([...path, key], problem));
   const metadata: [string, string][] = [];
   for (const [key, value] of Object.entries(given)) {
-    if (FIELD_NAMES.includes(key)) continue;
+    if (FIELD_NAMES.includes(key) || Object.hasOwn(a2aFields, key)) continue;
     if (typeof value === "string") metadata.push([key, value]);
     const similar = similarName(key, FIELD_NAMES);
     if (similar === undefined && typeof value === "string" && !IGNORED_FIELDS.has(key)) continue;
@@ -83,7 +85,7 @@ export function parsePersonaFields(
   });
   if (fields.permissions === "allow" && fields.permissionRules?.some(({ decision }) => decision !== "allow") === true)
     warn("permissionRules", "these may not apply, because under permissions: allow a program need not ask; use ask");
-  return { ...fields, metadata: Object.fromEntries(metadata) };
+  return { ...fields, ...a2aFields, metadata: Object.fromEntries(metadata) };
 }
 
 /** Fills in the defaults and checks that the fields agree with each other. */
@@ -100,11 +102,12 @@ export function completePersona(draft: PersonaDraft, yaml: YamlFile, path: Field
     const problem = "agent: program signs in with a file of the state directory, which a sandbox hides";
     throw yaml.error([...path, "sandbox"], problem, "use agent: acp or terminal, or remove sandbox");
   }
+  if (draft.agent === "a2a") checkA2aPersona(draft, yaml, path);
   if (draft.conversations === "per-thread" && (draft.agent === "terminal" || draft.agent === "program")) {
     const problem = `Cotal cannot keep the conversations of agent: ${draft.agent} apart`;
     throw yaml.error([...path, "conversations"], problem, "use an ACP agent, or remove this field");
   }
-  if ((draft.maxConcurrentTurns ?? 1) > 1 && draft.conversations !== "per-thread") {
+  if ((draft.maxConcurrentTurns ?? 1) > 1 && !hasThreads(draft)) {
     const problem = "one conversation has one turn at a time";
     throw yaml.error([...path, "maxConcurrentTurns"], problem, "add conversations: per-thread");
   }
@@ -118,12 +121,26 @@ export function completePersona(draft: PersonaDraft, yaml: YamlFile, path: Field
   return { ...draft, subscribe, allowSubscribe, allowPublish, permissions };
 }
 
+function checkA2aPersona(draft: PersonaDraft, yaml: YamlFile, path: FieldPath): void {
+  if (draft.url === undefined || draft.metadata["url"] !== undefined) {
+    throw yaml.error([...path, "agent"], "a2a needs a url beside it", "add one, as in url: http://127.0.0.1:9000");
+  }
+  if (sandboxOf(draft) !== undefined) {
+    throw yaml.error(
+      [...path, "sandbox"],
+      "Cotal cannot confine an A2A server",
+      "remove sandbox, and run it in a container",
+    );
+  }
+}
+
 /** Returns file text that `parsePersona` reads back as the same persona. */
 export function formatPersona({ instructions, metadata, turnTimeout, supervise, ...fields }: Persona): string {
   const duration = (ms: number | undefined): string | undefined => (ms === undefined ? undefined : `${ms}ms`);
   const frontMatter = {
     ...metadata,
     ...fields,
+    isFromClient: undefined,
     turnTimeout: duration(turnTimeout),
     stallTimeout: duration(fields.stallTimeout),
     stopWhenIdle: duration(fields.stopWhenIdle),

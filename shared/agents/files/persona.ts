@@ -7,6 +7,7 @@ import { channelPattern } from "../../core/contract/channels.ts";
 import { toCotalError } from "../../core/contract/errors.ts";
 import { ROLE_TOKEN } from "../../core/contract/grammar.ts";
 import { PermissionRules } from "./permission-rules.ts";
+import type { A2aFields } from "./a2a-fields.ts";
 import { McpServers } from "./mcp-servers.ts";
 import { SandboxHost } from "../sandbox/settings.ts";
 
@@ -14,8 +15,19 @@ export { defaultAgentName } from "../../core/contract/agent-names.ts";
 
 /** Presets that run the program given in `command`. */
 export const COMMAND_PRESETS = ["acp", "terminal", "program"] as const;
-export const PRESET_NAMES = ["gemini", "opencode", "qwen", "claude", "codex", "scripted", ...COMMAND_PRESETS] as const;
+export const PRESET_NAMES = [
+  "gemini",
+  "opencode",
+  "qwen",
+  "claude",
+  "codex",
+  "scripted",
+  ...COMMAND_PRESETS,
+  "a2a",
+] as const;
 export type PresetName = (typeof PRESET_NAMES)[number];
+/** Presets that need no other field, so that their name alone describes an agent. */
+export const COMPLETE_PRESETS = PRESET_NAMES.filter((name) => ![...COMMAND_PRESETS, "a2a"].includes(name));
 
 export const MAX_TEXT_LENGTH = 4096;
 const MAX_CONCURRENT_TURNS = 64;
@@ -160,17 +172,24 @@ export type PersonaFields = z.infer<typeof PersonaFields>;
 export const FIELD_NAMES: readonly string[] = Object.keys(PersonaFields.shape);
 
 /** A validated persona with its defaults filled in. It is plain JSON. */
-export type Persona = PersonaFields & {
-  readonly name: string;
-  readonly subscribe: string[];
-  readonly allowSubscribe: string[];
-  readonly allowPublish: string[];
-  readonly permissions: "ask" | "allow" | "deny";
-  /** The text after the front matter. */
-  readonly instructions: string;
-  /** Front matter that Cotal does not interpret. */
-  readonly metadata: Readonly<Record<string, string>>;
-};
+export type Persona = PersonaFields &
+  A2aFields & {
+    /** Set for an A2A agent whose persona is not a file on the manager's host. */
+    readonly isFromClient?: true;
+    readonly name: string;
+    readonly subscribe: string[];
+    readonly allowSubscribe: string[];
+    readonly allowPublish: string[];
+    readonly permissions: "ask" | "allow" | "deny";
+    /** The text after the front matter. */
+    readonly instructions: string;
+    /** Front matter that Cotal does not interpret. */
+    readonly metadata: Readonly<Record<string, string>>;
+  };
 
 /** Stops agents that keep prompting each other. It does not apply to the preset `scripted`, which costs nothing. */
 export const DEFAULT_TURNS_PER_HOUR = 300;
+
+/** Whether each sender and thread has its own conversation. */
+export const hasThreads = ({ agent, conversations }: PersonaFields): boolean =>
+  conversations === undefined ? agent === "a2a" : conversations === "per-thread";

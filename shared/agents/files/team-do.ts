@@ -4,7 +4,7 @@
  * Invariant: the file comes from a repository, so nothing here lets an agent do more, or takes a decision from the user.
  */
 import { z } from "zod";
-import { COMMAND_PRESETS, PRESET_NAMES } from "./persona.ts";
+import { COMPLETE_PRESETS } from "./persona.ts";
 import { Fields, type YamlFile, parseKnownFields } from "./yaml-file.ts";
 
 export const MAX_ATTEMPTS = 5;
@@ -13,10 +13,9 @@ export const MAX_JOBS = 16;
 /** A name such as `high`, `claude-opus-4-1[1m]` or `local/qwen3:8b`. It must not pass for an option of a program. */
 export const MODEL_SETTING = /^\w[\w.:/@+[\]-]{0,199}$/;
 
-const PRESETS = PRESET_NAMES.filter((name) => !COMMAND_PRESETS.some((other) => other === name));
 const Preset = z.enum(
-  PRESETS,
-  `expected one of ${PRESETS.join(", ")}; a persona has its own permissions, so name it with the option`,
+  COMPLETE_PRESETS,
+  `expected one of ${COMPLETE_PRESETS.join(", ")}; a persona has its own permissions, so name it with the option`,
 );
 const ModelSetting = z.string("expected one name").regex(MODEL_SETTING, "expected one name, without spaces");
 const Flag = z.stringbool("expected true or false");

@@ -4,7 +4,7 @@
  * Invariant: a fallback changes the agent's program and can add restrictions, but never adds a right.
  */
 import { parsePersona } from "../files/persona-file.ts";
-import { COMMAND_PRESETS, PRESET_NAMES, type Persona, DEFAULT_TURNS_PER_HOUR } from "../files/persona.ts";
+import { COMPLETE_PRESETS, type Persona, DEFAULT_TURNS_PER_HOUR } from "../files/persona.ts";
 import type { PersonaInfo } from "../contract/manager-shapes.ts";
 import { toCotalError } from "../../core/contract/errors.ts";
 import { PRESETS } from "./presets.ts";
@@ -65,7 +65,7 @@ export function resolveFallbacks(own: FoundPersona, find: FindPersona, presetOf:
 /** A preset's name stands for the agent's own persona with that program. */
 function presetPersona(name: string, { source, persona: own }: FoundPersona): ReturnType<FindPersona> {
   const isNamed = (preset: string): boolean => preset === name;
-  if (!PRESET_NAMES.some(isNamed) || COMMAND_PRESETS.some(isNamed)) return undefined;
+  if (!COMPLETE_PRESETS.some(isNamed)) return undefined;
   const { persona } = parsePersona(`---\nagent: ${name}\npermissions: ${own.permissions}\n---`, name);
   return { source, persona: { ...persona, preapproved: own.preapproved } };
 }

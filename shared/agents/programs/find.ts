@@ -5,9 +5,16 @@ import { type CotalError, ErrorCode, notExecuted } from "../../core/contract/err
 import { nodeProgram } from "../../core/node-program.ts";
 import { type McpServer, expandVariables } from "../files/mcp-servers.ts";
 import { PRESET_NAMES, type Persona, type PresetName } from "../files/persona.ts";
+import { type A2aServer, a2aServerOf } from "./a2a-server.ts";
 import { PROGRAMS, installCommand } from "./programs.ts";
 
-export type FoundProgram = { readonly preset: PresetName; readonly file: string; readonly args: readonly string[] };
+/** `file` is empty for an A2A server that runs by itself. */
+export type FoundProgram = {
+  readonly preset: PresetName;
+  readonly file: string;
+  readonly args: readonly string[];
+  readonly a2a?: A2aServer;
+};
 
 const cannotStart = (persona: Persona, why: string, next: string): CotalError =>
   notExecuted(ErrorCode.FailedPrecondition, `cannot start ${persona.name}: ${why}`, next);
@@ -51,11 +58,13 @@ export function checkLaunch(persona: Persona, cwd: string, env: NodeJS.ProcessEn
     throw cannotStart(persona, "no known agent program is on PATH", next);
   }
   if (preset === "scripted") return { preset, file: nodeProgram(), args: [] };
+  const server = preset === "a2a" ? { a2a: a2aServerOf(persona, env) } : undefined;
+  if (server !== undefined && persona.command === undefined) return { preset, file: "", args: [], ...server };
   const known = PROGRAMS[preset];
   const [program = known?.program, ...args] = persona.command ?? [];
   if (program === undefined) throw cannotStart(persona, "it has no command", "add one, such as [node, agent.js]");
   const file = findExecutable(program, cwd, env);
-  if (file !== undefined) return { preset, file, args };
+  if (file !== undefined) return { preset, file, args, ...server };
   const problem = `the program ${program} was not found or is not executable`;
   if (persona.command !== undefined || known === undefined) {
     throw cannotStart(persona, problem, "check the persona's command and the manager's PATH");

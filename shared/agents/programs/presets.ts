@@ -16,6 +16,7 @@ export const PRESETS: Readonly<Record<PresetName, Preset>> = {
   codex,
   // The built-in agent that gives fixed replies and uses no model.
   scripted: { driver: "acp", passes: ["model", "instructions", "tools"], asks: {} },
+  a2a: { driver: "a2a" },
   acp: { driver: "acp" },
   terminal: {
     driver: "terminal",
@@ -40,14 +41,16 @@ export const cannotAskWarning = ({ permissions }: AgentSetup["persona"]): string
 /** Names each restriction in the persona that the preset cannot enforce. */
 export function presetWarnings({ driver, asks, passes, warnings }: Preset, setup: AgentSetup): string[] {
   const { persona } = setup;
+  // Nobody expects a server to ask for permission, so only a persona that sets a restriction gets the warning.
+  const usesDefaultRemotely = driver === "a2a" && persona.permissions === "ask" && !persona.permissionRules;
   const lists = (["tools", "disallowedTools"] as const).filter((field) => persona[field] !== undefined);
   return [
-    ...(mustAsk(persona) && asks === undefined ? [cannotAskWarning(persona)] : []),
+    ...(mustAsk(persona) && asks === undefined && !usesDefaultRemotely ? [cannotAskWarning(persona)] : []),
     ...(passes?.includes("tools") === true
       ? []
       : lists.map((field) => `the persona's ${field} is not enforced, because only agent: claude supports it`)),
-    ...(driver === "program" && persona.mcpServers !== undefined
-      ? ["the persona's mcpServers has no effect on agent: program"]
+    ...((driver === "program" || driver === "a2a") && persona.mcpServers !== undefined
+      ? [`the persona's mcpServers has no effect on agent: ${driver}`]
       : []),
     ...(sandboxOf(persona) !== undefined && persona.capabilities?.some((name) => STARTS_WORK.includes(name)) === true
       ? ["its capabilities let it start agents or commands outside its sandbox"]

@@ -144,6 +144,8 @@ export type RosterEntry = {
   readonly status: PresenceStatus;
   /** False if `status` is `offline`. */
   readonly live: boolean;
+  /** What the peer says it can do. Absent if it lists none, or the list is malformed. */
+  readonly skills?: readonly RosterSkill[];
   /** What the peer says it is doing. */
   readonly activity?: string;
   /** How willing the peer is to be interrupted: `open`, `dnd` (do not disturb) or `focus`. */
@@ -161,6 +163,10 @@ export type RosterEntry = {
   /** The last heartbeat. */
   readonly ts: number;
 };
+
+/** Something that a peer can do, from its card. */
+export type RosterSkill = { readonly id: string; readonly name: string; readonly description?: string | undefined };
+const ReceivedSkills = z.array(z.object(AgentSkill.shape)).min(1);
 
 export type PresenceRead =
   | { readonly ok: true; readonly entry: RosterEntry }
@@ -180,6 +186,7 @@ export function readPresence(key: string, value: unknown, now: number, window = 
   if (card.id !== key) return { ok: false, key, why: "card.id is not the key" };
   const live = status !== "offline" && now - ts <= window;
   const raw = parsed.data as Record<string, unknown>;
+  const skills = card["skills"] === undefined ? undefined : ReceivedSkills.safeParse(card["skills"]).data;
   const runtime = readRuntime(raw["runtime"]);
   return {
     ok: true,
@@ -188,6 +195,7 @@ export function readPresence(key: string, value: unknown, now: number, window = 
       name: card.name,
       kind: card["kind"] === "endpoint" ? "endpoint" : "agent",
       ...(card.role === undefined ? {} : { role: card.role }),
+      ...(skills !== undefined && { skills }),
       status: live ? status : "offline",
       live,
       ...(parsed.data.activity === undefined ? {} : { activity: parsed.data.activity }),

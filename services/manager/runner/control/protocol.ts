@@ -15,6 +15,7 @@ import type { Json } from "../../../../shared/core/contract/canonical.ts";
 import type { ErrorCode } from "../../../../shared/core/contract/errors.ts";
 import type { McpServer } from "../../../../shared/agents/files/mcp-servers.ts";
 import type { ProjectInstructions } from "../../../../shared/agents/programs/presets/preset.ts";
+import type { A2aServer } from "../../../../shared/agents/programs/a2a-server.ts";
 import type { Sandbox } from "../../sandbox/place.ts";
 
 export type OsUser = { readonly uid: number; readonly gid: number; readonly home: string };
@@ -62,6 +63,7 @@ export type AgentCommand = {
   readonly file: string;
   readonly args: readonly string[];
   readonly env: Readonly<Record<string, string>>;
+  readonly a2a?: A2aServer;
   /** The MCP server that the agent is told to run. */
   readonly mcp: { readonly command: string; readonly args: string[] };
   /** The persona's MCP servers. The agent is told their `command` and `args`, which run them with their `settings`. */

@@ -3,12 +3,12 @@ import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { ClientContext, ContentBlock, SessionNotification, ToolCallUpdate } from "@agentclientprotocol/sdk";
+import { hasThreads } from "../../../../shared/agents/files/persona.ts";
 import type { AgentQuestion } from "../../../../shared/agents/contract/questions.ts";
 import type { RunnerContext } from "../context.ts";
 import type { AttachedFile } from "../control/protocol.ts";
 import { withoutMentions } from "../turns/prompts.ts";
 import type { ConversationState, Store } from "../turns/store.ts";
-import { hasThreads } from "../turns/threads.ts";
 import type { Conversations } from "./acp-conversation.ts";
 import { relayDenials } from "./acp-denials.ts";
 import { type Attempt, type Send, recovering } from "./acp-recovery.ts";
@@ -198,7 +198,7 @@ export function driveConversation(
     isModel,
     canReopen: conversations.canReopen,
     steer: canSteer ? steer : undefined,
-    prompt: (text, files = [], outputListener) => {
+    prompt: (text, { files }, outputListener) => {
       output = outputListener;
       attached = { files };
       isCancelled = false;

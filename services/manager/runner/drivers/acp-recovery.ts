@@ -4,11 +4,11 @@
  * One that has ended is reopened. If one is full, or has failed twice in a row, the prompt is tried in a new one. The
  * new one is kept only if it works, because otherwise the fault lay with the prompt or the agent.
  */
+import { hasThreads } from "../../../../shared/agents/files/persona.ts";
 import type { RunnerContext } from "../context.ts";
 import { recentHistory } from "../resume.ts";
-import { hasThreads } from "../turns/threads.ts";
 import type { Conversations } from "./acp-conversation.ts";
-import type { Driver, PromptResult } from "./driver.ts";
+import type { PromptResult } from "./driver.ts";
 import type { Explained } from "./vendors.ts";
 
 export type Attempt = PromptResult & Pick<Explained, "conversation">;
@@ -27,7 +27,7 @@ type Agent = Pick<Conversations, "close"> & {
 
 const MAX_ERRORS_IN_A_ROW = 2;
 
-export function recovering(context: RunnerContext, agent: Agent): Driver["prompt"] {
+export function recovering(context: RunnerContext, agent: Agent): (text: string) => Promise<PromptResult> {
   const { transcript, status, launch, dir } = context;
   let sessionId: string | undefined;
   let hasEnded = false;

@@ -1,6 +1,6 @@
 /** Opens a conversation for each thread, closes those that are idle, and reopens them when they are needed. */
-import { type ThreadState, pushBounded } from "../turns/store.ts";
-import { THREAD_LIMITS, maxConcurrentTurns } from "../turns/threads.ts";
+import type { ThreadState } from "../turns/store.ts";
+import { THREAD_LIMITS, maxConcurrentTurns, recallThread } from "../turns/threads.ts";
 import { type AcpConversation, type AcpProgram, driveConversation } from "./acp-prompts.ts";
 import type { HeldConversation } from "./driver.ts";
 
@@ -33,7 +33,7 @@ export class ThreadConversations {
 
   /** The conversation is opened by its first prompt. */
   use(thread: string): HeldConversation {
-    const memory = this.#recall(thread);
+    const memory = recallThread(this.#program.store, thread, this.#open.get(thread)?.memory);
     const entry = this.#open.get(thread) ?? this.#create(memory);
     this.#open.delete(thread);
     this.#open.set(thread, entry);
@@ -41,16 +41,6 @@ export class ThreadConversations {
     entry.isInUse = true;
     this.#closeExcess();
     return { driver: entry.conversation.driver, release: () => this.#release(entry) };
-  }
-
-  /** Returns the thread's stored state, and marks it as the most recently used. */
-  #recall(thread: string): ThreadState {
-    const threads = (this.#program.store.state.threads ??= []);
-    const index = threads.findIndex((each) => each.thread === thread);
-    const [stored] = index === -1 ? [] : threads.splice(index, 1);
-    const memory = this.#open.get(thread)?.memory ?? stored ?? { thread };
-    pushBounded(threads, memory, THREAD_LIMITS.remembered);
-    return memory;
   }
 
   #create(memory: ThreadState): OpenThread {

@@ -8,6 +8,7 @@ import { collectText } from "../long-text.ts";
 import { mustAsk, at } from "../../../../shared/agents/programs/presets/preset.ts";
 import { CHANGES_FILES } from "../turns/rules.ts";
 import { diffsOf } from "../turns/tool-call.ts";
+import { fileOf } from "./acp-files.ts";
 import { trackRecentWork } from "./acp-recent-work.ts";
 import { outputOf, recordPlan, recordResult, streamedOutputOf, textRecorder } from "./acp-transcript.ts";
 import type { Activity, OutputListener, RunningCall } from "./driver.ts";
@@ -57,6 +58,7 @@ export function collectUpdates(
   let collected = nothing;
   let chunkAt = 0;
   let messageId: string | undefined;
+  let files = 0;
   let hasAsked = false;
   const complete = (call: ToolCallUpdate): ToolCallUpdate => ({ ...running.get(call.toolCallId), ...call });
   const endPassage = (): void => {
@@ -118,7 +120,11 @@ export function collectUpdates(
         listener?.text(text);
         chunkAt = performance.now();
       }
-      if (update.content.type !== "text") listener?.content(update.content);
+      if (update.content.type !== "text" && listener?.file !== undefined) {
+        const file = fileOf(update.content, (files += 1));
+        if (file === undefined) transcript.add("runner", `Its ${update.content.type} is not sent with the answer`);
+        else listener.file(file);
+      }
       const used = tokensOf(update);
       if (used !== undefined) collected = { ...collected, tokens: (collected.tokens ?? 0) + used };
     },

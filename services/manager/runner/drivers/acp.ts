@@ -7,6 +7,7 @@ import {
   client,
   ndJsonStream,
 } from "@agentclientprotocol/sdk";
+import { hasThreads } from "../../../../shared/agents/files/persona.ts";
 import { pause } from "../../../../shared/core/async/wait.ts";
 import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
 import type { RunnerContext } from "../context.ts";
@@ -17,7 +18,6 @@ import { hasSwitched, readHistory, takeOver } from "../resume.ts";
 import { outputRecorder } from "../transcript.ts";
 import { baseInstructions, projectLine } from "../turns/prompts.ts";
 import type { Store } from "../turns/store.ts";
-import { hasThreads } from "../turns/threads.ts";
 import { initialize, storedConversation } from "./acp-conversation.ts";
 import { questionsInForm } from "./acp-elicitation.ts";
 import { messagesOnly } from "./acp-output.ts";

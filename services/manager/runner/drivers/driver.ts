@@ -1,8 +1,8 @@
-/** What the turn scheduler needs from an ACP or terminal agent. */
-import type { ContentBlock } from "@agentclientprotocol/sdk";
+/** What the turn scheduler needs from an ACP, A2A or terminal agent. */
 import type { AgentActivity } from "../../../../shared/agents/contract/activity.ts";
 import type { AgentQuestion } from "../../../../shared/agents/contract/questions.ts";
-import type { PresenceCondition } from "../../../../shared/messaging/contract/presence.ts";
+import type { FileToSend } from "../../../../shared/messaging/client/requests/types.ts";
+import type { PresenceCondition, RosterSkill } from "../../../../shared/messaging/contract/presence.ts";
 import type { AttachedFile } from "../control/protocol.ts";
 
 export type ConditionCode = PresenceCondition["code"];
@@ -61,20 +61,39 @@ export type OutputListener = {
   readonly text: (text: string) => void;
   /** Tool calls divide the text into passages, of which the last is the answer. */
   readonly endPassage: () => void;
-  /** Gets what is not text, such as an image. */
-  readonly content: (block: ContentBlock) => void;
+  /** Absent if the answer cannot have files. */
+  readonly file?: ((file: FileToSend) => void) | undefined;
 };
+
+/** What a turn is for, without the runner's headings and instructions. */
+export type PlainMessage = {
+  /** The same in each attempt. */
+  readonly key: string;
+  readonly from: string;
+  readonly text: string;
+  readonly files: readonly AttachedFile[];
+  readonly schema?: Readonly<Record<string, string>> | undefined;
+  /** Why the previous answer did not match the schema. */
+  readonly lastAttempt?: string | undefined;
+};
+
+/** `outage` says why an agent's server cannot be reached. */
+export type RemoteHealth = { readonly skills: readonly RosterSkill[]; readonly outage?: string };
 
 /** A conversation that stays open until `release` is called. */
 export type HeldConversation = { readonly driver: Driver; readonly release: () => void };
 
 export type Driver = {
+  /** Whether a failed turn is not repeated, unless an outage is its cause. */
+  readonly isFailureFinal?: boolean;
+  /** For an agent that is a server. Calls the listener now, and after each change. */
+  readonly watchHealth?: (listener: (health: RemoteHealth) => void) => void;
   /** Returns a thread's own conversation. Absent if the program can have only one. */
   readonly forThread?: (thread: string) => HeldConversation;
   /** A running total of this conversation's cost. Absent if the agent has no other conversation. */
   readonly spent?: () => number;
-  /** Runs one turn, whose text has the paths of `files`. Never rejects. */
-  readonly prompt: (text: string, files?: readonly AttachedFile[], listener?: OutputListener) => Promise<PromptResult>;
+  /** Runs one turn, whose `text` is the complete prompt for a model. Never rejects. */
+  readonly prompt: (text: string, message: PlainMessage, listener?: OutputListener) => Promise<PromptResult>;
   /** Whether the prompts are known to go to a language model, and not to a program that parses them. */
   readonly isModel?: boolean;
   /** Whether the conversation would survive a restart of the program. */

@@ -1,11 +1,12 @@
 /** The socket on which an agent reaches its MCP tools. The MCP server is loaded when the agent first connects. */
 import type { Socket } from "node:net";
+import { hasThreads } from "../../../../shared/agents/files/persona.ts";
 import { deferred } from "../../../../shared/core/async/deferred.ts";
 import type { RunnerContext } from "../context.ts";
 import { listen } from "../control/socket.ts";
 import { agentSocketPath } from "../files.ts";
 import { baseInstructions } from "../turns/prompts.ts";
-import { THREAD_LIMITS, hasThreads } from "../turns/threads.ts";
+import { THREAD_LIMITS } from "../turns/threads.ts";
 import { type ToolHost, toolAgent } from "./tool-agent.ts";
 
 type HostOf = (thread: string | undefined) => ToolHost;

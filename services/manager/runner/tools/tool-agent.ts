@@ -3,6 +3,7 @@
  * and sends are linked to the current turn.
  */
 import { once } from "node:events";
+import { hasThreads } from "../../../../shared/agents/files/persona.ts";
 import { waitAtMost } from "../../../../shared/core/async/wait.ts";
 import { type MessageOptions, extractMentions } from "../../../../shared/messaging/client/publish/compose.ts";
 import { resolveRecipient } from "../../../../shared/messaging/client/publish/recipient.ts";
@@ -20,7 +21,7 @@ import type { RequestStatus } from "../../../../shared/messaging/contract/reques
 import { REQUEST_ID, isOpenState } from "../../../../shared/messaging/contract/requests.ts";
 import { messageKey } from "../turns/intake.ts";
 import { stateParts } from "../turns/replies.ts";
-import { hasThreads, rememberThread } from "../turns/threads.ts";
+import { rememberThread } from "../turns/threads.ts";
 import { contextIdOf } from "../turns/exchanges.ts";
 import { fitting, isPost } from "../turns/queue.ts";
 import { type Input, type Request, pushBounded } from "../turns/store.ts";

@@ -1,6 +1,6 @@
 /**
- * Collects the files of an answer: those that the agent saves in a directory for that request, and the images and
- * embedded resources of its ACP messages.
+ * Collects the files of an answer: those that the agent saves in a directory for that request, and those that are
+ * embedded in its messages.
  *
  * Invariant: the runner reads and removes nothing outside that directory. The runner can have rights that a sandboxed
  * agent lacks, so it follows no link, even one that is created meanwhile.
@@ -9,7 +9,6 @@ import { createHash } from "node:crypto";
 import { closeSync, constants, openSync, readdirSync, rmdirSync, unlinkSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { basename, join } from "node:path";
-import type { ContentBlock } from "@agentclientprotocol/sdk";
 import { badRequest, systemCode } from "../../../../shared/core/contract/errors.ts";
 import { uploadAll } from "../../../../shared/messaging/client/requests/files.ts";
 import type { FileToSend } from "../../../../shared/messaging/client/requests/types.ts";
@@ -40,13 +39,10 @@ export class AnswerFiles {
     this.#reader = from;
   }
 
-  addContent(block: ContentBlock): void {
+  readonly add = (file: FileToSend): void => {
     // One more than the limit is enough for `upload` to refuse them.
-    if (this.#embedded.length > MAX_FILES_PER_MESSAGE) return;
-    const file = fileOf(block, this.#embedded.length + 1);
-    if (file === undefined) this.#context.transcript.add("runner", `Its ${block.type} is not sent with the answer`);
-    else this.#embedded.push(file);
-  }
+    if (this.#embedded.length <= MAX_FILES_PER_MESSAGE) this.#embedded.push(file);
+  };
 
   async upload(): Promise<ArtifactPart[]> {
     const directory = this.#openDirectory();
@@ -113,15 +109,3 @@ const pathsIn = ({ path }: OpenDirectory): string[] =>
   readdirSync(path)
     .toSorted()
     .map((name) => join(path, name));
-
-function fileOf(block: ContentBlock, number: number): FileToSend | undefined {
-  if (block.type === "image" || block.type === "audio") {
-    const name = `${block.type}-${number}.${basename(block.mimeType)}`;
-    return { name, mediaType: block.mimeType, content: Buffer.from(block.data, "base64") };
-  }
-  if (block.type !== "resource") return undefined;
-  const { resource } = block;
-  const name = basename(resource.uri) || `file-${number}`;
-  const content = "text" in resource ? resource.text : Buffer.from(resource.blob, "base64");
-  return { name, mediaType: resource.mimeType ?? undefined, content };
-}

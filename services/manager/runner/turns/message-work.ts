@@ -74,17 +74,19 @@ export class MessageWork {
   }
 
   /** Streams the latest passage that is not blank, because that becomes the answer. */
-  readonly listener: OutputListener = {
-    text: (text) => {
-      if (this.#isInPassage) return this.#work?.write(text);
-      if (text.trim() === "") return;
-      this.#isInPassage = true;
-      this.#work?.restart();
-      this.#work?.write(text.trimStart());
-    },
-    endPassage: () => void (this.#isInPassage = false),
-    content: (block) => this.answer?.files.addContent(block),
-  };
+  get listener(): OutputListener {
+    return {
+      text: (text) => {
+        if (this.#isInPassage) return this.#work?.write(text);
+        if (text.trim() === "") return;
+        this.#isInPassage = true;
+        this.#work?.restart();
+        this.#work?.write(text.trimStart());
+      },
+      endPassage: () => void (this.#isInPassage = false),
+      file: this.answer?.files.add,
+    };
+  }
 
   end(): void {
     this.#work?.end();

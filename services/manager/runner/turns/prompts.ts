@@ -1,6 +1,7 @@
 /** Everything that the runner itself says to a model. Text from peers appears only in JSON lines and text blocks. */
 import { jsonLine } from "../../../../shared/mcp/format.ts";
 import type { AttachedFile, Launch, WorkflowTurn } from "../control/protocol.ts";
+import type { PlainMessage } from "../drivers/driver.ts";
 import type { TrackedRequest } from "./store.ts";
 
 export function baseInstructions({ access, persona }: Launch): string {
@@ -105,4 +106,16 @@ export function withoutMentions(prompt: string, also = ""): string {
 export function readable(line: string): string {
   const { kind, from, name, channel, run, text } = JSON.parse(line) as Record<string, string | undefined>;
   return `${channel === undefined ? kind : `#${channel}`} from ${name ?? (run === undefined ? from : `run ${run}`)}: ${text ?? "(no text)"}`;
+}
+
+type MessageLine = Partial<PlainMessage> & { readonly continues?: boolean };
+
+/** Reads the text of a turn's JSON lines back. The other fields are those of the first. */
+export function plainMessageOf(lines: readonly string[]): Omit<PlainMessage, "key" | "files"> {
+  const parsed = lines.map((line) => JSON.parse(line) as MessageLine);
+  const { from = "", schema, lastAttempt } = parsed[0] ?? {};
+  const pieces = parsed.map(({ text = "", continues }, index) =>
+    continues || index === parsed.length - 1 ? text : `${text}\n\n`,
+  );
+  return { from, schema, lastAttempt, text: pieces.join("") };
 }

@@ -1,8 +1,9 @@
 /** Keeps track of which conversations are busy, and of whether another turn can run beside the others. */
+import { hasThreads } from "../../../../shared/agents/files/persona.ts";
 import type { AgentActivity } from "../../../../shared/agents/contract/activity.ts";
 import type { Driver, HeldConversation } from "../drivers/driver.ts";
 import type { Input } from "./store.ts";
-import { hasThreads, maxConcurrentTurns } from "./threads.ts";
+import { maxConcurrentTurns } from "./threads.ts";
 import { Turn, type TurnContext } from "./turn.ts";
 
 /** Undefined stands for the main conversation. */

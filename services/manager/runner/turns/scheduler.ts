@@ -38,6 +38,8 @@ export class Scheduler {
   readonly running: RunningTurns;
   /** The last turn, if it failed and its inputs will be tried again. `count` is the number of failures in a row. */
   #retry: (Delay & { readonly turn: Turn; readonly count: number }) | undefined;
+  /** Why the agent's server cannot be reached. */
+  #serverOutage: string | undefined;
   #rateLimits = 0;
   /** From the last turn's error, or from another agent of the same account. */
   #usageLimit: UsageLimit | undefined;
@@ -54,6 +56,13 @@ export class Scheduler {
     this.#offer = new FallbackOffer(context);
     context.queue.on("added", () => {
       for (const turn of this.running.all()) turn.steer();
+      this.#advance();
+    });
+    driver.watchHealth?.(({ outage, skills }) => {
+      if (this.#serverOutage !== undefined && outage === undefined) this.#retry = undefined;
+      this.#serverOutage = outage;
+      context.session.setPresence({ skills });
+      context.status.warn("server", outage && "requests wait until its A2A server is available");
       this.#advance();
     });
     this.#advance();
@@ -147,6 +156,7 @@ export class Scheduler {
   #delay(): Delay | undefined {
     const { store, launch } = this.#context;
     if (store.state.paused !== undefined) return { reason: store.state.paused, until: Infinity };
+    if (this.#serverOutage !== undefined) return { reason: this.#serverOutage, until: Infinity, code: "server" };
     const limit = reachedLimit(launch.persona, store.state, Date.now());
     if (limit !== undefined) return { ...limit, code: "budget" };
     const untilReset = this.#delayUntilReset();

@@ -64,7 +64,18 @@ export type Input = {
 /** Amounts by the epoch millisecond at which they stop counting, oldest first. */
 export type Usage = [expiresAt: number, amount: number][];
 
+/** A message for an A2A server, and the task that it has started. `key` is its input's. */
+export type SentMessage = {
+  readonly key: string;
+  readonly messageId: string;
+  sends: number;
+  taskId?: string | undefined;
+  isNewConversation?: boolean;
+};
+
 export type ConversationState = {
+  /** An A2A server's ids of the conversation and of its last task. */
+  remote?: { readonly contextId: string; readonly taskId?: string | undefined } | undefined;
   conversation?: { readonly preset: string; readonly sessionId: string } | undefined;
   /** A digest of the conversation's id and the instructions that it was given. */
   instructed?: string | undefined;
@@ -76,6 +87,7 @@ export type ConversationState = {
 export type ThreadState = ConversationState & { readonly thread: string; cost?: number | undefined };
 
 export type StoredState = ConversationState & {
+  sentMessages?: SentMessage[] | undefined;
   /** The most recently used comes last. */
   threads?: ThreadState[] | undefined;
   /** The latest messages that the agent has sent, with their threads, so that a reply returns to the same conversation. */

@@ -6,13 +6,13 @@
  * because their senders read each other's text anyway.
  */
 import { createHash } from "node:crypto";
-import type { Persona } from "../../../../shared/agents/files/persona.ts";
+import { type Persona, hasThreads } from "../../../../shared/agents/files/persona.ts";
 import type { InboxItem } from "../../../../shared/messaging/client/inbox/item.ts";
 import { termsOf } from "../../../../shared/messaging/client/requests/work.ts";
 import type { Session } from "../../../../shared/sdk/session/types.ts";
 import type { AgentCommand, RunnerInput } from "../control/protocol.ts";
 import { answeredId, exchangeIn } from "./replies.ts";
-import { type Store, pushBounded } from "./store.ts";
+import { type Store, type ThreadState, pushBounded } from "./store.ts";
 
 export const THREAD_LIMITS = {
   /** Open conversations, unless `maxConcurrentTurns` is higher. Some programs start a process for each. */
@@ -25,14 +25,14 @@ export const THREAD_LIMITS = {
 
 /** More than the delegations that are stored, so that each of those finds its thread. */
 const MAX_SENT_MESSAGES = 512;
-
-export const hasThreads = ({ conversations }: Persona): boolean => conversations === "per-thread";
+/** A server is built for several requests at once. */
+const A2A_TURNS = 16;
 
 /** OpenCode starts one tool server for all its conversations, so a tool call does not show which one makes it. */
 export const sharesToolServer = ({ preset }: AgentCommand): boolean => preset === "opencode";
 
 export const maxConcurrentTurns = ({ launch: { persona }, command }: RunnerInput): number =>
-  hasThreads(persona) && !sharesToolServer(command) ? (persona.maxConcurrentTurns ?? 1) : 1;
+  hasThreads(persona) && !sharesToolServer(command) ? (persona.maxConcurrentTurns ?? (command.a2a ? A2A_TURNS : 1)) : 1;
 
 /** A run's agent ends with the run, and with it the conversations that it has. */
 export const takesRoleRequests = ({ launch, session }: RunnerInput & { readonly session: Session }): boolean =>
@@ -62,4 +62,14 @@ export function threadOfMessage(
 export function rememberThread(store: Store, messageId: string, thread: string | undefined): void {
   pushBounded((store.state.sentFrom ??= []), [messageId, thread ?? null], MAX_SENT_MESSAGES);
   store.saveSoon();
+}
+
+/** Returns a thread's stored state, and marks it as the most recently used. `inUse` is the state of an open conversation. */
+export function recallThread(store: Store, thread: string, inUse?: ThreadState): ThreadState {
+  const threads = (store.state.threads ??= []);
+  const index = threads.findIndex((each) => each.thread === thread);
+  const [stored] = index === -1 ? [] : threads.splice(index, 1);
+  const memory = inUse ?? stored ?? { thread };
+  pushBounded(threads, memory, THREAD_LIMITS.remembered);
+  return memory;
 }

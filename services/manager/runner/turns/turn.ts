@@ -22,7 +22,7 @@ import { type TurnEnd, answerRequest, answerSteered } from "./final-text.ts";
 import { countTurn } from "./limits.ts";
 import { MessageWork } from "./message-work.ts";
 import type { Permissions } from "./permissions.ts";
-import { Heading, hungCallLine, readable } from "./prompts.ts";
+import { Heading, hungCallLine, plainMessageOf, readable } from "./prompts.ts";
 import { questionsIn, withQuestions } from "./questions.ts";
 import { type InputQueue, isFromPerson, isPost } from "./queue.ts";
 import { isPerson, sendAutomatic, sendRefusal } from "./replies.ts";
@@ -154,6 +154,10 @@ export class Turn {
     if (phase === "interrupted") return this.setAside("cancelled", "its turn was interrupted");
     if (isCutShort) return this.#postpone();
     if (ending.ended === "normally") return this.#complete(ending, steered);
+    if (ending.outage === undefined && this.#driver.isFailureFinal === true) {
+      status.warn("turn", `${TurnWarning.GaveUp}: ${ending.message}`);
+      return this.setAside("failed", ending.message);
+    }
     // An outage is the fault of the model's provider, not of the inputs.
     if (ending.outage !== undefined) this.excuse();
     if (ending.outage !== undefined || failures < MAX_FAILURES) return ending;
@@ -265,11 +269,12 @@ export class Turn {
       ...this.inputs.flatMap((input) => (isPost(input) ? [] : [input.heading, ...this.#linesOf(input)])),
     ].join("\n");
     this.#phase = "prompting";
-    const result = this.#driver.prompt(
-      text,
-      this.#message?.files ?? workflows.filesOf(this.key),
-      this.#message?.listener,
+    const allLines = this.inputs.flatMap(({ key, lines }) =>
+      key === this.key ? (this.#message?.lines() ?? lines) : lines,
     );
+    const files = this.#message?.files ?? workflows.filesOf(this.key);
+    const message = { ...plainMessageOf(allLines), key: this.key, files };
+    const result = this.#driver.prompt(text, message, this.#message?.listener);
     for (const { lines } of this.inputs) for (const line of lines) transcript.add("prompt", readable(line));
 
     const stopWatching = watchTurn(this.#context, this.#driver, {

@@ -57,7 +57,7 @@ export type PresetContext = AgentSetup & {
 
 export type Preset = {
   /** How the runner prompts the agent: over ACP, through a terminal, or not at all (`program`). */
-  readonly driver: "acp" | "terminal" | "program";
+  readonly driver: "acp" | "terminal" | "program" | "a2a";
   /** What to do if the agent does not connect to Cotal's MCP tools. */
   readonly toolsHint?: string;
   /**

@@ -22,6 +22,7 @@ import {
   Presence as PresenceSchema,
   type PresenceRuntime,
   RUNTIME_SOURCE,
+  type RosterSkill,
   checkMeta,
 } from "../../contract/presence.ts";
 import type { Events } from "../events.ts";
@@ -47,6 +48,8 @@ export type PresenceChange = {
   readonly attention?: NonNullable<Presence["attention"]>;
   /** By channel name, the channels that the actor declares `quiet` or `muted`. */
   readonly channelModes?: NonNullable<Presence["channelModes"]> | null;
+  /** Replaces the skills of its card. */
+  readonly skills?: readonly RosterSkill[];
   /** When the actor last made progress in its work, in epoch milliseconds. */
   readonly activeAt?: number;
 };
@@ -92,7 +95,7 @@ export type PresenceOptions = {
 
 export function createPresence(options: PresenceOptions): PresenceWriter {
   const { identity, publisher, events, now } = options;
-  const card = buildCard(identity, options.card);
+  let card = buildCard(identity, options.card);
   const runtime = runtimeOf(identity.uid);
   const { presence } = spaceNames(identity.space).bucket;
   const subject = kvKey(presence, identity.id);
@@ -123,8 +126,9 @@ export function createPresence(options: PresenceOptions): PresenceWriter {
     stop,
     set: (change) => {
       const next = applyChange(state, change, now());
-      assertValid({ card, ...next, ts: now() });
-      state = next;
+      const nextCard = change.skills === undefined ? card : { ...card, skills: [...change.skills] };
+      assertValid({ card: nextCard, ...next, ts: now() });
+      [card, state] = [nextCard, next];
       if (timer !== undefined) beat();
     },
     start: () => {

@@ -1,0 +1,83 @@
+/** Converts a turn's message to A2A's parts, and a task's parts to an answer. */
+import { readFile, stat } from "node:fs/promises";
+import { basename } from "node:path";
+import type { Part } from "@a2a-js/sdk";
+import { httpUrl } from "../../../../../shared/agents/files/a2a-fields.ts";
+import { mediaTypeOf } from "../../../../../shared/messaging/client/files/names.ts";
+import type { OutputListener, PlainMessage } from "../driver.ts";
+import type { ServerConnection } from "./connection.ts";
+import { LimitExceeded, MAX_REPLY_BYTES, isAllowed } from "./http.ts";
+import { textIn } from "./task-view.ts";
+
+/** Files are sent inside the JSON of the request. */
+const MAX_SENT_BYTES = 20 * 2 ** 20;
+
+const partOf = (content: Part["content"], filename = "", mediaType = ""): Part => ({
+  content,
+  filename,
+  mediaType,
+  metadata: undefined,
+});
+
+export async function partsOf({ text, schema, lastAttempt, files }: PlainMessage): Promise<Part[]> {
+  // A2A has no field for a schema, and an unchanged agent passes only text to its model.
+  const paragraphs = [
+    text,
+    ...(schema === undefined
+      ? []
+      : [`Answer with only a JSON object that has these fields and types: ${JSON.stringify(schema)}`]),
+    ...(lastAttempt === undefined ? [] : ["Your last answer did not have that form."]),
+  ];
+  const parts = [partOf({ $case: "text", value: paragraphs.join("\n\n") })];
+  let bytes = 0;
+  for (const { name, path } of files) {
+    bytes += (await stat(path)).size;
+    if (bytes > MAX_SENT_BYTES) throw new LimitExceeded(`the files for it are over ${MAX_SENT_BYTES / 2 ** 20} MiB`);
+    parts.push(
+      partOf({ $case: "raw", value: await readFile(path) }, name, mediaTypeOf(name) ?? "application/octet-stream"),
+    );
+  }
+  return parts;
+}
+
+/** With a schema, the data alone is the answer. */
+export function answerText(groups: readonly (readonly Part[])[], hasSchema: boolean): string {
+  const data = groups.flat().flatMap(({ content }) => (content?.$case === "data" ? JSON.stringify(content.value) : []));
+  const paragraphs = hasSchema && data.length > 0 ? data : [...groups.map(textIn), ...data];
+  return paragraphs.filter(Boolean).join("\n\n").trim();
+}
+
+/** Passes the files among the parts to `addFile`. Returns a remark on each that was left out. */
+export async function deliverFiles(
+  { server, fetch }: ServerConnection,
+  parts: readonly Part[],
+  addFile: OutputListener["file"],
+  signal: AbortSignal,
+): Promise<string[]> {
+  const remarks: string[] = [];
+  let bytes = 0;
+  const download = async (url: string): Promise<Buffer> => {
+    // The file's host may be another than the agent's server, so its failure is no outage of that server.
+    const response = await fetch(url, { signal }).catch((error: Error) => {
+      throw new Error(`its file cannot be fetched: ${error.message}`);
+    });
+    if (!response.ok) throw new Error(`its file cannot be fetched: HTTP ${response.status}`);
+    return Buffer.from(await response.arrayBuffer());
+  };
+  for (const { content, filename, mediaType } of parts) {
+    if (content?.$case !== "raw" && content?.$case !== "url") continue;
+    const url = content.$case === "url" ? httpUrl(content.value) : undefined;
+    const name = filename || basename(url?.pathname ?? "") || "file";
+    if (content.$case === "url" && (addFile === undefined || !isAllowed(server, url))) {
+      remarks.push(`[The file ${name} was not fetched. Its address is ${content.value}]`);
+    } else if (addFile === undefined) {
+      remarks.push(`[The file ${name} is left out, because only a request can return files.]`);
+    } else {
+      const file = content.$case === "raw" ? content.value : await download(content.value);
+      bytes += file.length;
+      if (bytes > MAX_REPLY_BYTES) throw new LimitExceeded(`its files are over ${MAX_REPLY_BYTES / 2 ** 20} MiB`);
+      addFile({ name, content: file, mediaType: mediaType || undefined });
+    }
+  }
+  return remarks;
+}

@@ -1,0 +1,25 @@
+/** The fields of a persona with `agent: a2a`. In any other persona, these names are ordinary metadata. */
+import { z } from "zod";
+
+const MAX_LENGTH = 4096;
+const URL_HINT = "expected an address such as http://127.0.0.1:9000, without a user or password";
+
+/** Returns undefined unless the text is an HTTP or HTTPS address without a user or password. */
+export function httpUrl(text: string, base?: URL): URL | undefined {
+  const url = URL.canParse(text, base?.href) ? new URL(text, base) : undefined;
+  const isHttp = url?.protocol === "http:" || url?.protocol === "https:";
+  return isHttp && url.username === "" && url.password === "" ? url : undefined;
+}
+
+export const A2aFields = z
+  .object({
+    /** The server's address, or that of its agent card. */
+    url: z
+      .string(URL_HINT)
+      .max(MAX_LENGTH)
+      .refine((text) => httpUrl(text) !== undefined, URL_HINT),
+    /** Their values can name the manager's environment variables, as in `Bearer ${TOKEN}`. */
+    headers: z.record(z.string().regex(/^[\w-]{1,128}$/, "expected the name of a header"), z.string().max(MAX_LENGTH)),
+  })
+  .partial();
+export type A2aFields = z.infer<typeof A2aFields>;

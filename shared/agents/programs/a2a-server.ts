@@ -1,0 +1,56 @@
+/** Which A2A server a persona names, and which addresses its agent may call. */
+import { ErrorCode, notExecuted } from "../../core/contract/errors.ts";
+import { httpUrl } from "../files/a2a-fields.ts";
+import { expandVariables } from "../files/mcp-servers.ts";
+import type { Persona } from "../files/persona.ts";
+
+export const ORIGINS_VARIABLE = "COTAL_MANAGER_A2A_ORIGINS";
+
+export type A2aServer = {
+  readonly url: string;
+  /** Sent only to the origin of `url`. */
+  readonly headers: Readonly<Record<string, string>>;
+  /** The values of the variables in `headers`. */
+  readonly secrets: readonly string[];
+  /** The only origins that a card, a redirect or a file part can lead to. */
+  readonly origins: readonly string[];
+};
+
+const HEADER_VALUE = /^[\t\x20-\x7e]*$/;
+
+/** Returns undefined in place of an entry that is not an origin. */
+export function parseOrigins(list: string): (string | undefined)[] {
+  const entries = list.split(",").filter((entry) => entry.trim() !== "");
+  return entries
+    .map((entry) => httpUrl(entry))
+    .map((url) => (url?.href === `${url?.origin}/` ? url.origin : undefined));
+}
+
+/** `env` is the manager's. Throws if the agent may not call its server, or a variable is missing. */
+export function a2aServerOf(persona: Persona, env: NodeJS.ProcessEnv): A2aServer {
+  const refusal = (why: string, next: string, code: ErrorCode = ErrorCode.FailedPrecondition): Error =>
+    notExecuted(code, `cannot start ${persona.name}: ${why}`, next);
+  const url = httpUrl(persona.url ?? "");
+  if (url === undefined) throw refusal("it has no url", "set agent: a2a and url in its persona");
+  const allowed = parseOrigins(env[ORIGINS_VARIABLE] ?? "").filter((origin) => origin !== undefined);
+  if (persona.isFromClient === true && !allowed.includes(url.origin)) {
+    const next = `ask the operator to add it to ${ORIGINS_VARIABLE}, or use a persona file on the manager's host`;
+    throw refusal(`a stored persona may not call ${url.origin}`, next, ErrorCode.PermissionDenied);
+  }
+
+  const secrets: string[] = [];
+  const valueOf = (variable: string, fallback?: string): string => {
+    const value = env[variable]?.trim() || fallback;
+    if (value === undefined)
+      throw refusal(`${variable} is not set in the manager's environment`, "set it and restart the space");
+    secrets.push(value);
+    return value;
+  };
+  const headers = Object.entries(persona.headers ?? {}).map(([name, template]) => {
+    const value = expandVariables(template, valueOf);
+    // The error of `fetch` would quote the value.
+    if (!HEADER_VALUE.test(value)) throw refusal(`the header ${name} has an invalid character`, "use printable ASCII");
+    return [name, value] as const;
+  });
+  return { url: url.href, headers: Object.fromEntries(headers), secrets, origins: [url.origin, ...allowed] };
+}

@@ -1,0 +1,43 @@
+import { expect, test } from "vitest";
+import { parseDefinedPersona, parseStoredPersona } from "../../../shared/agents/files/defined-persona.ts";
+import { formatPersona, parsePersona } from "../../../shared/agents/files/persona-file.ts";
+import { checkLaunch } from "../../../shared/agents/programs/find.ts";
+
+const textOf = (...fields: string[]): string => `---\n${fields.join("\n")}\n---\n`;
+const A2A = ["agent: a2a", "url: http://triage:9000/a2a"];
+const HEADERS = 'headers: {Authorization: "Bearer ${TOKEN}"}';
+
+test("a stored persona may name only an allowed origin, and a file any", () => {
+  const launch = (parse, origins: string, ...fields: string[]) =>
+    checkLaunch(parse(textOf(...A2A, ...fields), "a.md").persona, ".", { COTAL_MANAGER_A2A_ORIGINS: origins }).a2a;
+  expect(launch(parsePersona, "").origins).toEqual(["http://triage:9000"]);
+  expect(launch(parseStoredPersona, "https://a.example, HTTP://Triage:9000/").url).toBe("http://triage:9000/a2a");
+  for (const origins of ["", "http://triage:900", "https://triage:9000", "http://triage:9000/other"])
+    expect(() => launch(parseStoredPersona, origins, "isFromClient: false")).toThrow("may not call http://triage:9000");
+});
+
+test("only a file can have headers, whose variables must be set", () => {
+  const { persona } = parsePersona(textOf(...A2A, HEADERS), "a.md");
+  expect(parsePersona(formatPersona(persona), "a.md").persona).toEqual(persona);
+  expect(checkLaunch(persona, ".", { TOKEN: "abc\n" }).a2a.headers).toEqual({ Authorization: "Bearer abc" });
+  expect(() => checkLaunch(persona, ".", {})).toThrow("TOKEN is not set");
+  expect(() => checkLaunch(persona, ".", { TOKEN: "a\nb" })).toThrow("invalid character");
+  expect(() => parseDefinedPersona(textOf(...A2A, HEADERS), "a.md")).toThrow("may set headers");
+});
+
+test.each([
+  [["agent: a2a"], "needs a url"],
+  [["agent: a2a", "url: localhost:9000"], "expected an address"],
+  [["agent: a2a", "url: http://user:word@triage"], "without a user"],
+  [[...A2A, "sandbox: true"], "cannot confine"],
+  [[...A2A, "conversations: shared", "maxConcurrentTurns: 2"], "one turn at a time"],
+  [["agent: terminal", "command: sh", "conversations: per-thread"], "apart"],
+])("%j is refused", (fields, message) => {
+  expect(() => parsePersona(textOf(...fields), "a.md")).toThrow(message);
+});
+
+test("in any other persona, url is still metadata, even if a spawn changes its agent", () => {
+  const { persona, warnings } = parseStoredPersona(textOf("url: http://triage:9000"), "a.md");
+  expect([persona.metadata, warnings]).toEqual([{ url: "http://triage:9000" }, []]);
+  expect(() => checkLaunch({ ...persona, agent: "a2a" }, ".", {})).toThrow("it has no url");
+});
