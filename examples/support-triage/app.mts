@@ -62,7 +62,9 @@ async function handleTicket(session: Session, ticket: string, approve: Approver)
   const { runId } = await runs.start({ source: WORKFLOW, input: ticket });
   for await (const event of runs.follow(runId)) {
     if (event.kind !== "step" || event.step.kind !== "checkpoint" || event.step.state !== "pending") continue;
-    const { prompt } = event.step.input as { prompt: string };
+    const { steps } = await runs.steps(runId, { state: "pending" });
+    const { prompt } = (steps[0]?.input ?? {}) as { prompt?: string };
+    if (prompt === undefined) continue;
     await runs.answer(runId, { step: event.step.key, value: { approved: await approve(prompt) } });
   }
   const { state, output, error } = await runs.result(runId);

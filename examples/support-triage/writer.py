@@ -8,6 +8,7 @@ import json
 from uuid import uuid4
 
 import acp
+from acp.schema import AgentMessageChunk, TextContentBlock
 
 
 def text_of(prompt):
@@ -40,7 +41,8 @@ class Writer:
         for word in f"{greeting} {text_of(prompt)}".split():
             if session_id in self.cancelled:
                 return acp.PromptResponse(stop_reason="cancelled")
-            await self.client.session_update(session_id=session_id, update=acp.update_agent_message_text(f"{word} "))
+            chunk = AgentMessageChunk(content=TextContentBlock(text=f"{word} "))
+            await self.client.session_update(session_id=session_id, update=chunk)
             await asyncio.sleep(0.05)
         return acp.PromptResponse(stop_reason="end_turn")
 
