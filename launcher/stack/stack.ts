@@ -55,6 +55,7 @@ import { spaceActions } from "./space-actions.ts";
 import { waitForRegistration } from "./registration.ts";
 import { renewUntilStopped } from "./renewal.ts";
 import { LOST_STREAMS_ADVICE } from "../../shared/spaces/contract/lost-streams.ts";
+import { startPageExchange } from "./page-exchange.ts";
 
 export type StackOptions = {
   /** Path of the state directory. */
@@ -259,6 +260,7 @@ async function bringUp(options: StackOptions, children: Supervised[], recorder: 
   // The daemons must start together, because each waits for streams or ledger rows that another creates.
   await Promise.all(daemons.map((name) => timed(name, DAEMONS[name].purpose, async () => loading.get(name))));
   await untilRegistered(daemons);
+  if (auth === "user") await startPageExchange(options);
   signal.throwIfAborted();
   isStarting = false;
   recorder.phase("ready");

@@ -11,17 +11,10 @@
  */
 import { once } from "node:events";
 import { existsSync } from "node:fs";
-import {
-  type IncomingMessage,
-  type Server,
-  type ServerResponse,
-  createServer,
-  request as httpRequest,
-} from "node:http";
+import { type IncomingMessage, type Server, type ServerResponse, createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
-import { pipeline } from "node:stream";
-import { ErrorCode, notExecuted, toCotalError } from "../../shared/core/contract/errors.ts";
+import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 import { parseJson } from "../../shared/core/contract/json.ts";
 import { tryReadFile, unlessFailing } from "../../shared/core/files.ts";
 import { isSameSecret } from "../../shared/core/keys/same-secret.ts";
@@ -33,6 +26,7 @@ import { storedAuthMode } from "../../shared/identity/keys/space-file.ts";
 import { LOOPBACK, launcherPaths } from "../../shared/local/state-folder.ts";
 import type { SpaceLocation } from "./notifier.ts";
 import { wakeSpace } from "../../shared/local/wake.ts";
+import { forwardRequest, refuse } from "./forward-request.ts";
 
 export type WakeListeners = {
   /** Puts the address of a closed space's listener in the exchange's file. */
@@ -133,17 +127,5 @@ function forward(
   const hasSecret = isSameSecret(String(request.headers[ExchangeHeader.AccessSecret]), ownSecret);
   const headers = { ...request.headers, ...(hasSecret && { [ExchangeHeader.AccessSecret]: exchange.capability }) };
   // As an option, the path cannot name another host.
-  const options = { method: request.method, path: request.url, headers, agent: false };
-  const upstream = httpRequest(exchange.url, options, (reply) => {
-    pipeline(reply, response.writeHead(reply.statusCode ?? 502, reply.headers), () => undefined);
-  });
-  // Clients treat a closed connection as an exchange that is down.
-  upstream.on("error", () => response.writableEnded || response.destroy());
-  response.on("close", () => upstream.destroy());
-  request.pipe(upstream);
-}
-
-function refuse(response: ServerResponse, thrown: unknown): void {
-  const { code, message: error, next, outcome } = toCotalError(thrown);
-  response.writeHead(503, { "content-type": "application/json" }).end(JSON.stringify({ code, error, next, outcome }));
+  forwardRequest(request, response, exchange.url, { path: request.url, headers });
 }

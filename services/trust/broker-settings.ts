@@ -3,10 +3,14 @@ import { join } from "node:path";
 import { badRequest } from "../../shared/core/contract/errors.ts";
 import { readIfThere } from "../../shared/core/files.ts";
 import { writePrivate } from "../../shared/identity/keys/folder.ts";
-import { WEB_ORIGINS_FORM, WEB_ORIGINS_VARIABLE, parseWebOrigins } from "../../shared/identity/contract/web-origins.ts";
+import {
+  WEBSOCKET_VARIABLE,
+  WEB_ORIGINS_FORM,
+  WEB_ORIGINS_VARIABLE,
+  parseWebOrigins,
+} from "../../shared/identity/contract/web-origins.ts";
 import { DEFAULT_SYNC, type SyncMode, type WebSocketConfig, webSocketConfigText } from "./server-config.ts";
-
-const WEBSOCKET_VARIABLE = "COTAL_BROKER_WEBSOCKET";
+import { brokerSettingFile } from "../../shared/local/web-pages.ts";
 
 /** The choice is saved, because any command can start a local broker, also from a shell that lacks the variable. */
 export function resolveSyncMode(state: string): SyncMode {
@@ -46,7 +50,7 @@ export function resolveWebSocket(state: string): WebSocketConfig | undefined {
  * string. A value for which `parse` throws is not saved.
  */
 function savedSetting<T>(state: string, variable: string, parse: (text: string) => T): T {
-  const file = join(state, "broker", variable.toLowerCase());
+  const file = brokerSettingFile(state, variable);
   const saved = readIfThere(file)?.trim() ?? "";
   const given = process.env[variable] || saved;
   const text = given === "off" ? "" : given;

@@ -6,11 +6,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Browser, Page } from "playwright-core";
 import { build } from "rolldown";
-import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { daemonEnv } from "../../launcher/stack/settings.ts";
 import { digestOf } from "../../shared/core/contract/canonical.ts";
 import { signedIn } from "../../shared/local/signed-in.ts";
-import type { InboxItem, Session } from "../../shared/sdk/index.ts";
+import type { ArtifactPart, InboxItem, Session } from "../../shared/sdk/index.ts";
 import { freePort } from "../support/broker/nats-server.ts";
 import { startLink } from "../support/broker/tcp-link.ts";
 import { startTokenIssuer } from "../support/identity/token-issuer.ts";
@@ -272,4 +272,71 @@ test("a page with an invalid ID token, or from an origin that is not listed, can
     expect.stringContaining("cannot reach the exchange"),
   ]);
   expect(await listed.evaluate(`open(${options})`)).toMatch(/\.page$/);
+});
+
+test("a page sends and receives files", async () => {
+  const page = await visit();
+  const id = await page.evaluate<string>(`open(${optionsOf("filer")})`);
+  const content = "é".repeat(200_000);
+  const sent = await page.evaluate<ArtifactPart>(
+    `session.files.upload(new Blob(["é".repeat(200_000)]), { name: "a.txt", to: { kind: "dm", to: "${peer.me.id}" } })`,
+  );
+  expect(digestOf(await peer.files.read(sent))).toBe(digestOf(content));
+  const part = await peer.files.upload(Buffer.from(`${content}!`), { name: "b.txt", to: { kind: "dm", to: id } });
+  const received = await page.evaluate<string>(
+    `session.files.read(${JSON.stringify(part)}).then((bytes) => new Blob([bytes]).text())`,
+  );
+  expect(digestOf(received)).toBe(part.digest);
+});
+
+describe("a page of a local space", () => {
+  const LOCAL = '{ ...cotal.localSpace(), reconnect: { kind: "single", attempts: 1 } }';
+  async function linkFor(actor: string): Promise<string> {
+    const items = await space.json("actor", "secret", actor, "--page", origins.listed);
+    return String(items.find(({ kind }) => kind === "page-link")?.["link"]);
+  }
+
+  test("signs in only with a current link, and from a listed origin", async () => {
+    const link = await linkFor("local");
+    const listed = await visit(link);
+    expect(await listed.evaluate(`open(${LOCAL})`)).toBe(`${peer.me.principal.owner}.local`);
+    expect(listed.url()).toBe(`${origins.listed}/`);
+    await peer.dm("local", "to the local page");
+    await expect.poll(textsIn(listed), POLL).toContain("to the local page");
+
+    expect(await failureIn(await visit(link.replace(origins.listed, origins.other)), LOCAL)).toContain("unavailable");
+    expect((await space.run("actor", "secret", "local", "--page", origins.other)).err).toContain(
+      "does not accept pages from",
+    );
+    await expect((await visit()).evaluate(`open(${LOCAL})`)).rejects.toThrow("not signed in");
+    await linkFor("local");
+    expect(await failureIn(await visit(link), LOCAL)).toContain("unauthenticated");
+  });
+
+  test("cannot sign in as the space's user", async () => {
+    const fields = Object.fromEntries(new URLSearchParams(new URL(await linkFor("limited")).hash));
+    const statusOf = async (path: string, body: object, origin = origins.listed) =>
+      (
+        await fetch(`http://127.0.0.1:${fields["exchange"]}${path}`, {
+          method: "POST",
+          headers: { origin },
+          body: JSON.stringify(body),
+        })
+      ).status;
+    const own = { space: "main", actor: "limited", owner: fields["owner"], secret: fields["secret"] };
+    expect(await statusOf("/main/exchange", own)).toBe(200);
+    expect(await statusOf("/main/exchange", own, origins.other)).toBe(403);
+    expect(await statusOf("/main/exchange", { ...own, actor: "cli" })).toBe(401);
+    expect(await statusOf("/main/dev/token", {})).toBe(404);
+  });
+
+  // This is the last test, because it restarts the space.
+  test("stays signed in after a reload, and after a restart without the settings", async () => {
+    const page = await visit(await linkFor("lasting"));
+    const id = await page.evaluate(`open(${LOCAL})`);
+    await space.json("down");
+    await space.up([withDaemons()]);
+    await page.reload();
+    expect(await page.evaluate("open(cotal.localSpace())")).toBe(id);
+  });
 });

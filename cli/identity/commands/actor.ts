@@ -49,6 +49,7 @@ import { listPeople, loadNames, namesOf } from "../../../shared/messaging/client
 import { personAddress } from "../../../shared/messaging/client/publish/recipient.ts";
 import { hedge } from "../../../shared/core/async/hedge.ts";
 import { retry } from "../../../shared/core/async/retry.ts";
+import { preparePageLink } from "../page-link.ts";
 
 type PermissionOptions = {
   readonly subscribe?: string[];
@@ -57,7 +58,7 @@ type PermissionOptions = {
   readonly capability?: string[];
 };
 type GrantOptions = PermissionOptions & { readonly name?: string; readonly add?: boolean };
-type SecretOptions = PermissionOptions & { readonly out: string; readonly expiresIn?: number };
+type SecretOptions = PermissionOptions & { readonly out?: string; readonly page?: string; readonly expiresIn?: number };
 type ListOptions = { readonly owner?: string };
 type RetireOptions = { readonly uid?: string };
 
@@ -96,7 +97,8 @@ export function registerActor(program: Command): void {
       )
       .addHelpText("after", examples("actor secret notes --out notes.secret --expires-in 90d")),
   )
-    .requiredOption("--out <file>", "new file to write, for withSecret of cotal/signed-in")
+    .option("--out <file>", "new file to write, for withSecret of cotal/signed-in")
+    .option("--page <url>", "print a link that signs this web page in to a local space")
     .option(
       "--expires-in <duration>",
       "how long the secret works, such as 12h or 90d (default: until revoked)",
@@ -169,13 +171,19 @@ async function issueSecret(invocation: Invocation<SecretOptions>, who = ""): Pro
       next: "omit it for a secret that does not expire",
     });
   }
-  const file = resolve(options.out);
-  if (existsSync(file)) throw new UsageError(`${file} already exists`, { next: "remove it, or choose another file" });
+  if (options.out === undefined && options.page === undefined)
+    throw new UsageError("--out or --page is required", {
+      next: "pass --out FILE for a program, or --page URL for a web page",
+    });
+  const linkWith = options.page === undefined ? undefined : preparePageLink(getTarget(), options.page);
+  const file = options.out === undefined ? undefined : resolve(options.out);
+  if (file !== undefined && existsSync(file))
+    throw new UsageError(`${file} already exists`, { next: "remove it, or choose another file" });
   await withActor(invocation, who, async (actorId, callAuth) => {
     const { secret, secretDigest } = newAgentSecret();
     // Written first, so that a file that cannot be written leaves the earlier secret working.
     const content: SecretFile = { space: getTarget().space, ...actorId, secret };
-    writePrivateInSharedFolder(file, JSON.stringify(content));
+    if (file !== undefined) writePrivateInSharedFolder(file, JSON.stringify(content));
     const parent = principal(actorId.owner, OWN_ACTOR);
     const grant = {
       ...actorId,
@@ -186,24 +194,30 @@ async function issueSecret(invocation: Invocation<SecretOptions>, who = ""): Pro
       secretLifetimeMs: options.expiresIn,
     };
     const { actor, narrowing } = await callAuth("actor-grant", grant, ActorAnswer).catch((thrown: unknown) => {
-      rmSync(file);
+      if (file !== undefined) rmSync(file);
       throw thrown;
     });
     // Ends the tokens and connections of an earlier secret. An actor that has never signed in has none.
     const lifecycle = { ...actorId, lifecycleUid: actor.lifecycleUid };
     await callAuth("takeover-lifecycle", lifecycle, TakeoverLifecycleAnswer).catch((thrown: unknown) => {
       if (toCotalError(thrown).details.some(({ kind }) => kind === NOT_ACTIVE_DETAIL)) return;
-      out.note(`Wrote ${file}, but an earlier secret may still be connected. Run: cotal actor rotate ${oneLine(who)}`);
+      const done = file === undefined ? "The secret was replaced" : `Wrote ${file}`;
+      out.note(`${done}, but an earlier secret may still be connected. Run: cotal actor rotate ${oneLine(who)}`);
       throw thrown;
     });
     printActor(out, "granted", actor, who);
     if (narrowing?.copies === "pending") warnPendingCopies(out);
     const { secretExpiresAt: expiresAt } = actor;
     const expiry = expiresAt === undefined ? "" : ` It expires at ${new Date(expiresAt).toISOString()}.`;
-    out.item(
-      { kind: "secret", file, expiresAt },
-      `Wrote ${file}.${expiry} To end it, run: cotal actor revoke ${oneLine(who)}`,
-    );
+    const ending = `${expiry} To end it, run: cotal actor revoke ${oneLine(who)}`;
+    if (file !== undefined) out.item({ kind: "secret", file, expiresAt }, `Wrote ${file}.${ending}`);
+    const link = linkWith?.(content);
+    if (link !== undefined)
+      out.item(
+        { kind: "page-link", link, expiresAt },
+        `Open this link in a new tab, and keep it secret.${ending}`,
+        link,
+      );
   });
 }
 

@@ -1,5 +1,6 @@
 /** The origins of the web pages that may use a space. The public exchange and the broker read the same setting. */
 
+export const WEBSOCKET_VARIABLE = "COTAL_BROKER_WEBSOCKET";
 export const WEB_ORIGINS_VARIABLE = "COTAL_WEB_ORIGINS";
 export const WEB_ORIGINS_FORM = "origins such as https://app.example.com, without a path or *, separated by commas";
 
@@ -17,3 +18,17 @@ function parseOrigin(text: string): string | undefined {
   const { origin, href } = new URL(text);
   return href === `${origin}/` ? origin : undefined;
 }
+
+const PREFLIGHT_HEADERS = {
+  "access-control-allow-methods": "GET, POST",
+  "access-control-allow-headers": "content-type",
+  "access-control-max-age": "600",
+};
+
+/** The headers of a token exchange's response to a page from a listed origin. */
+export const corsHeaders = (origin: string, isPreflight: boolean): Record<string, string> => ({
+  "access-control-allow-origin": origin,
+  "access-control-expose-headers": "date, retry-after",
+  vary: "origin",
+  ...(isPreflight && PREFLIGHT_HEADERS),
+});

@@ -3,6 +3,7 @@
  * (`scripts/client/browser.ts`) swaps the modules that need Node for those in `replacements`.
  */
 export { type BrowserSessionOptions, connect } from "./connect.ts";
+export { localSpace } from "./local-space.ts";
 export type * from "../index.ts";
 export { CotalError, ErrorCode, Outcome } from "../../core/contract/errors.ts";
 export { Plane, ProbedService } from "../../core/contract/subjects.ts";
