@@ -3,7 +3,7 @@
  *
  * Invariants
  * 1. A request with an unknown `Host` gets no page or data, which defeats DNS rebinding.
- * 2. All data is behind POST requests with a JSON body. A browser's must come from the console's own origin.
+ * 2. All data is behind POST requests with a JSON body or a file. A browser's must come from the console's own origin.
  * 3. Pages may load nothing from other hosts, and may not turn strings into scripts or HTML.
  */
 import type { AddressInfo } from "node:net";
@@ -17,6 +17,7 @@ import type { Assets } from "./assets.ts";
 import { addCliSignIn } from "./cli-sign-in.ts";
 import type { ConsoleSettings } from "./config.ts";
 import { readCookie, setCookie } from "./cookies.ts";
+import { addFileRoutes } from "./files.ts";
 import { type BrowserKeys, type Login, Logins } from "./logins.ts";
 import { addProviderSignIn } from "./provider-sign-in.ts";
 import { createRateLimiter } from "./rate-limits.ts";
@@ -117,6 +118,7 @@ const keysOf = (request: FastifyRequest, origin: string): BrowserKeys => ({
 function addApi(app: FastifyInstance, logins: Logins, origin: () => string, metrics: Metrics): void {
   const loginOf = (request: FastifyRequest): Login => logins.require(keysOf(request, origin()));
   const streams = addStreamRoutes(app, loginOf, metrics);
+  addFileRoutes(app, loginOf);
   // Trades the token of a one-time link for the cookie and key that identify a browser (see `logins.ts`).
   app.post("/api/redeem", async (request, reply) => {
     const { cookie, key } = logins.redeem(

@@ -100,6 +100,7 @@ function View({ section, rest: [id, name], me, approvals }: ViewProps): VNode {
         <Conversations
           me={me}
           isSearch={id === "search"}
+          recipient={name !== undefined && (id === "agent" || id === "role") ? { kind: id, to: name } : undefined}
           target={name === undefined ? undefined : { kind: id === "dm" ? "dm" : "chat", to: name }}
         />
       );

@@ -289,6 +289,30 @@ test("a page sends and receives files", async () => {
   expect(digestOf(received)).toBe(part.digest);
 });
 
+test("a page makes a request with a file, and reads the answer as it is written", async () => {
+  const page = await visit();
+  await page.evaluate(`open(${optionsOf("asker")})`);
+  const agent = await space.sessions.own({
+    credentials: signedIn({ actor: "agent", state: space.state }),
+  });
+  const mayFinish = Promise.withResolvers<void>();
+  agent.onRequest(async ({ files, write }) => {
+    write("It says ");
+    await mayFinish.promise;
+    const contents = await Promise.all(files.map((file) => agent.files.read(file)));
+    return `It says ${Buffer.concat(contents).toString()}`;
+  });
+  const result = page.evaluate(`(async () => {
+    const options = { thread: "t", files: [{ name: "a.txt", content: new Blob(["grüße"]) }] };
+    const request = await session.request({ agent: "${agent.me.id}" }, "Read this", options);
+    for await (const { text } of request.stream()) texts.push(text);
+    return request.result();
+  })()`);
+  await Promise.race([result, expect.poll(textsIn(page), POLL).toContain("It says ")]);
+  mayFinish.resolve();
+  expect(await result).toMatchObject({ state: "answered", thread: "t", text: "It says grüße" });
+});
+
 describe("a page of a local space", () => {
   const LOCAL = '{ ...cotal.localSpace(), reconnect: { kind: "single", attempts: 1 } }';
   async function linkFor(actor: string): Promise<string> {

@@ -14,7 +14,8 @@ import { isCode } from "../../../shared/core/broker/errors.ts";
 import { concreteChannel } from "../../../shared/core/contract/channels.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
-import { AUTOMATIC_PART } from "../../../shared/messaging/contract/parts.ts";
+import { filesIn, isControlPart } from "../../../shared/messaging/contract/request-status.ts";
+import type { ArtifactPart } from "../../../shared/messaging/contract/parts.ts";
 import { extractMentions } from "../../../shared/messaging/client/publish/compose.ts";
 import { procedure } from "./procedure.ts";
 import { knownNames } from "../../../shared/messaging/client/presence/people.ts";
@@ -29,6 +30,7 @@ export type Message = {
   readonly sender: string;
   readonly at: number;
   readonly text: string;
+  readonly files: readonly ArtifactPart[];
   readonly otherParts: readonly unknown[];
   readonly replyTo: string | undefined;
 };
@@ -126,7 +128,8 @@ export function messageOf(session: Session, item: InboxItem): Message {
     sender: peerLabel(item.from, owner, knownNames(session)),
     at: item.ts,
     text: item.text,
-    otherParts: item.parts.filter((part) => part.kind !== "text" && part.kind !== AUTOMATIC_PART),
+    files: filesIn(item.parts),
+    otherParts: item.parts.filter((part) => part.kind !== "text" && part.kind !== "artifact" && !isControlPart(part)),
     replyTo: item.replyTo,
   };
 }

@@ -16,6 +16,7 @@ import { PROGRESS } from "../api/progress.ts";
 import type { SourceContext } from "./context.ts";
 import { directSource } from "./direct.ts";
 import { channelSource, postsSource } from "./posts.ts";
+import { requestSource } from "./request.ts";
 import type { Topic } from "./topics.ts";
 import type { Source } from "./watcher.ts";
 import { knownNames, loadNames } from "../../../shared/messaging/client/presence/people.ts";
@@ -40,6 +41,7 @@ const SOURCES: Readonly<Record<KindOf<Topic>, SourceFactory>> = {
     polled(15_000, async () => Object.keys(knownNames(session)).length > 0 && loadNames(session)),
   direct: directSource,
   delivery: deliverySource,
+  request: requestSource,
   runs: runsSource,
   run: runSource,
   progress: progressSource,

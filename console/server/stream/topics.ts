@@ -19,6 +19,7 @@ export type Topic =
   | `delivery:${"chat" | "dm"}:${number}:${string}`
   | `log:${string}`
   | `progress:${string}`
+  | `request:${string}`
   | `run:${string}`;
 
 /** Says that a topic may have changed. A `payload` only saves the page a request, so it can be left out at any time. */

@@ -1,9 +1,12 @@
-/** The list of channels and direct conversations, beside the conversation that is open. */
+/** The list of channels, direct conversations and threads, beside the conversation that is open. */
 import type { VNode } from "preact";
 import { useMemo } from "preact/hooks";
 import { type Me, call } from "../data/api.ts";
 import { useLive, useQuery } from "../data/live.ts";
 import { navigate, useParam } from "../data/router.ts";
+import { ThreadList } from "../requests/list.tsx";
+import { RequestThread } from "../requests/thread.tsx";
+import { type ThreadRef, recipientOf, threadPath } from "../requests/threads.ts";
 import { SearchBox, SearchResults } from "../search/search.tsx";
 import { Empty, Header, Loaded } from "../ui/elements.tsx";
 import { DialogButton, Field, type Values } from "../ui/forms.tsx";
@@ -19,9 +22,10 @@ const CONTEXT = 20;
 /** The browser remembers the channels that the user has opened, because they may have no posts yet. */
 const remembered = (me: Me): string[] => localStorage.getItem(`channels ${me.id}`)?.split(" ") ?? [];
 
-type Props = { me: Me; target: Target | undefined; isSearch: boolean };
+/** With a `recipient`, a thread of requests is open instead of `target`. */
+type Props = { me: Me; recipient: Omit<ThreadRef, "name"> | undefined; target: Target | undefined; isSearch: boolean };
 
-export function Conversations({ me, target: chosen, isSearch }: Props): VNode {
+export function Conversations({ me, target: chosen, recipient, isSearch }: Props): VNode {
   const channels = useQuery("channels", {}, ["channels"]);
   const active = useQuery("activeChannels", {}, []);
   const { posts, direct } = useActivity();
@@ -33,7 +37,9 @@ export function Conversations({ me, target: chosen, isSearch }: Props): VNode {
   ].toSorted();
   const first = names.includes("general") ? "general" : names[0];
   const fallback = !isSearch && channels.data && first ? { kind: "chat" as const, to: first } : undefined;
-  const target = chosen ?? fallback;
+  const [threadName] = useParam("thread");
+  const thread = recipient && { ...recipient, name: threadName || "console" };
+  const target = thread ? undefined : (chosen ?? fallback);
   const listError = channels.error ?? active.error;
   return (
     <div class="conversations" data-view={isSearch || chosen ? "detail" : "list"}>
@@ -49,6 +55,7 @@ export function Conversations({ me, target: chosen, isSearch }: Props): VNode {
           me={me}
         />
         {direct.error && <small class="gap">Direct messages could not be read: {direct.error.message}.</small>}
+        <ThreadList me={me} current={thread} />
       </nav>
       {isSearch ? (
         <div class="column">
@@ -56,6 +63,13 @@ export function Conversations({ me, target: chosen, isSearch }: Props): VNode {
             <BackLink />
           </Header>
           <SearchResults me={me} />
+        </div>
+      ) : thread ? (
+        <div class="column" key={threadPath(thread)}>
+          <Header title={thread.name} detail={recipientOf(thread, me)}>
+            <BackLink />
+          </Header>
+          <RequestThread me={me} thread={thread} />
         </div>
       ) : target === undefined ? (
         <Loaded live={channels}>

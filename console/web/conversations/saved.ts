@@ -24,9 +24,9 @@ function read(key: string): unknown {
 
 /**
  * A component must keep to one name. A value that equals `empty` is not stored.
- * A name that starts with `draft ` is removed at sign-out.
+ * `requests`, and names that start with `draft `, hold the user's text, and are removed at sign-out.
  */
-export function useSaved<T>(name: string, empty: T): [T, (value: T) => void] {
+export function useSaved<T>(name: string, empty: T): [value: T, set: (value: T) => void, current: () => T] {
   const key = `${name} ${useContext(Account)}`;
   const store = stores.get(key) ?? createStore(read(key));
   stores.set(key, store);
@@ -41,10 +41,11 @@ export function useSaved<T>(name: string, empty: T): [T, (value: T) => void] {
       isStorageFull.set(true);
     }
   };
-  return [(store.use() as T | null) ?? empty, set];
+  return [(store.use() as T | null) ?? empty, set, () => (store.get() as T | null) ?? empty];
 }
 
 export function removeDrafts(): void {
   stores.clear();
-  for (const key of Object.keys(localStorage)) if (key.startsWith("draft ")) localStorage.removeItem(key);
+  for (const key of Object.keys(localStorage))
+    if (key.startsWith("draft ") || key.startsWith("requests ")) localStorage.removeItem(key);
 }

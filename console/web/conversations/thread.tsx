@@ -13,6 +13,7 @@ import { Markdown } from "../ui/markdown.tsx";
 import { useActivity } from "./activity.ts";
 import { Composer, useDraft } from "./composer.tsx";
 import { Delivery } from "./delivery.tsx";
+import { Files } from "./files.tsx";
 import { type Page, type Target, conversationPath, excerpt, messagePath } from "./messages.ts";
 import type { Entry } from "./unread.ts";
 
@@ -164,6 +165,7 @@ function MessageRow({ message, page, isLinked, isFirstUnread, children }: RowPro
           </blockquote>
         )}
         <Markdown text={text} />
+        <Files files={message.files} />
         {otherParts.length > 0 && (
           <details>
             <summary>Attached data</summary>

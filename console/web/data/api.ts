@@ -15,19 +15,25 @@ export const isSignedIn = createStore(localStorage.getItem("key") !== null);
 addEventListener("storage", ({ key }) => key === "key" && location.reload());
 
 /** `topics` are those that cover the result. The server then checks that it has seen the same state. */
-type RequestOptions = { readonly signal?: AbortSignal; readonly topics?: readonly Topic[] };
+type RequestOptions = {
+  readonly signal?: AbortSignal;
+  readonly topics?: readonly Topic[];
+  /** Sent as the body. The arguments then go in a header. */
+  readonly file?: Blob;
+};
 
 export async function post(
   name: string,
   args: object = {},
-  { signal, topics = [] }: RequestOptions = {},
+  { signal, topics = [], file }: RequestOptions = {},
 ): Promise<Response> {
   const headers = {
-    "content-type": "application/json",
+    "content-type": file ? "application/octet-stream" : "application/json",
+    ...(file && { "x-console-args": encodeURIComponent(JSON.stringify(args)) }),
     "x-console-key": localStorage.getItem("key") ?? "",
     "x-console-topics": new URLSearchParams(topics.map((topic) => [topic, ""])).toString(),
   };
-  const init = { method: "POST", headers, body: JSON.stringify(args), signal: signal ?? null };
+  const init = { method: "POST", headers, body: file ?? JSON.stringify(args), signal: signal ?? null };
   const unreachable = {
     code: "unavailable",
     outcome: "unknown",

@@ -9,9 +9,9 @@ import { Icon, type IconName } from "./icon.tsx";
 export type Parent = { children?: ComponentChildren };
 
 const TONES = {
-  good: ["idle", "ok", "completed", "up", "active"],
+  good: ["idle", "ok", "completed", "up", "active", "answered"],
   busy: ["starting", "working", "running"],
-  warn: ["waiting", "pending", "paused", "restarting", "warning", "skipped"],
+  warn: ["waiting", "pending", "paused", "restarting", "warning", "skipped", "needs input"],
   bad: ["failed", "escalated", "refused", "down", "error", "failing", "overdue", "not landed"],
 };
 

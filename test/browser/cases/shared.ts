@@ -19,9 +19,9 @@ export const connectAs = (actor: string): Promise<Session> =>
   space.openSession(signedIn({ actor, state: space.state }));
 const assertNoProblems = (): void => expect(space.problems.splice(0)).toEqual([]);
 
-export function shareSpace(): void {
+export function shareSpace(env: Readonly<Record<string, string>> = {}): void {
   beforeAll(async () => {
-    space = await startConsoleSpace();
+    space = await startConsoleSpace(env);
     page = space.page;
     alice = await connectAs("alice");
   });
