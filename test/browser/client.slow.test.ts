@@ -308,7 +308,7 @@ test("a page makes a request with a file, and reads the answer as it is written"
     for await (const { text } of request.stream()) texts.push(text);
     return request.result();
   })()`);
-  await Promise.race([result, expect.poll(textsIn(page), POLL).toContain("It says ")]);
+  await expect.poll(textsIn(page), POLL).toContain("It says ");
   mayFinish.resolve();
   expect(await result).toMatchObject({ state: "answered", thread: "t", text: "It says grüße" });
 });

@@ -50,8 +50,10 @@ async function ask(text: string): Promise<Received> {
 const attach = (name: string, buffer: Buffer) =>
   page.locator("input[type=file]").setInputFiles({ name, buffer, mimeType: "" });
 
+const clickFile = (name: string) => page.getByRole("button", { name: `Download ${name}` }).click();
+
 async function download(name: string): Promise<Buffer> {
-  const [file] = await Promise.all([page.waitForEvent("download"), click(page, `Download ${name}`)]);
+  const [file] = await Promise.all([page.waitForEvent("download"), clickFile(name)]);
   expect(file.suggestedFilename()).toBe(name);
   return readFileSync(await file.path());
 }
@@ -91,6 +93,12 @@ test("a role's answer appears as it is written, asks for input, and stays after 
   await expectText(page, ".answer", "Which order?");
   expect((await download("report.html")).equals(report)).toBe(true);
   await expectAccessible();
+
+  // Only this message is unread, and not the answers that the thread has shown.
+  await alice.dm("cli", "Unrelated");
+  await expect
+    .poll(() => page.locator(".conversations > nav a:has(.count)").allTextContents())
+    .toEqual(["@alice1 unread"]);
 });
 
 test("cancelling reaches a named agent, and removes its unfinished text", async () => {
@@ -127,7 +135,7 @@ test("a post's file can be downloaded, but not one for another actor, and not wi
   await alice.send("general", [shared, withheld]);
   await page.goto("/conversations/channel/general");
   expect(String(await download("all.txt"))).toBe("for all");
-  await click(page, "Download one.txt");
+  await clickFile("one.txt");
   await expectText(page, "[role=alert]", "not available");
   expect(await statusOf("/api/downloadFile", await headersOf(page), shared)).toBe(200);
   expect(await statusOf("/api/downloadFile", { origin: space.url }, shared)).toBe(401);

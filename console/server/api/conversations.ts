@@ -14,12 +14,13 @@ import { isCode } from "../../../shared/core/broker/errors.ts";
 import { concreteChannel } from "../../../shared/core/contract/channels.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
-import { filesIn, isControlPart } from "../../../shared/messaging/contract/request-status.ts";
+import { dataIn, filesIn, isControlPart } from "../../../shared/messaging/contract/request-status.ts";
 import type { ArtifactPart } from "../../../shared/messaging/contract/parts.ts";
 import { extractMentions } from "../../../shared/messaging/client/publish/compose.ts";
 import { procedure } from "./procedure.ts";
 import { knownNames } from "../../../shared/messaging/client/presence/people.ts";
 import { PERSON_ACTOR } from "../../../shared/identity/contract/people.ts";
+import { AnycastNotice } from "../../../shared/messaging/contract/anycast.ts";
 
 export type Message = {
   readonly seq: number;
@@ -76,6 +77,8 @@ export const CONVERSATIONS = {
     const messages = page.messages.map((item) => ({
       ...messageOf(session, item),
       peer: item.from.id === session.me.id ? item.to : item.from.id,
+      // Every request to a role causes one, so the page does not count these as unread.
+      isTakenNotice: AnycastNotice.safeParse(dataIn(item.parts)).data?.cotalAnycastNotice.event === "taken",
     }));
     return { ...page, messages };
   }),

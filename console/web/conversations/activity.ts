@@ -3,6 +3,7 @@ import { createContext } from "preact";
 import { useContext, useMemo, useRef } from "preact/hooks";
 import { type Me, type Result, call } from "../data/api.ts";
 import { type Live, refresh, useLive } from "../data/live.ts";
+import { useShownReplies } from "../requests/threads.ts";
 import { type DirectMessages, type Target, useDirectMessages } from "./messages.ts";
 import { useSaved } from "./saved.ts";
 import { ALL, type Entry, type Marks, type Unread, countUnread, isCovered, markKey, withMark } from "./unread.ts";
@@ -53,7 +54,10 @@ export function useActivitySource(me: Me): Activity {
   };
   const posts = useLive("", load, ["posts"]);
   const direct = useDirectMessages();
+  const [shownReplies] = useShownReplies();
   return useMemo(() => {
+    const shown = new Set(shownReplies);
+    const countable = direct.data?.messages.filter(({ id, isTakenNotice }) => !shown.has(id) && !isTakenNotice) ?? [];
     const entries = [
       ...(posts.data?.posts ?? []).map(({ channel, mention, ...rest }): Entry => ({
         ...rest,
@@ -61,7 +65,7 @@ export function useActivitySource(me: Me): Activity {
         to: channel,
         note: mention,
       })),
-      ...(direct.data?.messages ?? []).map((note): Entry => ({
+      ...countable.map((note): Entry => ({
         kind: "dm",
         to: note.peer,
         seq: note.seq,
@@ -86,7 +90,7 @@ export function useActivitySource(me: Me): Activity {
       markRead: (target, upToSeq = Infinity) => setMarks(withMark(marks, entries, target, upToSeq)),
       markAllRead: () => setMarks(markAll(markAll(marks, "chat"), "dm")),
     };
-  }, [posts, direct, marks]);
+  }, [posts, direct, marks, shownReplies]);
 }
 
 function append(previous: Posts, { posts: added, ...page }: Posts, max: number): Posts {

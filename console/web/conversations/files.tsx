@@ -18,7 +18,7 @@ export function Files({ files }: { files: readonly ArtifactPart[] }): VNode | nu
         {files.map((file, index) => (
           <button
             key={index}
-            aria-label={`Download ${safeFileName(file.name)}`}
+            aria-label={`Download ${safeFileName(file.name)} ${sizeText(file.size)}`}
             aria-disabled={isBusy}
             onClick={() => run(() => download(file))}
           >

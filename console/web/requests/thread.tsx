@@ -10,7 +10,14 @@ import { Feed } from "../ui/feed.tsx";
 import { clock, shortId } from "../ui/format.ts";
 import { Markdown } from "../ui/markdown.tsx";
 import { RequestComposer } from "./composer.tsx";
-import { type SentRequest, type ThreadRef, recipientOf, threadPath, useSentRequests } from "./threads.ts";
+import {
+  type SentRequest,
+  type ThreadRef,
+  recipientOf,
+  threadPath,
+  useSentRequests,
+  useShownReplies,
+} from "./threads.ts";
 
 export function RequestThread({ me, thread }: { me: Me; thread: ThreadRef }): VNode {
   const [all, add] = useSentRequests();
@@ -69,8 +76,17 @@ function Exchange({ me, request }: { me: Me; request: SentRequest }): VNode {
 }
 
 function Answer({ view, sender }: { view: RequestView; sender: string }): VNode {
-  const { id, state, text, value, files, conversationLost } = view.status;
+  const { id, state, text, value, files, conversationLost, replyId } = view.status;
   const cancel = useAction();
+  const [shown, addShown] = useShownReplies();
+  useEffect(() => {
+    const mark = (): void => {
+      if (replyId !== undefined && !document.hidden && !shown.includes(replyId)) addShown(replyId);
+    };
+    mark();
+    document.addEventListener("visibilitychange", mark);
+    return () => document.removeEventListener("visibilitychange", mark);
+  }, [replyId]);
   return (
     <>
       <div class="row">

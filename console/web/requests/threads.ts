@@ -17,6 +17,7 @@ export type SentRequest = {
 };
 
 const MAX_REMEMBERED = 200;
+const MAX_SHOWN = 5000;
 const NONE: readonly SentRequest[] = [];
 
 export const threadPath = ({ kind, to, name }: ThreadRef): string =>
@@ -31,4 +32,12 @@ export function useSentRequests(): [readonly SentRequest[], (request: SentReques
   const add = (request: SentRequest): void =>
     save([...current().filter(({ id }) => id !== request.id), request].slice(-MAX_REMEMBERED));
   return [requests, add];
+}
+
+const NO_IDS: readonly string[] = [];
+
+/** An answer is also a direct message. Returns the ids of those that a thread has shown, and a function that adds one. */
+export function useShownReplies(): [readonly string[], (id: string) => void] {
+  const [ids, save, current] = useSaved("shown-replies", NO_IDS);
+  return [ids, (id) => save([...new Set([...current(), id])].slice(-MAX_SHOWN))];
 }

@@ -8,7 +8,7 @@ declare const location: { readonly hash: string; readonly href: string };
 declare const history: { readonly state: unknown; replaceState: (state: unknown, title: string, url: string) => void };
 declare const localStorage: { getItem: (key: string) => string | null; setItem: (key: string, value: string) => void };
 
-const STORAGE_KEY = "cotal.local-space";
+const STORAGE_KEY = "cotal-local-space";
 
 /**
  * Returns the options with which a page connects to a space on this machine. The page must have been opened once with the
