@@ -42,8 +42,13 @@ test("a backup, even one that is killed, stops no service, restarts no agent and
   const source = 'await turn(await spawn("coder"), { name: "long", prompt: "work 1500" });';
   const { runId } = await runs.start({ source });
   await expect.poll(async () => (await runs.steps(runId)).steps.at(-1)?.kind, POLL).toBe("turn");
-  const runners = () => inManager(project, "grep -l '[r]unner' /proc/[0-9]*/cmdline");
-  const [runnersBefore, since] = [await runners(), new Date().toISOString()];
+  const runners = () => inManager(project, "grep -ls '[r]unner' /proc/[0-9]*/cmdline | grep proc");
+  const writers = async () =>
+    [...(await project.of("manager")), ...(await project.of("workflow"))].map(({ State }) => [
+      State.Status,
+      State.StartedAt,
+    ]);
+  const [runnersBefore, writersBefore] = [await runners(), await writers()];
   const commits =
     "while [ ! -e /tmp/enough ]; do date +%N >file; git add .; git -c user.name=a commit -qm x; sleep 0.05; done";
   const committing = inManager(project, `git init -q /workspace/busy; cd /workspace/busy; ${commits}`);
@@ -57,6 +62,7 @@ test("a backup, even one that is killed, stops no service, restarts no agent and
     )
     .finally(() => (isBackingUp = false));
   while (isBackingUp) {
+    expect(await writers()).toEqual(writersBefore);
     const quick = await runs.start({ source: 'await sleep("1s");' });
     await expect.poll(() => runs.get(quick.runId), POLL).toMatchObject({ state: "completed" });
     expect((await agents.list({ run: runId })).agents).toHaveLength(1);
@@ -64,11 +70,7 @@ test("a backup, even one that is killed, stops no service, restarts no agent and
   await backups;
   await Promise.all([inManager(project, "touch /tmp/enough"), committing]);
 
-  const filters = [`project=${project.name}`, "oneoff=False"].map((label) => `-f label=com.docker.compose.${label}`);
-  const events = `docker events --since ${since} --until 0s ${filters.join(" ")} --format '{{.Action}}'`;
-  const actions = await project.shell(events);
-  expect(actions).toContain("exec_start");
-  expect(actions).not.toMatch(/^(?:pause|kill|die|start)$/m);
+  expect(await writers()).toEqual(writersBefore);
   expect(await runners()).toBe(runnersBefore);
   expect((await runs.steps(runId)).steps.at(-1)).toMatchObject({ kind: "turn", state: "pending" });
   await project.shell("mkdir files; tar -xf busy/manager.tar -C files; cd files/workspace/busy; git fsck; git log -1");
