@@ -48,6 +48,8 @@ test("a persona counts only while it keeps its conversations apart", async () =>
     agentsOf(owner).definePersona("helper", personaText("agent: scripted", `conversations: ${value}`));
   await define("per-thread");
   expect(await uses()).toEqual([expect.stringContaining("persona helper")]);
+  await agentsOf(owner).definePersona("helper", personaText("agent: a2a", "url: http://triage:9000"));
+  expect(await uses()).toEqual([expect.stringContaining("agent: a2a")]);
   await define("shared");
   expect(await uses()).toEqual([]);
 });

@@ -49,10 +49,11 @@ function rowOf({ name, agent = "-", role = "-", source, description = "", proble
 async function add(invocation: Invocation<object>, file = ""): Promise<void> {
   const { out } = invocation;
   const text = readTextFile(file, MAX_PERSONA_BYTES);
-  const { name, conversations } = parsePersona(text, file).persona;
+  const { name, agent, conversations } = parsePersona(text, file).persona;
   const result = await withAgents(invocation, (agents) => agents.definePersona(name, text));
   out.note(...result.warnings.map((warning) => `Warning: ${oneLine(warning)}`));
-  if (conversations === "per-thread") out.note(rollbackNote("conversations: per-thread"));
+  if (agent === "a2a") out.note(rollbackNote("agent: a2a"));
+  else if (conversations === "per-thread") out.note(rollbackNote("conversations: per-thread"));
   out.item({ kind: "persona-added", name, ...result }, result.changed ? `Stored ${name}.` : `${name} is unchanged.`);
 }
 

@@ -15,7 +15,7 @@ import type { Checkout } from "../checkout.ts";
 import { readProject } from "../docker-facts.ts";
 import { becomeContainerUser } from "../programs.ts";
 import { refusal } from "./actions.ts";
-import { DATA_FEATURES, conversationsIn, rowReader } from "./data-features.ts";
+import { DATA_FEATURES, personaFeaturesIn, rowReader } from "./data-features.ts";
 
 type Space = { readonly state: string; readonly server: string; readonly space: string };
 
@@ -58,7 +58,7 @@ function usesInPersonaFiles(checkout: Checkout): string[] {
   const files = [...new Set(folders)].flatMap((folder) => checkout.filesAt(folder));
   return files
     .filter((file) => file.endsWith(".md"))
-    .flatMap((file) => conversationsIn(checkout.read(file) ?? "", file));
+    .flatMap((file) => personaFeaturesIn(checkout.read(file) ?? "", file));
 }
 
 export async function checkData(checkout: Checkout, features: readonly string[], out: Output): Promise<void> {

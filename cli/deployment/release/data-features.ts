@@ -82,10 +82,13 @@ async function* keptServiceAccess(read: ReadRows): AsyncGenerator<string> {
 
 const StoredPersonas = z.object({ personas: z.array(z.object({ name: z.string(), text: z.string() })) });
 
-/** Returns a sentence if the persona keeps its conversations apart. */
-export function conversationsIn(text: string, name: string): string[] {
+/** Returns a sentence if the persona keeps its conversations apart, as that of an A2A agent also does. */
+export function personaFeaturesIn(text: string, name: string): string[] {
   try {
-    if (parsePersonaDraft(text, name).yaml.fields["conversations"] !== "per-thread") return [];
+    const { agent, conversations } = parsePersonaDraft(text, name).yaml.fields;
+    if (agent === "a2a")
+      return [`The persona ${name} has agent: a2a, which that release lacks. Remove it, and stop its agents.`];
+    if (conversations !== "per-thread") return [];
   } catch {
     // This release cannot start it either.
     return [];
@@ -95,7 +98,7 @@ export function conversationsIn(text: string, name: string): string[] {
 
 async function* storedConversations(read: ReadRows): AsyncGenerator<string> {
   for await (const { personas } of read("records", recordFilter("personas"), StoredPersonas))
-    yield* personas.flatMap(({ name, text }) => conversationsIn(text, name));
+    yield* personas.flatMap(({ name, text }) => personaFeaturesIn(text, name));
 }
 
 /** Each yields a sentence for every use, with what to do about it. */
