@@ -237,3 +237,16 @@ test("cotal_request returns a peer's answer in pages, and that answer starts no 
   await ann.dm(agent.id, "second");
   expect((await agent.nextTurn()).text).toContain("second");
 });
+
+test("a program that ignores a cancellation is stopped for its owner, but not for a sender", async () => {
+  const { agent, send, ask } = await start({}, { cancelMs: 50 });
+  const cancelWhileWorking = async (text: string) => {
+    const request = await send(text);
+    for await (const _ of request.stream()) await request.cancel();
+  };
+  await cancelWhileWorking("slow 3000");
+  expect(await ask("next")).toMatchObject({ text: "next;" });
+  await cancelWhileWorking("slow 600000");
+  await agent.runner.call("interrupt", {});
+  expect((await agent.runner.exited).failure.message).toContain("did not end a cancelled turn");
+});

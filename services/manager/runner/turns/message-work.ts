@@ -39,7 +39,7 @@ export class MessageWork {
   /** Returns why the request must fail, if it must. `onUnneeded` is called if it is cancelled or has ended. */
   async prepare(onUnneeded: () => void): Promise<string | undefined> {
     const { session, timings } = this.#context;
-    const { request, files = [] } = this.#input;
+    const { request } = this.#input;
     if (request?.tracked !== undefined) {
       this.#work = await session.requests.begin({ id: request.id, from: { id: request.from } });
       if (this.#work.signal.aborted) {
@@ -52,7 +52,7 @@ export class MessageWork {
     try {
       // The files of an ordinary message may be stored elsewhere, so its turn goes ahead without them.
       const policy = { retryIf: isUnreachable, delay: timings.retryMs, signal, attempts: this.answer ? Infinity : 1 };
-      this.files = await retry(policy, () => downloadFiles(this.#context, files, signal));
+      this.files = await retry(policy, () => downloadFiles(this.#context, this.#input, signal));
     } catch (thrown) {
       this.#fileError = `its files cannot be fetched: ${toCotalError(thrown).message}`;
     }

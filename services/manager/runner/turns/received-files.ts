@@ -1,16 +1,16 @@
 /** Downloads the files of a message for the agent. They are stored outside its working directory, for a day. */
-import { lstatSync, readFileSync, readdirSync, rmSync, utimesSync } from "node:fs";
+import { lstatSync, readFileSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { digestHex } from "../../../../shared/core/contract/canonical.ts";
 import { badRequest } from "../../../../shared/core/contract/errors.ts";
 import { keepStart } from "../../../../shared/core/contract/shorten.ts";
 import { saveFile } from "../../../../shared/messaging/client/files/disk.ts";
-import type { ArtifactPart } from "../../../../shared/messaging/contract/parts.ts";
+import { safeFileName } from "../../../../shared/messaging/client/files/names.ts";
 import type { Session } from "../../../../shared/sdk/session/types.ts";
 import type { RunnerContext } from "../context.ts";
 import type { AttachedFile } from "../control/protocol.ts";
 import { readableDirectory, restrict } from "../files.ts";
 import { attachedName, describeFile } from "./attached-files.ts";
+import type { Input } from "./store.ts";
 
 export const MAX_FILES_PER_MESSAGE = 32;
 const MAX_NAME_LENGTH = 256;
@@ -22,7 +22,7 @@ const PREFIX = attachedName("received", "");
 
 export async function downloadFiles(
   { dir, launch, session }: RunnerContext & { readonly session: Session },
-  parts: readonly ArtifactPart[],
+  { key, files: parts = [] }: Input,
   signal: AbortSignal,
 ): Promise<AttachedFile[]> {
   if (parts.length === 0) return [];
@@ -30,13 +30,14 @@ export async function downloadFiles(
   const directory = readableDirectory(dir, launch);
   removeOldFiles(directory);
   const files: AttachedFile[] = [];
-  for (const part of parts) {
-    const fileName = PREFIX + attachedName(digestHex(part.digest), part.name);
+  for (const [index, part] of parts.entries()) {
+    const fileName = safeFileName(PREFIX + attachedName(`${index}-${key}`, part.name));
+    // The file of an earlier attempt may belong to the agent's own user by now.
+    rmSync(join(directory, fileName), { force: true });
     const path = await saveFile(session, { ...part, name: fileName }, directory, { signal });
-    utimesSync(path, new Date(), new Date());
-    restrict(path, launch.user, 0o600);
     const name = keepStart(part.name, MAX_NAME_LENGTH);
     files.push(lstatSync(path).size > MAX_SHOWN_BYTES ? { name, path } : describeFile(name, path, readFileSync(path)));
+    restrict(path, launch.user, 0o600);
   }
   return files;
 }

@@ -26,7 +26,7 @@ import { Heading, hungCallLine, plainMessageOf, readable } from "./prompts.ts";
 import { questionsIn, withQuestions } from "./questions.ts";
 import { type InputQueue, isFromPerson, isPost } from "./queue.ts";
 import { isPerson, sendAutomatic, sendRefusal } from "./replies.ts";
-import { stallError, watchTurn } from "./watch-turn.ts";
+import { DEFAULT_TIMEOUT_MS, stallError, watchTurn } from "./watch-turn.ts";
 import { type Steering, createSteering } from "./steering.ts";
 import type { Exchange, Input, Request, Store } from "./store.ts";
 import { withTextBlock } from "./text-block.ts";
@@ -82,6 +82,7 @@ export class Turn {
   /** The input's failure count if this turn is a retry. A retry always starts with a single input. */
   readonly #earlierFailures: number | undefined;
   #phase: Phase = "settling";
+  #mayIgnoreCancel = false;
   #timer: NodeJS.Timeout | undefined;
 
   constructor(context: TurnContext, driver: Driver, inputs: readonly Input[]) {
@@ -115,7 +116,7 @@ export class Turn {
 
   async #prepareAndAttempt(message: MessageWork): Promise<TurnError | undefined> {
     this.#phase = "preparing";
-    const problem = await message.prepare(() => this.cancel("interrupted"));
+    const problem = await message.prepare(() => this.#cancelForSender());
     const phase = this.#beginSettling();
     if (this.#context.stopping.aborted || phase === "suspended") return undefined;
     if (phase === "interrupted") return this.setAside("cancelled", "its turn was interrupted");
@@ -181,12 +182,27 @@ export class Turn {
       this.#phase = why;
       return this.#message?.stopPreparing();
     }
+    if (this.#mayIgnoreCancel && this.#phase === "interrupted") this.#phase = "prompting";
+    this.#mayIgnoreCancel = false;
     if (this.#phase !== "prompting") return;
     this.#phase = why;
     this.#driver.cancel();
     this.#context.permissions.withdrawAll(this.thread);
     clearTimeout(this.#timer);
     this.#timer = setTimeout(() => void this.#abandon(), this.#context.timings.cancelMs);
+  }
+
+  /** A program that ignores this may finish its turn. Otherwise any sender could stop the runner, with its other turns. */
+  #cancelForSender(): void {
+    const wasPrompting = this.#phase === "prompting";
+    this.cancel("interrupted");
+    if (!wasPrompting) return;
+    this.#mayIgnoreCancel = true;
+    clearTimeout(this.#timer);
+    this.#timer = setTimeout(
+      () => void this.#abandon(),
+      this.#context.launch.persona.turnTimeout ?? DEFAULT_TIMEOUT_MS,
+    );
   }
 
   /** Makes questions for a person the turn's outcome. Returns false unless a workflow or a tracked request can take them. */

@@ -14,7 +14,7 @@ type WatchedTurn = {
   readonly cancel: (why: "timed-out" | "stalled") => void;
 };
 
-const DEFAULT_TIMEOUT_MS = 30 * 60_000;
+export const DEFAULT_TIMEOUT_MS = 30 * 60_000;
 const TIMEOUT_CHECK_MS = 1000;
 
 /** Returns the function that stops watching. */
