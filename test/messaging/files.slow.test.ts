@@ -281,3 +281,21 @@ test("in an open space anyone reads a file, until retention removes it and aband
   await expect(bob.files.read(part)).rejects.toMatchObject(NOT_FOUND);
   await expect(write(alice, { ...chunk, after: seq })).rejects.toMatchObject({ code: "expired" });
 });
+
+test("an upload continues after the broker that leads the store is killed", { tags: "long" }, async () => {
+  const space = await ownSpace({ cluster: true });
+  const alice = await space.sessions.minted({ actor: "alice" });
+  const bob = await space.sessions.minted({ actor: "bob" });
+  const { nc, close } = await space.openStore("main");
+  const { leader } = (await api(nc, `STREAM.INFO.${STREAM}`))["cluster"] as { leader: string };
+  await close();
+  const broker = space.brokers.find((_, index) => `n${index}` === leader);
+  expect(broker).toBeDefined();
+  async function* interrupted() {
+    yield randomBytes(4 * CHUNK);
+    await broker?.kill();
+    yield randomBytes(4 * CHUNK);
+  }
+  await expectReadable(bob, await alice.files.upload(interrupted(), { name: "a", to: dm(bob) }));
+  await broker?.restart();
+});

@@ -80,6 +80,8 @@ test.each(["with", "without"])(
     renameSync(`${store}.aside`, store);
     await space.broker.restart();
     await provisioner.ready;
+    // Without a record, set-up assumed the streams of 0.5.0. It records newer ones once it has seen them.
+    if (record === "without") await setUp(space);
     expect(recorded(space)).toEqual(await namesOf(space));
   },
 );
