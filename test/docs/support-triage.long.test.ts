@@ -15,6 +15,6 @@ test("the support application runs with one command, and its tests pass", { time
 
   const printed = await shell(demo);
   for (const ticket of output.split(/\n(?=>)/)) expect(printed).toContain(ticket);
-  expect(await shell(simulation)).toContain("Which order?");
+  expect(await shell(simulation)).toMatch(/needs-inp.*\n.*request:write[^]*Completed after 2 steps/);
   expect(await shell(tests)).toMatch(/pass 2\n.*fail 0/);
 });
