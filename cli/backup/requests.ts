@@ -1,4 +1,4 @@
-/** Backs up and restores requests and threads. Their rows name sequences of messages, which a restore keeps. */
+/** Backs up and restores requests, threads and A2A tasks. Their rows name sequences of messages, which a restore keeps. */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { Line, type Manifest, damagedBackup } from "../../shared/backup/format.ts";
 import { readLines } from "../../shared/backup/lines.ts";
@@ -12,19 +12,30 @@ import { spaceNames } from "../../shared/core/contract/names.ts";
 import { dotForm } from "../../shared/core/contract/principals.ts";
 import { recordFilter } from "../../shared/endpoints/rows/record-kinds.ts";
 import {
+  A2aTaskRow,
   RequestRow,
+  type Sender,
   THREAD_TTL_SECONDS,
   ThreadRow,
+  a2aTaskTtlSeconds,
   requestTtlSeconds,
 } from "../../shared/messaging/server/request-rows.ts";
 
 export const REQUESTS_FILE = "requests.jsonl";
 
-/** Threads come first, so that every request in a saved thread is saved too. */
+/** Requests come last, so that every request of a saved task or thread is saved too. */
 export async function* requestLines(nc: NatsConnection, space: string): AsyncGenerator<Line> {
-  for (const filter of [recordFilter("thread"), recordFilter("request")]) {
+  for (const filter of [recordFilter("a2atask"), recordFilter("thread"), recordFilter("request")]) {
     for await (const entry of currentRows(nc, spaceNames(space).bucket.records, filter)) yield lineOf(entry);
   }
+}
+
+function parseRow(value: unknown): { row: { sender: Sender } | undefined; ttlSeconds: number } {
+  const request = RequestRow.safeParse(value).data;
+  if (request !== undefined) return { row: request, ttlSeconds: requestTtlSeconds(request, Date.now()) };
+  const task = A2aTaskRow.safeParse(value).data;
+  if (task !== undefined) return { row: task, ttlSeconds: a2aTaskTtlSeconds(task) };
+  return { row: ThreadRow.safeParse(value).data, ttlSeconds: THREAD_TTL_SECONDS };
 }
 
 /** Gives each row to its sender's new lifecycle. Does nothing for a backup of an earlier version. */
@@ -38,12 +49,10 @@ export async function restoreRequests(
   const records = bucketOf({ store: nc, space: manifest.space }, "records");
   for await (const { subject, data } of readLines(folder, REQUESTS_FILE, Line)) {
     const [key, value] = [kvKeyOf(records.name, subject), parseJson(Buffer.from(data, "base64"))];
-    const request = RequestRow.safeParse(value).data;
-    const row = request ?? ThreadRow.safeParse(value).data;
+    const { row, ttlSeconds } = parseRow(value);
     if (key === undefined || row === undefined) throw damagedBackup(`${REQUESTS_FILE} has an invalid row`);
     const { sender } = row;
     const uid = successor(plan, `${dotForm(sender)}.${sender.uid}`)?.uid ?? sender.uid;
-    const ttlSeconds = request === undefined ? THREAD_TTL_SECONDS : requestTtlSeconds(request, Date.now());
     await records.put(key, { ...row, sender: { ...sender, uid } }, { ifRevision: 0, ttlSeconds });
   }
 }

@@ -7,6 +7,7 @@ import { deploymentOf } from "../../shared/core/keys/deployment.ts";
 import type { Finding } from "../../shared/spaces/contract/provisioner-shapes.ts";
 import type { Target } from "../core/connection/target.ts";
 import { formatAge } from "../core/output/time.ts";
+import { readPublications } from "./a2a/publications.ts";
 import { isHeld, readSecret, readStored } from "./files.ts";
 import { activeDestinations } from "./notify/destinations.ts";
 import { Problems } from "./notify/notifier.ts";
@@ -61,14 +62,15 @@ export function notificationFindings(target: Target): Finding[] | undefined {
 
 export async function triggerFindings(target: Target): Promise<Finding[] | undefined> {
   const triggers = readTriggers(target);
-  if (triggers.length === 0) return undefined;
+  if (triggers.length + readPublications(target).length === 0) return undefined;
   const findings: Finding[] = [];
   if (!isHeld(webhookPaths(target).listenerLock)) {
     const next =
       deploymentOf() === "compose"
         ? "run docker compose --profile triggers up -d --no-deps triggers"
         : "keep cotal run trigger serve running";
-    findings.push(error("triggers", "nothing listens for the triggers' webhooks", next));
+    const awaited = triggers.length > 0 ? "the triggers' webhooks" : "the calls of A2A clients";
+    findings.push(error("triggers", `nothing listens for ${awaited}`, next));
   }
   for (const trigger of triggers) {
     const { name, actor, scheme } = trigger;

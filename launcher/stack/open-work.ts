@@ -16,8 +16,12 @@ import { type BackgroundOptions, forEachSpace } from "./renewal.ts";
 const WorkReply = z.looseObject({ work: z.array(OpenWork) });
 const ClientsReply = z.looseObject({ actors: z.array(z.string()) });
 
+/** An A2A publication counts as a trigger, because the same listener starts work for it. */
 export const openTriggers = (state: string, space: string): OpenWork[] =>
-  openWorkOf("trigger", listIfThere(webhookPaths({ state, space }).triggers));
+  openWorkOf("trigger", [
+    ...listIfThere(webhookPaths({ state, space }).triggers),
+    ...listIfThere(webhookPaths({ state, space }).publications).map((name) => `a2a/${name}`),
+  ]);
 
 /** `state` has the space's keys. */
 export async function storedWork(trust: TrustProgram, state: string, space: string, server: string) {

@@ -40,6 +40,7 @@ const RECORD_FAMILIES = [
   "username",
   "request",
   "thread",
+  "a2atask",
 ] as const;
 
 const inbox = (scope: HolderScope): Row =>

@@ -26,6 +26,7 @@ import { planOptions } from "../../changes/plan/start.ts";
 import type { AgentOptions } from "../../changes/task/agents.ts";
 import { budgetOption } from "../../workflows/run/budget.ts";
 import { languageOption, loadProgram } from "../../workflows/run/program-file.ts";
+import { A2A_PATH, readPublications } from "../a2a/publications.ts";
 import { chooseSecret, isHeld, signInTarget, takeLock } from "../files.ts";
 import { CAPABILITIES, assertMayStart, ensureActor } from "../triggers/actor.ts";
 import { startCountingLabels } from "../triggers/catch-up-state.ts";
@@ -79,7 +80,9 @@ export function registerTrigger(run: Command): void {
   handle(trigger.command("delete <name>").description("Delete a trigger and its secret. Its runs continue."), remove);
   const serveCommand = trigger
     .command("serve")
-    .description("Receive the triggers' webhooks at /NAME, over plain HTTP, until you press Ctrl-C.")
+    .description(
+      "Receive the triggers' webhooks at /NAME and A2A calls at /a2a/NAME, over plain HTTP, until you press Ctrl-C.",
+    )
     .option("--host <address>", "the address to listen on", "127.0.0.1")
     .option("--port <n>", "the port, or 0 for any free one", wholeNumber("--port", 0, 65_535), DEFAULT_PORT);
   handle(serveCommand, serve);
@@ -248,6 +251,7 @@ async function serve(invocation: Invocation<{ host: string; port: number }>): Pr
   out.item(
     { kind: "ready", url, triggers: names, healthPort: host.healthPort },
     `Ready for the webhooks of space ${target.space} at ${url}/NAME. Triggers: ${names.join(", ") || "none yet"}.`,
+    ...readPublications(target).map(({ name }) => `A2A: ${url}${A2A_PATH}${name}`),
   );
   await whenAborted(host.stopping);
   await close();

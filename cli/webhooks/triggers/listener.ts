@@ -1,10 +1,10 @@
 /**
- * Receives webhooks at `POST /NAME`.
+ * Receives webhooks at `POST /NAME`, and passes on the A2A calls under `/a2a/`.
  *
- * Invariant: nothing in a request is parsed, stored or logged before its signature is verified.
+ * Invariant: nothing in a webhook is parsed, stored or logged before its signature is verified.
  */
 import { once } from "node:events";
-import type { IncomingMessage } from "node:http";
+import type { IncomingMessage, ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { waitAtMost } from "../../../shared/core/async/wait.ts";
 import { ErrorCode, notExecuted, systemCode, toCotalError } from "../../../shared/core/contract/errors.ts";
@@ -13,6 +13,8 @@ import { createBuckets } from "../../../shared/endpoints/server/token-buckets.ts
 import type { Target } from "../../core/connection/target.ts";
 import type { Output } from "../../core/output/output.ts";
 import { oneLine } from "../../core/output/text.ts";
+import { A2A_PATH } from "../a2a/publications.ts";
+import type { A2aRoutes } from "../a2a/routes.ts";
 import { readSecret } from "../files.ts";
 import type { ClientProcess } from "../process.ts";
 import { isSigned } from "../signatures.ts";
@@ -99,22 +101,37 @@ export async function listen(target: Target, address: Address, host: ClientProce
     return answer;
   };
 
+  let a2aRoutes: Promise<A2aRoutes> | undefined;
+  const loadA2aRoutes = async (): Promise<A2aRoutes> => {
+    const { createA2aRoutes } = await import("../a2a/routes.ts");
+    // A2A calls stay open for long, and must not use up the connections for webhooks.
+    return createA2aRoutes(target, host, out, (openCalls) => {
+      server.maxConnections = MAX_CONNECTIONS + openCalls;
+    });
+  };
+  const receiveA2a = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
+    const body = await readBody(request);
+    if (!Buffer.isBuffer(body)) return sendAnswer(response, body);
+    const routes = await (a2aRoutes ??= loadA2aRoutes());
+    return routes(request, body, response);
+  };
+
   const { server, forceClose } = httpServer(
     (request, response) => {
       // Starting a run may take longer than the server lets a connection be idle.
       request.once("end", () => request.socket.setTimeout(0));
+      if (request.url?.startsWith(A2A_PATH) === true) {
+        void receiveA2a(request, response);
+        return;
+      }
       void receive(request)
         .catch((thrown: unknown): Answer => {
           host.warn(`Cannot handle a delivery: ${toCotalError(thrown).message}`);
           return { status: 500, result: "failed", message: "the delivery could not be handled" };
         })
-        .then(({ status, result, message, runId, retryAfter }) => {
-          deliveries.inc({ space: target.space, result });
-          const headers = {
-            "content-type": "application/json",
-            ...(retryAfter && { "retry-after": String(retryAfter) }),
-          };
-          response.writeHead(status, headers).end(`${JSON.stringify({ result, message, runId })}\n`);
+        .then((answer) => {
+          deliveries.inc({ space: target.space, result: answer.result });
+          sendAnswer(response, answer);
         });
     },
     undefined,
@@ -133,6 +150,14 @@ export async function listen(target: Target, address: Address, host: ClientProce
     forceClose();
   };
   return { url: `http://${address.host.includes(":") ? `[${address.host}]` : address.host}:${port}`, close };
+}
+
+function sendAnswer(response: ServerResponse, { status, result, message, runId, retryAfter }: Answer): void {
+  const headers = {
+    "content-type": "application/json",
+    ...(retryAfter && { "retry-after": String(retryAfter) }),
+  };
+  response.writeHead(status, headers).end(`${JSON.stringify({ result, message, runId })}\n`);
 }
 
 /** The rest of a body that is too large is discarded, so that the sender can read the answer. */

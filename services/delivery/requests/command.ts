@@ -11,12 +11,15 @@ import { isControlPart } from "../../../shared/messaging/contract/request-status
 import {
   REQUEST_LIMITS,
   type RequestArgs,
+  type RequestCommandAnswer,
+  type RequestCommandArgs,
   type RequestReport,
   type SendRequestArgs,
   checkRequestSize,
   requestIdOf,
 } from "../../../shared/messaging/contract/requests.ts";
 import { type RequestRow, requestIdFor } from "../../../shared/messaging/server/request-rows.ts";
+import { handleA2aTask } from "./a2a-tasks.ts";
 import { MAX_WRITE_ATTEMPTS, type RequestContext, changeRequest, readRequest, writeRequest } from "./context.ts";
 import { mayAnswer, readReply } from "./replies.ts";
 import { announceChange, endRequest, settle } from "./settle.ts";
@@ -24,9 +27,11 @@ import { advance } from "./threads.ts";
 
 export async function handleRequest(
   context: RequestContext,
-  args: RequestArgs,
+  args: RequestCommandArgs,
   caller: Caller,
-): Promise<RequestReport> {
+): Promise<RequestCommandAnswer> {
+  if (args.op === "task-get" || args.op === "task-put" || args.op === "task-list")
+    return handleA2aTask(context, args, { ...caller.principal, uid: lifecycleOf(context, caller) });
   if (args.op === "send") return reportWithReply(context, await advance(context, await create(context, args, caller)));
   if ("messageId" in args) return reportOf(await checkAsRecipient(context, args, dotForm(caller.principal)));
 

@@ -2,13 +2,13 @@
 import type { NatsConnection } from "@nats-io/transport-node";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
 import { type SpaceScope, stopSignal } from "../../../shared/daemon/scope.ts";
-import type { RequestArgs, RequestReport } from "../../../shared/messaging/contract/requests.ts";
+import type { RequestCommandArgs, RequestCommandAnswer } from "../../../shared/messaging/contract/requests.ts";
 import { handleRequest } from "./command.ts";
 import type { RequestContext } from "./context.ts";
 import { createReplyIndex } from "./reply-index.ts";
 import { sweepRequests } from "./sweep.ts";
 
-export type RequestCommand = (args: RequestArgs, caller: Caller) => Promise<RequestReport>;
+export type RequestCommand = (args: RequestCommandArgs, caller: Caller) => Promise<RequestCommandAnswer>;
 
 type TrackerOptions = Omit<RequestContext, "space" | "replies" | "front"> & {
   readonly openFront: () => Promise<NatsConnection>;

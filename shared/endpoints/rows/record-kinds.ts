@@ -69,6 +69,8 @@ export const RECORD_KINDS = Object.freeze({
   request: { tokens: ["owner", "actor", "id"], ...permanent, writer: "delivery", reader: "daemon" },
   /** The open requests of an actor's thread, and the agent that has its conversation. The row has a TTL. */
   thread: { tokens: ["owner", "actor", "id"], ...permanent, writer: "delivery", reader: "daemon" },
+  /** The requests or the run of an actor's A2A task. The row has a TTL. */
+  a2atask: { tokens: ["owner", "actor", "id"], ...permanent, writer: "delivery", reader: "daemon" },
   /** A goal's current state. It has no `spec` row, because the acceptance fact holds the request. */
   goal: {
     tokens: ["endpoint", "owner", "actor", "uid", "goalId"],

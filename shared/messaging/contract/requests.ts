@@ -8,6 +8,7 @@ import { badRequest } from "../../core/contract/errors.ts";
 import { encodeJson } from "../../core/contract/json.ts";
 import { ROLE_TOKEN } from "../../core/contract/grammar.ts";
 import { parseDotForm } from "../../core/contract/principals.ts";
+import { A2aTaskArgs, A2aTaskPage, StoredA2aTask } from "./a2a-tasks.ts";
 import { AnswerSchema } from "./answer-schema.ts";
 
 const DAY_MS = 86_400_000;
@@ -71,7 +72,6 @@ export const SendRequestArgs = z.object({
 });
 export type SendRequestArgs = z.infer<typeof SendRequestArgs>;
 
-/** One command has all operations, because each command enlarges every member's JWT. */
 export const RequestArgs = z.union([
   SendRequestArgs,
   z.object({ op: z.enum(["status", "cancel"]), id: RequestId }),
@@ -95,6 +95,12 @@ export const RequestReport = z.object({
   conversationLost: z.boolean().optional(),
 });
 export type RequestReport = z.infer<typeof RequestReport>;
+
+/** One command has all operations, because each command enlarges every member's JWT. */
+export const RequestCommandArgs = z.union([...RequestArgs.options, ...A2aTaskArgs.options]);
+export type RequestCommandArgs = z.infer<typeof RequestCommandArgs>;
+export const RequestCommandAnswer = z.union([RequestReport, StoredA2aTask, A2aTaskPage]);
+export type RequestCommandAnswer = z.infer<typeof RequestCommandAnswer>;
 
 /** The part that the delivery service adds to a request's message. */
 export const REQUEST_PART = "ai.cotal.request";

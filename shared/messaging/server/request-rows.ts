@@ -1,8 +1,9 @@
-/** The rows of requests and threads, in the records bucket. The broker removes each when its TTL ends. */
+/** The rows of requests, threads and A2A tasks, in the records bucket. The broker removes each when its TTL ends. */
 import { z } from "zod";
 import { canonicalDigest, digestHex } from "../../core/contract/canonical.ts";
 import type { Principal } from "../../core/contract/principals.ts";
 import { recordKey } from "../../endpoints/rows/record-kinds.ts";
+import { A2aTask } from "../contract/a2a-tasks.ts";
 import { AnswerSchema } from "../contract/answer-schema.ts";
 import { END_STATES, REQUEST_LIMITS, RequestTarget } from "../contract/requests.ts";
 
@@ -76,4 +77,21 @@ export const THREAD_TTL_SECONDS = REQUEST_LIMITS.threadRetentionMs / 1000;
 export function requestTtlSeconds({ end, expiresAt }: RequestRow, now: number): number {
   const openMs = end === undefined ? Math.max(0, expiresAt - now) : 0;
   return Math.ceil((openMs + REQUEST_LIMITS.resultRetentionMs) / 1000);
+}
+
+export const A2aTaskRow = z.looseObject({ v: z.literal(1), sender: Sender, task: A2aTask });
+export type A2aTaskRow = z.infer<typeof A2aTaskRow>;
+
+export const a2aTaskKey = ({ owner, actor }: Principal, id: string): string =>
+  recordKey("a2atask", { owner, actor, id });
+
+export const a2aTasksOf = ({ owner, actor }: Principal): string => `a2atask.${owner}.${actor}.*`;
+
+/** A run has no deadline. */
+const OPEN_RUN_TTL_SECONDS = 365 * 86_400;
+
+export function a2aTaskTtlSeconds({ task }: A2aTaskRow): number {
+  const { resultRetentionMs, defaultTimeoutMs } = REQUEST_LIMITS;
+  if (task.end !== undefined) return resultRetentionMs / 1000;
+  return "runId" in task.work ? OPEN_RUN_TTL_SECONDS : (defaultTimeoutMs + resultRetentionMs) / 1000;
 }

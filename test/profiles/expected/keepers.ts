@@ -105,6 +105,7 @@ export function spaceRestorer(who: Who): Expected[] {
             "username",
             "request",
             "thread",
+            "a2atask",
           ].map((family) => kv("records", `${family}.>`)),
         ),
       ],

@@ -1,0 +1,37 @@
+/** A publication's agent card. Anyone may read it, so it names no actor, role or program. */
+import type { Publication } from "./publications.ts";
+
+export const VERSION = "1.0";
+export const LEGACY_VERSION = "0.3";
+
+const BEARER = { scheme: "Bearer", description: "OWNER.ACTOR.SECRET, from the file that cotal actor secret writes" };
+
+export function cardOf({ name, description, to, publishedAt }: Publication, url: string): object {
+  const modes = ["text/plain", "application/json", ...("start" in to ? [] : ["*/*"])];
+  return {
+    name,
+    description,
+    version: new Date(publishedAt).toISOString(),
+    supportedInterfaces: [VERSION, LEGACY_VERSION].map((protocolVersion) => ({
+      url,
+      protocolBinding: "JSONRPC",
+      protocolVersion,
+    })),
+    capabilities: { streaming: true },
+    securitySchemes: { actor: { httpAuthSecurityScheme: BEARER } },
+    securityRequirements: [{ schemes: { actor: { list: [] } } }],
+    defaultInputModes: modes,
+    defaultOutputModes: modes,
+    skills: [{ id: name, name, description, tags: [name] }],
+  };
+}
+
+/** It has its own path, because clients of both versions fetch a card without naming their version. */
+export const legacyCardOf = (publication: Publication, url: string): object => ({
+  ...cardOf(publication, url),
+  url,
+  protocolVersion: "0.3.0",
+  preferredTransport: "JSONRPC",
+  securitySchemes: { actor: { httpAuthSecurityScheme: BEARER, type: "http", ...BEARER } },
+  security: [{ actor: [] }],
+});

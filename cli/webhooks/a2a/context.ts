@@ -1,0 +1,19 @@
+/** What the handling of one A2A call depends on. */
+import { RESTART_MS } from "../../../shared/endpoints/client/restart-wait.ts";
+import { retryTransient } from "../../../shared/endpoints/client/transient.ts";
+import type { Session } from "../../../shared/sdk/session/types.ts";
+import type { Publication } from "./publications.ts";
+
+export type CallContext = {
+  /** The caller's. */
+  readonly session: Session;
+  readonly publication: Publication;
+  /** The publication's address, as the caller reaches it. */
+  readonly url: string;
+  /** Aborted when the caller disconnects or the listener stops. It ends waits, but never a write. */
+  readonly signal: AbortSignal;
+};
+
+/** Repeats an idempotent call while a daemon restarts. */
+export const withRetries = <T>(call: () => Promise<T>): Promise<T> =>
+  retryTransient(call, new AbortController().signal, RESTART_MS);

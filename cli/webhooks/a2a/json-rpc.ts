@@ -1,0 +1,120 @@
+/** Answers one JSON-RPC call, with JSON or with server-sent events. */
+import { once } from "node:events";
+import type { IncomingHttpHeaders, OutgoingHttpHeaders, ServerResponse } from "node:http";
+import { LegacyJsonRpcTransportHandler } from "@a2a-js/sdk/compat/v0_3/server";
+import {
+  A2AError,
+  A2A_ERROR_CODE,
+  ContentTypeNotSupportedError,
+  RequestMalformedError,
+  UnsupportedOperationError,
+  VersionNotSupportedError,
+  toJsonRpcError,
+} from "@a2a-js/sdk/errors";
+import { JsonRpcTransportHandler, ServerCallContext } from "@a2a-js/sdk/server";
+import { z } from "zod";
+import { ErrorCode, isUnreachable, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
+import { LEGACY_VERSION, VERSION } from "./card.ts";
+import type { CallContext } from "./context.ts";
+import { operationsOf } from "./operations.ts";
+
+type Call = { readonly headers: IncomingHttpHeaders; readonly body: Buffer; readonly response: ServerResponse };
+
+const Envelope = z.object({
+  jsonrpc: z.literal("2.0"),
+  id: z.union([z.string(), z.int(), z.null()]).default(null),
+  method: z.string(),
+  params: z.unknown().default({}),
+});
+
+/** Python's HTTP client gives up after five silent seconds. */
+const HEARTBEAT_MS = 2000;
+const EVENT_HEADERS = { "content-type": "text/event-stream", "cache-control": "no-store", "x-accel-buffering": "no" };
+const JSON_TYPE = /^application\/(?:a2a\+)?json\s*(?:;|$)/i;
+export const INTERRUPTED = "the call was interrupted; repeat it, with the same messageId if it has one";
+
+/** The major and minor version that the caller asks for. */
+const versionOf = (headers: IncomingHttpHeaders): string =>
+  String(headers["a2a-version"] || LEGACY_VERSION)
+    .split(".", 2)
+    .join(".");
+
+export function sendJson(
+  response: ServerResponse,
+  status: number,
+  body: unknown,
+  headers: OutgoingHttpHeaders = {},
+): void {
+  response.writeHead(status, { "content-type": "application/json", ...headers }).end(JSON.stringify(body));
+}
+
+/** Returns `undefined` if the fault is not the caller's. */
+function refusalOf(thrown: unknown): Error | undefined {
+  if (thrown instanceof A2AError) return thrown;
+  const { code, message } = toCotalError(thrown);
+  if (code === ErrorCode.BadRequest || code === ErrorCode.Conflict) return new RequestMalformedError(message);
+  if (code === ErrorCode.PermissionDenied) return new UnsupportedOperationError(message);
+  return undefined;
+}
+
+/** `onFailure` gets the errors that are not the caller's fault. */
+export async function answerCall(
+  context: CallContext,
+  { headers, body, response }: Call,
+  onFailure: (thrown: unknown) => void,
+): Promise<void> {
+  const json = parseJson(body);
+  const call = Envelope.safeParse(json).data;
+  const sendError = (error: object): void => {
+    const reply = { jsonrpc: "2.0", id: call?.id ?? null, error };
+    if (response.headersSent) response.end(eventOf(reply));
+    else sendJson(response, 200, reply);
+  };
+  const translate = (thrown: unknown): Error => {
+    const refusal = context.signal.aborted ? new Error(INTERRUPTED) : refusalOf(thrown);
+    if (refusal !== undefined) return refusal;
+    onFailure(thrown);
+    const error = toCotalError(thrown);
+    return new Error(isUnreachable(error) || error.code === ErrorCode.Internal ? INTERRUPTED : error.message);
+  };
+
+  try {
+    if (!JSON_TYPE.test(headers["content-type"] ?? "")) throw new ContentTypeNotSupportedError("send application/json");
+    if (json === undefined) return sendError({ code: A2A_ERROR_CODE.PARSE_ERROR, message: "the body is not JSON" });
+    if (call === undefined)
+      return sendError({ code: A2A_ERROR_CODE.INVALID_REQUEST, message: "this is not a JSON-RPC request" });
+    const version = versionOf(headers);
+    if (version !== VERSION && version !== LEGACY_VERSION)
+      throw new VersionNotSupportedError(`A2A-Version must be ${VERSION} or ${LEGACY_VERSION}`);
+    const Handler = version === VERSION ? JsonRpcTransportHandler : LegacyJsonRpcTransportHandler;
+    const reply = await new Handler(operationsOf(context, translate)).handle(call, new ServerCallContext());
+    return Symbol.asyncIterator in reply
+      ? await sendEvents(response, reply, context.signal)
+      : sendJson(response, 200, reply);
+  } catch (thrown) {
+    return sendError(toJsonRpcError(translate(thrown)));
+  }
+}
+
+const eventOf = (value: unknown): string => `data: ${JSON.stringify(value)}\n\n`;
+
+/** The headers wait for the first event, so that a refusal is an ordinary reply. */
+async function sendEvents(
+  response: ServerResponse,
+  events: AsyncIterable<unknown>,
+  signal: AbortSignal,
+): Promise<void> {
+  const heartbeat = setInterval(() => {
+    if (response.headersSent && !response.writableNeedDrain) response.write(":\n\n");
+  }, HEARTBEAT_MS);
+  try {
+    for await (const event of events) {
+      if (!response.headersSent) response.writeHead(200, EVENT_HEADERS);
+      if (!response.write(eventOf(event))) await once(response, "drain", { signal });
+    }
+    response.end();
+  } finally {
+    clearInterval(heartbeat);
+  }
+}

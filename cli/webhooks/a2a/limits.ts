@@ -1,0 +1,46 @@
+/** Limits the calls of authenticated callers, so that a stranger cannot use up their share. */
+import { type Buckets, createBuckets } from "../../../shared/endpoints/server/token-buckets.ts";
+import type { Publication } from "./publications.ts";
+
+const MAX_OPEN_PER_CALLER = 64;
+const MAX_OPEN = 256;
+const MAX_BUCKETS = 10_000;
+
+export type Refusal = { readonly message: string; readonly retryAfter: number };
+
+export class CallLimits {
+  readonly #bucketsByRate = new Map<number, Buckets>();
+  readonly #openByCaller = new Map<string, number>();
+  readonly #onOpenCalls: (count: number) => void;
+  #open = 0;
+
+  constructor(onOpenCalls: (count: number) => void) {
+    this.#onOpenCalls = onOpenCalls;
+  }
+
+  /** Unless it refuses the call, `release` must follow. */
+  admit({ name, callsPerMinute: perMinute }: Publication, caller: string): Refusal | undefined {
+    if (this.#open >= MAX_OPEN || (this.#openByCaller.get(caller) ?? 0) >= MAX_OPEN_PER_CALLER)
+      return { message: "too many calls are open", retryAfter: 1 };
+    const buckets =
+      this.#bucketsByRate.get(perMinute) ??
+      createBuckets({ burst: perMinute, perMinute }, MAX_BUCKETS, () => performance.now());
+    this.#bucketsByRate.set(perMinute, buckets);
+    const key = `${name} ${caller}`;
+    const retryAfter = buckets.wait(key);
+    if (retryAfter > 0) return { message: `the limit is ${perMinute} calls per minute`, retryAfter };
+    buckets.take(key);
+    this.#count(caller, 1);
+    return undefined;
+  }
+
+  release(caller: string): void {
+    this.#count(caller, -1);
+  }
+
+  #count(caller: string, change: number): void {
+    this.#openByCaller.set(caller, (this.#openByCaller.get(caller) ?? 0) + change);
+    this.#open += change;
+    this.#onOpenCalls(this.#open);
+  }
+}

@@ -1,0 +1,72 @@
+/** A2A's operations, for the SDK's JSON-RPC handlers. */
+import { AgentCard, type SendMessageRequest } from "@a2a-js/sdk";
+import {
+  PushNotificationNotSupportedError,
+  RequestMalformedError,
+  UnsupportedOperationError,
+} from "@a2a-js/sdk/errors";
+import type { A2ARequestHandler } from "@a2a-js/sdk/server";
+import { cardOf } from "./card.ts";
+import type { CallContext } from "./context.ts";
+import { concludingUpdates, updatesAfter, waitForResult } from "./follow.ts";
+import { listTasks } from "./list.ts";
+import { type Snapshot, hasEnded, isInProgress } from "./progress.ts";
+import { taskOf } from "./render.ts";
+import { acceptMessage } from "./send.ts";
+import { cancelTask, readSnapshot } from "./tasks.ts";
+
+const refusePush = (): Promise<never> => Promise.reject(new PushNotificationNotSupportedError());
+
+function checkHistoryLength(length = 0): void {
+  if (!Number.isInteger(length) || length < 0) throw new RequestMalformedError("historyLength must be 0 or more");
+}
+
+/** `translate` gets the errors that the SDK would put in its reply. Those of streams reach their reader instead. */
+export function operationsOf(context: CallContext, translate: (thrown: unknown) => Error): A2ARequestHandler {
+  const unary =
+    <A, R>(operation: (args: A) => Promise<R>) =>
+    (args: A): Promise<R> =>
+      operation(args).catch((thrown: unknown) => Promise.reject(translate(thrown)));
+  const accept = ({ message, configuration }: SendMessageRequest): Promise<Snapshot> => {
+    checkHistoryLength(configuration?.historyLength);
+    return configuration?.taskPushNotificationConfig === undefined ? acceptMessage(context, message) : refusePush();
+  };
+
+  return {
+    getAgentCard: async () => AgentCard.fromJSON(cardOf(context.publication, context.url)),
+    sendMessage: unary(async (request) => {
+      const { configuration } = request;
+      const accepted = await accept(request);
+      const snapshot = configuration?.returnImmediately === true ? accepted : await waitForResult(context, accepted);
+      return taskOf(context, snapshot, configuration);
+    }),
+    async *sendMessageStream(request) {
+      const snapshot = await accept(request);
+      const { state, at } = snapshot.progress;
+      // A result that is already there also comes as updates, so that a client sees the same events at any speed.
+      const first: Snapshot = isInProgress(state) ? snapshot : { ...snapshot, progress: { state: "working", at } };
+      yield { payload: { $case: "task", value: await taskOf(context, first, request.configuration) } };
+      yield* isInProgress(state) ? updatesAfter(context, snapshot) : concludingUpdates(context, snapshot, "");
+    },
+    async *resubscribe({ id }) {
+      const snapshot = await readSnapshot(context, id);
+      if (hasEnded(snapshot.progress.state)) throw new UnsupportedOperationError("the task has ended; get it instead");
+      yield { payload: { $case: "task", value: await taskOf(context, snapshot) } };
+      yield* updatesAfter(context, snapshot);
+    },
+    getTask: unary(async ({ id, historyLength }) => {
+      checkHistoryLength(historyLength);
+      return taskOf(context, await readSnapshot(context, id), { historyLength });
+    }),
+    listTasks: unary(async (request) => {
+      checkHistoryLength(request.historyLength);
+      return listTasks(context, request);
+    }),
+    cancelTask: unary(async ({ id }) => taskOf(context, await cancelTask(context, id))),
+    getAuthenticatedExtendedAgentCard: () => Promise.reject(new UnsupportedOperationError("there is no extended card")),
+    createTaskPushNotificationConfig: refusePush,
+    getTaskPushNotificationConfig: refusePush,
+    listTaskPushNotificationConfigs: refusePush,
+    deleteTaskPushNotificationConfig: refusePush,
+  };
+}

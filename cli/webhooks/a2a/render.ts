@@ -1,0 +1,91 @@
+/** Turns a task's snapshot into A2A's objects. */
+import { Artifact, Message, Part, Role, type Task, TaskState, type TaskStatus } from "@a2a-js/sdk";
+import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
+import type { CallContext } from "./context.ts";
+import type { Snapshot, State } from "./progress.ts";
+import { ignoreNotFound } from "./task-store.ts";
+
+export const TASK_STATES: Readonly<Record<State, TaskState>> = {
+  submitted: TaskState.TASK_STATE_SUBMITTED,
+  working: TaskState.TASK_STATE_WORKING,
+  "needs-input": TaskState.TASK_STATE_INPUT_REQUIRED,
+  completed: TaskState.TASK_STATE_COMPLETED,
+  failed: TaskState.TASK_STATE_FAILED,
+  cancelled: TaskState.TASK_STATE_CANCELED,
+};
+
+/** For all files of an answer. The rest are given as URLs. */
+const MAX_INLINE_BYTES = 256 * 1024;
+
+type Detail = { readonly historyLength?: number | undefined; readonly includeArtifacts?: boolean };
+
+export const textPart = (text: string): Part => Part.fromJSON({ text });
+
+/** An artifact must have a part, even if the answer is empty. */
+export const answerArtifact = (parts: Part[]): Artifact => ({
+  ...Artifact.fromJSON({ artifactId: "answer" }),
+  parts: parts.length > 0 ? parts : [textPart("")],
+});
+
+export async function partsOf({ session, url }: CallContext, { task, progress }: Snapshot): Promise<Part[]> {
+  const { text = "", value = null, files = [] } = progress;
+  const parts = text === "" ? [] : [textPart(text)];
+  if (value !== null) parts.push(Part.fromJSON({ data: value }));
+  let inlineBytes = 0;
+  for (const file of files) {
+    const fits = inlineBytes + file.size <= MAX_INLINE_BYTES;
+    // A removed file must not hide the rest of the answer. Its URL reports that it is gone.
+    const bytes = fits ? await session.files.read(file).catch(ignoreNotFound) : undefined;
+    inlineBytes += bytes?.length ?? 0;
+    const content: Part["content"] =
+      bytes === undefined
+        ? { $case: "url", value: `${url}/files/${task.id}/${digestHex(file.digest)}` }
+        : { $case: "raw", value: Buffer.from(bytes) };
+    parts.push({ content, filename: file.name, mediaType: file.mediaType, metadata: undefined });
+  }
+  return parts;
+}
+
+/** It changes whenever the task's status does. */
+export const statusIdOf = ({ task, progress: { state, at, text = "", checkpoint } }: Snapshot): string =>
+  digestHex(digestOf(JSON.stringify([task.id, task.work, state, at, text, checkpoint?.step.key])));
+
+export async function statusMessageOf(context: CallContext, snapshot: Snapshot): Promise<Message | undefined> {
+  const { task, progress } = snapshot;
+  const parts = progress.state === "completed" ? [] : await partsOf(context, snapshot);
+  if (parts.length === 0) return undefined;
+  const ids = { messageId: statusIdOf(snapshot), taskId: task.id, contextId: task.contextId };
+  return { ...Message.fromJSON(ids), role: Role.ROLE_AGENT, parts };
+}
+
+export async function statusOf(context: CallContext, snapshot: Snapshot): Promise<TaskStatus> {
+  const { state, at } = snapshot.progress;
+  return {
+    state: TASK_STATES[state],
+    timestamp: new Date(at).toISOString(),
+    message: await statusMessageOf(context, snapshot),
+  };
+}
+
+/** The ids are for `cotal task status` and `cotal run show`. */
+export const metadataOf = ({ task: { work }, progress }: Snapshot): Task["metadata"] => ({
+  ...("runId" in work ? { runId: work.runId } : work),
+  ...(progress.conversationLost === true && { conversationLost: true }),
+});
+
+export async function taskOf(
+  context: CallContext,
+  snapshot: Snapshot,
+  { historyLength = Infinity, includeArtifacts = true }: Detail = {},
+): Promise<Task> {
+  const { id, contextId, history } = snapshot.task;
+  const hasAnswer = includeArtifacts && snapshot.progress.state === "completed";
+  return {
+    id,
+    contextId,
+    status: await statusOf(context, snapshot),
+    artifacts: hasAnswer ? [answerArtifact(await partsOf(context, snapshot))] : [],
+    history: history.slice(Math.max(0, history.length - historyLength)).map((each) => Message.fromJSON(each)),
+    metadata: metadataOf(snapshot),
+  };
+}

@@ -1,0 +1,167 @@
+/**
+ * Starts or continues a task with a caller's message.
+ *
+ * Invariants
+ * 1. The task's id and the idempotency key come from the message's id. After a crash at any point, a repeat of the
+ *    message finds the same request or run, at any listener.
+ * 2. The caller gets a task only after both the task and its request or run are stored.
+ * 3. Of two answers to one question, or an answer and a cancellation, compare-and-set accepts one.
+ */
+import { Message, Part, Role } from "@a2a-js/sdk";
+import { RequestMalformedError, UnsupportedOperationError } from "@a2a-js/sdk/errors";
+import { retryOnConflict } from "../../../shared/core/broker/errors.ts";
+import { unlessConflict } from "../../../shared/core/broker/storage/write.ts";
+import { canonicalDigest, digestHex, nonJsonPath } from "../../../shared/core/contract/canonical.ts";
+import { encodeJson } from "../../../shared/core/contract/json.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
+import { A2A_TASK_LIMITS, type A2aTask, type TaskMessage } from "../../../shared/messaging/contract/a2a-tasks.ts";
+import { runsOf } from "../../../shared/workflows/client/runs.ts";
+import type { CallContext } from "./context.ts";
+import type { Checkpoint, Snapshot } from "./progress.ts";
+import { statusMessageOf } from "./render.ts";
+import { sendRequest } from "./requests.ts";
+import { answerIn, inputOf } from "./runs.ts";
+import { findTask, putTask } from "./task-store.ts";
+import { WRITE_ATTEMPTS, readSnapshot } from "./tasks.ts";
+
+/** `entry` is what the task stores about the message. */
+type Incoming = { readonly message: Message; readonly entry: TaskMessage };
+
+const MAX_PARTS = 32;
+/** How deep a message of the history is nested in the command that stores it. */
+const HISTORY_DEPTH = 4;
+
+const shortDigest = (value: unknown): string => digestHex(canonicalDigest(value)).slice(0, 32);
+
+export async function acceptMessage(context: CallContext, message: Message | undefined): Promise<Snapshot> {
+  assertValid(message);
+  const { messageId, taskId, parts } = message;
+  const key = shortDigest([dotForm(context.session.me.principal), context.publication.name, taskId, messageId]);
+  const entry = { key, digest: shortDigest(parts.map((part) => Part.toJSON(part))), isDelivered: true };
+  if (taskId === "")
+    await startTask(context, {
+      message: { ...message, taskId: key, contextId: message.contextId || shortDigest(key) },
+      entry,
+    });
+  else await continueTask(context, { message, entry });
+  return readSnapshot(context, taskId || key);
+}
+
+function assertValid(message: Message | undefined): asserts message is Message {
+  const { idLength } = A2A_TASK_LIMITS;
+  if (message?.role !== Role.ROLE_USER) throw new RequestMalformedError("a message with the user's role is required");
+  const { messageId, contextId, parts } = message;
+  if (messageId === "" || messageId.length > idLength || contextId.length > idLength)
+    throw new RequestMalformedError(`messageId is required, and an id may have ${idLength} characters`);
+  if (parts.length === 0 || parts.length > MAX_PARTS || parts.some(({ content }) => content === undefined))
+    throw new RequestMalformedError(`a message needs 1 to ${MAX_PARTS} parts, each with content`);
+  const invalid = nonJsonPath(Message.toJSON(message), "message", HISTORY_DEPTH);
+  if (invalid !== undefined) throw new RequestMalformedError(`${invalid} is invalid, or nested too deeply`);
+}
+
+/** Returns the entry of an earlier copy of the message. Throws if the message contradicts the task. */
+function findRepeated(task: A2aTask, { message, entry }: Incoming): TaskMessage | undefined {
+  const earlier = task.messages.find(({ key }) => key === entry.key);
+  if (earlier !== undefined && earlier.digest !== entry.digest)
+    throw new RequestMalformedError("this messageId belongs to a different message; use a new one");
+  if (message.contextId !== "" && message.contextId !== task.contextId)
+    throw new RequestMalformedError(`the message belongs to task ${task.id}, which has another contextId`);
+  return earlier;
+}
+
+async function startTask(context: CallContext, incoming: Incoming): Promise<void> {
+  const { message, entry } = incoming;
+  const existing = await findTask(context, message.taskId);
+  if (existing !== undefined && findRepeated(existing.task, incoming) !== undefined) return;
+  const task = {
+    id: message.taskId,
+    publication: context.publication.name,
+    contextId: message.contextId,
+    lastMessageAt: Date.now(),
+    work: await startWork(context, incoming),
+    messages: [entry],
+    history: extendHistory([], [message]),
+  };
+  await unlessConflict(putTask(context, task));
+}
+
+async function startWork(context: CallContext, { message, entry: { key } }: Incoming): Promise<A2aTask["work"]> {
+  const { to } = context.publication;
+  if (!("start" in to)) return { requestId: await sendRequest(context, to, message, key) };
+  const { runId } = await runsOf(context.session).start({ ...to.start, input: inputOf(message), key: `a2a/${key}` });
+  return { runId, checkpoints: to.checkpoints };
+}
+
+async function continueTask(context: CallContext, incoming: Incoming): Promise<void> {
+  const snapshot = await readSnapshot(context, incoming.message.taskId);
+  const { task, progress } = snapshot;
+  const earlier = findRepeated(task, incoming);
+  if (earlier?.isDelivered === true) return;
+  if (earlier !== undefined && progress.state !== "needs-input") throw questionClosed();
+  if (progress.state !== "needs-input")
+    throw new UnsupportedOperationError(`the task is not waiting for your input; its state is ${progress.state}`);
+  if (earlier === undefined && task.messages.length >= A2A_TASK_LIMITS.messages)
+    throw new UnsupportedOperationError(`a task takes at most ${A2A_TASK_LIMITS.messages} messages`);
+  const answer = { ...incoming, message: { ...incoming.message, contextId: task.contextId } };
+  if (progress.checkpoint !== undefined) await answerCheckpoint(context, snapshot, progress.checkpoint, answer);
+  else if ("requestId" in task.work) await answerAgent(context, snapshot, task.work.requestId, answer);
+}
+
+async function answerAgent(context: CallContext, asked: Snapshot, questionId: string, answer: Incoming): Promise<void> {
+  const { requests } = context.session;
+  // The publication may have another target by now.
+  const { to } = await requests.get(questionId).status();
+  const requestId = await sendRequest(context, to, answer.message, answer.entry.key);
+  const task = { ...(await withAnswer(context, asked, answer)), work: { requestId } };
+  if ((await unlessConflict(putTask(context, task, asked.revision))) !== undefined) return;
+  if (findRepeated((await readSnapshot(context, task.id)).task, answer) !== undefined) return;
+  await requests.get(requestId).cancel();
+  throw questionClosed();
+}
+
+async function answerCheckpoint(
+  context: CallContext,
+  asked: Snapshot,
+  { runId, step }: Checkpoint,
+  answer: Incoming,
+): Promise<void> {
+  const { message } = answer;
+  const entry = { ...answer.entry, checkpoint: { runId, step: step.key } };
+  const intended = findRepeated(asked.task, answer)?.checkpoint;
+  if (intended !== undefined && (intended.runId !== runId || intended.step !== step.key)) throw questionClosed();
+  const value = answerIn(message, step);
+  if (intended === undefined) {
+    const messages = [...asked.task.messages, { ...entry, isDelivered: false }];
+    await putTask(context, { ...asked.task, messages }, asked.revision);
+  }
+  await runsOf(context.session).answer(runId, { step: step.key, value });
+  await retryOnConflict(WRITE_ATTEMPTS, async () => {
+    const stored = await findTask(context, message.taskId);
+    if (stored === undefined || findRepeated(stored.task, answer)?.isDelivered === true) return;
+    await putTask(context, await withAnswer(context, { ...asked, ...stored }, { message, entry }), stored.revision);
+  });
+}
+
+const questionClosed = (): Error =>
+  new UnsupportedOperationError("the question has been answered or withdrawn meanwhile; get the task again");
+
+async function withAnswer(context: CallContext, asked: Snapshot, { message, entry }: Incoming): Promise<A2aTask> {
+  const { task } = asked;
+  const question = await statusMessageOf(context, asked);
+  return {
+    ...task,
+    messages: [...task.messages.filter(({ key }) => key !== entry.key), entry],
+    history: extendHistory(task.history, question === undefined ? [message] : [question, message]),
+    lastMessageAt: Date.now(),
+  };
+}
+
+/** Keeps the latest messages that fit. */
+function extendHistory(history: readonly unknown[], added: readonly Message[]): unknown[] {
+  const extended = [
+    ...history,
+    ...added.map((message) => JSON.parse(JSON.stringify(Message.toJSON(message))) as unknown),
+  ];
+  while (encodeJson(extended).length > A2A_TASK_LIMITS.historyBytes) extended.shift();
+  return extended;
+}

@@ -1,0 +1,55 @@
+/** Stores A2A tasks for their callers. A later actor of the same name does not get them. */
+import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
+import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { encodeJson } from "../../../shared/core/contract/json.ts";
+import {
+  A2A_TASK_LIMITS,
+  type A2aTaskArgs,
+  type A2aTaskPage,
+  A2aTaskSummary,
+  type StoredA2aTask,
+} from "../../../shared/messaging/contract/a2a-tasks.ts";
+import {
+  A2aTaskRow,
+  type Sender,
+  a2aTaskKey,
+  a2aTaskTtlSeconds,
+  a2aTasksOf,
+} from "../../../shared/messaging/server/request-rows.ts";
+import type { RequestContext } from "./context.ts";
+
+const PAGE_ROWS = 64;
+
+export async function handleA2aTask(
+  context: RequestContext,
+  args: A2aTaskArgs,
+  sender: Sender,
+): Promise<StoredA2aTask | A2aTaskPage> {
+  if (args.op === "task-list") return listTasks(context, sender, args.cursor);
+  const records = bucketOf(context, "records");
+  const key = a2aTaskKey(sender, args.op === "task-get" ? args.id : args.task.id);
+  const stored = await records.read(key, A2aTaskRow);
+  const own = stored?.value.sender.uid === sender.uid ? stored : undefined;
+  if (args.op === "task-get") {
+    if (own === undefined)
+      throw notExecuted(ErrorCode.NotFound, "this actor has no such task", "use the actor that started it");
+    return { task: own.value.task, revision: own.revision };
+  }
+
+  const { task } = args;
+  if (encodeJson(task).length > A2A_TASK_LIMITS.bytes) throw badRequest("the task is too large", "start a new one");
+  if (own?.revision !== args.revision) throw notExecuted(ErrorCode.Conflict, "the task has changed", "read it again");
+  const row: A2aTaskRow = { v: 1, sender, task };
+  const revision = await records.put(key, row, { ifRevision: stored?.revision, ttlSeconds: a2aTaskTtlSeconds(row) });
+  return { task, revision };
+}
+
+async function listTasks(context: RequestContext, sender: Sender, cursor: number): Promise<A2aTaskPage> {
+  const tasks: A2aTaskSummary[] = [];
+  const page = { filter: a2aTasksOf(sender), cursor, limit: PAGE_ROWS };
+  for await (const { value, revision } of bucketOf(context, "records").scan(A2aTaskRow, page)) {
+    if (value.sender.uid === sender.uid) tasks.push(A2aTaskSummary.parse(value.task));
+    if (tasks.length === PAGE_ROWS) return { tasks, cursor: revision + 1 };
+  }
+  return { tasks };
+}

@@ -1,0 +1,57 @@
+/**
+ * What a space stores about an A2A task: which requests or which run it consists of. Those have its state and result.
+ * Only the actor that stored a task can read it. See docs/guides/publish-a2a.md.
+ */
+import { z } from "zod";
+
+export const A2A_TASK_ID = /^[0-9a-f]{32}$/;
+export const A2A_TASK_LIMITS = { messages: 100, historyBytes: 32 * 1024, bytes: 192 * 1024, idLength: 256 } as const;
+
+/** A part of a request, with the `metadata` and `referenceTaskIds` of an A2A message that has any. */
+export const A2A_MESSAGE_PART = "ai.cotal.a2a.message";
+
+const TaskId = z.string().regex(A2A_TASK_ID);
+const Name = z.string().max(A2A_TASK_LIMITS.idLength);
+
+export const A2aTaskSummary = z.object({
+  id: TaskId,
+  publication: Name,
+  contextId: Name,
+  /** Set when the task is first seen to have ended. */
+  end: z.object({ state: z.enum(["completed", "failed", "cancelled"]), at: z.number() }).optional(),
+});
+export type A2aTaskSummary = z.infer<typeof A2aTaskSummary>;
+
+/** One of the caller's messages. `key` is a digest of its id, and `digest` one of its content. */
+const TaskMessage = z.object({
+  key: Name,
+  digest: Name,
+  /** The checkpoint that it answers. It is stored first, so that a repeat cannot answer a later one. */
+  checkpoint: z.object({ runId: Name, step: z.string() }).optional(),
+  isDelivered: z.boolean(),
+});
+export type TaskMessage = z.infer<typeof TaskMessage>;
+
+export const A2aTask = A2aTaskSummary.extend({
+  /** The latest request, or the run and the names of the checkpoints that the caller answers. */
+  work: z.union([z.object({ requestId: Name }), z.object({ runId: Name, checkpoints: z.array(Name) })]),
+  messages: z.array(TaskMessage).max(A2A_TASK_LIMITS.messages),
+  /** The latest messages of both sides, as A2A's JSON. */
+  history: z.array(z.unknown()),
+  lastMessageAt: z.number(),
+});
+export type A2aTask = z.infer<typeof A2aTask>;
+
+export const A2aTaskArgs = z.union([
+  z.object({ op: z.literal("task-get"), id: TaskId }),
+  /** Fails with `conflict` unless the task has this revision. A new task has none. */
+  z.object({ op: z.literal("task-put"), task: A2aTask, revision: z.int().min(1).optional() }),
+  z.object({ op: z.literal("task-list"), cursor: z.int().min(1) }),
+]);
+export type A2aTaskArgs = z.infer<typeof A2aTaskArgs>;
+
+export const StoredA2aTask = z.object({ task: A2aTask, revision: z.int() });
+export type StoredA2aTask = z.infer<typeof StoredA2aTask>;
+
+export const A2aTaskPage = z.object({ tasks: z.array(A2aTaskSummary), cursor: z.int().optional() });
+export type A2aTaskPage = z.infer<typeof A2aTaskPage>;
