@@ -8,7 +8,7 @@ const ROOT = join(import.meta.dirname, "..", "..", "..");
 /** Command groups and their subcommands. */
 const GROUPS: Readonly<Record<string, string>> = {
   actor: "grant list narrow retire revoke rotate secret",
-  agent: "interrupt pause restart resume",
+  agent: "interrupt pause publish published restart resume unpublish",
   broker: "install replace show",
   channel: "purge set",
   endpoint: "assign",
@@ -18,7 +18,7 @@ const GROUPS: Readonly<Record<string, string>> = {
   handle: "attenuate call issue list redeem revoke show",
   keys: "finish rotate",
   anchor: "add list revoke",
-  service: "allow callers disallow list revoke",
+  service: "allow callers disallow list pass-on revoke",
   receipt: "show verify",
   trait: "list release sign",
   limits: "set show",
