@@ -59,7 +59,7 @@ async function* requests(read: ReadRows): AsyncGenerator<string> {
     if (end !== undefined || expiresAt <= Date.now()) continue;
     yield `The request ${id} of ${sender.owner}.${sender.actor} is open, and that release cannot complete it. Wait for its answer, or cancel it.`;
   }
-  yield* programsWith(read, mentionsRequest, "mentions cotal.request, which that release lacks");
+  yield* programsWith(read, mentionsRequest, "mentions the step request, which that release lacks");
 }
 
 async function* substituteActors(read: ReadRows): AsyncGenerator<string> {

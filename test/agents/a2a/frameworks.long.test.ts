@@ -9,6 +9,7 @@ import { hostEndpoint } from "../../../shared/sdk/endpoint/index.ts";
 import type { Session } from "../../../shared/sdk/index.ts";
 import { runsOf } from "../../../shared/workflows/client/index.ts";
 import { freePort } from "../../support/broker/nats-server.ts";
+import { codeBlocks, commandsOf } from "../../support/programs/documented.ts";
 import { type ManagedSpace, personaText, startManagedSpace } from "../../support/spaces/managed-space.ts";
 import { startA2aServer } from "./server.ts";
 
@@ -79,9 +80,11 @@ test.each([
 
 test("one file and two commands give the first answer, and ps says when the server is down", async () => {
   const own = await startA2aServer();
-  space.writePersona("tracker", "agent: a2a", `url: ${own.url}`, "role: tracking");
-  await space.json("spawn", "tracker");
-  expect((await space.run("ask", "tracking", "hello", "--wait")).out).toBe("hello;\n");
+  const [persona = "", script = ""] = codeBlocks("docs/guides/a2a.md").map(({ text }) => text);
+  space.writePersona("triage", ...persona.replace("http://127.0.0.1:9000", own.url).split("\n").slice(1, -1));
+  expect(commandsOf(script)).toEqual(["cotal spawn triage", 'cotal ask triage "Where is order 17?" --wait']);
+  await space.json("spawn", "triage");
+  expect((await space.run("ask", "triage", "Where is order 17?", "--wait")).out).toBe("Where is order 17?;\n");
   expect((await space.run("who")).out).toContain("Track orders");
   own.stop();
   await expect.poll(async () => (await space.run("ps")).out, { timeout: 90_000 }).toMatch(/paused.*A2A server/s);
