@@ -18,11 +18,14 @@ const SHARED_SPACES = [
   ["docs/operations/local.md", "docs/operations/doctor.md", "docs/guides/messaging.md", "docs/operations/anchors.md"],
 ];
 
+/** These guides need Python or a server, so the tests that their `run by` comments name run all of their commands. */
+const RUN_ELSEWHERE = ["docs/guides/a2a.md", "docs/guides/support-triage.md"];
+
 /** The pages to run, as one list for each space. */
 export const PAGES_BY_SPACE = [
   ...SHARED_SPACES,
   ...globSync(["README.md", "docs/install.md", "docs/concepts.md", "docs/guides/*.md"], { cwd: ROOT })
-    .filter((page) => !SHARED_SPACES.flat().includes(page))
+    .filter((page) => !SHARED_SPACES.flat().includes(page) && !RUN_ELSEWHERE.includes(page))
     .map((page) => [page]),
 ];
 

@@ -34,7 +34,9 @@ test("the file that a `run by` comment names reads that page", () => {
 test("each guide has an example that is run in its first 30 lines", () => {
   const late = globSync("docs/guides/*.md", { cwd: ROOT }).filter((page) => {
     const text = readPage(page);
-    const first = blocksOf(text).find(({ language, mark }) => ["sh", "js"].includes(language) && !mark?.startsWith("not run"));
+    const first = blocksOf(text).find(
+      ({ language, mark }) => ["sh", "js"].includes(language) && !mark?.startsWith("not run"),
+    );
     return first === undefined || text.slice(0, text.indexOf(first.text)).split("\n").length > 30;
   });
   expect(late).toEqual([]);
