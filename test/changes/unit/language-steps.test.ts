@@ -19,7 +19,9 @@ test.each([
 
 test("the members of cotal keep the order that released programs saw", async () => {
   const { result } = await dryRun(compile(`cotal.output(Object.keys(cotal).join(" "));`));
-  expect(result.output).toBe("input call post despawn exec diff land child signal receive defer continueAsNew output");
+  expect(result.output).toBe(
+    "input call post despawn exec diff land child signal receive defer continueAsNew output request",
+  );
 });
 
 test("a simulated child run has the added steps", async () => {

@@ -41,8 +41,8 @@ test.each(Object.entries(ALIASES))("%s is read if %s is unset", (alias, name) =>
 });
 
 test("A.05 .env.example lists exactly the variables that compose files read", () => {
-  const read = found(/\$\{(COTAL_[A-Z_]+)/g, compose).filter((name) => !(name in ALIASES));
-  const documented = found(/^#?(COTAL_[A-Z_]+)=/gm, textOf(".env.example"));
+  const read = found(/\$\{(COTAL_[A-Z0-9_]+)/g, compose).filter((name) => !(name in ALIASES));
+  const documented = found(/^#?(COTAL_[A-Z0-9_]+)=/gm, textOf(".env.example"));
   expect(overlays.length).toBe(9);
   expect(documented.toSorted()).toEqual(read.toSorted());
   expect(textOf(".env.example").match(/^(?!#|$).*/gm)).toEqual(["COTAL_IDP_REQUIRED_CLAIMS=email=*@example.invalid"]);

@@ -40,7 +40,16 @@ const SIGNAL_PROGRAM = {
   script: {},
   output: "b",
 };
-const PROGRAMS = [...SAMPLE_PROGRAMS, SIGNAL_PROGRAM, WORKSPACE_PROGRAM, PARTICIPANT_PROGRAM];
+const REQUEST_PROGRAM = {
+  name: "requests",
+  source: `
+    const facts = await cotal.request({ role: "triage" }, "Where is order 17?", { name: "triage" });
+    const reply = await cotal.request({ role: "writer" }, facts.text, { name: "write", thread: facts.thread });
+    cotal.output([facts.text, reply.text]);`,
+  script: { triage: { result: "shipped", after: "5s" }, write: { result: "It is on its way." } },
+  output: ["shipped", "It is on its way."],
+};
+const PROGRAMS = [...SAMPLE_PROGRAMS, SIGNAL_PROGRAM, REQUEST_PROGRAM, WORKSPACE_PROGRAM, PARTICIPANT_PROGRAM];
 
 test.each(PROGRAMS)("F2.12 a stop at every append gives the same result: $name", async ({ source, script, output }) => {
   const program = compile(source);
