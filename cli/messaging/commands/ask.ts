@@ -79,7 +79,7 @@ async function ask(
     if ((options.wait ?? options.stream ?? options.save) !== undefined)
       return waitAndPrint(session, request, out, options);
     const { id } = request;
-    out.item({ kind: "sent", id, ...to, thread: thread ?? id }, `Sent request ${id} to ${oneLine(who)}.`);
+    out.item({ kind: "request-sent", id, ...to, thread: thread ?? id }, `Sent request ${id} to ${oneLine(who)}.`);
     out.note(`Get its result with: cotal task status ${id} --wait`);
     return Exit.Done;
   });

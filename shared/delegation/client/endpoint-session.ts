@@ -35,7 +35,7 @@ const CLOSE_RETRY_MS = 300_000;
  * @see docs/guides/sessions.md#try-it
  */
 export async function openEndpointSession(
-  session: Session,
+  session: Pick<Session, "me" | "call" | "closed" | "endpoints">,
   endpoint: string,
   command: string,
   args: object = {},
@@ -58,19 +58,22 @@ export async function openEndpointSession(
 
 /** Opens further connections to the broker that `session` uses. */
 export const connectBeside =
-  (session: Session): SessionConnect =>
+  (session: Pick<Session, "me">): SessionConnect =>
   (login) =>
     openConnection({ ...brokerOf(session), ...login });
 
 /** Resolves once the auth service has revoked both sides' credentials, and closed their connections. */
-export async function revokeSession(session: Session, { sessionId }: SessionGrant): Promise<void> {
+export async function revokeSession(
+  session: Pick<Session, "call" | "closed">,
+  { sessionId }: SessionGrant,
+): Promise<void> {
   const close = () => callBuiltin(session.call, DELEGATION_CLUSTER, "session-close", { sessionId });
   await retryTransient(close, closingSignalOf(session), CLOSE_RETRY_MS);
 }
 
-const closingSignals = new WeakMap<Session, AbortSignal>();
+const closingSignals = new WeakMap<Pick<Session, "closed">, AbortSignal>();
 
-function closingSignalOf(session: Session): AbortSignal {
+function closingSignalOf(session: Pick<Session, "closed">): AbortSignal {
   const known = closingSignals.get(session);
   if (known !== undefined) return known;
   const closing = new AbortController();

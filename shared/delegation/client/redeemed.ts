@@ -31,7 +31,7 @@ export type RedeemedHandle = Pick<EndpointClient, "call" | "cast" | "resolve"> &
 const READ_TIMEOUT_MS = 10_000;
 
 export async function connectWithHandle(
-  session: Session,
+  session: Pick<Session, "me" | "call" | "closed">,
   login: ReturnType<typeof delegatedLogin>,
   grants: readonly HandleGrant[],
 ): Promise<RedeemedHandle> {
@@ -81,7 +81,7 @@ export async function connectWithHandle(
  * Closes the connection when the session closes. The reference is dropped if the connection closes first, because the
  * session may live much longer.
  */
-function closeWith(session: Session, connection: Pick<RedeemedHandle, "close" | "closed">): void {
+function closeWith(session: Pick<Session, "closed">, connection: Pick<RedeemedHandle, "close" | "closed">): void {
   let close: RedeemedHandle["close"] | undefined = connection.close;
   void connection.closed.then(() => (close = undefined));
   void session.closed.then(() => close?.());
