@@ -35,7 +35,7 @@ const CLOSE_RETRY_MS = 300_000;
  * @see docs/guides/sessions.md#try-it
  */
 export async function openEndpointSession(
-  session: Pick<Session, "me" | "call" | "closed" | "endpoints">,
+  session: Omit<Session, "files" | "request" | "requests" | "onRequest">,
   endpoint: string,
   command: string,
   args: object = {},

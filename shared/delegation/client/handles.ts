@@ -61,7 +61,7 @@ async function request(call: Call, command: string, args: object): Promise<unkno
  * const grants = [{ endpoint: "com.example.echo", commands: ["say"] }];
  * const lent = await handlesOf(bob).redeem(await handlesOf(alice).issue({ to: "bob", grants }));
  */
-export function handlesOf(session: Pick<Session, "me" | "call" | "closed" | "resolve">): Handles {
+export function handlesOf(session: Omit<Session, "files" | "request" | "requests" | "onRequest">): Handles {
   const { call } = session;
   const lend = async ({ to, grants, ttlMs, live }: LendOptions, parent?: string): Promise<string> => {
     const args = {
