@@ -291,7 +291,7 @@ test("a page sends and receives files", async () => {
 
 test("a page makes a request with a file, and reads the answer as it is written", async () => {
   const page = await visit();
-  await page.evaluate(`open(${optionsOf("asker")})`);
+  await page.evaluate(`open(${optionsOf("customer")})`);
   const agent = await space.sessions.own({
     credentials: signedIn({ actor: "agent", state: space.state }),
   });
