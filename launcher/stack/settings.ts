@@ -12,6 +12,7 @@ import { WEB_ORIGINS_VARIABLE } from "../../shared/identity/contract/web-origins
 import { assertNoCaseVariant } from "../../shared/identity/keys/space-case.ts";
 import { storedAuthMode } from "../../shared/identity/keys/space-file.ts";
 import { DEFAULT_PORT, knownSpaces, launcherPaths, readSavedSettings } from "../../shared/local/state-folder.ts";
+import { savedFileSettings } from "./file-settings.ts";
 
 export type RequestedStackSettings = {
   readonly space?: string | undefined;
@@ -72,6 +73,7 @@ export function daemonEnv(
 ): Record<string, string> {
   const own: Record<string, string> = {
     ...userDaemonSettings(name),
+    ...(name === "delivery" && savedFileSettings(state)),
     [daemonVariable(name, "KEYS")]: trustPaths(state).keys(name, "{space}"),
   };
   // Open spaces are listed, because they have no key folders to discover.

@@ -27,6 +27,7 @@ import { daemonDrainMs, launchDaemon } from "../processes/daemon-process.ts";
 import type { StackInfo, Report } from "./events.ts";
 import type { Child } from "../processes/child.ts";
 import { type Lock, takeLock } from "./lock.ts";
+import { saveFileSettings } from "./file-settings.ts";
 import { daemonEnv, resolveStackSettings } from "./settings.ts";
 import { type Recorder, createRecorder } from "./recorder.ts";
 import { liveChildren, runningStack, readStackRecord, removeStackRecord } from "../../shared/local/stack-record.ts";
@@ -259,6 +260,7 @@ async function bringUp(options: StackOptions, children: Supervised[], recorder: 
   accountsReady.resolve();
   // The daemons must start together, because each waits for streams or ledger rows that another creates.
   await Promise.all(daemons.map((name) => timed(name, DAEMONS[name].purpose, async () => loading.get(name))));
+  saveFileSettings(state);
   await untilRegistered(daemons);
   if (auth === "user") await startPageExchange(options);
   signal.throwIfAborted();

@@ -94,3 +94,16 @@ test("the doctor warns when an owner's quota is used up", async () => {
   await expect(fill()).rejects.toMatchObject({ code: "resource-exhausted" });
   expect(await findings()).toMatchObject([{ level: "warning", message: expect.stringContaining("4 of 4 MiB") }]);
 });
+
+test("cotal up remembers the settings for files, unless they are invalid", async () => {
+  const send = () => space.run("dm", "bob", "Here", "--file", source, "--as", "alice");
+  await space.json("down");
+  await space.up([withDaemons()], { COTAL_DELIVERY_FILE_QUOTA_MIB: "0" });
+  await space.json("down");
+  await expect(space.up([withDaemons()], { COTAL_DELIVERY_FILE_QUOTA_MIB: "lots" })).rejects.toThrow(/QUOTA_MIB/);
+  await space.up([withDaemons()]);
+  expect((await send()).err).toContain("raise COTAL_DELIVERY_FILE_QUOTA_MIB");
+  await space.json("down");
+  await space.up([withDaemons()], { COTAL_DELIVERY_FILE_QUOTA_MIB: "100" });
+  expect((await send()).code).toBe(0);
+}, 240_000);
