@@ -20,6 +20,7 @@ import { openToolSocket } from "./tools/socket.ts";
 import { notAcceptedError, senderFilter } from "../../../shared/messaging/contract/accept-from.ts";
 import { createExchanges } from "./turns/exchanges.ts";
 import { admit, readInbox } from "./turns/intake.ts";
+import { hasRequestEnded } from "./turns/message-work.ts";
 import { createPermissions } from "./turns/permissions.ts";
 import { Heading } from "./turns/prompts.ts";
 import { InputQueue } from "./turns/queue.ts";
@@ -76,6 +77,7 @@ export async function driveAgent(runner: RunnerContext, child: Child | undefined
   // In an open space this creates the inbox, which must exist before the agent is reported as ready.
   await session.listen({ role: false });
   store.saveSoon();
+  driver.watchRequests?.((request) => hasRequestEnded(session, request));
   const scheduler = new Scheduler(context, driver);
   tools.start((thread) => ({ ...context, thread, turn: () => scheduler.running.ofToolCall(thread) }));
   receiveUntilStopped(context, scheduler);

@@ -58,6 +58,7 @@ describe.each([true, false])("a server whose streaming is %s", (streaming) => {
     expect(await ask("fail")).toMatchObject(failedWith(/out of paper/));
     expect(server.seen.executions.filter((text) => text === "fail")).toHaveLength(1);
     expect((await ask("é".repeat(40_000))).text).toBe(`${"é".repeat(40_000)};`);
+    expect(await ask("é".repeat(120_000))).toMatchObject(failedWith(/over 230 KiB/));
 
     const content = randomBytes(5_000_000);
     const { files } = await ask("copy", { files: [{ name: "in.bin", content }] });
@@ -70,11 +71,7 @@ describe.each([true, false])("a server whose streaming is %s", (streaming) => {
 
   test("has its task cancelled, and followed by the next runner after a crash", async () => {
     const { agent, ann, server } = await start({ streaming });
-    const hold = async () => {
-      const request = await ann.request({ agent: agent.id }, "hold");
-      for await (const { text } of request.stream()) if (text === "Working") break;
-      return request;
-    };
+    const hold = () => untilWorking(ann.request({ agent: agent.id }, "hold"));
     await (await hold()).cancel();
     await expect.poll(() => server.seen.cancels, POLL).toBe(1);
 
@@ -85,6 +82,37 @@ describe.each([true, false])("a server whose streaming is %s", (streaming) => {
     expect(await request.result()).toMatchObject({ state: "answered", text: "Working, done" });
     expect(server.seen.executions).toEqual(["hold", "hold"]);
   });
+});
+
+async function untilWorking(sending: ReturnType<Session["request"]>) {
+  const request = await sending;
+  for await (const { text } of request.stream()) if (text === "Working") break;
+  return request;
+}
+
+test("the next runner cancels the tasks of requests that ended while it was down, and no other", async () => {
+  const { agent, ann, send, server } = await start();
+  const direct = () => ann.request({ agent: agent.id }, "hold");
+  const [kept, ...ended] = await Promise.all([direct(), direct(), send("hold")].map(untilWorking));
+  process.kill(agent.runner.identity.pid, "SIGKILL");
+  for (const request of ended) await request.cancel();
+  await agent.restart();
+  await expect.poll(() => server.seen.cancels, POLL).toBe(2);
+  server.release();
+  expect(await kept.result()).toMatchObject({ state: "answered", text: "Working, done" });
+  expect(server.seen).toMatchObject({ cancels: 2, executions: ["hold", "hold", "hold"] });
+});
+
+test("a cancellation is repeated after the server's outage, and retiring the agent cancels its tasks", async () => {
+  const { agent, send, server } = await start();
+  const [request] = await Promise.all([send("hold"), send("hold")].map(untilWorking));
+  server.hooks.intercept = (_request, _body, response) => Boolean(response.writeHead(503).end());
+  await request.cancel();
+  await expect.poll(agent.log, POLL).toContain("Its task may still be running");
+  server.hooks.intercept = undefined;
+  await expect.poll(() => server.seen.cancels, POLL).toBe(1);
+  await agent.runner.stop({ retire: true });
+  expect(server.seen.cancels).toBe(2);
 });
 
 test("requests wait while the server is down, and a forgotten task is sent again", async () => {

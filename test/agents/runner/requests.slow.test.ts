@@ -78,6 +78,8 @@ describe.each([{}, THREADS])("with the persona %j", (persona) => {
     const { ask } = await start(persona);
     const schema = { urgent: "boolean" };
     expect(await ask("silent")).toMatchObject(failedWith(/without an answer/));
+    expect(await ask("long 115000")).toMatchObject({ state: "answered", text: "é".repeat(115_000) });
+    expect(await ask("long 120000")).toMatchObject(failedWith(/over 230 KiB/));
     expect(await ask("refuse")).toMatchObject(failedWith(/stopped early/));
     expect([await ask("bad"), await ask("bad")]).toMatchObject(Array(2).fill(failedWith(/cannot read this ticket/)));
     expect(await ask('json {"urgent":1}', { schema })).toMatchObject(failedWith(/must be boolean/));

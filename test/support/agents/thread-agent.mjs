@@ -31,6 +31,7 @@ async function prompt({ sessionId, prompt: blocks }) {
   const commands = {
     bad: () => Promise.reject(new Error("cannot read this ticket")),
     crash: () => process.exit(1),
+    long: () => say("é".repeat(Number(argument))),
     silent: () => undefined,
     refuse: () => (say("No."), "refusal"),
     json: () => say(message.lastAttempt === undefined ? "{}" : argument),

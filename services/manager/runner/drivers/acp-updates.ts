@@ -20,6 +20,7 @@ const INPUT_WAIT_MS = 2000;
 /** Tool calls divide what the agent writes into passages. `text` is the last passage that is not blank. */
 export type Collected = {
   readonly text: string;
+  readonly isTruncated?: boolean;
   /** When `text` was written, on the clock of `performance.now()`. */
   readonly writtenAt: number;
   readonly tokens: number | undefined;
@@ -62,12 +63,17 @@ export function collectUpdates(
   let hasAsked = false;
   const complete = (call: ToolCallUpdate): ToolCallUpdate => ({ ...running.get(call.toolCallId), ...call });
   const endPassage = (): void => {
+    const isTruncated = passage.isTooLong();
     const text = passage.take();
     messageId = undefined;
     recorder.end();
     listener?.endPassage();
     const isBlank = text.trim() === "";
-    collected = { ...collected, endedSilently: isBlank, ...(isBlank ? {} : { text: text.trim(), writtenAt: chunkAt }) };
+    collected = {
+      ...collected,
+      endedSilently: isBlank,
+      ...(isBlank ? {} : { text: text.trim(), isTruncated, writtenAt: chunkAt }),
+    };
   };
   const trackTool = (update: ToolCallUpdate): void => {
     const call = complete(update);

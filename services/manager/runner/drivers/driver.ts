@@ -2,6 +2,7 @@
 import type { AgentActivity } from "../../../../shared/agents/contract/activity.ts";
 import type { AgentQuestion } from "../../../../shared/agents/contract/questions.ts";
 import type { FileToSend } from "../../../../shared/messaging/client/requests/types.ts";
+import type { ReceivedMessage } from "../../../../shared/messaging/client/requests/work.ts";
 import type { PresenceCondition, RosterSkill } from "../../../../shared/messaging/contract/presence.ts";
 import type { AttachedFile } from "../control/protocol.ts";
 
@@ -11,6 +12,8 @@ export type PromptResult = { readonly tokens?: number | undefined } & (
   | {
       readonly ended: "normally";
       readonly text: string;
+      /** Set if the text was too long, and its middle is missing. */
+      readonly isTruncated?: boolean;
       /** When the agent wrote the text, on the clock of `performance.now()`. */
       readonly writtenAt?: number;
       /** Why the agent stopped before it had finished, as in "the model refused". */
@@ -70,6 +73,8 @@ export type PlainMessage = {
   /** The same in each attempt. */
   readonly key: string;
   readonly from: string;
+  /** Set for a tracked request. */
+  readonly request?: ReceivedMessage | undefined;
   readonly text: string;
   readonly files: readonly AttachedFile[];
   readonly schema?: Readonly<Record<string, string>> | undefined;
@@ -88,6 +93,8 @@ export type Driver = {
   readonly isFailureFinal?: boolean;
   /** For an agent that is a server. Calls the listener now, and after each change. */
   readonly watchHealth?: (listener: (health: RemoteHealth) => void) => void;
+  /** For an agent whose work outlives a turn. From now on, it cancels the work for requests that have ended. */
+  readonly watchRequests?: (hasEnded: (request: ReceivedMessage) => Promise<boolean>) => void;
   /** Returns a thread's own conversation. Absent if the program can have only one. */
   readonly forThread?: (thread: string) => HeldConversation;
   /** A running total of this conversation's cost. Absent if the agent has no other conversation. */

@@ -1,7 +1,10 @@
 /** What a turn does around its prompt if its message has files, or is a tracked request. */
 import { retry } from "../../../../shared/core/async/retry.ts";
-import { isUnreachable, toCotalError } from "../../../../shared/core/contract/errors.ts";
-import type { RequestWork } from "../../../../shared/messaging/client/requests/work.ts";
+import { isCode } from "../../../../shared/core/broker/errors.ts";
+import { ErrorCode, isUnreachable, toCotalError } from "../../../../shared/core/contract/errors.ts";
+import { callRequestCommand } from "../../../../shared/messaging/client/requests/link.ts";
+import type { ReceivedMessage, RequestWork } from "../../../../shared/messaging/client/requests/work.ts";
+import { isOpenState } from "../../../../shared/messaging/contract/requests.ts";
 import type { Session } from "../../../../shared/sdk/session/types.ts";
 import type { RunnerContext } from "../context.ts";
 import type { AttachedFile } from "../control/protocol.ts";
@@ -12,6 +15,18 @@ import type { Input } from "./store.ts";
 import { TrackedAnswer } from "./tracked-answer.ts";
 
 type Context = RunnerContext & { readonly session: Session };
+
+/** Unlike `requests.begin`, this does not record that the agent works on the request. */
+export async function hasRequestEnded({ call }: Session, { id, from }: ReceivedMessage): Promise<boolean> {
+  try {
+    const { state } = await callRequestCommand(call, { op: "check", sender: from.id, messageId: id });
+    return !isOpenState(state);
+  } catch (thrown) {
+    // The request is no longer stored, or this agent may no longer answer it.
+    if (isCode(thrown, ErrorCode.NotFound)) return true;
+    throw thrown;
+  }
+}
 
 export class MessageWork {
   files: readonly AttachedFile[] = [];

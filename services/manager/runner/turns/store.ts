@@ -1,6 +1,7 @@
 /** The state that a runner saves to disk, so that the agent can continue after a restart. Every list is bounded. */
 import { join } from "node:path";
 import type { Usage as ReportedUsage } from "../../../../shared/agents/contract/usage.ts";
+import type { ReceivedMessage } from "../../../../shared/messaging/client/requests/work.ts";
 import type { ArtifactPart } from "../../../../shared/messaging/contract/parts.ts";
 import type { RequestPart } from "../../../../shared/messaging/contract/requests.ts";
 import { AgentFile, readJson, replaceFile } from "../files.ts";
@@ -71,6 +72,10 @@ export type SentMessage = {
   sends: number;
   taskId?: string | undefined;
   isNewConversation?: boolean;
+  /** Set for a tracked request. */
+  readonly request?: ReceivedMessage | undefined;
+  /** Absent once the task has ended. An `unneeded` task has yet to be cancelled. */
+  task?: "open" | "unneeded" | undefined;
 };
 
 export type ConversationState = {

@@ -6,6 +6,7 @@ import type { ReplyPart } from "../../../../shared/messaging/contract/requests.t
 import type { Session } from "../../../../shared/sdk/session/types.ts";
 import type { RunnerContext } from "../context.ts";
 import type { TurnOutcome } from "../control/protocol.ts";
+import { MAX_ANSWER_BYTES, isTooLong } from "../long-text.ts";
 import { AnswerFiles } from "./answer-files.ts";
 import type { TurnEnd } from "./final-text.ts";
 import { questionsIn } from "./questions.ts";
@@ -25,6 +26,10 @@ type ToolUse = {
 
 /** How many turns the agent gets to give an answer that matches the schema. */
 const SCHEMA_ATTEMPTS = 3;
+const TOO_LONG: Result = {
+  state: "failed",
+  text: `The answer's text is over ${MAX_ANSWER_BYTES / 1024} KiB. Ask for a shorter answer, or for a file.`,
+};
 
 export class TrackedAnswer {
   readonly files: AnswerFiles;
@@ -62,7 +67,9 @@ export class TrackedAnswer {
     const { outcome } = tools;
     const text = textOf(tools, ending);
     if (outcome?.status === "answered") return { state: "answered", text: "", value: outcome.value };
-    if (outcome?.status === "done") return { state: "answered", text: text || (outcome.note ?? "") };
+    const isTruncated = ending.isTruncated === true || isTooLong(text);
+    if (outcome?.status === "done")
+      return isTruncated ? TOO_LONG : { state: "answered", text: text || (outcome.note ?? "") };
     if (outcome !== undefined) {
       const state = questionsIn(outcome).length > 0 ? "needs-input" : "failed";
       return { state, text: outcome.note ?? (text || `The agent ended its turn as ${outcome.status}.`) };
@@ -74,6 +81,7 @@ export class TrackedAnswer {
     if (this.#context.preset.hidesEarlyStops === true && ending.endedSilently === true && tools.answer === undefined) {
       return { state: "failed", text: "The agent gave no final text, as after a refusal or at a token limit." };
     }
+    if (isTruncated) return TOO_LONG;
     const { schema } = this.#tracked;
     if (schema === undefined) return { state: "answered", text };
 

@@ -289,7 +289,8 @@ export class Turn {
       key === this.key ? (this.#message?.lines() ?? lines) : lines,
     );
     const files = this.#message?.files ?? workflows.filesOf(this.key);
-    const message = { ...plainMessageOf(allLines), key: this.key, files };
+    const request = this.request?.tracked && { id: this.request.id, from: { id: this.request.from } };
+    const message = { ...plainMessageOf(allLines), key: this.key, files, request };
     const result = this.#driver.prompt(text, message, this.#message?.listener);
     for (const { lines } of this.inputs) for (const line of lines) transcript.add("prompt", readable(line));
 

@@ -5,10 +5,11 @@ import type { A2aServer } from "../../../../../shared/agents/programs/a2a-server
 import { pause } from "../../../../../shared/core/async/wait.ts";
 import { keepEnd } from "../../../../../shared/core/contract/shorten.ts";
 import type { RunnerContext } from "../../context.ts";
-import { fitAnswer } from "../../long-text.ts";
+import { fitAnswer, isTooLong } from "../../long-text.ts";
 import type { ConversationState, SentMessage, Store } from "../../turns/store.ts";
 import { recallThread } from "../../turns/threads.ts";
 import type { Driver, OutputListener, PlainMessage, PromptResult } from "../driver.ts";
+import { cancelAbandonedTasks, cancelTask } from "./cancellations.ts";
 import { ServerConnection } from "./connection.ts";
 import { ServerOutage } from "./http.ts";
 import { answerText, deliverFiles } from "./parts.ts";
@@ -22,6 +23,7 @@ type Shared = {
   readonly describe: (error: unknown) => string;
   /** The messages whose tasks have ended in this runner. They stay stored, in case it dies before it has replied. */
   readonly ended: WeakSet<SentMessage>;
+  readonly followed: WeakSet<SentMessage>;
 };
 
 const MAX_ERROR_LENGTH = 400;
@@ -47,7 +49,7 @@ export async function openA2a(context: RunnerContext, server: A2aServer, store: 
   }
   if (launch.fresh === true) store.state.remote = store.state.threads = undefined;
 
-  const shared = { context, store, connection, describe, ended: new WeakSet<SentMessage>() };
+  const shared: Shared = { context, store, connection, describe, ended: new WeakSet(), followed: new WeakSet() };
   return {
     ...driveConversation(shared, store.state),
     // A server that the runner has started would lose its conversations.
@@ -56,6 +58,7 @@ export async function openA2a(context: RunnerContext, server: A2aServer, store: 
       driver: driveConversation(shared, recallThread(store, thread)),
       release: () => undefined,
     }),
+    watchRequests: (hasEnded) => cancelAbandonedTasks(shared, hasEnded),
     watchHealth: (listener) => {
       connection.onChange = () => listener(connection.health);
       connection.onChange();
@@ -63,7 +66,8 @@ export async function openA2a(context: RunnerContext, server: A2aServer, store: 
   };
 }
 
-function driveConversation({ context, store, connection, describe, ended }: Shared, memory: ConversationState): Driver {
+function driveConversation(shared: Shared, memory: ConversationState): Driver {
+  const { context, store, connection, describe, ended, followed } = shared;
   const { transcript } = context;
   let running = new AbortController();
   let updates = 0;
@@ -86,7 +90,12 @@ function driveConversation({ context, store, connection, describe, ended }: Shar
       takeQuestions([{ text: keepEnd(text, QUESTION_LIMITS.text - 1, "…"), choices: [] }]);
     }
     transcript.add("text", fitAnswer(text));
-    return { ended: "normally", text: fitAnswer(text), isNewConversation: sent.isNewConversation === true };
+    return {
+      ended: "normally",
+      text: fitAnswer(text),
+      isTruncated: isTooLong(text),
+      isNewConversation: sent.isNewConversation === true,
+    };
   };
   const send = async (message: PlainMessage, listener?: OutputListener): Promise<PromptResult> => {
     const { connected } = connection;
@@ -105,8 +114,10 @@ function driveConversation({ context, store, connection, describe, ended }: Shar
       signal,
       onUpdate: () => (updates += 1),
     });
+    followed.add(task.sent);
     try {
       await task.run();
+      task.sent.task = undefined;
       ended.add(task.sent);
       return await resultOf(task, message, listener);
     } catch (error) {
@@ -116,11 +127,10 @@ function driveConversation({ context, store, connection, describe, ended }: Shar
         return { ...failure, outage: error.condition };
       }
       ended.add(task.sent);
-      await task
-        .cancel()
-        .catch((refusal: unknown) => transcript.add("runner", `Its task may still be running: ${describe(refusal)}`));
+      if (task.view.isOpen) await cancelTask(shared, task.sent);
       return failure;
     } finally {
+      followed.delete(task.sent);
       // Closes a stream that the server has left open.
       running.abort();
     }

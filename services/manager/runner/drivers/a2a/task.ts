@@ -32,7 +32,6 @@ const MAX_ID_LENGTH = 1024;
 /** A stream's first event often repeats the message, and the SDK reads no event of over 4 MiB. */
 const MAX_STREAMED_FILE_BYTES = 2 * 2 ** 20;
 const POLL = { baseMs: 50, capMs: 2000 };
-const CANCEL_TIMEOUT_MS = 5000;
 
 export class RemoteTask {
   view: TaskView;
@@ -43,7 +42,7 @@ export class RemoteTask {
     const { store, message, listener } = options;
     const all = (store.state.sentMessages ??= []);
     const earlier = all.find(({ key }) => key === message.key);
-    this.sent = earlier ?? { key: message.key, messageId: randomUUID(), sends: 0 };
+    this.sent = earlier ?? { key: message.key, messageId: randomUUID(), sends: 0, request: message.request };
     if (earlier === undefined) pushBounded(all, this.sent, MAX_STORED_MESSAGES);
     this.#options = options;
     this.view = new TaskView(listener);
@@ -63,14 +62,6 @@ export class RemoteTask {
       this.view = new TaskView(listener);
       await this.#send();
     }
-  }
-
-  /** Asks the server to stop, unless the task has ended or is unknown. */
-  async cancel(): Promise<void> {
-    const { taskId: id } = this.sent;
-    if (id === undefined || !this.view.isOpen) return;
-    const signal = AbortSignal.timeout(CANCEL_TIMEOUT_MS);
-    await this.#options.client.cancelTask({ tenant: "", id, metadata: undefined }, { signal });
   }
 
   async #find(id: string | undefined): Promise<Task | undefined> {
@@ -156,6 +147,7 @@ export class RemoteTask {
     if (taskId.length + contextId.length > MAX_ID_LENGTH) throw new LimitExceeded("its ids are too long to store");
     if (taskId === "" || taskId === this.sent.taskId) return;
     this.sent.taskId = taskId;
+    this.sent.task = "open";
     store.save();
   }
 }
