@@ -14,7 +14,7 @@ import { pendingPage, unreadCounts } from "./status/pending.ts";
 import { readMembers } from "./feed/members.ts";
 import { readMentionRecipients } from "./feed/mention-recipients.ts";
 import type { ConnectionChecker } from "./connections/checker.ts";
-import type { RequestCommand } from "./requests/tracker.ts";
+import type { RequestTracker } from "./requests/tracker.ts";
 import type { Reload } from "./reload.ts";
 import { readGroupMode } from "../../shared/messaging/server/group-assignment.ts";
 
@@ -23,7 +23,7 @@ type DeliveryHandlers = Handlers<typeof DELIVERY_CLUSTER>;
 export type DeliveryHandlerDeps = {
   readonly checker: ConnectionChecker;
   readonly anycast: Pick<Anycast, "handlers" | "status">;
-  readonly request: RequestCommand;
+  readonly requests: RequestTracker;
   readonly groups: Groups;
   readonly store: NatsConnection;
   readonly space: string;
@@ -35,7 +35,7 @@ export type DeliveryHandlerDeps = {
 export function deliveryHandlers({
   checker,
   anycast,
-  request,
+  requests,
   groups,
   store,
   space,
@@ -46,7 +46,8 @@ export function deliveryHandlers({
   // This annotation fails to compile if a command in the grants has no handler or no contract entry.
   const handlers: DeliveryHandlers = {
     ...anycast.handlers,
-    request: (args, { caller }) => request(args, caller),
+    request: (args, { caller }) => requests.handle(args, caller),
+    "requests-waiting": ({ minAgeMs }) => requests.findWaiting(minAgeMs),
     "evict-principals": async ({ principals }) => ({ principals: await checker.evict(principals) }),
     "principal-liveness": async ({ principals }) => ({ principals: await checker.liveness(principals) }),
     "durable-join": async ({ channel, cursor }, { caller, signal }) => {

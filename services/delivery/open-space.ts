@@ -117,14 +117,15 @@ export async function openSpace(
     onEvent: telemetry.onAnycast,
   });
   scope.onStop(anycast.stop);
-  const request = trackRequests(scope, {
+  // It connects at the first request, and must be renewed until then.
+  const senderLogin = await identity.credential("request-sender", identity.front, {});
+  const requests = trackRequests(scope, {
     me: me.principal,
     store: store.nc,
     isOpen: false,
     takeStatus: anycast.status,
     telemetry: telemetry.requests,
-    openFront: async () =>
-      (await connect("requests", await identity.credential("request-sender", identity.front, {}))).nc,
+    openFront: async () => (await connect("requests", senderLogin)).nc,
   });
 
   const stopping = new AbortController();
@@ -142,7 +143,7 @@ export async function openSpace(
   await serveJetStreamApi(scope, identity, disconnect);
   const mediator = createMediator(space, readStore.nc, storedAcl(readStore.nc, space));
   await serveDelivery(scope, instance, readFront, disconnect, {
-    ...deliveryHandlers({ checker, anycast, request, groups, store: store.nc, space, reload, setting: wantedGroups }),
+    ...deliveryHandlers({ checker, anycast, requests, groups, store: store.nc, space, reload, setting: wantedGroups }),
     ...readHandlers(mediator, scope),
     ...serveFiles(scope, store.nc, mediator, files),
   });

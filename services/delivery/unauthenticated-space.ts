@@ -3,7 +3,7 @@
  * requests are served. They still go through this service, so that clients read the same way in every space.
  */
 import { DELIVERY_CLUSTER } from "../../shared/messaging/contract/delivery.ts";
-import { RequestArgs } from "../../shared/messaging/contract/requests.ts";
+import { RequestArgs, WaitingRequestsArgs } from "../../shared/messaging/contract/requests.ts";
 import { CotalError, ErrorCode, Outcome, isUnreachable } from "../../shared/core/contract/errors.ts";
 import { joinOpenSpace, summarise } from "../../shared/daemon/join.ts";
 import type { OpenedSpace } from "../../shared/daemon/run.ts";
@@ -28,11 +28,12 @@ export async function openUnauthenticatedSpace(
   await waitFor(scope, { ...notSetUp(space), retryIf: isUnreachable }, () => findSettings(nc, space));
   const mediator = createMediator(space, nc, openAcl);
   const me = instance.me.principal;
-  const request = trackRequests(scope, { me, store: nc, isOpen: true, telemetry, openFront: async () => nc });
+  const requests = trackRequests(scope, { me, store: nc, isOpen: true, telemetry, openFront: async () => nc });
   // Reads use the same connection as other commands, and no caller is ever disconnected.
   await serveDelivery(scope, instance, instance.front, undefined, {
     ...Object.fromEntries(DELIVERY_CLUSTER.commands.map(({ name }) => [name, () => Promise.reject(unsupported(name))])),
-    request: (args, { caller }) => request(RequestArgs.parse(args), caller),
+    request: (args, { caller }) => requests.handle(RequestArgs.parse(args), caller),
+    "requests-waiting": (args) => requests.findWaiting(WaitingRequestsArgs.parse(args).minAgeMs),
     ...readHandlers(mediator, scope),
     ...serveFiles(scope, nc, mediator, files),
   });

@@ -44,7 +44,10 @@ export type Identity = {
   readonly me: Holder;
   readonly front: DaemonUser;
   readonly store: DaemonUser;
-  /** Mints a credential that is recorded, and renewed for as long as the space is open. */
+  /**
+   * Mints a credential that is recorded, and renewed for as long as the space is open. Call it while opening the space,
+   * because its first lifetime counts from then.
+   */
   readonly credential: <Name extends BuiltProfile>(
     profile: Name,
     user: DaemonUser,

@@ -54,6 +54,8 @@ describe("cotal up", () => {
           "recipients",
           "records",
           "reload-creds",
+          "request",
+          "requests-waiting",
           "roster",
           "unread",
           "watch",

@@ -47,11 +47,12 @@ import { managerFindings } from "../../agents/doctor/managers.ts";
 import { type OwnAgents, checkOwnAgents } from "../../agents/doctor/own-agents.ts";
 import type { Output } from "../../core/output/output.ts";
 import { runFindings, workflowFindings } from "../../workflows/doctor.ts";
+import { PUBLICATIONS_CHECK, publicationFindings } from "../../webhooks/a2a/doctor.ts";
 import { notificationFindings, triggerFindings } from "../../webhooks/doctor.ts";
 import { readTriggers } from "../../webhooks/triggers/store.ts";
 import { isRenewalOverdue } from "../../../shared/core/keys/lifetimes.ts";
 import { deploymentOf } from "../../../shared/core/keys/deployment.ts";
-import { FILES_CHECK, fileFindings } from "../../messaging/doctor.ts";
+import { FILES_CHECK, REQUESTS_CHECK, fileFindings, requestFindings } from "../../messaging/doctor.ts";
 import { ROLLOUT_CHECK, rolloutFindings } from "./unfinished-rollout.ts";
 import { WEBSOCKET_CHECK, websocketFindings } from "./websocket.ts";
 import { BROKER_CHECK, type BrokerFaults, findBrokerFaults } from "./broker-faults.ts";
@@ -175,6 +176,12 @@ export async function diagnose(
       mayBeDenied: true,
     },
     {
+      name: REQUESTS_CHECK,
+      needs: ["broker", "operator"],
+      run: async (at) => (everyService ? withClient(at, operatorCredentials(at), requestFindings) : undefined),
+      mayBeDenied: true,
+    },
+    {
       name: "notifications",
       needs: ["sign-in"],
       run: async (at) => (everyService ? notificationFindings(at) : undefined),
@@ -183,6 +190,12 @@ export async function diagnose(
       name: "triggers",
       needs: ["broker", "sign-in"],
       run: async (at) => (everyService ? triggerFindings(at) : undefined),
+    },
+    {
+      name: PUBLICATIONS_CHECK,
+      needs: ["broker", "sign-in", "operator"],
+      run: async (at) => (everyService ? publicationFindings(at) : undefined),
+      mayBeDenied: true,
     },
     { name: "serving", needs: ["broker", "auth", "operator"], ...viaDaemon("serving", servingFindings) },
   ];

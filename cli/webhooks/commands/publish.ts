@@ -3,7 +3,7 @@ import { existsSync, rmSync } from "node:fs";
 import { basename } from "node:path";
 import { type Command, Option } from "commander";
 import { webhookPaths } from "../../../launcher/stack/notifier.ts";
-import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { ErrorCode, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { ID_TOKEN, ROLE_TOKEN } from "../../../shared/core/contract/grammar.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
 import { writePrivate } from "../../../shared/identity/keys/folder.ts";
@@ -13,11 +13,12 @@ import type { LanguageOption } from "../../../shared/workflows/contract/language
 import type { Target } from "../../core/connection/target.ts";
 import { Exit, UsageError, collectList, wholeNumber } from "../../core/exit.ts";
 import { examples } from "../../core/output/help.ts";
-import type { Item } from "../../core/output/output.ts";
+import type { Item, Output } from "../../core/output/output.ts";
 import { oneLine, tableWithHeader } from "../../core/output/text.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { budgetOption } from "../../workflows/run/budget.ts";
 import { languageOption, loadProgram } from "../../workflows/run/program-file.ts";
+import { publicationFindings } from "../a2a/doctor.ts";
 import { A2A_PATH, type Publication, publicationFile, readPublications } from "../a2a/publications.ts";
 import { isHeld, signInTarget } from "../files.ts";
 
@@ -75,7 +76,7 @@ async function recipientOf({
   target,
 }: Invocation<PublishOptions>): Promise<Publication["to"] | undefined> {
   const { agent, role, workflow, language, budget, checkpoint: checkpoints = [] } = options;
-  if (agent !== undefined) return { agent: await addressOf(target(), agent) };
+  if (agent !== undefined) return { agent: await addressOf(target(), agent.replace(/^@/, "")) };
   if (role !== undefined) {
     if (!ROLE_TOKEN.test(role)) throw new UsageError("--role must be 1 to 64 letters, digits, underscores or hyphens");
     return { role };
@@ -98,8 +99,22 @@ async function publish(invocation: Invocation<PublishOptions>, name = ""): Promi
   const publication = { name, description, to, callers, callsPerMinute: options.rate, publishedAt: Date.now() };
   writePrivate(publicationFile(target, name), JSON.stringify(publication));
   out.item(itemOf(publication), oneLine(`Published the ${describe(to)} at ${A2A_PATH}${name}.`));
+  await warnOfMistakes(target, publication, out);
   if (!isHeld(webhookPaths(target).listenerLock)) out.note("Serve it with: cotal run trigger serve");
   return Exit.Done;
+}
+
+/** These are only warnings, because actors can be created later, and a program can compute a checkpoint's name. */
+async function warnOfMistakes(target: Target, publication: Publication, out: Output): Promise<void> {
+  const { to } = publication;
+  const unknown = "start" in to ? to.checkpoints.filter((name) => !to.start.source.includes(name)) : [];
+  for (const name of unknown) out.note(oneLine(`Warning: the workflow does not mention the checkpoint ${name}.`));
+  try {
+    for (const { message, next } of (await publicationFindings(target, [publication])) ?? [])
+      out.note(`Warning: ${message}; ${next}.`);
+  } catch (thrown) {
+    out.note(oneLine(`Its agents and callers were not checked: ${toCotalError(thrown).message}`));
+  }
 }
 
 function describe(to: Publication["to"]): string {

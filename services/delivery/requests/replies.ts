@@ -10,6 +10,7 @@ import { structuredAnswerIn } from "../../../shared/messaging/contract/request-s
 import { REPLY_PART, ReplyPart } from "../../../shared/messaging/contract/requests.ts";
 import type { RequestEnd, RequestRow } from "../../../shared/messaging/server/request-rows.ts";
 import { type RequestContext, holdsRole } from "./context.ts";
+import { isOldRunnersFailure } from "./old-runners.ts";
 
 export type Reply = { readonly entry: StoredEntry; readonly message: CotalMessage };
 
@@ -43,7 +44,10 @@ export async function mayAnswer(context: RequestContext, request: RequestRow, ad
 /** Returns undefined for a reply that only reports progress. */
 export function endOf({ schema, previousAgent }: RequestRow, { entry, message }: Reply): RequestEnd | undefined {
   const at = entry.timeMs;
-  const part = message.parts.find(({ kind }) => kind === REPLY_PART) ?? { kind: REPLY_PART, state: "answered" };
+  const part = message.parts.find(({ kind }) => kind === REPLY_PART) ?? {
+    kind: REPLY_PART,
+    state: isOldRunnersFailure(message) ? "failed" : "answered",
+  };
   const declared = ReplyPart.safeParse(part).data;
   if (declared === undefined) return { state: "failed", at, reason: `the reply has an invalid ${REPLY_PART} part` };
   const { state } = declared;

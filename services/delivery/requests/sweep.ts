@@ -2,11 +2,13 @@
  * Advances the requests that nobody is waiting for: it expires them, finds their answers, and finishes a send that a
  * crash has interrupted.
  */
+import pLimit from "p-limit";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { repeat } from "../../../shared/core/async/retry.ts";
 import { pollInterval } from "../../../shared/core/async/timings.ts";
 import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { recordFilter } from "../../../shared/endpoints/rows/record-kinds.ts";
+import type { RequestTarget, WaitingRequests } from "../../../shared/messaging/contract/requests.ts";
 import { RequestRow } from "../../../shared/messaging/server/request-rows.ts";
 import { type RequestContext, readRequest } from "./context.ts";
 import { advance } from "./threads.ts";
@@ -18,13 +20,18 @@ const CONCURRENCY = 4;
 const MAX_CHECKS = 500;
 /** All rows are read again this often, because a broker that has lost its newest rows uses their revisions again. */
 const FULL_SCAN_MS = 3_600_000;
+const MAX_RECIPIENTS = 20;
 
-type OpenRequest = Pick<RequestRow, "id" | "sender" | "createdAt">;
+/** `waitsFor` is set from when the request is sent until an agent starts on it. */
+type OpenRequest = Pick<RequestRow, "id" | "sender" | "createdAt"> & { readonly waitsFor: RequestTarget | undefined };
 
-export function sweepRequests(context: RequestContext, signal: AbortSignal): Promise<void> {
+export type FindWaiting = (minAgeMs: number) => Promise<WaitingRequests>;
+
+export function sweepRequests(context: RequestContext, signal: AbortSignal): FindWaiting {
   const { onError, onSwept } = context.telemetry;
   /** By key. The one that was checked longest ago comes first. */
   const open = new Map<string, OpenRequest>();
+  const oneAtATime = pLimit(1);
   let cursor = 1;
   let fullScanAt = performance.now();
 
@@ -33,24 +40,43 @@ export function sweepRequests(context: RequestContext, signal: AbortSignal): Pro
     const page = { filter: recordFilter("request"), cursor, limit: PAGE_ROWS };
     for await (const { key, value, revision } of bucketOf(context, "records").scan(RequestRow, page)) {
       if (signal.aborted) return;
-      if (value.end === undefined) open.set(key, { id: value.id, sender: value.sender, createdAt: value.createdAt });
+      const { id, sender, createdAt, agent, route, end } = value;
+      if (end === undefined)
+        open.set(key, { id, sender, createdAt, waitsFor: agent === undefined ? route : undefined });
       else open.delete(key);
       cursor = revision + 1;
     }
   };
-  const check = async ([key, request]: [string, OpenRequest]): Promise<void> => {
-    if (signal.aborted) return;
+  const check = async (key: string): Promise<void> => {
+    const request = open.get(key);
+    if (signal.aborted || request === undefined) return;
     open.delete(key);
     open.set(key, request);
     const stored = await readRequest(context, request.sender, request.id);
     if (stored === undefined || (await advance(context, stored.value)).end !== undefined) open.delete(key);
   };
 
-  return repeat({ delay: INTERVAL_MS, signal, onError }, async () => {
-    await readChanges();
-    await mapConcurrent([...open].slice(0, MAX_CHECKS), CONCURRENCY, check);
+  void repeat({ delay: INTERVAL_MS, signal, onError }, async () => {
+    await oneAtATime(readChanges);
+    await mapConcurrent([...open.keys()].slice(0, MAX_CHECKS), CONCURRENCY, check);
     const now = Date.now();
     const oldest = [...open.values()].reduce((earliest, { createdAt }) => Math.min(earliest, createdAt), now);
     onSwept(open.size, now - oldest);
   });
+  return async (minAgeMs) => {
+    await oneAtATime(readChanges);
+    return countWaiting([...open.values()], minAgeMs);
+  };
+}
+
+function countWaiting(open: readonly OpenRequest[], minAgeMs: number): WaitingRequests {
+  const now = Date.now();
+  const byRecipient = new Map<string, WaitingRequests["recipients"][number]>();
+  for (const { waitsFor: to, createdAt } of open.toSorted((a, b) => a.createdAt - b.createdAt)) {
+    if (to === undefined || now - createdAt < minAgeMs) continue;
+    const key = JSON.stringify(to);
+    const { count = 0, oldestAgeMs = now - createdAt } = byRecipient.get(key) ?? {};
+    byRecipient.set(key, { to, count: count + 1, oldestAgeMs });
+  }
+  return { recipients: [...byRecipient.values()].slice(0, MAX_RECIPIENTS) };
 }

@@ -6,15 +6,18 @@ import type { RequestCommandArgs, RequestCommandAnswer } from "../../../shared/m
 import { handleRequest } from "./command.ts";
 import type { RequestContext } from "./context.ts";
 import { createReplyIndex } from "./reply-index.ts";
-import { sweepRequests } from "./sweep.ts";
+import { type FindWaiting, sweepRequests } from "./sweep.ts";
 
-export type RequestCommand = (args: RequestCommandArgs, caller: Caller) => Promise<RequestCommandAnswer>;
+export type RequestTracker = {
+  readonly handle: (args: RequestCommandArgs, caller: Caller) => Promise<RequestCommandAnswer>;
+  readonly findWaiting: FindWaiting;
+};
 
 type TrackerOptions = Omit<RequestContext, "space" | "replies" | "front"> & {
   readonly openFront: () => Promise<NatsConnection>;
 };
 
-export function trackRequests(scope: SpaceScope, { openFront, ...options }: TrackerOptions): RequestCommand {
+export function trackRequests(scope: SpaceScope, { openFront, ...options }: TrackerOptions): RequestTracker {
   const { space } = scope;
   let opening: Promise<NatsConnection> | undefined;
   const front = (): Promise<NatsConnection> =>
@@ -23,6 +26,6 @@ export function trackRequests(scope: SpaceScope, { openFront, ...options }: Trac
       throw error;
     }));
   const context = { ...options, space, front, replies: createReplyIndex(options.store, space) };
-  void sweepRequests(context, stopSignal(scope));
-  return (args, caller) => handleRequest(context, args, caller);
+  const findWaiting = sweepRequests(context, stopSignal(scope));
+  return { handle: (args, caller) => handleRequest(context, args, caller), findWaiting };
 }

@@ -3,7 +3,7 @@ import { z } from "zod";
 import { AnycastStatus } from "./anycast.ts";
 import { defineBuiltinCluster, read, write } from "../../endpoints/contract/builtin.ts";
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
-import { RequestCommandArgs, RequestCommandAnswer } from "./requests.ts";
+import { RequestCommandArgs, RequestCommandAnswer, WaitingRequests, WaitingRequestsArgs } from "./requests.ts";
 import * as shape from "./delivery-shapes.ts";
 import * as statusShape from "./delivery-status-shapes.ts";
 
@@ -26,6 +26,7 @@ export const DELIVERY_CLUSTER = defineBuiltinCluster({
     read("anycast-status", shape.AnycastArgs, AnycastStatus, { callers: ["agent"] }),
     write("anycast-cancel", shape.AnycastArgs, AnycastStatus, { callers: ["agent"] }),
     write("request", RequestCommandArgs, RequestCommandAnswer, { callers: ["agent"], isRecent: true }),
+    read("requests-waiting", WaitingRequestsArgs, WaitingRequests, { callers: ["operator"] }),
     // Confirms that the service records takes, and returns the epoch (creation time) of the role request stream.
     read("anycast-takes", shape.AnycastTakesArgs, shape.AnycastTakesAnswer, { callers: ["agent"] }),
     // Whether the copies that a narrowed read list no longer allows have been removed.

@@ -137,3 +137,10 @@ export const RequestUpdate = z.union([
   z.object({ kind: z.literal("resend"), id: RequestId }),
 ]);
 export type RequestUpdate = z.infer<typeof RequestUpdate>;
+
+export const WaitingRequestsArgs = z.strictObject({ minAgeMs: z.int().nonnegative() });
+/** The sent requests that no agent has started on, for the recipients that have kept one waiting longest. */
+export const WaitingRequests = z.looseObject({
+  recipients: z.array(z.looseObject({ to: RequestTarget, count: z.int(), oldestAgeMs: z.number() })),
+});
+export type WaitingRequests = z.infer<typeof WaitingRequests>;

@@ -1,6 +1,8 @@
 /** Requests between SDK sessions, with a real broker and two delivery services. */
 import { randomBytes } from "node:crypto";
+import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
+import { requestFindings } from "../../../cli/messaging/doctor.ts";
 import { deferred } from "../../../shared/core/async/deferred.ts";
 import { whenAborted } from "../../../shared/core/async/wait.ts";
 import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
@@ -33,6 +35,26 @@ async function holder(handler?: RequestHandler, role = `role${count + 1}`, concu
 }
 
 const ask = async (...args: Parameters<Session["request"]>) => (await alice.request(...args)).result();
+
+// This test is the first, because others leave requests open.
+test("doctor reports the requests that no agent has started on, once they have waited", async () => {
+  const call = async (endpoint, command, args) => ({ data: await space.call(command, args, { endpoint }) });
+  const messages = async (minAgeMs?: number) =>
+    (await requestFindings({ call }, minAgeMs)).map(({ message }) => message);
+  const [idle, busy] = [await holder(), await holder(({ signal }) => whenAborted(signal).then(() => "late"))];
+  const sent = [];
+  for (const to of [busy.role, { role: "misspelt" }, { role: "misspelt" }, idle.agent])
+    sent.push(await alice.request(to, "hello"));
+  await expect
+    .poll(() => messages(0), POLL)
+    .toEqual([
+      expect.stringContaining("2 requests to the role misspelt"),
+      expect.stringContaining(`1 request to ${idle.session.me.id}`),
+    ]);
+  expect(await messages()).toEqual([]);
+  for (const request of sent) await request.cancel();
+  expect(await messages(0)).toEqual([]);
+});
 
 describe.each(["role", "agent"] as const)("a request to one %s", (kind) => {
   test("gets its own answer, with files in both directions", async () => {
@@ -129,6 +151,22 @@ test.each<[string, RequestHandler, object]>([
   ["too much", () => "x".repeat(300_000), { state: "failed", text: expect.stringMatching(/could not be sent/) }],
 ])("a request with a schema whose handler gives %s", async (_, handler, expected) => {
   expect(await ask((await holder(handler)).role, "hello", { schema: { urgent: "boolean" } })).toMatchObject(expected);
+});
+
+test.each([
+  ["NAME did not handle your message: you are not in its acceptFrom list", "failed"],
+  ["NAME ended its turn without an answer; see cotal logs NAME", "failed"],
+  ["NAME was given your message, and has gone quiet without answering; see cotal logs NAME", "failed"],
+  ["NAME read your message, but gave no final text; see cotal logs NAME", "failed"],
+  ["Half of\n[The agent stopped early: the model refused]", "failed"],
+  ["The shop did not handle your message: it was closed", "answered"],
+])("the reply %j, in the form of a runner of 0.6.0, counts as %s", async (template, state) => {
+  const { session, agent } = await holder();
+  const request = await alice.request(agent, "hello");
+  const [{ id: replyTo }] = await take(session, 1);
+  const reply = template.replaceAll("NAME", session.me.name);
+  await session.dm(alice.me.id, [text(reply), { kind: "ai.cotal.automatic" }], { replyTo });
+  expect(await request.result()).toMatchObject({ state, text: reply });
 });
 
 test("the largest request arrives, and invalid ones are refused", async () => {
@@ -261,6 +299,17 @@ test("a wait outlasts the loss of a delivery service and a restart of the broker
   await space.broker.restart();
   expect(await result).toMatchObject({ state: "answered", text: "still here" });
 });
+
+test("the first request can come after the delivery service's first credentials have expired", async () => {
+  const lifeSeconds = 30;
+  const old = await startSpace({ delivery: false });
+  onTestFinished(() => old.stop());
+  await old.startDelivery(() => ({ COTAL_MAX_CREDENTIAL_SECONDS: String(lifeSeconds) })).ready();
+  await sleep((lifeSeconds + 2) * 1000);
+  (await old.sessions.minted({ actor: "bob", role: "triage" })).onRequest(() => "still here");
+  const request = await (await old.sessions.minted({ actor: "ann" })).request({ role: "triage" }, "hello");
+  expect(await request.result()).toMatchObject({ state: "answered" });
+}, 180_000);
 
 test("requests work in an open space", async () => {
   const open = await startSpace({ auth: "open" });

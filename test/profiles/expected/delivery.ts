@@ -35,6 +35,7 @@ const COMMANDS = [
   "groups-show",
   "file-write",
   "request",
+  "requests-waiting",
   "file-usage",
   "proof",
   "members",

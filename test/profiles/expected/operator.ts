@@ -66,7 +66,7 @@ export function operator(who: Who): Expected[] {
           "session-close",
           "handle-revoke",
         ),
-        ...callsOf("delivery", who, "pending", "groups-show", "file-usage"),
+        ...callsOf("delivery", who, "pending", "groups-show", "file-usage", "requests-waiting"),
         ...sub(`cotal.${s}.live.manager.${dot(who)}.>`, `cotal.${s}.live.delivery.${dot(who)}.>`),
         ...pub(`cotal.${s}.live.manager.${dot(who)}`, `cotal.${s}.live.delivery.${dot(who)}`),
       ],

@@ -408,6 +408,7 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
         "pub cotal.main.ep.one.delivery.pending.<me>.*",
         "pub cotal.main.ep.one.delivery.groups-show.<me>.*",
         "pub cotal.main.ep.one.delivery.file-usage.<me>.*",
+        "pub cotal.main.ep.one.delivery.requests-waiting.<me>.*",
         "pub cotal.main.ep.one.*.describe.<me>.*",
         ...["manager", "delivery"].flatMap((service) => [
           `sub cotal.main.live.${service}.${OPERATOR}.>`,

@@ -211,6 +211,29 @@ test("a run needs its caller's rights, and is cancelled with its task", async ()
   expect((await space.run("run", "show", metadata.runId)).out).toContain("cancelled");
 });
 
+test("publish and doctor warn of a missing agent, role, caller or capability", async () => {
+  const workflow = join(space.root, "checked.js");
+  writeFileSync(workflow, 'await checkpoint("days", "How many?");');
+  await issueToken(space, "starter", "--capability", "run");
+  const warnings = async (caller: string, ...flags: string[]) =>
+    (await space.run("agent", "publish", "checked", "--caller", caller, ...flags)).err;
+  for (const flags of [
+    ["--agent", "@helper"],
+    ["--role", "triage"],
+    ["--workflow", workflow, "--checkpoint", "days"],
+  ])
+    expect(await warnings("shop", ...flags)).toBe("");
+  expect(await warnings("starter", "--workflow", workflow)).toBe("");
+  expect(await warnings("starter", "--workflow", workflow, "--checkpoint", "dasy")).toMatch(
+    /checkpoint dasy[^]*needs --capability approve/,
+  );
+  expect(await warnings("sohp", "--agent", "hepler")).toMatch(/no agent \w+.hepler[^]*sohp does not exist/);
+  expect(await warnings("shop", "--role", "traige")).toContain("nobody has the role traige");
+  expect((await space.run("doctor")).out).toMatch(
+    /publications: checked: nobody has the role traige[^]*Checked:.* requests,/,
+  );
+});
+
 // Stopping the restored space also stops the first listener, so this test is the last.
 test("a restored space continues a task, and doctor reports that nothing serves it", async () => {
   const { id: taskId } = await shop.send(messageOf("ask"));
