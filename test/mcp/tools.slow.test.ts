@@ -54,7 +54,7 @@ afterAll(async () => {
 describe("tools", () => {
   test("a new agent gets every tool, in a short list, and starts in #general", async () => {
     expect((await bot.tools()).join(" ")).toBe(
-      "anycast channels describe dm endpoints history inbox invoke join leave orientation roster send status",
+      "anycast channels describe dm endpoints history inbox invoke join leave orientation request roster send status",
     );
     expect(JSON.stringify(await bot.client.listTools()).length).toBeLessThan(6000);
     expect(await bot.rows("orientation")).toMatchObject([
@@ -172,7 +172,7 @@ describe("tools", () => {
     const quiet = await openAgent("--as", "quiet");
     await quiet.rows("orientation");
     expect((await quiet.tools()).join(" ")).toBe(
-      "anycast channels describe dm endpoints inbox invoke orientation roster status",
+      "anycast channels describe dm endpoints inbox invoke orientation request roster status",
     );
     let changed = false;
     quiet.client.setNotificationHandler("notifications/tools/list_changed", () => void (changed = true));
