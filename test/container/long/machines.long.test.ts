@@ -24,6 +24,7 @@ describe.runIf(canStartMachines)("three machines", () => {
   let copy: ReturnType<typeof checkout>;
   let machines: Awaited<ReturnType<typeof createMachines>>;
   let project: Compose;
+  let firstCommit: string;
   let loseThirdMachine: () => Promise<unknown>;
   const sessions: Session[] = [];
   /** The labels of the alerts that have fired. */
@@ -39,7 +40,7 @@ describe.runIf(canStartMachines)("three machines", () => {
 
   beforeAll(async () => {
     [copy, machines] = [checkout(), await createMachines()];
-    commitAll(copy.root);
+    firstCommit = commitAll(copy.root);
     const port = await freePort();
     await once(receiver.listen(port, `${SUBNET}.1`), "listening");
     writeFileSync(join(copy.root, ".env"), "COMPOSE_FILE=docker-compose.yml:deploy/alerts.yml\n");
@@ -85,7 +86,9 @@ describe.runIf(canStartMachines)("three machines", () => {
   const deliveries = async () => (await targets(project)).filter((target) => target.startsWith("delivery"));
 
   test("a deployment grows with its data, and the other machines get only their daemons' keys", STEP, async () => {
-    await project.shell("docker compose up -d --build --wait; deploy/connect cotal send notes before");
+    // With the commit, the image is the one that deploy/replace builds later, which saves a further rollout.
+    await project.shell(`docker compose build --build-arg COTAL_COMMIT=${firstCommit}
+      docker compose up -d --wait; deploy/connect cotal send notes before`);
 
     expect(await project.shell(block("deploy/grow"))).toMatch(/Space main: .* match[^]*No problems found/);
 
@@ -120,7 +123,7 @@ describe.runIf(canStartMachines)("three machines", () => {
     await loseThirdMachine();
     await traffic.waitForAcks(20);
     await expect.poll(deliveries, POLL).toContain("delivery down");
-    expect.soft(await project.shell("deploy/connect cotal doctor 2>&1", 5)).toContain("broker-3");
+    expect.soft(await project.shell("deploy/connect cotal doctor 2>&1", 5)).toContain("broker-3 does not answer");
     expect.soft(await project.shell("deploy/backup")).toContain("The backup is in");
     await expectAlert({ alertname: "CotalBrokerMissing" });
     await machines.start(4);
@@ -140,13 +143,16 @@ describe.runIf(canStartMachines)("three machines", () => {
     alerts.length = 0;
     await project.shell("docker compose kill; docker compose down --volumes");
     git(copy.root, "clean", "-fdx");
+    git(copy.root, "checkout", "--quiet", firstCommit);
     await traffic.waitForAcks(20);
 
     const withPaths = (words: string) =>
       block(words)
         .replace("/backups/latest", `"$(ls -d ${saved}/2* | tail -n 1)"`)
         .replace("/backups/rescued", `${saved}/rescued`);
-    expect.soft(await project.shell(withPaths("latest doctor"), 5)).toMatch(/Space main:[^]*\bbroker\b/);
+    expect
+      .soft(await project.shell(withPaths("latest doctor"), 5))
+      .toMatch(/Space main:[^]*server broker does not answer/);
     await project.shell(withPaths("latest backup"));
     expect.soft(await project.shell(`tar -tf ${saved}/rescued/spaces.tar`)).toContain("lab/");
     await expectAlert({ alertname: "CotalServiceDown", job: "first-machine" });
