@@ -38,6 +38,8 @@ COPY --from=web /app/console/assets ./console/assets
 COPY exports ./exports
 COPY workflows ./workflows
 COPY examples/workflows ./examples/workflows
+# The daemons report this digest, so that cotal doctor finds containers of different builds.
+RUN find shared services -type f -exec sha256sum {} + | LC_ALL=C sort | sha256sum | cut -c 1-12 >.cotal-build
 # Make the files readable regardless of the checkout's umask. Docker copies each file that chmod touches.
 RUN find /app \( ! -perm -444 -o -type d ! -perm -111 \) -exec chmod a+rX {} + && install -d -o node -g node /app/.compiled
 COPY --from=packages /app/node_modules ./node_modules
@@ -85,7 +87,7 @@ LABEL org.opencontainers.image.title="cotal" \
 # deploy/rollback keeps the data only between images of the same format, and first looks for uses of the features that the
 # older image lacks (cli/deployment/release/data-features.ts).
 LABEL cotal-data-format="9" \
-      cotal-data-features="conversations large-programs no-pass-on requests substitute-actors"
+      cotal-data-features="a2a conversations large-programs no-pass-on requests substitute-actors"
 ENV NODE_ENV=production \
     NODE_COMPILE_CACHE=/app/.compiled \
     # Return large buffers to the kernel after a burst of load (launcher/processes/daemon-memory.ts).

@@ -9,7 +9,7 @@ import { type RequestListener, type ServerResponse, createServer, request as htt
 import { pipeline } from "node:stream";
 import { FIRST_EXCHANGE_PORT, LAST_EXCHANGE_PORT } from "../../shared/identity/keys/exchange-port.ts";
 import { connector, forwardingServer } from "./forward.ts";
-import { metricsText, readStatus, readStatusWithCapacity } from "./status.ts";
+import { metricsText, readStatus, readStatusForDoctor } from "./status.ts";
 import { startWatchdogs } from "./watchdog.ts";
 
 const MAX_CONNECTIONS = 4096;
@@ -30,7 +30,7 @@ function routeExchanges(host: string): RequestListener {
   return (request, response) => {
     const { method, headers, url = "/" } = request;
     if (url === "/status")
-      return void respond(response, "application/json", readStatusWithCapacity().then(JSON.stringify));
+      return void respond(response, "application/json", readStatusForDoctor().then(JSON.stringify));
     const [, digits = FIRST_EXCHANGE_PORT, path = url] = /^\/exchange\/(\d{4})(\/.*)$/.exec(url) ?? [];
     const port = Number(digits);
     if (port < FIRST_EXCHANGE_PORT || port > LAST_EXCHANGE_PORT) return void response.writeHead(404).end();

@@ -7,6 +7,7 @@
 import { existsSync, readFileSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
+import { RunningBuild, buildsQuery, runningBuilds } from "./builds.ts";
 import { Forecast, forecasts, historyQuery } from "./forecast.ts";
 import { tryRequest } from "./probe.ts";
 
@@ -29,8 +30,9 @@ export const Status = z.object({
   ),
   /** In Unix seconds. Present if backups have a maximum age. `newest` is 0 if there is none. */
   backup: z.object({ newest: z.number(), due: z.number() }).optional(),
-  /** Absent without Prometheus. */
+  /** These two are absent without Prometheus. */
   capacity: z.array(Forecast).optional(),
+  builds: z.array(RunningBuild).optional(),
 });
 export type Status = z.infer<typeof Status>;
 
@@ -81,11 +83,16 @@ export async function readStatus(monitored = MONITORED, volumes = "/status"): Pr
 }
 
 /** Adds what only `cotal doctor` needs. */
-export async function readStatusWithCapacity(): Promise<Status> {
+export async function readStatusForDoctor(): Promise<Status> {
   if (!MONITORED.includes("prometheus")) return readStatus();
   const now = Math.floor(Date.now() / 1000);
-  const [status, history] = await Promise.all([readStatus(), tryRequest(`http://prometheus:9090${historyQuery(now)}`)]);
-  return { ...status, capacity: history === undefined ? [] : forecasts(JSON.parse(history), now) };
+  const ask = (path: string) => tryRequest(`http://prometheus:9090${path}`);
+  const [status, history, builds] = await Promise.all([readStatus(), ask(historyQuery(now)), ask(buildsQuery(now))]);
+  return {
+    ...status,
+    capacity: history === undefined ? [] : forecasts(JSON.parse(history), now),
+    builds: builds === undefined ? [] : runningBuilds(JSON.parse(builds)),
+  };
 }
 
 /** A maximum age that is not a number makes every backup overdue, so that the mistake is noticed. */

@@ -13,7 +13,8 @@ const TYPES = ["counter", "gauge", "histogram"];
 
 const INTRO = `# Metrics
 
-Each daemon serves these at \`/metrics\`, with the standard \`process_*\` and \`nodejs_*\` metrics. Labels never contain a
+Each daemon serves these at \`/metrics\`, with the standard \`process_*\` and \`nodejs_*\` metrics. In a container,
+\`cotal_build_info\` has the digest of its source in the label \`build\`. Labels never contain a
 principal, channel or secret. After 100 distinct values of a label, further ones become \`other\`.
 [Monitoring](../operations/monitoring.md) says which to watch, and the [glossary](glossary.md) defines
 the terms, such as primary auth process, ledger and member group.

@@ -1,9 +1,10 @@
-/** Version 0.6.0 runs on what this version stores about standby, failing schedules and notifications. */
-import { mkdirSync, writeFileSync } from "node:fs";
+/** Version 0.6.0 runs on what this version stores about standby, failing schedules, notifications and requests. */
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { cli } from "../support/programs/cli.ts";
 import { personaText } from "../support/spaces/managed-space.ts";
+import { clientOf, messageOf, startListener, tokenIn } from "../webhooks/a2a/support.ts";
 import { startReceiver } from "../webhooks/support/webhooks.ts";
 import { approved, failing } from "../workflows/support/slots.ts";
 import {
@@ -14,6 +15,7 @@ import {
   follow,
   hasRelease,
   installRelease,
+  last,
   scratchDirectory,
   start,
 } from "./release.ts";
@@ -64,5 +66,60 @@ test.runIf(hasRelease)(
     expect(receiver.accepted("test")).toMatchObject([
       { body: { text: expect.stringContaining("The schedule throws") } },
     ]);
+  },
+);
+
+test.runIf(hasRelease)(
+  `${SIXTH_RELEASE} runs on requests, files and A2A tasks, which are still there after the next upgrade`,
+  { timeout: 600_000 },
+  async () => {
+    const home = scratchDirectory();
+    const sixth = await installRelease(SIXTH_RELEASE);
+    const [current, released] = [cliAt(CHECKOUT, home), cliAt(sixth, home)];
+    const read = (name: string) => readFileSync(join(current.project, name), "utf8");
+    const personas = join(home, "personas");
+    mkdirSync(personas);
+    writeFileSync(join(personas, "helper.md"), personaText("agent: scripted", "role: triage"));
+    writeFileSync(join(current.project, "orders.csv"), "order,total");
+    writeFileSync(
+      join(current.project, "turn.js"),
+      'await turn(await spawn("helper"), { name: "work", prompt: "go" });',
+    );
+    const callOverA2a = async (method: string, params: object) => {
+      const { url, kill } = await startListener(current.state);
+      try {
+        return await clientOf(`${url}/support`, tokenIn(read("shop.secret"))).call(method, params);
+      } finally {
+        await kill();
+      }
+    };
+    const ask = () => last(current, "ask", "triage", "hello", "--thread", "one", "--idempotency-key", "one", "--wait");
+
+    await current.up("--personas", personas);
+    await current.json("spawn", "helper");
+    await current.json("send", "notes", "first", "--file", "orders.csv");
+    await current.json("actor", "secret", "shop", "--out", "shop.secret");
+    await current.json("agent", "publish", "support", "--role", "triage", "--caller", "shop");
+    const answer = await ask();
+    const task = await callOverA2a("SendMessage", { message: messageOf("Where is order 17?") });
+    expect(task).toMatchObject({ status: { state: "TASK_STATE_COMPLETED" } });
+    await current.json("down");
+
+    await released.up("--personas", personas);
+    await released.json("send", "notes", "second");
+    await expect.poll(() => released.json("ps"), POLL).toMatchObject([{ name: "helper", state: "idle" }]);
+    const runId = await start(released, "run", "start", "turn.js");
+    expect(await follow(released, runId)).toMatchObject({ state: "completed" });
+    await expect.poll(async () => (await released.run("doctor")).stdout, POLL).toContain("No problems found");
+    await released.json("backup", "main", "saved");
+    await released.json("down");
+    const restored = cliAt(sixth, scratchDirectory());
+    await restored.restore(join(released.project, "saved"));
+
+    await current.up("--personas", personas);
+    expect(await current.json("history", "notes", "--save", "downloads")).toHaveLength(2);
+    expect(read("downloads/orders.csv")).toBe("order,total");
+    expect(await ask()).toEqual(answer);
+    expect(await callOverA2a("GetTask", { id: task.id })).toEqual(task);
   },
 );

@@ -1,5 +1,7 @@
 /** A rollback finds the stored data that 0.6.0 cannot use, for as long as it is in use. */
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { findUses } from "../../cli/deployment/release/check-data.ts";
 import { DATA_FEATURES } from "../../cli/deployment/release/data-features.ts";
 import { signedIn } from "../../shared/local/signed-in.ts";
@@ -10,6 +12,7 @@ import { pack } from "../../shared/workflows/language/syntax/bundle.ts";
 import { withDaemons } from "../support/programs/cli.ts";
 import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
 import { personaText } from "../support/spaces/managed-space.ts";
+import { clientOf, issueToken, messageOf, startListener } from "../webhooks/a2a/support.ts";
 
 let space: LocalSpace;
 let owner: Session;
@@ -25,7 +28,25 @@ afterAll(async () => {
   await space.stop();
 });
 
-const uses = () => findUses({ state: space.state, server: server(), space: "main" }, Object.keys(DATA_FEATURES));
+const uses = () =>
+  findUses(
+    { state: space.state, operatorState: space.state, server: server(), space: "main" },
+    Object.keys(DATA_FEATURES),
+  );
+
+const NOTE = "Version 0.6.0 does not support";
+
+/** Returns what a successful command prints on its standard error. */
+async function notesOf(...args: string[]): Promise<string> {
+  const ran = await space.run(...args);
+  expect(ran).toMatchObject({ code: 0 });
+  return ran.err;
+}
+
+function fileWith(name: string, text: string): string {
+  writeFileSync(join(space.root, name), text);
+  return join(space.root, name);
+}
 
 test("a large program counts until its run has ended and its schedule is deleted", async () => {
   const runs = runsOf(owner);
@@ -65,4 +86,46 @@ await cotal.request({ role: "helper" }, "hello", { name: "ask" });`;
   await request.cancel();
   await runsOf(owner).cancel(runId);
   await expect.poll(uses).toEqual([]);
+});
+
+test("a trigger counts, and gets a note, only if its workflow sends a request", async () => {
+  const set = (source: string) =>
+    notesOf("run", "trigger", "set", fileWith("triage.js", source), "--event", "issues.opened", "--sender", "alice");
+
+  expect(await set('await cotal.request({ role: "helper" }, "hello", { name: "ask" });')).toContain(NOTE);
+  expect(await uses()).toEqual([expect.stringContaining("trigger triage")]);
+
+  expect(await set("cotal.output(1);")).not.toContain(NOTE);
+  expect(await uses()).toEqual([]);
+});
+
+test("an A2A publication counts until it is removed, and its task until the run has ended", async () => {
+  const workflow = fileWith("refund.js", 'await checkpoint("go", "Continue?", { timeout: "1d" });');
+  const token = await issueToken(space, "shop", "--capability", "run,approve");
+  const publish = () => notesOf("agent", "publish", "refunds", "--workflow", workflow, "--caller", "shop");
+  expect(await publish()).toContain(NOTE);
+  expect(await publish()).not.toContain(NOTE);
+  expect(await uses()).toEqual([expect.stringContaining("refunds is published")]);
+  const listener = await startListener(space.state);
+  onTestFinished(async () => void (await listener.kill()));
+  await clientOf(`${listener.url}/refunds`, token).send(messageOf("17"), { returnImmediately: true });
+
+  await space.json("agent", "unpublish", "refunds");
+
+  const { runId } = (await runsOf(owner).list()).runs.find(({ name }) => name === "refund.js")!;
+  expect(await uses()).toEqual([expect.stringContaining(`${runId} is an A2A task of refunds`)]);
+  await runsOf(owner).cancel(runId);
+  await expect.poll(uses).toEqual([]);
+});
+
+test("a persona and a request get a note only if they prevent a rollback", async () => {
+  const add = (...fields: string[]) => notesOf("persona", "add", fileWith("noted.md", personaText(...fields)));
+
+  expect(await add("agent: scripted", "conversations: per-thread")).toContain(NOTE);
+  expect(await add("agent: a2a", "url: http://triage:9000")).toContain(NOTE);
+  expect(await add("agent: scripted")).not.toContain(NOTE);
+  expect(await notesOf("ask", "helper", "hello")).not.toContain(NOTE);
+  expect(await uses()).toEqual([]);
+  expect(await notesOf("ask", "helper", "hello", "--thread", "one")).toContain(NOTE);
+  expect(await uses()).toEqual([expect.stringContaining("is open")]);
 });

@@ -17,7 +17,13 @@ import { becomeContainerUser } from "../programs.ts";
 import { refusal } from "./actions.ts";
 import { DATA_FEATURES, personaFeaturesIn, rowReader } from "./data-features.ts";
 
-type Space = { readonly state: string; readonly server: string; readonly space: string };
+/** `state` has the keys, and `operatorState` the triggers and publications. */
+type Space = {
+  readonly state: string;
+  readonly operatorState: string;
+  readonly server: string;
+  readonly space: string;
+};
 
 /** A backup's credential reads everything that is needed, without any daemon. */
 async function readerCredential({ state, space }: Space): Promise<Credential> {
@@ -38,11 +44,13 @@ export async function findUses(target: Space, features: readonly string[]): Prom
   const options = backupConnectOptions(target.server, await readerCredential(target), { kind: "endless" });
   const connection = await openConnection(options);
   try {
+    const { space, operatorState } = target;
+    const data = { read: rowReader(connection.nc, space), files: { state: operatorState, space } };
     const uses: string[] = [];
     for (const feature of features) {
       const find = DATA_FEATURES[feature];
       if (find === undefined) throw new Error(`the image's label has an unknown feature, ${feature}`);
-      for await (const use of find(rowReader(connection.nc, target.space))) uses.push(use);
+      for await (const use of find(data)) uses.push(use);
     }
     return uses;
   } finally {
@@ -50,23 +58,30 @@ export async function findUses(target: Space, features: readonly string[]): Prom
   }
 }
 
-function usesInPersonaFiles(checkout: Checkout): string[] {
+function usesInPersonaFiles(checkout: Checkout, out: Output): string[] {
   const mounts = Object.values(readProject(checkout, "project.json").services).flatMap(({ volumes }) => volumes);
-  const folders = mounts
-    .filter(({ type, target }) => type === "bind" && target === "/personas")
-    .flatMap(({ source = "" }) => checkout.fromHostPath(source) ?? []);
-  const files = [...new Set(folders)].flatMap((folder) => checkout.filesAt(folder));
+  const folders = new Set<string>();
+  const unchecked = new Set(["of remote managers"]);
+  for (const { type, source = "" } of mounts.filter(({ target }) => `${target}/`.startsWith("/personas/"))) {
+    const folder = type === "bind" ? checkout.fromHostPath(source) : undefined;
+    if (folder === undefined) unchecked.add(`in ${oneLine(source)}`);
+    else folders.add(folder);
+  }
+  out.lines(
+    `Not checked: the persona files ${[...unchecked].join(", and ")}. Search them for conversations: per-thread and agent: a2a.`,
+  );
+  const files = [...folders].flatMap((folder) => checkout.filesAt(folder));
   return files
     .filter((file) => file.endsWith(".md"))
     .flatMap((file) => personaFeaturesIn(checkout.read(file) ?? "", file));
 }
 
 export async function checkData(checkout: Checkout, features: readonly string[], out: Output): Promise<void> {
-  const uses = features.includes("conversations") ? usesInPersonaFiles(checkout) : [];
+  const uses = features.includes("conversations") ? usesInPersonaFiles(checkout, out) : [];
   becomeContainerUser();
   const server = process.env["COTAL_SERVERS"] ?? "";
   for (const space of knownSpaces(VOLUMES.state)) {
-    const found = await findUses({ state: VOLUMES.state, server, space }, features);
+    const found = await findUses({ state: VOLUMES.state, operatorState: VOLUMES.desk, server, space }, features);
     uses.push(...found.map((use) => `Space ${space}: ${use}`));
   }
   if (uses.length === 0) return;

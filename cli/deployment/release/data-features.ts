@@ -6,6 +6,7 @@
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { z } from "zod";
+import type { SpaceLocation } from "../../../launcher/stack/notifier.ts";
 import { substituteActor } from "../../../shared/agents/contract/substitute-actor.ts";
 import { parsePersonaDraft } from "../../../shared/agents/files/persona-file.ts";
 import { NameRow } from "../../../shared/agents/rows.ts";
@@ -14,12 +15,18 @@ import { parseJson } from "../../../shared/core/contract/json.ts";
 import { type BucketKey, spaceNames } from "../../../shared/core/contract/names.ts";
 import { recordFilter } from "../../../shared/endpoints/rows/record-kinds.ts";
 import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
-import { RequestRow } from "../../../shared/messaging/server/request-rows.ts";
+import { A2aTaskRow, RequestRow } from "../../../shared/messaging/server/request-rows.ts";
 import { CallerPolicyRow, isPassedOn } from "../../../shared/user-services/rows.ts";
 import { ProgramRow, RunRow, ScheduleRow, workflowKey } from "../../../shared/workflows/rows/runs.ts";
+import { mentionsRequest } from "../../core/output/rollback-note.ts";
+import { readPublications } from "../../webhooks/a2a/publications.ts";
+import { readTriggers } from "../../webhooks/triggers/store.ts";
 
 /** Yields the rows that match a filter and have the shape. */
-export type ReadRows = <Row>(bucket: BucketKey, filter: string, shape: z.ZodType<Row>) => AsyncIterable<Row>;
+type ReadRows = <Row>(bucket: BucketKey, filter: string, shape: z.ZodType<Row>) => AsyncIterable<Row>;
+
+/** A space's rows, and the place of its triggers and publications. */
+type SpaceData = { readonly read: ReadRows; readonly files: SpaceLocation };
 
 export const rowReader = (nc: NatsConnection, space: string): ReadRows =>
   async function* read(bucket, filter, shape) {
@@ -31,38 +38,50 @@ export const rowReader = (nc: NatsConnection, space: string): ReadRows =>
 
 /** Version 0.6.0 counts Cotal's built-in files towards this limit. */
 const EARLIER_SOURCE_BYTES = 256 * 1024;
-const isLarge = ({ source }: ProgramRow): boolean => Buffer.byteLength(source) > EARLIER_SOURCE_BYTES;
+const isLarge = (source: string): boolean => Buffer.byteLength(source) > EARLIER_SOURCE_BYTES;
 
-/** The unfinished runs and the schedules whose program has a problem. */
+/** The unfinished runs, the schedules and the triggers whose program has a problem. */
 async function* programsWith(
-  read: ReadRows,
-  hasProblem: (program: ProgramRow) => boolean,
+  { read, files }: SpaceData,
+  hasProblem: (source: string) => boolean,
   problem: string,
 ): AsyncGenerator<string> {
   for await (const { runId, programHash, end } of read("workflow", workflowKey.states, RunRow)) {
     if (end !== undefined) continue;
     for await (const program of read("workflow", workflowKey.program(runId, programHash), ProgramRow))
-      if (hasProblem(program)) yield `The run ${runId} ${problem}. Let it finish, or cancel it.`;
+      if (hasProblem(program.source)) yield `The run ${runId} ${problem}. Let it finish, or cancel it.`;
   }
   for await (const { schedule, program } of read("workflow", workflowKey.schedulesOf("*"), ScheduleRow))
-    if (hasProblem(program)) yield `The schedule ${schedule} ${problem}. Delete it.`;
+    if (hasProblem(program.source)) yield `The schedule ${schedule} ${problem}. Delete it.`;
+  for (const { name, start } of readTriggers(files))
+    if (hasProblem(start.source)) yield `The trigger ${name} ${problem}. Delete it.`;
 }
 
-const largePrograms = (read: ReadRows): AsyncIterable<string> =>
-  programsWith(read, isLarge, "has more than 256 KiB of source, which that release cannot load");
+const largePrograms = (data: SpaceData): AsyncIterable<string> =>
+  programsWith(data, isLarge, "has more than 256 KiB of source, which that release cannot load");
 
-/** A mention in a comment or a string counts too. */
-const mentionsRequest = ({ source }: ProgramRow): boolean => /\bcotal(?:\s|\/\/\|)*\.\s*request\b/.test(source);
-
-async function* requests(read: ReadRows): AsyncGenerator<string> {
-  for await (const { id, sender, end, expiresAt } of read("records", recordFilter("request"), RequestRow)) {
+async function* requests(data: SpaceData): AsyncGenerator<string> {
+  for await (const { id, sender, end, expiresAt } of data.read("records", recordFilter("request"), RequestRow)) {
     if (end !== undefined || expiresAt <= Date.now()) continue;
     yield `The request ${id} of ${sender.owner}.${sender.actor} is open, and that release cannot complete it. Wait for its answer, or cancel it.`;
   }
-  yield* programsWith(read, mentionsRequest, "mentions the step request, which that release lacks");
+  yield* programsWith(data, mentionsRequest, "mentions the step request, which that release lacks");
 }
 
-async function* substituteActors(read: ReadRows): AsyncGenerator<string> {
+/** A task's row records its end only once a caller asks, so its run decides. `requests` finds the other open tasks. */
+async function* publishedOverA2a({ read, files }: SpaceData): AsyncGenerator<string> {
+  for (const { name } of readPublications(files))
+    yield `${name} is published over A2A, which that release cannot serve. Remove it with cotal agent unpublish.`;
+  const unfinished = new Set<string>();
+  for await (const { runId, end } of read("workflow", workflowKey.states, RunRow))
+    if (end === undefined) unfinished.add(runId);
+  for await (const { task } of read("records", recordFilter("a2atask"), A2aTaskRow)) {
+    if ("runId" in task.work && unfinished.has(task.work.runId))
+      yield `The run ${task.work.runId} is an A2A task of ${task.publication}, which its caller could no longer reach. Let it finish, or cancel it.`;
+  }
+}
+
+async function* substituteActors({ read }: SpaceData): AsyncGenerator<string> {
   for await (const row of read("records", recordFilter("epname"), NameRow)) {
     const actor = substituteActor(row);
     if (row.state === "released" || actor === undefined) continue;
@@ -71,7 +90,7 @@ async function* substituteActors(read: ReadRows): AsyncGenerator<string> {
   }
 }
 
-async function* keptServiceAccess(read: ReadRows): AsyncGenerator<string> {
+async function* keptServiceAccess({ read }: SpaceData): AsyncGenerator<string> {
   for await (const { grantee, grants } of read("records", recordFilter("servicepolicy"), CallerPolicyRow)) {
     // An assumed choice is the upgrade's own, so going back only undoes it.
     const kept = grants.filter((grant) => !isPassedOn(grant) && grant.isAssumed !== true);
@@ -96,13 +115,14 @@ export function personaFeaturesIn(text: string, name: string): string[] {
   return [`The persona ${name} sets conversations, which that release ignores. Remove the field, and stop its agents.`];
 }
 
-async function* storedConversations(read: ReadRows): AsyncGenerator<string> {
+async function* storedConversations({ read }: SpaceData): AsyncGenerator<string> {
   for await (const { personas } of read("records", recordFilter("personas"), StoredPersonas))
     yield* personas.flatMap(({ name, text }) => personaFeaturesIn(text, name));
 }
 
 /** Each yields a sentence for every use, with what to do about it. */
-export const DATA_FEATURES: Readonly<Record<string, (read: ReadRows) => AsyncIterable<string>>> = {
+export const DATA_FEATURES: Readonly<Record<string, (data: SpaceData) => AsyncIterable<string>>> = {
+  a2a: publishedOverA2a,
   conversations: storedConversations,
   "large-programs": largePrograms,
   "no-pass-on": keptServiceAccess,

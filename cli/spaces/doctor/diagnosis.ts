@@ -53,6 +53,7 @@ import { readTriggers } from "../../webhooks/triggers/store.ts";
 import { isRenewalOverdue } from "../../../shared/core/keys/lifetimes.ts";
 import { deploymentOf } from "../../../shared/core/keys/deployment.ts";
 import { FILES_CHECK, REQUESTS_CHECK, fileFindings, requestFindings } from "../../messaging/doctor.ts";
+import { BUILDS_CHECK, buildFindings } from "./mixed-builds.ts";
 import { ROLLOUT_CHECK, rolloutFindings } from "./unfinished-rollout.ts";
 import { WEBSOCKET_CHECK, websocketFindings } from "./websocket.ts";
 import { BROKER_CHECK, type BrokerFaults, findBrokerFaults } from "./broker-faults.ts";
@@ -118,17 +119,19 @@ export async function diagnose(
   const checkSpaceOnce = async (): Promise<Results> =>
     (spaceResults ??= checkSpace(target, credentials ?? operatorCredentials(target)));
   let status: Status | undefined;
-  const checkContainers: Check["run"] = async (at) => statusFindings(at, (status = await readComposeStatus(at)));
+  let statusAnswer: Promise<Status> | undefined;
+  const readStatusOnce = async (): Promise<Status> => (status = await (statusAnswer ??= readComposeStatus(target)));
   const all: readonly Check[] = [
     { name: "broker binary", needs: ["launcher"], run: checkBinary },
     { name: "daemons", needs: ["launcher"], run: checkProcesses },
-    { name: "containers", needs: ["compose"], run: checkContainers },
+    { name: "containers", needs: ["compose"], run: async (at) => statusFindings(at, await readStatusOnce()) },
     {
       name: "delivery",
       needs: ["broker", "unlaunched"],
       run: (at) => checkDelivery(at, credentials ?? operatorCredentials(at)),
     },
     { name: ROLLOUT_CHECK, needs: ["compose"], run: async ({ state }) => rolloutFindings(state) },
+    { name: BUILDS_CHECK, needs: ["compose"], run: async () => buildFindings((await readStatusOnce()).builds) },
     { name: "broker limits", needs: ["auth"], run: (at) => checkServers(at, hasBrokerFault) },
     { name: "operator credential", needs: ["auth"], run: checkOperatorCredential },
     { name: "sign-in", needs: ["broker", "sign-in"], run: signIn },

@@ -14,6 +14,7 @@ import type { Target } from "../../core/connection/target.ts";
 import { Exit, UsageError, collectList, wholeNumber } from "../../core/exit.ts";
 import { examples } from "../../core/output/help.ts";
 import type { Item, Output } from "../../core/output/output.ts";
+import { rollbackNote } from "../../core/output/rollback-note.ts";
 import { oneLine, tableWithHeader } from "../../core/output/text.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { budgetOption } from "../../workflows/run/budget.ts";
@@ -97,6 +98,7 @@ async function publish(invocation: Invocation<PublishOptions>, name = ""): Promi
   for (const who of options.caller) callers.push(await addressOf(target, who));
   const description = options.description || name;
   const publication = { name, description, to, callers, callsPerMinute: options.rate, publishedAt: Date.now() };
+  if (!existsSync(publicationFile(target, name))) out.note(rollbackNote("an A2A publication"));
   writePrivate(publicationFile(target, name), JSON.stringify(publication));
   out.item(itemOf(publication), oneLine(`Published the ${describe(to)} at ${A2A_PATH}${name}.`));
   await warnOfMistakes(target, publication, out);

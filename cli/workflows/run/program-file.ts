@@ -11,7 +11,7 @@ import {
 import { LIMITS } from "../../../shared/workflows/language/limits.ts";
 import { LANGUAGE_VERSION, STANDARD_LANGUAGE } from "../../../shared/workflows/language/pins.ts";
 import type { Output } from "../../core/output/output.ts";
-import { rollbackNote } from "../../core/output/rollback-note.ts";
+import { mentionsRequest, rollbackNote } from "../../core/output/rollback-note.ts";
 import { oneLine, plural } from "../../core/output/text.ts";
 
 export const languageOption = (): Option =>
@@ -41,6 +41,7 @@ function load(source: string, file: string, out: Output, language: string | unde
     const program = compile(source, file, language);
     for (const warning of program.warnings) printDiagnostic(warning, out);
     if (Buffer.byteLength(source) > LIMITS.sourceBytes) out.note(rollbackNote("a workflow of this size"));
+    if (mentionsRequest(source)) out.note(rollbackNote("cotal.request"));
     return program;
   } catch (thrown) {
     if (!(thrown instanceof LanguageError)) throw thrown;

@@ -7,6 +7,7 @@
  *    grow the registry.
  * 3. Nothing that looks like a secret becomes a label value.
  */
+import { existsSync, readFileSync } from "node:fs";
 import { Counter, Gauge, Histogram, Registry, collectDefaultMetrics } from "prom-client";
 import { CotalError, ErrorCode } from "../../core/contract/errors.ts";
 import { redactText } from "./redact.ts";
@@ -144,7 +145,10 @@ export function createMetrics(options: MetricsOptions): Metrics {
       }
     },
     text: () => {
-      if (isProcessPending) addProcessMetrics(registry);
+      if (isProcessPending) {
+        addProcessMetrics(registry);
+        addBuildMetric(registry);
+      }
       isProcessPending = false;
       return registry.metrics();
     },
@@ -160,6 +164,16 @@ function addProcessMetrics(registry: Registry): void {
   for (const [name, micros] of Object.entries({ cpu_user: user, cpu_system: system, cpu: user + system })) {
     (registry.getSingleMetric(`process_${name}_seconds_total`) as Counter).inc(micros / 1e6);
   }
+}
+
+/** The Dockerfile writes it. */
+const BUILD_FILE = "/app/.cotal-build";
+
+function addBuildMetric(registry: Registry): void {
+  if (!existsSync(BUILD_FILE)) return;
+  const build = readFileSync(BUILD_FILE, "utf8").trim();
+  const help = "The digest of the source in the daemon's image.";
+  new Gauge({ name: "cotal_build_info", help, labelNames: ["build"], registers: [registry] }).set({ build }, 1);
 }
 
 /** Keeps the first `max` distinct values of each label and maps the rest to `other`. */

@@ -71,7 +71,9 @@ test("nothing from any stage is lost", { timeout: 3_600_000, skip: !hasRelease }
   waitingRuns.push(await startWaitingRun(owner));
 
   await managedAgentsOf(owner).definePersona("newer", "---\nagent: scripted\nconversations: per-thread\n---\nHello.\n");
-  expect(await project.shell("deploy/rollback --yes", 1)).toContain("The persona newer sets conversations");
+  await project.shell(`${CLI} agent publish support --role triage --caller shop`);
+  expect.soft(await project.shell("deploy/rollback --yes", 1)).toMatch(/support is published[^]*persona newer sets/);
+  await project.shell(`${CLI} agent unpublish support`);
   await managedAgentsOf(owner).removePersona("newer");
   await expectTurnSurvives(project, owner, "second", async () => {
     expect.soft(await project.shell("deploy/rollback --yes")).toMatch(ONLY_THE_AGENT);
@@ -90,4 +92,9 @@ test("nothing from any stage is lost", { timeout: 3_600_000, skip: !hasRelease }
   expect(await project.shell(`${CLI} history notes`)).toMatch(/first[^]*second[^]*third/);
   for (const runId of waitingRuns) expect(await finishWaitingRun(owner, runId)).toContain("still here");
   expect((await runsOf(owner).list()).runs.map(({ state }) => state)).toEqual(Array(6).fill("completed"));
+
+  // No script knows of this container.
+  const oldImage = oldImages[`/${project.name}-serving-1`];
+  await project.shell(`COTAL_CORE_IMAGE=${oldImage} COTAL_PULL_POLICY=never docker compose up -d --no-deps serving`);
+  await expect.poll(() => doctor(project), { ...POLL, interval: 10_000 }).toContain("0.6.0 or earlier (serving)");
 });

@@ -5,6 +5,8 @@ import { dirname, join } from "node:path";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { recordBackup } from "../../../cli/deployment/backup/live/archives.ts";
 import { capacityLines } from "../../../cli/spaces/doctor/capacity.ts";
+import { buildFindings } from "../../../cli/spaces/doctor/mixed-builds.ts";
+import { runningBuilds } from "../../../launcher/container/builds.ts";
 import { forecasts } from "../../../launcher/container/forecast.ts";
 import { statusFindings } from "../../../cli/spaces/doctor/compose-services.ts";
 import { metricsText, readStatus } from "../../../launcher/container/status.ts";
@@ -116,4 +118,18 @@ test("the days left are those of the limit that is reached first, since the brok
   );
   expect(lines(series("a", "disk", 1, 0))).toMatch(/memory left: not known.*\n.*less than a day/);
   expect(lines(series("a", "disk", 0.5, 0.1, { hours: 1 }))).toContain("not known until");
+});
+
+test("doctor compares the builds of the daemons that have both samples", () => {
+  const series = (job: string, build?: string, samples = 2) => ({
+    metric: { job, build },
+    values: Array(samples).fill([0, "1"]),
+  });
+  const findings = (...result: object[]) => buildFindings(runningBuilds({ data: { result } }));
+
+  expect(findings()).toBeUndefined();
+  expect(findings(series("delivery", "aa"), series("manager", "aa"), series("manager", "bb", 1))).toEqual([]);
+  expect(findings(series("delivery", "aa"), series("delivery", "bb"), series("manager"))).toMatchObject([
+    { message: expect.stringContaining("aa (delivery); bb (delivery); 0.6.0 or earlier (manager)") },
+  ]);
 });
