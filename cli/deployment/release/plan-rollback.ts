@@ -98,6 +98,7 @@ function planDataCheck(deployment: Deployment, older: Release, newer: Release, r
     ["check-data", newer.core, ...unknown],
     isSafe,
     ["print", "Data that it does not know, such as the files of messages, stays stored, but is not in its backups."],
+    ["print", `Newer features and alerts stop working; ${MANUAL}.`],
   ];
 }
 
