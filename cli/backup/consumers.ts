@@ -13,7 +13,9 @@ import { parseJson } from "../../shared/core/contract/json.ts";
 import { spaceNames } from "../../shared/core/contract/names.ts";
 import { AclRow } from "../../shared/identity/rows/ledger.ts";
 import { type Lifecycle, parseLifecycle } from "../../shared/messaging/rows.ts";
-import { INBOX_PARTS, type InboxState, readInbox } from "../../shared/messaging/server/inbox-state.ts";
+import { bucketOf } from "../../shared/core/broker/storage/bucket.ts";
+import { INBOX_PARTS, type InboxPart, InboxRow, inboxKey } from "../../shared/identity/rows/inboxes.ts";
+import { type InboxState, readInbox } from "../../shared/messaging/server/inbox-state.ts";
 import type { ConsumerLine, Content } from "../../shared/backup/format.ts";
 import { retryWhileLeaderless } from "../../shared/backup/messages.ts";
 import { currentRows } from "../../shared/backup/stored-rows.ts";
@@ -23,12 +25,30 @@ const CONCURRENCY = 32;
 export async function* consumerLines(nc: NatsConnection, space: string): AsyncGenerator<ConsumerLine> {
   const owners = await inboxOwners(nc, space);
   for (const part of INBOX_PARTS) {
-    const states = await mapConcurrent(owners, CONCURRENCY, (owner) =>
-      retryWhileLeaderless(() => readInbox({ store: nc, space }, owner, part)),
+    const lines = await mapConcurrent(owners, CONCURRENCY, (owner) =>
+      retryWhileLeaderless(() => inboxLine(nc, space, owner, part)),
     );
-    for (const state of states) if (state !== undefined) yield consumerLine(part, state);
+    for (const line of lines) if (line !== undefined) yield line;
   }
   yield* await retryWhileLeaderless(() => roleQueueLines(nc, space));
+}
+
+/**
+ * An inbox with one replica is restored without consumers, so that a restore does not create thousands of Raft groups.
+ * Its actor's next sign-in creates them. Only an actor that signs in has an `InboxRow`.
+ */
+async function inboxLine(
+  store: NatsConnection,
+  space: string,
+  owner: Lifecycle,
+  part: InboxPart,
+): Promise<ConsumerLine | undefined> {
+  const state = await readInbox({ store, space }, owner, part);
+  if (state === undefined) return undefined;
+  const line = consumerLine(part, state);
+  if (state.isAsleep || state.config["num_replicas"] !== 1) return line;
+  const row = await bucketOf({ store, space }, "records").read(inboxKey(owner.uid), InboxRow);
+  return row === undefined ? line : { ...line, asleep: true };
 }
 
 async function roleQueueLines(nc: NatsConnection, space: string): Promise<ConsumerLine[]> {

@@ -86,6 +86,7 @@ export const EXAMPLE_HOLDERS: { readonly [Name in BuiltProfile]: ScopeOf<Name> }
   registrar: holder("provisioner", "provisionerprovisionerprov"),
   "auth-callout": holder("auth", "authauthauthauthauthauthau"),
   "auth-ledger": holder("auth_ledger", "authledgerauthledgerauthle"),
+  "inbox-monitor": holder("auth_ledger", "authledgerauthledgerauthle"),
   "ledger-reader": holder("auth_ledger", "authledgerauthledgerauthle"),
   "jetstream-responder": holder("delivery", "deliverydeliverydeliveryde"),
   "traffic-monitor": holder("delivery", "deliverydeliverydeliveryde"),

@@ -100,7 +100,8 @@ export function createAuthorityDeps(source: AuthoritySource): AuthorityDeps {
     frontAccount: keys.file.front,
     // A lifecycle's head records the daemon that activated it as `managerInstance`. Here that is the auth service.
     managerInstance: keys.uid,
-    makeDurables: (principal, uid, role) => ensureLifecycleDurables(store.nc, writer, { space, principal, uid, role }),
+    makeDurables: (principal, uid, role) =>
+      ensureLifecycleDurables(store.nc, writer, { space, principal, uid, role, savesPositions: true }),
     makeQueue: (role) => ensureRoleQueue(store.nc, writer, space, role),
     waitForCopySweep: checkSweptViaDelivery(source.calls),
     endConnections: disconnectViaDelivery(source.calls),

@@ -73,7 +73,7 @@ export const authConfig = defineDaemonConfig("auth", DEFAULT_LIMITS, {
     schema: wholeNumber(0, 365 * 86_400)
       .refine((seconds) => seconds === 0 || seconds >= MIN_IDLE_SECONDS, `expected 0, or at least ${MIN_IDLE_SECONDS}`)
       .optional(),
-    doc: `How long after an actor's last token has expired its inbox sleeps, which removes its two consumers until it signs in again. With 0, no inbox falls asleep. If unset, ${DEFAULT_IDLE_SECONDS} in a cluster and 0 on one broker.`,
+    doc: `How long after an actor's last token has expired its inbox sleeps, which leaves its two consumers one replica each until it signs in again. With 0, no inbox falls asleep. If unset, ${DEFAULT_IDLE_SECONDS} in a cluster and 0 on one broker.`,
     example: "86400",
   }),
   maxHandleDays: setting({

@@ -17,7 +17,7 @@ import { createIdentity } from "../../shared/daemon/identity.ts";
 import { summarise } from "../../shared/daemon/join.ts";
 import { issuedRecorder, localLedger, taskConnector } from "../../shared/daemon/ledger.ts";
 import type { OpenedSpace } from "../../shared/daemon/run.ts";
-import { type SpaceScope, stopSignal } from "../../shared/daemon/scope.ts";
+import { type Login, RECONNECT_FOREVER, type SpaceScope, stopSignal } from "../../shared/daemon/scope.ts";
 import { applyUpgrades } from "../../shared/daemon/upgrade.ts";
 import { bearerAudience } from "../../shared/identity/keys/auth-folder.ts";
 import { authHandlers } from "./commands.ts";
@@ -51,7 +51,8 @@ import { createRetirer } from "./managed/retirer.ts";
 import { refuseSignInCommands, withoutSignIn } from "./static-space.ts";
 import { fenced } from "./authority/fence.ts";
 import type { InboxEvent } from "./inboxes/dependencies.ts";
-import { DEFAULT_IDLE_SECONDS, type SweepDeps } from "./inboxes/sweep.ts";
+import type { MonitorOptions } from "./inboxes/start.ts";
+import { DEFAULT_IDLE_SECONDS } from "./inboxes/sweep.ts";
 import { keepAwake } from "./inboxes/wake.ts";
 
 export type OpenSpaceOptions = ElectionOptions & {
@@ -138,7 +139,7 @@ export async function openSpace(scope: SpaceScope, options: OpenSpaceOptions): P
   const retireLater = createRetirer(authorityDeps, options.onResume, stopSignal(scope));
   const authority = createAuthority({ ...authorityDeps, retireLater }, readerLedger.read);
   const chatDeps = createChatDeps(source, authorityDeps, options.chat.slotsPerOwner);
-  const inboxes = { space, store: store.nc, writer, onEvent: options.inboxes.onEvent };
+  const inboxes = { space, store: store.nc, writer, cleaner: source.cleaner, onEvent: options.inboxes.onEvent };
   if (roles.primary) {
     const primaryDeps = fenced(authorityDeps);
     const managed = managedCommands(
@@ -173,13 +174,17 @@ export async function openSpace(scope: SpaceScope, options: OpenSpaceOptions): P
     const handlers = isStatic ? refuseSignInCommands(everyHandler) : everyHandler;
     const recordIssued = issuedRecorder(scope, ledger);
     const deps = { scope, identity, store, ledger, daemonLedger, writer, scanners, chatDeps, handlers, recordIssued };
-    const inboxSweep: SweepDeps = {
+    let monitorLogin: Login | undefined;
+    const inboxMonitor: MonitorOptions = {
       ...inboxes,
       isStatic,
       idleSeconds: options.inboxes.idleSeconds ?? (store.info.cluster === undefined ? 0 : DEFAULT_IDLE_SECONDS),
-      cleaner: (target, lifeSeconds) => connectForTask("inbox-cleaner", "deprovisioner", { target }, lifeSeconds),
+      connect: async () => {
+        monitorLogin ??= await credential("inbox-monitor", identity.store, {});
+        return scope.connectForTask("inboxes", monitorLogin, RECONNECT_FOREVER);
+      },
     };
-    claim = await runElection(options, { ...deps, inboxSweep });
+    claim = await runElection(options, { ...deps, inboxMonitor });
     scope.onClose(claim.stop);
     scope.onRenew(() => (isPrimary() ? recordIssued() : undefined));
   }

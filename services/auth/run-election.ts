@@ -1,7 +1,7 @@
 /**
  * Enters this process in the election of a space's primary (`authority/claim.ts`). The winner holds the "claim", a
  * KV row. While it holds that row, it serves the `auth` endpoint, cleans up expired rows, finishes interrupted
- * retirements and puts idle inboxes to sleep.
+ * retirements and monitors inboxes.
  *
  * Invariants
  * 1. Ledger scans run on two dedicated connections, the scanners, which are usable only while the claim is held.
@@ -39,7 +39,7 @@ import type { EvidenceTelemetry } from "./telemetry/evidence.ts";
 import { upgradeDeveloperGrant } from "./authority/developer.ts";
 import { fenced } from "./authority/fence.ts";
 import { scanWithLeaderReads } from "../../shared/identity/server/scan.ts";
-import { type SweepDeps, startInboxSweep } from "./inboxes/sweep.ts";
+import { type MonitorOptions, startInboxMonitor } from "./inboxes/start.ts";
 
 export type ElectionOptions = {
   /** Reports on the pruning of evidence rows. Its `onFence` is called for a corrupt row (invariant 4). */
@@ -81,7 +81,7 @@ type ElectionDeps = {
   readonly daemonLedger: DaemonLedger;
   readonly chatDeps: ChatDeps;
   readonly handlers: HandlerTable;
-  readonly inboxSweep: SweepDeps;
+  readonly inboxMonitor: MonitorOptions;
   /** Records the credentials that the trust program has minted. */
   readonly recordIssued: () => Promise<void>;
 };
@@ -155,11 +155,11 @@ async function startPrimaryTasks(
   const sweeper = startChatSweep(createChatSweep(chatDeps, options.chat.onSweep));
   const pruner = startEvidencePruning(pruneDeps);
   const resumer = startResumingRetirements(chatDeps, options.onResume);
-  const inboxSweep = startInboxSweep(deps.inboxSweep);
+  const inboxMonitor = startInboxMonitor(deps.inboxMonitor);
   return {
     ended: served.ended,
     stop: async () => {
-      await Promise.all([served.stop(), sweeper.stop(), pruner.stop(), resumer.stop(), inboxSweep.stop()]);
+      await Promise.all([served.stop(), sweeper.stop(), pruner.stop(), resumer.stop(), inboxMonitor.stop()]);
     },
   };
 }

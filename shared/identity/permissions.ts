@@ -1,5 +1,5 @@
 /** NATS permissions for signing clients in, writing the ledger, and removing or disconnecting a retired actor. */
-import { jsApi, kvKey, sys } from "../core/contract/broker-subjects.ts";
+import { consumerDeletions, jsAck, jsApi, kvKey, sys } from "../core/contract/broker-subjects.ts";
 import {
   bucketStream,
   dlvDurable,
@@ -14,7 +14,7 @@ import { ledgerKey } from "./rows/ledger.ts";
 import { actorKey } from "./rows/actors.ts";
 import { CHAT_FAMILIES } from "./rows/chat-sessions.ts";
 import { recordFilter } from "../endpoints/rows/record-kinds.ts";
-import { Account, type Row, pub, queueSub, inbox, type HolderScope } from "../core/contract/permission-row.ts";
+import { Account, type Row, pub, queueSub, sub, inbox, type HolderScope } from "../core/contract/permission-row.ts";
 import { callerRows } from "../endpoints/permissions.ts";
 
 const { Front: front, Store: store, Auth: auth } = Account;
@@ -109,7 +109,7 @@ export function authLedgerRows(scope: HolderScope): Row[] {
     pub(store, kvKey(bucket.records, recordFilter("person")), "people's names"),
     pub(store, kvKey(bucket.records, recordFilter("username")), "people's names"),
     pub(store, kvKey(bucket.records, recordFilter("inbox")), "positions of sleeping inboxes"),
-    ...[names.dm, names.dlv].map((stream) => pub(store, jsApi.consumerNames(stream), "find inboxes that are awake")),
+    pub(store, kvKey(bucket.records, recordFilter("inboxpos")), "first positions of inboxes with one replica"),
     ...RECORD_FAMILIES.map((family) =>
       pub(store, kvKey(bucket.records, `${family}.>`), "§13.1 reservation, head, frontier"),
     ),
@@ -133,6 +133,32 @@ export function ledgerReaderRows(scope: HolderScope): Row[] {
   const { auth, records, sessions } = spaceNames(scope.space).bucket;
   const streams = [auth, records, sessions].map(bucketStream);
   return [inbox(store, scope), ...streams.map((stream) => pub(store, jsApi.messageGet(stream), "§13.9 leader reads"))];
+}
+
+/** Grants for saving the positions of inboxes' consumers, changing their replicas, and recreating lost ones. */
+export function inboxMonitorRows(scope: HolderScope): Row[] {
+  const { dm, dlv, bucket } = spaceNames(scope.space);
+  const { records, acl, leases } = bucket;
+  return [
+    inbox(store, scope),
+    ...[records, acl, bucket.auth, leases].map((name) =>
+      pub(store, jsApi.messageGet(bucketStream(name)), "§13.9 leader reads"),
+    ),
+    pub(store, jsApi.directGet(bucketStream(records)), "load the saved positions"),
+    pub(store, kvKey(records, recordFilter("inbox")), "mark idle inboxes"),
+    pub(store, kvKey(records, recordFilter("inboxpos")), "save positions"),
+    ...[dm, dlv].flatMap((stream) => [
+      sub(store, jsAck.stream(stream), "notice that a position has moved"),
+      sub(store, consumerDeletions(stream), "notice a deleted consumer"),
+      pub(store, jsApi.streamInfo(stream), "find a lost broker"),
+      pub(store, jsApi.messageGet(stream), "check a position against the sequences and times of messages"),
+      pub(store, jsApi.consumerNames(stream), "list inboxes"),
+      pub(store, jsApi.consumerInfo(stream, "*"), "read a position"),
+      pub(store, `${jsApi.consumerCreate(stream, "*")}.>`, "recreate a consumer, or change its replicas"),
+      pub(store, jsApi.consumerDelete(stream, "*"), "delete a lost consumer"),
+      pub(store, jsApi.consumerEvacuate(stream, "*"), "move a consumer to another broker"),
+    ]),
+  ];
 }
 
 /** Selects the store that a ledger scanner enumerates. */

@@ -54,6 +54,7 @@ import {
   authServerRows,
   connectionEvictorRows,
   deprovisionerRows,
+  inboxMonitorRows,
   ledgerReaderRows,
   ledgerRows,
   ledgerScannerRows,
@@ -230,6 +231,13 @@ export const PROFILES = {
     trusted: true,
     lifeSeconds: CredentialLifetime.Host,
     rows: combine(authLedgerRows, sendHeartbeatRows, delegationRecordRows, obligationDrainRows),
+  }),
+  "inbox-monitor": built<HolderScope>({
+    summary: "the primary auth process: saves the positions of inboxes with one replica, and recreates lost consumers",
+    accounts: [Store],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.Host,
+    rows: inboxMonitorRows,
   }),
   "ledger-reader": built<HolderScope>({
     summary: "reads the ledger rows that decide a login, those of workflow runs, and for the provisioner, grants",

@@ -13,6 +13,7 @@ import { admin } from "./expected/admin.ts";
 import { CAPABILITIES, SCOPE, agent } from "./expected/agent.ts";
 import { authCallout } from "./expected/auth-callout.ts";
 import { authLedger } from "./expected/auth-ledger.ts";
+import { inboxMonitor } from "./expected/inbox-monitor.ts";
 import { ledgerScanner } from "./expected/ledger-scanner.ts";
 import { authEdge, authServer } from "./expected/auth-server.ts";
 import { channelWriter } from "./expected/channel-writer.ts";
@@ -318,6 +319,8 @@ describe("daemons, each with one function", () => {
     await expectHeld(callout, only(authCallout(who(callout, "lab"))));
     const ledgerOwn = await daemonCredential(space, "auth-ledger", "store", scope);
     await expectHeld(ledgerOwn, only(authLedger(who(ledgerOwn, "lab"))));
+    const monitor = await daemonCredential(space, "inbox-monitor", "store", scope);
+    await expectHeld(monitor, only(inboxMonitor(who(monitor, "lab"))));
     const served = { ...scope, instanceId: scope.holder.uid, epoch: EPOCH };
     const server = await daemonCredential(space, "auth-server", "front", served);
     await expectHeld(server, only(authServer(who(server, "lab"))));

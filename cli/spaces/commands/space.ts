@@ -21,6 +21,7 @@ import { oneLine, table } from "../../core/output/text.ts";
 import { addSpaceAdvice } from "../../../shared/core/keys/deployment.ts";
 import { trustPaths } from "../../../shared/identity/keys/folder.ts";
 import { assertNoCaseVariant } from "../../../shared/identity/keys/space-case.ts";
+import { registerSpaceInboxes } from "./space-inboxes.ts";
 import { registerSpaceList } from "./space-list.ts";
 import { registerSpaceRemove } from "./space-remove.ts";
 import { registerRecreateStreams } from "./space-recreate-streams.ts";
@@ -42,6 +43,7 @@ export function registerSpace(program: Command): void {
   handle<AddOptions>(add, addSpace);
   registerSpaceList(space);
   handle(space.command("show").description("Show the space's settings."), showSpace);
+  registerSpaceInboxes(space);
   registerSpaceRemove(space);
   registerRecreateStreams(space);
 }

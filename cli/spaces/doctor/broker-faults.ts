@@ -87,7 +87,7 @@ export function raftGroupFindings({ raftGroups }: Pick<ClusterHealth, "raftGroup
       check: BROKER_CHECK,
       level: "warning",
       message: `server ${server} holds ${count} Raft groups; beyond about ${ADVISED_RAFT_GROUPS}, a cluster is busy even while idle, and recovers slowly`,
-      next: "retire unused actors, lower COTAL_AUTH_SLEEP_AFTER_SECONDS, or move spaces to another cluster; see docs/operations/sizing.md",
+      next: "in a space with many agents, run cotal space inboxes --replicas 1: its inboxes then need no groups, but recently acknowledged messages can arrive again when a broker is lost; or move spaces to another cluster; see docs/operations/sizing.md",
     },
   ];
 }

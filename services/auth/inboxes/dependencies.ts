@@ -1,8 +1,8 @@
-/** What is needed to put inboxes to sleep and to wake them. */
+/** What the code for inboxes has in common. `services/auth/README.md` has the design. */
 import type { NatsConnection } from "@nats-io/transport-node";
 import type { Writer } from "../../../shared/core/broker/storage/write.ts";
-import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
-import { spaceNames } from "../../../shared/core/contract/names.ts";
+import { type Caller, principal } from "../../../shared/core/contract/principals.ts";
+import { INBOX_PARTS, type InboxPart } from "../../../shared/identity/rows/inboxes.ts";
 
 export type InboxEvent =
   | { readonly kind: "slept" }
@@ -11,10 +11,14 @@ export type InboxEvent =
   | { readonly kind: "in-use" }
   /** The inbox stays awake, because one of its consumers does not exist. `cotal doctor` reports that. */
   | { readonly kind: "missing-consumer" }
-  /** The inbox was asleep already, but an interrupted deletion or wake-up had left consumers. They have been deleted. */
+  /** A wake-up has deleted a consumer that an interrupted process had left at a wrong position. */
   | { readonly kind: "leftovers-removed" }
   /** A retired actor's consumers were left behind, and have been deleted. */
   | { readonly kind: "removed" }
+  /** A consumer was lost, and has been created again at its saved position. */
+  | { readonly kind: "recreated" }
+  /** A consumer is moving to another broker with all its state, because its own has too many. */
+  | { readonly kind: "moved" }
   | { readonly kind: "failed"; readonly cause: unknown };
 
 export type InboxDeps = {
@@ -24,7 +28,13 @@ export type InboxDeps = {
   readonly onEvent: (event: InboxEvent) => void;
 };
 
-/** Epoch milliseconds. The broker expires credentials by its own clock, so every expiry is compared with that. */
-export async function brokerTimeMs({ store, space }: Pick<InboxDeps, "store" | "space">): Promise<number> {
-  return (await streamState(store, spaceNames(space).dm)).atMs;
+/** One of an inbox's two consumers. */
+export type InboxConsumer = { readonly owner: Caller; readonly part: InboxPart };
+
+/** The inverse of `positionKey`. */
+export function consumerOfKey(key: string): InboxConsumer {
+  const [, owner = "", actor = "", uid = "", last] = key.split(".");
+  const part = INBOX_PARTS.find((each) => each === last);
+  if (part === undefined) throw new Error(`${key} is not the key of a saved position`);
+  return { owner: { principal: principal(owner, actor), uid }, part };
 }

@@ -1,132 +1,113 @@
 /**
- * Finds the inboxes that nobody has been able to read for a while, and puts them to sleep. It lists consumers, so its
- * cost follows the inboxes that are awake. Only the primary runs it, but two sweeps at once would do no harm.
- *
- * The sweep also runs while sleeping is turned off, because inboxes may have fallen asleep earlier. It then deletes only
- * the consumers that prevent such an inbox from waking.
+ * Lists all inboxes, and marks those that nobody has been able to read for a while as idle. The monitor then gives their
+ * consumers one replica. A new token clears the mark, and both sides write the row by compare-and-set.
  */
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
-import { repeat } from "../../../shared/core/async/retry.ts";
-import { pollInterval } from "../../../shared/core/async/timings.ts";
-import { consumerDefinition } from "../../../shared/core/broker/consumers/durable-state.ts";
+import { type DurableState, durableState, ownStartSeq } from "../../../shared/core/broker/consumers/durable-state.ts";
 import { consumerNames } from "../../../shared/core/broker/consumers/list.ts";
-import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
+import { type Row, bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
+import { deleteConsumer, streamState } from "../../../shared/core/broker/streams/ensure.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
 import { nowSeconds } from "../../../shared/core/keys/lifetimes.ts";
-import { recordFilter } from "../../../shared/endpoints/rows/record-kinds.ts";
 import { MAX_BEARER_SECONDS } from "../../../shared/identity/keys/bearer.ts";
 import { ActorRow, actorKey } from "../../../shared/identity/rows/actors.ts";
-import { InboxRow, type SleepingInbox, inboxKey } from "../../../shared/identity/rows/inboxes.ts";
-import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
-import { INBOX_PARTS, inboxConsumer, inboxOwnerOf } from "../../../shared/messaging/server/inbox-state.ts";
-import { brokerTimeMs } from "./dependencies.ts";
-import { type SleepDeps, putToSleep, removeRetiredInbox } from "./sleep.ts";
-import { hasMisplacedConsumer } from "./wake.ts";
+import { INBOX_PARTS, type InboxRow, inboxKey, positionKey } from "../../../shared/identity/rows/inboxes.ts";
+import { inboxConsumer, inboxOwnerOf } from "../../../shared/messaging/server/inbox-state.ts";
+import type { InboxDeps } from "./dependencies.ts";
+import type { InboxMonitor } from "./monitor.ts";
+import { lifecycleState } from "./recreate.ts";
 
-export type SweepDeps = SleepDeps & {
+export type SweepDeps = InboxDeps & {
   /** How long after its last token has expired an inbox sleeps. 0 turns sleeping off. */
   readonly idleSeconds: number;
   /** In a static space, only managed agents use tokens. The others connect with a file, at any time. */
   readonly isStatic: boolean;
 };
 
-/** The default in a cluster. On one broker an idle consumer costs too little to be worth deleting. */
+/** The default in a cluster. On one broker a consumer has one replica anyway. */
 export const DEFAULT_IDLE_SECONDS = 3600;
 /** Covers the difference between the clocks of the cluster's servers, each of which expires its own connections. */
 export const MIN_IDLE_SECONDS = 10;
 
-const MAX_INTERVAL_MS = 60_000;
-/** A consumer younger than this may belong to a wake that is still running. */
-const MAX_WAKE_MS = 120_000;
 const CONCURRENCY = 4;
 /** Covers the difference between the clocks of this process and of an edge that has issued a token. */
 const CLOCK_SKEW_SECONDS = 120;
 
-export function startInboxSweep(deps: SweepDeps): { readonly stop: () => Promise<void> } {
-  const stopping = new AbortController();
-  const { signal } = stopping;
-  const halfIdleMs = deps.idleSeconds === 0 ? Infinity : (deps.idleSeconds * 1000) / 2;
-  const delay = pollInterval(Math.min(MAX_INTERVAL_MS, halfIdleMs));
-  const onError = (cause: unknown): void => deps.onEvent({ kind: "failed", cause });
-  const ended = repeat({ delay, signal, onError }, () => sweepInboxes(deps, signal));
-  return {
-    stop: async () => {
-      stopping.abort();
-      await ended;
-    },
-  };
-}
-
 /** One pass. The failure of one inbox is reported, and does not stop the others. */
-export async function sweepInboxes(deps: SweepDeps, signal?: AbortSignal): Promise<void> {
-  const isSleepOff = deps.idleSeconds === 0;
-  if (isSleepOff && !(await hasInboxRows(deps))) return;
-  const owners = await ownersWithConsumers(deps);
-  if (owners.length === 0) return;
-  const nowMs = await brokerTimeMs(deps);
-  await mapConcurrent(owners, CONCURRENCY, async (owner) => {
+export async function sweepInboxes(deps: SweepDeps, monitor: InboxMonitor, signal?: AbortSignal): Promise<void> {
+  const { owners, keys } = await listConsumers(deps);
+  // The broker expires credentials by its own clock, so every expiry is compared with that.
+  const { atMs } = await streamState(deps.store, spaceNames(deps.space).dm);
+  await mapConcurrent([...owners.values()], CONCURRENCY, async (owner) => {
     if (signal?.aborted === true) return;
-    const checked = isSleepOff ? unblockWakeUp(deps, owner) : checkInbox(deps, owner, nowMs);
-    await checked.catch((cause: unknown) => deps.onEvent({ kind: "failed", cause }));
+    await checkInbox(deps, monitor, owner, atMs).catch((cause: unknown) => deps.onEvent({ kind: "failed", cause }));
   });
+  // The row of a retired actor disappears without a lasting marker.
+  for (const key of monitor.inboxes.rows.keys()) if (!owners.has(key)) monitor.inboxes.rows.delete(key);
+  monitor.review(keys);
 }
 
-/** A space in which sleeping has always been off has no such rows, so its sweep costs only this request. */
-async function hasInboxRows(deps: SweepDeps): Promise<boolean> {
-  const { rows } = await bucketOf(deps, "records").page({ filter: recordFilter("inbox"), limit: 1, via: "leader" });
-  return rows.length > 0;
-}
-
-async function unblockWakeUp(deps: SweepDeps, owner: Caller): Promise<void> {
-  const row = await bucketOf(deps, "records").read(inboxKey(owner.uid), InboxRow);
-  if (row?.value.state !== "asleep") return;
-  if (await hasMisplacedConsumer(deps, owner, row.value)) await putToSleep(deps, owner, row);
-}
-
-async function ownersWithConsumers({ store, space }: SweepDeps): Promise<Caller[]> {
+/** Returns the owners by the keys of their inboxes, and the keys of their consumers' positions. */
+async function listConsumers({ store, space }: SweepDeps) {
   const owners = new Map<string, Caller>();
+  const keys = new Set<string>();
   for (const part of INBOX_PARTS) {
     for await (const name of consumerNames(store, spaceNames(space)[part])) {
       const owner = inboxOwnerOf(name);
-      if (owner !== undefined) owners.set(owner.uid, owner);
+      if (owner === undefined) continue;
+      owners.set(inboxKey(owner.uid), owner);
+      keys.add(positionKey(owner, part));
     }
   }
-  return [...owners.values()];
+  return { owners, keys };
 }
 
-async function checkInbox(deps: SweepDeps, owner: Caller, nowMs: number): Promise<void> {
-  const row = await bucketOf(deps, "records").read(inboxKey(owner.uid), InboxRow);
+async function checkInbox(deps: SweepDeps, { inboxes }: InboxMonitor, owner: Caller, nowMs: number): Promise<void> {
+  const key = inboxKey(owner.uid);
+  if (!inboxes.rows.has(key)) await inboxes.reload(key);
+  const row = inboxes.rows.get(key);
   if (row === undefined) return checkNewInbox(deps, owner);
-  // Unless it is waking, the consumers of a sleeping inbox were left by an interrupted deletion or wake-up.
-  const { value } = row;
-  const isDue =
-    value.state === "awake"
-      ? value.usableUntil <= nowMs / 1000 - deps.idleSeconds
-      : !(await isWaking(deps, owner, value, nowMs));
-  if (isDue) await putToSleep(deps, owner, row);
+  if (deps.idleSeconds === 0 || row.value.state === "asleep" || row.value.isIdle === true) return;
+  if (row.value.usableUntil > nowMs / 1000 - deps.idleSeconds) return;
+  await markIdle(deps, owner, row);
+  await inboxes.reload(key);
 }
 
-/** With a server missing, a new consumer can need seconds to elect a leader. Deleting it would restart the wake-up. */
-async function isWaking(deps: SweepDeps, owner: Caller, inbox: SleepingInbox, nowMs: number): Promise<boolean> {
+async function markIdle(deps: SweepDeps, owner: Caller, { value, revision }: Row<InboxRow>): Promise<void> {
   for (const part of INBOX_PARTS) {
     const { stream, name } = inboxConsumer(deps.space, owner, part);
-    const info = await consumerDefinition(deps.store, stream, name);
-    if (info === undefined) continue;
-    const isNew = nowMs - Date.parse(info.created) < MAX_WAKE_MS;
-    if (!isNew || info.config.opt_start_seq !== inbox[part].next) return false;
+    const state = await durableState(deps.store, stream, name);
+    if (state === undefined) return deps.onEvent({ kind: "missing-consumer" });
+    if (isInUse(state) || isBeforeStart(state)) return deps.onEvent({ kind: "in-use" });
   }
-  return true;
+  const idle = { ...value, isIdle: true };
+  const written = await bucketOf(deps, "records").tryPut(inboxKey(owner.uid), idle, { ifRevision: revision });
+  if (written !== undefined) deps.onEvent({ kind: "slept" });
 }
 
+/** One position could not describe such a consumer, so the loss of its broker would repeat messages. */
+const isInUse = ({ unacked, openPulls }: DurableState): boolean => unacked > 0 || openPulls > 0;
+
+/** A stream that lost its newest messages can leave a consumer there. */
+const isBeforeStart = (state: DurableState): boolean => state.deliveredSeq + 1 < ownStartSeq(state);
+
 async function checkNewInbox(deps: SweepDeps, owner: Caller): Promise<void> {
-  const readList = await bucketOf(deps, "acl").get(ledgerKey.acl(owner.principal, owner.uid));
-  // An activation creates the consumers before the read list.
-  if (readList === undefined) return;
-  if (readList.deleted) return removeRetiredInbox(deps, owner);
+  const state = await lifecycleState(deps, owner);
+  if (state === "unknown") return;
+  if (state === "retired") return removeRetiredInbox(deps, owner);
   // A chat session has no actor row, and is retired when it ends.
   const actor = (await bucketOf(deps, "auth").read(actorKey.actor(owner.principal), ActorRow))?.value;
   if (actor?.lifecycleUid !== owner.uid || (deps.isStatic && actor.kind !== "managed")) return;
   const awake: InboxRow = { v: 1, state: "awake", usableUntil: nowSeconds() + MAX_BEARER_SECONDS + CLOCK_SKEW_SECONDS };
   await bucketOf(deps, "records").tryPut(inboxKey(owner.uid), awake, { ifRevision: undefined });
+}
+
+/** Deletes consumers that an interrupted process created after the retirement had deleted them. */
+async function removeRetiredInbox({ store, space, onEvent }: SweepDeps, owner: Caller): Promise<void> {
+  for (const part of INBOX_PARTS) {
+    const { stream, name } = inboxConsumer(space, owner, part);
+    await deleteConsumer(store, stream, name);
+  }
+  onEvent({ kind: "removed" });
 }

@@ -1,4 +1,4 @@
-/** Metrics and logs for inboxes that fall asleep and wake. */
+/** Metrics and logs for the inbox monitor. */
 import type { Context } from "../../../shared/daemon/process/lifecycle.ts";
 import type { LogLimiter } from "../../../shared/daemon/process/rate-limited-log.ts";
 import type { InboxEvent } from "../inboxes/dependencies.ts";
@@ -9,12 +9,17 @@ export function inboxTelemetry(
 ): (space: string) => (event: InboxEvent) => void {
   const events = metrics.counter({
     name: `${metrics.prefix}inbox_events_total`,
-    help: "Inboxes that `slept`, were `woken`, or `failed` to sleep. An inbox stays awake if it is `in-use`, or has a `missing-consumer`, which `cotal doctor` reports. `leftovers-removed` counts sleeping inboxes whose consumers were deleted after an interruption, and `removed` those of retired actors.",
+    help: "Inboxes that `slept` or were `woken`, and steps that `failed`. An inbox stays awake if it is `in-use`, or has a `missing-consumer`, which `cotal doctor` reports. Consumers with one replica are `recreated` after a loss, and `moved` to balance the brokers. `leftovers-removed` counts misplaced consumers that a wake-up deleted, and `removed` the inboxes of retired actors.",
     labels: ["space", "result"],
   });
   return (space) => (event) => {
     events.inc({ space, result: event.kind });
+    if (event.kind === "recreated") {
+      limitLog((dropped) => log.warn("Recreated a lost inbox consumer at its saved position", { space, ...dropped }));
+    }
     if (event.kind !== "failed") return;
-    limitLog((dropped) => log.warn("Inbox sweep failed; retrying", { space, err: event.cause, ...dropped }));
+    limitLog((dropped) =>
+      log.warn("Cannot check or repair an inbox; retrying", { space, err: event.cause, ...dropped }),
+    );
   };
 }

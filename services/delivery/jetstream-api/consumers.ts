@@ -9,6 +9,9 @@
  */
 import { createHash } from "node:crypto";
 import { z } from "zod";
+import { ApiCode } from "../../../shared/core/broker/errors.ts";
+import { INBOX_PARTS } from "../../../shared/identity/rows/inboxes.ts";
+import { assertNotBeingRecreated } from "../../../shared/messaging/server/inbox-state.ts";
 import { type Json, asObject } from "../../../shared/core/broker/api.ts";
 import { jsApi, kvAll, kvKey } from "../../../shared/core/contract/broker-subjects.ts";
 import { intersection, isChannelPattern, minimalList } from "../../../shared/core/contract/channels.ts";
@@ -73,7 +76,12 @@ export async function consumerInfo(request: ApiRequest): Promise<Reply[]> {
     throw denied(`${name} is not your consumer`, `use ${durables.get(stream) ?? "a credential with a role"}`);
   }
   const stored = durables.has(stream) ? name : temporaryName(request, name);
-  return renamed(await askBroker(request, jsApi.consumerInfo(stream, stored)), name);
+  const answer = await askBroker(request, jsApi.consumerInfo(stream, stored));
+  const part = INBOX_PARTS.find((each) => names[each] === stream);
+  // A client that hears "not found" gives up its inbox.
+  if (part !== undefined && asObject(answer["error"])?.["err_code"] === ApiCode.ConsumerNotFound)
+    await assertNotBeingRecreated(request, sender, part);
+  return renamed(answer, name);
 }
 
 export async function consumerDelete(request: ApiRequest): Promise<Reply[]> {

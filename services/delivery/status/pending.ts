@@ -22,7 +22,7 @@ import type {
 import { type Lifecycle, parseLifecycle } from "../../../shared/messaging/rows.ts";
 import { AclRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
-import { INBOX_PARTS } from "../../../shared/messaging/server/inbox-state.ts";
+import { INBOX_PARTS } from "../../../shared/identity/rows/inboxes.ts";
 import { type DeliveryStatusDeps, fanoutProgress, inboxPending, queuesOf, rolePending } from "./tiers.ts";
 
 /** Lifecycles per reply. */

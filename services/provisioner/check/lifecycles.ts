@@ -18,6 +18,7 @@ import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes
 import { AclRow, GateRow } from "../../../shared/identity/rows/ledger.ts";
 import type { GateReader, SpaceContext } from "../context.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
+import { unsavedPositions } from "./inbox-positions.ts";
 import { MAX_FINDINGS, differs, error, warning } from "./finding.ts";
 import {
   type ConsumerSpec,
@@ -41,7 +42,7 @@ export async function lifecycles(context: SpaceContext, brokerNow: number): Prom
   const { store, names } = context;
   // A consumer that is created or deleted while the list is made does not answer.
   const durables = await retry({ retryIf: isUnreachable, attempts: 2 }, () => listDurables(context));
-  const findings: Finding[] = [];
+  const findings = await unsavedPositions(context, durables.values(), brokerNow);
   // In a space with sign-in, the auth service owns the ledger.
   const usesSignIn = context.authority === undefined;
   for await (const page of eachPage((at) => bucketOf({ store, names }, "acl").page({ limit: PAGE, ...at }))) {

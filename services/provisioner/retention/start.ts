@@ -32,6 +32,7 @@ import { readWorkLimits, sweepUntilStopped } from "../../../shared/daemon/retent
 import type { CheckpointStore } from "../checkpoints/store.ts";
 import type { SpaceContext } from "../context.ts";
 import type { Journal } from "../actions/context.ts";
+import { inboxReplicas } from "../messaging/inbox-replicas.ts";
 import { pruneCheckpoint } from "./checkpoints.ts";
 import { type Pass, hasFrontier, pruneDecision, pruneLaunch } from "./goals.ts";
 import { refillUntilStopped, releaseReserve, withReserve } from "./reserve.ts";
@@ -66,6 +67,7 @@ export function startRetention(
   };
   return handlersOf(RETENTION_CLUSTER, {
     "work-limits": (change) => withReserve(context, () => changeLimits(state, change)),
+    "inbox-replicas": (args) => inboxReplicas(context, state, args),
     "run-data-prune": async ({ runs }, { caller }) => {
       assertWorkflowHost(caller);
       await pruneRunData(pruner, runs);

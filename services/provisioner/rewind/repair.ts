@@ -13,11 +13,10 @@ import { apiRequest } from "../../../shared/core/broker/api.ts";
 import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
 import { durableState } from "../../../shared/core/broker/consumers/durable-state.ts";
 import { type LeaseHolder, takeLease } from "../../../shared/core/broker/leases/lease.ts";
-import { recordRollback } from "../../../shared/core/broker/storage/rollback.ts";
+import { pendingRewindKey, recordRollback } from "../../../shared/core/broker/storage/rollback.ts";
 import { deleteConsumer, ensureConsumer } from "../../../shared/core/broker/streams/ensure.ts";
 import { jsApi } from "../../../shared/core/contract/broker-subjects.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
-import { leaseKey } from "../../../shared/core/contract/names.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
 import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import { inboxConsumer, inboxOwnerOf } from "../../../shared/messaging/server/inbox-state.ts";
@@ -31,8 +30,6 @@ export type RepairDeps = Pick<SpaceContext, "space" | "store" | "names" | "subje
   readonly onRewind: (rewind: Rewind) => void;
 };
 
-const PENDING = leaseKey("provisioner", "pending-rewind");
-
 /** `validAtMs` is a broker time before the messages were lost. Returns false if the lease is busy or is lost. */
 export async function repairConsumers(deps: RepairDeps, validAtMs: number): Promise<boolean> {
   const { space, store, writer } = deps;
@@ -42,12 +39,12 @@ export async function repairConsumers(deps: RepairDeps, validAtMs: number): Prom
   try {
     const plans = await Promise.all(consumedStreams(deps).map((stream) => planRewinds(deps, stream, validAtMs)));
     for (const rewind of plans.flat()) {
-      await leases.update(`${PENDING}.${rewind.consumer}`, (stored) => ({
+      await leases.update(pendingRewindKey(rewind.consumer), (stored) => ({
         ...rewind,
         to: Math.min(rewind.to, Rewind.safeParse(stored).data?.to ?? Infinity),
       }));
     }
-    for await (const row of leases.rows({ filter: `${PENDING}.*`, limit: 100, via: "leader" })) {
+    for await (const row of leases.rows({ filter: pendingRewindKey("*"), limit: 100, via: "leader" })) {
       // A KV delete marker, left by a rewind that has been applied.
       if (row.kind === "marker") continue;
       if (!(await lease.hold.renew())) return false;

@@ -41,6 +41,7 @@ export const jsApi = {
   /** Requires nats-server 2.14. */
   consumerReset: (stream: string, consumer: string) => `${JS}.CONSUMER.RESET.${stream}.${consumer}`,
   consumerNames: (stream: string) => `${JS}.CONSUMER.NAMES.${stream}`,
+  consumerEvacuate: (stream: string, consumer: string) => `${JS}.CONSUMER.PEER.EVACUATE.${stream}.${consumer}`,
   consumerList: (stream: string) => `${JS}.CONSUMER.LIST.${stream}`,
   next: (stream: string, consumer: string) => `${JS}.CONSUMER.MSG.NEXT.${stream}.${consumer}`,
 } as const;
@@ -50,6 +51,9 @@ export const jsAck = {
   of: (stream: string, consumer: string) => `$JS.ACK.${stream}.${consumer}.>`,
   stream: (stream: string) => `$JS.ACK.${stream}.>`,
 } as const;
+
+/** Where the broker announces each deleted consumer of a stream. */
+export const consumerDeletions = (stream: string): string => `$JS.EVENT.ADVISORY.CONSUMER.DELETED.${stream}.*`;
 
 /** The reply subjects that the broker gives to requests from another account. */
 export const IMPORT_REPLIES = "_R_.>";

@@ -121,6 +121,8 @@ export const RECORD_KINDS = Object.freeze({
   username: { tokens: ["nameToken"], ...permanent, writer: "ledger", reader: "daemon" },
   /** Whether a lifecycle's inbox is awake and, if it sleeps, the positions of its consumers. */
   inbox: { tokens: ["uid"], ...permanent, writer: "ledger", reader: "daemon" },
+  /** The saved position of one of an inbox's consumers. `id` is `dm` or `dlv`. */
+  inboxpos: { tokens: ["owner", "actor", "uid", "id"], ...permanent, writer: "ledger", reader: "daemon" },
   /** The head: maps `owner.actor` to its current lifecycle. */
   lifecycle: { tokens: ["owner", "actor"], ...permanent, writer: "ledger", reader: "daemon" },
   /** Reserves a lifecycle UID, so that it is never used twice. */

@@ -1,10 +1,13 @@
 /**
- * The row that says whether an actor's inbox is awake or asleep. An inbox is the actor's two consumers: of direct
- * messages (`dm`) and of copies of posts (`dlv`). While it sleeps, this row holds their positions, and they are deleted.
+ * The rows about inboxes. An inbox is an actor's two consumers: of direct messages (`dm`) and of copies of posts (`dlv`).
  * `services/auth/README.md` has the design.
  */
 import { z } from "zod";
+import type { Caller } from "../../core/contract/principals.ts";
 import { recordKey } from "../../endpoints/rows/record-kinds.ts";
+
+export const INBOX_PARTS = ["dm", "dlv"] as const;
+export type InboxPart = (typeof INBOX_PARTS)[number];
 
 const count = z.int().nonnegative();
 
@@ -26,13 +29,17 @@ export const InboxPosition = StoredPosition.overwrite((stored) => ({
 }));
 export type InboxPosition = z.infer<typeof InboxPosition>;
 
+/** An inbox that has its consumers. */
 export const AwakeInbox = z.object({
   v: z.literal(1),
   state: z.literal("awake"),
   /** No token that can read the inbox is valid after this Unix time. */
   usableUntil: count,
+  /** Set while the inbox sleeps, which gives its consumers one replica. */
+  isIdle: z.boolean().optional(),
 });
 
+/** An inbox without consumers: one that was restored from a backup, or that version 0.6.0 put to sleep. */
 export const SleepingInbox = z.object({
   v: z.literal(1),
   state: z.literal("asleep"),
@@ -40,7 +47,7 @@ export const SleepingInbox = z.object({
   dlv: InboxPosition,
   /** When the positions were read, in epoch milliseconds. */
   sleptAt: z.number(),
-  /** Until this Unix time, a process that was interrupted may still delete the consumers. 0 if none was. */
+  /** Only version 0.6.0 reads this: until this Unix time, an interrupted process may still delete the consumers. */
   deletableUntil: count,
 });
 export type SleepingInbox = z.infer<typeof SleepingInbox>;
@@ -50,3 +57,30 @@ export type InboxRow = z.infer<typeof InboxRow>;
 
 /** A key of the records bucket. */
 export const inboxKey = (uid: string): string => recordKey("inbox", { uid });
+
+export const isIdle = (row: InboxRow | undefined): boolean => row?.state === "awake" && row.isIdle === true;
+
+/** Where a consumer continues if it is lost. Times are in epoch milliseconds, by the broker's clock. */
+export const SavedPosition = StoredPosition.pick({ startSeq: true, createdAt: true }).extend({
+  v: z.literal(1),
+  /** Every earlier message of this consumer has been acknowledged. */
+  next: count.min(1),
+  /** When `next` was read. A message that was stored later, but has a lower sequence, has reused a lost one. */
+  readAt: z.number(),
+  /** Whether the consumer has one replica, or is changing its replicas. Otherwise `next` is not kept current. */
+  isSingle: z.boolean(),
+  /** The name of the broker that has the only replica, once that is known. */
+  broker: z.string().optional(),
+  /** Distinguishes the consumer from earlier ones of the same name. */
+  consumerCreatedAt: z.number().optional(),
+});
+export type SavedPosition = z.infer<typeof SavedPosition>;
+
+/** A key of the records bucket. */
+export const positionKey = ({ principal: { owner, actor }, uid }: Caller, part: InboxPart): string =>
+  recordKey("inboxpos", { owner, actor, uid, id: part });
+
+/** The key of the `InboxSetting`, in the records bucket. Without that row, an inbox has three replicas. */
+export const INBOX_SETTING_KEY = "limits.inboxes";
+
+export const InboxSetting = z.object({ replicas: z.union([z.literal(1), z.literal(3)]) });

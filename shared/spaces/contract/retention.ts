@@ -1,8 +1,9 @@
-/** The commands that limit and prune a space's stored work. */
+/** The commands that limit what a space stores, and prune its finished work. */
 import { z } from "zod";
 import { ID_TOKEN, LIFECYCLE_UID } from "../../core/contract/grammar.ts";
 import { defineBuiltinCluster, write } from "../../endpoints/contract/builtin.ts";
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
+import { InboxSetting } from "../../identity/rows/inboxes.ts";
 import { LifecycleRef } from "../../identity/rows/runs.ts";
 
 /** The key of the row with the `WorkLimits`, in the records bucket. */
@@ -45,14 +46,30 @@ export type PruneIdentitiesArgs = z.infer<typeof PruneIdentitiesArgs>;
 export const PruneIdentitiesAnswer = z.object({ agents: z.array(z.string()) });
 export type PruneIdentitiesAnswer = z.infer<typeof PruneIdentitiesAnswer>;
 
+/** Without `replicas`, nothing changes. */
+export const InboxReplicasArgs = z.strictObject(InboxSetting.partial().shape);
+export type InboxReplicasArgs = z.infer<typeof InboxReplicasArgs>;
+
+export const InboxReplicasAnswer = InboxSetting.extend({
+  /** An inbox has two consumers. */
+  consumers: z.object({ replicated: z.int(), changing: z.int(), single: z.int() }),
+  /** The `single` consumers, by the name of their broker. */
+  byBroker: z.record(z.string(), z.int()),
+});
+export type InboxReplicasAnswer = z.infer<typeof InboxReplicasAnswer>;
+
 const nothing = z.strictObject({});
 
 export const RETENTION_CLUSTER = defineBuiltinCluster({
   endpoint: EndpointName.Provisioner,
   urn: "ai.cotal.retention.v1",
-  revision: 1,
+  revision: 2,
   commands: [
     write("work-limits", WorkLimitsChange, WorkLimits, { callers: ["operator"], servedBy: "provisioner-desk" }),
+    write("inbox-replicas", InboxReplicasArgs, InboxReplicasAnswer, {
+      callers: ["operator"],
+      servedBy: "provisioner-desk",
+    }),
     write("run-data-prune", z.strictObject({ runs: z.array(PrunedRun) }), nothing, { callers: ["workflow"] }),
     write("reserve-release", nothing, nothing, { callers: ["workflow"] }),
   ],

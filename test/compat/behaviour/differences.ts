@@ -45,15 +45,17 @@ const IN_CLI_TESTS: readonly Difference[] = [
     releases: FIFTH,
     file: "test/endpoints/cli-endpoints.*",
     kind: "addition",
-    reason: "`groups-set` has the new argument `automatic`, and `service-pass-on` is new, so two digests differ.",
-    edits: [newProvisionerDigests(2)],
+    reason:
+      "`groups-set` has the new argument `automatic`, and `service-pass-on` and `inbox-replicas` are new, so three digests differ.",
+    edits: [newProvisionerDigests(3)],
   },
   {
     releases: [SIXTH_RELEASE],
     file: "test/endpoints/cli-endpoints.*",
     kind: "addition",
-    reason: "The provisioner has the new command `service-pass-on`, so one of its digests differs.",
-    edits: [newProvisionerDigests(1)],
+    reason:
+      "The provisioner has the new commands `service-pass-on` and `inbox-replicas`, so two of its digests differ.",
+    edits: [newProvisionerDigests(2)],
   },
   {
     releases: FIFTH,

@@ -30,7 +30,7 @@ export function authLedger(who: Who): Expected[] {
           pub(`$KV.cotal_records_${s}.${key}`),
         ),
         ...pub(`$KV.cotal_records_${s}.person.*`, `$KV.cotal_records_${s}.username.*`),
-        ...pub(`$KV.cotal_records_${s}.inbox.*`, `$JS.API.CONSUMER.NAMES.DM_${s}`, `$JS.API.CONSUMER.NAMES.DLV_${s}`),
+        ...pub(`$KV.cotal_records_${s}.inbox.*`, `$KV.cotal_records_${s}.inboxpos.*.*.*.*`),
         ...["uid", "lifecycle", "frontier"].flatMap((family) => pub(`$KV.cotal_records_${s}.${family}.>`)),
         ...pub(`$KV.cotal_acl_${s}.>`, `$KV.cotal_accepted_${s}.accepted.v1.*`),
         ...ISSUED_FAMILIES.flatMap((family) => pub(`$KV.cotal_issued_${s}.${family}.>`)),

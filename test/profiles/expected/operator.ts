@@ -32,6 +32,7 @@ export function operator(who: Who): Expected[] {
           "limits-set",
           "limits-preview",
           "work-limits",
+          "inbox-replicas",
           "groups-set",
           "check",
           "channel-purge",

@@ -121,6 +121,7 @@ export async function mintProfileCredentials(space: TestSpace, profile: BuiltPro
     case "traffic-monitor":
     case "request-sender":
     case "auth-ledger":
+    case "inbox-monitor":
     case "ledger-reader":
     case "history-purger":
     case "registrar":

@@ -386,6 +386,7 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
           "limits-set",
           "limits-preview",
           "work-limits",
+          "inbox-replicas",
           "groups-set",
           "check",
           "channel-purge",

@@ -29,6 +29,8 @@ export type ConsumerConfig = {
   readonly max_batch: number;
   readonly max_expires: number;
   readonly replay_policy: "instant";
+  /** By default, as many as the stream has. */
+  readonly num_replicas?: 1;
 };
 
 export type ConsumerSpec = { readonly stream: string; readonly name: string; readonly config: ConsumerConfig };

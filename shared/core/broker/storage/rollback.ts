@@ -33,10 +33,12 @@ export type PositionValidator = {
   readonly validate: (position: number, storedAtMs: number) => Promise<number>;
 };
 
-export function chatPositions(nc: NatsConnection, space: string): PositionValidator {
-  const { chat } = spaceNames(space);
-  return validator(nc, chat, spaceSubjects(space).chatAll, async () => (await streamState(nc, chat)).lastSeq);
+export function streamPositions(nc: NatsConnection, stream: string, filter = ">"): PositionValidator {
+  return validator(nc, stream, filter, async () => (await streamState(nc, stream)).lastSeq);
 }
+
+export const chatPositions = (nc: NatsConnection, space: string): PositionValidator =>
+  streamPositions(nc, spaceNames(space).chat, spaceSubjects(space).chatAll);
 
 /** Validates positions in a bucket. Its rows must never expire, as the newest one is taken as the end of the stream. */
 export function bucketPositions(nc: NatsConnection, bucket: string): PositionValidator {
@@ -93,4 +95,19 @@ export async function lastRollback(
 ): Promise<(Rollback & { timeMs: number }) | undefined> {
   const row = await bucketOf({ store: nc, space }, "leases").readIfValid(leaseKey(by, "rollback"), Rollback);
   return row && { ...row.value, timeMs: row.timeMs };
+}
+
+/** The key of a consumer's rewind, in the leases bucket. The provisioner deletes the row once it has moved the consumer. */
+export const pendingRewindKey = (consumer: string): string =>
+  `${leaseKey("provisioner", "pending-rewind")}.${consumer}`;
+
+/** Whether the provisioner is moving the consumer back, or may have done so after the broker time `sinceMs`. */
+export async function wasRewoundSince(
+  nc: NatsConnection,
+  space: string,
+  consumer: string,
+  sinceMs: number,
+): Promise<boolean> {
+  const row = await bucketOf({ store: nc, space }, "leases").get(pendingRewindKey(consumer));
+  return row !== undefined && (!row.deleted || !isLater(nc, sinceMs, row.timeMs));
 }

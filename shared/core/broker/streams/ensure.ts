@@ -8,7 +8,7 @@
  * 3. Fields that change a stream's behaviour and that Cotal never sets must be absent (`FORBIDDEN_STREAM_FIELDS`).
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import type { StreamConfig, StreamInfo } from "@nats-io/jetstream";
+import type { ConsumerInfo, StreamConfig, StreamInfo } from "@nats-io/jetstream";
 import { leaderAnswer } from "../leader-answer.ts";
 import { consumerDefinition } from "../consumers/durable-state.ts";
 import { administer } from "../admin.ts";
@@ -168,15 +168,19 @@ export async function ensureConsumer(nc: NatsConnection, spec: ConsumerSpec): Pr
 }
 
 /** Returns false if a consumer of that name exists with another configuration. It is left as it is. */
-export async function createConsumer(
+export const createConsumer = async (...args: Parameters<typeof addConsumer>): Promise<boolean> =>
+  (await addConsumer(...args)) !== undefined;
+
+/** Like `createConsumer`, but returns the new consumer or `undefined`. */
+export function addConsumer(
   nc: NatsConnection,
   { stream, name, config }: ConsumerSpec,
   metadata?: Record<string, string>,
-): Promise<boolean> {
+): Promise<ConsumerInfo | undefined> {
   const settings = { ...config, ...(metadata && { metadata }) };
   const action = `create consumer ${name}`;
   const request = administer(nc, action, ({ consumers }) => consumers.add(stream, settings), CREATE_CONSUMER_MS);
-  return (await unlessMissing(ApiCode.ConsumerExists, request)) !== undefined;
+  return unlessMissing(ApiCode.ConsumerExists, request);
 }
 
 /** Earlier versions allowed one message per pull. The SDK needs no more, and a starting provisioner raises the limit. */
