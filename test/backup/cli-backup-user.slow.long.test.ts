@@ -4,9 +4,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { signedIn } from "../../shared/local/signed-in.ts";
-import { sweepInboxes } from "../../services/auth/inboxes/sweep.ts";
 import { consumerNames } from "../../shared/core/broker/consumers/list.ts";
-import { expireTokens, isAsleep, sweepDeps } from "../support/identity/inboxes.ts";
+import { expireTokens, isAsleep, monitorOnce } from "../support/identity/inboxes.ts";
 import { take, texts } from "../support/spaces/sessions.ts";
 import { until } from "../support/until.ts";
 import { type Item, type CliResult, stopAllProcesses, eventually, textsOf } from "../support/programs/cli.ts";
@@ -29,10 +28,11 @@ async function sendToSleepingActor(first: LocalSpace): Promise<void> {
     await take(session, 1);
     await session.drain();
     await expireTokens(store, session.me.uid);
-    await until("it sleeps", () => sweepInboxes(sweepDeps(store)).then(() => isAsleep(store, session.me.uid)));
+    await until("it sleeps", () => monitorOnce(store).then(() => isAsleep(store, session.me.uid)));
     await first.json("dm", session.me.id, "unread", "--as", "bob");
   }
   await first.json("whoami", "--as", "dave");
+  await monitorOnce(store);
 }
 
 beforeAll(async () => {

@@ -9,6 +9,7 @@ import { clientImport } from "./space/client-import.ts";
 import { clusterActors } from "./cluster/actors.ts";
 import { clusterRate } from "./cluster/deliveries.ts";
 import { clusterNeighbour } from "./cluster/neighbour.ts";
+import { clusterIdle, clusterOnline } from "./cluster/online.ts";
 import { clusterSpaces } from "./cluster/spaces.ts";
 import { clusterWorkflow } from "./cluster/workflows.ts";
 import { consoleBench } from "./space/console.ts";
@@ -72,6 +73,8 @@ const INSTALLED: Benches = {
   "load-idle": loadIdle,
   workflow,
   cluster: clusterActors,
+  "cluster-idle": clusterIdle,
+  "cluster-online": clusterOnline,
   "cluster-spaces": clusterSpaces,
   "cluster-neighbour": clusterNeighbour,
 };

@@ -1,7 +1,7 @@
 /**
  * Runs a fault test by hand, and exits with 1 after a violation. See README.md.
  *
- * `node test/cluster/main.ts [FAULT...] [--random COUNT] [--laptop] [--calm SECONDS] [--limit SECONDS] [--logs DIR]`
+ * `node test/cluster/main.ts [FAULT...] [--random COUNT] [--laptop] [--one-replica] [--calm SECONDS] [--limit SECONDS] [--logs DIR]`
  */
 import { parseArgs } from "node:util";
 import { randomFor } from "../support/random/seeded.ts";
@@ -13,6 +13,7 @@ const { values, positionals } = parseArgs({
   options: {
     random: { type: "string", default: "0" },
     laptop: { type: "boolean", default: false },
+    "one-replica": { type: "boolean", default: false },
     calm: { type: "string", default: "0" },
     limit: { type: "string", default: String(DEFAULT_LIMIT_MS / 1000) },
     logs: { type: "string" },
@@ -22,6 +23,7 @@ const { values, positionals } = parseArgs({
 const { violations } = await runTrial({
   faults: [...positionals.map(namedFault), ...randomFaults(randomFor("faults"), Number(values.random))],
   hasLaptop: values.laptop,
+  hasOneReplica: values["one-replica"],
   calmMs: Number(values.calm) * 1000,
   limitMs: Number(values.limit) * 1000,
   logs: values.logs,

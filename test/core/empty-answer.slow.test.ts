@@ -3,14 +3,11 @@ import { jetstream } from "@nats-io/jetstream";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { consumerLines } from "../../cli/backup/consumers.ts";
-import { putToSleep } from "../../services/auth/inboxes/sleep.ts";
 import { sharedState } from "../../services/manager/shared-state.ts";
-import { bucketOf } from "../../shared/core/broker/storage/bucket.ts";
 import { createWriter } from "../../shared/core/broker/storage/write.ts";
-import { InboxRow, inboxKey } from "../../shared/identity/rows/inboxes.ts";
 import { readInbox } from "../../shared/messaging/server/inbox-state.ts";
 import { ensureLifecycleDurables } from "../../shared/messaging/server/lifecycle-durables.ts";
-import { expireTokens, readInboxRow, sweepDeps } from "../support/identity/inboxes.ts";
+import { expireTokens, monitorOnce, savedPosition } from "../support/identity/inboxes.ts";
 import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 
 const UNAVAILABLE = { code: "unavailable" };
@@ -50,11 +47,10 @@ describe.concurrent("an answer without a leader", () => {
     const ada = lifecycle("a");
     await ensureLifecycleDurables(store, createWriter({ nc: store }), ada);
     await expireTokens(store, ada.uid);
-    const row = await bucketOf({ store, space: "main" }, "records").require(inboxKey(ada.uid), InboxRow);
-    await expect(putToSleep(sweepDeps(withEmptyAnswers("CONSUMER.INFO")), ada, row)).rejects.toMatchObject(UNAVAILABLE);
-    expect(await readInboxRow(store, ada.uid)).toMatchObject({ state: "awake" });
-    await putToSleep(sweepDeps(withEmptyAnswers("CONSUMER.INFO", 2)), ada, row);
-    expect(await readInboxRow(store, ada.uid)).toMatchObject({ state: "asleep", dm: { next: 2 } });
+    expect(await monitorOnce(withEmptyAnswers("CONSUMER.INFO"))).toEqual(["failed"]);
+    expect(await savedPosition(store, ada)).toBeUndefined();
+    expect(await monitorOnce(withEmptyAnswers("CONSUMER.INFO", 2))).toEqual(["slept"]);
+    expect(await savedPosition(store, ada)).toMatchObject({ next: 2 });
   });
 
   test("does not start a new inbox at the beginning of the stream", async () => {

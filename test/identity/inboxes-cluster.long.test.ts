@@ -1,78 +1,135 @@
-/** The auth service puts inboxes to sleep on three brokers, and is killed or frozen in the middle of that. */
-import { join } from "node:path";
-import { jetstream, jetstreamManager } from "@nats-io/jetstream";
-import { expect, onTestFinished, test } from "vitest";
+/** Inboxes with one replica on three brokers, with the real auth service and agents that read as the manual shows. */
+import { execa } from "execa";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { mapConcurrent } from "../../shared/core/async/map-concurrent.ts";
 import { retry } from "../../shared/core/async/retry.ts";
-import { durableState } from "../../shared/core/broker/consumers/durable-state.ts";
-import { startAuthService } from "../support/identity/auth-service.ts";
-import { expireTokens, isAsleep, readInboxRow } from "../support/identity/inboxes.ts";
-import { startSpace } from "../support/spaces/space.ts";
-import { until } from "../support/until.ts";
+import { consumerInfo } from "../../shared/core/broker/consumers/durable-state.ts";
+import { inboxConsumer } from "../../shared/messaging/server/inbox-state.ts";
+import { connect } from "../../shared/sdk/index.ts";
+import { credentialsOf, numbers } from "../bench/cluster/agents.ts";
+import { CORE_DAEMONS, startDeployment } from "../bench/cluster/deployment.ts";
+import { expireTokens, savedBrokers, savedPosition } from "../support/identity/inboxes.ts";
+import { programFile } from "../support/programs/programs.ts";
 
-const PRELOAD = join(import.meta.dirname, "../support/faults/durable-steps.ts");
-const SLEEP_SOON = { COTAL_AUTH_SLEEP_AFTER_SECONDS: "10" };
-const WAIT_MS = 180_000;
-const duringElections = (attempt) => retry({ retryIf: () => true, delay: 250, timeoutMs: WAIT_MS }, attempt);
+vi.setConfig({ testTimeout: 900_000 });
 
-test.each([
-  ["killed", "after:1"],
-  ["frozen", "stop:1"],
-])(
-  "the primary is %s between two deletions, a broker dies, and no message is lost or repeated",
-  async (_, fault) => {
-    const space = await startSpace({ auth: "user", cluster: true, pinDaemons: true });
-    onTestFinished(() => space.stop());
-    const faulty = {
-      NODE_OPTIONS: `--import ${PRELOAD}`,
-      COTAL_TEST_DURABLE: "CONSUMER\\.DELETE\\.D",
-      COTAL_TEST_DIE: fault,
+const POLL = { timeout: 180_000, interval: 1000 };
+const duringElections = (attempt) => retry({ retryIf: () => true, delay: 500, timeoutMs: POLL.timeout }, attempt);
+
+async function startCluster() {
+  const cleanup = new AsyncDisposableStack();
+  onTestFinished(() => cleanup.disposeAsync());
+  const cluster = await startDeployment(cleanup);
+  await cluster.serve(CORE_DAEMONS);
+  const store = await cluster.store();
+  const startAgent = async (number: number) => {
+    const credentials = await credentialsOf({ ...cluster, space: "main" }, "agent", number);
+    const session = await duringElections(() => connect({ servers: cluster.servers, credentials }));
+    cleanup.defer(session.close);
+    const texts: string[] = [];
+    const read = async () => {
+      for await (const { text } of session.inbox()) texts.push(text);
     };
-    const first = await startAuthService(space, { env: { ...SLEEP_SOON, ...faulty }, waitMs: WAIT_MS });
-    await space.delivery.ready();
-    const { owner, lifecycleUid: uid } = await duringElections(() => first.signIn("ada"));
-    const second = await startAuthService(space, { name: "second", env: SLEEP_SOON, waitMs: WAIT_MS });
+    read().catch((error) => texts.push(String(error)));
+    return { session, texts };
+  };
+  const inboxes = async (...args: string[]) => {
+    const target = ["--state", cluster.state, "--server", cluster.servers.join(), "--json"];
+    const { stdout } = await execa(process.execPath, [programFile("cli/main"), "space", "inboxes", ...args, ...target]);
+    return JSON.parse(stdout);
+  };
+  const brokerOf = async ({ me }) => {
+    await expect.poll(async () => (await savedPosition(store, me))?.broker, POLL).toBeDefined();
+    const { broker: name } = await savedPosition(store, me);
+    return { name, ...cluster.brokers[Number(name.slice(1))] };
+  };
+  return { ...cluster, store, startAgent, inboxes, brokerOf };
+}
 
-    const store = await space.store();
-    const durable = `dm_${owner}-ada-${uid}`;
-    const send = (text) =>
-      duringElections(() =>
-        jetstream(store).publish(`cotal.main.inst.${owner}.ada.${owner}.bob`, text, { msgID: text }),
-      );
-    const readAll = async () => {
-      const { num_pending: count } = await (await jetstreamManager(store)).consumers.info("DM_main", durable);
-      const consumer = await jetstream(store).consumers.get("DM_main", durable);
-      const texts = [];
-      while (texts.length < count) {
-        const message = await consumer.next();
-        await message.ackAck();
-        texts.push(message.string());
-      }
-      return texts;
-    };
-    await send("read");
-    expect(await readAll()).toEqual(["read"]);
-    await send("before the sleep");
+const send = (from, to, text: string) => duringElections(() => from.dm(to.me.id, text, { id: `${to.me.uid}-${text}` }));
 
-    await expireTokens(store, uid);
-    await until("one consumer is deleted", async () => (await durableState(store, "DM_main", durable)) === undefined);
-    expect((await readInboxRow(store, uid)).deletableUntil).toBeGreaterThan(0);
-    await send("in the sleep");
-    await space.brokers[2].kill();
+test("one replica is turned on and off while agents read, and they get every message when a broker is lost", async () => {
+  const { store, startAgent, inboxes, raftGroups, brokerOf } = await startCluster();
+  const withoutAgents = await raftGroups();
+  const agents = await Promise.all(numbers(3).map(startAgent));
+  const messageAll = async (text: string) => {
+    for (const { session } of agents) await send(agents[0].session, session, text);
+    await expect.poll(() => agents.map(({ texts }) => texts.join()), POLL).toEqual(agents.map(() => text));
+    for (const { texts } of agents) texts.length = 0;
+  };
+  await messageAll("replicated");
+  expect(await inboxes("--replicas", "1")).toMatchObject({ kind: "inboxes", replicas: 1 });
+  await messageAll("changing");
+  agents.push(...(await Promise.all([3, 4, 5].map(startAgent))));
+  await expect.poll(async () => (await savedBrokers(store)).filter(Boolean), POLL).toHaveLength(12);
+  expect((await inboxes()).consumers).toEqual({ replicated: 0, changing: 0, single: 12 });
+  await expect.poll(raftGroups, POLL).toBe(withoutAgents);
 
-    await duringElections(() => second.signIn("ada"));
-    if (fault === "stop:1") process.kill(first.pid(), "SIGCONT");
-    expect(await duringElections(readAll)).toEqual(["before the sleep", "in the sleep"]);
-    await until("the second is the primary", () => second.signIn("bob").then(() => true, String), WAIT_MS);
-    // The thawed process has not deleted the consumer that it was about to.
-    expect(await durableState(store, "DLV_main", `dlv_${owner}-ada-${uid}`)).toBeDefined();
+  for (const [stop, start] of [
+    ["kill", "restart"],
+    ["freeze", "thaw"],
+  ]) {
+    const broker = await brokerOf(agents[0].session);
+    await messageAll(`before-${stop}`);
+    await broker[stop]();
+    await messageAll(`during-${stop}`);
+    await expect.poll(() => savedBrokers(store), POLL).not.toContain(broker.name);
+    await broker[start]();
+    await messageAll(`after-${stop}`);
+  }
 
-    // With two of the three brokers, the inbox still sleeps and wakes.
-    await first.kill();
-    await expireTokens(store, uid);
-    await until("it sleeps again", () => isAsleep(store, uid), WAIT_MS);
-    await send("in the second sleep");
-    await duringElections(() => second.signIn("ada"));
-    expect(await readAll()).toEqual(["in the second sleep"]);
-  },
-  600_000,
-);
+  await duringElections(() => inboxes("--replicas", "3"));
+  await messageAll("changing-back");
+  await expect.poll(raftGroups, POLL).toBe(withoutAgents + 12);
+  await expect.poll(async () => (await inboxes()).consumers, POLL).toEqual({ replicated: 12, changing: 0, single: 0 });
+  await messageAll("replicated-again");
+});
+
+test("a sleeping inbox loses and repeats nothing when its broker dies, and gets its replicas back", async () => {
+  const { store, startAgent, brokerOf } = await startCluster();
+  const [sender, first] = await Promise.all(numbers(2).map(startAgent));
+  const { me } = first.session;
+  const replicas = async () => {
+    const { cluster } = await consumerInfo(store, "DM_main", inboxConsumer("main", me, "dm").name);
+    return 1 + (cluster.replicas?.length ?? 0);
+  };
+  await send(sender.session, first.session, "read");
+  await expect.poll(() => first.texts, POLL).toEqual(["read"]);
+  await first.session.drain();
+  await send(sender.session, first.session, "before");
+  await expireTokens(store, me.uid);
+  const broker = await brokerOf(first.session);
+  expect(await replicas()).toBe(1);
+  expect(await savedPosition(store, sender.session.me)).toBeUndefined();
+
+  await broker.kill();
+  await send(sender.session, first.session, "during");
+  const second = await startAgent(1);
+  await expect.poll(() => second.texts, POLL).toEqual(["before", "during"]);
+  await broker.restart();
+  await expect.poll(replicas, POLL).toBe(3);
+  await send(sender.session, first.session, "after");
+  await expect.poll(() => second.texts, POLL).toEqual(["before", "during", "after"]);
+});
+
+test("a broker that has returned gets consumers back, with their state", async () => {
+  const { store, startAgent, inboxes, brokers } = await startCluster();
+  await inboxes("--replicas", "1");
+  const sender = await startAgent(0);
+  const agents = await mapConcurrent(numbers(90), 4, async (n) => {
+    const { session, texts } = await startAgent(n + 1);
+    await send(sender.session, session, "read");
+    await expect.poll(() => texts, { ...POLL, interval: 50 }).toEqual(["read"]);
+    await session.drain();
+    return session;
+  });
+  await expect.poll(() => savedBrokers(store), POLL).not.toContain(undefined);
+  await brokers[2].kill();
+  await expect.poll(() => savedBrokers(store), POLL).not.toContain("n2");
+  await brokers[2].restart();
+  await expect.poll(() => savedBrokers(store), POLL).toContain("n2");
+  for (const { me } of agents) {
+    const info = await duringElections(() => consumerInfo(store, "DM_main", inboxConsumer("main", me, "dm").name));
+    expect(info.num_pending).toBe(0);
+  }
+});

@@ -1,12 +1,12 @@
 /**
  * Inboxes that sleep and wake, with real daemons on one broker. Sleeping is off there, so the tests run the sweep
- * themselves. The daemon's own sweep deletes only consumers at a wrong position.
+ * themselves. The daemon monitors the positions that they save.
  */
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { consumerLines } from "../../cli/backup/consumers.ts";
-import { putToSleep } from "../../services/auth/inboxes/sleep.ts";
+import { InboxMonitor } from "../../services/auth/inboxes/monitor.ts";
 import { sweepInboxes } from "../../services/auth/inboxes/sweep.ts";
 import { keepAwake } from "../../services/auth/inboxes/wake.ts";
 import { signedIn } from "../../shared/local/signed-in.ts";
@@ -16,12 +16,19 @@ import { bucketOf } from "../../shared/core/broker/storage/bucket.ts";
 import { SimulatedCrash } from "../../shared/core/broker/storage/write.ts";
 import { createConsumer, deleteConsumer } from "../../shared/core/broker/streams/ensure.ts";
 import { nowSeconds } from "../../shared/core/keys/lifetimes.ts";
-import { InboxRow, SleepingInbox, inboxKey } from "../../shared/identity/rows/inboxes.ts";
+import { SleepingInbox, inboxKey } from "../../shared/identity/rows/inboxes.ts";
 import { readDirectMessages } from "../../shared/messaging/client/inbox/dm-history.ts";
 import { PendingAnswer } from "../../shared/messaging/contract/delivery-status-shapes.ts";
 import { inboxConsumer, readInbox } from "../../shared/messaging/server/inbox-state.ts";
 import type { Sent, Session } from "../../shared/sdk/index.ts";
-import { expireTokens, isAsleep, readInboxRow, sweepDeps } from "../support/identity/inboxes.ts";
+import {
+  expireTokens,
+  inboxDeps,
+  isAsleep,
+  monitorOnce,
+  readInboxRow,
+  sleepWithoutConsumers,
+} from "../support/identity/inboxes.ts";
 import { withDaemons } from "../support/programs/cli.ts";
 import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
 import { take, texts } from "../support/spaces/sessions.ts";
@@ -70,11 +77,10 @@ async function idleActor(name: string): Promise<Actor> {
   return actor;
 }
 
-async function sweep(settings = {}): Promise<string[]> {
-  const deps = { ...sweepDeps(store), ...settings };
-  await sweepInboxes(deps);
-  return deps.events.map(({ kind }) => kind);
-}
+/** The daemon may change the same consumer, so a step of this second monitor can fail. */
+const sweep = async (settings = {}) => (await monitorOnce(store, settings)).filter((kind) => kind !== "failed");
+
+const replicasOf = async (actor: Actor) => (await stateOf(actor, "dm"))?.config?.num_replicas;
 
 /** Signs in, and returns what arrives before a message that is sent afterwards. */
 async function unreadOf(name: string): Promise<string[]> {
@@ -109,7 +115,7 @@ test.each([1, 2])("a stored position of %i does not expose messages from before 
   const actor = await goOffline(await signIn(name));
   await sender.dm(actor.id, "own");
   await expireTokens(store, actor.uid);
-  expect(await sweep()).toEqual(["slept"]);
+  await sleepWithoutConsumers(store, actor);
   const row = SleepingInbox.parse(await readInboxRow(store, actor.uid));
   await records().update(inboxKey(actor.uid), () => ({ ...row, dm: { ...row.dm, next } }));
 
@@ -118,24 +124,27 @@ test.each([1, 2])("a stored position of %i does not expose messages from before 
   expect(await unreadOf(name)).toEqual(["own"]);
 });
 
-test("an inbox sleeps without consumers, and its actor then gets exactly what it had not read", async () => {
+test.each([
+  ["with one replica", "ada", () => sweep(), 1],
+  ["without consumers", "eve", (actor) => sleepWithoutConsumers(store, actor), undefined],
+])("an inbox sleeps %s, and its actor then gets exactly what it had not read", async (_, name, sleep, replicas) => {
   await sender.dm(sender.me.id, "before the actor existed");
-  const first = await signIn("ada");
-  await first.join("news", { replay: false });
+  const first = await signIn(name);
+  await first.join(name, { replay: false });
   await first.drain();
-  const readPost = await sender.send("news", "read post");
+  const readPost = await sender.send(name, "read post");
   const readDm = await sender.dm(first.me.id, "read dm");
-  const second = await signIn("ada");
+  const second = await signIn(name);
   expect(texts(await take(second, 2)).toSorted()).toEqual(["read dm", "read post"]);
   const ada = await goOffline(second);
   const early = await sender.dm(ada.id, "dm before sleep");
 
   await expireTokens(store, ada.uid);
-  expect(await sweep()).toEqual(["slept"]);
-  expect(await consumersOf(ada)).toEqual([]);
+  await sleep(ada);
+  await expect.poll(() => replicasOf(ada)).toBe(replicas);
 
   const late = await sender.dm(ada.id, "dm in sleep");
-  const post = await sender.send("news", "post in sleep");
+  const post = await sender.send(name, "post in sleep");
   expect(late.audience.state).toBe("offline");
   await expect.poll(() => waitingFor(ada)).toEqual([2, 1]);
   const states = () => Promise.all([readPost, readDm, early, late, post].map(traced));
@@ -143,8 +152,8 @@ test("an inbox sleeps without consumers, and its actor then gets exactly what it
   expect(await states()).toEqual(expected);
   expect((await space.run("doctor")).out).toContain("No problems found");
 
-  const third = await signIn("ada");
-  expect(await consumersOf(ada)).toHaveLength(2);
+  const third = await signIn(name);
+  await expect.poll(() => replicasOf(ada), { timeout: 90_000 }).toBe(0);
   expect(await states()).toEqual(expected);
   const history = await readDirectMessages(third);
   expect(texts(history.messages)).toEqual(["read dm", "dm before sleep", "dm in sleep"]);
@@ -157,14 +166,14 @@ test("an inbox sleeps without consumers, and its actor then gets exactly what it
   // A second sleep keeps where the inbox began.
   await expireTokens(store, ada.uid);
   expect(await sweep()).toEqual(["slept"]);
-  expect(await unreadOf("ada")).toEqual([]);
+  expect(await unreadOf(name)).toEqual([]);
   expect(await traced(readDm)).toEqual(["confirmed"]);
   expect((await space.run("doctor")).out).toContain("No problems found");
 });
 
 test("the consumers exist as soon as the exchange has answered, so a client without the SDK finds them", async () => {
   const actor = await idleActor("stock");
-  await sweep();
+  await sleepWithoutConsumers(store, actor);
   await sender.dm(actor.id, "unread");
   const { expiresAt } = await exchangeOnce({ state: space.state, space: "main" }, "stock");
 
@@ -181,7 +190,7 @@ test("an inbox stays awake while a token is valid, and while a message is unackn
   await sweep();
   await sweep();
   expect((await readInboxRow(store, busy.uid))?.usableUntil).toBeGreaterThanOrEqual(nowSeconds() + 900);
-  expect(await consumersOf(busy)).toHaveLength(2);
+  expect(await isAsleep(store, busy.uid)).toBe(false);
 
   await sender.dm(busy.id, "not acknowledged");
   const consumer = await jetstream(store).consumers.get("DM_main", inboxConsumer("main", busy, "dm").name);
@@ -192,67 +201,36 @@ test("an inbox stays awake while a token is valid, and while a message is unackn
   expect(await sweep()).toEqual(["slept"]);
 });
 
-test("a sign-in between reading the positions and storing them keeps the inbox awake", async () => {
+test("a sign-in after the sweep has read the row keeps the inbox awake", async () => {
   const actor = await idleActor("racer");
-  const deps = sweepDeps(store);
-  const cleaner = async (...args) => {
-    await exchangeOnce({ state: space.state, space: "main" }, "racer");
-    return deps.cleaner(...args);
-  };
-  await sweepInboxes({ ...deps, cleaner });
-  expect(await consumersOf(actor)).toHaveLength(2);
-  expect(await readInboxRow(store, actor.uid)).toMatchObject({ state: "awake" });
+  const deps = inboxDeps(store);
+  const monitor = new InboxMonitor(deps);
+  await monitor.refresh();
+  await exchangeOnce({ state: space.state, space: "main" }, "racer");
+  await sweepInboxes(deps, monitor);
+  expect(await readInboxRow(store, actor.uid)).not.toHaveProperty("isIdle");
 });
-
-/** As if the credential of the interrupted deletion had expired. */
-const endDeletion = ({ uid }: Actor) =>
-  records().update(inboxKey(uid), (stored) => ({ ...InboxRow.parse(stored), deletableUntil: 0 }));
 
 const crashPoints = (writes: number) =>
   Array.from({ length: writes }, (_, n) => ["before", "after"].map((when) => ({ at: n + 1, when }))).flat();
 
-test.each(crashPoints(4))("a crash $when write $at of falling asleep loses and repeats nothing", async (crashAt) => {
-  const name = `sleep_${crashAt.when}_${crashAt.at}`;
-  const actor = await idleActor(name);
-  await sender.dm(actor.id, "unread");
-  const row = await records().require(inboxKey(actor.uid), InboxRow);
-  await expect(putToSleep(sweepDeps(store, crashAt), actor, row)).rejects.toThrow(SimulatedCrash);
-  expect(await waitingFor(actor)).toEqual([1, 0]);
-  await endDeletion(actor);
-  expect(await unreadOf(name)).toEqual(["unread"]);
-});
-
-test.each(crashPoints(3))("a crash $when write $at of waking loses and repeats nothing", async (crashAt) => {
+test.each(crashPoints(5))("a crash $when write $at of waking loses and repeats nothing", async (crashAt) => {
   const name = `wake_${crashAt.when}_${crashAt.at}`;
   const actor = await idleActor(name);
-  await sweep();
+  await sleepWithoutConsumers(store, actor);
   await sender.dm(actor.id, "unread");
-  await expect(keepAwake(sweepDeps(store, crashAt), actor, nowSeconds() + 900)).rejects.toThrow(SimulatedCrash);
+  await expect(keepAwake(inboxDeps(store, crashAt), actor, nowSeconds() + 900)).rejects.toThrow(SimulatedCrash);
   expect(await unreadOf(name)).toEqual(["unread"]);
 });
 
-test("a sweep leaves the consumers of a wake-up that is in progress", async () => {
-  const actor = await idleActor("waking");
-  await sweep();
-  await expect(keepAwake(sweepDeps(store, { at: 3, when: "before" }), actor, 1)).rejects.toThrow(SimulatedCrash);
-  expect(await sweep()).toEqual([]);
-  expect(await consumersOf(actor)).toHaveLength(2);
-});
-
-test("a sign-in waits until an interrupted deletion can no longer happen", async () => {
+test("the auth service repairs a deletion that a frozen process makes after the wake-up", async () => {
   const actor = await idleActor("waiter");
-  const row = await records().require(inboxKey(actor.uid), InboxRow);
-  await expect(putToSleep(sweepDeps(store, { at: 2, when: "before" }), actor, row)).rejects.toThrow(SimulatedCrash);
-  const { deletableUntil } = await readInboxRow(store, actor.uid);
-  // The successor finishes the deletion, but the first process may only be frozen.
-  expect(await sweep()).toEqual(["leftovers-removed"]);
-  expect(await readInboxRow(store, actor.uid)).toMatchObject({ state: "asleep", deletableUntil });
-
-  await records().update(inboxKey(actor.uid), (stored) => ({ ...stored, deletableUntil: nowSeconds() - 8 }));
-  const notBefore = (await readInboxRow(store, actor.uid)).deletableUntil + 10;
+  await sleepWithoutConsumers(store, actor);
   await exchangeOnce({ state: space.state, space: "main" }, "waiter");
-  expect(nowSeconds()).toBeGreaterThanOrEqual(notBefore);
-  expect(await consumersOf(actor)).toHaveLength(2);
+  await deleteConsumer(store, "DM_main", inboxConsumer("main", actor, "dm").name);
+  await sender.dm(actor.id, "unread");
+  await expect.poll(() => consumersOf(actor), { timeout: 90_000 }).toHaveLength(2);
+  expect(await unreadOf("waiter")).toEqual(["unread"]);
 });
 
 test.each([
@@ -260,33 +238,21 @@ test.each([
   ["later", 1_000_000],
 ])("a consumer that a frozen process creates at an %s position is replaced", async (name, next) => {
   const actor = await idleActor(name);
-  await sweep();
+  await sleepWithoutConsumers(store, actor);
   await sender.dm(actor.id, "unread");
   await createConsumer(store, inboxConsumer("main", actor, "dm", next));
-
-  const unread = unreadOf(name);
-  await until("the wake-up has tried", async () => (await consumersOf(actor)).length === 2);
-  await sweep();
-  expect(await unread).toEqual(["unread"]);
+  expect(await unreadOf(name)).toEqual(["unread"]);
 });
 
-test("with sleeping turned off, the auth service still replaces a consumer at a wrong position", async () => {
-  const actor = await idleActor("blocked");
-  await sweep();
-  await sender.dm(actor.id, "unread");
-  await createConsumer(store, inboxConsumer("main", actor, "dm", 1));
-  await until("the daemon has deleted it", async () => (await consumersOf(actor)).length === 0, 70_000);
-  expect(await unreadOf("blocked")).toEqual(["unread"]);
-});
-
-test("with sleeping turned off, a sweep deletes no consumer that is at the right position", async () => {
-  const interrupted = await idleActor("interrupted");
-  const row = await records().require(inboxKey(interrupted.uid), InboxRow);
-  const crashing = sweepDeps(store, { at: 2, when: "before" });
-  await expect(putToSleep(crashing, interrupted, row)).rejects.toThrow(SimulatedCrash);
+test("with sleeping turned off, no inbox falls asleep", async () => {
   await idleActor("idle");
   expect(await sweep({ idleSeconds: 0 })).toEqual([]);
-  expect((await sweep()).toSorted()).toEqual(["leftovers-removed", "slept"]);
+  expect(await sweep()).toEqual(["slept"]);
+});
+
+test("the replicas of inboxes cannot be set on one broker", async () => {
+  const { err } = await space.run("space", "inboxes", "--replicas", "1");
+  expect(err).toContain("has one replica of everything");
 });
 
 test("doctor still reports the missing consumer of an inbox that is awake", async () => {
@@ -304,21 +270,13 @@ test("retiring a sleeping actor removes its row, and a consumer that is created 
   await space.json("actor", "revoke", "retired");
   await expect.poll(() => readInboxRow(store, actor.uid)).toBeUndefined();
   await createConsumer(store, inboxConsumer("main", actor, "dm"));
-  expect(await sweep()).toEqual(["removed"]);
-  expect(await consumersOf(actor)).toEqual([]);
-});
-
-test("in a static space, an actor that is not a managed agent never sleeps", async () => {
-  const actor = await goOffline(await signIn("minted"));
-  await sweepInboxes({ ...sweepDeps(store), isStatic: true });
-  expect(await readInboxRow(store, actor.uid)).toBeUndefined();
   await sweep();
-  expect(await readInboxRow(store, actor.uid)).toMatchObject({ state: "awake" });
+  expect(await consumersOf(actor)).toEqual([]);
 });
 
 test("after a lost stream was replaced, a sleeping inbox gets its messages from the start", async () => {
   const actor = await idleActor("survivor");
-  await sweep();
+  await sleepWithoutConsumers(store, actor);
   const { streams } = await jetstreamManager(store);
   const { config } = await streams.info("DM_main");
   await streams.delete("DM_main");

@@ -49,6 +49,7 @@ export async function checkConsumer(deps: RecreateDeps, check: Check): Promise<C
 
   const { position, hasLostState } = await readPosition(deps, check, info, saved);
   if (hasLostState) {
+    if (saved === undefined && !(await deps.positions.tryPut(key, position))) return "unfinished";
     await recreate(deps, check, position, { exists: true });
     return "unfinished";
   }

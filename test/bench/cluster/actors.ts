@@ -3,13 +3,10 @@
  * and then beside 1,800 actors whose inboxes sleep. `BENCH_ASLEEP` changes that number, and `BENCH_AWAKE` adds a last
  * stage, with that many of them woken.
  */
-import { putToSleep } from "../../../services/auth/inboxes/sleep.ts";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { retry } from "../../../shared/core/async/retry.ts";
-import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { requestBearer } from "../../../shared/identity/client/exchange.ts";
-import { InboxRow, inboxKey } from "../../../shared/identity/rows/inboxes.ts";
-import { expireTokens, isAsleep, sweepDeps } from "../../support/identity/inboxes.ts";
+import { expireTokens, isAsleep, setInboxReplicas } from "../../support/identity/inboxes.ts";
 import { until } from "../../support/until.ts";
 import { pause } from "../live/jobs.ts";
 import { type Metric, type Report, benchLine } from "../support/line.ts";
@@ -32,6 +29,7 @@ const OFFLINE = Number(process.env["BENCH_ASLEEP"] ?? 9 * ONLINE);
 const AWAKE = Number(process.env["BENCH_AWAKE"] ?? 0);
 const SETTLE_MS = 8000;
 const IDLE_MS = 10_000;
+const CHANGE_MS = 300_000;
 const TIMED_WAKES = 20;
 
 const METRICS = [
@@ -112,21 +110,14 @@ async function signIn(place: Place, number: number) {
   );
 }
 
-/** Each signs in once. Its inbox is put to sleep at once instead of an hour later, or all would be awake together. */
+/** Each signs in once. Their inboxes begin with one replica, or all would need Raft groups together. */
 async function addSleepingActors(cluster: Deployment, place: Place): Promise<void> {
   const store = await cluster.store();
-  const records = bucketOf({ store, space: place.space }, "records");
-  const ms = await timed(() =>
-    mapConcurrent(numbers(OFFLINE), 16, async (number) => {
-      const { owner, actor, lifecycleUid: uid } = await signIn(place, number);
-      const fallAsleep = async (): Promise<boolean> => {
-        await expireTokens(store, uid);
-        const row = await records.require(inboxKey(uid), InboxRow);
-        await putToSleep(sweepDeps(store), { principal: { owner, actor }, uid }, row);
-        return isAsleep(store, uid);
-      };
-      await until("the inbox sleeps", () => fallAsleep().catch(String));
-    }),
-  );
-  console.error(`added ${OFFLINE} sleeping actors in ${Math.round(ms / 1000)} s`);
+  const groups = await cluster.raftGroups();
+  await setInboxReplicas(store, 1);
+  const uids = await mapConcurrent(numbers(OFFLINE), 16, async (number) => (await signIn(place, number)).lifecycleUid);
+  for (const uid of uids) await expireTokens(store, uid);
+  for (const uid of uids) await until("the inbox sleeps", () => isAsleep(store, uid), CHANGE_MS);
+  await setInboxReplicas(store, 3);
+  await until("the others have their replicas", async () => (await cluster.raftGroups()) === groups, CHANGE_MS);
 }

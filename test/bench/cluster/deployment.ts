@@ -71,11 +71,11 @@ export async function startDeployment(cleanup: AsyncDisposableStack, spaces: rea
   const gather = createGather(store);
 
   /** A broker that has just restarted leads nothing, so killing any broker could have no effect. */
-  const withoutLeaderOf = async <T>(stream: string, measure: () => Promise<T>): Promise<T> => {
+  const withoutLeaderOf = async <T>(stream: string, measure: (lost: string) => Promise<T>): Promise<T> => {
     const { cluster: group } = await retry({ retryIf: () => true, attempts: 10 }, () => streamInfo(store.nc, stream));
     const broker = brokers.find((_, index) => group.leader === `n${index}`);
     await broker.kill();
-    const result = await measure();
+    const result = await measure(group.leader);
     await broker.restart();
     await pause(REJOIN_MS);
     return result;

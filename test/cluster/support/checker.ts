@@ -26,6 +26,8 @@ const ONSET_MS = 5000;
 const FAILOVER_MS = 30_000;
 /** How long after its broker has recovered a session may outlive a revocation that the broker had not confirmed. */
 const EVICTION_MS = 30_000;
+/** How long after an ack the position of a consumer with one replica may be unsaved. */
+const UNSAVED_MS = 10_000;
 
 const MESSAGES: ReadonlySet<WorkKind> = new Set(["post", "dm", "role"]);
 /** Work that leaves nothing to read back once it is received. */
@@ -33,13 +35,16 @@ const CONSUMED: ReadonlySet<WorkKind> = new Set(["dm", "role", "return"]);
 /** Work that succeeds only through a handler. */
 const HANDLED: ReadonlySet<WorkKind> = new Set(["action", "pool", "run", "slow-run", "serving", "return"]);
 
-export function checkHistory(history: History): Violation[] {
+export function checkHistory(history: History, hasOneReplica = false): Violation[] {
   const operations = operationsOf(history);
   const periods = faultPeriods(history);
   const under = (rule: Violation["rule"], details: readonly string[]) => details.map((detail) => ({ rule, detail }));
   return [
     ...under("lost", operations.flatMap(losses)),
-    ...under("repeated", operations.flatMap(repeats)),
+    ...under(
+      "repeated",
+      operations.filter((each) => !(hasOneReplica && isRepeatFromPosition(each, periods))).flatMap(repeats),
+    ),
     ...under("wrong-outcome", operations.flatMap(wrongOutcomes)),
     ...under("revoked-access", revokedAccess(history, periods)),
     ...under("no-progress", standstills(operations, periods)),
@@ -67,6 +72,18 @@ function repeats({ id, kind, effects, readBack }: Operation): string[] {
     effects.slice(0, index).some((earlier) => !mayRepeat(kind, earlier, effect)),
   );
   return hasSilentRepeat ? [`the handler of ${id} ran again without being told`] : [];
+}
+
+/**
+ * A consumer with one replica delivers again what was acknowledged just before a fault, or during it. A session drops
+ * such a message, but a new one cannot. The returning actor has a new session each time.
+ */
+function isRepeatFromPosition({ kind, effects }: Operation, periods: readonly FaultPeriod[]): boolean {
+  const isInNewSessions =
+    kind === "return" || (kind === "dm" && new Set(effects.map(({ pid }) => pid)).size === effects.length);
+  const isNearFault = (effect: EventOf<"effect">): boolean =>
+    periods.some(({ at, recoveredAt }) => at - UNSAVED_MS <= effect.at && effect.at <= recoveredAt);
+  return isInNewSessions && effects.slice(0, -1).every(isNearFault);
 }
 
 function mayRepeat(kind: WorkKind, earlier: EventOf<"effect">, later: EventOf<"effect">): boolean {

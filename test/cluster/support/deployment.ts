@@ -80,6 +80,7 @@ export function programOf(root: string, machine: HostName, name: ProcessName, ha
       ...NODE_ENVIRONMENT,
       HOME: join(root, machine),
       [BUILD_DIRECTORY]: process.env[BUILD_DIRECTORY],
+      COTAL_TEST_RELEASED_CHECKOUT: process.env["COTAL_TEST_RELEASED_CHECKOUT"],
       COTAL_TEST_ROUND_MS: process.env["COTAL_TEST_ROUND_MS"] ?? (hasLaptop ? String(ROUND_WITH_LAPTOP_MS) : undefined),
     };
     return { command: [process.execPath, main, root, machine], env };

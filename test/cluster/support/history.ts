@@ -40,6 +40,8 @@ export type EventBody =
   | { type: "access"; actor: string; via: "exchange" | "token" | "session"; begunAt: number; isAllowed: boolean }
   /** The inbox of the actor that is about to return has fallen asleep. */
   | { type: "asleep" }
+  /** The auth service has logged that it recreated lost consumers. */
+  | { type: "recreated" }
   | { type: "takeover"; of: "run" | "primary" | "task" }
   /** A process ended although the test did not kill it. */
   | { type: "exited"; process: ProcessName }

@@ -33,6 +33,7 @@ type Dependencies = {
   readonly onPrimary: (machine: HostName) => void;
 };
 
+const RECREATED_CONSUMER = "Recreated a lost inbox consumer";
 const TOOK_OVER_RUN = "Took over a run";
 const TOOK_OVER_TASK = "Took over a task";
 const RESTART_MS = 1000;
@@ -48,6 +49,7 @@ export function createMachine(
     appendFileSync(join(logs, `${machine}-${name}.log`), `${line}\n`);
     printed(name, `${line}\n`);
     if (line.includes(BECAME_PRIMARY)) onPrimary(machine);
+    if (line.includes(RECREATED_CONSUMER)) record({ type: "recreated", machine, at: Date.now() });
     if (line.includes(TOOK_OVER_RUN)) record({ type: "takeover", of: "run", machine, at: Date.now() });
     if (line.includes(TOOK_OVER_TASK)) record({ type: "takeover", of: "task", machine, at: Date.now() });
   };

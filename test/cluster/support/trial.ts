@@ -18,6 +18,8 @@ export type TrialOptions = {
   readonly faults?: readonly Fault[];
   /** Adds the everyday clients, managed agents and `cotal do`, and slows the other work down. */
   readonly hasLaptop?: boolean;
+  /** Gives the consumers of every inbox one replica. */
+  readonly hasOneReplica?: boolean;
   /** How long the workload runs before the first fault, once every kind of work has moved. */
   readonly calmMs?: number;
   /** Limits each client's requests of each kind, so that a slow machine builds no backlog. Not for use with faults. */
@@ -53,7 +55,7 @@ export async function runTrial(options: TrialOptions): Promise<Trial> {
     await options.beforeReadBack?.(cluster);
     await readBack(cluster);
     const { history } = cluster;
-    const violations = checkHistory(history);
+    const violations = checkHistory(history, options.hasOneReplica);
     for (const id of unfinished) violations.push({ rule: "no-progress", detail: `${id} never finished` });
     console.error(reportOf(history));
     await fixture.stop();
@@ -68,6 +70,7 @@ export async function runTrial(options: TrialOptions): Promise<Trial> {
 async function exercise(cluster: Cluster, options: TrialOptions): Promise<string[]> {
   const { faults = [], calmMs = 0, limitMs = DEFAULT_LIMIT_MS } = options;
   const { history, machines, hosts } = cluster;
+  if (options.hasOneReplica === true) await machines.a.run({ name: "one-replica" });
   // All clients join the channel before any posts to it.
   await Promise.all(hosts.map((name) => machines[name].run({ name: "connect" })));
   const stalled = await waitUntilWorking(cluster, limitMs, options.maxRequests);

@@ -1,21 +1,50 @@
-/** Reads and changes the row that says whether an inbox sleeps, so that a test need not wait for tokens to expire. */
+/** Reads and changes the rows about inboxes, so that a test need not wait for tokens to expire. */
 import type { NatsConnection } from "@nats-io/transport-node";
 import type { InboxEvent } from "../../../services/auth/inboxes/dependencies.ts";
-import type { SweepDeps } from "../../../services/auth/inboxes/sweep.ts";
+import { InboxMonitor } from "../../../services/auth/inboxes/monitor.ts";
+import { sweepInboxes } from "../../../services/auth/inboxes/sweep.ts";
 import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { type WriteCrashPoint, createWriter } from "../../../shared/core/broker/storage/write.ts";
+import { deleteConsumer } from "../../../shared/core/broker/streams/ensure.ts";
+import type { Caller } from "../../../shared/core/contract/principals.ts";
 import { nowSeconds } from "../../../shared/core/keys/lifetimes.ts";
-import { InboxRow, inboxKey } from "../../../shared/identity/rows/inboxes.ts";
+import {
+  INBOX_PARTS,
+  INBOX_SETTING_KEY,
+  type InboxPart,
+  InboxRow,
+  SavedPosition,
+  inboxKey,
+  isIdle,
+  positionKey,
+} from "../../../shared/identity/rows/inboxes.ts";
+import { inboxConsumer, readInbox } from "../../../shared/messaging/server/inbox-state.ts";
 
-const records = (store: NatsConnection, space: string) => bucketOf({ store, space }, "records");
+const records = (store: NatsConnection, space = "main") => bucketOf({ store, space }, "records");
 
 export const readInboxRow = async (store: NatsConnection, uid: string, space = "main") =>
   (await records(store, space).read(inboxKey(uid), InboxRow))?.value;
 
-/** Asleep, and with no deletion in progress. */
+export const savedPosition = async (store: NatsConnection, owner: Caller, part: InboxPart = "dm") =>
+  (await records(store).read(positionKey(owner, part), SavedPosition))?.value;
+
+/** The broker of each saved position. */
+export async function savedBrokers(store: NatsConnection): Promise<(string | undefined)[]> {
+  const rows = await Array.fromAsync(records(store).scan(SavedPosition, { filter: "inboxpos.>", limit: 1000 }));
+  return [...new Map(rows.map(({ key, value }) => [key, value.broker])).values()];
+}
+
+/** Unlike the command, this also works on one broker. */
+export const setInboxReplicas = (store: NatsConnection, replicas: 1 | 3) =>
+  records(store).update(INBOX_SETTING_KEY, () => ({ replicas }));
+
+/** With one replica, or as in version 0.6.0, without consumers and with no deletion in progress. */
 export async function isAsleep(store: NatsConnection, uid: string, space = "main"): Promise<boolean> {
   const row = await readInboxRow(store, uid, space);
-  return row?.state === "asleep" && row.deletableUntil < nowSeconds();
+  if (row?.state === "asleep") return row.deletableUntil < nowSeconds();
+  if (!isIdle(row)) return false;
+  const positions = await records(store, space).list(`inboxpos.*.*.${uid}.*`, SavedPosition);
+  return positions.filter(({ value }) => value.isSingle).length === 2;
 }
 
 /** Makes the row say that the actor's last token expired long ago. The actor must not use an earlier token afterwards. */
@@ -26,17 +55,42 @@ export async function expireTokens(store: NatsConnection, uid: string, space = "
   });
 }
 
-/** For a sweep in the test's process, which deletes on its own connection. */
-export function sweepDeps(store: NatsConnection, crashAt?: WriteCrashPoint): SweepDeps & { events: InboxEvent[] } {
+/** Leaves an inbox as a restore or version 0.6.0 does: its row has the positions, and its consumers are gone. */
+export async function sleepWithoutConsumers(store: NatsConnection, owner: Caller): Promise<void> {
+  const row = { v: 1, state: "asleep", sleptAt: Date.now(), deletableUntil: 0 };
+  for (const part of INBOX_PARTS) {
+    const { deliveredSeq, startSeq, createdAt } = await readInbox({ store, space: "main" }, owner, part);
+    row[part] = { next: deliveredSeq + 1, startSeq, createdAt };
+  }
+  await records(store).update(inboxKey(owner.uid), () => row);
+  for (const part of INBOX_PARTS) {
+    const { stream, name } = inboxConsumer("main", owner, part);
+    await deleteConsumer(store, stream, name);
+  }
+}
+
+/** For the auth service's code in the test's process, on the test's connection. */
+export function inboxDeps(store: NatsConnection, crashAt?: WriteCrashPoint) {
   const events: InboxEvent[] = [];
   return {
     space: "main",
     store,
     writer: createWriter({ nc: store, crashAt }),
     cleaner: () => Promise.resolve({ nc: store, close: () => Promise.resolve() }),
+    unreadReply: "unread",
     idleSeconds: 3600,
     isStatic: false,
-    onEvent: (event) => void events.push(event),
+    onEvent: (event: InboxEvent) => void events.push(event),
     events,
   };
+}
+
+/** Runs a sweep and a round of a new monitor, and returns the kinds of their events. */
+export async function monitorOnce(store: NatsConnection, settings = {}): Promise<string[]> {
+  const deps = { ...inboxDeps(store), ...settings };
+  const monitor = new InboxMonitor(deps);
+  await monitor.refresh();
+  await sweepInboxes(deps, monitor);
+  await monitor.round();
+  return deps.events.map(({ kind }) => kind);
 }

@@ -2,8 +2,8 @@
  * The inputs that the agent has not finished, in arrival order, and the choice of those for its next turn.
  *
  * Invariants
- * 1. An input stays queued during its turn. Unless it is a post or a workflow turn, it is recorded as handled before it
- *    is acknowledged.
+ * 1. An input stays queued during its turn. Unless it is a quiet post or a workflow turn, it is recorded as handled
+ *    before it is acknowledged. An inbox with one replica can deliver even an acknowledged message again.
  * 2. A turn carries at most one request, reply or workflow turn, so its final text has one recipient.
  * 3. An input whose turn failed is retried alone, so that it cannot make others fail.
  */
@@ -52,8 +52,9 @@ export class InputQueue extends EventEmitter<{ added: [] }> {
   /** Returns true for a redelivery. A queued input gets the new acknowledger, and a handled one is acknowledged again. */
   mergeRedelivery(key: string, acknowledger: Acknowledger): boolean {
     const entry = this.#entries.get(key);
+    const { handled, handledPosts } = this.#store.state;
     if (entry !== undefined) entry.acknowledger = acknowledger;
-    else if (this.#store.state.handled.includes(key)) acknowledger.ack();
+    else if (handled.includes(key) || handledPosts.includes(key)) acknowledger.ack();
     else return false;
     return true;
   }
@@ -71,9 +72,10 @@ export class InputQueue extends EventEmitter<{ added: [] }> {
       this.#entries.delete(input.key);
       this.setFailures(input, undefined);
       if (input.kind !== "workflow" && !isPost(input)) pushBounded(this.#store.state.handled, input.key, MAX_HANDLED);
+      if (input.kind === "post") pushBounded(this.#store.state.handledPosts, input.key, MAX_HANDLED);
     }
     this.#recordUnread();
-    if (!inputs.every(isPost)) this.#store.save();
+    if (inputs.some(({ kind }) => kind !== "quiet-post")) this.#store.save();
     for (const acknowledger of acknowledgers) acknowledger?.ack();
   }
 

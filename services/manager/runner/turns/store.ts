@@ -115,6 +115,8 @@ export type StoredState = ConversationState & {
   unread: Input[];
   /** Keys of the latest finished inputs, to recognise those redeliveries. */
   handled: string[];
+  /** The same for posts, which are listed apart so that a busy channel cannot displace the other keys. */
+  handledPosts: string[];
   /** Failed turns per input. A failed turn with several inputs records 0 for each, since any could be the cause. */
   failures: [key: string, count: number][];
   delegations: Delegation[];
@@ -142,6 +144,7 @@ export function openStore(dir: string): Store {
     channels: [],
     unread: [],
     handled: [],
+    handledPosts: [],
     failures: [],
     delegations: [],
     exchanges: [],

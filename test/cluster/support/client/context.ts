@@ -10,6 +10,9 @@ export { log, record, root, state } from "./process.ts";
 
 export const machine = z.enum(MACHINES).parse(host);
 
+/** An extracted earlier release. If it is set, each machine also has the readers of `other-clients.ts`. */
+export const RELEASED_CHECKOUT = process.env["COTAL_TEST_RELEASED_CHECKOUT"];
+
 export const CHANNEL = "work";
 export const GUEST_CHANNEL = "guests";
 export const ROLE = "helper";
@@ -19,6 +22,7 @@ export const SERVICE = "work";
 export const actorOn = (name: MachineName): string => `client_${name}`;
 export const hostOn = (name: MachineName): string => `host_${name}`;
 export const sleeperOn = (name: MachineName): string => `sleeper_${name}`;
+export const otherClientsOn = (name: MachineName): string[] => [`stock_${name}`, `released_${name}`];
 export const visitorOn = (name: MachineName): string => `visitor_${name}`;
 
 export function login(actor: string): SessionOptions {

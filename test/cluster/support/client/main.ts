@@ -7,13 +7,14 @@ import { DAEMONS, type MachineName, brokerUrl, healthPort } from "../topology.ts
 import { startApplication } from "./application.ts";
 import { machine, root } from "./context.ts";
 import { PROBE_INTERVAL_MS, identityWork, revokedGuests, tryToSignIn } from "./identities.ts";
+import { otherClients } from "./other-clients.ts";
 import { returningActor } from "./returning.ts";
-import { setUpSpace } from "./set-up.ts";
+import { setUpSpace, useOneReplica } from "./set-up.ts";
 import { type Acknowledged, type Work, readBackWork, schedule } from "./work.ts";
 import { workloadOf } from "./workload.ts";
 
 export type Job =
-  | { readonly name: "set-up" | "connect" | "stop-work" }
+  | { readonly name: "set-up" | "one-replica" | "connect" | "stop-work" }
   | { readonly name: "start-work"; readonly maxRequests: number | undefined }
   | { readonly name: "health"; readonly scope: "broker" | "all" }
   | { readonly name: "read-back"; readonly items: readonly Acknowledged[] }
@@ -29,6 +30,7 @@ function connectOnce(): Promise<Work[]> {
   workload ??= startApplication().then(async (application) => [
     ...workloadOf(application),
     ...identityWork(application),
+    ...(await otherClients(application)),
     await returningActor(application),
   ]);
   return workload;
@@ -73,6 +75,8 @@ answerParent(async (job: Job) => {
   switch (job.name) {
     case "set-up":
       return setUpSpace();
+    case "one-replica":
+      return useOneReplica();
     case "connect":
       return void (await connectOnce());
     case "start-work":

@@ -10,6 +10,7 @@ import { addBuiltinEndpoint } from "../../../../shared/endpoints/client/builtin-
 import type { Session } from "../../../../shared/sdk/index.ts";
 import { PolicyAnswer, SERVING_CLUSTER, ServiceInfo } from "../../../../shared/serving/contract/commands.ts";
 import { CallerProfile } from "../../../../shared/serving/contract/http-shapes.ts";
+import { RETENTION_CLUSTER } from "../../../../shared/spaces/contract/retention.ts";
 import { MACHINES, type MachineName, SPACE } from "../topology.ts";
 import {
   CHANNEL,
@@ -19,6 +20,7 @@ import {
   actorOn,
   connectOperator,
   hostOn,
+  otherClientsOn,
   root,
   sleeperOn,
   state,
@@ -45,6 +47,13 @@ export async function setUpSpace(): Promise<void> {
   await operator.close();
 }
 
+export async function useOneReplica(): Promise<void> {
+  const operator = await connectOperator();
+  addBuiltinEndpoint("provisioner", RETENTION_CLUSTER);
+  await operator.call("provisioner", "inbox-replicas", { replicas: 1 });
+  await operator.close();
+}
+
 /** Returns the token of the actors' owner. */
 async function grantActors(operator: Session): Promise<string> {
   const { iss: issuer, sub: subject } = decodeJwt(await signedIn({ actor: "cli", state, space: SPACE }).idToken());
@@ -59,7 +68,7 @@ async function grantActors(operator: Session): Promise<string> {
     });
     await grant(hostOn(machine), { capabilities: ["serve"] });
     await grant(visitorOn(machine));
-    await grant(sleeperOn(machine));
+    for (const actor of [sleeperOn(machine), ...otherClientsOn(machine)]) await grant(actor);
   }
   return (await exchangeOnce({ state, space: SPACE }, actorOn("a"))).owner;
 }
