@@ -1005,6 +1005,23 @@ tests:
               summary: "The server broker-2 holds 800 Raft groups, and about 1000 are advised"
               runbook: docs/operations/monitoring.md#respond-to-an-alert
 
+  - name: CotalInboxChecksFailing
+    interval: 15s
+    input_series:
+      - { series: 'cotal_auth_inbox_events_total{space="main", result="failed"}', values: "0+1x40" }
+      # Checks fail during one election.
+      - { series: 'cotal_auth_inbox_events_total{space="lab", result="failed"}', values: "0+5x2 10x38" }
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: CotalInboxChecksFailing
+      - eval_time: 8m
+        alertname: CotalInboxChecksFailing
+        exp_alerts:
+          - exp_labels: { severity: warning, space: main }
+            exp_annotations:
+              summary: "The auth service cannot save or repair the inboxes of main"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+
   - name: CotalStreamsLost
     interval: 15s
     input_series:

@@ -107,6 +107,13 @@ groups:
         annotations:
           summary: "The server {{ $labels.server }} holds {{ $value }} Raft groups, and about 1000 are advised"
           runbook: docs/operations/monitoring.md#respond-to-an-alert
+      - alert: CotalInboxChecksFailing
+        expr: sum by (space) (increase(cotal_auth_inbox_events_total{result="failed"}[2m])) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The auth service cannot save or repair the inboxes of {{ $labels.space }}"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalBrokerDisk
         expr: max by (server) (cotal_proxy_broker_disk_ratio) >= 0.8
         for: 30s

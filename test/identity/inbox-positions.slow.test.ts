@@ -182,7 +182,7 @@ test("a consumer that has its replicas back still survives a late deletion", asy
 });
 
 test("in a static space, an actor that is not a managed agent never sleeps", async () => {
-  const { uid } = await space.mint({ actor: "minted" });
+  const { uid } = (await space.sessions.minted({ actor: "minted" })).me;
   await monitorOnce(store, { isStatic: true });
   expect(await readInboxRow(store, uid)).toBeUndefined();
   await monitorOnce(store);

@@ -51,7 +51,9 @@ export function createAbsenceCheck({ nc, stream, durable, now }: AbsenceOptions)
       const isNotFound = code === ApiCode.ConsumerNotFound || code === ApiCode.StreamNotFound;
       silence.notFoundCount = isNotFound ? silence.notFoundCount + 1 : 0;
     }
-    silence.nextLookupAt = now() + LOOKUP_INTERVAL_MS;
+    // Lookups become rarer unless they have something to confirm, because a lost broker can silence thousands of inboxes.
+    const backoffMs = silence.notFoundCount === 0 ? now() - silence.since : 0;
+    silence.nextLookupAt = now() + Math.max(LOOKUP_INTERVAL_MS, backoffMs);
   };
 
   return {

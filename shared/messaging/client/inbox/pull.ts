@@ -91,6 +91,8 @@ const GRACE_MS = 2000;
 const STEADY_WINDOW = 4;
 const PACED_BACKLOG = 48;
 const RETRY_MS = 250;
+/** Retries slow down to this, because a lost broker can silence thousands of inboxes at once. */
+const MAX_RETRY_MS = 2000;
 /** No-responders replies must persist this long, because a leader change also causes them. */
 const MISSING_AFTER_MS = 1500;
 const THROTTLE_MS = 1000;
@@ -183,7 +185,7 @@ export function createPullLoop(options: PullOptions): PullLoop {
   };
   const onNoResponders = (): void => {
     noRespondersSince ??= now();
-    pause(RETRY_MS);
+    pause(Math.min(MAX_RETRY_MS, Math.max(RETRY_MS, (now() - noRespondersSince) / 4)));
     window = 1;
     if (now() - noRespondersSince >= MISSING_AFTER_MS) markSilent("no-responders");
   };
