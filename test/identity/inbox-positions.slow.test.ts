@@ -105,6 +105,17 @@ test.each(crashPoints(3))("a crash $when write $at of recreating loses nothing",
   expect(await read()).toBe("e");
 });
 
+test("a late ack for the lost consumer does not make the new one skip earlier messages", async () => {
+  const inbox = await usedInbox("a");
+  const { deliveredSeq } = await inbox.state();
+  await monitorOnce(store);
+  await inbox.lose();
+  await monitorOnce(store);
+  store.publish(`$JS.ACK.DM_main.${inbox.name}.1.${deliveredSeq}.4.1.0`, "+ACK");
+  await monitorOnce(store);
+  expect(await inbox.read()).toBe("bcd");
+});
+
 test("a consumer that has lost its state is moved forward, unless the provisioner has moved it back", async () => {
   const [wiped, rewound] = [await usedInbox("abcd"), await usedInbox("abcd")];
   await monitorOnce(store);

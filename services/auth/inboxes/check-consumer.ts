@@ -45,7 +45,9 @@ export async function checkConsumer(deps: RecreateDeps, check: Check): Promise<C
   // A returning broker briefly answers for consumers that have been replaced.
   if (Date.parse(info.created) < (saved?.consumerCreatedAt ?? 0)) return "silent";
   const hasOneReplica = info.config.num_replicas === 1;
-  if (!hasOneReplica && !check.wantsOneReplica && saved?.isSingle !== true) return "done";
+  const isReplicated = !hasOneReplica && saved?.isSingle !== true;
+  // If a missing broker prevents the change, the next sweep asks for it again.
+  if (isReplicated && !(check.wantsOneReplica && check.stream.isComplete)) return "done";
 
   const { position, hasLostState } = await readPosition(deps, check, info, saved);
   if (hasLostState) {

@@ -233,6 +233,7 @@ describe("the kinds of records", () => {
       "person owner ledger daemon false",
       "username nameToken ledger daemon false",
       "inbox uid ledger daemon false",
+      "inboxpos owner.actor.uid.id ledger daemon false",
       "lifecycle owner.actor ledger daemon false",
       "uid uid ledger daemon false",
       "frontier uid ledger daemon false",

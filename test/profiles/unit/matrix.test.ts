@@ -719,6 +719,7 @@ describe("the daemons' profiles", () => {
         ...ISSUED,
         "pub $KV.cotal_records_main.oblig.*.*.*.*.*.*",
         "pub $KV.cotal_records_main.inbox.*",
+        "pub $KV.cotal_records_main.inboxpos.*.*.*.*",
         "pub $KV.cotal_records_main.person.*",
         "pub $KV.cotal_records_main.username.*",
         ...["uid", "lifecycle", "frontier"].map((family) => `pub $KV.cotal_records_main.${family}.>`),
