@@ -117,15 +117,14 @@ export async function openSpace(
     onEvent: telemetry.onAnycast,
   });
   scope.onStop(anycast.stop);
-  // It connects at the first request, and must be renewed until then.
-  const senderLogin = await identity.credential("request-sender", identity.front, {});
   const requests = trackRequests(scope, {
     me: me.principal,
     store: store.nc,
     isOpen: false,
     takeStatus: anycast.status,
     telemetry: telemetry.requests,
-    openFront: async () => (await connect("requests", senderLogin)).nc,
+    openFront: async () =>
+      (await connect("requests", await identity.credential("request-sender", identity.front, {}))).nc,
   });
 
   const stopping = new AbortController();

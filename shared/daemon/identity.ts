@@ -44,10 +44,7 @@ export type Identity = {
   readonly me: Holder;
   readonly front: DaemonUser;
   readonly store: DaemonUser;
-  /**
-   * Mints a credential that is recorded, and renewed for as long as the space is open. Call it while opening the space,
-   * because its first lifetime counts from then.
-   */
+  /** Mints a credential that is recorded, and renewed for as long as the space is open. */
   readonly credential: <Name extends BuiltProfile>(
     profile: Name,
     user: DaemonUser,
@@ -86,6 +83,10 @@ export function createIdentity(scope: SpaceScope, keys: DaemonKeys, storeHolder?
     const profileScope: HolderScope = { ...args, space, holder: user.holder, inboxNonce: generateNonce(randomBytes) };
     return { ...user, profile, scope: profileScope as ScopeOf<Name>, nowSeconds };
   };
+  const renewIfDue = async ({ holder, userKey, expires, renew }: OwnCredential, ledger: DaemonLedger) => {
+    if (expires() - nowSeconds() > lifeSeconds / 2) return;
+    await renew((next) => ledger.record({ holder, userKey, expires: next }));
+  };
   return {
     me,
     front,
@@ -97,6 +98,8 @@ export function createIdentity(scope: SpaceScope, keys: DaemonKeys, storeHolder?
       const { holder, userKey } = credential;
       if (!holders.has(userKey)) await activeLedger?.record({ holder, userKey, expires: firstExpiry });
       holders.set(userKey, holder);
+      // The first lifetime counts from the start of the process, which may be long ago.
+      if (activeLedger !== undefined) await renewIfDue(credential, activeLedger);
       credentials.push(credential);
       return credential;
     },
@@ -105,9 +108,8 @@ export function createIdentity(scope: SpaceScope, keys: DaemonKeys, storeHolder?
       const epoch = await users.recordOrDiscard(space, () => ledger.begin(entries));
       activeLedger = ledger;
       scope.onRenew(async () => {
-        for (const { holder, userKey, expires, renew } of credentials) {
-          if (expires() - nowSeconds() > lifeSeconds / 2) continue;
-          await renew((next) => ledger.record({ holder, userKey, expires: next }));
+        for (const credential of credentials) {
+          await renewIfDue(credential, ledger);
         }
       });
       return epoch;
