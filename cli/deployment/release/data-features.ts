@@ -14,6 +14,7 @@ import { currentRows } from "../../../shared/backup/stored-rows.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { type BucketKey, spaceNames } from "../../../shared/core/contract/names.ts";
 import { recordFilter } from "../../../shared/endpoints/rows/record-kinds.ts";
+import { INBOX_SETTING_KEY, InboxSetting } from "../../../shared/identity/rows/inboxes.ts";
 import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import { A2aTaskRow, RequestRow } from "../../../shared/messaging/server/request-rows.ts";
 import { CallerPolicyRow, isPassedOn } from "../../../shared/user-services/rows.ts";
@@ -99,6 +100,14 @@ async function* keptServiceAccess({ read }: SpaceData): AsyncGenerator<string> {
   }
 }
 
+/** That release deletes the consumers of a sleeping inbox itself, so those do not count. */
+async function* inboxesWithOneReplica({ read }: SpaceData): AsyncGenerator<string> {
+  for await (const { replicas } of read("records", INBOX_SETTING_KEY, InboxSetting)) {
+    if (replicas === 1)
+      yield "Inboxes have one replica, and that release would not recreate those of a lost broker. Run cotal space inboxes --replicas 3, and wait until they have changed.";
+  }
+}
+
 const StoredPersonas = z.object({ personas: z.array(z.object({ name: z.string(), text: z.string() })) });
 
 /** Returns a sentence if the persona keeps its conversations apart, as that of an A2A agent also does. */
@@ -126,6 +135,7 @@ export const DATA_FEATURES: Readonly<Record<string, (data: SpaceData) => AsyncIt
   conversations: storedConversations,
   "large-programs": largePrograms,
   "no-pass-on": keptServiceAccess,
+  "one-replica": inboxesWithOneReplica,
   requests,
   "substitute-actors": substituteActors,
 };
