@@ -9,6 +9,7 @@ import { agentsOf } from "../../shared/sdk/agents/agents.ts";
 import { type Session, connect } from "../../shared/sdk/index.ts";
 import { runsOf } from "../../shared/workflows/client/index.ts";
 import { pack } from "../../shared/workflows/language/syntax/bundle.ts";
+import { setInboxReplicas } from "../support/identity/inboxes.ts";
 import { withDaemons } from "../support/programs/cli.ts";
 import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
 import { personaText } from "../support/spaces/managed-space.ts";
@@ -62,6 +63,14 @@ test("a large program counts until its run has ended and its schedule is deleted
   await runs.cancel(runId);
   await runs.deleteSchedule("yearly");
   await expect.poll(uses).toEqual([]);
+});
+
+test("inboxes count while they are set to one replica", async () => {
+  const store = await space.store();
+  await setInboxReplicas(store, 1);
+  expect(await uses()).toEqual([expect.stringContaining("cotal space inboxes --replicas 3")]);
+  await setInboxReplicas(store, 3);
+  expect(await uses()).toEqual([]);
 });
 
 test("a persona counts only while it keeps its conversations apart", async () => {

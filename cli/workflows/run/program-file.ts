@@ -41,7 +41,7 @@ function load(source: string, file: string, out: Output, language: string | unde
     const program = compile(source, file, language);
     for (const warning of program.warnings) printDiagnostic(warning, out);
     if (Buffer.byteLength(source) > LIMITS.sourceBytes) out.note(rollbackNote("a workflow of this size"));
-    if (mentionsRequest(source)) out.note(rollbackNote("cotal.request"));
+    if (mentionsRequest(source)) out.note(rollbackNote("the workflow step request"));
     return program;
   } catch (thrown) {
     if (!(thrown instanceof LanguageError)) throw thrown;

@@ -83,7 +83,11 @@ async function restore(deps: WakeDeps, owner: Caller, part: InboxPart, inbox: Sl
   if (found !== undefined && isAtPosition(found, next)) return;
   if (found !== undefined) {
     const cleaner = await deps.cleaner(owner);
-    await deleteConsumer(cleaner.nc, spec.stream, spec.name).finally(cleaner.close);
+    try {
+      await deleteConsumer(cleaner.nc, spec.stream, spec.name);
+    } finally {
+      await cleaner.close();
+    }
     deps.onEvent({ kind: "leftovers-removed" });
   }
   const message = `the inbox of ${dotForm(owner.principal)} has no consumer at its stored position (${spec.name})`;
