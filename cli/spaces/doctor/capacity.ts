@@ -5,6 +5,7 @@ import { formatAge } from "../../core/output/time.ts";
 
 const ADVICE_DAYS = 30;
 const MAX_DAYS = 365;
+const SHORT_HISTORY_SECONDS = 3600;
 
 const daysOf = ({ daysLeft = Number.MAX_VALUE }: Forecast): number => daysLeft;
 
@@ -28,5 +29,7 @@ export function capacityLines(forecasts: readonly Forecast[]): string[] {
   const lines = [describeSoonest("memory", memory), describeSoonest("disk", disk)];
   if (forecasts.some((forecast) => daysOf(forecast) < ADVICE_DAYS))
     lines.push("  If that rate lasts, add capacity, or delete old runs with cotal limits set work --age TIME.");
+  if (memory.some((forecast) => daysOf(forecast) < ADVICE_DAYS && forecast.observedSeconds < SHORT_HISTORY_SECONDS))
+    lines.push("  A broker's memory grows while it starts, so check again in a few hours.");
   return lines;
 }

@@ -118,6 +118,9 @@ test("the days left are those of the limit that is reached first, since the brok
   );
   expect(lines(series("a", "disk", 1, 0))).toMatch(/memory left: not known.*\n.*less than a day/);
   expect(lines(series("a", "disk", 0.5, 0.1, { hours: 1 }))).toContain("not known until");
+  const growing = { server: "a", resource: "memory", daysLeft: 0.5 };
+  expect(capacityLines([{ ...growing, observedSeconds: 600 }]).join()).toContain("grows while it starts");
+  expect(capacityLines([{ ...growing, observedSeconds: 7200 }]).join()).not.toContain("grows while it starts");
 });
 
 test("doctor compares the builds of the daemons that have both samples", () => {
