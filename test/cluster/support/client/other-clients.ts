@@ -31,14 +31,12 @@ export async function otherClients({ session }: Application): Promise<Work[]> {
   }));
 }
 
-/** An error in the loop ends this process, which the checker reports. */
+/** It uses `onItem`, because in 0.6.0 a loop over the inbox throws after a few seconds of silence, as in an election. */
 async function readWithRelease(actor: string, checkout: string): Promise<void> {
   const session = await (await import(join(checkout, "shared/sdk/index.ts"))).connect(login(actor));
-  const loop = async (): Promise<void> => {
-    for await (const { text, id, deliveries } of session.inbox())
-      record({ type: "effect", id: text, key: id, attempt: deliveries, pid: process.pid });
-  };
-  void loop();
+  session.onItem(({ text, id, deliveries }) =>
+    record({ type: "effect", id: text, key: id, attempt: deliveries, pid: process.pid }),
+  );
 }
 
 async function readWithNatsJs(actor: string): Promise<void> {
