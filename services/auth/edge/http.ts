@@ -29,6 +29,7 @@ import {
   NO_ORIGIN,
   NO_QUERY,
   NO_ROUTE,
+  TOO_SLOW,
   UNAUTHENTICATED_PATHS,
   frameworkErrorResponse,
   clientErrorStatus,
@@ -135,8 +136,8 @@ function buildApp(
     exposeHeadRoutes: false,
     routerOptions: { maxParamLength: 100 },
     return503OnClosing: true,
-    clientErrorHandler: (_error, socket) => {
-      if (!socket.destroyed) socket.end(NO_HTTP);
+    clientErrorHandler: (error, socket) => {
+      if (!socket.destroyed) socket.end(error.code === "ERR_HTTP_REQUEST_TIMEOUT" ? TOO_SLOW : NO_HTTP);
     },
     frameworkErrors: (error, _request, reply) => void send(reply, frameworkErrorResponse(error.statusCode)),
     ...(proxies.length === 0 ? {} : { trustProxy: [...proxies] }),

@@ -169,6 +169,7 @@ const BY_STATUS: ReadonlyMap<number, ErrorCode> = new Map([
   [401, ErrorCode.Unauthenticated],
   [403, ErrorCode.PermissionDenied],
   [404, ErrorCode.NotFound],
+  [408, ErrorCode.Unavailable],
   [409, ErrorCode.Conflict],
   [413, ErrorCode.ResourceExhausted],
   [429, ErrorCode.ResourceExhausted],

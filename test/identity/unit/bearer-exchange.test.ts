@@ -174,6 +174,7 @@ describe("a rejection", () => {
     [401, ErrorCode.Unauthenticated],
     [403, ErrorCode.PermissionDenied],
     [404, ErrorCode.NotFound],
+    [408, ErrorCode.Unavailable],
     [418, ErrorCode.BadRequest],
     [500, ErrorCode.Unavailable],
     [503, ErrorCode.Unavailable],

@@ -201,6 +201,12 @@ describe("malformed input", () => {
     expect(await raw(`BREW ${secret} HTTP/1.1\r\n\r\n`)).not.toContain(secret);
   });
 
+  test("answers a request that arrives too slowly with a status that clients retry", async () => {
+    const socket = connect(listener.port, "127.0.0.1");
+    socket.write("POST /exchange HTTP/1.1\r\n");
+    expect((await socket.toArray()).join("")).toMatch(/^HTTP\/1\.1 503 /);
+  });
+
   test("survives a thousand malformed requests per route without leaking memory", async () => {
     const { pick } = seeded(11);
     const paths = ["/exchange", "/jwks", "/livez", "/readyz", "/more", "/none"] as const;
