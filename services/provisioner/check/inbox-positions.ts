@@ -17,7 +17,7 @@ export async function unsavedPositions(
   brokerNow: number,
 ): Promise<Finding[]> {
   const singles = [...durables].filter(({ config }) => config["num_replicas"] === 1);
-  if (context.settings.replicas === 1 || singles.length === 0) return [];
+  if (singles.length === 0 || context.settings.replicas === 1) return [];
   const positions = await savedPositions(context);
   const unsaved = singles.filter(({ name, floorSeq, settledAt = brokerNow }) => {
     const owner = inboxOwnerOf(name);

@@ -21,7 +21,7 @@ export function inboxMonitor(who: Who): Expected[] {
           ...["INFO", "DELETE", "PEER.EVACUATE"].flatMap((verb) => pub(`$JS.API.CONSUMER.${verb}.${stream}.*`)),
         ]),
       ],
-      deny: [],
+      deny: inboxes.map((stream) => `$JS.EVENT.ADVISORY.CONSUMER.DELETED.${stream}.*.>`),
       mustNot: [
         ...sub(">", `cotal.${s}.>`, "$KV.>", "$JS.>", `$JS.ACK.TASK_${s}.>`),
         ...others.flatMap((one) => pub(`$JS.API.CONSUMER.DELETE.${one}.x`, `$JS.API.CONSUMER.CREATE.${one}.x.y`)),
