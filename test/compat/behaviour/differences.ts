@@ -31,8 +31,11 @@ const IN_CLI_TESTS: readonly Difference[] = [
     releases: BOTH,
     file: "test/messaging/cli-delivery.*",
     kind: "addition",
-    reason: "The delivery service has the new command `unread`, and the test allows no others.",
-    edits: [['"roster",\n          "watch",', '"roster", "unread", "watch",']],
+    reason: "The delivery service has `unread` and new commands for files and requests, and the test allows no others.",
+    edits: [
+      ['"frontier",', '"file-read", "file-usage", "file-write", "frontier",'],
+      ['"roster",\n          "watch",', '"request", "requests-waiting", "roster", "unread", "watch",'],
+    ],
   },
   {
     releases: FIFTH,
