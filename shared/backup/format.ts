@@ -76,9 +76,9 @@ export const ConsumerLine = z.strictObject({
   name: z.string(),
   /** The sequence to resume at. Earlier messages were acknowledged or were not for this consumer. */
   next: count,
-  /** Number of undelivered or unacknowledged messages. A sleeping inbox has no count. */
+  /** Number of undelivered or unacknowledged messages. An inbox without consumers has no count. */
   owed: count.optional(),
-  /** Set if the consumer's inbox was asleep. It is restored so, because a cluster could not hold all inboxes awake. */
+  /** Set if the inbox is restored without consumers, because a cluster could not replicate those of every inbox. */
   asleep: z.literal(true).optional(),
 });
 export type ConsumerLine = z.infer<typeof ConsumerLine>;

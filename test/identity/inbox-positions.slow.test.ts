@@ -162,6 +162,10 @@ test("a retired actor's consumer is not created again, even by a monitor that wa
   expect(await monitorOnce(store)).toEqual([]);
   await recreate(frozen, { owner, part: "dm" }, saved, { exists: false });
   expect([await state(), await savedPosition(store, owner)]).toEqual([undefined, undefined]);
+
+  await createConsumer(store, inboxConsumer("main", owner, "dm"));
+  expect(await monitorOnce(store)).toEqual(["removed"]);
+  expect(await state()).toBeUndefined();
 });
 
 test("doctor reports a position that is not being saved", async () => {

@@ -84,6 +84,7 @@ export async function clusterOnline(report: Report): Promise<void> {
     );
     for (const [name, count] of Object.entries(counts)) print(`${name}_${stage}`, "", count);
     if (counts.missing > 0 || counts.errors > 0) throw new Error("a message was lost, or an inbox loop has ended");
+    if (counts.online < MANY) throw new Error(`only ${counts.online} of ${MANY} agents are online`);
   };
 
   for (const count of [FEW, MANY]) {
