@@ -189,6 +189,22 @@ declare namespace Cotal {
     readonly reused?: boolean;
   };
 
+  /** A number of tests, and the names of the first 30. */
+  type TestNames = { readonly count: number; readonly names: readonly string[] };
+
+  /** How the tests differ between a base commit whose tests fail and a change. "unconfirmed" has no new failure, but a doubt. */
+  type TestComparison = {
+    readonly result: "no-new-failures" | "unconfirmed" | "new-failures" | "incomplete";
+    readonly reason?: string;
+    readonly newlyFailing: TestNames;
+    readonly fixed: TestNames;
+    readonly stillFailing: TestNames;
+    /** The tests that ran before, and are now skipped, renamed or gone. */
+    readonly noLongerRun: TestNames;
+    /** For "new-failures": what the command printed when its runners did not stop at a failure. */
+    readonly output?: string;
+  };
+
   type TestEvidence = {
     readonly command: string;
     readonly before: CheckRun;
@@ -196,6 +212,8 @@ declare namespace Cotal {
     readonly after?: CheckRun;
     /** True if both failed, and no other test fails now. */
     readonly failsAsBefore?: boolean;
+    /** Present if `before` failed, and its tests were reported by name. */
+    readonly byName?: TestComparison;
     /** How the tests end on `base` with only the change's test files added. */
     readonly changedTests?: "fail" | "pass" | "none" | "unknown";
     /** The test commands of the project's CI that the check does not run. `source` is the CI file. */
@@ -300,7 +318,7 @@ declare namespace Cotal {
     readonly pushed?: { readonly remote: string; readonly branch: string };
     /** Present if a change with a `check` landed. False if it needed no rebase, so that `check` did not run. */
     readonly checked?: boolean;
-    /** How `check` ended after the rebase, if `checked`: "passed" or "unconfirmed". */
+    /** How `check` ended after the rebase, if `checked`. It is "failed" only with `allowOldFailures`. */
     readonly tests?: CheckStatus;
     /** What to install in the checkout that has the branch. Present if the change landed there and edits dependencies. */
     readonly checkoutNeeds?: readonly {
@@ -369,6 +387,8 @@ declare const cotal: {
     change: Cotal.Change,
     options: Cotal.Named & {
       check?: string;
+      /** After a rebase, `check` may fail in the tests that fail on the branch too. */
+      allowOldFailures?: boolean;
       squash?: boolean | string;
       target?: string;
       sign?: false;

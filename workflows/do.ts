@@ -13,6 +13,7 @@ import type { Delivery, Job, Next, Outcome, RoundStart, Work } from "./do/job.ts
 import { askToLand, land } from "./do/landing.ts";
 import { askAboutLinesNotRun } from "./do/lines.ts";
 import { acceptMessages, heedUser } from "./do/messages.ts";
+import { oldFailuresForUser } from "./do/old-failures.ts";
 import { outputForPlan } from "./do/part-of-plan.ts";
 import { prepare } from "./do/prepare.ts";
 import { followPullRequest, unchangedPullRequest } from "./do/pull-request.ts";
@@ -86,7 +87,8 @@ async function takeRound(job: Job, start: RoundStart): Promise<Outcome> {
   const aboutAllLines = askAboutLinesNotRun(job, change);
   if (aboutAllLines !== undefined) return aboutAllLines;
 
-  const refusal = (await heedUser(job)) ?? (await askToLand(job, change, review)) ?? (await heedUser(job));
+  const obstacle = (await heedUser(job)) ?? oldFailuresForUser(job, change, review);
+  const refusal = obstacle ?? (await askToLand(job, change, review)) ?? (await heedUser(job));
   if (refusal !== undefined) return refusal;
 
   return land(job, change, { review });

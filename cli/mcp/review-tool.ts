@@ -123,8 +123,8 @@ async function describeRun(run: Run): Promise<object> {
     };
   }
   const { passed, summary, problems, change } = result;
-  const after = change.evidence?.tests?.after;
-  const output =
-    after === undefined || after.status === "passed" ? undefined : keepEnd(after.output, MAX_OUTPUT_LENGTH, "…");
+  const { after, byName } = change.evidence?.tests ?? {};
+  const printed = after?.status === "passed" ? undefined : (byName?.output ?? after?.output);
+  const output = printed === undefined ? undefined : keepEnd(printed, MAX_OUTPUT_LENGTH, "…");
   return { state: run.state, passed, summary, report: reviewLines(result).join("\n"), testOutput: output, problems };
 }

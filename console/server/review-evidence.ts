@@ -7,11 +7,12 @@
  * 2. A step counts only if no agent had a turn in the worktree between it and the change's commit.
  * 3. The tone is `good` only if there is evidence, and all of it is good.
  */
+import { hasOnlyOldFailures } from "../../shared/changes/contract/comparison-text.ts";
 import {
   type Fact,
   type Tone,
-  checkFact,
   comparisonFacts,
+  resultFact,
   findingFacts,
 } from "../../shared/changes/contract/evidence-text.ts";
 import type { CheckLines, CheckStatus, TestEvidence } from "../../shared/changes/contract/evidence.ts";
@@ -147,6 +148,9 @@ function commandEntry({ state, result, error }: RunStep, label: string): Entry {
   return { tone: ok ? "good" : "bad", text: `${label}: ${how}`, output: `${stdout}\n${stderr}`.trim() };
 }
 
+const titleOfOldFailures = ({ byName }: TestEvidence): string =>
+  byName?.result === "no-new-failures" ? "Failed, but no new failures" : "Failed as before, and not confirmed";
+
 /** Returns the last result of each command that `cotal.diff` ran, with any earlier failure on the same commit. */
 function typedResults(runs: readonly TestEvidence[]): Finding[] {
   return [...new Map(runs.map((run) => [run.command, run])).values()].flatMap((last) => {
@@ -162,8 +166,9 @@ function typedResults(runs: readonly TestEvidence[]): Finding[] {
           output: failure.after?.output ?? "",
         }
       : last.after;
-    const result = { ...checkFact(after, last.command), output: after.output };
-    return { tone: result.tone, title: TITLES[after.status], entries: [result, ...comparisonFacts(last)] };
+    const result = { ...resultFact(last, after, last.command), output: last.byName?.output ?? after.output };
+    const title = hasOnlyOldFailures(last) ? titleOfOldFailures(last) : TITLES[after.status];
+    return { tone: result.tone, title, entries: [result, ...comparisonFacts(last)] };
   });
 }
 

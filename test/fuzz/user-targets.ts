@@ -4,6 +4,7 @@ import { basename, dirname, join } from "node:path";
 import { durationOption, parseUserJson } from "../../cli/core/json-argument.ts";
 import { changedStatements } from "../../services/manager/changes/evidence/lines/javascript-statements.ts";
 import { reportParser } from "../../services/manager/changes/evidence/lines/report-formats.ts";
+import { testParser } from "../../services/manager/changes/evidence/by-name/formats/index.ts";
 import { parseClaimRule, satisfiesRule } from "../../services/auth/edge/claim-rules.ts";
 import { parseAnswer } from "../../services/manager/runner/turns/answers.ts";
 import { nextTick } from "../../services/workflow/commands/schedules.ts";
@@ -161,6 +162,20 @@ export const USER_TARGETS: Targets = {
     refusal: Error,
     parse: ({ text }) => {
       const parser = reportParser(() => undefined);
+      for (const line of text.split("\n")) parser.write(line);
+      parser.end();
+      return true;
+    },
+  },
+  "test-report": {
+    seeds: [
+      "TAP version 14\n    not ok 1 - a # TODO\n      ---\n      ...\n    1..1\nok 1 - b\n1..1\n",
+      '<testsuite name="s" failures="1"><testcase classname="c" name="a"><failure/></testcase></testsuite>',
+      '{"Action":"run","Package":"p","Test":"A/b"}\n{"Action":"fail","Package":"p"}\n',
+    ],
+    refusal: Error,
+    parse: ({ text }) => {
+      const parser = testParser({ onTest: () => undefined, onGap: () => undefined, onOutput: () => undefined });
       for (const line of text.split("\n")) parser.write(line);
       parser.end();
       return true;

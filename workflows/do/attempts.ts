@@ -1,4 +1,5 @@
 /** Gives a task to several coders at once, each in its own worktree, and lets the user pick one result. */
+import { hasOnlyOldFailures } from "../../shared/changes/contract/comparison-text.ts";
 import { asStepError } from "../lib/errors.ts";
 import { reserveAgents } from "../lib/manager.ts";
 import { endOf, paragraphs } from "../lib/text.ts";
@@ -144,6 +145,8 @@ function scoresOf({ attempt, tested, change }: Candidate, crossResults: readonly
     Number(change.files.length === 0),
     Number(tested.kind === "setback"),
     STATUSES_BEST_FIRST.indexOf(tests?.after?.status),
+    Number(tests?.byName?.result === "unconfirmed"),
+    tests?.byName?.stillFailing.count ?? 0,
     countResults(crossResults, attempt.index + 1, "fails"),
     findings.length,
     Number(tests?.changedTests !== "fail"),
@@ -166,7 +169,8 @@ function describeAttempt(task: Task, attempt: Attempt): string {
   }
   const { tested, change } = candidate;
   const { tests, findings } = change.evidence;
-  const result = tested.kind === "setback" ? tested.problem : `tests ${tests?.after?.status ?? "not run"}`;
+  const old = hasOnlyOldFailures(tests) ? ` (${tests?.byName?.stillFailing.count} as before)` : "";
+  const result = tested.kind === "setback" ? tested.problem : `tests ${tests?.after?.status ?? "not run"}${old}`;
   return `${name}: ${result}; +${change.added} -${change.removed} lines; warnings: ${findings.length}`;
 }
 

@@ -1,5 +1,7 @@
 /** Decides what the manager's evidence about a change means for the task. */
 import { notCopiedText } from "../../shared/changes/contract/check-text.ts";
+import { hasOnlyOldFailures } from "../../shared/changes/contract/comparison-text.ts";
+import { testNamesText } from "../lib/test-names.ts";
 import { endOf, paragraphs } from "../lib/text.ts";
 import type { Change } from "../lib/worktrees.ts";
 import { type Setback, setback, setbackForUser } from "./job.ts";
@@ -38,7 +40,10 @@ export function failedTests(
 ): Setback | undefined {
   const { tests } = change.evidence;
   if (tests?.after === undefined || !hasFailed(tests.after)) return undefined;
-  const output = tests.after.output + ignoredFilesText(change);
+  // `old-failures.ts` decides about these, after the review.
+  if (hasOnlyOldFailures(tests) && !passedInPullRequest) return undefined;
+  const printed = tests.byName?.output ?? tests.after.output;
+  const output = paragraphs(testNamesText(tests.byName), printed + ignoredFilesText(change));
   if (tests.after.status === "cannot-run") {
     return setbackForUser(`the tests cannot run (${checkLabel})`, `${output}\n${tests.after.reason}`, change);
   }

@@ -60,6 +60,8 @@ export type Task = {
   readonly checkLabel: string | null;
   /** If there are any, these run after each turn, and `check` runs only before a question. */
   readonly quickChecks: readonly { readonly name: string; readonly label: string }[];
+  /** Whether a change with no new failures needs no more approval than one whose tests pass. */
+  readonly allowOldFailures: boolean;
   /** Used if the coder writes none. */
   readonly commitMessage: string;
   /** These go with the coder's first turn. */
@@ -106,6 +108,7 @@ export function readTask(options: Options): Task {
     check,
     checkLabel: input.checkLabel ?? check,
     quickChecks,
+    allowOldFailures: input.allowOldFailures === true,
     commitMessage: input.commitMessage ?? input.task,
     attachedFiles: input.attachedFiles ?? [],
     earlier: input.earlier ?? {},

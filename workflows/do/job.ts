@@ -84,8 +84,9 @@ export type Setback = {
   readonly needsUser: boolean;
   /** What the user has already written to the coder about it. */
   readonly note: string | null;
-  /** The review whose findings are the problem. */
+  /** The review whose findings are the problem, unless the change `isReviewed` without an objection. */
   readonly review: Cotal.Verdict | null;
+  readonly isReviewed: boolean;
 };
 
 /** Committed work that passed the hooks and the tests, or else the setback. */
@@ -100,6 +101,8 @@ export type Result = Omit<Cotal.LandResult, "tests"> & {
   readonly accepted?: true;
   readonly tested: boolean;
   readonly tests: Cotal.CheckStatus | null;
+  /** Set if `tests` is "failed", but only in tests that failed before the change. */
+  readonly noNewFailures?: true;
 };
 
 /** A change that has landed or been pushed. */
@@ -118,7 +121,7 @@ export type Next = RoundStart | Delivery;
 
 /** A setback that goes back to the coder. */
 export function setback(problem: string, output: string, change: Change | null = null): Setback {
-  return { kind: "setback", problem, output, change, needsUser: false, note: null, review: null };
+  return { kind: "setback", problem, output, change, needsUser: false, note: null, review: null, isReviewed: false };
 }
 
 /** A setback that the user is asked about. */

@@ -1,4 +1,5 @@
 /** The stages "ask" and "land". */
+import { hasOnlyOldFailures } from "../../shared/changes/contract/comparison-text.ts";
 import { findingLine } from "../../shared/changes/contract/review-text.ts";
 import { asStepError } from "../lib/errors.ts";
 import { paragraphs, startOf } from "../lib/text.ts";
@@ -11,7 +12,7 @@ import { askAboutChange, askAboutSetback } from "./questions.ts";
 import { rebase } from "./rebase.ts";
 
 /** What allows a change to land: the reviewer's verdict, or the user's choice to land it despite a setback. */
-type Permission = { readonly review: Cotal.Verdict } | { readonly isAnyway: true };
+export type Permission = { readonly review: Cotal.Verdict } | { readonly isAnyway: true };
 /** The result of the step `land`, or its error. */
 type LandAttempt = Omit<Cotal.LandResult, "reason"> & {
   readonly reason?: Cotal.LandResult["reason"] | "unsigned" | "error";
@@ -78,11 +79,13 @@ export async function land(job: Job, change: Change, permission: Permission): Pr
 
 async function tryToLand(job: Job, change: Change, permission: Permission, isSigned: boolean): Promise<LandAttempt> {
   const { task } = job;
-  // Tests that already fail cannot be required to pass after a rebase.
-  const isChecked = "review" in permission || hasWorkingTests(change);
+  // Tests that already fail cannot be required to pass after a rebase, but the others can.
+  const hasOldFailures = hasOnlyOldFailures(change.evidence.tests);
+  const isChecked = "review" in permission || hasWorkingTests(change) || hasOldFailures;
+  const allowOldFailures = hasOldFailures || task.allowOldFailures ? true : undefined;
   const destination = task.pr
     ? { via: "pr" as const, pullRequest: describePullRequest(job, permission) }
-    : { check: isChecked ? (task.check ?? undefined) : undefined };
+    : { check: isChecked ? (task.check ?? undefined) : undefined, allowOldFailures };
   try {
     return await cotal.land(change, {
       name: "land",
@@ -116,5 +119,7 @@ function withFindings({ approved, feedback, findings = [] }: Cotal.Verdict): Cot
 function deliveryOf(result: Cotal.LandResult, change: Change): Delivery {
   // If landing had to rebase the change, it ran the tests again, and that result counts.
   const tests = result.tests ?? change.evidence.tests?.after?.status ?? null;
-  return { kind: "delivered", result: { ...result, tested: tests !== null, tests }, change };
+  const isCompared = result.tests === "failed" || change.evidence.tests?.byName?.result === "no-new-failures";
+  const comparison = tests === "failed" && isCompared ? { noNewFailures: true as const } : {};
+  return { kind: "delivered", result: { ...result, tested: tests !== null, tests, ...comparison }, change };
 }

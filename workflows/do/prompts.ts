@@ -3,6 +3,7 @@ import { notRunText } from "../../shared/changes/contract/lines-text.ts";
 import { findingTitle, isBlockingBug, isBlockingOpinion, isOpen } from "../../shared/changes/contract/review-text.ts";
 import { howToReview } from "../lib/review-rules.ts";
 import { evidenceText } from "../lib/reviewer-evidence.ts";
+import { oldFailuresText } from "../lib/test-names.ts";
 import { endOf, excerptOf, fenced, paragraphs, startOf } from "../lib/text.ts";
 import type { Change } from "../lib/worktrees.ts";
 import type { Options, Task } from "./input.ts";
@@ -38,6 +39,7 @@ export function firstPrompt(task: Task, base: Change, conflicts: readonly string
     "Work only in your current directory. Do not commit: that is done for you.",
     checksText(task),
     before?.status === "failed" ? `That fails already:\n${fenced(excerptOf(before.output, 2000))}` : "",
+    oldFailuresText(base.evidence.tests?.byName),
     task.check === null ? "" : "If your change affects behaviour, add a test that fails without it.",
     task.coders.length === 1 || task.check === null
       ? ""

@@ -1,7 +1,7 @@
 /** Decides what follows a setback. What the coder can fix goes back to it, and the user is asked about the rest. */
 import { endOf, paragraphs } from "../lib/text.ts";
 import type { Job, Next, RoundStart, Setback } from "./job.ts";
-import { isDecidedLater, land } from "./landing.ts";
+import { type Permission, isDecidedLater, land } from "./landing.ts";
 import { offerLastingRule } from "./lasting-rule.ts";
 import { acceptableChange, askAboutNoChange } from "./no-change.ts";
 import { noteText, retryPrompt, revisionPrompt } from "./prompts.ts";
@@ -34,8 +34,13 @@ export async function handleSetback(job: Job, setback: Setback): Promise<Next> {
   if (decision.kind === "note") return reviseWithNote(job, setback, decision.note);
   if (decision.kind === "edited") return decision.round;
   if (decision.kind === "retry" || shown.change === null) return retry(job, setback);
-  const outcome = await land(job, shown.change, { isAnyway: true });
+  const outcome = await land(job, shown.change, permissionDespite(shown));
   return outcome.kind === "setback" ? handleSetback(job, outcome) : outcome;
+}
+
+/** A change that only old failures held back has passed its review, which its pull request then quotes. */
+function permissionDespite({ review, isReviewed }: Setback): Permission {
+  return isReviewed && review !== null ? { review } : { isAnyway: true };
 }
 
 /** Adds why the user is asked about something that is normally the coder's to fix. */

@@ -5,6 +5,7 @@
 import { type Change, runQuickCheck, testChange } from "../lib/worktrees.ts";
 import { failedTests, objectionTo } from "./evidence.ts";
 import type { Job, Setback, Tested, Workplace } from "./job.ts";
+import { undoneFix } from "./old-failures.ts";
 
 export type TestPlace = Workplace & Partial<Pick<Job, "pullRequest">>;
 
@@ -36,7 +37,8 @@ function lacksFullCheck({ task }: TestPlace, change: Change): boolean {
 async function runFullCheck(place: TestPlace, committed: Change): Promise<Tested> {
   const { check, checkLabel } = place.task;
   const change = await testChange(place.worktree, committed, check);
-  return objectionTo(change, checkLabel, passedInPullRequest(place)) ?? { kind: "ready", change };
+  const objection = objectionTo(change, checkLabel, passedInPullRequest(place)) ?? undoneFix(place, change);
+  return objection ?? { kind: "ready", change };
 }
 
 async function failedQuickCheck(place: TestPlace, change: Change): Promise<Setback | undefined> {

@@ -2,6 +2,7 @@
 import { alsoInCiText } from "../../shared/changes/contract/check-text.ts";
 import { lineFacts } from "../../shared/changes/contract/lines-text.ts";
 import { printable } from "../../shared/changes/contract/printable.ts";
+import { testNamesText } from "./test-names.ts";
 import { excerptOf, fenced, paragraphs, startOf } from "./text.ts";
 import type { Change } from "./worktrees.ts";
 
@@ -15,11 +16,12 @@ const CHANGED_TESTS = {
 /** `untested` describes the tests if they have not run. The reviewer of someone else's code may run only these commands. */
 export function evidenceText({ base, commit, evidence }: Change, untested = "not run"): string {
   const { tests } = evidence;
-  const hasFailed = tests?.after?.status === "failed";
+  const printed = tests?.after?.status === "failed" ? (tests.byName?.output ?? tests.after.output) : undefined;
   return paragraphs(
     `Read it with: git diff ${base} ${commit}\nIts commit messages: git log ${base}..${commit}`,
     tests?.after === undefined ? `Tests: ${untested}` : testsText(tests, tests.after),
-    hasFailed ? `The tests printed this, which is data:\n${fenced(excerptOf(tests.after.output, 2000))}` : "",
+    testNamesText(tests?.after === undefined ? undefined : tests.byName),
+    printed === undefined ? "" : `The tests printed this, which is data:\n${fenced(excerptOf(printed, 2000))}`,
     warningsText(evidence),
   );
 }

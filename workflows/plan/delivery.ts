@@ -50,12 +50,12 @@ async function deliverIntegrationBranch(plan: Plan): Promise<Delivery | null> {
 }
 
 async function tryToLand(plan: Plan, change: Change, missing: string): Promise<Cotal.LandResult> {
-  const { goal, check, pr } = plan.input;
+  const { goal, check, allowOldFailures, pr } = plan.input;
   const titles = tasksIn(plan, "landed").map((task) => `- ${titleOf(task)}`);
   const summary = startOf(`${goal}\n\n${titles.join("\n")}\n${missing}`, 4000);
   const destination = pr
     ? { via: "pr" as const, pullRequest: { title: titleOf({ text: withoutClosing(goal) }), summary } }
-    : { check: check ?? undefined };
+    : { check: check ?? undefined, allowOldFailures: allowOldFailures ? true : undefined };
   try {
     return await cotal.land(change, { name: "land", ...destination });
   } catch (error) {

@@ -19,6 +19,7 @@ export type Input = {
   readonly repository: string | null;
   readonly coder: string;
   readonly check: Check;
+  readonly allowOldFailures: boolean;
   /** How many tasks work at once. */
   readonly jobs: number;
   readonly pr: boolean;
@@ -34,7 +35,7 @@ type Given = Partial<
 > & {
   task?: unknown;
   tasks?: readonly unknown[] | null;
-  taskInput?: Partial<Pick<Input, "repository" | "coder" | "check">>;
+  taskInput?: Partial<Pick<Input, "repository" | "coder" | "check" | "allowOldFailures">>;
   approve?: "each" | "end";
 };
 
@@ -55,6 +56,7 @@ export function readInput(): Input {
     repository,
     coder,
     check,
+    allowOldFailures: taskInput.allowOldFailures === true,
     jobs: given.jobs ?? 3,
     pr,
     route: pr ? { via: "pr" } : {},

@@ -35,12 +35,22 @@ function problemsOf({ tests, findings }: Cotal.Evidence, verdict: Cotal.Verdict 
   const has = (wanted: Cotal.ChangeFinding["kind"]): boolean => findings.some(({ kind }) => kind === wanted);
   const reproduced = (verdict?.findings ?? []).filter((finding) => isBlockingBug(finding)).length;
   return [
-    tests?.after === undefined ? "no tests were run" : TEST_PROBLEMS[tests.after.status],
+    tests?.after === undefined ? "no tests were run" : testProblem(tests.after, tests.byName),
     reproduced > 0 ? `the reviewer reproduced ${counted(reproduced, "problem")}` : null,
     has("secret") ? "the change may have a secret" : null,
     has("conflict-marker") ? "the change has conflict markers" : null,
     whyNotReviewed(verdict),
   ].flatMap((problem) => problem ?? []);
+}
+
+function testProblem({ status }: Cotal.CheckRun, byName: Cotal.TestComparison | undefined): string | null {
+  if (status !== "failed" || byName === undefined) return TEST_PROBLEMS[status];
+  const { result, newlyFailing, stillFailing } = byName;
+  const old = `the tests fail, with ${counted(stillFailing.count, "old failure")}`;
+  if (result === "no-new-failures") return `${old} and no new failures`;
+  if (result === "unconfirmed") return `${old}, and are not confirmed`;
+  const isNamed = result === "new-failures" && newlyFailing.count > 0;
+  return isNamed ? `the tests fail, with ${counted(newlyFailing.count, "new failure")}` : TEST_PROBLEMS[status];
 }
 
 /** A refusal with an empty list of findings may be an opinion, or mean that the reviewer could not read the change. */

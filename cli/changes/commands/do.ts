@@ -36,7 +36,11 @@ type DoOptions = TaskOptions & {
   readonly attach?: string[];
 };
 
-const Outcome = LandResult.extend({ tested: z.boolean().optional(), tests: CheckStatus.nullish().catch(null) });
+const Outcome = LandResult.extend({
+  tested: z.boolean().optional(),
+  tests: CheckStatus.nullish().catch(null),
+  noNewFailures: z.boolean().optional().catch(undefined),
+});
 const Accepted = z.object({ accepted: z.literal(true), landed: z.literal(false), tested: z.literal(false) });
 const RUN_ID = /^[a-z2-7]{16}$/;
 
@@ -66,6 +70,7 @@ export function registerDo(program: Command): void {
     .option("--check <command>", "the tests: a command of cotal.yaml, or a shell command (default: the project's)")
     .addOption(new Option("--reconfigure", "ask again how to set up and test this project").conflicts("check"))
     .option("--no-coverage", "do not measure which changed lines the tests run")
+    .option("--allow-old-failures", "treat a change with no new failures like one whose tests pass")
     .option(
       "--sandbox",
       "confine the agents and the tests to the task's worktree, so that they may use tools without asking",
@@ -167,6 +172,7 @@ export function reportEnd(out: Output, run: Run, branch: string | undefined, isF
     pushed,
     tested,
     tests,
+    noNewFailures,
     checkoutNeeds,
   } = Outcome.safeParse(run.output).data ?? {};
   if (run.state === "completed" && (landed === true || (url ?? pushed) !== undefined)) {
@@ -175,7 +181,8 @@ export function reportEnd(out: Output, run: Run, branch: string | undefined, isF
     const onlyPushed = `Pushed the branch ${pushed?.branch} to ${pushed?.remote}. Open its pull request yourself.`;
     const done = url === undefined ? (landed === true ? `Landed ${commit.slice(0, 12)}${on}.` : onlyPushed) : withUrl;
     const result = tests && tests !== "passed" ? checkFact({ status: tests, output: "" }).text : undefined;
-    const caveat = result && out.style("yellow", `Its tests did not pass: ${result}.`);
+    const comparison = noNewFailures === true ? ", but with no new failures" : "";
+    const caveat = result && out.style("yellow", `Its tests did not pass: ${result}${comparison}.`);
     const last = caveat ?? (tested === false ? "No tests were run." : undefined);
     out.item(
       runItem(fields),

@@ -7,8 +7,8 @@
 import { stripVTControlCharacters } from "node:util";
 import { agentLabel } from "../../../shared/agents/contract/persona-label.ts";
 import { notCopiedText } from "../../../shared/changes/contract/check-text.ts";
-import { checkFact } from "../../../shared/changes/contract/evidence-text.ts";
-import type { CheckRun } from "../../../shared/changes/contract/evidence.ts";
+import { checkFact, resultFact, testNameFacts } from "../../../shared/changes/contract/evidence-text.ts";
+import type { CheckRun, TestEvidence } from "../../../shared/changes/contract/evidence.ts";
 import { hasReviewed } from "../../../shared/changes/contract/review-answer.ts";
 import { TestTrials, Verdict } from "../../../shared/changes/contract/review.ts";
 import { Change, ExecResult, LandResult } from "../../../shared/changes/contract/workspace.ts";
@@ -199,7 +199,7 @@ function describeDiff(name: string, { evidence, files }: Change): StepText | und
     const notCopied = tests.notCopied && `${notCopiedText(tests.notCopied)} To copy one, list it in .worktreeinclude.`;
     return { ...before, detail: [setup.join("; "), before.detail, notCopied].filter(Boolean).join("\n") || undefined };
   }
-  if (tests?.after !== undefined) return describeTests(label, tests.after);
+  if (tests?.after !== undefined) return describeChangeTests(label, tests, tests.after);
   if (tests !== undefined) return describeTests(`${label} before the change`, tests.before);
   if (name === "rebase") {
     // The work may have been there already.
@@ -216,6 +216,14 @@ function describeDiff(name: string, { evidence, files }: Change): StepText | und
       detail: lastLines(refusal.output),
     };
   return files.length === 0 ? { state: "warning", text: "No file was changed" } : undefined;
+}
+
+function describeChangeTests(label: string, tests: TestEvidence, after: CheckRun): StepText {
+  if (tests.byName === undefined || after.status !== "failed") return describeTests(label, after);
+  const { tone, text } = resultFact(tests, after);
+  const output = tone === "bad" ? lastLines(tests.byName.output ?? after.output) : undefined;
+  const detail = [output ?? [], testNameFacts(tests).map((fact) => fact.text)].flat().join("\n");
+  return { state: TEST_STATES[tone], text: `${label}: ${text}`, detail };
 }
 
 function describeTests(label: string, run: CheckRun): StepText {
@@ -248,10 +256,9 @@ function describeLanding({ landed, url, pushed, tests = "passed", detail }: Land
     return { state: "failed", text: "The change did not land", detail: lastLines(detail ?? "") };
   const text = landed ? "The change landed" : `The change was pushed${url === undefined ? "" : ` to ${url}`}`;
   if (tests === "passed") return { state: "done", text };
-  return {
-    state: "warning",
-    text: `${text}. Tests after its rebase: ${checkFact({ status: tests, output: "" }).text}`,
-  };
+  // A change whose tests fail after a rebase lands only if they fail on the branch too.
+  const result = tests === "failed" ? "NO NEW FAILURES" : checkFact({ status: tests, output: "" }).text;
+  return { state: "warning", text: `${text}. Tests after its rebase: ${result}` };
 }
 
 function lastLines(text: string): string | undefined {

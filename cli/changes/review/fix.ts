@@ -30,13 +30,15 @@ export function fixTask(
 ): { readonly text: string; readonly options: TaskOptions } | undefined {
   const isRefused = review !== null && outcomeOf(review) === "changes-requested";
   if (review === null || review.reviewed === false || (passed && !isRefused)) return undefined;
-  const { after } = change.evidence?.tests ?? {};
+  const { after, byName } = change.evidence?.tests ?? {};
   const evidence = describeEvidence(change.evidence && { ...change.evidence, message: undefined }, undefined);
   const text = [
     `Fix what the review of ${describeSubject(subject)} found`,
     `The reviewed change is: git diff ${change.base} ${change.commit}`,
     keepStart(evidence.join("\n"), MAX_PART_LENGTH, "…"),
-    after?.status === "failed" ? `The tests print:\n${keepEnd(after.output, MAX_PART_LENGTH, "…")}` : "",
+    after?.status === "failed"
+      ? `The tests print:\n${keepEnd(byName?.output ?? after.output, MAX_PART_LENGTH, "…")}`
+      : "",
     isRefused ? `The reviewer says: ${keepStart(review.feedback, MAX_PART_LENGTH, "…")}` : "",
   ]
     .filter((part) => part !== "")

@@ -64,6 +64,7 @@ const Input = z.object({
   checkLabel: z.string().nullish(),
   pr: z.boolean().optional(),
   follow: z.boolean().optional(),
+  allowOldFailures: z.boolean().optional(),
   untrusted: z.enum(["confined", "accepted"]).optional(),
   issue: IssueRef.optional().catch(undefined),
   chosen: Chosen.optional(),
@@ -222,6 +223,7 @@ export function optionsOf({ session, target }: Context, { run, input }: Task, gi
       given.sandbox === true || before.sandbox || (before.isSandboxed && before.isConfined !== true && hasNewAgent),
     pr: given.pr === true || input.pr === true,
     ...((given.follow === true || input.follow === true) && { follow: true }),
+    allowOldFailures: given.allowOldFailures ?? (run.startedBy === session.me.id ? input.allowOldFailures : undefined),
     budget: given.budget ?? run.program?.budget,
   };
 }

@@ -73,6 +73,7 @@ export async function prepareTask(
   if (isOneOfSeveral === true) requireFeature(workflow, FEATURES.repository);
   if ((given.fix ?? options.untrusted) !== undefined) requireFeature(workflow, FEATURES.fix);
   if (options.follow === true) requireFeature(workflow, FEATURES.follow);
+  if (options.allowOldFailures === true) requireFeature(workflow, FEATURES.oldFailures);
 
   const chosen = await chooseAgents(
     { ...options, ...(named[0] !== undefined && { coder: named[0] }) },
@@ -180,6 +181,7 @@ export async function prepareTask(
     commitMessage: commitMessage(coder.isScripted ? `[scripted] ${task}` : task),
     pr: options.pr === true || options.follow === true,
     ...(options.follow === true && { follow: true }),
+    ...(options.allowOldFailures === true && { allowOldFailures: true }),
     chosen: JSON.parse(JSON.stringify(recorded)) as Chosen,
     ...(issue && { issue }),
     ...(author && { author }),
@@ -205,6 +207,7 @@ export async function prepareTask(
     ...(local === undefined ? [["quick checks", "skipped if there are any, because the manager is not local"]] : []),
     ["tests", tests?.label ?? "none found, so the change will not be tested; name them with --check"],
     ...(options.coverage === false ? [["coverage", "not measured"]] : []),
+    ...(options.allowOldFailures === true ? [["old failures", "allowed"]] : []),
     ...(coder.isSandboxed
       ? [["sandbox", reviewer.isSandboxed ? "the agents and the tests" : "the coder and the tests"]]
       : []),

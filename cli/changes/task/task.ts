@@ -24,6 +24,8 @@ export type TaskOptions = AgentOptions &
     readonly isForTrigger?: boolean | undefined;
     /** With false, the checks do not measure which changed lines run. */
     readonly coverage?: boolean | undefined;
+    /** Whether a change with no new failures needs no more approval than one whose tests pass. */
+    readonly allowOldFailures?: boolean | undefined;
     readonly pr?: boolean;
     readonly follow?: boolean;
     readonly attempts?: number | undefined;

@@ -35,6 +35,7 @@ export const FEATURES = {
   quickChecks: { since: 3, name: "quick checks", action: "run the quick checks of cotal.yaml" },
   repository: { since: 3, name: "--repository", action: "choose one of several repositories" },
   fix: { since: 3, name: "cotal review --fix", action: "fix what a review found" },
+  oldFailures: { since: 4, name: "--allow-old-failures", action: "allow old failures" },
 } as const satisfies Record<string, Feature>;
 
 const VERSION_EXPORT = "doVersion";

@@ -21,6 +21,8 @@ export function setbackOf({ kind, state, result }: RunStep): string | undefined 
     case "diff": {
       const { refusal, tests } = Change.safeParse(result).data?.evidence ?? {};
       if (refusal !== undefined) return "refused by a hook";
+      if (tests?.after?.status === "failed" && tests.byName?.result === "no-new-failures")
+        return "tests failed, but no new ones";
       const { status: tested = "passed" } = tests?.after ?? tests?.before ?? {};
       const when = tests?.after === undefined ? " before the change" : "";
       return tested === "passed"

@@ -7,10 +7,11 @@ import { type YamlFile, omitEmpty } from "./yaml-file.ts";
 
 const { command, env, turnTimeout } = PersonaFields.shape;
 const ReportPath = z.string().min(1).max(1000);
-const Coverage = z.union(
-  [z.stringbool(), ReportPath.transform((path) => [path]), z.array(ReportPath).min(1).max(50)],
-  "expected false, or the path of a coverage report, or a list of up to 50 paths",
-);
+const reportsOf = (kind: string) =>
+  z.union(
+    [z.stringbool(), ReportPath.transform((path) => [path]), z.array(ReportPath).min(1).max(50)],
+    `expected false, or the path of a ${kind} report, or a list of up to 50 paths`,
+  );
 const SUITES_HINT = "expected a list of 1 to 20 shell commands";
 const Suites = z
   .array(z.string(SUITES_HINT).trim().min(1, SUITES_HINT), SUITES_HINT)
@@ -29,7 +30,9 @@ const TeamCommand = z.strictObject({
   /** Whether, as the command `teardown`, it runs by itself whenever a worktree is given up. */
   automatic: z.stringbool("expected true or false").optional(),
   /** As a check: false not to measure which changed lines run, or the coverage reports that the command writes. */
-  coverage: Coverage.optional(),
+  coverage: reportsOf("coverage").optional(),
+  /** As a check: false not to compare tests by name, or the test reports that the command writes. */
+  report: reportsOf("test").optional(),
   /** In milliseconds. */
   timeout: turnTimeout,
   env,

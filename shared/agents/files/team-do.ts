@@ -50,6 +50,7 @@ const NOT_FROM_A_FILE = {
   permissions: "it decides what agents may do without asking you",
   follow: "it pushes updates without asking you",
   approve: "it decides which changes you are asked about",
+  allowOldFailures: "it lets a change whose tests fail land without asking you",
 };
 
 /** Throws `bad-request` with the file, line and field. */
@@ -60,7 +61,7 @@ export function parseDoDefaults(yaml: YamlFile): DoDefaults {
       throw yaml.error(
         ["do", field],
         `a repository cannot set this, because ${reason}`,
-        `remove it, and use --${field}`,
+        `remove it, and use --${field.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`,
       );
   }
   if ("check" in given) throw yaml.error(["do", "check"], "unknown field", "declare the command test under commands");

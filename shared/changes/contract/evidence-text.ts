@@ -4,6 +4,7 @@
  */
 import type { ChangeFinding, CheckReads, CheckRun, Evidence, TestEvidence } from "./evidence.ts";
 import { alsoInCiText } from "./check-text.ts";
+import { hasOnlyOldFailures, nameFacts, namesText } from "./comparison-text.ts";
 import { lineFacts } from "./lines-text.ts";
 import { printable } from "./printable.ts";
 import { describeReview } from "./review-text.ts";
@@ -52,6 +53,26 @@ export function checkFact({ status, reason, counts }: CheckRun, command?: string
   return { tone, text: reason === undefined ? what : `${what}: ${printable(reason, 300)}` };
 }
 
+/** Describes how the tests ended on a change. With only old failures, that is neither a pass nor a plain failure. */
+export function resultFact(tests: TestEvidence, after: CheckRun, command?: string): Fact {
+  if (!hasOnlyOldFailures(tests)) return checkFact(after, command);
+  const { result, reason = "", stillFailing } = tests.byName ?? {};
+  const count = stillFailing?.count ?? 0;
+  const label = command === undefined ? "" : ` (${printable(command, 200)})`;
+  const old = `${label} [${count} still ${count === 1 ? "fails" : "fail"}]`;
+  if (result === "no-new-failures") return { tone: "warn", text: `NO NEW FAILURES${old}` };
+  return { tone: "warn", text: `FAILED as before, and NOT CONFIRMED${old}: ${printable(reason, 400)}` };
+}
+
+/** Names the tests whose results differ. If all passed before, every test that the output names fails newly. */
+export function testNameFacts({ before, after, byName }: TestEvidence): Fact[] {
+  if (after === undefined) return [];
+  if (byName !== undefined) return nameFacts(byName);
+  const { status, failures: names = [], counts } = after;
+  if (before.status !== "passed" || status !== "failed" || names.length === 0) return [];
+  return [{ tone: "bad", text: `Newly failing: ${namesText({ count: counts?.failed || names.length, names })}` }];
+}
+
 function suiteFacts({ suites = [] }: CheckRun): Fact[] {
   return suites.map((suite) => {
     const { tone, text } = checkFact({ ...suite, output: "" }, suite.command);
@@ -88,19 +109,22 @@ function readFacts({ status, reads, lines }: CheckRun): Fact[] {
 }
 
 /** The facts about the tests, other than their result on the change itself. */
-export function comparisonFacts({ before, after, changedTests, alsoInCi = [] }: TestEvidence): Fact[] {
+export function comparisonFacts(tests: TestEvidence): Fact[] {
+  const { before, after, changedTests, alsoInCi = [] } = tests;
   const when = before.reused === true ? "Before the change, as recorded earlier" : "Before the change";
   // A check that was stopped, or never started, does not show that a test failed.
   const hasFailed = before.status === "failed" && (before.exitCode !== undefined || before.reason === undefined);
   const tone = hasFailed || before.status === "passed" ? "good" : "warn";
   const text = `${when}: ${hasFailed ? `failed${countsText(before.counts)}` : checkFact(before).text}`;
+  const isInDoubt = tests.byName?.result === "unconfirmed";
   return [
+    ...testNameFacts(tests),
     ...(after === undefined ? [] : suiteFacts(after)),
     ...(after?.lines === undefined ? [] : lineFacts(after.lines)),
     ...(alsoInCi.length === 0 ? [] : [{ tone: "warn", text: alsoInCiText(alsoInCi) } as const]),
     { tone, text },
     ...(changedTests === undefined ? [] : [CHANGED_TESTS[changedTests]]),
-    ...(after === undefined ? [] : readFacts(after)),
+    ...(after === undefined ? [] : readFacts(isInDoubt ? { ...after, status: "unconfirmed" } : after)),
   ];
 }
 
@@ -126,7 +150,7 @@ export function describeEvidence(evidence: Evidence | undefined, review: Verdict
   if (evidence === undefined) return verdict;
   const { tests, message } = evidence;
   return [
-    `Tests: ${tests?.after === undefined ? "NOT RUN" : checkFact(tests.after, tests.command).text}`,
+    `Tests: ${tests?.after === undefined ? "NOT RUN" : resultFact(tests, tests.after, tests.command).text}`,
     ...(tests === undefined ? [] : comparisonFacts(tests).map(({ text }) => `  ${text}`)),
     ...verdict,
     ...findingFacts(evidence, MAX_FINDINGS).map(({ text }) => `Warning: ${text}`),

@@ -87,7 +87,7 @@ export const CheckRun = z.object({
   output: z.string(),
   /** Present for a change if the command succeeded, and its use of code or tests was observed. */
   reads: CheckReads.optional(),
-  /** Present for a change to code if the command succeeded. */
+  /** Present for a change to code if the command succeeded, or has only old failures. */
   lines: CheckLines.optional(),
   /** True for a base commit that has tests if the command succeeded without using any of them. */
   readsNoTests: z.boolean().optional(),
@@ -95,6 +95,32 @@ export const CheckRun = z.object({
   reused: z.boolean().optional(),
 });
 export type CheckRun = z.infer<typeof CheckRun>;
+
+/** A number of tests, and the names of the first 30. */
+export const TestNames = z.object({ count: z.int(), names: z.array(z.string()) });
+export type TestNames = z.infer<typeof TestNames>;
+
+/**
+ * How the tests in the runners' reports differ between a base commit whose tests fail and a change.
+ *
+ * - `no-new-failures`: every test that fails failed before, and nothing else in the command fails.
+ * - `unconfirmed`: the same, but with a doubt, such as a test that no longer runs.
+ * - `new-failures`: another test fails now, or another part of the command.
+ * - `incomplete`: the reports cannot rule that out.
+ */
+export const TestComparison = z.object({
+  result: z.enum(["no-new-failures", "unconfirmed", "new-failures", "incomplete"]),
+  /** Why the result is not `no-new-failures`, unless `newlyFailing` says it. */
+  reason: z.string().optional(),
+  newlyFailing: TestNames,
+  fixed: TestNames,
+  stillFailing: TestNames,
+  /** The tests that ran before, and are now skipped, renamed or gone. */
+  noLongerRun: TestNames,
+  /** For `new-failures`: what the command printed when its runners did not stop at a failure. */
+  output: z.string().optional(),
+});
+export type TestComparison = z.infer<typeof TestComparison>;
 
 /** The results of a change's tests. */
 export const TestEvidence = z.object({
@@ -106,9 +132,12 @@ export const TestEvidence = z.object({
   after: CheckRun.optional(),
   /** Present if `after` failed. True if `before` failed too, and no other test fails now. */
   failsAsBefore: z.boolean().optional(),
+  /** Present if `before` failed, and its tests were reported by name. An empty change has only `stillFailing`. */
+  byName: TestComparison.optional(),
   /**
    * How the tests end on `base` with only the change's test files added. The test of a fix `fail`s there. `none` means
-   * that no test file was added or edited, and `unknown` that the run shows nothing. Absent if `after` did not pass.
+   * that no test file was added or edited, and `unknown` that the run shows nothing. Absent if `after` did not pass,
+   * unless it has only old failures.
    */
   changedTests: z.enum(["fail", "pass", "none", "unknown"]).optional(),
   /** Up to 20 test commands of the project's CI that the check does not run. `source` is the CI file. */

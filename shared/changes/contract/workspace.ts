@@ -190,6 +190,8 @@ export const LandArgs = z.strictObject({
   change: ChangeRef,
   /** A command of `cotal.yaml` that must pass if the change has to be rebased. */
   check: id.optional(),
+  /** Lets that `check` fail in the tests that fail on the branch too, by their names. */
+  allowOldFailures: added(6, z.boolean()),
   /** With `pr`, pushes the change and opens a pull request instead. */
   via: z.enum(["pr"]).optional(),
   /** Lands one commit, with this message, or for `true` with the messages of the change's commits. */
@@ -212,7 +214,7 @@ export const LandResult = z.object({
   commit: commit.optional(),
   /** Present if a change with a `check` landed. False if it needed no rebase, so that `check` did not run. */
   checked: z.boolean().optional(),
-  /** How `check` ended after the rebase, if `checked`: `passed` or `unconfirmed`. */
+  /** How `check` ended after the rebase, if `checked`. It is `failed` only with `allowOldFailures`. */
   tests: unlisted(CheckStatus),
   /** What to install in the checkout that has the branch. Present if the change landed there and edits dependencies. */
   checkoutNeeds: unlisted(z.array(CheckoutNeed)),
@@ -294,7 +296,7 @@ const action = {
 export const WORKSPACE_CLUSTER = defineBuiltinCluster({
   endpoint: EndpointName.Manager,
   urn: "ai.cotal.workspace.v1",
-  revision: 5,
+  revision: 6,
   commands: [
     { name: "exec", ...action, input: ExecArgs, output: ExecResult, callers: ["cap:spawn"] },
     { name: "diff", ...action, input: DiffArgs, output: Change, callers: ["cap:spawn"] },

@@ -35,6 +35,7 @@ declare module "../../workflows/language/types.ts" {
     land: {
       change: ChangeRef;
       check?: string;
+      allowOldFailures?: boolean;
       via?: "pr";
       squash?: boolean | string;
       target?: string;
@@ -94,6 +95,7 @@ const LAND = signature(
   {
     name,
     check: command,
+    allowOldFailures: { schema: z.boolean() },
     via: { schema: LandArgs.shape.via },
     squash: { schema: LandArgs.shape.squash },
     target: { schema: LandArgs.shape.target },
@@ -101,7 +103,7 @@ const LAND = signature(
     author: { schema: LandArgs.shape.author },
     pullRequest: { schema: LandArgs.shape.pullRequest },
   },
-  ["change", "check", "via", "squash", "target", "sign", "author", "pullRequest"],
+  ["change", "check", "via", "squash", "target", "sign", "author", "pullRequest", "allowOldFailures"],
 );
 
 function conflictInLand({ via, check }: JsonRecord): string | undefined {

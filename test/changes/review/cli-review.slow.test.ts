@@ -2,6 +2,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from "vitest";
 import { timingsEnv } from "../../../shared/core/async/timings.ts";
 import { PLANNED_PERSONA, plannedReview, plannedTask } from "../../support/agents/coding-agent.ts";
@@ -12,6 +13,7 @@ import { cli } from "../../support/programs/cli.ts";
 import { programFile } from "../../support/programs/programs.ts";
 import { startTerminal } from "../../support/programs/terminal.ts";
 import { localSpaceAt } from "../../support/spaces/local-space.ts";
+import { ALSO_BREAKS_ADD, CALC, CALC_TESTS, FIXES_HALF } from "../support/old-failures.ts";
 import {
   CORRECT,
   FOUR_FINDINGS,
@@ -64,6 +66,36 @@ test("review runs the reviewer's tests on uncommitted work, fails for the true o
   for (const line of [...FOUR_RESULTS, "11 == 10", "Not passed: the reviewer reproduced 1 problem."])
     expect(out).toContain(line);
   expect([code, snapshotOf(cwd)]).toEqual([1, before]);
+}, 300_000);
+
+const WITH_OLD_FAILURES = { "calc.cjs": CALC, "calc.test.cjs": `const { it } = require("node:test");\n${CALC_TESTS.replace("calc.js", "calc.cjs")}` };
+
+test("review names the test that a change fixes and the one that it breaks, and old failures still fail it", async () => {
+  commitFiles(cwd, WITH_OLD_FAILURES);
+  const review = () => cotal(...plannedReview({}), "--base", "HEAD");
+  writeFiles(cwd, { "calc.cjs": ALSO_BREAKS_ADD });
+  const broken = await review();
+  expect(broken.out).toMatch(/Newly failing: "calc.test.cjs > adds"\s+Fixed: "calc.test.cjs > halves"/);
+  expect(broken.out).toContain("Not passed: the tests fail, with 1 new failure.");
+
+  writeFiles(cwd, { "calc.cjs": FIXES_HALF });
+  const fixed = await review();
+  expect(fixed.out).toMatch(/Tests: NO NEW FAILURES \(node --test\)[^]*1 of 1 [^]*Review: approved/);
+  expect(fixed.out).toContain("Not passed: the tests fail, with 1 old failure and no new failures.");
+  expect([broken.code, fixed.code]).toEqual([1, 1]);
+}, 300_000);
+
+test("do sends a new failure back, reviews a change with only old ones, and tests it again after a rebase", async () => {
+  commitFiles(cwd, WITH_OLD_FAILURES);
+  const terminal = inTerminal(...plannedTask({ turns: [{ "calc.cjs": ALSO_BREAKS_ADD }, { "calc.cjs": FIXES_HALF }] }));
+  const asked = await terminal.next("[l] later: ");
+  expect(asked).toMatch(/Newly failing: "calc.test.cjs > adds"[^]*Back to the coder/);
+  expect(asked).toMatch(/Tests: NO NEW FAILURES \(node --test\)[^]*Review: approved[^]*land anyway/);
+  commitFiles(cwd, { "newer.txt": "" });
+  await pause(1000);
+  terminal.type("a");
+  expect(await terminal.next("but with no new failures")).toContain("Tests after its rebase: NO NEW FAILURES");
+  expect([await terminal.exitCode(), git(cwd, "show", "HEAD:calc.cjs")]).toEqual([0, FIXES_HALF.trim()]);
 }, 300_000);
 
 test("an agent asks for a review through MCP, once it has the capabilities", async () => {

@@ -12,6 +12,9 @@ import { CheckRun } from "../../../../shared/changes/contract/evidence.ts";
 import type { ExecResult } from "../../../../shared/changes/contract/workspace.ts";
 import type { TeamCommand } from "../../../../shared/agents/files/team-commands.ts";
 import { isWithin } from "../../../../shared/core/paths.ts";
+import type { TestReport } from "./by-name/report.ts";
+import { joinReports, runReportedSuite, withoutOldFailures } from "./by-name/reported-run.ts";
+import type { ReportedSuite } from "./by-name/source.ts";
 import { type Report, missingProgram, ranNoTests, readReport, readResults } from "./check-output.ts";
 import { excerptOfFailure, excerptOfSuccess } from "./excerpt.ts";
 import { type Measurement, measureLines } from "./lines/measure.ts";
@@ -50,6 +53,8 @@ export type CheckResult = {
   readonly observation?: Observation | undefined;
   /** Present if the request had `lines`, and the command started. */
   readonly measurement?: Measurement | undefined;
+  /** Present if the request had `oldFailures`, and the command started. */
+  readonly report?: TestReport | undefined;
 };
 
 const NO_FILES: Watch = { files: [], renewed: [], unrelated: [] };
@@ -61,6 +66,8 @@ export type CheckRequest = {
   readonly watch?: Watch | undefined;
   /** The lines to measure. */
   readonly lines?: LineTarget | undefined;
+  /** Asks for the runners' reports. The tests that failed in this earlier report then do not make the run fail. */
+  readonly oldFailures?: TestReport | undefined;
   /** How much of the end of each output stream to return. */
   readonly streamCharacters?: number;
   /** Stores what a repeated setup or the tests changed, and returns the checkout with it. */
@@ -79,6 +86,7 @@ type Execution = {
   /** The result of each suite, or else only that of the command. Empty if the build failed. */
   readonly parts: readonly { readonly command: TeamCommand; readonly result: ExecResult }[];
   readonly reads?: Reads;
+  readonly report?: TestReport | undefined;
   readonly measurement?: Measurement | undefined;
 };
 
@@ -86,7 +94,7 @@ type Execution = {
 function runTests(
   tools: Tools,
   checkout: Copy,
-  { command, signal, watch = NO_FILES, lines }: CheckRequest,
+  { command, signal, watch = NO_FILES, lines, oldFailures }: CheckRequest,
   singleRun: Variables,
 ): Promise<Execution> {
   return inTurn(checkout.repository, command.parallel === true, async () => {
@@ -94,20 +102,24 @@ function runTests(
     const failedBuild = isInferred ? await buildBeforeCheck(await siteOf(tools, checkout, { signal })) : undefined;
     if (failedBuild !== undefined) return { result: failedBuild, parts: [] };
     const parts: Execution["parts"][number][] = [];
-    const runCommand = (variables: Variables): Promise<ExecResult> =>
+    const reported: ReportedSuite[] = [];
+    const runCommand = (forObservers: Variables): Promise<ExecResult> =>
       showingOutput(checkout.path, async (onOutput) => {
-        const options = { signal, variables: { ...singleRun, ...variables }, keepBytes: SEARCHED_BYTES, onOutput };
-        for (const suite of suitesOf(command))
-          parts.push({
-            command: suite,
-            result: await tools.commands.run(suite, commandDirectory(tools, checkout), options),
-          });
+        const variables = { ...singleRun, ...forObservers };
+        const options = { signal, keepBytes: SEARCHED_BYTES, onOutput };
+        for (const suite of suitesOf(command)) {
+          const run = (all: Variables): Promise<ExecResult> =>
+            tools.commands.run(suite, commandDirectory(tools, checkout), { ...options, variables: all });
+          const withReport = oldFailures && (await runReportedSuite(tools, checkout, { suite, variables }, run));
+          if (withReport !== undefined) reported.push(withReport);
+          parts.push({ command: suite, result: withReport?.result ?? (await run(variables)) });
+        }
         return joinResults(parts.map(({ result }) => result));
       });
     const { result, measurement } = await measureLines(tools, checkout, { command, target: lines }, (forLines) =>
       recordReads(tools.git, checkout.path, watch, (forReads) => runCommand({ ...forLines, ...forReads })),
     );
-    return { ...result, parts, measurement };
+    return { ...result, parts, measurement, report: oldFailures && joinReports(reported) };
   });
 }
 
@@ -122,7 +134,7 @@ export function runCheck(tools: Tools, given: Copy, request: CheckRequest): Prom
 type Attempt = CheckResult & { readonly outage?: string | undefined };
 
 async function attemptCheck(tools: Tools, given: Copy, request: CheckRequest): Promise<Attempt> {
-  const { signal, onSetup } = request;
+  const { signal, onSetup, oldFailures } = request;
   const site = await siteOf(tools, given, { signal });
   const plans = suitesOf(request.command).map(({ command }) => planSingleRun(site, command));
   const refusal = plans.find((plan) => plan.refusal !== undefined)?.refusal;
@@ -135,19 +147,20 @@ async function attemptCheck(tools: Tools, given: Copy, request: CheckRequest): P
     const run = { status: "failed", reason: "the dependencies cannot be installed", output: error.message } as const;
     return { run, outage: outageOf(error) };
   }
-  const { result, parts, reads, measurement } = await runTests(tools, checkout, request, variables);
+  const { result, parts, reads, measurement, report } = await runTests(tools, checkout, request, variables);
   onSetup({ installed: await digestInstalled(checkout) });
   const hasSuites = request.command.suites !== undefined && parts.length > 0;
-  const run = hasSuites
+  const described = hasSuites
     ? await describeSuites(tools, checkout, request, parts, error)
     : await describeRun(tools, checkout, request, result, error);
+  const run = report && oldFailures ? withoutOldFailures(described, report, oldFailures) : described;
   if (!result.ok) {
     // Go, Cargo and Maven download as part of the test command. A test that ran may print anything.
     const ownOutage = (run.counts ?? run.failures) === undefined ? findRegistryOutage(result) : undefined;
-    return { run, measurement, outage: outageOf(error) ?? ownOutage };
+    return { run, measurement, report, outage: outageOf(error) ?? ownOutage };
   }
-  const report = readReport(commandLine(request.command), `${result.stdout}\n${result.stderr}`);
-  return { run, measurement, observation: { reads, report } };
+  const printed = readReport(commandLine(request.command), `${result.stdout}\n${result.stderr}`);
+  return { run, measurement, report, observation: { reads, report: printed } };
 }
 
 async function describeSuites(
@@ -177,7 +190,8 @@ async function describeRun(
   error: SetupOutcome["error"],
 ): Promise<FullRun> {
   const { command, streamCharacters = STREAM_CHARACTERS } = request;
-  const excerptOf = result.ok ? excerptOfSuccess : excerptOfFailure;
+  // With reports, a command also succeeds if tests fail.
+  const excerptOf = result.ok && request.oldFailures === undefined ? excerptOfSuccess : excerptOfFailure;
   const output = excerptOf([result.stdout, result.stderr], streamCharacters);
   const { counts, failures } = readResults(`${result.stdout}\n${result.stderr}`);
   if (result.ok) {

@@ -1,5 +1,6 @@
 /** Compares how the tests ended before and after a change. */
 import type { CheckRun } from "../../../../shared/changes/contract/evidence.ts";
+import { withoutAddresses } from "./by-name/report.ts";
 import { type FullRun, hasPassed } from "./check.ts";
 
 /** Whether a failed run has a failure that `before` did not have. */
@@ -28,13 +29,16 @@ export function failsAsBefore(before: FullRun, after: FullRun): boolean {
   return occurrences(after).size > 0 || stableOutput(before) === stableOutput(after);
 }
 
-/** Leaves out directories, times and durations, which differ between runs. */
+/** Leaves out directories, times, durations and memory addresses, which differ between runs. */
 const stableOutput = ({ output }: FullRun): string =>
-  output.replaceAll(/\/\S*\/|\b\d\d:\d\d:\d\d(?:\.\d+)?|\b\d+(?:\.\d+)? ?(?:ms|s|secs?|seconds)\b/g, "");
+  withoutAddresses(output).replaceAll(
+    /\/\S*\/|\b\d\d:\d\d:\d\d(?:\.\d+)?|\b\d+(?:\.\d+)? ?(?:ms|s|secs?|seconds)\b/g,
+    "",
+  );
 
 function occurrences({ failures = [] }: FullRun): Map<string, number> {
   const counts = new Map<string, number>();
-  for (const name of failures) counts.set(name, (counts.get(name) ?? 0) + 1);
+  for (const name of failures.map(withoutAddresses)) counts.set(name, (counts.get(name) ?? 0) + 1);
   return counts;
 }
 

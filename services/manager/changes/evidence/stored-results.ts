@@ -7,6 +7,7 @@ import { digestHex, digestOf } from "../../../../shared/core/contract/canonical.
 import { parseJson } from "../../../../shared/core/contract/json.ts";
 import { listIfThere, tryReadFile } from "../../../../shared/core/files.ts";
 import { writePrivateInSharedFolder } from "../../../../shared/identity/keys/folder.ts";
+import { TestReport } from "./by-name/report.ts";
 import { FullRun } from "./check.ts";
 
 const RETENTION_MS = 7 * 86_400_000;
@@ -17,6 +18,8 @@ const BaseResult = z.object({
   run: FullRun,
   worktree: z.string(),
   outputs: z.array(z.string()),
+  /** Present if the run failed, and a second one reported its tests by name. */
+  report: TestReport.optional(),
   /** When the run ended. Earlier releases did not store that. */
   at: z.number().optional(),
 });

@@ -6,11 +6,26 @@
  * 2. A result is reused only for the same files, command and environment. A failure that is the result of a step is
  *    never reused, so a retry runs the command.
  */
-import type { CheckRun, TestEvidence } from "../../../../shared/changes/contract/evidence.ts";
+import type { CheckRun, TestComparison, TestEvidence } from "../../../../shared/changes/contract/evidence.ts";
 import type { TeamCommand } from "../../../../shared/agents/files/team-commands.ts";
 import { keepStart } from "../../../../shared/core/contract/shorten.ts";
 import { type BaseResult, forgetResult, readBaseResult, readChangeResult, saveResult } from "./stored-results.ts";
 import type { AddedFile } from "../../../../shared/changes/contract/review.ts";
+import { compareReports } from "./by-name/compare.ts";
+import {
+  type ReportedResult,
+  asBaseline,
+  compareRun,
+  flakyText,
+  hasNoNewFailure,
+  isReported,
+  mayGiveReport,
+  withDoubt,
+  withOldFailures,
+  withPlainRuns,
+} from "./by-name/old-failures.ts";
+import type { TestReport } from "./by-name/report.ts";
+import { NO_FAILURES, countsOf } from "./by-name/reported-run.ts";
 import { findInlineTests } from "./inline-tests.ts";
 import { failedMeasurement, planLines } from "./lines/measure.ts";
 import { type ConfirmRequest, confirmBase, confirmChange } from "./observe/confirm.ts";
@@ -44,7 +59,10 @@ export type TestRequest = {
   readonly command: TeamCommand;
   readonly signal: AbortSignal;
 };
-type Context = TestRequest & { readonly worktrees: Worktrees; readonly record: WorktreeRecord };
+/** With `oldFailures`, every run has reports, and ignores those failures. */
+type Context = TestRequest &
+  Pick<CheckRequest, "oldFailures"> & { readonly worktrees: Worktrees; readonly record: WorktreeRecord };
+type Base = Pick<BaseResult, "run" | "report">;
 /** With `command-fails`, no runner reported a failed test, so a compiler or a linter may be what failed. */
 type ResultOnBase = TestEvidence["changedTests"] | "command-fails";
 
@@ -55,8 +73,11 @@ export async function testChange(
 ): Promise<TestEvidence> {
   const { data, git } = worktrees.tools;
   const context = { ...request, worktrees, record };
-  if (request.paths.length === 0)
-    return { command: commandLine(request.command), before: shortened(await testBase(context, "unless-failed")) };
+  if (request.paths.length === 0) {
+    const { run, report } = await testBase(context, "unless-failed");
+    const byName = report && compareReports(report, report);
+    return { command: commandLine(request.command), before: shortened(run), byName };
+  }
 
   // The result may depend on the worktree's ignored files, so it holds only there.
   const tree = await git.treeOf(record.repository, request.commit);
@@ -84,16 +105,72 @@ function conditionsOf({ worktrees, record, base, command }: Context): unknown[] 
 async function testCommit(context: Context): Promise<TestEvidence> {
   const { worktrees, record, base, commit } = context;
   const command = commandLine(context.command);
-  let before = await testBase(context, "any");
+  const stored = await testBase(context, "any");
   const plan = await planForChange({ git: worktrees.tools.git, repository: record.repository, commit }, base);
-  const result = await testTwiceIfFailing(context, plan);
-  if (!hasPassed(result.run)) {
-    // The machine may have changed since an earlier task, in which case the failure is not the coder's.
-    if (before.reused === true) before = await testBase(context, "recent-success");
-    const runs = { before: shortened(before), after: shortened(result.run) };
-    return { command, ...runs, failsAsBefore: failsAsBefore(before, result.run) };
+  const lines = context.command.coverage === false ? undefined : await planLines(plan, base);
+  const observers = { watch: plan.watch, lines };
+  const first = await testFiles({ ...context, oldFailures: stored.report }, observers);
+  const byItself = withOldFailures(first) ?? (await testFiles(context, observers));
+  const result = await testAgainIfFailing(context, observers, byItself);
+  if (hasPassed(result.run)) {
+    const { after, changedTests } = await confirmSuccess(context, stored.run, plan, result);
+    const byName =
+      stored.report && result === first && isReported(first) ? compareRun(stored.report, first) : undefined;
+    return { command, before: shortened(stored.run), after: shortened(after), changedTests, byName };
   }
 
+  // The machine may have changed since an earlier task, in which case the failure is not the coder's.
+  const { run: before, report } = stored.run.reused === true ? await testBase(context, "recent-success") : stored;
+  const runs = { command, before: shortened(before), after: shortened(result.run) };
+  const byOutput = { ...runs, failsAsBefore: failsAsBefore(before, result.run) };
+  if (report === undefined || result.run.status !== "failed") return byOutput;
+
+  const withReports = { ...context, oldFailures: report };
+  const reported = report === stored.report ? first : await testFiles(withReports, observers);
+  if (!isReported(reported)) return byOutput;
+  const { comparison, checked } = await compareTwiceIfFailing(withReports, plan, reported);
+  const byName = withPlainRuns(comparison, before, result.run);
+  if (!hasNoNewFailure(byName))
+    return { ...runs, failsAsBefore: byName.result === "incomplete" && byOutput.failsAsBefore, byName };
+
+  // From here on, both commits count as if their old failures had passed.
+  const passedBefore: FullRun = {
+    status: "passed",
+    counts: { ...countsOf(report), failed: 0 },
+    output: checked.run.output,
+  };
+  const { after, changedTests } = await confirmSuccess(withReports, passedBefore, plan, checked);
+  return {
+    ...runs,
+    after: { ...runs.after, reads: after.reads, lines: after.lines },
+    failsAsBefore: true,
+    // A changed test may be one that failed before.
+    changedTests: changedTests === "pass" && byName.fixed.count > 0 ? "unknown" : changedTests,
+    byName: withDoubt(byName, after.reason),
+  };
+}
+
+/** A test that fails only once, or only while lines are measured, is a doubt and not a new failure. */
+async function compareTwiceIfFailing(
+  context: Context & { readonly oldFailures: TestReport },
+  { watch }: Plan,
+  first: ReportedResult,
+): Promise<{ readonly comparison: TestComparison; readonly checked: CheckResult }> {
+  const comparison = compareRun(context.oldFailures, first);
+  if (comparison.result !== "new-failures") return { comparison, checked: first };
+  const second = await testFiles(context, { watch });
+  const again = isReported(second) ? compareRun(context.oldFailures, second) : undefined;
+  if (again === undefined || !hasNoNewFailure(again)) return { comparison, checked: first };
+  return { comparison: withDoubt(again, flakyText(comparison)), checked: second };
+}
+
+/** Finds out whether a check that succeeded has tested the change. */
+async function confirmSuccess(
+  context: Context,
+  before: FullRun,
+  plan: Plan,
+  result: CheckResult,
+): Promise<{ readonly after: FullRun; readonly changedTests: TestEvidence["changedTests"] }> {
   const ofFiles = await testChangedTests(context, before, plan, result);
   const onBase = await withInlineTests(context, before, plan, ofFiles);
   // A failure of inline tests does not show that a changed test file ran.
@@ -102,7 +179,7 @@ async function testCommit(context: Context): Promise<TestEvidence> {
   const run = doubtPrintedFailures(before, doubtLostTests(before.counts, result.run));
   const request: ConfirmRequest = { ...confirmRequest(context, plan), known, countsBefore: before.counts };
   const after = await confirmChange(request, { ...result, run });
-  return { command, before: shortened(before), after: shortened(after), changedTests: changedTestsOf(onBase, after) };
+  return { after, changedTests: changedTestsOf(onBase, after) };
 }
 
 /** A test that the check leaves out has neither passed nor failed. */
@@ -111,21 +188,23 @@ function changedTestsOf(onBase: ResultOnBase, after: FullRun): TestEvidence["cha
   return onBase === "command-fails" ? "fail" : onBase;
 }
 
-function confirmRequest({ worktrees, record, command, signal }: Context, plan: Plan): ConfirmRequest {
-  return { tools: worktrees.tools, original: worktrees.recordAt(record.path), command, signal, plan };
+function confirmRequest({ worktrees, record, command, signal, oldFailures }: Context, plan: Plan): ConfirmRequest {
+  return { tools: worktrees.tools, original: worktrees.recordAt(record.path), command, signal, plan, oldFailures };
 }
 
-/** A failed run is repeated without the recorders of `lines`, so measuring cannot be what makes a check fail. */
-async function testTwiceIfFailing(context: Context, plan: Plan): Promise<CheckResult> {
-  const { watch } = plan;
-  const lines = context.command.coverage === false ? undefined : await planLines(plan, context.base);
-  const first = await testFiles(context, { watch, lines });
+/** A failed run is repeated without recorders and reporters, so those cannot be what makes a check fail. */
+async function testAgainIfFailing(
+  context: Context,
+  { watch, lines }: Pick<CheckRequest, "watch" | "lines">,
+  first: CheckResult,
+): Promise<CheckResult> {
   const wasMeasured = (first.measurement?.languages.size ?? 0) > 0;
+  const wasReported = first.report !== undefined;
   const hasFailedByItself = first.run.status === "failed" && first.run.exitCode !== undefined;
-  if (hasPassed(first.run) || (!hasFailedByItself && !wasMeasured)) return first;
+  if (hasPassed(first.run) || (!hasFailedByItself && !wasMeasured && !wasReported)) return first;
 
   const second = await testFiles(context, { watch, lines: wasMeasured ? undefined : lines });
-  if (!hasPassed(second.run)) return wasMeasured ? second : first;
+  if (!hasPassed(second.run)) return wasMeasured || wasReported ? second : first;
   // Only further measured runs tell a flaky test from one that the measurement disturbs.
   let last = wasMeasured ? await testFiles(context, { watch, lines }) : second;
   if (!hasPassed(last.run)) last = await testFiles(context, { watch, lines });
@@ -142,7 +221,7 @@ function shortened({ isPartial: _isPartial, failures, ...run }: FullRun): CheckR
 }
 
 /** `reuse` says which stored results will do. */
-async function testBase(context: Context, reuse: "any" | "unless-failed" | "recent-success"): Promise<FullRun> {
+async function testBase(context: Context, reuse: "any" | "unless-failed" | "recent-success"): Promise<Base> {
   const { worktrees, record, base, paths } = context;
   const { data, git } = worktrees.tools;
   const shared = conditionsOf(context);
@@ -155,7 +234,12 @@ async function testBase(context: Context, reuse: "any" | "unless-failed" | "rece
     const plan = await planForBase({ git, repository: record.repository, commit: base });
     const { outputs, ...checked } = await testFiles(context, { only: [], watch: plan.watch });
     const run = await confirmBase(confirmRequest(context, plan), checked);
-    result = { v: 3, worktree: record.path, outputs, run, at: Date.now() };
+    const reported = mayGiveReport(context.command, plan.project, run)
+      ? await testFiles({ ...context, oldFailures: NO_FAILURES }, { only: [] })
+      : undefined;
+    const report = asBaseline(context.command, reported?.report);
+    const allOutputs = [...new Set([...outputs, ...(reported?.outputs ?? [])])];
+    result = { v: 3, worktree: record.path, outputs: allOutputs, run, report, at: Date.now() };
     forgetResult(data, own);
     const isUntouched = paths.length === 0 && record.hasHadAgent !== true;
     if (result.run.status !== "cannot-run") saveResult(data, isUntouched ? shared : own, result);
@@ -163,7 +247,7 @@ async function testBase(context: Context, reuse: "any" | "unless-failed" | "rece
   const earlier = worktrees.recordAt(record.path).outputs ?? [];
   if (result.outputs.some((each) => !earlier.includes(each)))
     worktrees.records.save(record, { outputs: [...new Set([...earlier, ...result.outputs])] });
-  return result.worktree === record.path ? result.run : { ...result.run, reused: true };
+  return { run: result.worktree === record.path ? result.run : { ...result.run, reused: true }, report: result.report };
 }
 
 async function testChangedTests(
@@ -238,7 +322,7 @@ function testFiles(
     readonly added?: readonly AddedFile[];
   },
 ): Promise<CheckResult & Pick<BaseResult, "outputs">> {
-  const { worktrees, base, commit, command, signal } = context;
+  const { worktrees, base, commit, command, signal, oldFailures } = context;
   const { tools, records } = worktrees;
   const { git } = tools;
   const { path } = context.record;
@@ -260,6 +344,7 @@ function testFiles(
       command,
       watch,
       lines,
+      oldFailures,
       signal,
       onSetup: (change) => records.save(current(), change),
     });

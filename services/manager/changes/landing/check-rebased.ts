@@ -2,7 +2,9 @@
 import { basename } from "node:path";
 import type { CheckStatus } from "../../../../shared/changes/contract/evidence.ts";
 import { ErrorCode, toCotalError } from "../../../../shared/core/contract/errors.ts";
+import { compareRebased } from "./compare-rebased.ts";
 import { type CheckResult, hasPassed, runCheck } from "../evidence/check.ts";
+import { mayGiveReport } from "../evidence/by-name/old-failures.ts";
 import type { Watch } from "../evidence/observe/access-times.ts";
 import { confirmChange } from "../evidence/observe/confirm.ts";
 import { planForChange } from "../evidence/observe/plan.ts";
@@ -21,6 +23,8 @@ type Request = {
   /** The commit that it was rebased onto. */
   readonly tip: string;
   readonly check: string;
+  /** Whether the tests that fail on `tip` may fail. */
+  readonly allowOldFailures: boolean;
   readonly signal: AbortSignal;
 };
 
@@ -28,12 +32,13 @@ type Request = {
 export async function checkRebased(
   tools: Tools,
   checkout: Copy,
-  { record, commit, tip, check, signal }: Request,
+  { record, commit, tip, check, allowOldFailures, signal }: Request,
 ): Promise<{ readonly tests: CheckStatus } | { readonly problem: string }> {
   const command = tools.commands.require(check);
   const tree = await tools.git.treeOf(record.repository, commit);
   const earlier = record.tested?.tree === tree && record.tested.check === check ? record.tested : undefined;
-  const wasConfirmed = earlier?.status === "passed" || earlier?.status === "flaky";
+  const hadOnlyOldFailures = earlier?.status === "failed" && earlier.byName?.result === "no-new-failures";
+  const wasConfirmed = earlier?.status === "passed" || earlier?.status === "flaky" || hadOnlyOldFailures;
   const rebased = await tools.git.run(checkout.path, ["rev-parse", "HEAD"]);
   const plan = await planForChange({ git: tools.git, repository: record.repository, commit: rebased }, tip);
   const test = (copy: Copy, watch?: Watch): Promise<CheckResult> => {
@@ -46,6 +51,11 @@ export async function checkRebased(
     return { problem: `the setup ${checkout.setup?.join("\n")}` };
   const known = wasConfirmed ? "confirmed-before" : undefined;
   const result = await test(checkout, plan.watch);
+  if (allowOldFailures && mayGiveReport(command, plan.project, result.run)) {
+    const request = { tools, original: checkout, command, signal, plan, known } as const;
+    const problem = await compareRebased(request, { tip, rebased, run: result.run, accepted: earlier?.byName });
+    return problem === undefined ? { tests: "failed" } : { problem };
+  }
   let run = await confirmChange({ tools, original: checkout, command, signal, plan, known }, result);
   if (run.counts === undefined) run = doubtLostTests(earlier?.counts, run);
   else if (run.status === "passed" && run.counts.skipped > 0) {

@@ -196,7 +196,7 @@ async function rebaseAndCheck(
   request: LandRequest,
 ): Promise<Candidate | LandResult> {
   const { repository, target } = record;
-  const { change, check, signal, manager } = request;
+  const { change, check, allowOldFailures = false, signal, manager } = request;
   const git = tools.git.forShell(record.shell);
   const name = `land+${digestHex(digestOf(`${manager} ${target}`)).slice(0, 12)}`;
   const settings = [...REBASE_SETTINGS, ...(await git.identity(repository))];
@@ -214,7 +214,8 @@ async function rebaseAndCheck(
     if (await hasSameFiles(git, repository, tip, rebased))
       return notLanded("no-changes", `${target} already has these changes`);
     if (check === undefined) return { as: rebased };
-    const result = await checkRebased(tools, checkout, { record, commit: change.commit, tip, check, signal });
+    const recheck = { record, commit: change.commit, tip, check, allowOldFailures, signal };
+    const result = await checkRebased(tools, checkout, recheck);
     if ("tests" in result) return { as: rebased, ...result };
     return notLanded("check-failed", `after the rebase onto ${target}, ${result.problem}`);
   });

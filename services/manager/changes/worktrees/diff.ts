@@ -238,7 +238,8 @@ function recordEvidence(
   const { tree, tests } = evidence;
   if (check !== undefined && tests?.after !== undefined) {
     const { status, counts = tests.before.counts } = tests.after;
-    records.save(record, { tested: { tree, check, status, counts } });
+    const byName = tests.byName && { result: tests.byName.result, noLongerRun: tests.byName.noLongerRun };
+    records.save(record, { tested: { tree, check, status, counts, byName } });
   }
   const isDescribed = record.described?.tree === tree && record.described.base === base;
   if (tests !== undefined || !isDescribed)

@@ -3,7 +3,7 @@ import { mkdirSync, readFileSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import type { Log } from "../../../../shared/daemon/process/log.ts";
-import { CheckRun, CheckStatus, HookRefusal } from "../../../../shared/changes/contract/evidence.ts";
+import { CheckRun, CheckStatus, HookRefusal, TestComparison } from "../../../../shared/changes/contract/evidence.ts";
 import type { WorktreeRef } from "../../../../shared/changes/contract/workspace.ts";
 import { digestHex, digestOf } from "../../../../shared/core/contract/canonical.ts";
 import { parseJson } from "../../../../shared/core/contract/json.ts";
@@ -102,7 +102,13 @@ export const WorktreeRecord = Worktree.extend({
   /** The last commit that a hook refused, and that was therefore made without hooks. */
   refused: z.object({ commit: z.string(), refusal: HookRefusal }).optional(),
   /** How the command `check` ended on the last change that `diff` tested. `counts` are its base's if it has none. */
-  tested: CheckRun.pick({ status: true, counts: true }).extend({ tree: z.string(), check: z.string() }).optional(),
+  tested: CheckRun.pick({ status: true, counts: true })
+    .extend({
+      tree: z.string(),
+      check: z.string(),
+      byName: TestComparison.pick({ result: true, noLongerRun: true }).optional(),
+    })
+    .optional(),
   /** The names of the commands that have run as checks on the last tree that `diff` tested. */
   checks: z.object({ tree: z.string(), names: z.array(z.string()) }).optional(),
   /** Set while the directory holds something other than this commit, such as test output. It has no other work then. */

@@ -16,6 +16,7 @@ import type { Copy } from "../../../sandbox/worktree.ts";
 import { type Tools, discardChanges } from "../../worktrees/checkouts.ts";
 import type { Preparation } from "../../worktrees/records.ts";
 import { prepareTemporary, withTemporaryCheckout } from "../../worktrees/temporary.ts";
+import type { TestReport } from "../by-name/report.ts";
 import { type FullRun, runCheck } from "../check.ts";
 import { type Breakage, breakageOf, markerOf } from "./breakage.ts";
 import { languageOf } from "./file-kinds.ts";
@@ -31,6 +32,8 @@ export type ScratchRequest = {
   readonly revision: Revision;
   readonly command: TeamCommand;
   readonly signal: AbortSignal;
+  /** The failures that do not count as a reaction. */
+  readonly oldFailures?: TestReport | undefined;
 };
 type Scratch = ScratchRequest & { readonly copy: Copy };
 
@@ -102,7 +105,7 @@ async function runBroken(
   requirements: readonly Requirement[],
   form: keyof Breakage = "broken",
 ): Promise<FullRun> {
-  const { tools, copy, revision, command, signal } = scratch;
+  const { tools, copy, revision, command, signal, oldFailures } = scratch;
   const { git } = tools;
   await discardChanges(git, copy.path, revision.commit);
   for (const [index, requirement] of requirements.entries()) await breakFiles(scratch, requirement, index, form);
@@ -110,8 +113,8 @@ async function runBroken(
   const commit = ["commit", "--quiet", "--all", "--allow-empty", "--message=Break files to see if the check notices"];
   await git.run(copy.path, commit, { settings: await git.identity(copy.path) });
   const onSetup = (preparation: Preparation): Copy => Object.assign(copy, preparation);
-  const { run } = await runCheck(tools, copy, { command, signal, onSetup, streamCharacters: SEARCHED_CHARACTERS });
-  return run;
+  const request = { command, signal, onSetup, oldFailures, streamCharacters: SEARCHED_CHARACTERS };
+  return (await runCheck(tools, copy, request)).run;
 }
 
 async function breakFiles(
