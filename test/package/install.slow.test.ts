@@ -66,6 +66,7 @@ describe(`installed from ${isTarball ? "a tarball" : "a git URL"}`, () => {
     // The workflows import these.
     expect(sources.filter((file) => !/^(?:dist\/workflows|examples)\//.test(file)).toSorted()).toEqual([
       "dist/shared/changes/contract/check-text.ts",
+      "dist/shared/changes/contract/comparison-text.ts",
       "dist/shared/changes/contract/evidence-text.ts",
       "dist/shared/changes/contract/forge-text.ts",
       "dist/shared/changes/contract/lines-text.ts",

@@ -16,7 +16,10 @@ export function objectionTo(
   checkLabel: string | null,
   passedInPullRequest: boolean,
 ): Setback | undefined {
-  return conflictMarkers(change) ?? hookRefusal(change) ?? failedTests(change, checkLabel, passedInPullRequest);
+  const objection = conflictMarkers(change) ?? hookRefusal(change);
+  // `old-failures.ts` decides about these, after the review.
+  if (hasOnlyOldFailures(change.evidence.tests) && !passedInPullRequest) return objection;
+  return objection ?? failedTests(change, checkLabel, passedInPullRequest);
 }
 
 function conflictMarkers(change: Change): Setback | undefined {
@@ -40,8 +43,6 @@ export function failedTests(
 ): Setback | undefined {
   const { tests } = change.evidence;
   if (tests?.after === undefined || !hasFailed(tests.after)) return undefined;
-  // `old-failures.ts` decides about these, after the review.
-  if (hasOnlyOldFailures(tests) && !passedInPullRequest) return undefined;
   const printed = tests.byName?.output ?? tests.after.output;
   const output = paragraphs(testNamesText(tests.byName), printed + ignoredFilesText(change));
   if (tests.after.status === "cannot-run") {

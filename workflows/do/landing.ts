@@ -82,10 +82,10 @@ async function tryToLand(job: Job, change: Change, permission: Permission, isSig
   // Tests that already fail cannot be required to pass after a rebase, but the others can.
   const hasOldFailures = hasOnlyOldFailures(change.evidence.tests);
   const isChecked = "review" in permission || hasWorkingTests(change) || hasOldFailures;
-  const allowOldFailures = hasOldFailures || task.allowOldFailures ? true : undefined;
+  const allowance = hasOldFailures || task.allowOldFailures ? { allowOldFailures: true } : {};
   const destination = task.pr
     ? { via: "pr" as const, pullRequest: describePullRequest(job, permission) }
-    : { check: isChecked ? (task.check ?? undefined) : undefined, allowOldFailures };
+    : { check: isChecked ? (task.check ?? undefined) : undefined, ...allowance };
   try {
     return await cotal.land(change, {
       name: "land",

@@ -8,17 +8,21 @@ import { hasOnlyOldFailures, namesText } from "../../shared/changes/contract/com
 import { notCopiedText } from "../../shared/changes/contract/check-text.ts";
 import { fenced, paragraphs } from "../lib/text.ts";
 import type { Change } from "../lib/worktrees.ts";
+import type { Task } from "./input.ts";
 import { type Job, type Setback, type Workplace, setback, setbackForUser } from "./job.ts";
 
 const HOW_TO_ALLOW = "With --allow-old-failures, a task treats such a change like one whose tests pass.";
 
+export function areOldFailuresAllowed({ allowOldFailures }: Task, { evidence }: Change): boolean {
+  return allowOldFailures && evidence.tests?.byName?.result === "no-new-failures";
+}
+
 /** Returns nothing if the change may go on like one whose tests pass. */
 export function oldFailuresForUser({ task }: Job, change: Change, review: Cotal.Verdict): Setback | undefined {
   const { tests } = change.evidence;
-  if (tests?.byName === undefined || !hasOnlyOldFailures(tests)) return undefined;
+  if (tests?.byName === undefined || !hasOnlyOldFailures(tests) || areOldFailuresAllowed(task, change)) return undefined;
   const { result, reason, stillFailing } = tests.byName;
   const isConfirmed = result === "no-new-failures";
-  if (isConfirmed && task.allowOldFailures) return undefined;
 
   const details = paragraphs(
     isConfirmed ? "There are no new failures." : `No other test is known to fail, but ${reason}.`,

@@ -2,10 +2,11 @@
  * The stage "test". A task with quick checks runs only those after each turn. Its full check then waits until the
  * change is about to be shown, so that a slow suite runs once.
  */
+import { hasOnlyOldFailures } from "../../shared/changes/contract/comparison-text.ts";
 import { type Change, runQuickCheck, testChange } from "../lib/worktrees.ts";
 import { failedTests, objectionTo } from "./evidence.ts";
 import type { Job, Setback, Tested, Workplace } from "./job.ts";
-import { undoneFix } from "./old-failures.ts";
+import { areOldFailuresAllowed, undoneFix } from "./old-failures.ts";
 
 export type TestPlace = Workplace & Partial<Pick<Job, "pullRequest">>;
 
@@ -14,8 +15,7 @@ const passedInPullRequest = ({ pullRequest }: TestPlace): boolean => pullRequest
 /** Tests a commit as far as every round does. */
 export async function testRound(place: TestPlace, change: Change): Promise<Tested> {
   if (place.task.quickChecks.length === 0) return runFullCheck(place, change);
-  const objection = objectionTo(change, null, false) ?? (await failedQuickCheck(place, change));
-  return objection ?? { kind: "ready", change };
+  return objectionTo(change, null, false) ?? runQuickChecks(place, change);
 }
 
 /** Returns what `testRound` would have returned without quick checks. Does nothing if the full check has run. */
@@ -41,12 +41,20 @@ async function runFullCheck(place: TestPlace, committed: Change): Promise<Tested
   return objection ?? { kind: "ready", change };
 }
 
-async function failedQuickCheck(place: TestPlace, change: Change): Promise<Setback | undefined> {
+async function runQuickChecks(place: TestPlace, change: Change): Promise<Tested> {
+  let oldFailure: Setback | undefined;
   for (const { name, label } of place.task.quickChecks) {
     const checked = await runQuickCheck(place.worktree, change, name);
     const failure = failedTests(checked, label, passedInPullRequest(place));
+    if (failure === undefined) continue;
     // The setback gets the change without this evidence, so that a quick check is never shown as the tests.
-    if (failure !== undefined) return { ...failure, change };
+    if (!hasOnlyOldFailures(checked.evidence.tests) || !failure.needsUser) return { ...failure, change };
+    if (!areOldFailuresAllowed(place.task, checked)) oldFailure ??= failure;
   }
-  return undefined;
+  if (oldFailure === undefined) return { kind: "ready", change };
+
+  // The user must decide about old failures. That can wait for the review only if the full check has them too.
+  const tested = await runFullCheck(place, change);
+  const isAskedLater = hasOnlyOldFailures(tested.change?.evidence.tests) && !place.task.allowOldFailures;
+  return tested.kind === "setback" || isAskedLater ? tested : { ...oldFailure, change: tested.change };
 }

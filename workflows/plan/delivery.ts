@@ -55,7 +55,7 @@ async function tryToLand(plan: Plan, change: Change, missing: string): Promise<C
   const summary = startOf(`${goal}\n\n${titles.join("\n")}\n${missing}`, 4000);
   const destination = pr
     ? { via: "pr" as const, pullRequest: { title: titleOf({ text: withoutClosing(goal) }), summary } }
-    : { check: check ?? undefined, allowOldFailures: allowOldFailures ? true : undefined };
+    : { check: check ?? undefined, ...(allowOldFailures ? { allowOldFailures } : {}) };
   try {
     return await cotal.land(change, { name: "land", ...destination });
   } catch (error) {

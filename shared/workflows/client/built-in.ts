@@ -17,6 +17,7 @@ const IMPORTED_FOLDERS = ["workflows/do", "workflows/lib"];
 const IMPORTED_FILES = [
   "shared/core/contract/shorten.ts",
   "shared/changes/contract/check-text.ts",
+  "shared/changes/contract/comparison-text.ts",
   "shared/changes/contract/forge-text.ts",
   "shared/changes/contract/lines-text.ts",
   "shared/changes/contract/printable.ts",

@@ -1,4 +1,4 @@
-/** What the workflows and the console do with a change whose tests failed before it. */
+/** What the workflows do with a change whose tests failed before it. */
 import { expect, test } from "vitest";
 import { describeEvidence } from "../../../../shared/changes/contract/evidence-text.ts";
 import { compile } from "../../../../shared/changes/language/program.ts";
@@ -60,6 +60,15 @@ test("an incomplete comparison gets no review, even with allowOldFailures", asyn
   const { inputsOf } = await simulate({ test: incomplete, decide: STOP }, { allowOldFailures: true });
   expect([inputsOf("review"), inputsOf("land")]).toEqual([[], []]);
   expect(inputsOf("decide")[0].prompt).toContain("New failures cannot be ruled out, because pytest stopped early.");
+});
+
+test("old failures of a quick check wait for the review only if the user is asked after it", async () => {
+  const input = { quickChecks: [{ name: "unit", label: "unit" }] };
+  const both = await simulate({ "quick-check": CLEAN, test: CLEAN, decide: STOP }, input);
+  expect([both.inputsOf("test").length, both.inputsOf("review").length, both.inputsOf("accept")]).toEqual([1, 1, []]);
+  const onlyQuick = await simulate({ "quick-check": CLEAN, decide: STOP }, input);
+  expect(onlyQuick.inputsOf("accept")).toEqual([]);
+  expect(onlyQuick.inputsOf("decide")[0].prompt).toContain("as they did before the change (unit)");
 });
 
 test("the coder is told the old failures first, and later the new ones with their output", async () => {
