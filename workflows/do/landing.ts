@@ -2,6 +2,7 @@
 import { hasOnlyOldFailures } from "../../shared/changes/contract/comparison-text.ts";
 import { findingLine } from "../../shared/changes/contract/review-text.ts";
 import { asStepError } from "../lib/errors.ts";
+import { landChange } from "../lib/land.ts";
 import { paragraphs, startOf } from "../lib/text.ts";
 import type { Change } from "../lib/worktrees.ts";
 import { hasWorkingTests, mayHaveSecret } from "./evidence.ts";
@@ -82,19 +83,18 @@ async function tryToLand(job: Job, change: Change, permission: Permission, isSig
   // Tests that already fail cannot be required to pass after a rebase, but the others can.
   const hasOldFailures = hasOnlyOldFailures(change.evidence.tests);
   const isChecked = "review" in permission || hasWorkingTests(change) || hasOldFailures;
-  const allowance = hasOldFailures || task.allowOldFailures ? { allowOldFailures: true } : {};
   const destination = task.pr
     ? { via: "pr" as const, pullRequest: describePullRequest(job, permission) }
-    : { check: isChecked ? (task.check ?? undefined) : undefined, ...allowance };
+    : { check: isChecked ? (task.check ?? undefined) : undefined };
   try {
-    return await cotal.land(change, {
-      name: "land",
+    const options = {
       squash: true,
       author: task.author ?? undefined,
       ...destination,
       target: task.partOfPlan?.integrationBranch ?? undefined,
-      sign: isSigned ? undefined : false,
-    });
+      sign: isSigned ? undefined : (false as const),
+    };
+    return await landChange(change, options, hasOldFailures || task.allowOldFailures);
   } catch (thrown) {
     const { kind, message } = asStepError(thrown);
     return { landed: false, reason: kind === "unauthenticated" ? "unsigned" : "error", detail: message };

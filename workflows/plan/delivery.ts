@@ -1,6 +1,7 @@
 /** Ends a plan once no task can run: asks about the tasks that have not landed, or about the integration branch. */
 import { withoutClosing } from "../../shared/changes/contract/forge-text.ts";
 import { asStepError } from "../lib/errors.ts";
+import { landChange } from "../lib/land.ts";
 import { firstLineOf, startOf } from "../lib/text.ts";
 import { type Change, isEditedSince, testBranch } from "../lib/worktrees.ts";
 import { askForApproval } from "./questions.ts";
@@ -55,9 +56,9 @@ async function tryToLand(plan: Plan, change: Change, missing: string): Promise<C
   const summary = startOf(`${goal}\n\n${titles.join("\n")}\n${missing}`, 4000);
   const destination = pr
     ? { via: "pr" as const, pullRequest: { title: titleOf({ text: withoutClosing(goal) }), summary } }
-    : { check: check ?? undefined, ...(allowOldFailures ? { allowOldFailures } : {}) };
+    : { check: check ?? undefined };
   try {
-    return await cotal.land(change, { name: "land", ...destination });
+    return await landChange(change, destination, allowOldFailures);
   } catch (error) {
     return { landed: false, detail: asStepError(error).message };
   }

@@ -80,6 +80,21 @@ test.each([
 });
 
 test.each([
+  ["no-new-failures", "warn", "Failed, but no new failures"],
+  ["unconfirmed", "warn", "Failed as before, and not confirmed"],
+  ["incomplete", "bad", "Failed"],
+] as const)("old failures with the result %s are named, and are an objection", (result, tone, title) => {
+  const [none, old] = [[], ["<b>adds</b>"]].map((names) => ({ count: names.length, names }));
+  const failed = { status: "failed", output: "" };
+  const byName = { result, newlyFailing: none, fixed: none, noLongerRun: none, stillFailing: old };
+  const tested = changeWith("failed", { tests: { command: "t", before: failed, after: failed, byName } });
+  const { tests, objections } = evidenceOf(stepsOf(diff(tested)), tested, { check: "test" }, undefined);
+  expect(tests).toMatchObject({ tone, title });
+  expect(tests.entries.map(({ text }) => text)).toContain('Still failing: "<b>adds</b>"');
+  expect(objections).toEqual([`Tests: ${title.toLowerCase()}.`]);
+});
+
+test.each([
   ["turn commit pass yes", "good", "Approved"],
   ["turn yes commit", "good", "Approved"],
   ["turn commit farYesOnCommit", "good", "Approved"],
