@@ -3,7 +3,7 @@
  *
  * A `do.js` that does not import the built-in workflow declares which version of the input it handles:
  *
- *     export const doVersion = 3;
+ *     export const doVersion = 4;
  *
  * To add a feature that needs something of the workflow, list it with the next version, and without `releasedField`.
  */

@@ -65,7 +65,7 @@ test("an edited copy runs as it is, with one line about what it lacks", () => {
   expect(older.notes).toEqual([expect.stringMatching(/lacks --continue, --attempts, .*--plan.* and later fixes\./)]);
   const newer = choose({ "do.js": editedDo("0.4.0") });
   expect(newer.source).toBe(editedDo("0.4.0"));
-  expect(newer.missing).toEqual(["quick checks", "--repository", "cotal review --fix"]);
+  expect(newer.missing).toEqual(["quick checks", "--repository", "cotal review --fix", "--allow-old-failures"]);
   expect(newer.notes).toEqual([expect.stringContaining("later fixes")]);
 });
 
