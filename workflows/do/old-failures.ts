@@ -20,7 +20,8 @@ export function areOldFailuresAllowed({ allowOldFailures }: Task, { evidence }: 
 /** Returns nothing if the change may go on like one whose tests pass. */
 export function oldFailuresForUser({ task }: Job, change: Change, review: Cotal.Verdict): Setback | undefined {
   const { tests } = change.evidence;
-  if (tests?.byName === undefined || !hasOnlyOldFailures(tests) || areOldFailuresAllowed(task, change)) return undefined;
+  if (tests?.byName === undefined || !hasOnlyOldFailures(tests) || areOldFailuresAllowed(task, change))
+    return undefined;
   const { result, reason, stillFailing } = tests.byName;
   const isConfirmed = result === "no-new-failures";
 

@@ -22,7 +22,7 @@ async function expectFixThenBreak(
   nameOf: (test: string) => string,
   breaking: Record<string, string>,
 ) {
-  expect(project.found, project.printed).toEqual({
+  expect(project.found, `It printed: ${project.printed}`).toEqual({
     status: "failed",
     result: "no-new-failures",
     fixed: [nameOf("halves")],
@@ -115,7 +115,7 @@ describe("JavaScript", () => {
     const tests = isVitest ? CALC_TESTS.replace(/const (\{.*\}) = require\((.*)\)/, "import $1 from $2") : CALC_TESTS;
     const before = { ...files, "calc.js": asModule(CALC), "calc.test.js": tests };
     const project = await compare(`${setup}; ${command}`, before, { "calc.js": asModule(FIXES_HALF) });
-    expect(project.found.result, project.printed).toBe("no-new-failures");
+    expect(project.found.result, `It printed: ${project.printed}`).toBe("no-new-failures");
     project.edit({ "calc.js": asModule(`${FIXES_HALF}exports.unused = () => {\n  return 1;\n};\n`) });
     expect((await project.check()).evidence?.tests?.byName).toMatchObject({
       result: "new-failures",
@@ -126,7 +126,7 @@ describe("JavaScript", () => {
   test("jest-junit leaves out a file that does not load, which is noticed", async () => {
     const command = `${folder}/node_modules/.bin/jest --reporters=default --reporters=${folder}/node_modules/jest-junit`;
     const project = await compare(command, { ...files, ".gitignore": "junit.xml\n" }, fix, { report: "junit.xml" });
-    expect(project.found.result, project.printed).toBe("no-new-failures");
+    expect(project.found.result, `It printed: ${project.printed}`).toBe("no-new-failures");
     project.edit({ "new.test.js": 'require("./missing.js");\n' });
     expect((await project.check()).evidence?.tests?.byName?.result).toBe("incomplete");
   });
@@ -149,9 +149,12 @@ describe("pytest", () => {
   );
   const tests = text(
     "from calc import *",
-    ...["def test_doubles():", "    assert twice(2) == 4"],
-    ...["def test_halves():", "    assert half(4) == 2"],
-    ...["def test_adds():", "    assert add(1, 2) == 3"],
+    "def test_doubles():",
+    "    assert twice(2) == 4",
+    "def test_halves():",
+    "    assert half(4) == 2",
+    "def test_adds():",
+    "    assert add(1, 2) == 3",
   );
   const files = { ".gitignore": "__pycache__\n.coverage*\njunit.xml\n", "calc.py": calc, "test_calc.py": tests };
   const fixed = calc.replace("a / 3", "a / 2");
@@ -213,7 +216,7 @@ describe("pytest", () => {
 
   test("a coverage threshold that is newly missed", async () => {
     const project = await compare(`${pytest} --cov=calc --cov-fail-under=100`, files, fix);
-    expect(project.found.result, project.printed).toBe("no-new-failures");
+    expect(project.found.result, `It printed: ${project.printed}`).toBe("no-new-failures");
     project.edit({ "calc.py": `${fixed}def unused():\n    return 1\n` });
     expect((await project.check()).evidence?.tests?.byName?.result).toBe("new-failures");
   });
@@ -230,9 +233,15 @@ describe("pytest", () => {
 describe("Go", () => {
   const calc = text(
     "package calc",
-    ...["func add(a, b int) int {", "\treturn a + b", "}"],
-    ...["func half(a int) int {", "\treturn a / 3", "}"],
-    ...["func twice(a int) int {", "\treturn a * 3", "}"],
+    "func add(a, b int) int {",
+    "\treturn a + b",
+    "}",
+    "func half(a int) int {",
+    "\treturn a / 3",
+    "}",
+    "func twice(a int) int {",
+    "\treturn a * 3",
+    "}",
   );
   const tests = text(
     "package calc",

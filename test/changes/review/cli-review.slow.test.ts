@@ -68,7 +68,10 @@ test("review runs the reviewer's tests on uncommitted work, fails for the true o
   expect([code, snapshotOf(cwd)]).toEqual([1, before]);
 }, 300_000);
 
-const WITH_OLD_FAILURES = { "calc.cjs": CALC, "calc.test.cjs": `const { it } = require("node:test");\n${CALC_TESTS.replace("calc.js", "calc.cjs")}` };
+const WITH_OLD_FAILURES = {
+  "calc.cjs": CALC,
+  "calc.test.cjs": `const { it } = require("node:test");\n${CALC_TESTS.replace("calc.js", "calc.cjs")}`,
+};
 
 test("review names the test that a change fixes and the one that it breaks, and old failures still fail it", async () => {
   commitFiles(cwd, WITH_OLD_FAILURES);

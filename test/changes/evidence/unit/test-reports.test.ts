@@ -78,7 +78,9 @@ test("a name has neither the checkout's path nor a memory address", async () => 
 describe("the comparison", () => {
   /** `a` passes, and `!a` fails. */
   const reportOf = (names: string, gaps: string[] = []) => ({
-    tests: names.split(" ").map((name) => ({ name: name.replace("!", ""), outcome: name.startsWith("!") ? "failed" : "passed" })),
+    tests: names
+      .split(" ")
+      .map((name) => ({ name: name.replace("!", ""), outcome: name.startsWith("!") ? "failed" : "passed" })),
     gaps,
     restSucceeded: true,
   });
@@ -124,5 +126,5 @@ test.each([
   const scripts = { test: "ava --tap", both: "npm test && xo", unit: "ava", postunit: "xo" };
   const result = { ok: false, exitCode: 1, stdout: "", stderr: "" };
   const found = findHiddenFailure({ command: ["sh", "-c", script], scriptsIn: () => scripts, result, failed: 1 });
-  expect(found).toEqual(reason && expect.stringContaining(reason));
+  expect(found ?? "nothing").toContain(reason ?? "nothing");
 });

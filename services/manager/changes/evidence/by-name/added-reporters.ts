@@ -9,6 +9,7 @@
  * 4. A runner creates its report before its first test, so one that is killed leaves an unfinished report.
  */
 import { delimiter, join } from "node:path";
+import type { ExecResult } from "../../../../../shared/changes/contract/workspace.ts";
 import { findProgram } from "../../../../../shared/changes/setup/files.ts";
 import type { Variables } from "../../../../../shared/changes/setup/site.ts";
 import { scratchOf } from "../../../../../shared/changes/worktrees/folder.ts";
@@ -42,7 +43,12 @@ export async function runWithReporters(place: Place, environment: Variables, run
   ]);
   const wrappers = [forNode["PATH"], goWrapper].filter(Boolean).join(delimiter);
   const variables = { ...forNode, ...forPytest, PATH: wrappers, COTAL_TEST_REPORTS: reports };
-  const result = await run(variables).finally(() => setPathFile(place, ""));
+  let result: ExecResult;
+  try {
+    result = await run(variables);
+  } finally {
+    await setPathFile(place, "");
+  }
 
   const paths = await listReports(place, [reports]);
   const sources = paths.map((path) => ({ label: "a test runner's report", content: contentOf(place, path) }));

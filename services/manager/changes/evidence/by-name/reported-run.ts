@@ -43,7 +43,12 @@ export async function runReportedSuite(
   }
 }
 
-function collectReports(tools: Tools, checkout: Copy, { suite, variables }: Suite, run: RunSuite): Promise<ReportedSuite> {
+function collectReports(
+  tools: Tools,
+  checkout: Copy,
+  { suite, variables }: Suite,
+  run: RunSuite,
+): Promise<ReportedSuite> {
   const place = { git: tools.git, checkout };
   if (typeof suite.report === "object") {
     const declared = { suite, directory: commandDirectory(tools, checkout), reports: suite.report };

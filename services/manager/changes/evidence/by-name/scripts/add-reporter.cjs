@@ -5,7 +5,7 @@
 "use strict";
 const { spawnSync } = require("node:child_process");
 const { existsSync, realpathSync } = require("node:fs");
-const { delimiter, join } = require("node:path");
+const path = require("node:path");
 const { isMainThread } = require("node:worker_threads");
 
 const JEST = /\/(?:jest(?:-cli)?\/bin\/jest\.js|react-scripts\/scripts\/test\.js)$/;
@@ -14,7 +14,7 @@ const MOCHA = /^(?<root>.*\/mocha)\/(?:bin\/_?mocha|lib\/cli\/cli)(?:\.c?js)?$/;
 /** Vitest's commands that run no tests. */
 const OTHER_VITEST_COMMANDS = ["bench", "init", "list", "--version", "--help"];
 const OTHER_JEST_COMMANDS = ["--clearCache", "--listTests", "--showConfig", "--version", "--help"];
-const WRAPPERS = join(__dirname, "..", "node-wrapper");
+const WRAPPERS = path.join(__dirname, "..", "node-wrapper");
 
 /** Makes the processes that the tests start run as they would without Cotal. */
 function leaveChildrenAlone() {
@@ -22,14 +22,14 @@ function leaveChildrenAlone() {
   delete env.COTAL_TEST_REPORTS;
   env.NODE_OPTIONS = (env.NODE_OPTIONS ?? "").replace(/ ?--require="[^"]*\/node_modules\/add-reporter\.cjs"/, "");
   if (env.NODE_OPTIONS.trim() === "") delete env.NODE_OPTIONS;
-  const directories = (env.PATH ?? "").split(delimiter);
-  env.PATH = directories.filter((directory) => directory !== WRAPPERS).join(delimiter);
+  const directories = (env.PATH ?? "").split(path.delimiter);
+  env.PATH = directories.filter((directory) => directory !== WRAPPERS).join(path.delimiter);
 }
 
 /** The wrapper has removed itself from `PATH`, but a script that this process starts may replace `NODE_OPTIONS` too. */
 function restoreWrapper() {
   const { PATH = "" } = process.env;
-  if (!PATH.split(delimiter).includes(WRAPPERS)) process.env.PATH = `${WRAPPERS}${delimiter}${PATH}`;
+  if (!PATH.split(path.delimiter).includes(WRAPPERS)) process.env.PATH = `${WRAPPERS}${path.delimiter}${PATH}`;
 }
 
 /** Removes the options with these names. The next word is an option's value if it matches `value`. */
@@ -51,8 +51,10 @@ function runNodeTests() {
   leaveChildrenAlone();
   const own = withoutOptions(process.execArgv, ["--test-reporter", "--test-reporter-destination"], /^/);
   const reporters = [
-    ...["--test-reporter=spec", "--test-reporter-destination=stdout"],
-    ...[`--test-reporter=${join(__dirname, "node-reporter.cjs")}`, "--test-reporter-destination=stderr"],
+    "--test-reporter=spec",
+    "--test-reporter-destination=stdout",
+    `--test-reporter=${path.join(__dirname, "node-reporter.cjs")}`,
+    "--test-reporter-destination=stderr",
   ];
   const { status } = spawnSync(process.execPath, [...reporters, ...own, ...process.argv.slice(1)], {
     stdio: "inherit",
@@ -64,11 +66,11 @@ function addReporter() {
   const [, script = "", ...args] = process.argv;
   if (process.execArgv.includes("--test")) return runNodeTests();
   const program =
-    [script, `${script}.js`].filter((path) => existsSync(path)).map((path) => realpathSync(path))[0] ?? "";
+    [script, `${script}.js`].filter((file) => existsSync(file)).map((file) => realpathSync(file))[0] ?? "";
   if (JEST.test(program) && !args.some((word) => OTHER_JEST_COMMANDS.includes(word)))
-    return addReporterOptions(["--reporters=default", `--reporters=${join(__dirname, "jest-reporter.cjs")}`]);
+    return addReporterOptions(["--reporters=default", `--reporters=${path.join(__dirname, "jest-reporter.cjs")}`]);
   if (VITEST.test(program) && !OTHER_VITEST_COMMANDS.includes(args[0]))
-    return addReporterOptions(["--reporter=default", `--reporter=${join(__dirname, "vitest-reporter.cjs")}`]);
+    return addReporterOptions(["--reporter=default", `--reporter=${path.join(__dirname, "vitest-reporter.cjs")}`]);
   const mocha = MOCHA.exec(program)?.groups.root;
   if (mocha !== undefined) require("./mocha-reporter.cjs").addToMocha(mocha, leaveChildrenAlone);
   restoreWrapper();

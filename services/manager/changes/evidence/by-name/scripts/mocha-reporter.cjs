@@ -1,13 +1,13 @@
 /** Reports Mocha's tests. Mocha takes only one reporter, so this listens to its runner instead. */
 "use strict";
-const { join } = require("node:path");
+const path = require("node:path");
 const { finishReport, hasFailure, startReport } = require("./tap-file.cjs");
 
 const OUTCOMES = { pass: "passed", fail: "failed", pending: "skipped" };
 
 /** `root` is the directory of Mocha's package. Its first process may only start a second, so `onRun` tells which one tests. */
 exports.addToMocha = (root, onRun) => {
-  const exported = require(join(root, "lib", "mocha"));
+  const exported = require(path.join(root, "lib", "mocha"));
   const { prototype } = exported.default ?? exported;
   const { run, bail } = prototype;
 

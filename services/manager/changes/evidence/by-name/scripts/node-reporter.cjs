@@ -1,6 +1,6 @@
 /** A reporter for `node --test`. */
 "use strict";
-const { resolve } = require("node:path");
+const path = require("node:path");
 const { finishReport, hasFailure, startReport } = require("./tap-file.cjs");
 
 /** What Node.js says if a test throws after it has ended. Another failure in the same file hides that one. */
@@ -8,7 +8,7 @@ const LATE_ERROR = /^(?:Error|Warning): .*(?:asynchronous activity|uncaught exce
 const MISSED_THRESHOLD = /^Error: .* coverage does not meet threshold/;
 
 /** Node.js treats each file as a test too, but reports its result only if it has no tests or does not load. */
-const isFile = ({ nesting, name, file }) => nesting === 0 && resolve(name) === (file ?? name);
+const isFile = ({ nesting, name, file }) => nesting === 0 && path.resolve(name) === (file ?? name);
 
 function outcomeOf(type, { skip, todo }) {
   if (todo || (skip && type === "test:pass")) return "skipped";
@@ -34,8 +34,8 @@ class Progress {
     if (type === "test:summary") {
       this.hasSummaries = true;
       this.unfinishedFiles.delete(data.file);
-    } else if (type === "test:enqueue" && isFile(data)) this.unfinishedFiles.add(resolve(data.name));
-    else if (isResult && isFile(data)) this.reportedFiles.add(resolve(data.name));
+    } else if (type === "test:enqueue" && isFile(data)) this.unfinishedFiles.add(path.resolve(data.name));
+    else if (isResult && isFile(data)) this.reportedFiles.add(path.resolve(data.name));
     else if (type === "test:enqueue" || isResult)
       this.openTestsByFile.set(data.file, (this.openTestsByFile.get(data.file) ?? 0) + (isResult ? -1 : 1));
   }
@@ -63,7 +63,7 @@ module.exports = async function* (events) {
     if (type === "test:diagnostic" && LATE_ERROR.test(data.message))
       tests.push({ names: ["an error after the end of a test"], outcome: "failed" });
     if ((type !== "test:pass" && type !== "test:fail") || isOnlyGroup(type, data)) continue;
-    const ownNames = isFile(data) ? [resolve(data.name)] : [data.file, ...names.slice(0, data.nesting), data.name];
+    const ownNames = isFile(data) ? [path.resolve(data.name)] : [data.file, ...names.slice(0, data.nesting), data.name];
     tests.push({ names: ownNames, outcome: outcomeOf(type, data) });
   }
 

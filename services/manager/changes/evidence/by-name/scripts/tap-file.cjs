@@ -1,7 +1,7 @@
 /** Writes a report in the Test Anything Protocol, for the reporters beside this file. */
 "use strict";
 const { writeFileSync } = require("node:fs");
-const { join } = require("node:path");
+const path = require("node:path");
 
 const LINE_STARTS = { passed: "ok", skipped: "ok", failed: "not ok" };
 
@@ -9,19 +9,19 @@ const inOneLine = (text) => String(text).replace(/[\r\n]+/g, " ");
 
 /** Creates an unfinished report, and returns its path. The names of the reports sort in the order of the runs. */
 exports.startReport = () => {
-  const path = join(__dirname, "..", "reports", `node-${Date.now()}-${process.pid}.tap`);
-  writeFileSync(path, "TAP version 14\n");
-  return path;
+  const report = path.join(__dirname, "..", "reports", `node-${Date.now()}-${process.pid}.tap`);
+  writeFileSync(report, "TAP version 14\n");
+  return report;
 };
 
 /** Each test has `names`, from its file to its own, and an `outcome`. `gap` says why tests may be missing. */
-exports.finishReport = (path, tests, gap) => {
+exports.finishReport = (report, tests, gap) => {
   const lines = tests.map(({ names, outcome }, index) => {
     const name = inOneLine(names.filter(Boolean).join(" > ")).replace(/[\\#]/g, "\\$&");
     return `${LINE_STARTS[outcome]} ${index + 1} - ${name}${outcome === "skipped" ? " # SKIP" : ""}`;
   });
   const end = gap === undefined ? `1..${tests.length}` : `Bail out! ${inOneLine(gap)}`;
-  writeFileSync(path, ["TAP version 14", ...lines, end, ""].join("\n"));
+  writeFileSync(report, ["TAP version 14", ...lines, end, ""].join("\n"));
 };
 
 exports.hasFailure = (tests) => tests.some(({ outcome }) => outcome === "failed");
