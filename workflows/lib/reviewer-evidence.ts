@@ -1,5 +1,6 @@
 /** Tells a reviewer where a change is, and what Cotal has observed about it. */
 import { alsoInCiText } from "../../shared/changes/contract/check-text.ts";
+import { RAN_IN_FAILING_TESTS } from "../../shared/changes/contract/comparison-text.ts";
 import { lineFacts } from "../../shared/changes/contract/lines-text.ts";
 import { printable } from "../../shared/changes/contract/printable.ts";
 import { testNamesText } from "./test-names.ts";
@@ -31,6 +32,7 @@ function testsText({ before, changedTests, alsoInCi = [] }: Cotal.TestEvidence, 
   return [
     `Tests: ${after.status}${reason}`,
     ...(after.lines === undefined ? [] : lineFacts(after.lines).map(({ text }) => text)),
+    ...(after.status === "failed" && after.lines !== undefined ? [RAN_IN_FAILING_TESTS] : []),
     ...(alsoInCi.length === 0 ? [] : [alsoInCiText(alsoInCi)]),
     `Before the change: ${before.status}`,
     ...(changedTests === undefined ? [] : [CHANGED_TESTS[changedTests]]),

@@ -25,6 +25,8 @@ export function hasOnlyOldFailures(
   return tests?.after?.status === "failed" && (result === "no-new-failures" || result === "unconfirmed");
 }
 
+export const RAN_IN_FAILING_TESTS = "A line also counts as run if only a failing test ran it.";
+
 /** Each name is quoted, so that it cannot pass for another name or for Cotal's own words. */
 export function namesText({ count, names }: Names, limit = MAX_NAMED_TESTS): string {
   const named = names.slice(0, limit).map((name) => `"${printable(name, MAX_NAME_LENGTH).replaceAll('"', "'")}"`);

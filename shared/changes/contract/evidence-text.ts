@@ -4,7 +4,7 @@
  */
 import type { ChangeFinding, CheckReads, CheckRun, Evidence, TestEvidence } from "./evidence.ts";
 import { alsoInCiText } from "./check-text.ts";
-import { hasOnlyOldFailures, nameFacts, namesText } from "./comparison-text.ts";
+import { RAN_IN_FAILING_TESTS, hasOnlyOldFailures, nameFacts, namesText } from "./comparison-text.ts";
 import { lineFacts } from "./lines-text.ts";
 import { printable } from "./printable.ts";
 import { describeReview } from "./review-text.ts";
@@ -121,6 +121,9 @@ export function comparisonFacts(tests: TestEvidence): Fact[] {
     ...testNameFacts(tests),
     ...(after === undefined ? [] : suiteFacts(after)),
     ...(after?.lines === undefined ? [] : lineFacts(after.lines)),
+    ...(hasOnlyOldFailures(tests) && after?.lines !== undefined
+      ? [{ tone: "warn", text: RAN_IN_FAILING_TESTS } as const]
+      : []),
     ...(alsoInCi.length === 0 ? [] : [{ tone: "warn", text: alsoInCiText(alsoInCi) } as const]),
     { tone, text },
     ...(changedTests === undefined ? [] : [CHANGED_TESTS[changedTests]]),

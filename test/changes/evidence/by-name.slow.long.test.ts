@@ -23,6 +23,7 @@ describe("node --test", () => {
       '  Still failing: "calc.test.js > doubles"',
     ]);
     expect(shown[0]).not.toMatch(/passed/i);
+    expect(shown).toContain("  A line also counts as run if only a failing test ran it.");
   });
 
   test("a change that fixes one test and breaks another is caught", async () => {

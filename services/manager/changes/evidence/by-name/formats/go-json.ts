@@ -58,7 +58,7 @@ export function goJsonParser(listener: ReportListener): TestParser {
 }
 
 function readPlainLine(line: string, { onTest, onGap, onOutput }: ReportListener): void {
-  if (line.startsWith('{"')) return onGap("the report of go test has a line that is cut off");
+  if (line.startsWith('{"')) return onGap("the report of go test has a line that is not a valid event");
   const name = BUILD_FAILURE.exec(line)?.groups?.["name"];
   if (name !== undefined) onTest(name, "failed");
   onOutput(`${line}\n`);
