@@ -253,7 +253,7 @@ describe("PI.07 a caller", () => {
     all.messages.filter(({ subject }) => /\.ep\.(?:one|all)\.com_example_echo\.(?:say|note)\./.test(subject));
 
   test("PI.07 W132.06 W133.02 sends its lifecycle, valid ids and nonces, digests and a deadline", async () => {
-    for (const text of ["a", "b"]) await asks.endpoints.call(ENDPOINT, "say", { text });
+    await Promise.all(["a", "b"].map((text) => asks.endpoints.call(ENDPOINT, "say", { text })));
     await until("both were seen", () => requests().length === 2);
     const nonces = requests().map(({ subject }) => subject.split(".").at(-1) ?? "");
     expect(nonces.map((nonce) => /^[A-Za-z0-9_-]{22,64}$/.test(nonce))).toEqual([true, true]);

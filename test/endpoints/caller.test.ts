@@ -170,7 +170,8 @@ describe("requests", () => {
     await Promise.all([1, 2, 3].map((n) => own.client.call(ENDPOINT, "look", { at: String(n) })));
     const requests = steps.filter(([what]) => what === "publish").map(([, subject]) => parseRequestSubject(subject));
     const nonces = requests.map((request) => request?.nonce ?? "");
-    expect(new Set(nonces).size).toBe(nonces.length);
+    const looks = requests.filter((request) => request?.command === "look");
+    expect(new Set(looks.map(({ nonce }) => nonce)).size).toBe(3);
     for (const nonce of nonces) {
       expect(nonce).toMatch(REQUEST_NONCE);
       const subscribed = steps.findIndex(([what, subject]) => what === "subscribe" && subject.endsWith(`.${nonce}`));

@@ -1,5 +1,5 @@
 /**
- * Each call subscribes to its nonce before publishing, ignores messages once complete, and unsubscribes lazily (§13.2).
+ * Each call is subscribed to its nonce before publishing, and ignores messages once complete (§13.2).
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
@@ -84,35 +84,63 @@ afterAll(async () => {
   await broker.stop();
 });
 
-test("W132.06: each request subscribes first and removes finished subscriptions", async () => {
-  for (let n = 0; n < 4; n += 1) await caller.transport.ask({ address: ADDRESS, args: { n } }, 5000);
-  // The first request's leftovers depend on earlier calls.
-  const [, first, second, third] = steps.filter(({ what }) => what === "publish").map(({ nonce }) => nonce);
-  expect(new Set([first, second, third]).size).toBe(3);
-  expect(steps.slice(steps.findIndex(({ nonce }) => nonce === first))).toEqual([
-    { what: "subscribe", nonce: first },
-    { what: "publish", nonce: first },
-    { what: "end", nonce: expect.any(String) as string },
-    { what: "subscribe", nonce: second },
-    { what: "publish", nonce: second },
-    { what: "end", nonce: first },
-    { what: "subscribe", nonce: third },
-    { what: "publish", nonce: third },
-    { what: "end", nonce: second },
-  ]);
+const published = (): string[] => steps.filter(({ what }) => what === "publish").map(({ nonce }) => nonce);
+
+test("W132.06: an answered call's nonce and subscription serve the next call", async () => {
+  for (let n = 0; n < 3; n += 1) await caller.transport.ask({ address: ADDRESS, args: { n } }, 5000);
+  const [nonce] = published();
+  expect(steps).toEqual([1, 2, 3].map(() => ({ what: "publish", nonce })));
 });
 
-test("W132.06: an idle client removes its last subscription", async () => {
-  // Only the sentinel remains.
-  const before = 1;
-  expect(await eventually(held, (count) => count <= before)).toBe(before);
-  await Promise.all([1, 2, 3].map((n) => caller.transport.ask({ address: ADDRESS, args: { n } }, 5000)));
-  answer = () => NOTHING;
+test("W132.06: outstanding calls have different nonces, and each subscribes first", async () => {
+  const own = callerOn(noted(requester.nc), requester.inboxPrefix);
+  await Promise.all([1, 2, 3].map((n) => own.transport.ask({ address: ADDRESS, args: { n } }, 5000)));
+  const nonces = published();
+  expect(new Set(nonces).size).toBe(3);
+  expect(steps.filter(({ nonce }) => nonces.includes(nonce))).toEqual(
+    nonces.flatMap((nonce) => ["subscribe", "publish"].map((what) => ({ what, nonce }))),
+  );
+});
+
+test("W132.06: the nonce of an unanswered call is given up, so its late reply reaches nobody", async () => {
+  const subscriptions = await held();
+  let unanswered: Received;
+  answer = (received) => ((unanswered = received), NOTHING);
   expect((await failure(caller.transport.ask({ address: ADDRESS, args: {} }, 50))).code).toBe("deadline-exceeded");
-  expect(await eventually(held, (count) => count <= before)).toBe(before);
-  const opened = steps.filter(({ what }) => what === "subscribe").map(({ nonce }) => nonce);
-  const ended = new Set(steps.filter(({ what }) => what === "end").map(({ nonce }) => nonce));
-  expect(opened.filter((nonce) => !ended.has(nonce))).toEqual([]);
+  expect(await eventually(held, (count) => count < subscriptions)).toBe(subscriptions - 1);
+  await expect.poll(() => unanswered).toBeDefined();
+  answer = () => {
+    unanswered.answer({ ok: true, data: { seen: "late" } });
+    return { seen: "own" };
+  };
+  const { reply } = await caller.transport.ask({ address: ADDRESS, args: {} }, 5000);
+  expect(reply).toMatchObject({ data: { seen: "own" } });
+  expect(new Set(published()).size).toBe(2);
+});
+
+test("W132.06: a repeated reply to the previous call does not end the next one", async () => {
+  let previous: Received;
+  answer = (received) => {
+    previous?.answer({ ok: true, data: { seen: "repeated" } });
+    previous = received;
+    return { seen: received.request.args["n"] };
+  };
+  for (const n of ["first", "second"]) {
+    const { reply } = await caller.transport.ask({ address: ADDRESS, args: { n } }, 5000);
+    expect(reply).toMatchObject({ data: { seen: n } });
+  }
+  expect(new Set(published()).size).toBe(1);
+});
+
+test("W132.06: a nonce is never sent to other recipients", async () => {
+  await caller.transport.ask({ address: ADDRESS, args: {} }, 5000);
+  const others = [
+    { ...ADDRESS, endpoint: "com.acme.other" },
+    { ...ADDRESS, route: Route.Inst, instanceId: "i".repeat(26) },
+  ];
+  for (const address of others) await failure(caller.transport.ask({ address, args: {} }, 5000));
+  await caller.transport.cast({ address: ADDRESS, args: {} }, 5000);
+  expect(new Set(published()).size).toBe(4);
 });
 
 test("W132.06 W132.12: a completed call ignores further replies, even from a later epoch", async () => {
@@ -133,7 +161,8 @@ test("W132.06 W132.12: a completed call ignores further replies, even from a lat
   expect((await caller.transport.ask({ address: ADDRESS, args: {} }, 5000)).by.epoch).toBe(EPOCH);
 });
 
-test("subscriptions never exceed the concurrency limit plus one", async () => {
+test("subscriptions never exceed the concurrency limit", async () => {
+  const caller = callerOn(noted(requester.nc), requester.inboxPrefix, { transport: { maxPending: 4 } });
   for (let round = 0; round < 20; round += 1) {
     const asked = [1, 2, 3, 4, 5].map((n) => caller.transport.ask({ address: ADDRESS, args: { n } }, 5000));
     expect(await failure(Promise.all(asked))).toMatchObject({ code: "resource-exhausted", outcome: "not-executed" });
@@ -143,11 +172,11 @@ test("subscriptions never exceed the concurrency limit plus one", async () => {
   const standing = new Set<string>();
   let most = 0;
   for (const { what, nonce } of steps) {
-    if (what === "subscribe") standing.add(nonce);
+    if (what === "subscribe" && nonce !== "*") standing.add(nonce);
     if (what === "end") standing.delete(nonce);
     most = Math.max(most, standing.size);
   }
-  expect(most).toBe(5);
+  expect(most).toBe(4);
 });
 
 test("ids are unique within and across rails", async () => {

@@ -3,9 +3,9 @@
  * and `endpoint-client.ts`.
  *
  * Invariants
- * 1. Each request has a new nonce and subscribes to its exact reply subject before publishing. A wildcard subscription
- *    would be cheaper, but §13.2 forbids it. Once a request ends, its nonce is discarded and further replies are
- *    ignored.
+ * 1. Each outstanding request has its own nonce, whose reply subject is subscribed to before publishing. §13.2 forbids one
+ *    subscription for all nonces. Once a request ends, further replies to it are ignored, even if the next request uses
+ *    the nonce again (`reply-subscriptions.ts`).
  * 2. Services derive the reply subject from the request subject. The NATS reply-to is a separate subject in the
  *    caller's inbox, where services cannot publish, so a "no responders" status there must come from the broker.
  * 3. The responder is identified by the reply subject. A reply from an older epoch than one already seen is rejected as
@@ -26,7 +26,7 @@ import { type CallSubjects, createCallSubjects } from "./call-subjects.ts";
 import type { DenialWatch } from "../../core/broker/connection/denials.ts";
 import { createDeadlines } from "../../core/broker/connection/deadlines.ts";
 import { enablePooledWrites } from "../../core/broker/connection/nats-adapter/pooled-writes.ts";
-import { createUnsubscribeBatcher } from "./unsubscribe-batcher.ts";
+import { type ReplySubscription, ReplySubscriptions, recipientsOf } from "./reply-subscriptions.ts";
 import {
   closedAfterSend,
   closedBeforeSend,
@@ -102,6 +102,7 @@ export type RequestTransport = {
   readonly pending: () => number;
 };
 
+type ExpectedReplies = "none" | "one" | "many";
 type RequestHandlers = {
   readonly onNoResponders: () => void;
   readonly onReconnect?: () => void;
@@ -118,7 +119,7 @@ export function createTransport(options: TransportOptions, recovery?: Recovery):
   const { nc, space, caller, denials, maxPending = MAX_PENDING } = options;
   enablePooledWrites(nc);
   const subjectsOf = createCallSubjects(space, caller);
-  const unsubscribes = createUnsubscribeBatcher();
+  const replies = new ReplySubscriptions(maxPending);
   const deadlines = createDeadlines();
   // With `max`, the cache would allocate all its slots now.
   const epochs = new LRUCache<string, number>({ maxSize: MAX_EPOCHS, sizeCalculation: () => 1 });
@@ -163,17 +164,19 @@ export function createTransport(options: TransportOptions, recovery?: Recovery):
   };
 
   /** The subscription outlives its request, so its callback refers only to the nonce. */
-  const subscribeToReply = (subject: string, nonce: string): Subscription =>
-    nc.subscribe(subject, {
+  const subscribeToReply = (subject: string, nonce: string, recipients: string): ReplySubscription => {
+    const subscription = nc.subscribe(subject, {
       callback: (error, message) => {
         if (error === null) pending.get(nonce)?.onReply?.(message);
       },
     });
+    return replies.add({ nonce, recipients, subscription });
+  };
 
   /** Subscribes to the reply subject, then publishes. The caller must call `close` on the result. */
   const send = (
     request: TransportRequest,
-    replyExpected: boolean,
+    expected: ExpectedReplies,
     deadlineMs: number | undefined,
     handlers: RequestHandlers,
     onReply?: (message: Msg) => void,
@@ -182,21 +185,30 @@ export function createTransport(options: TransportOptions, recovery?: Recovery):
     const label = commandLabel(address.endpoint, address.command);
     if (nc.isClosed() || nc.isDraining()) throw closedBeforeSend(label);
     if (pending.size >= maxPending) throw tooManyPending(label, maxPending);
-    const nonce = generateNonce(options.random);
+    const recipients = recipientsOf(address);
+    const idle = expected === "one" ? replies.findIdle(recipients) : undefined;
+    const nonce = idle?.nonce ?? generateNonce(options.random);
+    const replyExpected = expected !== "none";
     const id = request.id ?? `${idPrefix}${(sentCount += 1)}`;
     const attempt = request.id === undefined ? undefined : recovery?.nextAttempt();
     const subjects = subjectsOf(address, nonce);
     const payload = encodeRequest(options, request, { id, attempt, replyExpected, deadlineMs }, label);
     listen();
     pending.set(nonce, { handlers, subjects, label, onReply });
-    let reply: Subscription | undefined;
-    const close = (): void => {
-      if (pending.delete(nonce) && reply !== undefined) unsubscribes.add(reply);
+    let reply = idle && replies.reuse(idle);
+    let isOpen = true;
+    // The nonce may belong to another call by the time that this is called again.
+    const end = (wasAnswered: boolean): void => {
+      if (!isOpen) return;
+      isOpen = false;
+      pending.delete(nonce);
+      if (reply !== undefined) replies.release(reply, { wasAnswered });
     };
+    const close = (): void => end(false);
     try {
-      if (onReply !== undefined) reply = subscribeToReply(subjects.reply, nonce);
+      if (replyExpected) reply ??= subscribeToReply(subjects.reply, nonce, recipients);
       nc.publish(subjects.request, payload, { reply: `${noRespondersPrefix}${nonce}` });
-      unsubscribes.flush();
+      replies.flush();
     } catch (cause) {
       close();
       throw closedBeforeSend(label, cause);
@@ -208,7 +220,7 @@ export function createTransport(options: TransportOptions, recovery?: Recovery):
       ...tailOf(caller, nonce),
       ...(request.bind === undefined ? {} : { bind: request.bind }),
     };
-    return { close, awaited, label, attempt };
+    return { close, end, awaited, label, attempt, isNonceReused: idle !== undefined };
   };
 
   /** Rejects a reply from an older epoch than the latest seen for its instance. */
@@ -267,8 +279,10 @@ export function createTransport(options: TransportOptions, recovery?: Recovery):
         const onReply = (message: Msg): void => {
           if (sent === undefined) return;
           const { awaited } = sent;
+          const answer = readAnswer(awaited, message.subject, message.data);
+          if (!answer.ok && answer.isForAnotherCall === true && sent.isNonceReused) return;
+          sent.end(answer.ok);
           settle(() => {
-            const answer = readAnswer(awaited, message.subject, message.data);
             if (!answer.ok) return reject(answer.error);
             try {
               resolve(requireCurrentEpoch(awaited.endpoint, answer));
@@ -279,7 +293,7 @@ export function createTransport(options: TransportOptions, recovery?: Recovery):
         };
         let sent: ReturnType<typeof send> | undefined;
         try {
-          sent = send(request, true, deadlineMs, handlers, onReply);
+          sent = send(request, "one", deadlineMs, handlers, onReply);
         } catch (thrown) {
           return reject(thrown);
         }
@@ -297,7 +311,7 @@ export function createTransport(options: TransportOptions, recovery?: Recovery):
     cast: async (request, deadlineMs, onNoResponders) => {
       checkDeadline(deadlineMs);
       let failure: CotalError | undefined;
-      const sent = send(request, false, undefined, {
+      const sent = send(request, "none", undefined, {
         onEnd: (error) => void (failure ??= error),
         onNoResponders: () => onNoResponders?.(),
       });
@@ -312,7 +326,7 @@ export function createTransport(options: TransportOptions, recovery?: Recovery):
       checkDeadline(deadlineMs);
       const sent = send(
         request,
-        true,
+        "many",
         deadlineMs,
         {
           onEnd: handlers.onEnd,

@@ -25,7 +25,8 @@ export type AwaitedCall = CallTail & {
 
 export type Answer =
   | { readonly ok: true; readonly by: Incarnation; readonly reply: EndpointReply }
-  | { readonly ok: false; readonly error: CotalError };
+  /** `isForAnotherCall` means that only the id is wrong, as in a repeated reply to an earlier call with this nonce. */
+  | { readonly ok: false; readonly error: CotalError; readonly isForAnotherCall?: true };
 
 export function readAnswer(call: AwaitedCall, subject: string, bytes: Uint8Array): Answer {
   const responder = parseReplySubject(subject);
@@ -37,8 +38,10 @@ export function readAnswer(call: AwaitedCall, subject: string, bytes: Uint8Array
   const { reply } = read;
   // A responder that could not parse the request has no id to echo. The nonce still identifies the call.
   const isParseFailure = !reply.ok && reply.id === "";
-  if (reply.id !== call.id && !isParseFailure)
-    return reject(ErrorCode.Internal, "the reply's id does not match this call", Outcome.Unknown);
+  if (reply.id !== call.id && !isParseFailure) {
+    const rejection = reject(ErrorCode.Internal, "the reply's id does not match this call", Outcome.Unknown);
+    return { ...rejection, isForAnotherCall: true };
+  }
   return (call.bind && checkBinding(call.bind, responder, reply)) ?? { ok: true, by: incarnationOf(responder), reply };
 }
 
@@ -78,6 +81,6 @@ function reject(
   message: string,
   outcome: Outcome,
   details: readonly { readonly kind: string }[] = [],
-): Answer {
+): Extract<Answer, { ok: false }> {
   return { ok: false, error: new CotalError(code, message, { outcome, details }) };
 }
