@@ -31,6 +31,7 @@ import { loadCapacity } from "./load/load-capacity.ts";
 import { loadIdle } from "./load/load-idle.ts";
 import { loadRecovery } from "./load/load-recovery.ts";
 import { loadSlow } from "./load/load-slow.ts";
+import { slowReader } from "./load/slow-reader.ts";
 import { manager } from "./manager/manager.ts";
 import { manySpaces } from "./space/many-spaces.ts";
 import { plan } from "./changes/plan.ts";
@@ -95,6 +96,7 @@ const FROM_CHECKOUT: Benches = {
   "load-recovery": loadRecovery,
   "load-slow": (report) => repeated(sized(1, 3), report, (each) => loadSlow(each, "load-slow")),
   "load-copies": (report) => loadSlow(report, "load-copies"),
+  "slow-reader": slowReader,
   manager,
   projects,
   "do-small": smallTask,

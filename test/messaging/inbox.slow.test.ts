@@ -271,6 +271,23 @@ describe("back-pressure", () => {
     const told = () => bob.seenEvents.reduce((sum, event) => sum + (event.type === "dropped" ? event.count : 0), 0);
     await until("every drop is told", () => told() === 550);
   });
+
+  test.each([
+    ["by default", {}, 167],
+    ["with liveBytes", { liveBytes: 1_100_000 }, 5],
+    ["with a limit below one post", { liveBytes: 10 }, 1],
+    ["if only liveCapacity is set", { liveCapacity: 500 }, 180],
+  ])("a slow reader keeps the newest large posts that fit, %s", async (_, limits, kept) => {
+    const [alice, bob] = [await sessions.open(fresh()), await sessions.open(fresh(), { limits })];
+    const channel = `large${kept}`;
+    const joined = await bob.join(channel);
+    await joined.replayed;
+    for (let n = 0; n < 180; n += 1) await alice.send(channel, String(n).padEnd(200_000));
+    await until("all came", () => bob.stats().received.chat === 180);
+    expect(bob.stats().dropped).toBe(180 - kept);
+    const numbers = texts(await take(bob, kept)).map(Number);
+    expect(numbers).toEqual(Array.from({ length: kept }, (_, n) => 180 - kept + n));
+  });
 });
 
 describe("a missing durable", () => {

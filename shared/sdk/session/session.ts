@@ -71,7 +71,7 @@ import { EndpointName, parseRequestSubject } from "../../endpoints/contract/wire
 export async function connect(options: SessionOptions): Promise<Session> {
   const random = pooledRandom();
   const target = resolveTarget(options);
-  const limits: Limits = resolveLimits(options.limits);
+  const limits = resolveLimits(options.limits);
   const events = createEvents(options.onEvent);
   let handleStatus: ((status: ConnectionStatus) => void) | undefined;
   const connectOptions = {
@@ -112,7 +112,7 @@ export async function connect(options: SessionOptions): Promise<Session> {
 type SessionDeps = {
   readonly connection: Connection;
   readonly identity: Identity;
-  readonly limits: Limits;
+  readonly limits: Required<Limits>;
   readonly events: Events;
   readonly options: SessionOptions;
   readonly random: ReturnType<typeof pooledRandom>;
@@ -170,6 +170,7 @@ function buildSession(deps: SessionDeps): {
   const inFlight = createInFlightMessages(seen, handled.add);
   const mailbox = createMailbox<InboxItem>({
     liveCapacity: limits.liveCapacity,
+    liveBytes: limits.liveBytes,
     onDropped: (item) => {
       events.dropped();
       // Release it so that its durable copy, if there is one, is delivered instead.
@@ -189,7 +190,7 @@ function buildSession(deps: SessionDeps): {
     hidden,
     mode: identity.mode,
     memberships: identity.mode === "open" ? undefined : createMemberships(call, limits.readTimeoutMs),
-    bufferCapacity: limits.liveCapacity,
+    bufferLimits: { count: limits.liveCapacity, bytes: limits.liveBytes },
     now: Date.now,
   });
   const presence = createPresence({
@@ -198,6 +199,7 @@ function buildSession(deps: SessionDeps): {
     events,
     card: options.card ?? {},
     heartbeatMs: limits.heartbeatMs,
+    isUp,
     onHeartbeat: handled.flush,
     now: Date.now,
   });

@@ -1,6 +1,6 @@
 /** A session's presence record, on a fake clock. */
 import { randomBytes } from "node:crypto";
-import { describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { createEvents } from "../../../shared/messaging/client/events.ts";
 import { resolveIdentity } from "../../../shared/identity/client/identity.ts";
 import { type CardOptions, createPresence } from "../../../shared/messaging/client/presence/presence.ts";
@@ -14,7 +14,7 @@ function harness(card: CardOptions = {}, uid = generateLifecycleUid(randomBytes)
   const clock = { now: 1_000_000 };
   const sent: Publication[] = [];
   const told: unknown[] = [];
-  const state = { fails: false };
+  const state = { fails: false, isUp: true };
   const publisher: Publisher = {
     publish: (publication) => {
       sent.push(publication);
@@ -36,6 +36,7 @@ function harness(card: CardOptions = {}, uid = generateLifecycleUid(randomBytes)
     card,
     events: createEvents((event) => told.push(event)),
     heartbeatMs: 3_600_000,
+    isUp: () => state.isUp,
     now: () => clock.now,
   });
   return { clock, sent, told, state, presence, identity };
@@ -155,6 +156,20 @@ describe("the record", () => {
     await new Promise(setImmediate);
     expect(told).toMatchObject([{ type: "presence-unwritten", error: { code: ErrorCode.PermissionDenied } }]);
   });
+});
+
+test("heartbeats are not queued while the connection is down", () => {
+  vi.useFakeTimers();
+  onTestFinished(() => void vi.useRealTimers());
+  const { state, sent, presence } = harness();
+  presence.start();
+  state.isUp = false;
+  vi.advanceTimersByTime(3 * 3_600_000);
+  expect(sent).toHaveLength(1);
+  state.isUp = true;
+  vi.advanceTimersByTime(3_600_000);
+  expect(sent).toHaveLength(2);
+  presence.stop();
 });
 
 describe("the card", () => {

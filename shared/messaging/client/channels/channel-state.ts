@@ -9,6 +9,7 @@ import { type CotalError, ErrorCode } from "../../../core/contract/errors.ts";
 import { isConcrete } from "../../../core/contract/channels.ts";
 import { type DeliveryClass, effectiveConfig } from "../../contract/channel-config.ts";
 import type { Delivery } from "../../contract/message.ts";
+import type { Fifo } from "../inbox/fifo.ts";
 import type { Events } from "../events.ts";
 import type { HistoryRange } from "./history.ts";
 import type { Mode } from "../../../identity/client/identity.ts";
@@ -51,6 +52,9 @@ export type Replayed = { readonly count: number; readonly complete: boolean };
 
 export type Settings = Awaited<ReturnType<Reads["frontier"]>>;
 
+/** `bytes` is its size as it was sent. */
+export type LivePost = { readonly delivery: Delivery; readonly bytes: number };
+
 export type ChannelState = {
   readonly channel: string;
   readonly subscription: Subscription;
@@ -73,7 +77,7 @@ export type ChannelState = {
   /** Live messages received since that poll. */
   sinceCheckpoint: number;
   /** Live messages buffered during a replay. */
-  buffered: Delivery[] | undefined;
+  buffered: Fifo<LivePost> | undefined;
   /** The latest replay. The next one waits for it. */
   lastReplay: Promise<Replayed>;
   readonly retries: Set<NodeJS.Timeout>;

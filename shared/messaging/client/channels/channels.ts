@@ -28,6 +28,7 @@ import type { InFlightMessages } from "../inbox/in-flight.ts";
 import { type HistoryRange, readHistory } from "./history.ts";
 import { type InboxItem, makeItem } from "../inbox/item.ts";
 import { Lane, type Mailbox } from "../inbox/mailbox.ts";
+import { type BufferLimits, type Fifo, createFifo } from "../inbox/fifo.ts";
 import { type Memberships, leaveFailedError } from "./memberships.ts";
 import type { Mode } from "../../../identity/client/identity.ts";
 import {
@@ -38,6 +39,7 @@ import {
   RETRY_BACKOFF,
   type Replayed,
   type ChannelState,
+  type LivePost,
   type Settings,
   warnUnknownClass,
   isRetryableRead,
@@ -61,8 +63,8 @@ export type ChannelsOptions = {
   readonly mailbox: Mailbox<InboxItem>;
   /** `undefined` in an open space. */
   readonly memberships: Memberships | undefined;
-  /** Maximum live messages buffered during a replay. */
-  readonly bufferCapacity: number;
+  /** For the live messages that a channel buffers during a replay. */
+  readonly bufferLimits: BufferLimits;
   /** Epoch milliseconds. */
   readonly now: () => number;
 };
@@ -101,6 +103,7 @@ export function createChannels(options: ChannelsOptions): Channels {
     state: ChannelState,
     delivery: Delivery,
     source: { readonly historical: boolean; readonly seq?: number },
+    bytes = 0,
   ): boolean => {
     const key = messageKey(delivery);
     if (delivery.from === options.hidden) {
@@ -115,7 +118,7 @@ export function createChannels(options: ChannelsOptions): Channels {
       return false;
     }
     events.received("chat");
-    mailbox.push(lane, makeItem(delivery, hold === undefined ? source : { hold, ...source }));
+    mailbox.push(lane, makeItem(delivery, hold === undefined ? source : { hold, ...source }), bytes);
     return true;
   };
 
@@ -130,17 +133,18 @@ export function createChannels(options: ChannelsOptions): Channels {
     ) {
       return events.rejected(Rail.Chat, RejectReason.MalformedSubject, "does not match the joined channel");
     }
-    if (state.buffered !== undefined) return buffer(state, state.buffered, read.delivery);
-    enqueue(Lane.Live, state, read.delivery, { historical: false });
+    const bytes = message.data.length;
+    if (state.buffered !== undefined) return buffer(state, state.buffered, { delivery: read.delivery, bytes });
+    enqueue(Lane.Live, state, read.delivery, { historical: false }, bytes);
     state.sinceCheckpoint += 1;
     if (state.sinceCheckpoint >= CHECKPOINT_EVERY) void advancePosition(state);
   };
-  const buffer = (state: ChannelState, buffered: Delivery[], delivery: Delivery): void => {
-    buffered.push(delivery);
-    if (buffered.length <= options.bufferCapacity) return;
-    buffered.shift();
-    events.dropped();
-    state.sinceCheckpoint = 0;
+  const buffer = (state: ChannelState, buffered: Fifo<LivePost>, post: LivePost): void => {
+    buffered.push(post);
+    buffered.trim(options.bufferLimits, () => {
+      events.dropped();
+      state.sinceCheckpoint = 0;
+    });
   };
 
   /**
@@ -181,7 +185,7 @@ export function createChannels(options: ChannelsOptions): Channels {
       caughtUp: false,
       nextPosition: undefined,
       sinceCheckpoint: 0,
-      buffered: [],
+      buffered: createFifo(),
       lastReplay: Promise.resolve({ count: 0, complete: true }),
       retries: new Set(),
       refused: undefined,
@@ -197,10 +201,10 @@ export function createChannels(options: ChannelsOptions): Channels {
   };
 
   const flushBuffered = (state: ChannelState): void => {
-    const waiting = state.buffered ?? [];
+    const waiting = state.buffered?.all() ?? [];
     state.buffered = undefined;
     if (state.isClosed) return;
-    for (const delivery of waiting) enqueue(Lane.Live, state, delivery, { historical: false });
+    for (const { delivery, bytes } of waiting) enqueue(Lane.Live, state, delivery, { historical: false }, bytes);
   };
 
   const read = async (state: ChannelState, range: HistoryRange): Promise<number> => {
@@ -336,7 +340,7 @@ export function createChannels(options: ChannelsOptions): Channels {
         // A member's missed posts arrive later as copies. `position` must not pass them, so it stops advancing.
         state.isFrozen ||= state.isMember;
         // Buffer live messages after the reconnect until the missed ones have been replayed.
-        if (needsReplay(state)) state.buffered ??= [];
+        if (needsReplay(state)) state.buffered ??= createFifo();
       }
     },
     up: () => {

@@ -3,7 +3,8 @@
  *
  * Invariants
  * 1. Each source has its own queue, or lane. The durable and history lanes never drop entries, because their sources
- *    apply backpressure. The live lane is bounded and drops its oldest entry. The payload never determines the lane.
+ *    apply backpressure. The live lane is bounded in count and size, and drops its oldest entries. The payload never
+ *    determines the lane.
  * 2. The reader gets entries in arrival order across lanes.
  * 3. A failure is thrown to the reader once, and reading can continue afterwards.
  * 4. A role request must be claimed before the reader gets it, by its `EntryClaim`. Claiming
@@ -11,6 +12,7 @@
  *    the claim cannot be made yet, the entry is deferred: it keeps its place but does not block later ones.
  */
 import type { CotalError } from "../../../core/contract/errors.ts";
+import { createFifo } from "./fifo.ts";
 
 export const Lane = { Durable: 0, History: 1, Live: 2 } as const;
 export type Lane = (typeof Lane)[keyof typeof Lane];
@@ -26,7 +28,8 @@ export type EntryClaim = {
 };
 
 export type Mailbox<Entry> = {
-  readonly push: (lane: Lane, entry: Entry) => void;
+  /** `bytes` is the size of a live message. */
+  readonly push: (lane: Lane, entry: Entry, bytes?: number) => void;
   readonly pushUnclaimed: (claim: EntryClaim, entry: Entry) => void;
   /** Makes deferred entries eligible again. */
   readonly retry: () => void;
@@ -50,11 +53,12 @@ export type Mailbox<Entry> = {
 
 export type MailboxOptions<Entry> = {
   readonly liveCapacity: number;
+  readonly liveBytes?: number;
   /** Called for each entry dropped from the live lane. */
   readonly onDropped: (entry: Entry) => void;
 };
 
-type Slot<Entry> = { readonly order: number; readonly entry: Entry };
+type Slot<Entry> = { readonly order: number; readonly entry: Entry; readonly bytes: number };
 type Unclaimed<Entry> = Slot<Entry> & { readonly claim: EntryClaim; isDeferred: boolean };
 
 export function createMailbox<Entry>(options: MailboxOptions<Entry>): Mailbox<Entry> {
@@ -69,6 +73,9 @@ export function createMailbox<Entry>(options: MailboxOptions<Entry>): Mailbox<En
   let reader:
     | { readonly resolve: (entry: Entry | undefined) => void; readonly reject: (error: CotalError) => void }
     | undefined;
+
+  const liveLimits = { count: options.liveCapacity, bytes: options.liveBytes ?? Infinity };
+  const onDropped = ({ entry }: Slot<Entry>): void => options.onDropped(entry);
 
   const oldestLane = () => {
     let first: (typeof lanes)[number] | undefined;
@@ -125,18 +132,15 @@ export function createMailbox<Entry>(options: MailboxOptions<Entry>): Mailbox<En
   };
 
   return {
-    push: (lane, entry) => {
+    push: (lane, entry, bytes = 0) => {
       if (closed) return;
-      lanes[lane].push({ order: (order += 1), entry });
-      if (lane === Lane.Live && lanes[lane].size() > options.liveCapacity) {
-        const oldest = lanes[lane].shift();
-        if (oldest !== undefined) options.onDropped(oldest.entry);
-      }
+      lanes[lane].push({ order: (order += 1), entry, bytes });
+      if (lane === Lane.Live) lanes[lane].trim(liveLimits, onDropped);
       serveReader();
     },
     pushUnclaimed: (claim, entry) => {
       if (closed) return;
-      pruneUnclaimed().push({ order: (order += 1), entry, claim, isDeferred: false });
+      pruneUnclaimed().push({ order: (order += 1), entry, bytes: 0, claim, isDeferred: false });
       serveReader();
     },
     retry: () => {
@@ -189,38 +193,6 @@ export function createMailbox<Entry>(options: MailboxOptions<Entry>): Mailbox<En
       for (const check of capacityWaiters) check();
       serveReader();
       return unread;
-    },
-  };
-}
-
-type Fifo<T> = {
-  readonly push: (value: T) => void;
-  readonly shift: () => T | undefined;
-  readonly peek: () => T | undefined;
-  readonly size: () => number;
-  readonly all: () => T[];
-};
-
-/** Uses a head index, because `Array.shift` takes linear time on long arrays. */
-function createFifo<T>(): Fifo<T> {
-  let items: (T | undefined)[] = [];
-  let head = 0;
-  return {
-    push: (value) => void items.push(value),
-    peek: () => items[head],
-    size: () => items.length - head,
-    all: () => items.slice(head).filter((item) => item !== undefined),
-    shift: () => {
-      if (head >= items.length) return undefined;
-      const value = items[head];
-      // Otherwise the array would retain up to a thousand messages that have been handled.
-      items[head] = undefined;
-      head += 1;
-      if (head > 1024 && head * 2 > items.length) {
-        items = items.slice(head);
-        head = 0;
-      }
-      return value;
     },
   };
 }

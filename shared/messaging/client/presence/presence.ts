@@ -87,6 +87,7 @@ export type PresenceOptions = {
   readonly publisher: Publisher;
   readonly events: Events;
   readonly heartbeatMs: number;
+  readonly isUp: () => boolean;
   /** Called with each periodic update, so that other periodic messages can share its socket write. */
   readonly onHeartbeat?: () => void;
   /** Epoch milliseconds. */
@@ -134,7 +135,8 @@ export function createPresence(options: PresenceOptions): PresenceWriter {
     start: () => {
       if (timer !== undefined || isStopped) return;
       timer = setInterval(() => {
-        beat();
+        // The publisher would queue these, and send them all after the reconnect, when the brokers are busiest.
+        if (options.isUp()) beat();
         options.onHeartbeat?.();
       }, options.heartbeatMs);
       beat();
