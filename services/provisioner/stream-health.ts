@@ -4,6 +4,7 @@
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import type { StreamInfo, PeerInfo } from "@nats-io/jetstream";
+import { isReplicaSilent } from "../../shared/core/broker/cluster/replicas.ts";
 import { streamInfo } from "../../shared/core/broker/streams/ensure.ts";
 import { ApiCode, unlessMissing } from "../../shared/core/broker/errors.ts";
 import { pause } from "../../shared/core/async/wait.ts";
@@ -20,15 +21,9 @@ export type StreamHealth = {
 export type StreamHealthListener = (streams: readonly StreamHealth[]) => void;
 
 const SAMPLE_MS = 15_000;
-/** A leader sends a heartbeat every second. */
-const MAX_SILENCE_NS = 10e9;
+const MAX_SILENCE_MS = 10_000;
 
-/**
- * `active` is the nanoseconds since the replica's last reply, or 0 if it has never replied to this leader. `current`
- * alone is not enough, because it is also false for a working replica that is a few messages behind.
- */
-const isMissing = ({ current, offline, active }: PeerInfo): boolean =>
-  offline || active > MAX_SILENCE_NS || (active === 0 && !current);
+const isMissing = (replica: PeerInfo): boolean => isReplicaSilent(replica, MAX_SILENCE_MS);
 
 const UNAVAILABLE: StreamHealth = { isAvailable: false, missing: [] };
 

@@ -93,7 +93,6 @@ export type TaskConnector = <Name extends BuiltProfile>(
   name: string,
   profile: Name,
   args: ProfileArgs<Name>,
-  lifeSeconds?: number,
 ) => Promise<Connection>;
 
 export function taskConnector(
@@ -105,10 +104,10 @@ export function taskConnector(
   // One key, and so one ledger row, per kind of task. Writes to that row are queued to avoid compare-and-set conflicts.
   const users = new Map<string, SigningKey>();
   const enqueue = createKeyedTaskQueue();
-  return async (name, profile, args, lifeSeconds = CredentialLifetime.OneShot) => {
+  return async (name, profile, args) => {
     const user = users.get(name) ?? newKey("user");
     users.set(name, user);
-    const credential = await mint(profile, { ...store, user }, args, lifeSeconds);
+    const credential = await mint(profile, { ...store, user }, args, CredentialLifetime.OneShot);
     await enqueue(name, () => ledger.record({ ...credential, expires: credential.expires() }));
     return scope.connectForTask(name, credential, reconnect);
   };

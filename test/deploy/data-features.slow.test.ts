@@ -4,6 +4,8 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { findUses } from "../../cli/deployment/release/check-data.ts";
 import { DATA_FEATURES } from "../../cli/deployment/release/data-features.ts";
+import { bucketOf } from "../../shared/core/broker/storage/bucket.ts";
+import { inboxKey, positionKey } from "../../shared/identity/rows/inboxes.ts";
 import { signedIn } from "../../shared/local/signed-in.ts";
 import { agentsOf } from "../../shared/sdk/agents/agents.ts";
 import { type Session, connect } from "../../shared/sdk/index.ts";
@@ -70,6 +72,23 @@ test("inboxes count while they are set to one replica", async () => {
   await setInboxReplicas(store, 1);
   expect(await uses()).toEqual([expect.stringContaining("cotal space inboxes --replicas 3")]);
   await setInboxReplicas(store, 3);
+  expect(await uses()).toEqual([]);
+});
+
+test("a consumer counts until it has its replicas back, unless its inbox sleeps", async () => {
+  const records = bucketOf({ store: await space.store(), space: "main" }, "records");
+  const reader = { principal: { owner: owner.me.principal.owner, actor: "reader" }, uid: "r".repeat(26) };
+  const position = { v: 1, next: 1, startSeq: 1, createdAt: 0, readAt: Date.now() };
+  const save = (isSingle) => records.update(positionKey(reader, "dm"), () => ({ ...position, isSingle }));
+  const setIdle = (isIdle) =>
+    records.update(inboxKey(reader.uid), () => ({ v: 1, state: "awake", usableUntil: 1, isIdle }));
+  await save(true);
+  await setIdle(false);
+  expect(await uses()).toEqual([expect.stringContaining("still have one replica (1)")]);
+  await setIdle(true);
+  expect(await uses()).toEqual([]);
+  await setIdle(false);
+  await save(false);
   expect(await uses()).toEqual([]);
 });
 

@@ -181,6 +181,17 @@ test("doctor reports a position that is not being saved", async () => {
   expect(await findingsIn(120_000)).toEqual([]);
 });
 
+test("doctor reports an inbox that keeps getting acks while no position is saved", async () => {
+  const inbox = await usedInbox("abcd");
+  await monitorOnce(store);
+  await inbox.send("e");
+  await inbox.read();
+  const context = { store, space: "main", settings: { replicas: 3 } };
+  const justAcked = (at) => inbox.state().then((state) => unsavedPositions(context, [{ ...state, settledAt: at }], at));
+  expect(await justAcked(Date.now())).toEqual([]);
+  expect(await justAcked(Date.now() + 120_000)).toMatchObject([{ message: expect.stringContaining(inbox.name) }]);
+});
+
 test("a consumer that has its replicas back still survives a late deletion", async () => {
   const inbox = await usedInbox("abcd");
   await monitorOnce(store);

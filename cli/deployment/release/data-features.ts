@@ -11,10 +11,19 @@ import { substituteActor } from "../../../shared/agents/contract/substitute-acto
 import { parsePersonaDraft } from "../../../shared/agents/files/persona-file.ts";
 import { NameRow } from "../../../shared/agents/rows.ts";
 import { currentRows } from "../../../shared/backup/stored-rows.ts";
+import { kvKeyOf } from "../../../shared/core/contract/broker-subjects.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { type BucketKey, spaceNames } from "../../../shared/core/contract/names.ts";
 import { recordFilter } from "../../../shared/endpoints/rows/record-kinds.ts";
-import { INBOX_SETTING_KEY, InboxSetting } from "../../../shared/identity/rows/inboxes.ts";
+import {
+  INBOX_SETTING_KEY,
+  InboxRow,
+  InboxSetting,
+  SavedPosition,
+  consumerOfKey,
+  inboxKey,
+  isIdle,
+} from "../../../shared/identity/rows/inboxes.ts";
 import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import { A2aTaskRow, RequestRow } from "../../../shared/messaging/server/request-rows.ts";
 import { CallerPolicyRow, isPassedOn } from "../../../shared/user-services/rows.ts";
@@ -23,17 +32,22 @@ import { mentionsRequest } from "../../core/output/rollback-note.ts";
 import { readPublications } from "../../webhooks/a2a/publications.ts";
 import { readTriggers } from "../../webhooks/triggers/store.ts";
 
-/** Yields the rows that match a filter and have the shape. */
-type ReadRows = <Row>(bucket: BucketKey, filter: string, shape: z.ZodType<Row>) => AsyncIterable<Row>;
+/** Yields the rows that match a filter and have the shape, each with its key. */
+type ReadRows = <Row extends object>(
+  bucket: BucketKey,
+  filter: string,
+  shape: z.ZodType<Row>,
+) => AsyncIterable<Row & { readonly rowKey: string }>;
 
 /** A space's rows, and the place of its triggers and publications. */
 type SpaceData = { readonly read: ReadRows; readonly files: SpaceLocation };
 
 export const rowReader = (nc: NatsConnection, space: string): ReadRows =>
   async function* read(bucket, filter, shape) {
-    for await (const { data } of currentRows(nc, spaceNames(space).bucket[bucket], filter)) {
+    const name = spaceNames(space).bucket[bucket];
+    for await (const { subject, data } of currentRows(nc, name, filter)) {
       const row = shape.safeParse(parseJson(data));
-      if (row.success) yield row.data;
+      if (row.success) yield { ...row.data, rowKey: kvKeyOf(name, subject) ?? "" };
     }
   };
 
@@ -86,7 +100,7 @@ async function* substituteActors({ read }: SpaceData): AsyncGenerator<string> {
   for await (const row of read("records", recordFilter("epname"), NameRow)) {
     const actor = substituteActor(row);
     if (row.state === "released" || actor === undefined) continue;
-    for await (const _head of read("records", ledgerKey.head({ owner: row.owner, actor }), z.unknown()))
+    for await (const _head of read("records", ledgerKey.head({ owner: row.owner, actor }), z.object({})))
       yield `The agent ${row.name} moved while a broker was missing, and that release does not know its actor. Let its task finish.`;
   }
 }
@@ -100,12 +114,26 @@ async function* keptServiceAccess({ read }: SpaceData): AsyncGenerator<string> {
   }
 }
 
-/** That release deletes the consumers of a sleeping inbox itself, so those do not count. */
 async function* inboxesWithOneReplica({ read }: SpaceData): AsyncGenerator<string> {
   for await (const { replicas } of read("records", INBOX_SETTING_KEY, InboxSetting)) {
-    if (replicas === 1)
-      yield "Inboxes have one replica, and that release would not recreate those of a lost broker. Run cotal space inboxes --replicas 3, and wait until they have changed.";
+    if (replicas === 3) continue;
+    yield "Inboxes have one replica, and that release would not recreate those of a lost broker. Run cotal space inboxes --replicas 3, and wait until they have changed.";
+    return;
   }
+  const count = await countAwakeSingles(read);
+  if (count > 0)
+    yield `Consumers of inboxes that are awake still have one replica (${count}), and that release would not recreate those of a lost broker. Wait for them to change, which they do while every broker is up.`;
+}
+
+/** That release deletes the consumers of a sleeping inbox itself, so those do not count. */
+async function countAwakeSingles(read: ReadRows): Promise<number> {
+  const sleeping = new Set<string>();
+  for await (const inbox of read("records", recordFilter("inbox"), InboxRow))
+    if (inbox.state === "asleep" || isIdle(inbox)) sleeping.add(inbox.rowKey);
+  let count = 0;
+  for await (const { rowKey, isSingle } of read("records", recordFilter("inboxpos"), SavedPosition))
+    if (isSingle && !sleeping.has(inboxKey(consumerOfKey(rowKey).owner.uid))) count += 1;
+  return count;
 }
 
 const StoredPersonas = z.object({ personas: z.array(z.object({ name: z.string(), text: z.string() })) });

@@ -12,9 +12,14 @@ import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { wasRewoundSince } from "../../../shared/core/broker/storage/rollback.ts";
 import { jsApi } from "../../../shared/core/contract/broker-subjects.ts";
 import { isUnreachable } from "../../../shared/core/contract/errors.ts";
-import { InboxRow, type SavedPosition, inboxKey, positionKey } from "../../../shared/identity/rows/inboxes.ts";
+import {
+  type InboxConsumer,
+  InboxRow,
+  type SavedPosition,
+  inboxKey,
+  positionKey,
+} from "../../../shared/identity/rows/inboxes.ts";
 import { inboxConsumer } from "../../../shared/messaging/server/inbox-state.ts";
-import type { InboxConsumer } from "./dependencies.ts";
 import { brokerOf, firstUnsettled, skipOthersMessages, validated } from "./positions.ts";
 import { type RecreateDeps, lifecycleState, recreate } from "./recreate.ts";
 import type { StreamWatch } from "./stream-watch.ts";

@@ -1,8 +1,6 @@
 /** What the code for inboxes has in common. `services/auth/README.md` has the design. */
 import type { NatsConnection } from "@nats-io/transport-node";
 import type { Writer } from "../../../shared/core/broker/storage/write.ts";
-import { type Caller, principal } from "../../../shared/core/contract/principals.ts";
-import { INBOX_PARTS, type InboxPart } from "../../../shared/identity/rows/inboxes.ts";
 
 export type InboxEvent =
   | { readonly kind: "slept" }
@@ -27,14 +25,3 @@ export type InboxDeps = {
   readonly writer: Writer;
   readonly onEvent: (event: InboxEvent) => void;
 };
-
-/** One of an inbox's two consumers. */
-export type InboxConsumer = { readonly owner: Caller; readonly part: InboxPart };
-
-/** The inverse of `positionKey`. */
-export function consumerOfKey(key: string): InboxConsumer {
-  const [, owner = "", actor = "", uid = "", last] = key.split(".");
-  const part = INBOX_PARTS.find((each) => each === last);
-  if (part === undefined) throw new Error(`${key} is not the key of a saved position`);
-  return { owner: { principal: principal(owner, actor), uid }, part };
-}

@@ -15,6 +15,7 @@ import {
   type InboxPart,
   InboxRow,
   SavedPosition,
+  consumerOfKey,
   inboxKey,
   isIdle,
   positionKey,
@@ -22,7 +23,7 @@ import {
 import { usesOneReplica } from "../../../shared/messaging/server/inbox-state.ts";
 import { chooseMoves } from "./balance.ts";
 import { checkConsumer } from "./check-consumer.ts";
-import { type InboxDeps, consumerOfKey } from "./dependencies.ts";
+import type { InboxDeps } from "./dependencies.ts";
 import { type RecreateDeps, recreate } from "./recreate.ts";
 import { RowCache } from "./row-cache.ts";
 import { StreamWatch } from "./stream-watch.ts";

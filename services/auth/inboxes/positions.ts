@@ -10,9 +10,9 @@ import { ownStartSeq, stateOf } from "../../../shared/core/broker/consumers/dura
 import { leaderNext } from "../../../shared/core/broker/storage/leader.ts";
 import { streamPositions } from "../../../shared/core/broker/storage/rollback.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
-import type { SavedPosition } from "../../../shared/identity/rows/inboxes.ts";
+import type { InboxConsumer, SavedPosition } from "../../../shared/identity/rows/inboxes.ts";
 import { inboxConsumer } from "../../../shared/messaging/server/inbox-state.ts";
-import type { InboxConsumer, InboxDeps } from "./dependencies.ts";
+import type { InboxDeps } from "./dependencies.ts";
 
 /** The first sequence that the consumer may still deliver. It is before the inbox's start if the consumer is misplaced. */
 export function firstUnsettled(info: ConsumerInfo): number {

@@ -13,10 +13,10 @@ import { addConsumer, deleteConsumer } from "../../../shared/core/broker/streams
 import { jsApi } from "../../../shared/core/contract/broker-subjects.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
-import { type SavedPosition, positionKey } from "../../../shared/identity/rows/inboxes.ts";
+import { type InboxConsumer, type SavedPosition, positionKey } from "../../../shared/identity/rows/inboxes.ts";
 import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import { consumerAt } from "../../../shared/messaging/server/inbox-state.ts";
-import type { InboxConsumer, InboxDeps } from "./dependencies.ts";
+import type { InboxDeps } from "./dependencies.ts";
 import { brokerOf, validated } from "./positions.ts";
 import type { RowCache } from "./row-cache.ts";
 

@@ -2,16 +2,12 @@
  * Follows which brokers have a working replica of a stream, as the stream's leader sees them. A consumer reads its own
  * broker's replica, so it is useless on a broker that is stopped, frozen, cut off or out of disk space.
  */
-import type { PeerInfo, StreamInfo } from "@nats-io/jetstream";
+import type { StreamInfo } from "@nats-io/jetstream";
+import { isReplicaSilent } from "../../../shared/core/broker/cluster/replicas.ts";
 
-/** A leader sends a heartbeat every second. */
-const MAX_SILENCE_NS = 3e9;
+const MAX_SILENCE_MS = 3000;
 /** A broker that returns sooner keeps its consumers, and nothing is repeated. */
 export const LOST_AFTER_MS = 4000;
-
-/** `active` is the nanoseconds since the replica's last reply, or 0 if it has never replied to this leader. */
-const isSilent = ({ current, offline, active }: PeerInfo): boolean =>
-  offline || active > MAX_SILENCE_NS || (active === 0 && !current);
 
 export class StreamWatch {
   lastSeq = 0;
@@ -26,7 +22,9 @@ export class StreamWatch {
 
   /** Takes an answer of the leader. `holders` are the brokers that have consumers, and `now` is monotonic. */
   observe({ state, config, cluster, ts }: StreamInfo, holders: Iterable<string>, now: number): void {
-    const followers = (cluster?.replicas ?? []).filter((peer) => !isSilent(peer)).map(({ name }) => name);
+    const followers = (cluster?.replicas ?? [])
+      .filter((peer) => !isReplicaSilent(peer, MAX_SILENCE_MS))
+      .map(({ name }) => name);
     this.lastSeq = state.last_seq;
     this.atMs = Date.parse(String(ts));
     this.working = cluster?.leader === undefined ? [] : [cluster.leader, ...followers];

@@ -3,7 +3,7 @@
  * `services/auth/README.md` has the design.
  */
 import { z } from "zod";
-import type { Caller } from "../../core/contract/principals.ts";
+import { type Caller, principal } from "../../core/contract/principals.ts";
 import { recordKey } from "../../endpoints/rows/record-kinds.ts";
 
 export const INBOX_PARTS = ["dm", "dlv"] as const;
@@ -79,6 +79,17 @@ export type SavedPosition = z.infer<typeof SavedPosition>;
 /** A key of the records bucket. */
 export const positionKey = ({ principal: { owner, actor }, uid }: Caller, part: InboxPart): string =>
   recordKey("inboxpos", { owner, actor, uid, id: part });
+
+/** One of an inbox's two consumers. */
+export type InboxConsumer = { readonly owner: Caller; readonly part: InboxPart };
+
+/** The inverse of `positionKey`. */
+export function consumerOfKey(key: string): InboxConsumer {
+  const [, owner = "", actor = "", uid = "", last] = key.split(".");
+  const part = INBOX_PARTS.find((each) => each === last);
+  if (part === undefined) throw new Error(`${key} is not the key of a saved position`);
+  return { owner: { principal: principal(owner, actor), uid }, part };
+}
 
 /** The key of the `InboxSetting`, in the records bucket. Without that row, an inbox has three replicas. */
 export const INBOX_SETTING_KEY = "limits.inboxes";
