@@ -15,7 +15,11 @@ import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
 import { activate } from "../../../shared/identity/server/lifecycle/activation.ts";
 import { recordRootCredential } from "../../../shared/identity/server/credentials/record.ts";
-import { ROOT_LIFE_SECONDS, rootCredentialId } from "../../../shared/identity/server/credentials/root.ts";
+import {
+  ROOT_EXTENDED_BELOW,
+  ROOT_LIFE_SECONDS,
+  rootCredentialId,
+} from "../../../shared/identity/server/credentials/root.ts";
 import { LEDGER_CONCURRENCY, type Row, createOrRead, readRow } from "../../../shared/identity/server/store.ts";
 import { type CotalError, ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { DERIVED_OWNER_TOKEN } from "../../../shared/core/contract/grammar.ts";
@@ -27,7 +31,7 @@ import {
   checkName,
 } from "../../../shared/core/contract/principals.ts";
 import { ActorRow, actorKey } from "../../../shared/identity/rows/actors.ts";
-import { AclRow, GateRow, HeadRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
+import { AclRow, CredentialRow, GateRow, HeadRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import { isRunActor } from "../../../shared/identity/rows/runs.ts";
 import { aclOf, narrowAcl } from "./acl.ts";
 import { activationRequestFor } from "./activation.ts";
@@ -94,7 +98,10 @@ async function enrolOnce(
   if (signIn.by === "agent") assertSecret(found.value, signIn.secret, deps.now());
   const row = signIn.by === "person" ? await namePerson(ledger, found, signIn.profile) : found;
   const { lifecycleUid: uid } = row.value;
-  const credentialId = rootOf(uid, await ensureActive(deps, row, who));
+  const head = await ensureActive(deps, row, who);
+  const credentialId = rootOf(uid, head);
+  const recorded = await readRecentRoot(deps, who, head);
+  if (recorded !== undefined) return { uid, credentialId, actor: row.value, rootExpires: recorded.exp };
   const rootExpires = Math.floor(deps.now() / 1000) + limitLifetime(ROOT_LIFE_SECONDS);
   try {
     await recordRootCredential(ledger, { principal: who, uid, credentialId, expires: rootExpires });
@@ -103,6 +110,23 @@ async function enrolOnce(
     throw error;
   }
   return { uid, credentialId, actor: row.value, rootExpires };
+}
+
+/**
+ * Returns the root credential's row if it needs no write. A head names a credential only after its row and the gate have
+ * been written, so any later takeover or retirement finds that row, and revokes every bearer with it.
+ */
+async function readRecentRoot(
+  { ledger, now }: AuthorityDeps,
+  who: Principal,
+  head: HeadRow | undefined,
+): Promise<CredentialRow | undefined> {
+  if (head?.currentCredentialId === undefined) return undefined;
+  const key = ledgerKey.cred(head.lifecycleUid, head.currentCredentialId);
+  const root = (await readRow(ledger, "auth", key, CredentialRow))?.value;
+  if (root?.state !== "active" || root.holderPrincipal !== dotForm(who)) return undefined;
+  const remainingSeconds = root.exp - now() / 1000;
+  return remainingSeconds > limitLifetime(ROOT_LIFE_SECONDS) * ROOT_EXTENDED_BELOW ? root : undefined;
 }
 
 /**

@@ -114,6 +114,10 @@ async function admit(
   const checked = await options.authority.check(act);
   if (!checked.ok) return deny(denials.refused(checked.code, checked.reason), who);
 
+  // Minting is the most expensive step, and a request is late when the service is short of time.
+  const isLate = (): boolean => options.now() - startedAt >= options.answerMs;
+  if (isLate()) return deny(denials.late, who);
+
   const iat = Math.floor(options.now() / 1000);
   // A `session-caller` connection lasts as long as its session with a manager, which may outlive the bearer (§10).
   const expires = Math.min(act.view === View.SessionCaller ? act.session.exp : exp, checked.rootExpires);
@@ -121,7 +125,7 @@ async function admit(
   const minted = await mintWithServices(request, options, checked, { act, inbox, iat, expires });
   if (typeof minted !== "string") return deny(minted, who);
 
-  if (options.now() - startedAt >= options.answerMs) return deny(denials.late, who);
+  if (isLate()) return deny(denials.late, who);
   try {
     const ids = { connId: `${act.lifecycleUid}_${inbox.inboxNonce}`, plainInbox: inbox.plainInbox };
     await options.authority.recordConnect(checked, { userKey: request.userKey, ...ids, iat, exp: expires });

@@ -6,7 +6,8 @@
  *    to, so it is only counted.
  * 2. Responses are signed and encrypted with this space's keys, for the requesting server and user key.
  * 3. The ledger is checked again between signing and sending, so a concurrent revocation is not missed.
- * 4. Requests beyond `maxInFlight` are denied without reading the ledger.
+ * 4. Requests beyond `maxInFlight`, and those that have waited too long in the `LoginQueue`, are denied without reading
+ *    the ledger.
  * 5. Events contain no bearer, JWT or client-supplied text.
  */
 import type { Msg, NatsConnection } from "@nats-io/transport-node";
@@ -26,6 +27,7 @@ import {
 } from "./callout-messages.ts";
 import { type AdmissionOptions, type Verdict, decideAdmission } from "./admission.ts";
 import { type Denial, type DenialReason, denialLine, denials } from "./denials.ts";
+import { LoginQueue, type LoginSlot } from "./login-queue.ts";
 import { setupCommand } from "../../../shared/core/keys/deployment.ts";
 
 export type CalloutOptions = AdmissionOptions & {
@@ -71,11 +73,12 @@ export const DEFAULT_MAX_IN_FLIGHT = 512;
 /** Starts the callout. Resolves once the broker has accepted the subscription. */
 export async function serveCallout(options: CalloutOptions): Promise<ServedCallout> {
   const inFlight = new Set<Promise<void>>();
+  const queue = new LoginQueue({ capacity: options.maxInFlight, answerMs: options.answerMs });
   const subscription = options.nc.subscribe(sys.userAuth, {
     queue: CALLOUT_QUEUE,
     callback: (error, message) => {
       if (error !== null) return;
-      const pending = handleRequest(message, options, inFlight.size).catch((cause: unknown) => {
+      const pending = handleRequest(message, options, queue).catch((cause: unknown) => {
         options.onEvent({ kind: "unanswered", cause });
       });
       inFlight.add(pending);
@@ -97,10 +100,26 @@ export async function serveCallout(options: CalloutOptions): Promise<ServedCallo
   };
 }
 
-async function handleRequest(message: Msg, options: CalloutOptions, inFlight: number): Promise<void> {
+async function handleRequest(message: Msg, options: CalloutOptions, queue: LoginQueue): Promise<void> {
+  const arrival = { startedAt: performance.now(), onSameSocket: pinSocket(options.nc) };
+  const slot = await queue.enter();
+  try {
+    await answer(message, options, arrival, slot);
+  } finally {
+    slot?.leave();
+  }
+}
+
+type Arrival = { readonly startedAt: number; readonly onSameSocket: ReturnType<typeof pinSocket> };
+
+/** Without a slot, the answer is that the service is busy. */
+async function answer(
+  message: Msg,
+  options: CalloutOptions,
+  { startedAt, onSameSocket }: Arrival,
+  slot: LoginSlot | undefined,
+): Promise<void> {
   const { by: responder, now } = options;
-  const startedAt = performance.now();
-  const onSameSocket = pinSocket(options.nc);
   const sender = message.headers?.get(Header.ServerXkey);
   const read = readCalloutRequest(message.data, sender, { ...responder, nowSeconds: Math.floor(now() / 1000) });
   if (!read.ok) {
@@ -108,9 +127,10 @@ async function handleRequest(message: Msg, options: CalloutOptions, inFlight: nu
     return;
   }
   const verdict: Verdict =
-    inFlight >= options.maxInFlight
+    slot === undefined
       ? { kind: "deny", denial: denials.busy }
-      : await (options.admitInstance?.(read.request) ?? decideAdmission(read.request, options));
+      : await (options.admitInstance?.(read.request) ??
+          decideAdmission(read.request, { ...options, answerMs: options.answerMs - slot.waitedMs }));
   const { bytes, denied } = await buildResponse(read.request, verdict, options);
   const milliseconds = performance.now() - startedAt;
   // The broker permits a reply only for a while, and only on the socket that received the request.

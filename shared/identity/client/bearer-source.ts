@@ -204,7 +204,9 @@ export function createBearerSource(options: BearerSourceOptions): BearerSource {
     const retryAfter = retryAfterMs(error);
     let waitMs = backoff(failures - 1);
     if (retryAfter !== undefined) {
-      waitMs = retryAfter + random() * BACKOFF.baseMs;
+      // An overloaded exchange asks for one second every time, so only the backoff lets it recover.
+      const backoffMs = remainingMs > 0 ? Math.min(waitMs, remainingMs / 3) : waitMs;
+      waitMs = Math.max(backoffMs, retryAfter + random() * BACKOFF.baseMs);
       rateLimitedUntil = clock.now() + retryAfter;
     } else if (rejectedByBroker && retryQuickly && error.code === ErrorCode.Unavailable) {
       const slowRetries = failures - 1 - LOCAL_RETRIES;

@@ -32,6 +32,7 @@ const TEXT_BYTES = 128;
 /** Time for the last messages of a run to arrive. */
 const TAIL_MS = 1000;
 const RESEND_MS = 500;
+const TOKEN_MARGIN_MS = 30_000;
 
 export const numbers = (count: number): number[] => Array.from({ length: count }, (_, n) => n);
 
@@ -39,11 +40,17 @@ export const numbers = (count: number): number[] => Array.from({ length: count }
 export async function credentialsOf({ state, space }: Place, name: string, number: number) {
   const own = signedIn({ actor: `${name}_${number}`, state, space });
   const { jwk } = loadOrCreateDevIssuer(trustPaths(state).auth(space));
-  const idToken = async (): Promise<string> =>
+  const issue = async (): Promise<string> =>
     new SignJWT(decodeJwt(await own.idToken()))
       .setSubject(`${name}_${Math.floor(number / ACTORS_PER_OWNER)}`)
       .setProtectedHeader({ alg: "EdDSA", kid: "dev", typ: "JWT" })
       .sign(await importJWK(jwk, "EdDSA"));
+  // As after `cotal login`, a token is used until it is about to expire.
+  let token: string | undefined;
+  const idToken = async (): Promise<string> => {
+    if (token === undefined || decodeJwt(token).exp * 1000 < Date.now() + TOKEN_MARGIN_MS) token = await issue();
+    return token;
+  };
   return { ...own, idToken };
 }
 

@@ -97,14 +97,18 @@ describe("enrolment", () => {
     expect(ledger.writes.slice(-2)).toEqual([`auth/gate.${uid}`, `records/lifecycle.${OWNER}.alice`]);
   });
 
-  test("W10.06 every exchange reuses the root and updates its expiry", async () => {
+  test("W10.06 every exchange reuses the root, and only the first of a day writes to extend it", async () => {
     let now = NOW_MS;
     const { ledger, authority } = setUp({ now: () => now });
     const first = await authority.enrol(alice, SIGN_IN);
-    now += 60_000;
+    const writes = ledger.writes.length;
+    now += 86_399_000;
+    expect(await authority.enrol(alice, SIGN_IN)).toEqual(first);
+    expect(ledger.writes).toHaveLength(writes);
+    now += 2000;
     const second = await authority.enrol(alice, SIGN_IN);
     expect(second).toMatchObject({ uid: first.uid, credentialId: first.credentialId });
-    expect(second.rootExpires).toBe(first.rootExpires + 60);
+    expect(second.rootExpires).toBe(first.rootExpires + 86_401);
     expect(ledger.keys("auth").filter((key) => key.startsWith("cred."))).toHaveLength(1);
     expect(ledger.row("auth", `cred.${first.uid}.${first.credentialId}`)).toMatchObject({ exp: second.rootExpires });
   });
@@ -184,8 +188,7 @@ describe("enrolment", () => {
     }
     expect(ledger.writes.length).toBe(before);
     await authority.enrol(alice, SIGN_IN);
-    // Only the row's expiry, the gate touch and the head's stamp.
-    expect(ledger.writes.slice(before).map((write) => write.split(".", 1)[0])).toEqual(["auth/gate"]);
+    expect(ledger.writes.slice(before)).toEqual([]);
   });
 
   test("a managed agent's name cannot be used to sign in", async () => {

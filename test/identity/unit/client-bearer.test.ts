@@ -318,6 +318,16 @@ describe("W10.24: a 429", () => {
     expect(setup.source.isReady()).toBe(true);
   });
 
+  test("from an exchange that stays overloaded is retried less and less often", async () => {
+    const setup = setUp((at) => (at < 1000 ? living(600_000) : limited(1)));
+    await expectReady(setup);
+    await setup.clock.to(1000);
+    setup.source.refused();
+    await setup.clock.to(31_000);
+    const waits = setup.asked.slice(2).map((at, n) => at - setup.asked[n + 1]);
+    expect(waits).toEqual([1500, 1500, 3000, 6000, 12_000]);
+  });
+
   test("fails the first fetch with the delay, which the next attempt honours", async () => {
     const setup = setUp((at) => (at < 30_000 ? limited(30) : living(60_000)));
     const first = failure(setup.source.ready());

@@ -34,7 +34,7 @@ import { handOverBeforeExpiry } from "./renewal.ts";
 import { enableFastRequests } from "./requests.ts";
 import { transportOptions } from "./transport.ts";
 import { monitorConnection } from "./monitor.ts";
-import { type ReconnectHold, type CredentialProvider, createReconnectHold } from "./credential-provider.ts";
+import type { CredentialProvider } from "./credential-provider.ts";
 import { type Failover, MAX_UNANSWERED_PINGS, createFailover } from "./failover.ts";
 
 export type { Authenticator } from "./authenticator.ts";
@@ -56,15 +56,13 @@ export async function openConnection(options: ConnectOptions): Promise<Connectio
     ...(random === undefined ? {} : { random }),
     ...(now === undefined ? {} : { now }),
   });
-  // Delays each reconnect until a credential is available.
-  const hold = createReconnectHold(options.credentialProvider, backoff);
   const failover = createFailover(options, auth.count);
   try {
-    const nc = await connectWithRetries(options, auth, backoff, hold, failover);
+    const nc = await connectWithRetries(options, auth, backoff, failover);
     failover.watch(nc);
     if (options.alignsPings === true) alignPings(nc, pingInterval(options));
     backoff.up();
-    const connection = monitorConnection(nc, options, auth, backoff, hold);
+    const connection = monitorConnection(nc, options, auth, backoff);
     return Object.assign(connection, handOverBeforeExpiry(connection, options, auth));
   } catch (thrown) {
     options.credentialProvider?.close();
@@ -84,7 +82,11 @@ function alignPings(nc: NatsConnection, intervalMs: number): void {
   setPingDelay(nc, untilNextPing);
 }
 
-function natsOptions(options: ConnectOptions, auth: TrackedAuthenticator, hold: ReconnectHold): ConnectionOptions {
+function natsOptions(
+  options: ConnectOptions,
+  auth: TrackedAuthenticator,
+  backoff: ReconnectBackoff,
+): ConnectionOptions {
   const { reconnect } = options;
   return {
     ...transportOptions(options, options.timeoutMs ?? DEFAULT_CONNECT_TIMEOUT_MS),
@@ -95,7 +97,7 @@ function natsOptions(options: ConnectOptions, auth: TrackedAuthenticator, hold: 
     maxPingOut: MAX_UNANSWERED_PINGS,
     reconnect: reconnect.kind !== "single",
     maxReconnectAttempts: reconnect.kind === "endless" ? -1 : reconnect.attempts,
-    reconnectDelayHandler: hold.waitMs,
+    reconnectDelayHandler: backoff.waitMs,
     // We count rejected logins ourselves, because nats.js does not reset its count after a success.
     ignoreAuthErrorAbort: true,
     noAsyncTraces: true,
@@ -106,26 +108,22 @@ async function connectWithRetries(
   options: ConnectOptions,
   auth: TrackedAuthenticator,
   backoff: ReconnectBackoff,
-  hold: ReconnectHold,
   failover: Failover,
 ): Promise<NatsConnection> {
   const { reconnect, signal, credentialProvider } = options;
   // Throws for an invalid address, which no retry can fix.
-  const common = natsOptions(options, auth, hold);
+  const common = natsOptions(options, auth, backoff);
   let denials = 0;
   for (;;) {
     if (signal?.aborted === true) throw cancelled(options.name);
     const before = auth.count();
     try {
       await credentialProvider?.ready(signal);
-      const firstPass = limitToOnePass(options, auth, hold);
+      const firstPass = limitToOnePass(options, auth, backoff);
       const nc = await connect({
         ...common,
         reconnectDelayHandler: firstPass.waitMs,
-        reconnectToServer: (pool) => {
-          hold.onAttempt();
-          return failover.chooseServer(pool);
-        },
+        reconnectToServer: failover.chooseServer,
       });
       firstPass.end();
       if (failover.shouldTryAnother(nc)) {
@@ -142,7 +140,7 @@ async function connectWithRetries(
       throw rejection;
     } catch (thrown) {
       const sentConnect = auth.count() > before;
-      const failure = thrown instanceof PassAborted ? await probeEachServer(options, auth, hold) : thrown;
+      const failure = thrown instanceof PassAborted ? await probeEachServer(options, auth, backoff) : thrown;
       const error =
         failure instanceof CotalError ? failure : await explainConnectFailure(failure, options, auth, sentConnect);
       if (error.code === ErrorCode.Unauthenticated) denials += 1;
@@ -168,14 +166,14 @@ async function connectWithRetries(
  * server advertises them, so with three or more a failing login would loop forever without a delay. To break that
  * loop, `waitMs`, which nats.js calls as its reconnect delay handler, throws.
  */
-function limitToOnePass({ servers, signal }: ConnectOptions, auth: TrackedAuthenticator, hold: ReconnectHold) {
+function limitToOnePass({ servers, signal }: ConnectOptions, auth: TrackedAuthenticator, backoff: ReconnectBackoff) {
   const before = auth.count();
   let isUp = false;
   return {
     waitMs: (): number => {
       // `auth.count()` counts logins. More of them than configured servers means that advertised servers fail too.
       if (!isUp && (signal?.aborted === true || auth.count() - before > servers.length)) throw new PassAborted();
-      return hold.waitMs();
+      return backoff.waitMs();
     },
     end: (): void => void (isUp = true),
   };
@@ -191,14 +189,14 @@ class PassAborted extends Error {}
 async function probeEachServer(
   options: ConnectOptions,
   auth: TrackedAuthenticator,
-  hold: ReconnectHold,
+  backoff: ReconnectBackoff,
 ): Promise<unknown> {
   let lastError: unknown;
   for (const server of options.servers) {
     if (options.signal?.aborted === true) return cancelled(options.name);
     try {
       const nc = await connect({
-        ...natsOptions({ ...options, servers: [server], reconnect: { kind: "single", attempts: 1 } }, auth, hold),
+        ...natsOptions({ ...options, servers: [server], reconnect: { kind: "single", attempts: 1 } }, auth, backoff),
         ignoreClusterUpdates: true,
       });
       await nc.close();

@@ -1,13 +1,12 @@
 /**
  * The interface for credentials that are fetched asynchronously and expire. The nats.js authenticator cannot wait, so
- * `ReconnectHold` delays each reconnect until a credential is available.
+ * `monitor.ts` delays each reconnect until a credential is available.
  *
  * Invariants
  * 1. No connection attempt is made while the provider has no valid credential.
  * 2. The provider decides whether a rejected login is final, because the broker gives no reason.
  */
 import type { CotalError } from "../../contract/errors.ts";
-import type { ReconnectBackoff } from "./reconnect-delay.ts";
 
 export type CredentialFailure = {
   readonly error: CotalError;
@@ -37,43 +36,3 @@ export type CredentialProvider = {
   readonly watch: (listener: (failure: CredentialFailure) => void) => void;
   readonly close: () => void;
 };
-
-export type ReconnectHold = {
-  /** The nats.js reconnect delay handler, which is called repeatedly before each attempt. */
-  readonly waitMs: () => number;
-  /** Records when an attempt starts. */
-  readonly onAttempt: () => void;
-  /**
-   * Blocks attempts until `isSettled` says that the result of every login has been handled, so that a rejection reaches
-   * the provider before the next try.
-   */
-  readonly guard: (isSettled: () => boolean) => void;
-};
-
-/** How often nats.js checks whether a delayed attempt may start. */
-const POLL_MS = 100;
-
-/**
- * nats.js measures the delay from a server's last connection attempt. Returning slightly more than the elapsed time
- * blocks the attempt and makes nats.js check again after `POLL_MS`.
- */
-export function createReconnectHold(
-  provider: CredentialProvider | undefined,
-  backoff: ReconnectBackoff,
-  now: () => number = Date.now,
-): ReconnectHold {
-  let lastAttemptAt = 0;
-  let isSettled = (): boolean => true;
-  return {
-    waitMs: () => {
-      if (provider === undefined || (isSettled() && provider.isReady())) return backoff.waitMs();
-      return Math.max(backoff.waitMs(), lastAttemptAt === 0 ? POLL_MS : now() - lastAttemptAt + POLL_MS);
-    },
-    onAttempt: () => {
-      lastAttemptAt = now();
-    },
-    guard: (settled) => {
-      isSettled = settled;
-    },
-  };
-}

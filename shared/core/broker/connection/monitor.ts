@@ -28,9 +28,9 @@ import {
   controlLineError,
   validateConnection,
 } from "./login-errors.ts";
-import { rejectPendingFlushes } from "./nats-adapter/protocol.ts";
+import { holdReconnects, rejectPendingFlushes } from "./nats-adapter/protocol.ts";
 import { type ReconnectBackoff, isLocalBroker } from "./reconnect-delay.ts";
-import type { ReconnectHold, CredentialFailure } from "./credential-provider.ts";
+import type { CredentialFailure } from "./credential-provider.ts";
 
 const DRAIN_TIMEOUT_MS = 5000;
 
@@ -39,12 +39,11 @@ export function monitorConnection(
   options: ConnectOptions,
   auth: TrackedAuthenticator,
   backoff: ReconnectBackoff,
-  hold: ReconnectHold,
 ): Omit<Connection, "refreshLogin"> {
   const { reconnect, credentialProvider, isRenewed = credentialProvider !== undefined } = options;
-  // Quick retries would use up a limited number of attempts too soon.
-  const retryQuickly = reconnect.kind === "endless" && isLocalBroker(options.servers);
   let info = nc.info ?? missingInfo();
+  // Quick retries would use up a limited number of attempts too soon, and would overload a cluster that is recovering.
+  const retryQuickly = reconnect.kind === "endless" && info.cluster === undefined && isLocalBroker(options.servers);
   let isUp = true;
   let finalError: CotalError | undefined;
   let rejectedLogins = 0;
@@ -52,10 +51,11 @@ export function monitorConnection(
   let attempt: { readonly loginsBefore: number; denied: boolean } | undefined;
   let diagnosing = false;
   let expired = false;
-  // `auth.count()` counts logins sent; this counts those whose result has been handled. `hold` delays the next attempt
+  // `auth.count()` counts logins sent; this counts those whose result has been handled. The next attempt waits
   // until they match, so that a credential provider learns of a rejection before its credential is sent again.
   let processedLogins = auth.count();
-  hold.guard(() => processedLogins === auth.count());
+  if (credentialProvider !== undefined)
+    holdReconnects(nc, () => processedLogins === auth.count() && credentialProvider.isReady());
   const waiting = new Set<() => void>();
   const emit = (status: ConnectionStatus): void => options.onStatus?.(status);
   const wake = () => {

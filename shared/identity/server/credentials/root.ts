@@ -7,8 +7,10 @@
 import { createHash } from "node:crypto";
 import { encodeToken } from "../../../core/contract/principals.ts";
 
-/** Each sign-in extends the root credential to this lifetime. */
+/** A sign-in extends the root credential to this lifetime. */
 export const ROOT_LIFE_SECONDS = 30 * 86_400;
+/** It does so only below this fraction of the lifetime, which is once a day, so that other sign-ins write nothing. */
+export const ROOT_EXTENDED_BELOW = 29 / 30;
 
 export function rootCredentialId(lifecycleUid: string, processEpoch: number): string {
   const digest = createHash("sha256").update(`root\0${lifecycleUid}\0${processEpoch}`).digest();

@@ -1,5 +1,6 @@
 /** Small operations on a nats.js connection for which it has no public API. */
 import type { Msg, NatsConnection, NatsConnectionImpl, ProtocolHandler, Transport } from "@nats-io/transport-node";
+import { pause } from "../../../async/wait.ts";
 
 /** What the TCP and WebSocket transports of nats.js have in common, beyond their interface. */
 export type SocketTransport = Transport & {
@@ -43,6 +44,24 @@ export function guardWrites(nc: NatsConnection, mayWrite: () => boolean): () => 
   return (protocol.flushPending = () => {
     if (mayWrite()) flush();
   });
+}
+
+const HOLD_POLL_MS = 100;
+
+/**
+ * Delays each reconnect attempt until `mayAttempt` returns true. The reconnect delay of nats.js cannot do that in a
+ * cluster, because it applies to each server separately.
+ */
+export function holdReconnects(nc: NatsConnection, mayAttempt: () => boolean): void {
+  const protocol = protocolOf(nc);
+  const dial = protocol._doDial.bind(protocol);
+  protocol._doDial = async (server) => {
+    while (!nc.isClosed() && !mayAttempt()) await pause(HOLD_POLL_MS, undefined);
+    // nats.js then sees that the connection is closed, and ends its loop.
+    if (nc.isClosed()) throw new Error("the connection is closed");
+    server.lastConnect = Date.now();
+    return dial(server);
+  };
 }
 
 /** Writes what nats.js has buffered to the current socket, without waiting for its next flush. */
