@@ -16,7 +16,7 @@ async function loseServerWithoutCredential() {
     reconnect: { kind: "endless" },
     authenticator: { token: () => String((state.logins += 1)) },
     credentialProvider: {
-      ready: () => Promise.resolve(),
+      ready: () => (state.isReady ? Promise.resolve() : Promise.reject(new Error("the exchange is away"))),
       isReady: () => state.isReady,
       waitMs: () => 0,
       ended: ignore,

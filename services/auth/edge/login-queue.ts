@@ -10,7 +10,7 @@
  * 3. A login that is late no longer occupies a slot, so reads that never return cannot block the others.
  */
 
-const SLOTS = 32;
+const SLOTS = 64;
 
 export type LoginSlot = { readonly waitedMs: number; readonly leave: () => void };
 

@@ -5,6 +5,7 @@ import { signedIn } from "../../../shared/local/signed-in.ts";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { retry } from "../../../shared/core/async/retry.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
+import type { ExchangeAt } from "../../../shared/identity/client/exchange.ts";
 import { loadOrCreateDevIssuer } from "../../../shared/identity/keys/dev-issuer.ts";
 import { trustPaths } from "../../../shared/identity/keys/folder.ts";
 import { DEFAULT_LIMITS, connect } from "../../../shared/sdk/index.ts";
@@ -51,7 +52,7 @@ export async function credentialsOf({ state, space }: Place, name: string, numbe
     if (token === undefined || decodeJwt(token).exp * 1000 < Date.now() + TOKEN_MARGIN_MS) token = await issue();
     return token;
   };
-  return { ...own, idToken };
+  return { ...own, idToken, exchange: (own.exchange as () => ExchangeAt)() };
 }
 
 export async function cotalAgents(place: Place, count: number): Promise<Agents> {

@@ -36,8 +36,12 @@ export type Usage = {
 
 const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
 
-export async function startDeployment(cleanup: AsyncDisposableStack, spaces: readonly string[] = ["main"]) {
-  const cluster = await startBrokers({ auth: "user", cluster: true, spaces });
+export async function startDeployment(
+  cleanup: AsyncDisposableStack,
+  spaces: readonly string[] = ["main"],
+  auth: "user" | "static" = "user",
+) {
+  const cluster = await startBrokers({ auth, cluster: true, spaces });
   cleanup.defer(cluster.stop);
   const { state, servers, brokers } = cluster;
   const daemons: { readonly name: DaemonName; readonly pid: number }[] = [];
@@ -47,7 +51,7 @@ export async function startDeployment(cleanup: AsyncDisposableStack, spaces: rea
     const port = await freePort();
     mkdirSync(dirname(launcherPaths(state).servingPort), { recursive: true });
     const env = {
-      ...daemonEnv(name, state, servers.join(","), { auth: "user", spaces }),
+      ...daemonEnv(name, state, servers.join(","), { auth, spaces }),
       ...daemonMemory(name).env,
       ...(name === "manager" && { ...managerEnv(state, undefined), COTAL_MANAGER_WORKSPACE: join(state, "..") }),
       COTAL_SPACES: served,

@@ -104,7 +104,7 @@ export async function clusterOnline(report: Report): Promise<void> {
   await pause(10_000);
   await cluster.withoutLeaderOf("DM_main", async (lost) => {
     const hasMoved = (brokers: (string | undefined)[]): boolean => brokers.every((name) => name && name !== lost);
-    const moving = timed(() => retry({ retryIf: () => true, until: hasMoved, delay: 3000 }, () => savedBrokers(store)));
+    const moving = timed(() => retry({ retryIf: () => true, until: hasMoved, delay: 5000 }, () => savedBrokers(store)));
     const answeredMs = await timed(() => run({ name: "message-all" }));
     print("recreated", "s", (await moving) / 1000, { note: "from the kill until every consumer is on a live broker" });
     print("answered", "s", answeredMs / 1000, { aim: "<= 45", note: "until every agent has a new direct message" });

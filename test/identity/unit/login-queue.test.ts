@@ -7,7 +7,7 @@ afterEach(() => void vi.useRealTimers());
 
 async function fullQueue(capacity = 512) {
   const queue = new LoginQueue({ capacity, answerMs: 1500 });
-  const slots = await Promise.all(Array.from({ length: 32 }, () => queue.enter()));
+  const slots = await Promise.all(Array.from({ length: 64 }, () => queue.enter()));
   const results = {};
   const enter = (name: string) => void queue.enter().then((slot) => (results[name] = slot?.waitedMs ?? "refused"));
   return { slots, results, enter };
@@ -30,7 +30,7 @@ test("the newest waiting login is next, and one that has waited for half its tim
 });
 
 test("logins that hang give up their slots, but count towards the capacity until they end", async () => {
-  const { slots, results, enter } = await fullQueue(33);
+  const { slots, results, enter } = await fullQueue(65);
   await vi.advanceTimersByTimeAsync(1500);
   enter("within");
   enter("beyond");

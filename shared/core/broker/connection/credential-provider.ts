@@ -1,6 +1,6 @@
 /**
  * The interface for credentials that are fetched asynchronously and expire. The nats.js authenticator cannot wait, so
- * `monitor.ts` delays each reconnect until a credential is available.
+ * `login-pacing.ts` delays each reconnect until a credential is available.
  *
  * Invariants
  * 1. No connection attempt is made while the provider has no valid credential.

@@ -28,6 +28,7 @@ import {
   controlLineError,
   validateConnection,
 } from "./login-errors.ts";
+import { createLoginPacing } from "./login-pacing.ts";
 import { holdReconnects, rejectPendingFlushes } from "./nats-adapter/protocol.ts";
 import { type ReconnectBackoff, isLocalBroker } from "./reconnect-delay.ts";
 import type { CredentialFailure } from "./credential-provider.ts";
@@ -54,8 +55,17 @@ export function monitorConnection(
   // `auth.count()` counts logins sent; this counts those whose result has been handled. The next attempt waits
   // until they match, so that a credential provider learns of a rejection before its credential is sent again.
   let processedLogins = auth.count();
-  if (credentialProvider !== undefined)
-    holdReconnects(nc, () => processedLogins === auth.count() && credentialProvider.isReady());
+  const closing = new AbortController();
+  const pacing =
+    credentialProvider &&
+    createLoginPacing({
+      provider: credentialProvider,
+      isSettled: () => processedLogins === auth.count(),
+      isEndless: reconnect.kind === "endless",
+      retryQuickly,
+      closed: closing.signal,
+    });
+  if (pacing !== undefined) holdReconnects(nc, pacing.untilAllowed);
   const waiting = new Set<() => void>();
   const emit = (status: ConnectionStatus): void => options.onStatus?.(status);
   const wake = () => {
@@ -82,7 +92,7 @@ export function monitorConnection(
       emit({ type: "refused", error: credentialError(auth.failure()) });
     } else if (failedAttempt.denied) {
       rejectedLogins += 1;
-      credentialProvider?.refused({ retryQuickly });
+      pacing?.rejected(rejectedLogins);
       const error = errorIfRejectedTooOften();
       if (error !== undefined) await fail(error);
     }
@@ -171,6 +181,7 @@ export function monitorConnection(
   const watched = watch().catch((thrown: unknown) => fail(fromNats(thrown, "status listener")));
 
   const closed = nc.closed().then(async (error) => {
+    closing.abort();
     rejectPendingFlushes(nc);
     credentialProvider?.close();
     await watched;

@@ -12,6 +12,8 @@ import { ErrorCode } from "../../../core/contract/errors.ts";
 /** Longer than any election. After this, the reader gets an error even if the durable exists. */
 export const MAX_SILENCE_MS = 60_000;
 const LOOKUP_INTERVAL_MS = 1000;
+/** A lost broker can silence thousands of inboxes, whose lookups would take the time that the cluster needs to recover. */
+const CLUSTER_BACKOFF = { minMs: 10_000, growth: 2 };
 /** A server that is starting can deny a durable that it has yet to load. */
 const CONFIRMATIONS = 2;
 
@@ -51,9 +53,15 @@ export function createAbsenceCheck({ nc, stream, durable, now }: AbsenceOptions)
       const isNotFound = code === ApiCode.ConsumerNotFound || code === ApiCode.StreamNotFound;
       silence.notFoundCount = isNotFound ? silence.notFoundCount + 1 : 0;
     }
-    // Lookups become rarer unless they have something to confirm, because a lost broker can silence thousands of inboxes.
-    const backoffMs = silence.notFoundCount === 0 ? now() - silence.since : 0;
-    silence.nextLookupAt = now() + Math.max(LOOKUP_INTERVAL_MS, backoffMs);
+    silence.nextLookupAt = now() + lookupDelayMs(silence);
+  };
+
+  /** Lookups become rarer unless they have something to confirm. */
+  const lookupDelayMs = ({ notFoundCount, since }: Silence): number => {
+    if (notFoundCount > 0) return LOOKUP_INTERVAL_MS;
+    const silentMs = now() - since;
+    if (nc.info?.cluster === undefined) return Math.max(LOOKUP_INTERVAL_MS, silentMs);
+    return Math.max(CLUSTER_BACKOFF.minMs, silentMs * CLUSTER_BACKOFF.growth);
   };
 
   return {

@@ -93,6 +93,8 @@ const PACED_BACKLOG = 48;
 const RETRY_MS = 250;
 /** Retries slow down to this, because a lost broker can silence thousands of inboxes at once. */
 const MAX_RETRY_MS = 2000;
+/** A reader with long pulls has chosen less load over a quick recovery, so it waits at least this share of a pull. */
+const RETRY_SHARE = 1 / 8;
 /** No-responders replies must persist this long, because a leader change also causes them. */
 const MISSING_AFTER_MS = 1500;
 const THROTTLE_MS = 1000;
@@ -185,7 +187,8 @@ export function createPullLoop(options: PullOptions): PullLoop {
   };
   const onNoResponders = (): void => {
     noRespondersSince ??= now();
-    pause(Math.min(MAX_RETRY_MS, Math.max(RETRY_MS, (now() - noRespondersSince) / 4)));
+    const backoffMs = Math.max(RETRY_MS, options.expiresMs * RETRY_SHARE, (now() - noRespondersSince) / 4);
+    pause(Math.min(MAX_RETRY_MS, backoffMs));
     window = 1;
     if (now() - noRespondersSince >= MISSING_AFTER_MS) markSilent("no-responders");
   };

@@ -1,6 +1,5 @@
 /** Small operations on a nats.js connection for which it has no public API. */
 import type { Msg, NatsConnection, NatsConnectionImpl, ProtocolHandler, Transport } from "@nats-io/transport-node";
-import { pause } from "../../../async/wait.ts";
 
 /** What the TCP and WebSocket transports of nats.js have in common, beyond their interface. */
 export type SocketTransport = Transport & {
@@ -46,17 +45,15 @@ export function guardWrites(nc: NatsConnection, mayWrite: () => boolean): () => 
   });
 }
 
-const HOLD_POLL_MS = 100;
-
 /**
- * Delays each reconnect attempt until `mayAttempt` returns true. The reconnect delay of nats.js cannot do that in a
+ * Delays each reconnect attempt until `untilAllowed` resolves. The reconnect delay of nats.js cannot do that in a
  * cluster, because it applies to each server separately.
  */
-export function holdReconnects(nc: NatsConnection, mayAttempt: () => boolean): void {
+export function holdReconnects(nc: NatsConnection, untilAllowed: () => Promise<void>): void {
   const protocol = protocolOf(nc);
   const dial = protocol._doDial.bind(protocol);
   protocol._doDial = async (server) => {
-    while (!nc.isClosed() && !mayAttempt()) await pause(HOLD_POLL_MS, undefined);
+    await untilAllowed();
     // nats.js then sees that the connection is closed, and ends its loop.
     if (nc.isClosed()) throw new Error("the connection is closed");
     server.lastConnect = Date.now();
