@@ -45,7 +45,7 @@ import { requests } from "./manager/requests.ts";
 import { serviceCall } from "./call/service-call.ts";
 import { serving } from "./serving/serving.ts";
 import { files } from "./space/files.ts";
-import { storage, storageRun } from "./space/storage.ts";
+import { storage, storageHeap, storageRun } from "./space/storage.ts";
 import { workflowMemory, workflowReplay } from "./workflow/scale.ts";
 import { workflowStall } from "./workflow/stall.ts";
 import { workflowWaiting } from "./workflow/waiting.ts";
@@ -115,6 +115,7 @@ const FROM_CHECKOUT: Benches = {
   files,
   storage,
   "storage-run": storageRun,
+  "storage-heap": storageHeap,
   spaces: manySpaces,
   "run-list": runList,
 };

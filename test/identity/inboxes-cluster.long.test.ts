@@ -1,4 +1,7 @@
 /** Inboxes with one replica on three brokers, with the real auth service and agents that read as the manual shows. */
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { execa } from "execa";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { mapConcurrent } from "../../shared/core/async/map-concurrent.ts";
@@ -16,12 +19,12 @@ vi.setConfig({ testTimeout: 900_000 });
 const POLL = { timeout: 180_000, interval: 1000 };
 const duringElections = (attempt) => retry({ retryIf: () => true, delay: 500, timeoutMs: POLL.timeout }, attempt);
 
-async function startCluster() {
+async function startCluster({ spaces = ["main"], auth = undefined } = {}) {
   const cleanup = new AsyncDisposableStack();
   onTestFinished(() => cleanup.disposeAsync());
-  const cluster = await startDeployment(cleanup);
+  const cluster = await startDeployment(cleanup, spaces, auth);
   await cluster.serve(CORE_DAEMONS);
-  const store = await cluster.store();
+  const store = await cluster.store(spaces[0]);
   const startAgent = async (number: number) => {
     const credentials = await credentialsOf({ ...cluster, space: "main" }, "agent", number);
     const session = await duringElections(() => connect({ servers: cluster.servers, credentials }));
@@ -33,17 +36,17 @@ async function startCluster() {
     read().catch((error) => texts.push(String(error)));
     return { session, texts };
   };
-  const inboxes = async (...args: string[]) => {
+  const cotal = async (...args: string[]) => {
     const target = ["--state", cluster.state, "--server", cluster.servers.join(), "--json"];
-    const { stdout } = await execa(process.execPath, [programFile("cli/main"), "space", "inboxes", ...args, ...target]);
-    return JSON.parse(stdout);
+    return (await execa(process.execPath, [programFile("cli/main"), ...args, ...target])).stdout;
   };
+  const inboxes = async (...args: string[]) => JSON.parse(await cotal("space", "inboxes", ...args));
   const brokerOf = async ({ me }) => {
     await expect.poll(async () => (await savedPosition(store, me))?.broker, POLL).toBeDefined();
     const { broker: name } = await savedPosition(store, me);
     return { name, ...cluster.brokers[Number(name.slice(1))] };
   };
-  return { ...cluster, store, startAgent, inboxes, brokerOf };
+  return { ...cluster, store, startAgent, cotal, inboxes, brokerOf };
 }
 
 const send = (from, to, text: string) => duringElections(() => from.dm(to.me.id, text, { id: `${to.me.uid}-${text}` }));
@@ -132,4 +135,41 @@ test("a broker that has returned gets consumers back, with their state", async (
     const info = await duringElections(() => consumerInfo(store, "DM_main", inboxConsumer("main", me, "dm").name));
     expect(info.num_pending).toBe(0);
   }
+});
+
+test("a restored cluster keeps the setting, and its inboxes continue where they were", async () => {
+  const folder = mkdtempSync(join(tmpdir(), "cotal-backup-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const backup = join(folder, "backup");
+  const first = await startCluster();
+  await first.inboxes("--replicas", "1");
+  const [sender, reader] = await Promise.all(numbers(2).map(first.startAgent));
+  await send(sender.session, reader.session, "read");
+  await expect.poll(() => reader.texts, POLL).toEqual(["read"]);
+  await reader.session.drain();
+  await send(sender.session, reader.session, "unread");
+  await sender.session.close();
+  await first.cotal("backup", "main", backup);
+  await first.stop();
+
+  const second = await startCluster({ spaces: ["other"] });
+  await second.cotal("restore", backup, "--replicas", "3");
+  const restored = await duringElections(() => second.startAgent(1));
+  await expect.poll(() => restored.texts, POLL).toEqual(["unread"]);
+  const settings = () => second.inboxes("--space", "main");
+  await expect.poll(settings, POLL).toMatchObject({ replicas: 1, consumers: { replicated: 0, changing: 0 } });
+  expect((await settings()).consumers.single).toBeGreaterThanOrEqual(2);
+});
+
+test("the inbox of an actor with a credentials file gets one replica, and survives the loss of its broker", async () => {
+  const { sessions, inboxes, brokerOf } = await startCluster({ auth: "static" });
+  const [sender, reader] = [await sessions.minted({ actor: "sender" }), await sessions.minted({ actor: "reader" })];
+  await inboxes("--replicas", "1");
+  await expect.poll(async () => (await inboxes()).consumers, POLL).toEqual({ replicated: 0, changing: 0, single: 4 });
+  await send(sender, reader, "before");
+  await (await brokerOf(reader)).kill();
+  await send(sender, reader, "during");
+  const texts: string[] = [];
+  reader.onItem(({ text }) => void texts.push(text));
+  await expect.poll(() => texts, POLL).toEqual(["before", "during"]);
 });

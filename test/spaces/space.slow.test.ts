@@ -134,6 +134,22 @@ describe("limits of the accounts", () => {
       await small.stop();
     }
   });
+
+  test("a space at its limit of connections admits more once the limit is raised", async () => {
+    const small = await startSpace({ delivery: false });
+    try {
+      const agent = await small.mint({ actor: "late" });
+      const limit = (count: string) =>
+        small.trust("space", "--space", "main", "--server", small.url, "--connections", count);
+      await limit("1");
+      const twice = () => small.connect(agent).then(() => small.connect(agent));
+      await expect(twice()).rejects.toThrow(/connections/i);
+      await limit("20000");
+      expect((await twice()).isClosed()).toBe(false);
+    } finally {
+      await small.stop();
+    }
+  });
 });
 
 describe("faults", () => {

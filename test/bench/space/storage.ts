@@ -1,6 +1,7 @@
 /**
- * `storage-run`: the bytes that one run stores, before and after it is pruned. `storage`: storage and memory after many
- * runs with retention on. `BENCH_RUNS` changes their number.
+ * `storage-run`: the bytes that one run stores, before and after it is pruned. `storage`:
+ * storage and memory after many runs with retention on. `storage-heap`: the broker's heap for each finished run, before and
+ * after pruning. `BENCH_RUNS` changes the number of runs.
  */
 import { globSync, statSync } from "node:fs";
 import { join } from "node:path";
@@ -11,6 +12,8 @@ import { connectStoreObserver } from "../../support/spaces/store-observer.ts";
 import { finishAgentRun, storedBytes, writeAskingPersona } from "../../support/spaces/stored-work.ts";
 import { until } from "../../support/until.ts";
 import { type WorkflowSpace, callStep, startWorkflowSpace } from "../../support/workflows/workflow-space.ts";
+import { numbers } from "../cluster/agents.ts";
+import { watchBrokerHeap } from "../support/broker-config.ts";
 import { type Report, benchLine } from "../support/line.ts";
 import { residentMiB } from "../support/resident.ts";
 import { sized } from "../support/rounds.ts";
@@ -20,6 +23,8 @@ const RETENTION = "30s";
 const CONCURRENCY = 32;
 /** Lets retirements finish, and the broker drop the markers of removed rows. */
 const SETTLE_MS = 8000;
+/** Lets the broker also release the blocks of messages that it has cached. */
+const CACHE_MS = 30_000;
 
 type Measure = (metric: string, unit: string, value: number) => void;
 
@@ -42,6 +47,29 @@ export async function storageRun(report: Report): Promise<void> {
   await measureRun(space, nc, measure, { name: "agent_run", count: 5, run: () => finishAgentRun(space) });
   await measureRun(space, nc, measure, { name: "action_run", count: 50, run: () => finishActionRun(space) });
   await measureRun(space, nc, measure, { name: "small_run", count: 50, run: () => space.finish(SMALL_RUN) });
+}
+
+export async function storageHeap(report: Report): Promise<void> {
+  await using cleanup = new AsyncDisposableStack();
+  const { space, measure } = await open(cleanup, report, "workflow");
+  const heapBytes = await watchBrokerHeap(space);
+  const settledHeap = () => sleep(CACHE_MS).then(heapBytes);
+  const finishRuns = (count: number) => mapConcurrent(numbers(count), CONCURRENCY, () => finishSmallRun(space));
+  const prune = () => sleep(SETTLE_MS).then(() => space.runs.prune(0));
+  // The first runs fill the broker's bounded tables, such as its list of closed connections.
+  await finishRuns(200);
+  await prune();
+  const before = await settledHeap();
+  await finishRuns(RUNS);
+  measure("heap_kept", "B", ((await settledHeap()) - before) / RUNS);
+  await prune();
+  await until("every run is pruned", () => isPruned(space), 1_800_000);
+  measure("heap_pruned", "B", ((await settledHeap()) - before) / RUNS);
+}
+
+async function finishSmallRun(space: WorkflowSpace): Promise<void> {
+  const run = await space.finish(SMALL_RUN);
+  if (run.state !== "completed") throw new Error(`a run went wrong: ${JSON.stringify(run)}`);
 }
 
 export async function storage(report: Report): Promise<void> {

@@ -1,6 +1,5 @@
 /** Cotal's side of the `workflow` benchmark: a space under `cotal up`, with default settings. */
 import { fork } from "node:child_process";
-import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { signedIn } from "../../../shared/local/signed-in.ts";
 import { SYNC_INTERVAL } from "../../../services/trust/server-config.ts";
@@ -8,6 +7,7 @@ import { connect } from "../../../shared/sdk/index.ts";
 import { runsOf } from "../../../shared/workflows/client/runs.ts";
 import { withDaemons } from "../../support/programs/cli.ts";
 import { until } from "../../support/until.ts";
+import { restartBrokerWith } from "../support/broker-config.ts";
 import { ask, endChild } from "../support/child.ts";
 import type { Engine } from "./engine.ts";
 import { type LocalSpace, startLocalSpace } from "../../support/spaces/local-space.ts";
@@ -29,7 +29,8 @@ export async function withCotal<T>(
   await using cleanup = new AsyncDisposableStack();
   const space = await startLocalSpace(withDaemons("workflow"));
   cleanup.defer(space.stop);
-  if (sync === "always") await syncEveryWrite(space);
+  if (sync === "always")
+    await restartBrokerWith(space, (config) => config.replace(SYNC_INTERVAL, "sync_interval: always"));
   const { calls, actions } = await openEngines(cleanup, space);
   return await use(calls, actions);
 }
@@ -63,22 +64,4 @@ export async function openEngines(cleanup: AsyncDisposableStack, space: Target) 
     },
   });
   return { calls: engineOf("work"), actions: engineOf("job") };
-}
-
-/** The launcher restarts a broker that exits, with the same configuration file. */
-async function syncEveryWrite(space: LocalSpace): Promise<void> {
-  const pid = space.pid("broker");
-  const file =
-    readFileSync(`/proc/${pid}/cmdline`, "utf8")
-      .split("\0")
-      .find((arg) => arg.endsWith(".conf")) ?? "";
-  const always = "sync_interval: always";
-  writeFileSync(file, readFileSync(file, "utf8").replace(SYNC_INTERVAL, always));
-  process.kill(pid, "SIGTERM");
-  await until(
-    "the space is back",
-    async () => space.pid("broker") !== pid && (await space.run("doctor")).code === 0,
-    60_000,
-  );
-  if (!readFileSync(file, "utf8").includes(always)) throw new Error("the broker's configuration was replaced");
 }
