@@ -73,7 +73,10 @@ const UNLIMITED = {
 /** NATS revokes a key's JWTs issued up to a given time. This one, the end of the year 9999, covers them all. */
 const REVOKE_ALL_BEFORE = 253_402_300_799;
 
-/** Each actor needs a consumer per inbox stream. Without a stated limit, nats-server 2.15 allows 1,000 per stream. */
+/**
+ * Each actor needs a consumer per inbox stream. With any limit, a cluster counts a stream's consumers at each creation. But
+ * without one, nats-server 2.15 allows only 1,000, unless every broker has a setting that earlier versions refuse.
+ */
 const MAX_CONSUMERS = 1_000_000;
 const NO_JETSTREAM = { mem_storage: 0, disk_storage: 0, streams: 0, consumer: 0 } as const;
 

@@ -14,6 +14,7 @@ import { createHash, timingSafeEqual } from "node:crypto";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
 import { activate } from "../../../shared/identity/server/lifecycle/activation.ts";
+import { readReservation } from "../../../shared/identity/server/lifecycle/reservation.ts";
 import { recordRootCredential } from "../../../shared/identity/server/credentials/record.ts";
 import {
   ROOT_EXTENDED_BELOW,
@@ -123,7 +124,12 @@ async function readRecentRoot(
 ): Promise<CredentialRow | undefined> {
   if (head?.currentCredentialId === undefined) return undefined;
   const key = ledgerKey.cred(head.lifecycleUid, head.currentCredentialId);
-  const root = (await readRow(ledger, "auth", key, CredentialRow))?.value;
+  // `readReservation` throws if the UID is reserved for a service.
+  const [row] = await Promise.all([
+    readRow(ledger, "auth", key, CredentialRow),
+    readReservation(ledger, head.lifecycleUid),
+  ]);
+  const root = row?.value;
   if (root?.state !== "active" || root.holderPrincipal !== dotForm(who)) return undefined;
   const remainingSeconds = root.exp - now() / 1000;
   return remainingSeconds > limitLifetime(ROOT_LIFE_SECONDS) * ROOT_EXTENDED_BELOW ? root : undefined;

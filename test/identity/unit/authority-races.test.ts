@@ -98,14 +98,15 @@ describe("W131L.07 no credential under a frozen or a retired gate", () => {
         ]);
         const [one, two, late] = await scheduler.waitFor(outcomes);
 
-        // Whoever released a credential first touched an open gate.
+        // Whoever released a credential first touched an open gate, unless an earlier enrolment had recorded it.
         for (const [by, outcome] of [
           ["one", one],
           ["two", two],
         ] as const) {
           const touches = log.filter((write) => write.by === by && write.key === `gate.${uid}`);
           const open = GateRow.safeParse(touches.at(-1)?.value).data?.state === "open";
-          expect(outcome.ok && !open).toBe(false);
+          const wasRecorded = known || log.some((write) => write.by !== by && write.value?.["currentCredentialId"]);
+          expect(outcome.ok && !open && !wasRecorded).toBe(false);
         }
         expect(releasedAfter).toBe(false);
         expect(late.ok).toBe(false);

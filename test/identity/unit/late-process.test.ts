@@ -146,7 +146,8 @@ describe("an exchange that loses to an operation which reopens the gate", () => 
     let now = NOW_MS;
     const authority = createAuthority(memoryAuthorityDeps(ledger.store()));
     const { uid, credentialId } = await authority.enrol(alice, SIGN_IN);
-    now += 60_000;
+    // An exchange writes only once the root is a day old.
+    now += 2 * 86_400_000;
     const late = pausedBefore(ledger.store(), ({ kind, key }) => kind === "cas" && key.startsWith("gate."));
     const lost = failure(createAuthority(memoryAuthorityDeps(late.store, { now: () => now })).enrol(alice, SIGN_IN));
     await late.reached;
