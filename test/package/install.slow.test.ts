@@ -191,7 +191,8 @@ describe(`installed from ${isTarball ? "a tarball" : "a git URL"}`, () => {
       types: ["node"],
       typeRoots: [join(MODULES, "@types-node20")],
     };
-    writeFileSync(join(project.directory, "tsconfig.json"), JSON.stringify({ compilerOptions, files: ["greeter.ts"] }));
+    const files = ["greeter.ts", "types.ts"];
+    writeFileSync(join(project.directory, "tsconfig.json"), JSON.stringify({ compilerOptions, files }));
     await project.run(process.execPath, join(MODULES, "typescript", "bin", "tsc"));
 
     const { principal } = JSON.parse(await cotal("whoami", "--json")) as { principal: string };

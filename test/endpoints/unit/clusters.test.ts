@@ -1,12 +1,9 @@
 /** Validation of cluster declarations and the documents built from them. */
-import { describe, expect, expectTypeOf, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import {
-  type Args,
   type ClusterDeclaration,
   type CommandDeclaration,
-  type CommandName,
-  type Result,
   defineCluster,
 } from "../../../shared/endpoints/contract/schema/declare.ts";
 import { compileContract } from "../../../shared/endpoints/contract/schema/contract.ts";
@@ -222,27 +219,4 @@ describe("a cluster", () => {
     const both = compile(cluster(), cluster({ urn: "com.example.jobs.v2", commands: [{ ...command, name: "walk" }] }));
     expect(both.clusterDigests).toHaveLength(2);
   });
-});
-
-test("PA.01: types are inferred from the declared schemas", () => {
-  const jobs = defineCluster({
-    urn: "com.example.jobs.v1",
-    revision: 0,
-    commands: [
-      {
-        name: "start",
-        class: "ephemeral",
-        effect: "write",
-        input: z.strictObject({ id: z.string(), times: z.int().default(1) }),
-        output: z.looseObject({ started: z.boolean() }),
-      },
-      { name: "stop", class: "ephemeral", effect: "write" },
-    ],
-  });
-  type Jobs = typeof jobs;
-  expectTypeOf<CommandName<Jobs>>().toEqualTypeOf<"start" | "stop">();
-  expectTypeOf<Args<Jobs, "start">>().toEqualTypeOf<{ id: string; times: number }>();
-  expectTypeOf<Result<Jobs, "start">["started"]>().toEqualTypeOf<boolean>();
-  expectTypeOf<Args<Jobs, "stop">>().toEqualTypeOf<undefined>();
-  expect(compile(jobs).commands.size).toBe(2);
 });
