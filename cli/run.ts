@@ -8,8 +8,11 @@ import { createOutput } from "./core/output/output.ts";
 import { toDisplayError } from "./core/output/system-errors.ts";
 import { exitCodeOf } from "./program.ts";
 
-const INTRODUCTION = `Give a task to AI coding agents, and get a tested and reviewed commit.
-Start in any Git repository:
+const INTRODUCTION = `Cotal lets AI agents from different vendors work as a team. Agents and people
+exchange messages, call typed commands, and run workflows that survive crashes.
+
+To give coding agents a task and get a tested, reviewed commit, run this in a
+Git repository:
 
   $ cotal do "Make the login test pass"`;
 
