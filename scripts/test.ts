@@ -5,7 +5,8 @@
  * Invariants
  * 1. The counts are always the last line on standard output, and the exit code agrees with them.
  * 2. Each audit finding counts as a failure, and so does a Vitest exit code that its results do not explain.
- * 3. A file that could not run is listed, and its tests count as skipped. A stopped run fails.
+ * 3. A file that could not run is listed, and its tests count as skipped. A stopped run fails. With
+ *    COTAL_TEST_REQUIRE_ALL, so does a file that could not run.
  */
 import { randomInt } from "node:crypto";
 import { readFileSync } from "node:fs";
@@ -93,6 +94,8 @@ async function run(selected: readonly Batch[], progress: Progress | undefined): 
     }
   }
   if (stopping.signal.aborted) total = withFailures(total, ["the run was stopped before its end"]);
+  if (process.env["COTAL_TEST_REQUIRE_ALL"] && notRun.length > 0)
+    total = withFailures(total, [`COTAL_TEST_REQUIRE_ALL is set, but some files could not run (${notRun.length})`]);
   if (earlier.size > 0) {
     console.log(`${earlier.size} files were not repeated. Their run began at commit ${progress?.startedAtCommit}.`);
   }

@@ -40,9 +40,16 @@ const SLICE_TARGET_SECONDS = 12 * 60;
 
 /** These run one file at a time, on a quiet machine. */
 const FULL_RUN_ONLY: readonly ProjectName[] = ["container-long", "solo"];
+/** These repeat one operation for many minutes, so each would take most of a slice. */
+const SOAK_FILES: readonly string[] = [
+  "test/identity/auth-junk.long.test.ts",
+  "test/identity/auth-memory.long.test.ts",
+  "test/workflows/many-failed.long.test.ts",
+];
 
 export const isFixed = (file: string): boolean => FIXED_FILES.includes(file) || QUICK.includes(projectOf(file));
-export const isFullRunOnly = (file: string): boolean => FULL_RUN_ONLY.includes(projectOf(file));
+export const isFullRunOnly = (file: string): boolean =>
+  FULL_RUN_ONLY.includes(projectOf(file)) || SOAK_FILES.includes(file);
 
 export const readCurrentSlice = (): number => Number(readFileSync(CURRENT_SLICE_FILE, "utf8"));
 

@@ -1,8 +1,8 @@
 /**
  * Turns the command line of scripts/test.ts into batches of files.
  *
- * `--ci`, `--slice=N`, `--all` and `--record` select from the schedule, and take only paths besides. Otherwise the
- * flags of suites.ts select projects, and every other argument goes to Vitest.
+ * `--ci`, `--slice=N`, `--unsliced`, `--all` and `--record` select from the schedule, and take only paths besides. Otherwise
+ * the flags of suites.ts select projects, and every other argument goes to Vitest.
  */
 import { parseArgs } from "node:util";
 import { type Durations, readDurations } from "./durations.ts";
@@ -27,10 +27,11 @@ export type Batch = {
   readonly vitestArgs?: readonly string[];
 };
 
-const SCHEDULE_FLAG = /^--(?:ci|slice|all|record)(?:=|$)/;
+const SCHEDULE_FLAG = /^--(?:ci|slice|unsliced|all|record)(?:=|$)/;
 const OPTIONS = {
   ci: { type: "boolean" },
   slice: { type: "string" },
+  unsliced: { type: "boolean" },
   all: { type: "boolean" },
   resume: { type: "boolean" },
   record: { type: "boolean" },
@@ -44,6 +45,7 @@ export function selectBatches(args: readonly string[]): Batch[] {
   let batches: Batch[];
   if (values.all === true) batches = fullRunBatches(schedule);
   else if (values.slice !== undefined) batches = [sliceBatch(schedule, Number(values.slice))];
+  else if (values.unsliced === true) batches = [unslicedBatch(schedule)];
   else if (values.ci === true) batches = ciBatches(schedule);
   else batches = recordingBatches(schedule, paths.length > 0);
   return batches.map((batch) => ({ ...batch, files: narrow(batch.files, paths) }));
@@ -71,9 +73,12 @@ function ciBatches(schedule: Durations): Batch[] {
   return [...(current === FIXED_SLICE ? [] : [fixed]), sliceBatch(schedule, current)];
 }
 
+function unslicedBatch(schedule: Durations): Batch {
+  return { title: "Only in the full run", files: [...schedule.keys()].filter(isFullRunOnly), isThorough: true };
+}
+
 function fullRunBatches(schedule: Durations): Batch[] {
-  const rest = { title: "Only in the full run", files: [...schedule.keys()].filter(isFullRunOnly), isThorough: true };
-  return [...sliceNumbers(schedule).map((slice) => sliceBatch(schedule, slice)), rest];
+  return [...sliceNumbers(schedule).map((slice) => sliceBatch(schedule, slice)), unslicedBatch(schedule)];
 }
 
 /** Each file is measured with the cases that CI usually runs. */

@@ -13,7 +13,7 @@ import { PERMISSION_VIOLATION_MESSAGE } from "../../../shared/daemon/process/per
 
 const ROOT = join(import.meta.dirname, "..", "..", "..");
 /** This process's identity as a Vitest worker, such as `VITEST_WORKER_ID`, and its suite. */
-const NOT_INHERITED = /^(?:VITEST|NODE_V8_COVERAGE|COTAL_TEST_THOROUGH)/;
+const NOT_INHERITED = /^(?:VITEST|NODE_V8_COVERAGE|COTAL_TEST_THOROUGH|COTAL_TEST_REQUIRE_ALL)/;
 const RUNNER = join(ROOT, "scripts", "test.ts");
 const HEAD = `import { beforeAll, describe, expect, test } from "vitest";\n`;
 const PASSES = `test("a", () => {});`;
@@ -181,6 +181,16 @@ describe("the schedule", () => {
     const result = run(folder, "--all");
     expect(result).toMatchObject({ last: "1 passed, 0 failed, 2 skipped", exitCode: 0 });
     expect(result.text).toContain("Not run: test/container/a.slow.test.ts (no Docker daemon is running)");
+  });
+
+  test("with COTAL_TEST_REQUIRE_ALL, a file that cannot run fails the run", () => {
+    const statusOf = (files: Record<string, string>) => {
+      const { cwd, env } = optionsIn(project(files));
+      return spawnSync(process.execPath, [RUNNER, "--all"], { cwd, env: { ...env, COTAL_TEST_REQUIRE_ALL: "1" } })
+        .status;
+    };
+    expect(statusOf({ "test/a.test.ts": PASSES })).toBe(0);
+    expect(statusOf({ "test/a.test.ts": PASSES, "test/container/a.slow.test.ts": PASSES })).toBe(1);
   });
 
   test("a stopped full run lists what is left, and resumes without the files that passed", async () => {
