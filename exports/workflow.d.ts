@@ -143,12 +143,12 @@ declare namespace Cotal {
   /** "flaky" failed and then passed. "unconfirmed" exited with 0, but ran no tests or may have tested other code. */
   type CheckStatus = "passed" | "failed" | "flaky" | "unconfirmed" | "cannot-run";
 
-  /** Lines of a file after the change, including both ends. */
-  type LineRange = { readonly first: number; readonly last: number };
+  /** Lines of a file after the change, including both ends. With `partly`, a part of each line ran. */
+  type LineRange = { readonly first: number; readonly last: number; readonly partly?: boolean };
 
   /** Which of the added or edited lines ran. Comments, types, declarations and tests do not count. */
   type CheckLines = {
-    /** How many lines were measured, and how many of those ran. */
+    /** How many lines were measured, and how many of those ran completely. */
     readonly total: number;
     readonly ran: number;
     readonly notRun: readonly { readonly path: string; readonly ranges: readonly LineRange[] }[];
@@ -157,8 +157,11 @@ declare namespace Cotal {
       readonly path: string;
       readonly use: "loaded" | "read" | "unread" | "noticed" | "unnoticed" | "unknown";
       readonly ranges?: readonly LineRange[];
+      readonly noTestLoads?: boolean;
     }[];
     readonly moreNotMeasured: number;
+    /** The files whose report has no branch data, so that a line which ran may have run only in part. */
+    readonly withoutBranches?: readonly string[];
     /** Why measuring failed. */
     readonly problems?: readonly string[];
   };

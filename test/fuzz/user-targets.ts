@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { durationOption, parseUserJson } from "../../cli/core/json-argument.ts";
-import { changedStatements } from "../../services/manager/changes/evidence/lines/javascript-statements.ts";
+import { divideFile } from "../../services/manager/changes/evidence/lines/javascript/parts.ts";
 import { reportParser } from "../../services/manager/changes/evidence/lines/report-formats.ts";
 import { testParser } from "../../services/manager/changes/evidence/by-name/formats/index.ts";
 import { parseClaimRule, satisfiesRule } from "../../services/auth/edge/claim-rules.ts";
@@ -155,7 +155,12 @@ export const USER_TARGETS: Targets = {
   "changed-statements": {
     seeds: ["export const add = (a: number): number => {\n  if (a < 0) return f<A>(a);\n};\n"],
     refusal: "returned",
-    parse: ({ text }) => changedStatements("add.ts", text, [1, 2, 3]),
+    parse: ({ text }) => divideFile("add.ts", text, [1, 2, 3]),
+  },
+  "changed-component": {
+    seeds: ['<template><p v-if="a" id="b">{{ c }}</p><!-- d --></template>\n<script lang="ts">f(1);</script>\n'],
+    refusal: "returned",
+    parse: ({ text }) => divideFile("Add.vue", text, [1, 2]),
   },
   "coverage-report": {
     seeds: ["SF:a.c\nDA:1,0\n", '<report><sourcefile name="A.java"><line nr="1" ci="0"/></sourcefile></report>'],

@@ -1,5 +1,5 @@
 /** All the text that the agents of a task get. A project's `do.js` can edit each prompt with the option `prompts`. */
-import { notRunText } from "../../shared/changes/contract/lines-text.ts";
+import { untestedTexts } from "../../shared/changes/contract/lines-text.ts";
 import { findingTitle, isBlockingBug, isBlockingOpinion, isOpen } from "../../shared/changes/contract/review-text.ts";
 import { howToReview } from "../lib/review-rules.ts";
 import { evidenceText } from "../lib/reviewer-evidence.ts";
@@ -65,8 +65,8 @@ export function revisionPrompt(task: Task, problem: string, output: string, note
 
 export function linesNotRunPrompt(task: Task, lines: Cotal.CheckLines): string {
   const request = paragraphs(
-    `The tests succeed, but they never ran these lines of your change:\n${notRunText(lines, MAX_FILES_NOT_RUN)}`,
-    "Add a test that runs them, or remove them if they are not needed. If a test is not worth it, change nothing and " +
+    ["The tests do not run all of your change:", ...untestedTexts(lines, MAX_FILES_NOT_RUN)].join("\n"),
+    "Add a test that runs that code, or remove it if it is not needed. If a test is not worth it, change nothing and " +
       "say why in your summary: the reviewer and the user see it. You are asked this only once.",
   );
   return withProjectEdit(task, "revision", request);

@@ -133,8 +133,8 @@ function Hunk({ start, lines, language, notRun, below, takesComments }: HunkProp
       const old = line.before === undefined ? undefined : before.next().value;
       const tokens = (line.after === undefined ? old : after.next().value) ?? [{ text: line.text }];
       const { after: number = 0 } = line;
-      const isNotRun = notRun.some(({ first, last }) => first <= number && number <= last);
-      return renderLine(line, tokens, takesComments ? start + index : undefined, isNotRun);
+      const range = notRun.find(({ first, last }) => first <= number && number <= last);
+      return renderLine(line, tokens, takesComments ? start + index : undefined, range);
     });
   }, [lines, oldTokens, newTokens, takesComments, notRun]);
   return <div class="hunk">{rows.map((row, index) => [row, below?.(start + index)])}</div>;
@@ -144,11 +144,12 @@ function renderLine(
   { kind, text, before, after }: Line,
   tokens: readonly Token[],
   row: number | undefined,
-  isNotRun: boolean,
+  notRun: LineRange | undefined,
 ): VNode {
   const numbers = [<span data-number={before} />, <span data-number={after} />];
   const action = after === undefined ? `Comment on removed line ${before}` : `Comment on line ${after}`;
-  const label = isNotRun ? `${action}, which the tests did not run` : action;
+  const isPartly = notRun?.partly === true;
+  const label = notRun ? `${action}, which the tests ${isPartly ? "ran only in part" : "did not run"}` : action;
   const isChanged = kind === "added" || kind === "removed";
   return (
     <div class="line" data-line={kind}>
@@ -172,7 +173,7 @@ function renderLine(
           isChanged && /[ \t]$/.test(text) && <span class="ending">trailing space</span>
         )}
       </span>
-      {isNotRun && <span class="badge warn not-run">not run</span>}
+      {notRun && <span class="badge warn not-run">{isPartly ? "partly ran" : "not run"}</span>}
     </div>
   );
 }

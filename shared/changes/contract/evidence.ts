@@ -28,7 +28,12 @@ export const CheckReads = z.object({
 export type CheckReads = z.infer<typeof CheckReads>;
 
 /** Lines of a file after the change. They count from 1, and the range includes both ends. */
-export const LineRange = z.object({ first: z.int(), last: z.int() });
+export const LineRange = z.object({
+  first: z.int(),
+  last: z.int(),
+  /** True if a part of each line ran, such as the condition of a one-line `if`. */
+  partly: z.boolean().optional(),
+});
 export type LineRange = z.infer<typeof LineRange>;
 
 /**
@@ -45,14 +50,24 @@ export type FileUse = z.infer<typeof FileUse>;
 export const CheckLines = z.object({
   /** How many of those lines were measured. */
   total: z.int(),
-  /** How many of `total` ran. */
+  /** How many of `total` ran, with every statement and branch on them. */
   ran: z.int(),
-  /** The measured lines that did not run, for up to 30 files with up to 20 ranges each. */
+  /** The measured lines that did not run, or ran only in part, for up to 30 files with up to 20 ranges each. */
   notRun: z.array(z.object({ path: z.string(), ranges: z.array(LineRange) })),
   /** Up to 30 changed files without data. With `ranges`, only those lines of the file lack data. */
-  notMeasured: z.array(z.object({ path: z.string(), use: FileUse, ranges: z.array(LineRange).optional() })),
+  notMeasured: z.array(
+    z.object({
+      path: z.string(),
+      use: FileUse,
+      ranges: z.array(LineRange).optional(),
+      /** True if no measured process loaded the file, and `use` shows that nothing else needs it. */
+      noTestLoads: z.boolean().optional(),
+    }),
+  ),
   /** How many more such files there are. */
   moreNotMeasured: z.int(),
+  /** Up to 30 files whose report has no branch data. There, a line counts in `ran` even if only a part of it ran. */
+  withoutBranches: z.array(z.string()).optional(),
   /** Why measuring failed, such as a report that the check did not write. */
   problems: z.array(z.string()).optional(),
 });

@@ -266,7 +266,7 @@ export function reviewCases(): void {
 
   test("marks the changed lines that did not run, and names the tests that only CI runs", async () => {
     writeFiles(inRoot("lines"), {
-      "sign.js": "exports.sign = (n) => {\n  if (n < 0) {\n    return -1;\n  }\n  return 1;\n};\n",
+      "sign.js": "exports.sign = (n) => {\n  if (n < 0) {\n    return -1;\n  }\n  return n > 0 ? 1 : 0;\n};\n",
       "sign.test.js": 'require("./sign.js").sign(1);\n\n// The third line of another file.\n',
       ".gitlab-ci.yml": "e2e:\n  script: npm run test:e2e\n",
     });
@@ -282,6 +282,7 @@ export function reviewCases(): void {
     const marked = page.locator(".line", { has: page.getByText("not run", { exact: true }) });
     expect(await marked.locator(".text").allTextContents()).toEqual(["    return -1;"]);
     expect(await marked.getByText("not run").isVisible()).toBe(true);
+    await expectText(page, ".line:has-text('n > 0') .badge", "partly ran");
     expect(await page.getByRole("button", { name: "Comment on line 3, which the tests did not run" }).count()).toBe(1);
     await expectAccessible();
     await click(page, "Approve");

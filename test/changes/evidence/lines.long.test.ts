@@ -1,10 +1,11 @@
 /** Measures lines with test runners from the registries, and with Go. It needs npm's registry, uv, PyPI, Go and Make. */
 import { execFileSync } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { expectMarkedLines, measure, text } from "../support/lines.ts";
+import { PYTHON_BRANCHES, REACT_COMPONENT, javascriptBranches } from "../support/line-samples.ts";
+import { expectMarkedLines, expectSameWithout, measure, text } from "../support/lines.ts";
 
 /** Call it in a `describe`. */
 function scratchFolder(): string {
@@ -15,52 +16,143 @@ function scratchFolder(): string {
 
 describe("JavaScript", () => {
   const folder = scratchFolder();
-  const bin = join(folder, "node_modules", ".bin");
   beforeAll(() => {
-    const packages = ["jest@30", "mocha@11", "c8@10", "nyc@17", "tsx@4", "vitest@3", "@vitest/coverage-v8@3"];
+    const runners = ["jest@30", "mocha@11", "c8@10", "nyc@17", "tsx@4", "vitest@3", "vitest-5@npm:vitest@5", "@vitest/coverage-v8@3"];
+    const compilers = ["ts-jest@29", "typescript@5", "@babel/preset-env@7", "@babel/preset-react@7"];
+    const views = ["react@19", "react-dom@19", "vue@3", "@vitejs/plugin-vue@6", "@vue/test-utils@2", "happy-dom@20"];
+    const packages = [...runners, ...compilers, ...views];
     execFileSync("npm", ["install", "--prefix", folder, "--prefer-offline", "--no-audit", ...packages]);
   }, 600_000);
-  const files = {
-    "package.json": "{}",
-    ".gitignore": "coverage\n.nyc_output\nnode_modules\n",
-    "sum.js": "exports.sum = (a, b) => a + b;\n",
-    "sum.test.js": 'const { sum } = require("./sum.js");\nit("adds", () => void sum(1, 2));\n',
-  };
-  const body = ["  if (a < 0) {", "    return missing(a); // not run", "  }", "  return a + b;", "};"];
-  const changed = { "sum.js": text("exports.sum = (a, b) => {", ...body) };
+  /** The project finds its packages in the folder above it. */
+  const withTools = (command: string): string =>
+    `ln -sfn ${folder}/node_modules ../node_modules; PATH=$PATH:${folder}/node_modules/.bin; ${command}`;
 
-  test.for(["jest", "jest --transform {}", "mocha *.test.js", "tsx $BIN/mocha *.test.js"])("%s", async (command) => {
-    expectMarkedLines(await measure(`BIN=${bin}; $BIN/${command}`, files, changed), changed, 3);
+  /** Returns the files before and after a change that adds the branches. */
+  function project(path: string, syntax: "require" | "import", settings: object = {}) {
+    const start = syntax === "require" ? "exports.run =" : "export const run =";
+    const load = syntax === "require" ? 'const { run } = require("./branches");' : `import { run } from "./${path}";`;
+    const files = {
+      "package.json": JSON.stringify(settings),
+      ".gitignore": "coverage\n.nyc_output\nnode_modules\n",
+      [path]: `${start} () => {};\n`,
+      [path.replace("branches", "a.test")]: `${load}\nit("runs", () => void run());\n`,
+    };
+    return { files, changed: { [path]: javascriptBranches(start) } };
+  }
+  const commonJs = project("branches.js", "require");
+  const esModule = project("branches.js", "import", { type: "module" });
+  const babel = (targets: string) => project("branches.js", "import", { babel: { presets: [["@babel/env", { targets }]] } });
+  const tsJest = (target: string) =>
+    project("branches.ts", "import", { jest: { transform: { ts$: ["ts-jest", { diagnostics: false, tsconfig: { target } }] } } });
+
+  test.for([
+    ["Jest", "jest", commonJs],
+    ["Jest without a compiler", "jest --transform {}", commonJs],
+    ["Jest with ES modules", "NODE_OPTIONS=--experimental-vm-modules jest", esModule],
+    ["Jest with Babel", "jest", babel("node 20")],
+    ["Jest with Babel for old browsers", "jest", babel("ie 11")],
+    ["ts-jest", "jest", tsJest("es2022")],
+    ["ts-jest for old browsers", "jest", tsJest("es5")],
+    ["Mocha", "mocha *.test.js", commonJs],
+    ["Mocha with ES modules", "mocha *.test.js", esModule],
+    ["tsx", "tsx $(which mocha) *.test.ts", project("branches.ts", "import")],
+    ["tsx with ES modules", "tsx $(which mocha) *.test.ts", project("branches.ts", "import", { type: "module" })],
+  ] as const)("%s", async ([, command, { files, changed }]) => {
+    expectMarkedLines(await measure(withTools(command), files, changed), changed);
   });
 
-  const asModule = (source: string) => source.replace("exports.sum", "export const sum");
   test.for([
-    "jest --coverage",
-    "jest --coverage --coverageProvider=v8",
-    "c8 $BIN/mocha *.test.js",
-    "nyc $BIN/mocha *.test.js",
-    "vitest run --globals --coverage --coverage.include=sum.js",
-  ])("%s prints the same coverage as without measuring", async (command) => {
-    const isVitest = command.startsWith("vitest");
-    const suite = { "sum.test.js": 'import { sum } from "./sum.js";\nit("adds", () => void sum(1, 2));\n' };
-    const before = isVitest ? { ...files, ...suite, "sum.js": asModule(files["sum.js"]) } : files;
-    const after = isVitest ? { "sum.js": asModule(changed["sum.js"]) } : changed;
-    // Vitest looks for its coverage package from the project.
-    const link = `ln -sfn ${folder}/node_modules ../node_modules`;
-    const script = `BIN=${bin}; ${link}; $BIN/${command} >../printed 2>&1 && grep '|' ../printed >../table`;
-    const result = await measure(script, before, after);
-    expectMarkedLines(result, after);
-    expectSameWithout(script, result.folder, "table");
+    ["jest --coverage", commonJs],
+    ["jest --coverage --coverageProvider=v8", commonJs],
+    ["c8 -r lcovonly mocha *.test.js", commonJs],
+    ["c8 -r lcovonly tsx $(which mocha) *.test.ts", project("branches.ts", "import", { type: "module" })],
+    ["nyc -r lcovonly mocha *.test.js", commonJs],
+    ["vitest run --globals --coverage --coverage.reporter=lcovonly", esModule],
+  ] as const)("%s writes the same coverage as without measuring", async ([command, { files, changed }]) => {
+    const script = withTools(`${command} && cp coverage/lcov.info ../own.info`);
+    const result = await measure(script, files, changed);
+    expectMarkedLines(result, changed);
+    expectSameWithout(script, result.folder, "own.info");
+  });
+
+  test.for(["jest", "vitest run --globals"])("a broken branch in a React component, with %s", async (command) => {
+    const files = {
+      "package.json": JSON.stringify({ babel: { presets: [["@babel/env", { targets: "node 20" }], "@babel/react"] } }),
+      "greeting.jsx": "export const Greeting = () => null;\n",
+      "greeting.test.jsx": text(
+        'import React from "react";',
+        'import { renderToString } from "react-dom/server";',
+        'import { Greeting } from "./greeting.jsx";',
+        'it("greets", () => void renderToString(<Greeting user={{ name: "A" }} items={[]} />));',
+      ),
+    };
+    const changed = { "greeting.jsx": REACT_COMPONENT };
+    expectMarkedLines(await measure(withTools(command), files, changed), changed);
+  });
+
+  const vitest5 = `node ${folder}/node_modules/vitest-5/vitest.mjs`;
+  const template = text(
+    "<template>",
+    '  <div class="counter">',
+    "    <b>{{ count }}</b>",
+    '    <p v-if="count > 9"> <!-- partly -->',
+    "      {{ missing.crash() }} <!-- not run -->",
+    "    </p>",
+    "    <i>{{ count > 9 ? missing.crash() : 0 }}</i> <!-- partly -->",
+    '    <a @click="missing.crash()">Crash</a> <!-- partly -->',
+    '    <button @click="add">',
+    "      Add",
+    "    </button>",
+    "  </div>",
+    "</template>",
+    "<style>b > i { color: red }</style>",
+  );
+  const SCRIPTS = {
+    "script setup": text(
+      '<script setup lang="ts">',
+      'import { ref } from "vue";',
+      "const count = ref<number>(0);",
+      "function add(): void {",
+      "  if (count.value < 0) return missing.crash(); // partly",
+      "  count.value += 1;",
+      "}",
+      "function reset(): void {",
+      "  missing.crash(); // not run",
+      "}",
+      "</script>",
+    ),
+    options: text(
+      "<script>",
+      "export default {",
+      "  data: () => ({ count: 0 }),",
+      "  methods: {",
+      "    add() { this.count += 1; },",
+      "    reset() { missing.crash(); }, // partly",
+      "  },",
+      "};",
+      "</script>",
+    ),
+  };
+
+  test.for([
+    ["script setup", "Vitest 3", "vitest"],
+    ["script setup", "Vitest 5", vitest5],
+    ["options", "Vitest 5", vitest5],
+  ] as const)("a Vue component with %s, under %s", async ([style, , vitest]) => {
+    const files = {
+      "vitest.config.mjs": 'import vue from "@vitejs/plugin-vue";\nexport default { plugins: [vue()] };\n',
+      "Counter.vue": "<template><button /></template>\n",
+      "counter.test.js": text(
+        'import { mount } from "@vue/test-utils";',
+        'import Counter from "./Counter.vue";',
+        'it("counts", () => mount(Counter).find("button").trigger("click"));',
+      ),
+    };
+    const changed = { "Counter.vue": `${template}${SCRIPTS[style]}` };
+    const script = withTools(`${vitest} run --globals --environment=happy-dom`);
+    expectMarkedLines(await measure(script, files, changed), changed);
   });
 });
-
-/** Runs the script again without the measurement, and compares a file that it writes beside the worktree. */
-function expectSameWithout(script: string, folder: string, name: string): void {
-  const measured = readFileSync(join(folder, name), "utf8");
-  execFileSync("sh", ["-c", script], { cwd: join(folder, "fix"), stdio: "ignore" });
-  expect(measured).toMatch(/sum|calc/);
-  expect(measured).toBe(readFileSync(join(folder, name), "utf8"));
-}
 
 // Python 3.12 has another mechanism than earlier versions.
 describe.for(["3.11", "3.13"])("Python %s", (version) => {
@@ -91,6 +183,28 @@ describe.for(["3.11", "3.13"])("Python %s", (version) => {
     const result = await measure(script, files, changed);
     expectMarkedLines(result, changed, 2);
     expectSameWithout(script, result.folder, "table");
+  });
+
+  test("branches within a line, with the same coverage from pytest-cov as without measuring", async () => {
+    const before = { ...files, "branches.py": "def run(): pass\n", "test_it.py": "from branches import run\ndef test_it(): run()\n" };
+    const script = `${python} -m pytest --cov=branches --cov-branch --cov-report=lcov:../own.info`;
+    const result = await measure(script, before, { "branches.py": PYTHON_BRANCHES });
+    expectMarkedLines(result, { "branches.py": PYTHON_BRANCHES });
+    expectSameWithout(script, result.folder, "own.info");
+  });
+
+  test("a case that nothing matches", async () => {
+    const cases = {
+      "calc.py": text(
+        "def add(a, b):",
+        "    match a:",
+        "        case 0:  # not run",
+        "            return missing  # not run",
+        "        case 1 if b < 0: return missing  # partly",
+        "        case _: return a + b",
+      ),
+    };
+    expectMarkedLines(await measure(`${python} -m pytest`, files, cases), cases, 2);
   });
 
   test("a Django view that no test calls is not confirmed", async () => {
@@ -150,6 +264,33 @@ describe("Go", () => {
 
   test.for(["go test ./...", "make test"])("%s", async (script) => {
     expectMarkedLines(await measure(script, files, changed), changed, 4);
+  });
+
+  test("a line with several blocks ran only if all did, and a profile cannot show the right side of || or &&", async () => {
+    const branches = {
+      "sum/sum.go": text(
+        "package sum",
+        "func Sum(a, b int) int {",
+        '\tif a < 0 { panic("négatif") } // partly',
+        '\tremove := func() { panic("&&") } // partly',
+        "\t_ = remove",
+        "\tif a >= 0 && b > 0 {",
+        "\t\tb += 0",
+        "\t}",
+        "\tif a < 0 && crash() { // unknown",
+        "\t\treturn 0 // not run",
+        "\t}",
+        "\t_ = b > 0 || // unknown",
+        "\t\tcrash() // unknown",
+        "\tswitch a {",
+        "\tcase 9: return 0 // not run",
+        "\t}",
+        "\treturn b + a",
+        "}",
+        'func crash() bool { panic("crash") } // not run',
+      ),
+    };
+    expectMarkedLines(await measure("go test ./...", files, branches), branches, 5);
   });
 
   test("the project's own profile stays the same, and a line that another package may run is not called not run", async () => {

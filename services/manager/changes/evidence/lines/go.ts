@@ -4,24 +4,13 @@ import { findProgram } from "../../../../../shared/changes/setup/files.ts";
 import { readScript } from "../../../../../shared/core/scripts.ts";
 import { forEachLine } from "../../processes/stream-text.ts";
 import { readFile, reportedNames, searchFiles } from "../observe/project.ts";
-import {
-  type Events,
-  type FileLines,
-  type Recorder,
-  type Recording,
-  contentOf,
-  divideLines,
-  inLanguage,
-  writeFile,
-} from "./recording.ts";
+import type { Events } from "./events.ts";
+import { codeLines, findShortCircuits } from "./go-source.ts";
+import { type FileLines, type Part, linesOfParts, partState } from "./line-states.ts";
+import { type Recorder, type Recording, contentOf, inLanguage, writeFile } from "./recording.ts";
 
 /** Such as `example.com/app/sum.go:3.24,5.2 1 0`: a file, a block's start and end, its statements and its count. */
 const BLOCK = /^(.+):(\d+)\.(\d+),(\d+)\.(\d+) (\d+) (\d+)$/;
-/**
- * A string, a character or a comment. Strings are matched so that `//` in one does not start a comment. One without its
- * end matches too, so that no text is searched twice.
- */
-const LITERAL_OR_COMMENT = /"(?:\\.|[^"\\\n])*"?|'(?:\\.|[^'\\\n])*'?|`[^`]*`?|\/\/.*|\/\*[\s\S]*?(?:\*\/|$)/g;
 /** Each changed line is compared with each block of its file. */
 const MAX_BLOCKS_PER_FILE = 10_000;
 /** A part of a line with nothing to run, such as `} else {`. */
@@ -72,13 +61,41 @@ async function collect(
     const own = [...(blocks.get(nameOf(path))?.values() ?? [])];
     if (own.length === 0 || own.length > MAX_BLOCKS_PER_FILE) continue;
     const code = codeLines(await readFile(project, path));
-    const blocksOn = (line: number): Block[] => own.filter((block) => hasCodeOn(block, line, code[line - 1] ?? ""));
-    const executable = (changedLines.get(path) ?? []).filter((line) => blocksOn(line).length > 0);
-    const ran = new Set(executable.filter((line) => blocksOn(line).some(({ hasRun }) => hasRun)));
     const mayRunElsewhere = hasNarrowProfile && (await isImported(recording, path, importPath));
-    files.set(path, divideLines(executable, ran, !startsPrograms && !mayRunElsewhere && !events.unobserved.has("go")));
+    const isComplete = !startsPrograms && !mayRunElsewhere && !events.unobserved.has("go");
+    files.set(path, linesOfParts(partsOf(own, code, changedLines.get(path) ?? [], isComplete)));
   }
   return files;
+}
+
+function partsOf(
+  blocks: readonly Block[],
+  code: readonly string[],
+  changed: readonly number[],
+  isComplete: boolean,
+): Part[] {
+  const parts = blocks.map((block): Part => ({
+    lines: changed.filter((line) => hasCodeOn(block, line, code[line - 1] ?? "")),
+    state: partState(block.hasRun, isComplete),
+  }));
+  // A profile does not show whether the right side of `&&` or `||` ran.
+  const executable = new Set(parts.flatMap(({ lines }) => lines));
+  for (const { lines, bodyLine } of findShortCircuits(code)) {
+    if (bodyLine !== undefined && bodyAfter(blocks, code, bodyLine)?.hasRun === true) continue;
+    parts.push({ lines: lines.filter((line) => executable.has(line)), state: "unknown" });
+  }
+  return parts;
+}
+
+/** Returns the block that starts at the brace which ends a line, or at the first statement after that brace. */
+function bodyAfter(blocks: readonly Block[], code: readonly string[], line: number): Block | undefined {
+  const braceColumn = code[line - 1]?.trimEnd().length ?? 0;
+  const nextLine = code.findIndex((text, index) => index >= line && text.trim() !== "") + 1;
+  const isEmpty = code[nextLine - 1]?.trimStart().startsWith("}") === true;
+  const startsBody = ({ start }: Block): boolean =>
+    (start[0] === line && start[1] >= braceColumn) || start[0] === nextLine;
+  const [first] = blocks.filter(startsBody).toSorted((a, b) => a.start[0] - b.start[0] || a.start[1] - b.start[1]);
+  return isEmpty ? undefined : first;
 }
 
 /** Adds to the blocks of each file, and returns whether there was a profile. The wrapper names the two scopes. */
@@ -106,12 +123,6 @@ async function readProfiles(
 async function isImported({ project }: Recording, path: string, importPath: string): Promise<boolean> {
   const importers = await searchFiles(project, `"${importPath}"`, ["*.go"]);
   return importers.some((importer) => dirname(importer) !== dirname(path));
-}
-
-/** Returns the lines with one character for each byte, and with spaces for comments. */
-function codeLines(source: string): string[] {
-  const blankComment = (text: string): string => (text.startsWith("/") ? text.replaceAll(/[^\n]/g, " ") : text);
-  return Buffer.from(source).toString("latin1").replaceAll(LITERAL_OR_COMMENT, blankComment).split("\n");
 }
 
 function hasCodeOn({ start, end }: Block, line: number, text: string): boolean {

@@ -2,9 +2,10 @@
  * Measures which changed lines run during a check.
  *
  * Invariants
- * 1. A line is `notRun` only if a measured process had its file, and nothing suggests that another process ran it.
- * 2. Nothing in the checkout is edited, and the project's own coverage gets the data that it would get otherwise.
- * 3. A measurement that fails is reported as a problem, and never changes the result of the check.
+ * 1. A line ran only if each statement and branch on it was seen to start, as far as its recorder shows branches.
+ * 2. A line is not run only if a measured process had its file, and nothing suggests that another process ran it.
+ * 3. Nothing in the checkout is edited, and the project's own coverage gets the data that it would get otherwise.
+ * 4. A measurement that fails is reported as a problem, and never changes the result of the check.
  */
 import { delimiter, join } from "node:path";
 import type { TeamCommand } from "../../../../../shared/agents/files/team-commands.ts";
@@ -21,12 +22,13 @@ import { type Tools, commandDirectory } from "../../worktrees/checkouts.ts";
 import { worktreeEnvironment } from "../../worktrees/environment.ts";
 import type { Language } from "../observe/file-kinds.ts";
 import type { Plan } from "../observe/plan.ts";
-import { readEvents } from "./events.ts";
+import { type Events, readEvents } from "./events.ts";
 import { recordGo } from "./go.ts";
-import { recordJavaScript } from "./javascript.ts";
+import { recordJavaScript } from "./javascript/record.ts";
+import { wasReached } from "./line-states.ts";
 import { recordPython } from "./python.ts";
-import type { LineTarget, LinesByFile, Recorder, Recording } from "./recording.ts";
-import { expectReports } from "./reports.ts";
+import { type LineTarget, type LinesByFile, type Recorder, type Recording, contentOf, inLanguage } from "./recording.ts";
+import { type Reported, expectReports } from "./reports.ts";
 
 /** Files past these limits are not measured. */
 const MAX_FILES = 300;
@@ -36,8 +38,12 @@ const GIT_PATCH = ["diff-tree", "-r", "--patch", "--text", "--unified=0", "--fin
 
 export type Measurement = {
   readonly files: LinesByFile;
-  /** The files that a measured process compiled in order to run them. */
+  /** The files that a measured process compiled in order to run them, or in which a line ran. */
   readonly loaded: ReadonlySet<string>;
+  /** The changed files that no process loaded, although the check's processes in their language were measured. */
+  readonly notLoaded: ReadonlySet<string>;
+  /** The files whose data comes from a report that does not show branches. */
+  readonly withoutBranches: readonly string[];
   /** The languages for which the check got variables or wrappers. */
   readonly languages: ReadonlySet<Language>;
   readonly problems: readonly string[];
@@ -46,6 +52,8 @@ export type Measurement = {
 export const failedMeasurement = (problem: string): Measurement => ({
   files: new Map(),
   loaded: new Set(),
+  notLoaded: new Set(),
+  withoutBranches: [],
   languages: new Set(),
   problems: [problem],
 });
@@ -84,15 +92,7 @@ export async function measureLines<T>(
   const readReports = expectReports(recording, commandDirectory(tools, checkout), reports);
 
   const recorders: Recorder[] = [];
-  const collect = async (): Promise<Omit<Measurement, "languages">> => {
-    const reported = await readReports();
-    const files = new Map(reported.files);
-    if (recorders.length === 0) return { files, loaded: new Set(), problems: reported.problems };
-    const events = await readEvents(recording);
-    for (const recorder of recorders)
-      for (const [path, lines] of await recorder.collect(events)) files.set(path, lines);
-    return { files, loaded: events.loaded, problems: reported.problems };
-  };
+  const collect = async () => collectData(recording, recorders, await readReports());
 
   try {
     const failure = await startRecorders(recording, recorders).catch(asFailedMeasurement);
@@ -103,6 +103,32 @@ export async function measureLines<T>(
   } finally {
     for (const { stop } of recorders) await stop?.().catch(unlessGitFails);
   }
+}
+
+/** A recorder's data replaces that of a report. */
+async function collectData(
+  recording: Recording,
+  recorders: readonly Recorder[],
+  reported: Reported,
+): Promise<Omit<Measurement, "languages">> {
+  const events = await readEvents(contentOf(recording, join(recording.folder, "events")));
+  const files = new Map(reported.files);
+  for (const recorder of recorders) for (const [path, lines] of await recorder.collect(events)) files.set(path, lines);
+
+  const reached = [...files].filter(([, lines]) => [...lines.values()].some(wasReached)).map(([path]) => path);
+  return {
+    files,
+    loaded: new Set([...events.loaded, ...reached]),
+    notLoaded: new Set(recorders.flatMap((recorder) => filesNotLoaded(recording, recorder, events))),
+    withoutBranches: reported.withoutBranches.filter((path) => files.get(path) === reported.files.get(path)),
+    problems: reported.problems,
+  };
+}
+
+/** Only a recorder that saw another file being loaded is known to work with this project's tests. */
+function filesNotLoaded({ changedLines }: Recording, { language }: Recorder, events: Events): string[] {
+  if (events.unobserved.has(language) || inLanguage(language, events.loaded).length === 0) return [];
+  return inLanguage(language, changedLines.keys()).filter((path) => !events.loaded.has(path));
 }
 
 /** The folder stays after the check, because a process that outlives the check may start another. */

@@ -3,8 +3,9 @@ import { delimiter, join } from "node:path";
 import { scratchOf } from "../../../../../shared/changes/worktrees/folder.ts";
 import { isWithin } from "../../../../../shared/core/paths.ts";
 import { readScript, shellScript } from "../../../../../shared/core/scripts.ts";
-import { linesFromEvents } from "./events.ts";
-import { type Events, type FileLines, type Recorder, type Recording, inLanguage, writeFile } from "./recording.ts";
+import { type Events, partsFromEvents } from "./events.ts";
+import { type FileLines, linesOfParts } from "./line-states.ts";
+import { type Recorder, type Recording, inLanguage, writeFile } from "./recording.ts";
 
 const PATH_FILE = "zz-cotal-lines.pth";
 
@@ -28,6 +29,8 @@ export async function recordPython(recording: Recording): Promise<Recorder | und
   const modules = join(folder, "python");
   const recorder = join(modules, "sitecustomize.py");
   await writeFile(recording, recorder, readScript("services/manager/changes/evidence/lines/scripts/record-lines.py"));
+  const parts = readScript("services/manager/changes/evidence/lines/scripts/python-parts.py");
+  await writeFile(recording, join(folder, "python-parts.py"), parts);
   await writeFile(recording, join(folder, "python.json"), JSON.stringify(settings));
   await writePathFile(recording, startLine(recorder));
   return {
@@ -60,5 +63,5 @@ async function writePathFile({ git, checkout }: Recording, input: string): Promi
 
 function collect(events: Events, changed: readonly string[]): Map<string, FileLines> {
   const measured = changed.filter((path) => events.watched.has(path));
-  return new Map(measured.map((path) => [path, linesFromEvents(events, path, "python")]));
+  return new Map(measured.map((path) => [path, linesOfParts(partsFromEvents(events, path, "python").values())]));
 }

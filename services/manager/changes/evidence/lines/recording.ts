@@ -6,6 +6,8 @@ import type { Git } from "../../processes/git.ts";
 import type { Producer } from "../../processes/stream-text.ts";
 import { type Language, languageOf } from "../observe/file-kinds.ts";
 import type { Project } from "../observe/project.ts";
+import type { Events } from "./events.ts";
+import type { FileLines } from "./line-states.ts";
 
 /** What to measure. */
 export type LineTarget = {
@@ -14,14 +16,6 @@ export type LineTarget = {
   readonly changedLines: ReadonlyMap<string, readonly number[]>;
   /** The files, including tests, of which it matters whether a process loaded them. */
   readonly watched: readonly string[];
-};
-
-/** The changed executable lines of one file. A file whose change has none has three empty lists. */
-export type FileLines = {
-  readonly ran: readonly number[];
-  readonly notRun: readonly number[];
-  /** They did not run in a measured process, but may have in another. */
-  readonly unseen: readonly number[];
 };
 
 /** A file without data has no entry. */
@@ -36,18 +30,6 @@ export type Recording = LineTarget & {
   readonly environment: Variables;
 };
 
-/** `scripts/record-lines.cjs` and the other scripts report these, and `events.ts` adds them up. */
-export type Events = {
-  readonly loaded: ReadonlySet<string>;
-  /** The lines that a process would have reported if they had run. */
-  readonly watched: ReadonlyMap<string, ReadonlySet<number>>;
-  readonly ran: ReadonlyMap<string, ReadonlySet<number>>;
-  /** The files that a process loaded in a way that cannot be measured. */
-  readonly missed: ReadonlySet<string>;
-  /** The languages of which the check started a process that is not measured. */
-  readonly unobserved: ReadonlySet<string>;
-};
-
 /** Measures one language. */
 export type Recorder = {
   readonly language: Language;
@@ -58,19 +40,11 @@ export type Recorder = {
   readonly stop?: () => Promise<void>;
 };
 
-export const inLanguage = (language: Language, paths: Iterable<string>): string[] =>
-  [...paths].filter((path) => languageOf(path) === language);
+/** A Vue component is not a script, but Node.js runs what is compiled from it. */
+const recordedLanguageOf = (path: string): Language => (path.endsWith(".vue") ? "javascript" : languageOf(path));
 
-/** `isComplete` says that every process which could run these lines was measured. */
-export function divideLines(executable: Iterable<number>, ran: ReadonlySet<number>, isComplete: boolean): FileLines {
-  const sorted = [...new Set(executable)].toSorted((a, b) => a - b);
-  const others = sorted.filter((line) => !ran.has(line));
-  return {
-    ran: sorted.filter((line) => ran.has(line)),
-    notRun: isComplete ? others : [],
-    unseen: isComplete ? [] : others,
-  };
-}
+export const inLanguage = (language: Language, paths: Iterable<string>): string[] =>
+  [...paths].filter((path) => recordedLanguageOf(path) === language);
 
 /** Files are written and read with the check's rights, because the check can replace them with links. */
 export async function writeFile({ git, checkout }: Recording, path: string, input: string): Promise<void> {

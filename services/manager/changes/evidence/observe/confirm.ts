@@ -57,14 +57,14 @@ export async function confirmChange(request: ConfirmRequest, checked: CheckResul
   const code = plan.requirements.find(({ kind }) => kind === "code")?.files ?? [];
   const totals = totalsOf(measurement, code);
 
-  const hasRunNothing = totals.ran === 0 && totals.notRun > 0 && totals.unmeasured.length === 0;
+  const hasRunNothing = totals.reached === 0 && totals.notRun > 0 && totals.unmeasured.length === 0;
   const isSettled = run.status === "unconfirmed" || hasRunNothing;
   const open: Finding[] = [];
   for (const requirement of isSettled ? [] : requirementsAfterMeasuring(plan, totals))
     if (!(await isMet(context, requirement))) open.push({ requirement, wasRead: wasRead(context, requirement) });
   // Only so many are tried, and a file that was not read is the greater doubt.
   const required = open.toSorted((a, b) => Number(a.wasRead) - Number(b.wasRead));
-  const optional = isSettled || totals.ran === 0 ? [] : await doubtfulReads(context, totals.unmeasured);
+  const optional = isSettled || totals.reached === 0 ? [] : await doubtfulReads(context, totals.unmeasured);
   const findings = await withReactions(request, [...required, ...optional]);
 
   const reads = describeReads(context, findings);
@@ -80,22 +80,27 @@ export async function confirmChange(request: ConfirmRequest, checked: CheckResul
 }
 
 /** A changed line that ran shows that the check used the changed code. If none did, only unmeasured files can show it. */
-function requirementsAfterMeasuring({ requirements }: Plan, { ran, notRun, unmeasured }: LineTotals): Requirement[] {
+function requirementsAfterMeasuring({ requirements }: Plan, totals: LineTotals): Requirement[] {
+  const { reached, notRun, unmeasured } = totals;
   return requirements.flatMap((requirement): Requirement | [] => {
-    if (requirement.kind !== "code" || ran + notRun === 0) return requirement;
-    return ran > 0 ? [] : { kind: "code", files: unmeasured };
+    if (requirement.kind !== "code" || reached + notRun === 0) return requirement;
+    return reached > 0 ? [] : { kind: "code", files: unmeasured };
   });
 }
 
 /**
  * Returns the unmeasured files that may only have been linted, so that they are not mistaken for tested ones. A change
- * whose tests are known to test it is not worth more runs.
+ * whose tests are known to test it is worth more runs only for a file that they do not seem to load.
  */
 async function doubtfulReads(context: Context, unmeasured: readonly string[]): Promise<Finding[]> {
-  if (context.known !== undefined) return [];
+  const { known, reads, measurement } = context;
+  if (known === "confirmed-before") return [];
   const files: string[] = [];
-  for (const path of unmeasured.filter((each) => context.reads?.files.has(each) === true))
-    if (!(await isMet(context, { kind: "code", files: [path] }))) files.push(path);
+  for (const path of unmeasured.filter((each) => reads?.files.has(each) === true)) {
+    const isNotLoaded = measurement?.notLoaded.has(path) === true;
+    if (isNotLoaded || (known === undefined && !(await isMet(context, { kind: "code", files: [path] }))))
+      files.push(path);
+  }
   return files.length === 0 ? [] : [{ requirement: { kind: "code", files }, wasRead: true }];
 }
 
@@ -198,6 +203,7 @@ async function showsUse(context: Context, path: string, isTest: boolean): Promis
   const { plan, report, known, measurement, loadsWhatItReads } = context;
   const isReported = async (): Promise<boolean> =>
     (await reportedNames(plan.project, path)).some((name) => report.testedPackages.has(name));
+  if (measurement?.notLoaded.has(path) === true) return false;
   switch (languageOf(path)) {
     case "javascript":
     case "python":

@@ -1,8 +1,8 @@
-"""Records which changed statements run in this Python process. It is loaded as "sitecustomize", or by a .pth file.
+"""Records which changed statements and branches run in this Python process. It is loaded as "sitecustomize", or by a .pth file.
 
-coverage.py would not do: most projects lack it, it pauses while the project's own coverage runs, and a killed process
-loses its data. From Python 3.12, this uses sys.monitoring. Earlier versions have only one trace function, which is slow
-and may be the project's, so there each changed statement is compiled with a probe before it.
+A changed module is compiled with a probe at each such part. From Python 3.12, sys.monitoring reports the statements that
+start a line, so these need no probe. coverage.py would not do: most projects lack it, it does not see within a line, and a
+killed process loses its data.
 
 The folder above this file has its settings (`PythonSettings`), and the file to which it appends events (`Event`).
 """
@@ -10,47 +10,9 @@ import sys
 
 OWN_FOLDER = __file__.rpartition("/")[0]
 FOLDER = OWN_FOLDER.rpartition("/")[0]
-PROBES = "__cotal_statements__"
+RECORDER = "__cotal_recorder__"
 # Tools 3 and 4 are not reserved for debuggers, coverage or profilers.
 MONITORING_TOOL = 4
-
-
-def changed_statements(tree, source, changed):
-    """Yields each statement that has changed lines: its list, itself, all its own lines, and the changed ones."""
-    import ast
-
-    declarations = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef, ast.Global, ast.Nonlocal, ast.Pass)
-    texts = source.split(b"\n")
-
-    def does_nothing(node, parent):
-        if isinstance(node, (ast.Import, ast.ImportFrom)):
-            return isinstance(parent, ast.Module) or "TYPE_CHECKING" in ast.dump(getattr(parent, "test", node))
-        is_docstring = isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant)
-        is_annotation = isinstance(node, ast.AnnAssign) and node.value is None
-        is_try = hasattr(node, "finalbody")
-        return is_docstring or is_annotation or is_try or isinstance(node, declarations)
-
-    def last_own_line(node):
-        """The statements inside "if" or "with" count for themselves."""
-        if not hasattr(node, "body") and not hasattr(node, "cases"):
-            return node.end_lineno
-        header = [part for part in ast.iter_child_nodes(node) if isinstance(part, (ast.expr, ast.withitem))]
-        return max(getattr(inner, "end_lineno", 0) for part in header for inner in ast.walk(part))
-
-    def has_code(line):
-        text = texts[line - 1].strip(b" \t\r()[]{},:")
-        return text != b"" and not text.startswith(b"#")
-
-    for parent in list(ast.walk(tree)):
-        for field in ("body", "orelse", "finalbody"):
-            block = getattr(parent, field, None)
-            for node in list(block) if isinstance(block, list) else []:
-                if does_nothing(node, parent):
-                    continue
-                own = range(node.lineno, last_own_line(node) + 1)
-                lines = tuple(line for line in own if line in changed and has_code(line))
-                if lines:
-                    yield block, node, own, lines
 
 
 class Recorder:
@@ -69,12 +31,14 @@ class Recorder:
         self.names = {path.rpartition("/")[2] for path in self.watched}
         self.changed = {path: set(lines) for path, lines in settings["changedLines"].items()}
         self.unwritten = []
-        # With monitoring: the changed lines that each line of a loaded file stands for, by the file name in its code.
+        self.builtins = builtins
+        self.syntax = None
+        # With monitoring: the path and the part that each line of a loaded file shows to have run, by the file name in its code.
         self.monitored = {}
         # With probes: the code objects that have them.
         self.probed = []
         self.has_monitoring = hasattr(sys, "monitoring")
-        setattr(builtins, PROBES, Probes(self))
+        setattr(builtins, RECORDER, self)
 
     def report(self, **event):
         """Opens the file each time, because a program may close descriptors that it does not know."""
@@ -98,6 +62,15 @@ class Recorder:
         path = real[len(self.root) :]
         return path if real.startswith(self.root) and path in self.watched else None
 
+    def load_syntax(self):
+        """Most processes load no changed file, so they do not need this module."""
+        if self.syntax is None:
+            module = type(sys)("cotal_parts")
+            with self.open(FOLDER + "/python-parts.py", "rb") as file:
+                exec(compile(file.read(), file.name, "exec", dont_inherit=True), vars(module))
+            self.syntax = module
+        return self.syntax
+
     def parse(self, path):
         import ast
         import warnings
@@ -108,9 +81,9 @@ class Recorder:
         with warnings.catch_warnings():
             warnings.simplefilter("ignore")
             tree = ast.parse(source, self.root + path)
-        statements = list(changed_statements(tree, source, self.changed[path]))
-        self.report(kind="watched", path=path, lines=[line for *_, lines in statements for line in lines])
-        return tree, statements
+        parts = self.load_syntax().changed_parts(tree, source, self.changed[path])
+        self.report(kind="watched", path=path, parts=[{"id": part.id, "lines": part.lines} for part in parts])
+        return tree, parts
 
     def on_audit(self, event, arguments):
         if event == "exec":
@@ -128,40 +101,52 @@ class Recorder:
         self.report(kind="loaded", path=path)
         if path not in self.changed or any(code is each for each in self.probed):
             return
-        try:
-            _, statements = self.parse(path)
-            if self.has_monitoring:
-                return self.monitor(code.co_filename, path, statements)
-        except Exception:
-            pass
         # A script, or a module that another tool compiled, has no probes.
-        self.report(kind="missed", path=path)
+        try:
+            _, parts = self.parse(path)
+            for part in self.monitor(code.co_filename, path, parts):
+                self.report(kind="missed", path=path, id=part.id)
+        except Exception:
+            self.report(kind="missed", path=path)
 
-    def monitor(self, file_name, path, statements):
+    def monitor(self, file_name, path, parts):
+        """Watches the parts that sys.monitoring can report, and returns the others."""
+        if not self.has_monitoring:
+            return parts
         monitoring = sys.monitoring
         if not self.monitored:
+            if monitoring.get_tool(MONITORING_TOOL) is not None:
+                return parts
             monitoring.use_tool_id(MONITORING_TOOL, "cotal")
             monitoring.register_callback(MONITORING_TOOL, monitoring.events.LINE, self.on_line)
             monitoring.set_events(MONITORING_TOOL, monitoring.events.LINE)
-        self.monitored[file_name] = {line: (path, lines) for _, _, own, lines in statements for line in own}
+        self.monitored[file_name] = {line: (path, part.id) for part in parts for line in part.proving_lines}
+        return [part for part in parts if not part.proving_lines]
 
     def on_line(self, code, line, disable=getattr(getattr(sys, "monitoring", None), "DISABLE", None)):
         found = self.monitored.get(code.co_filename, {}).get(line)
         if found is not None:
-            self.report(kind="ran", path=found[0], lines=found[1])
+            self.report(kind="ran", path=found[0], id=found[1])
         return disable
 
-    def compile_with_probes(self, file_name, path):
-        import ast
+    def define_probe(self, path, part):
+        """Returns the name of a new built-in function, which becomes None when it is first called."""
+        name = "__cotal_%d_%s__" % (list(self.changed).index(path), part.id)
 
-        tree, statements = self.parse(path)
-        for block, node, _, lines in statements:
-            probe = ast.parse("%s[%r]" % (PROBES, (path, lines))).body[0]
-            # The project's own coverage and tracebacks must see no other lines than before.
-            for part in ast.walk(probe):
-                part.lineno = part.end_lineno = node.lineno
-                part.col_offset = part.end_col_offset = node.col_offset
-            block.insert(block.index(node), probe)
+        def probe():
+            setattr(self.builtins, name, None)
+            self.report(kind="ran", path=path, id=part.id)
+
+        setattr(self.builtins, name, probe)
+        return name
+
+    def compile_with_probes(self, file_name, path):
+        """Returns None if the file needs no probes."""
+        tree, parts = self.parse(path)
+        probes = [(part, self.define_probe(path, part)) for part in self.monitor(file_name, path, parts)]
+        if not probes:
+            return None
+        self.load_syntax().insert_probes(tree, probes)
         code = compile(tree, file_name, "exec", dont_inherit=True)
         self.probed.append(code)
         return code
@@ -176,28 +161,16 @@ class Recorder:
             # A subclass may change the code too.
             if path not in self.changed or type(loader) is not SourceFileLoader:
                 return original(loader, name)
-            return self.compile_with_probes(str(loader.path), path)
+            return self.compile_with_probes(str(loader.path), path) or original(loader, name)
 
         SourceFileLoader.get_code = get_code
 
     def start(self):
         import atexit
 
-        if not self.has_monitoring:
-            self.add_probes_on_import()
+        self.add_probes_on_import()
         sys.addaudithook(self.on_audit)
         atexit.register(self.write_pending)
-
-
-class Probes(dict):
-    """A probe looks up its statement here. Only the first look-up runs Python code."""
-
-    def __init__(self, recorder):
-        self.recorder = recorder
-
-    def __missing__(self, key):
-        self[key] = None
-        self.recorder.report(kind="ran", path=key[0], lines=key[1])
 
 
 def load_hidden_sitecustomize():
@@ -210,7 +183,7 @@ def load_hidden_sitecustomize():
         sys.modules["sitecustomize"] = own
 
 
-if sys.version_info >= (3, 8) and not hasattr(sys.modules["builtins"], PROBES):
+if sys.version_info >= (3, 8) and not hasattr(sys.modules["builtins"], RECORDER):
     Recorder().start()
 if __name__ == "sitecustomize":
     load_hidden_sitecustomize()

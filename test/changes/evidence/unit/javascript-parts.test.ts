@@ -1,10 +1,11 @@
 import { expect, test } from "vitest";
-import { changedStatements } from "../../../../services/manager/changes/evidence/lines/javascript-statements.ts";
+import { divideFile } from "../../../../services/manager/changes/evidence/lines/javascript/parts.ts";
 
 /** Takes every line for changed. */
 function executableLines(path: string, source: string) {
   const all = source.split("\n").map((_, index) => index + 1);
-  const lines = changedStatements(path, source, all)?.flatMap((statement) => statement.lines);
+  const file = divideFile(path, source, all);
+  const lines = file && [...file.parts.flatMap((part) => part.lines), ...file.templateLines];
   return lines && [...new Set(lines)].toSorted((a, b) => a - b);
 }
 
@@ -15,6 +16,8 @@ test.for([
   ["a decorator's class", "a.ts", "@Injectable()\nexport class A {\n  b = f();\n  c(@Arg() d: string) {}\n}", [3]],
   ["JSX", "a.jsx", "const A = () => (\n  <p>\n    {f()}\n  </p>\n);", [2, 3, 4]],
   ["a script for CommonJS", "a.js", '\uFEFF#!/usr/bin/env node\r\n"use strict";\r\nwith (a) f();\r\nreturn;', [3, 4]],
+  ["a component's template", "a.vue", '<template>\n<p\nid="a"\n@click="b > c"\n>\nd\n{{ e < f }}\n<!-- <g/> -->\n</p>\n</template>', [2, 4, 7]],
+  ["a component's scripts", "a.vue", '<script>f("</p>")</script>\n<style>\na > b {}\n</style>\n<script setup lang="ts">\nlet a: A;\ng<A>();\n</script>', [1, 7]],
 ] as const)("counts only the executable lines of %s", ([, path, source, expected]) => {
   expect(executableLines(path, source)).toEqual(expected);
 });
