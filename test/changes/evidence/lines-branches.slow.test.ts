@@ -46,6 +46,12 @@ describe("JavaScript", () => {
     expectSameWithout(script, result.folder, "own.info");
   });
 
+  test("a process that writes V8's coverage prints nothing more", async () => {
+    const files = { "branches.mjs": EMPTY, "test.mjs": 'import { run } from "./branches.mjs";\nrun();\n' };
+    const script = 'test -z "$(NODE_V8_COVERAGE=../v8 node test.mjs 2>&1)"';
+    expectMarkedLines(await measure(script, files, { "branches.mjs": MODULE }), { "branches.mjs": MODULE });
+  });
+
   test("a broken branch in JSX", async () => {
     const files = {
       "greeting.jsx": "export const Greeting = () => null;\n",

@@ -17,15 +17,21 @@ function scratchFolder(): string {
 describe("JavaScript", () => {
   const folder = scratchFolder();
   beforeAll(() => {
-    const runners = ["jest@30", "mocha@11", "c8@10", "nyc@17", "tsx@4", "vitest@3", "vitest-5@npm:vitest@5", "@vitest/coverage-v8@3"];
+    const runners = ["jest@30", "mocha@11", "c8@10", "nyc@17", "tsx@4", "vitest@3", "@vitest/coverage-v8@3"];
     const compilers = ["ts-jest@29", "typescript@5", "@babel/preset-env@7", "@babel/preset-react@7"];
     const views = ["react@19", "react-dom@19", "vue@3", "@vitejs/plugin-vue@6", "@vue/test-utils@2", "happy-dom@20"];
     const packages = [...runners, ...compilers, ...views];
-    execFileSync("npm", ["install", "--prefix", folder, "--prefer-offline", "--no-audit", ...packages]);
+    const install = (prefix: string, names: string[]) =>
+      execFileSync("npm", ["install", "--prefix", prefix, "--prefer-offline", "--no-audit", ...names]);
+    install(folder, packages);
+    install(join(folder, "newer"), ["vitest@5", "vite@8", "happy-dom@20"]);
   }, 600_000);
   /** The project finds its packages in the folder above it. */
   const withTools = (command: string): string =>
-    `ln -sfn ${folder}/node_modules ../node_modules; PATH=$PATH:${folder}/node_modules/.bin; ${command}`;
+    `ln -sfn ${folder}/node_modules ../node_modules; PATH=${folder}/node_modules/.bin:$PATH; ${command}`;
+
+  const vitest3 = "node ../node_modules/vitest/vitest.mjs";
+  const vitest5 = `node ${folder}/newer/node_modules/vitest/vitest.mjs`;
 
   /** Returns the files before and after a change that adds the branches. */
   function project(path: string, syntax: "require" | "import", settings: object = {}) {
@@ -67,7 +73,7 @@ describe("JavaScript", () => {
     ["c8 -r lcovonly mocha *.test.js", commonJs],
     ["c8 -r lcovonly tsx $(which mocha) *.test.ts", project("branches.ts", "import", { type: "module" })],
     ["nyc -r lcovonly mocha *.test.js", commonJs],
-    ["vitest run --globals --coverage --coverage.reporter=lcovonly", esModule],
+    [`${vitest3} run --globals --coverage --coverage.reporter=lcovonly`, esModule],
   ] as const)("%s writes the same coverage as without measuring", async ([command, { files, changed }]) => {
     const script = withTools(`${command} && cp coverage/lcov.info ../own.info`);
     const result = await measure(script, files, changed);
@@ -75,7 +81,7 @@ describe("JavaScript", () => {
     expectSameWithout(script, result.folder, "own.info");
   });
 
-  test.for(["jest", "vitest run --globals"])("a broken branch in a React component, with %s", async (command) => {
+  test.for(["jest", `${vitest3} run --globals`])("a broken branch in a React component, with %s", async (command) => {
     const files = {
       "package.json": JSON.stringify({ babel: { presets: [["@babel/env", { targets: "node 20" }], "@babel/react"] } }),
       "greeting.jsx": "export const Greeting = () => null;\n",
@@ -90,7 +96,6 @@ describe("JavaScript", () => {
     expectMarkedLines(await measure(withTools(command), files, changed), changed);
   });
 
-  const vitest5 = `node ${folder}/node_modules/vitest-5/vitest.mjs`;
   const template = text(
     "<template>",
     '  <div class="counter">',
@@ -135,7 +140,7 @@ describe("JavaScript", () => {
   };
 
   test.for([
-    ["script setup", "Vitest 3", "vitest"],
+    ["script setup", "Vitest 3", vitest3],
     ["script setup", "Vitest 5", vitest5],
     ["options", "Vitest 5", vitest5],
   ] as const)("a Vue component with %s, under %s", async ([style, , vitest]) => {

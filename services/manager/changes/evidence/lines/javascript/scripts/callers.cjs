@@ -1,7 +1,7 @@
 // Tells a replaced function who called it.
 "use strict";
 
-const MAX_FRAMES = 4;
+const MAX_FRAMES = 5;
 
 /** Returns the file names of the nearest callers of `callee`, which must be running. */
 function callersOf(callee) {

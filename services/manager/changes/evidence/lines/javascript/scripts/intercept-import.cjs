@@ -1,13 +1,13 @@
 // Instruments the ES modules that Node.js loads itself.
 //
-// A module hook costs each process a thread, or in some versions changes how CommonJS is imported. So this file adds one
-// only after the program has, as tsx does. Until then, it edits what Node's loader reads from the file system.
+// Before Node.js 26, a module hook costs each process a thread, or changes how CommonJS is imported. So there, this file adds
+// one only after the program has, as tsx does. Until then, it edits what Node's loader reads from the file system.
 "use strict";
 const fs = require("node:fs");
 const Module = require("node:module");
 const path = require("node:path");
 const { pathToFileURL } = require("node:url");
-const { isMainThread } = require("node:worker_threads");
+const { isInternalThread, isMainThread } = require("node:worker_threads");
 const { callersOf } = require("./callers.cjs");
 const { instrumentContent } = require("./instrument.cjs");
 const { isProjectScript } = require("./origin.cjs");
@@ -15,6 +15,7 @@ const { isProjectScript } = require("./origin.cjs");
 const DEFAULT_LOADER = "node:internal/modules/esm/load";
 const HOOK_RUNNER = "node:internal/modules/esm/hooks";
 const LOADER_OPTION = /(?:^|\s)--(?:experimental[-_])?loader\b/;
+const HAS_RELIABLE_HOOKS = Number.parseInt(process.versions.node) >= 26;
 const HOOK_URL = pathToFileURL(path.join(__dirname, "load-hook.mjs")).href;
 
 let synchronousHook;
@@ -24,7 +25,7 @@ let asynchronousHooks = 0;
 function isFinalRead(file, reader) {
   if (!(file instanceof URL) || synchronousHook !== undefined || !isProjectScript(file.href)) return false;
   const callers = callersOf(reader);
-  return callers[0] === DEFAULT_LOADER && !callers.includes(HOOK_RUNNER);
+  return callers.slice(0, 2).includes(DEFAULT_LOADER) && !callers.includes(HOOK_RUNNER);
 }
 
 function interceptReads() {
@@ -61,17 +62,20 @@ function loadSynchronously(url, context, nextLoad) {
 function followSynchronousHooks() {
   const { registerHooks } = Module;
   if (registerHooks === undefined) return;
-  Module.registerHooks = (hooks) => {
-    const registered = registerHooks(hooks);
-    if (hooks.load === undefined) return registered;
+  const registerOwn = () => {
     synchronousHook?.deregister();
     synchronousHook = registerHooks({ load: loadSynchronously });
+  };
+  Module.registerHooks = (hooks) => {
+    const registered = registerHooks(hooks);
+    if (hooks.load !== undefined) registerOwn();
     return registered;
   };
+  if (HAS_RELIABLE_HOOKS && !isInternalThread) registerOwn();
 }
 
 function interceptImport() {
-  interceptReads();
+  if (!HAS_RELIABLE_HOOKS) interceptReads();
   followAsynchronousHooks();
   followSynchronousHooks();
 }

@@ -2,12 +2,14 @@
 //
 // Jest and Vitest ask the inspector for it. c8 and `node --test` read the files that Node.js writes to NODE_V8_COVERAGE.
 "use strict";
-const { readFileSync, readdirSync, writeFileSync } = require("node:fs");
+const { readFileSync, readdirSync, renameSync, writeFileSync } = require("node:fs");
 const { Session } = require("node:inspector");
 const path = require("node:path");
 const { threadId } = require("node:worker_threads");
 
 const DIRECTORY = process.env.NODE_V8_COVERAGE;
+/** The name of a coverage file has a time of 13 digits. */
+const LATEST_TIMESTAMP = 9_999_999_999_999;
 const LINE_BREAK = /[\n\u2028\u2029]/;
 
 /** The `source` and the `insertions` of each script with probes, by its id. */
@@ -56,13 +58,20 @@ function removeFromFile(file) {
   writeFileSync(file, JSON.stringify(content));
 }
 
-/** Node.js would write its file after the last JavaScript has run, so this asks for it earlier. */
+/**
+ * Node.js writes its file after the last JavaScript has run, so this takes the counts earlier. That last file then has only
+ * zeros, but also the uncorrected line lengths. c8 uses those of the file whose name comes last.
+ */
 function writeCoverageFiles() {
-  const v8 = require("node:v8");
-  v8.takeCoverage();
-  v8.stopCoverage();
-  const isOwn = (name) => name.startsWith(`coverage-${process.pid}-`) && name.endsWith(`-${threadId}.json`);
-  for (const name of readdirSync(DIRECTORY).filter(isOwn)) removeFromFile(path.join(DIRECTORY, name));
+  require("node:v8").takeCoverage();
+  const prefix = `coverage-${process.pid}-`;
+  const suffix = `-${threadId}.json`;
+  const names = readdirSync(DIRECTORY).filter((name) => name.startsWith(prefix) && name.endsWith(suffix));
+  for (const [index, name] of names.entries()) {
+    const file = path.join(DIRECTORY, name);
+    removeFromFile(file);
+    renameSync(file, path.join(DIRECTORY, `${prefix}${LATEST_TIMESTAMP - index}${suffix}`));
+  }
 }
 
 function correctFilesAtExit() {
