@@ -75,7 +75,9 @@ function countFacts(lines: CheckLines): LineFact[] {
 }
 
 function notMeasuredFacts(places: readonly Place[], tone: LineFact["tone"], reason: string): LineFact[] {
-  return places.length === 0 ? [] : [{ tone, text: `Not measured: ${placesText(places, MAX_NAMED_FILES)} (${reason})` }];
+  return places.length === 0
+    ? []
+    : [{ tone, text: `Not measured: ${placesText(places, MAX_NAMED_FILES)} (${reason})` }];
 }
 
 export function lineFacts(lines: CheckLines): LineFact[] {

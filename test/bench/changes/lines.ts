@@ -121,7 +121,11 @@ const NODE_TEST = [["node", "--test"], 'import { test } from "node:test";\n'] as
 const HOT_LOOPS: Readonly<Record<string, Suite>> = {
   "hot loop, node --test": hotJavaScript(...NODE_TEST, () => ""),
   "changed hot loop, node --test": hotJavaScript(...NODE_TEST, (version) => `// ${version}`),
-  "changed hot loop, Vitest in a VM": hotJavaScript([VITEST, "run", "--globals", "--pool=vmForks"], "", (version) => `// ${version}`),
+  "changed hot loop, Vitest in a VM": hotJavaScript(
+    [VITEST, "run", "--globals", "--pool=vmForks"],
+    "",
+    (version) => `// ${version}`,
+  ),
   "hot loop, Python": hotPython(() => ""),
   "changed hot loop, Python": hotPython((version) => `# ${version}`),
 };
@@ -134,7 +138,12 @@ export async function lines(report: Report): Promise<void> {
   }
   for (const [name, suite] of Object.entries(HOT_LOOPS)) {
     const { ours, bare } = await compare(suite);
-    const metric = { metric: name, unit: "CPU ms", aim: "at most 1.5×", note: "bare: the same test with coverage: false" };
+    const metric = {
+      metric: name,
+      unit: "CPU ms",
+      aim: "at most 1.5×",
+      note: "bare: the same test with coverage: false",
+    };
     report(benchLine("lines", metric, ours, bare), metric);
   }
 }

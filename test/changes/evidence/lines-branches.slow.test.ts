@@ -24,7 +24,10 @@ describe("JavaScript", () => {
     expectMarkedLines(await measure("node --test", files, { [path]: source }), { [path]: source });
   });
 
-  const suite = { "branches.ts": EMPTY, "a.test.ts": 'import { run } from "./branches.ts";\ntest("runs", () => run());' };
+  const suite = {
+    "branches.ts": EMPTY,
+    "a.test.ts": 'import { run } from "./branches.ts";\ntest("runs", () => run());',
+  };
   test.for(["forks", "vmThreads"])("Vitest with the pool %s", async (pool) => {
     const changed = { "branches.ts": MODULE };
     expectMarkedLines(await measure(`${VITEST} --pool=${pool}`, suite, changed), changed);
@@ -56,7 +59,8 @@ describe("JavaScript", () => {
     const files = {
       "greeting.jsx": "export const Greeting = () => null;\n",
       "vitest.config.mjs": `export default { resolve: { alias: { react: "${MODULES}/preact/compat" } }, oxc: { jsx: { runtime: "classic" } } };`,
-      "a.test.js": 'import { Greeting } from "./greeting.jsx";\ntest("greets", () => void Greeting({ user: { name: "A" }, items: [] }));',
+      "a.test.js":
+        'import { Greeting } from "./greeting.jsx";\ntest("greets", () => void Greeting({ user: { name: "A" }, items: [] }));',
     };
     const changed = { "greeting.jsx": REACT_COMPONENT };
     expectMarkedLines(await measure(VITEST, files, changed), changed);
@@ -104,7 +108,11 @@ test.for([
 ] as const)("Python with %s", async ([, source]) => {
   const files = {
     "branches.py": "def run(): pass\n",
-    "test_it.py": text("import unittest, branches", "class Test(unittest.TestCase):", "    def test(self): branches.run()"),
+    "test_it.py": text(
+      "import unittest, branches",
+      "class Test(unittest.TestCase):",
+      "    def test(self): branches.run()",
+    ),
   };
   expectMarkedLines(await measure("python3 -m unittest", files, { "branches.py": source }), { "branches.py": source });
 });

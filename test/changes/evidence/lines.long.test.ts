@@ -47,9 +47,12 @@ describe("JavaScript", () => {
   }
   const commonJs = project("branches.js", "require");
   const esModule = project("branches.js", "import", { type: "module" });
-  const babel = (targets: string) => project("branches.js", "import", { babel: { presets: [["@babel/env", { targets }]] } });
+  const babel = (targets: string) =>
+    project("branches.js", "import", { babel: { presets: [["@babel/env", { targets }]] } });
   const tsJest = (target: string) =>
-    project("branches.ts", "import", { jest: { transform: { ts$: ["ts-jest", { diagnostics: false, tsconfig: { target } }] } } });
+    project("branches.ts", "import", {
+      jest: { transform: { ts$: ["ts-jest", { diagnostics: false, tsconfig: { target } }] } },
+    });
 
   test.for([
     ["Jest", "jest", commonJs],
@@ -191,7 +194,11 @@ describe.for(["3.11", "3.13"])("Python %s", (version) => {
   });
 
   test("branches within a line, with the same coverage from pytest-cov as without measuring", async () => {
-    const before = { ...files, "branches.py": "def run(): pass\n", "test_it.py": "from branches import run\ndef test_it(): run()\n" };
+    const before = {
+      ...files,
+      "branches.py": "def run(): pass\n",
+      "test_it.py": "from branches import run\ndef test_it(): run()\n",
+    };
     const script = `${python} -m pytest --cov=branches --cov-branch --cov-report=lcov:../own.info`;
     const result = await measure(script, before, { "branches.py": PYTHON_BRANCHES });
     expectMarkedLines(result, { "branches.py": PYTHON_BRANCHES });

@@ -42,7 +42,10 @@ describe("Node.js", () => {
     [
       "a child with other NODE_OPTIONS",
       "node test.js",
-      { "cli.js": CALL, "test.js": `${LOAD} execFileSync(process.execPath, ["cli.js"], { env: { ...process.env, NODE_OPTIONS: "" } });` },
+      {
+        "cli.js": CALL,
+        "test.js": `${LOAD} execFileSync(process.execPath, ["cli.js"], { env: { ...process.env, NODE_OPTIONS: "" } });`,
+      },
     ],
     [
       "a worker that is terminated",
@@ -86,7 +89,11 @@ describe("Node.js", () => {
       "sum.test.js": 'require("assert").equal(require("./sum.js").sum(1, 2), 3);\n',
       "new.js": "exports.crash = () => missing.crash();\n",
     };
-    const { after, shown } = await measure(script, { "sum.js": "exports.sum = () => 0;\n", "sum.test.js": CALL }, changed);
+    const { after, shown } = await measure(
+      script,
+      { "sum.js": "exports.sum = () => 0;\n", "sum.test.js": CALL },
+      changed,
+    );
     expect(after).toMatchObject({ status: "passed", lines: { notMeasured: [{ path: "new.js", noTestLoads: true }] } });
     expect(shown[1]).toBe("  1 of 1 measured line ran. No test loads this file: new.js");
   });
@@ -281,9 +288,18 @@ describe("a report that the check writes", () => {
   const withBranch = { "src/main/sum.sh": text("true", "true || false # partly", "exit; # not run") };
   const firstLine = { Cobertura: "<line number='1' hits='1'/></class", JaCoCo: "<line nr='1' ci='1'/></sourcefile" };
   test.for([
-    ["LCOV's branches", lcov("src/main/sum.sh", "DA:1,1", "BRDA:1,0,0,1", "BRDA:2,0,0,1", "BRDA:2,0,1,0", "BRDA:3,0,0,-")],
+    [
+      "LCOV's branches",
+      lcov("src/main/sum.sh", "DA:1,1", "BRDA:1,0,0,1", "BRDA:2,0,0,1", "BRDA:2,0,1,0", "BRDA:3,0,0,-"),
+    ],
     ["LCOV's functions", lcov("src/main/sum.sh", "DA:1,1", "FN:2,remove", "FNDA:0,remove", "BRF:0")],
-    ["Cobertura", REPORTS.Cobertura.replace("hits='4'", "hits='4' condition-coverage='50% (1/2)'").replace("</class", firstLine.Cobertura)],
+    [
+      "Cobertura",
+      REPORTS.Cobertura.replace("hits='4'", "hits='4' condition-coverage='50% (1/2)'").replace(
+        "</class",
+        firstLine.Cobertura,
+      ),
+    ],
     ["JaCoCo", REPORTS.JaCoCo.replace("mi='0'", "mi='1'").replace("</sourcefile", firstLine.JaCoCo)],
   ] as const)("a line ran partly according to %s", async ([, report]) => {
     const result = await measureReport(report, withBranch);
@@ -298,8 +314,16 @@ describe("a report that the check writes", () => {
   });
 
   test.for([
-    ["names no file of the project", `mkdir -p out; echo "${lcov("/app/lib/other.sh")}" >out/report`, "such as /app/lib/other.sh"],
-    ["names a file under two roots", `mkdir -p out; echo "${lcov("/a/src/main/sum.sh")}${lcov("/b/src/main/sum.sh")}" >out/report`, "do not identify"],
+    [
+      "names no file of the project",
+      `mkdir -p out; echo "${lcov("/app/lib/other.sh")}" >out/report`,
+      "such as /app/lib/other.sh",
+    ],
+    [
+      "names a file under two roots",
+      `mkdir -p out; echo "${lcov("/a/src/main/sum.sh")}${lcov("/b/src/main/sum.sh")}" >out/report`,
+      "do not identify",
+    ],
     ["is left from an earlier run", `mkdir out && echo "${REPORTS.LCOV}" >out/report; true`, "did not write"],
     ["is cut off", `mkdir -p out; echo "${REPORTS.Cobertura.slice(0, -8)}" >out/report`, "not valid XML"],
     ["has another format", "mkdir -p out; echo '{}' >out/report", "not LCOV, Cobertura or JaCoCo"],

@@ -16,8 +16,18 @@ test.for([
   ["a decorator's class", "a.ts", "@Injectable()\nexport class A {\n  b = f();\n  c(@Arg() d: string) {}\n}", [3]],
   ["JSX", "a.jsx", "const A = () => (\n  <p>\n    {f()}\n  </p>\n);", [2, 3, 4]],
   ["a script for CommonJS", "a.js", '\uFEFF#!/usr/bin/env node\r\n"use strict";\r\nwith (a) f();\r\nreturn;', [3, 4]],
-  ["a component's template", "a.vue", '<template>\n<p\nid="a"\n@click="b > c"\n>\nd\n{{ e < f }}\n<!-- <g/> -->\n</p>\n</template>', [2, 4, 7]],
-  ["a component's scripts", "a.vue", '<script>f("</p>")</script>\n<style>\na > b {}\n</style>\n<script setup lang="ts">\nlet a: A;\ng<A>();\n</script>', [1, 7]],
+  [
+    "a component's template",
+    "a.vue",
+    '<template>\n<p\nid="a"\n@click="b > c"\n>\nd\n{{ e < f }}\n<!-- <g/> -->\n</p>\n</template>',
+    [2, 4, 7],
+  ],
+  [
+    "a component's scripts",
+    "a.vue",
+    '<script>f("</p>")</script>\n<style>\na > b {}\n</style>\n<script setup lang="ts">\nlet a: A;\ng<A>();\n</script>',
+    [1, 7],
+  ],
 ] as const)("counts only the executable lines of %s", ([, path, source, expected]) => {
   expect(executableLines(path, source)).toEqual(expected);
 });

@@ -86,14 +86,21 @@ describe("changed lines that did not run", () => {
 
   test("include a line that ran partly, and a file that no test loads", async () => {
     const prompted = async (lines: object) => {
-      const after = { ...passed, lines: { total: 1, ran: 1, notRun: [], notMeasured: [], moreNotMeasured: 0, ...lines } };
-      const { prompts } = await simulate({ test: { result: { evidence: { tests: { command: "t", before: passed, after } } } } });
+      const after = {
+        ...passed,
+        lines: { total: 1, ran: 1, notRun: [], notMeasured: [], moreNotMeasured: 0, ...lines },
+      };
+      const { prompts } = await simulate({
+        test: { result: { evidence: { tests: { command: "t", before: passed, after } } } },
+      });
       return [prompts("code")[1], prompts("review")[0]];
     };
     const partly = { ran: 0, notRun: [{ path: "login.ts", ranges: [{ first: 4, last: 4, partly: true }] }] };
     expect(await prompted(partly)).toEqual(Array(2).fill(expect.stringContaining("Partly ran: login.ts:4")));
     const notLoaded = { notMeasured: [{ path: "new.ts", use: "unread", noTestLoads: true }] };
-    expect(await prompted(notLoaded)).toEqual(Array(2).fill(expect.stringContaining("No test loads this file: new.ts")));
+    expect(await prompted(notLoaded)).toEqual(
+      Array(2).fill(expect.stringContaining("No test loads this file: new.ts")),
+    );
   });
 
   test("cost no turn if all ran, and none of the three that the coder has for real problems", async () => {

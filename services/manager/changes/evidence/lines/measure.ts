@@ -27,7 +27,14 @@ import { recordGo } from "./go.ts";
 import { recordJavaScript } from "./javascript/record.ts";
 import { wasReached } from "./line-states.ts";
 import { recordPython } from "./python.ts";
-import { type LineTarget, type LinesByFile, type Recorder, type Recording, contentOf, inLanguage } from "./recording.ts";
+import {
+  type LineTarget,
+  type LinesByFile,
+  type Recorder,
+  type Recording,
+  contentOf,
+  inLanguage,
+} from "./recording.ts";
 import { type Reported, expectReports } from "./reports.ts";
 
 /** Files past these limits are not measured. */

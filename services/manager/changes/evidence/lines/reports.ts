@@ -65,7 +65,9 @@ async function readReport(recording: Recording, directory: string, report: strin
   for (const [names, path] of paths)
     if (changedLines.has(path)) entries.set(path, [...(entries.get(path) ?? []), ...(files.get(names) ?? [])]);
 
-  const withoutData = new Set([...changedLines.keys()].filter((path) => !entries.has(path)).map((path) => basename(path)));
+  const withoutData = new Set(
+    [...changedLines.keys()].filter((path) => !entries.has(path)).map((path) => basename(path)),
+  );
   const unresolved = [...files.keys()].filter((names) => !paths.has(names));
   const example = unresolved.find((names) => paths.size === 0 || withoutData.has(fileNameOf(names)));
   const name = printable(example?.[0] ?? "", 200);

@@ -4,7 +4,7 @@ import { createRequire } from "node:module";
 
 const { instrumentContent } = createRequire(import.meta.url)("./instrument.cjs");
 
-const LAST_INSTANCE = Symbol.for("cotal.lastLoadHook");
+const LAST_INSTANCE = Symbol.for("the last load hook of Cotal");
 globalThis[LAST_INSTANCE] = import.meta.url;
 
 export async function load(url, context, nextLoad) {

@@ -8,6 +8,8 @@ const { settings } = require("./events.cjs");
 
 /** What comes before the first line of a module, and is not counted by its source map: a BOM, or Jest's or Vitest's code. */
 const PREFIX = /^(?:\(\{"Object\.<anonymous>":function\([^)]*\)\{|'use strict';async \([^)]*\)=>\{\{)?\uFEFF?/;
+/** Vite names a component's style, and a file that is imported as text, after the file. Such a script has none of its code. */
+const WITHOUT_CODE = /[?&](?:type=style|raw|url)(?:&|$)/;
 const SOURCE_MAP_COMMENT = /^\/\/[#@] sourceMappingURL=(\S+)/;
 
 const roots = [realpathSync(settings.checkout), settings.checkout];
@@ -28,7 +30,8 @@ function pathInCheckout(file) {
 
 /** Whether a script's name or URL is that of a file in the checkout, other than a dependency. */
 function isProjectScript(name) {
-  const own = typeof name === "string" ? pathInCheckout(absolutePath(name)) : undefined;
+  if (typeof name !== "string" || WITHOUT_CODE.test(name)) return false;
+  const own = pathInCheckout(absolutePath(name));
   return own !== undefined && !`/${own}`.includes("/node_modules/");
 }
 

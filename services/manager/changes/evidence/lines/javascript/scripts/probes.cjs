@@ -65,7 +65,11 @@ function insertProbes(source, matches, { wrapper, hasV8Coverage }) {
   const probes = matches.map(({ region, file, id }) => {
     const name = `__cotal${(probeCount += 1)}`;
     const report = `${REPORTER}(${JSON.stringify(file)},${JSON.stringify(id)})`;
-    return { region, call: style.call(name), declaration: `function ${name}(){${name}=${style.replacement};${report}}` };
+    return {
+      region,
+      call: style.call(name),
+      declaration: `function ${name}(){${name}=${style.replacement};${report}}`,
+    };
   });
 
   // Declarations of functions are hoisted, so they can come last.
