@@ -28,7 +28,7 @@ const numbersIn = ({ first, last }: LineRange): number[] =>
 
 /** Expects that the check passed, and that exactly the marked lines of `changed` are named. */
 export function expectMarkedLines({ after }: Awaited<ReturnType<typeof measure>>, changed: Files, ran?: number): void {
-  const marked = Object.entries(changed).flatMap(([path, content]) =>
+  const marked: string[] = Object.entries(changed).flatMap(([path, content]) =>
     content.split("\n").flatMap((line, index) => MARK.exec(line)?.[1]?.concat(` ${path}:${index + 1}`) ?? []),
   );
   const { notRun = [], notMeasured = [], problems } = after?.lines ?? {};

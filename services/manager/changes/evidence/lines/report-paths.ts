@@ -68,7 +68,7 @@ function underForeignRoot(place: ReportPlace, files: readonly Names[]): Map<Name
   const ranked = [...byRoot].toSorted(([a, ofA], [b, ofB]) => ofB.size - ofA.size || a.length - b.length);
   const [root = "", resolved = new Map<Names, string>()] = ranked[0] ?? [];
   const isAmbiguous = ranked.some(([other, { size }]) => size === resolved.size && !other.startsWith(root));
-  return isAmbiguous ? new Map() : resolved;
+  return isAmbiguous ? new Map<Names, string>() : resolved;
 }
 
 /** Lists each way to split a name into a root and the path of one of the project's files. */
