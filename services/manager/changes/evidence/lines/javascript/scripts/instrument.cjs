@@ -1,9 +1,9 @@
 // Gives a script that is about to be compiled a probe for each changed part of the files that it was made from.
 "use strict";
 const nodeModule = require("node:module");
-const { readJson, report, reportUnobserved, settings } = require("./events.cjs");
+const { readJson, report, reportUnobserved } = require("./events.cjs");
 const { matchParts } = require("./match-parts.cjs");
-const { isCurrent, isProjectScript, originsOf, placeFinder, sourceMapUrlIn } = require("./origin.cjs");
+const { isCurrent, isProjectScript, needsProbes, originsOf, placeFinder, sourceMapUrlIn } = require("./origin.cjs");
 const { findInsertions, insertProbes } = require("./probes.cjs");
 const { regionsOf } = require("./regions.cjs");
 const { hasV8Coverage } = require("./v8-coverage.cjs");
@@ -16,7 +16,6 @@ const PARSER_OPTIONS = {
 };
 const TYPESCRIPT_FILE = /\.[cm]?ts$/;
 
-const measured = new Set(settings.measured);
 /** Most processes load no changed file, so they read neither this nor the parser. */
 let changedFiles;
 
@@ -76,7 +75,7 @@ function withProbes(source, origins) {
 function instrumentProjectScript(source, name) {
   const origins = originsOf(name, sourceMapUrlIn(source));
   for (const { file } of origins) report({ kind: "loaded", path: file });
-  const changed = origins.filter(({ file }) => measured.has(file));
+  const changed = origins.filter(needsProbes);
   if (changed.length === 0 || findInsertions(source) !== undefined) return source;
 
   const current = changed.filter((origin) => isCurrent(origin, source));

@@ -14,6 +14,7 @@ const SOURCE_MAP_COMMENT = /^\/\/[#@] sourceMappingURL=(\S+)/;
 
 const roots = [realpathSync(settings.checkout), settings.checkout];
 const watched = new Set(settings.watched);
+const measured = new Set(settings.measured);
 
 /** Returns the absolute path that a script's URL or a source map's source names. */
 function absolutePath(name, directory) {
@@ -65,6 +66,9 @@ function originsOf(name, sourceMapUrl) {
     .map((file) => ({ file, map: map?.sources.includes(file) ? map : undefined }));
 }
 
+/** A script that has a component's name but no source map is usually its style, and never has code that can be found. */
+const needsProbes = ({ file, map }) => measured.has(file) && (map !== undefined || !file.endsWith(".vue"));
+
 const normalized = (text) => text.replace(/^\uFEFF/, "").replaceAll("\r\n", "\n");
 
 /** Whether the script was made from the file as it is now, and not by an earlier build. */
@@ -93,4 +97,4 @@ function placeFinder({ file, map }, source) {
   };
 }
 
-module.exports = { isCurrent, isProjectScript, originsOf, placeFinder, sourceMapUrlIn };
+module.exports = { isCurrent, isProjectScript, needsProbes, originsOf, placeFinder, sourceMapUrlIn };

@@ -3,12 +3,11 @@
 "use strict";
 const inspector = require("node:inspector");
 const { callersOf } = require("./callers.cjs");
-const { report, reportUnobserved, settings } = require("./events.cjs");
-const { isProjectScript, originsOf } = require("./origin.cjs");
+const { report, reportUnobserved } = require("./events.cjs");
+const { isProjectScript, needsProbes, originsOf } = require("./origin.cjs");
 const { findInsertions } = require("./probes.cjs");
 const { rememberProbes } = require("./v8-coverage.cjs");
 
-const measured = new Set(settings.measured);
 const session = new inspector.Session();
 
 /** A session in the same thread answers before `post` returns. */
@@ -21,15 +20,15 @@ function ask(method, parameters) {
 
 function onScript({ scriptId, url, sourceMapURL }) {
   if (!isProjectScript(url)) return;
-  const files = originsOf(url, sourceMapURL).map(({ file }) => file);
-  for (const file of files) report({ kind: "loaded", path: file });
-  const changed = files.filter((file) => measured.has(file));
+  const origins = originsOf(url, sourceMapURL);
+  for (const { file } of origins) report({ kind: "loaded", path: file });
+  const changed = origins.filter(needsProbes);
   if (changed.length === 0) return;
 
   const source = ask("getScriptSource", { scriptId }).scriptSource;
   const insertions = findInsertions(source);
   if (insertions !== undefined) rememberProbes(scriptId, source, insertions);
-  else for (const file of changed) report({ kind: "missed", path: file });
+  else for (const { file } of changed) report({ kind: "missed", path: file });
 }
 
 /**
