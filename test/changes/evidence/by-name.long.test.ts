@@ -97,7 +97,7 @@ describe("JavaScript", () => {
   test("Vitest: a new unhandled error", async () => {
     const late = `${CALC_TESTS}it("is late", () => void Promise.reject(new Error("late")));\n`;
     const { found } = await compare(`${setup}; vitest run --globals`, files, { "calc.test.js": late });
-    expect(found).toMatchObject({ result: "new-failures", newlyFailing: ["calc.test.js > unhandled error: late"] });
+    expect(found).toMatchObject({ result: "new-failures", newlyFailing: ["calc.test.js > unhandled error"] });
   });
 
   test("Jest: an old failure of a snapshot", async () => {
@@ -161,7 +161,7 @@ describe("pytest", () => {
   const fix = { "calc.py": fixed };
   const breaking = { "calc.py": fixed.replace("a + b", "a - b") };
 
-  test.for(["$PYTEST", "$PYTEST -x", "$PYTEST -n 2 --maxfail=1", "make test"])("%s", async (command) => {
+  test.for(["$PYTEST", "$PYTEST -x", "$PYTEST -n 2", "make test"])("%s", async (command) => {
     const project = await compare(
       `export PYTEST=${pytest}; ${command}`,
       { ...files, Makefile: "test:\n\t$(PYTEST)\n" },
@@ -197,6 +197,10 @@ describe("pytest", () => {
     ["in a file that no longer loads", `import missing\n${tests}`, "new-failures"],
   ])("a failing test that is %s", async ([, changed = "", result]) => {
     expect((await compare(pytest, files, { "test_calc.py": changed })).found.result).toBe(result);
+  });
+
+  test("the workers of xdist still stop at a failure, which is noticed", async () => {
+    expect((await compare(`${pytest} -n 2 -x`, files, fix)).found.result).toBe("incomplete");
   });
 
   test("a second failing subtest is new", async () => {

@@ -5,7 +5,8 @@ import { compile } from "../../../../shared/changes/language/program.ts";
 import { readWorkflow } from "../../../../shared/workflows/client/read-workflow.ts";
 import { dryRun, parseScript } from "../../../../shared/workflows/language/index.ts";
 
-const DO = compile(readWorkflow("workflows/templates/do.js").source);
+const SOURCE = readWorkflow("workflows/templates/do.js").source;
+const DO = compile(SOURCE);
 const FAILED = { status: "failed", exitCode: 1, output: "not ok 1" };
 const names = (...list: string[]) => ({ count: list.length, names: list });
 
@@ -18,9 +19,9 @@ function tested(result: string, more = {}) {
 const CLEAN = tested("no-new-failures");
 const STOP = { result: { approved: false } };
 
-async function simulate(script: object, input = {}) {
+async function simulate(script: object, input = {}, program = DO) {
   const options = { input: { task: "Fix it", ...input }, script: parseScript(script), defaults: true };
-  const { steps, ...ended } = await dryRun(DO, options);
+  const { steps, ...ended } = await dryRun(program, options);
   const inputsOf = (name: string) => steps.filter(({ entry }) => entry.name === name).map((step) => step.input);
   return { ended, inputsOf };
 }
@@ -69,6 +70,28 @@ test("old failures of a quick check wait for the review only if the user is aske
   const onlyQuick = await simulate({ "quick-check": CLEAN, decide: STOP }, input);
   expect(onlyQuick.inputsOf("accept")).toEqual([]);
   expect(onlyQuick.inputsOf("decide")[0].prompt).toContain("as they did before the change (unit)");
+});
+
+test("a revision that undoes a fix of its pull request goes back to the coder", async () => {
+  const withTree = ({ result }, tree: string) => ({ result: { evidence: { ...result.evidence, tree } } });
+  const undone = tested("no-new-failures", { fixed: names(), stillFailing: names("doubles", "halves") });
+  const pull = { number: 2, url: "URL", items: [] };
+  const news = { ...pull, state: "open", items: [{ id: "a", kind: "check", text: "Wrong" }] };
+  const script = {
+    test: [withTree(CLEAN, "first"), withTree(undone, "second"), withTree(CLEAN, "third")],
+    feedback: [{ result: news }, { result: { ...pull, state: "merged", commit: "abc" } }],
+  };
+  const { inputsOf } = await simulate(script, { pr: true, follow: true, allowOldFailures: true });
+  expect(inputsOf("code")[2].prompt).toMatch(/the pull request had fixed no longer pass[^]*"halves"/);
+  expect(inputsOf("land")).toHaveLength(2);
+});
+
+test("a host that lacks the option of land still lands the change, with its check", async () => {
+  const forOlderHost = SOURCE.replace("? { allowOldFailures } :", "? { unknownOption: true } :");
+  const { inputsOf } = await simulate({ test: CLEAN }, { allowOldFailures: true }, compile(forOlderHost));
+  expect(inputsOf("land").map(({ check, allowOldFailures }) => [check, allowOldFailures])).toEqual([
+    ["test", undefined],
+  ]);
 });
 
 test("the coder is told the old failures first, and later the new ones with their output", async () => {

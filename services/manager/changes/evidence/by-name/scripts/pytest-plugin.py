@@ -32,6 +32,7 @@ class Reporter:
         self.path = os.path.join(folder, "pytest-%d-%d.tap" % (time.time() * 1000, os.getpid()))
         self.outcomes = {}
         self.failures = 0
+        self.was_interrupted = False
 
     def pytest_sessionstart(self):
         self.write([])
@@ -52,6 +53,10 @@ class Reporter:
         elif subtest is None and (report.when == "call" or not report.passed):
             self.record(report.nodeid, report.outcome)
 
+    # pytest also calls this for `pytest.exit`, which can choose any exit code.
+    def pytest_keyboard_interrupt(self):
+        self.was_interrupted = True
+
     def record(self, name, outcome):
         self.failures += outcome == "failed"
         self.outcomes.setdefault(name, []).append(outcome)
@@ -61,7 +66,7 @@ class Reporter:
     def pytest_sessionfinish(self, session, exitstatus):
         tests = [(name, outcome) for name, outcomes in self.outcomes.items() for outcome in outcomes]
         lines = [test_line(number, name, outcome) for number, (name, outcome) in enumerate(tests, 1)]
-        has_stopped = session.shouldstop or session.shouldfail or exitstatus in (2, 3)
+        has_stopped = self.was_interrupted or session.shouldstop or session.shouldfail or exitstatus in (2, 3)
         self.write(lines + ["Bail out! pytest stopped early" if has_stopped else "1..%d" % len(lines)])
         # pytest-cov counts a missed threshold as one more failure.
         if exitstatus == TESTS_FAILED and not has_stopped and 0 < session.testsfailed <= self.failures:

@@ -15,8 +15,9 @@ function testsOf(task, names) {
   return [...inner.map((test) => ({ ...test, outcome: test.outcome ?? "skipped" })), { names, outcome: "failed" }];
 }
 
+/** A pull request shows names, so this one lacks the error's message. */
 const unhandled = (error) => ({
-  names: [error?.VITEST_TEST_PATH, `unhandled error: ${error?.message ?? error}`],
+  names: [error?.VITEST_TEST_PATH, "unhandled error"],
   outcome: "failed",
 });
 
