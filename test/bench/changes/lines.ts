@@ -1,7 +1,7 @@
 /**
  * `lines`: a check that measures which changed lines run, against the same check with `coverage: false`.
  *
- * The first suites compare the time of the whole step. The hot loops compare the CPU time of one test, which sums bytes in
+ * The suites compare the time of the whole step. The hot loops compare the CPU time of one test, which sums bytes in
  * a changed function. That function has a branch that never runs, and one variant also has a changed line in its loop.
  */
 import { mkdtempSync, readFileSync, realpathSync, rmSync } from "node:fs";
@@ -131,11 +131,6 @@ const HOT_LOOPS: Readonly<Record<string, Suite>> = {
 };
 
 export async function lines(report: Report): Promise<void> {
-  for (const [name, suite] of Object.entries(SUITES)) {
-    const { ours, bare } = await compare(suite);
-    const metric = { metric: name, unit: "ms", aim: "at most 1.3×", note: "bare: the same step with coverage: false" };
-    report(benchLine("lines", metric, ours, bare), metric);
-  }
   for (const [name, suite] of Object.entries(HOT_LOOPS)) {
     const { ours, bare } = await compare(suite);
     const metric = {
@@ -144,6 +139,11 @@ export async function lines(report: Report): Promise<void> {
       aim: "at most 1.5×",
       note: "bare: the same test with coverage: false",
     };
+    report(benchLine("lines", metric, ours, bare), metric);
+  }
+  for (const [name, suite] of Object.entries(SUITES)) {
+    const { ours, bare } = await compare(suite);
+    const metric = { metric: name, unit: "ms", aim: "at most 1.3×", note: "bare: the same step with coverage: false" };
     report(benchLine("lines", metric, ours, bare), metric);
   }
 }
