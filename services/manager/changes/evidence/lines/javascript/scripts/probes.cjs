@@ -24,8 +24,10 @@ const TEXTS = {
  * A function's text may be sent elsewhere, as to a browser, so a call first checks that its probe exists. That check is a
  * branch, which would change V8's own coverage of the lines after it.
  */
-const GUARDED = { call: (name) => `typeof ${name}==="function"&&${name}()`, replacement: "0" };
-const WITHOUT_BRANCH = { call: (name) => `${name}()`, replacement: "()=>{}" };
+const guardedCall = (name) => `typeof ${name}==="function"&&${name}()`;
+const plainCall = (name) => `${name}()`;
+/** V8 inlines an empty function. A number in its place would leave a real call in the loop, although it is never made. */
+const REPLACEMENT = "()=>{}";
 
 /** Scripts that are not modules share their functions, so names differ between scripts. */
 let probeCount = 0;
@@ -61,14 +63,14 @@ function insertAll(source, insertions) {
  * module, if it has. `hasV8Coverage` says that the project collects V8's coverage.
  */
 function insertProbes(source, matches, { wrapper, hasV8Coverage }) {
-  const style = hasV8Coverage ? WITHOUT_BRANCH : GUARDED;
+  const callOf = hasV8Coverage ? plainCall : guardedCall;
   const probes = matches.map(({ region, file, id }) => {
     const name = `__cotal${(probeCount += 1)}`;
     const report = `${REPORTER}(${JSON.stringify(file)},${JSON.stringify(id)})`;
     return {
       region,
-      call: style.call(name),
-      declaration: `function ${name}(){${name}=${style.replacement};${report}}`,
+      call: callOf(name),
+      declaration: `function ${name}(){${name}=${REPLACEMENT};${report}}`,
     };
   });
 
