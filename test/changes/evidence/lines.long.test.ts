@@ -107,6 +107,8 @@ describe("JavaScript", () => {
     "      {{ missing.crash() }} <!-- not run -->",
     "    </p>",
     "    <i>{{ count > 9 ? missing.crash() : 0 }}</i> <!-- partly -->",
+    "    <u>{{ count < 9 ? count : '' }}</u> <!-- partly -->",
+    '    <s v-if="count < 9">{{ count }}</s>',
     '    <a @click="missing.crash()">Crash</a> <!-- partly -->',
     '    <button @click="add">',
     "      Add",

@@ -39,6 +39,14 @@ function matchScriptParts(parts, tokens) {
   return [...partsByRegion].map(([region, { id, lines }]) => ({ region, id, lines }));
 }
 
+/** Vue maps only the names in an expression, so a branch such as `0` or `""` takes the place of the name before it. */
+function placesInTemplate(tokens) {
+  const exact = tokens.filter(({ place }) => place.isExact);
+  if (exact.length > 0) return exact.map(({ place }) => place);
+  const isMissingElse = tokens.some(({ text }) => text.includes("createCommentVNode"));
+  return isMissingElse ? [] : [tokens[0].place];
+}
+
 /**
  * The manager does not parse templates, so there each region of the render function is a part. Code outside that
  * function only builds constants, whether or not they are ever rendered.
@@ -48,15 +56,17 @@ function matchTemplateParts(templateLines, tokens, { regions, wrapper }) {
   const functions = regions.filter(({ isFunction, start }) => isFunction && start !== wrapper?.start);
   const isInFunction = (region) => functions.some(({ start, end }) => start < region.start && region.end <= end);
 
-  const placesByRegion = new Map();
-  for (const { place, region } of tokens) {
-    if (!place.isExact || !changed.has(place.line) || !isInFunction(region)) continue;
-    if (!placesByRegion.has(region)) placesByRegion.set(region, []);
-    placesByRegion.get(region).push(place);
+  const tokensByRegion = new Map();
+  for (const token of tokens.filter(({ region }) => isInFunction(region))) {
+    if (!tokensByRegion.has(token.region)) tokensByRegion.set(token.region, []);
+    tokensByRegion.get(token.region).push(token);
   }
+  const placesByRegion = [...tokensByRegion]
+    .map(([region, own]) => [region, placesInTemplate(own).filter(({ line }) => changed.has(line))])
+    .filter(([, places]) => places.length > 0);
 
   const regionsAtPlace = new Map();
-  return [...placesByRegion].map(([region, places]) => {
+  return placesByRegion.map(([region, places]) => {
     const key = keyOf(places[0]);
     regionsAtPlace.set(key, (regionsAtPlace.get(key) ?? 0) + 1);
     const lines = [...new Set(places.map(({ line }) => line))];
