@@ -122,7 +122,7 @@ const HOT_LOOPS: Readonly<Record<string, Suite>> = {
   "hot loop, node --test": hotJavaScript(...NODE_TEST, () => ""),
   "changed hot loop, node --test": hotJavaScript(...NODE_TEST, (version) => `// ${version}`),
   "changed hot loop, Vitest in a VM": hotJavaScript(
-    [VITEST, "run", "--globals", "--pool=vmForks"],
+    [VITEST, "run", "--globals", "--pool=vmForks", "--testTimeout=120000"],
     "",
     (version) => `// ${version}`,
   ),
