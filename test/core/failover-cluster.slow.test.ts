@@ -74,6 +74,19 @@ test("new connections avoid a server without peers, but use it if there is no ot
   expect(serverOf(await connect({ reconnect: { kind: "single", attempts: 1 } }))).toBe("far");
 });
 
+test.each(["single", "bounded"])("one %s attempt finds the only server that is up, in any order", async (kind) => {
+  const broker = await startBroker();
+  onTestFinished(broker.stop);
+  for (let round = 0; round < 20; round += 1) {
+    // New addresses, because a process remembers which servers have failed.
+    const servers = [`127.0.0.1:${await freePort()}`, broker.url, `127.0.0.1:${await freePort()}`];
+    const reconnect = { kind, attempts: 1 };
+    const connection = await openConnection({ name: "test", inboxPrefix: "_INBOX_test", servers, reconnect });
+    expect(connection.info.port).toBe(broker.port);
+    await connection.close();
+  }
+});
+
 test("a connection stays on a server that has lost one of its two peers", async () => {
   const { first, connectToFar } = await startServers();
   const connection = await connectToFar();

@@ -29,7 +29,7 @@ import {
 } from "./login-errors.ts";
 import { type ReconnectBackoff, createReconnectBackoff } from "./reconnect-delay.ts";
 import { enablePooledWrites } from "./nats-adapter/pooled-writes.ts";
-import { setPingDelay } from "./nats-adapter/protocol.ts";
+import { setPingDelay, setReconnectAttempts } from "./nats-adapter/protocol.ts";
 import { handOverBeforeExpiry } from "./renewal.ts";
 import { enableFastRequests } from "./requests.ts";
 import { transportOptions } from "./transport.ts";
@@ -59,6 +59,7 @@ export async function openConnection(options: ConnectOptions): Promise<Connectio
   const failover = createFailover(options, auth.count);
   try {
     const nc = await connectWithRetries(options, auth, backoff, failover);
+    if (options.reconnect.kind === "bounded") setReconnectAttempts(nc, options.reconnect.attempts);
     failover.watch(nc);
     if (options.alignsPings === true) alignPings(nc, pingInterval(options));
     backoff.up();
@@ -96,7 +97,8 @@ function natsOptions(
     pingInterval: pingInterval(options),
     maxPingOut: MAX_UNANSWERED_PINGS,
     reconnect: reconnect.kind !== "single",
-    maxReconnectAttempts: reconnect.kind === "endless" ? -1 : reconnect.attempts,
+    // The limit is set once connected. Before that, a server that reached it would make nats.js drop another server too.
+    maxReconnectAttempts: -1,
     reconnectDelayHandler: backoff.waitMs,
     // We count rejected logins ourselves, because nats.js does not reset its count after a success.
     ignoreAuthErrorAbort: true,

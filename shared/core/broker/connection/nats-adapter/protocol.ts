@@ -20,6 +20,11 @@ export function setPingDelay(nc: NatsConnection, nextDelayMs: () => number): voi
   Object.defineProperty(protocolOf(nc).heartbeats, "interval", { get: nextDelayMs });
 }
 
+/** Sets how often nats.js tries each server after a disconnect. */
+export function setReconnectAttempts(nc: NatsConnection, attempts: number): void {
+  protocolOf(nc).options.maxReconnectAttempts = attempts;
+}
+
 /**
  * Makes nats.js reconnect. Its own way first waits until everything that was written has been sent, which takes a
  * quarter of an hour if the server's machine is dead and the socket's buffer is full.
