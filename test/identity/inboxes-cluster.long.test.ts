@@ -19,7 +19,7 @@ vi.setConfig({ testTimeout: 900_000 });
 const POLL = { timeout: 180_000, interval: 1000 };
 const duringElections = (attempt) => retry({ retryIf: () => true, delay: 500, timeoutMs: POLL.timeout }, attempt);
 
-async function startCluster({ spaces = ["main"], auth = undefined } = {}) {
+async function startCluster({ spaces = ["main"], auth = "user" } = {}) {
   const cleanup = new AsyncDisposableStack();
   onTestFinished(() => cleanup.disposeAsync());
   const cluster = await startDeployment(cleanup, spaces, auth);

@@ -6,7 +6,7 @@ beforeEach(() => void vi.useFakeTimers({ toFake: ["performance"] }));
 afterEach(() => void vi.useRealTimers());
 
 function setUp(policy = {}) {
-  const provider = { refused: vi.fn(), isReady: () => true };
+  const provider = { refused: vi.fn<() => void>(), isReady: () => true };
   const closing = new AbortController();
   const options = { provider, isSettled: () => true, isEndless: true, retryQuickly: false, closed: closing.signal };
   return { ...createLoginPacing({ ...options, ...policy }), fetches: provider.refused, closing };
