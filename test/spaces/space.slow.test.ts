@@ -1,5 +1,6 @@
 /** Space setup by the provisioner: stores, settings, multiple spaces and recovery. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { openConnection } from "../../shared/core/broker/connection/connect.ts";
 import { verifyStreams, streamState } from "../../shared/core/broker/streams/ensure.ts";
 import { leaderLast } from "../../shared/core/broker/storage/reads.ts";
 import { spaceStreams } from "../../shared/core/broker/streams/resources.ts";
@@ -138,14 +139,24 @@ describe("limits of the accounts", () => {
   test("a space at its limit of connections admits more once the limit is raised", async () => {
     const small = await startSpace({ delivery: false });
     try {
-      const agent = await small.mint({ actor: "late" });
+      const { jwt, sign } = await small.mint({ actor: "late" });
       const limit = (count: string) =>
         small.trust("space", "--space", "main", "--server", small.url, "--connections", count);
+      const connect = async () => {
+        const login = { servers: [small.url], name: "late", inboxPrefix: "_INBOX_late" };
+        const authenticator = { jwt: () => jwt, sign };
+        const connection = await openConnection({
+          ...login,
+          authenticator,
+          reconnect: { kind: "single", attempts: 1 },
+        });
+        small.defer(connection.close);
+        return connection;
+      };
       await limit("1");
-      const twice = () => small.connect(agent).then(() => small.connect(agent));
-      await expect(twice()).rejects.toThrow(/connections/i);
+      await expect(connect().then(connect)).rejects.toThrow(/connections/i);
       await limit("20000");
-      expect((await twice()).isClosed()).toBe(false);
+      expect((await connect().then(connect)).isUp()).toBe(true);
     } finally {
       await small.stop();
     }
