@@ -154,7 +154,7 @@ describe("limits of the accounts", () => {
         return connection;
       };
       await limit("1");
-      await expect(connect().then(connect)).rejects.toThrow(/connections/i);
+      await expect(connect().then(connect)).rejects.toMatchObject({ code: "unavailable" });
       await limit("20000");
       expect((await connect().then(connect)).isUp()).toBe(true);
     } finally {
