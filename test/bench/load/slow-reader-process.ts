@@ -4,11 +4,12 @@ import { signedIn } from "../../../shared/local/signed-in.ts";
 import { connect } from "../../../shared/sdk/index.ts";
 import { answerParent } from "../support/child.ts";
 
-type Job = { name: "read"; state: string; actor: string; limits: object } | { name: "measure" };
+type Job = { name: "read"; server: string; state: string; actor: string; limits: object } | { name: "measure" };
 
 answerParent(async (job: Job) => {
   if (job.name === "read") {
     const session = await connect({
+      servers: [job.server],
       credentials: signedIn({ actor: job.actor, state: job.state }),
       limits: job.limits,
     });

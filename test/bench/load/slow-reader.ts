@@ -20,7 +20,7 @@ export async function slowReader(report: Report): Promise<void> {
   const startReader = async (actor: string, limits: object) => {
     const child = fork(join(import.meta.dirname, "slow-reader-process.ts"), { execArgv: ["--expose-gc"] });
     cleanup.defer(() => endChild(child));
-    await ask(child, "read", { name: "read", state: space.state, actor, limits });
+    await ask(child, "read", { name: "read", server: space.url, state: space.state, actor, limits });
     return child;
   };
   const readers = [await startReader("bounded", {}), await startReader("unbounded", { liveCapacity: 10_000 })];

@@ -55,7 +55,7 @@ export async function storageHeap(report: Report): Promise<void> {
   const heapBytes = await watchBrokerHeap(space);
   const settledHeap = () => sleep(CACHE_MS).then(heapBytes);
   const finishRuns = (count: number) => mapConcurrent(numbers(count), CONCURRENCY, () => finishSmallRun(space));
-  const prune = () => sleep(SETTLE_MS).then(() => space.runs.prune(0));
+  const prune = () => sleep(SETTLE_MS).then(() => space.json("run", "prune", "--older-than", "0s"));
   // The first runs fill the broker's bounded tables, such as its list of closed connections.
   await finishRuns(200);
   await prune();
