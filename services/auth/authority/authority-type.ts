@@ -138,7 +138,7 @@ export type Authority = {
    * `failed-precondition` if the gate is closed or the lifecycle is retiring; and `unavailable` if the lifecycle must
    * be activated but the primary is unreachable.
    */
-  readonly enrol: (who: Principal, signIn: SignIn) => Promise<EnrolledActor>;
+  readonly enrol: (who: Principal, signIn: SignIn, options?: EnrolOptions) => Promise<EnrolledActor>;
   /** Throws `unavailable` if a takeover has begun since `enrol` returned `enrolled`. */
   readonly assertNotTakenOver: (who: Principal, enrolled: EnrolledActor) => Promise<void>;
   /** Verifies a managed agent's secret. Every mismatch throws the same `unauthenticated` error. */
@@ -183,4 +183,9 @@ export type ActorAdministration = {
   /** Runs one ledger step of an endpoint registration for the provisioner. */
   readonly registrationStep: (caller: Caller, args: RegistrationStepArgs) => Promise<RegistrationStepAnswer>;
   readonly list: (page: { owner?: string | undefined; cursor?: number | undefined }) => Promise<ListedActors>;
+};
+
+export type EnrolOptions = {
+  /** Records the root credential again even if it is recent, so that a full store fails the enrolment. */
+  readonly mustWrite?: boolean | undefined;
 };

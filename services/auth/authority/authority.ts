@@ -24,7 +24,7 @@ export function createAuthority(
   return {
     readActor: (who) => readActor(deps.ledger, who),
     // Concurrent enrolments of one actor would only conflict, so queue them.
-    enrol: (who, signIn) => enqueue(dotForm(who), () => enrol(deps, enqueue, who, signIn)),
+    enrol: (who, signIn, options) => enqueue(dotForm(who), () => enrol(deps, enqueue, who, signIn, options)),
     assertNotTakenOver: (who, enrolled) => assertNotTakenOver(deps, who, enrolled),
     verifyAgentSecret: (who, secret) => verifyAgentSecret(deps, who, secret),
     chooseView: async (who, by, request) => {

@@ -37,7 +37,7 @@ import { isRunActor } from "../../../shared/identity/rows/runs.ts";
 import { aclOf, narrowAcl } from "./acl.ts";
 import { activationRequestFor } from "./activation.ts";
 import { delegationViolation, readActor } from "./actor-reads.ts";
-import type { EnrolledActor, SignIn } from "./authority-type.ts";
+import type { EnrolOptions, EnrolledActor, SignIn } from "./authority-type.ts";
 import { normalisePermissions } from "./envelope.ts";
 import { type AuthorityDeps, assertPrimary, isNotPrimary, retryLedgerConflicts } from "./dependencies.ts";
 import type { KeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
@@ -56,10 +56,11 @@ export async function enrol(
   enqueue: KeyedTaskQueue,
   who: Principal,
   signIn: SignIn,
+  options: EnrolOptions = {},
 ): Promise<EnrolledActor> {
   const alias = principal(who.owner, who.actor);
   const createRow = () => enqueue(who.owner, () => createActorRow(deps, alias, signIn));
-  const tryEnrol = () => retryLedgerConflicts(deps, () => enrolOnce(deps, createRow, alias, signIn));
+  const tryEnrol = () => retryLedgerConflicts(deps, () => enrolOnce(deps, createRow, alias, signIn, options));
   // Try locally first. If the lifecycle needs activating, ask the primary, then try again.
   const remotePrimary = deps.isPrimary() ? undefined : deps.primary();
   if (remotePrimary === undefined) return tryEnrol();
@@ -92,6 +93,7 @@ async function enrolOnce(
   createRow: () => Promise<Row<ActorRow>>,
   who: Principal,
   signIn: SignIn,
+  { mustWrite = false }: EnrolOptions,
 ): Promise<EnrolledActor> {
   const { ledger } = deps;
   const found = (await readActor(ledger, who)) ?? (await createRow());
@@ -101,7 +103,7 @@ async function enrolOnce(
   const { lifecycleUid: uid } = row.value;
   const head = await ensureActive(deps, row, who);
   const credentialId = rootOf(uid, head);
-  const recorded = await readRecentRoot(deps, who, head);
+  const recorded = mustWrite ? undefined : await readRecentRoot(deps, who, head);
   if (recorded !== undefined) return { uid, credentialId, actor: row.value, rootExpires: recorded.exp };
   const rootExpires = Math.floor(deps.now() / 1000) + limitLifetime(ROOT_LIFE_SECONDS);
   try {

@@ -271,7 +271,7 @@ async function issueBearer(
   options: ExchangeOptions,
 ): Promise<RouteResponse> {
   const { authority, bearer, now, random, sentinel, servers } = options;
-  const enrolled = await authority.enrol(who, signIn);
+  const enrolled = await authority.enrol(who, signIn, { mustWrite: options.fullStore?.mayBeFull() });
   const { uid, credentialId, actor, rootExpires } = enrolled;
   const iat = Math.floor(now() / 1000);
   const exp = Math.min(
