@@ -97,6 +97,8 @@ describe("backoff", () => {
     await caller.client.call(ENDPOINT, "put", { at: "x" }, { retry: true, deadlineMs: 10_000 });
     const puts = foreign.received.slice(from).filter(({ subject }) => subject.command === "put");
     expect(puts.map(({ request }) => request.deadlineMs)).toEqual([10_000, 9750, 9250]);
+    // Each attempt was answered, so the next one uses its nonce again.
+    expect(new Set(puts.map(({ subject }) => subject.nonce)).size).toBe(1);
   });
 
   test("PD.01: the default deadline is 15 s", async () => {

@@ -273,10 +273,10 @@ describe("back-pressure", () => {
   });
 
   test.each([
-    ["by default", {}, 167],
+    ["with 32 MiB", { liveBytes: 32 * 2 ** 20 }, 167],
     ["with liveBytes", { liveBytes: 1_100_000 }, 5],
     ["with a limit below one post", { liveBytes: 10 }, 1],
-    ["if only liveCapacity is set", { liveCapacity: 500 }, 180],
+    ["by default", {}, 180],
   ])("a slow reader keeps the newest large posts that fit, %s", async (_, limits, kept) => {
     const [alice, bob] = [await sessions.open(fresh()), await sessions.open(fresh(), { limits })];
     const channel = `large${kept}`;

@@ -22,7 +22,7 @@ export type Limits = {
   readonly ackWaitMs: number;
   /** Maximum buffered live channel messages. When the buffer is full, the oldest are dropped. */
   readonly liveCapacity: number;
-  /** Maximum total size of those messages, as they were sent. If you set only `liveCapacity`, their size is not limited. */
+  /** Maximum total size of those messages, as they were sent. By default, only their number is limited. */
   readonly liveBytes?: number;
   /** Timeout for reads such as history, roster and channels. */
   readonly readTimeoutMs: number;
@@ -45,7 +45,6 @@ export const DEFAULT_LIMITS: Limits = {
   pullExpiresMs: 2000,
   ackWaitMs: 60_000,
   liveCapacity: 10_000,
-  liveBytes: 32 * 1024 * 1024,
   readTimeoutMs: 5000,
   takeTimeoutMs: 2000,
   heartbeatMs: HEARTBEAT_MS,
@@ -54,9 +53,7 @@ export const DEFAULT_LIMITS: Limits = {
 
 /** Applies the defaults, and caps each time at the longest that a timer supports. */
 export function resolveLimits(overrides: Partial<Limits> = {}): Required<Limits> {
-  // A program that has sized the buffer itself relies on that many messages.
-  const defaultBytes = overrides.liveCapacity === undefined ? DEFAULT_LIMITS.liveBytes : undefined;
-  const limits = { ...DEFAULT_LIMITS, ...overrides, liveBytes: overrides.liveBytes ?? defaultBytes ?? Infinity };
+  const limits = { ...DEFAULT_LIMITS, ...overrides, liveBytes: overrides.liveBytes ?? Infinity };
   for (const name of Object.keys(limits) as (keyof Limits)[]) {
     if (name.endsWith("Ms")) limits[name] = timerDelay(limits[name]);
   }

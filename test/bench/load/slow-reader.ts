@@ -23,7 +23,7 @@ export async function slowReader(report: Report): Promise<void> {
     await ask(child, "read", { name: "read", server: space.url, state: space.state, actor, limits });
     return child;
   };
-  const readers = [await startReader("bounded", {}), await startReader("unbounded", { liveCapacity: 10_000 })];
+  const readers = [await startReader("bounded", { liveBytes: 32 * 2 ** 20 }), await startReader("unbounded", {})];
   const sender = await space.sessions.own({ credentials: signedIn({ actor: "sender", state: space.state }) });
   await mapConcurrent(Array.from({ length: POSTS }), 16, () => sender.send("general", "x".repeat(POST_BYTES)));
 
