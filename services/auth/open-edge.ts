@@ -74,8 +74,10 @@ export async function openEdge(source: EdgeSource): Promise<OpenEdge> {
     ...admission,
     nc: callout.nc,
     by: { account: file.auth, signer: keys.authSigner, curves: keys.curves },
-    admitInstance: (request) =>
-      admitByKey(request, admission, resolveLogin) ?? admitEnvironmentLogin(request, admission),
+    admitInstance: (request, answerMs) => {
+      const options = { ...admission, answerMs };
+      return admitByKey(request, options, resolveLogin) ?? admitEnvironmentLogin(request, options);
+    },
     maxInFlight: connects,
     onEvent: onCallout,
   });

@@ -13,7 +13,8 @@ import {
   type ServedCallout,
   serveCallout,
 } from "../../services/auth/edge/callout.ts";
-import { DenialReason } from "../../services/auth/edge/denials.ts";
+import type { Verdict } from "../../services/auth/edge/admission.ts";
+import { DenialReason, denials } from "../../services/auth/edge/denials.ts";
 import { CotalError } from "../../shared/core/contract/errors.ts";
 import { sys } from "../../shared/core/contract/broker-subjects.ts";
 import { Header } from "../../shared/core/contract/headers.ts";
@@ -343,6 +344,23 @@ describe("denials give a reason and write nothing", () => {
     const space = await serve("main", {}, { answerMs: 0 });
     const { bearer, uid } = await bearerOf(space, "alice");
     await expectDenied(space, bearer, nameOf(uid), DenialReason.Late);
+  });
+
+  test("a login by key that has waited in the queue gets only the rest of the time", async () => {
+    const [slots, answerMs] = [64, 600_000];
+    const allowedTimes: number[] = [];
+    const verdict = Promise.withResolvers<Verdict>();
+    const admitInstance = (_request: unknown, allowedMs: number) => {
+      allowedTimes.push(allowedMs);
+      return verdict.promise;
+    };
+    const { responder } = await serve("main", {}, { answerMs, admitInstance });
+    const logins = Promise.allSettled(Array.from({ length: slots + 1 }, () => dial("main", "junk")));
+    await expect.poll(() => responder.stats().inMsgs).toBeGreaterThan(slots);
+    verdict.resolve({ kind: "deny", denial: denials.busy });
+    await logins;
+    expect(allowedTimes[slots - 1]).toBe(answerMs);
+    await expect.poll(() => allowedTimes[slots]).toBeLessThan(answerMs);
   });
 
   test("more connects at once than allowed", async () => {

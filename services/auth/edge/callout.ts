@@ -35,8 +35,11 @@ export type CalloutOptions = AdmissionOptions & {
   readonly nc: NatsConnection;
   /** The auth account, and its keys for decrypting requests and signing responses. */
   readonly by: Responder;
-  /** Decides on a client that logs in by key, or as an environment. `undefined` leaves it to the bearer check. */
-  readonly admitInstance?: (request: CalloutRequest) => Promise<Verdict> | undefined;
+  /**
+   * Decides on a client that logs in by key, or as an environment. `undefined` leaves it to the bearer check. `answerMs` is
+   * the time that is left after the wait in the login queue.
+   */
+  readonly admitInstance?: (request: CalloutRequest, answerMs: number) => Promise<Verdict> | undefined;
   readonly maxInFlight: number;
   readonly onEvent: (event: CalloutEvent) => void;
 };
@@ -127,10 +130,7 @@ async function answer(
     return;
   }
   const verdict: Verdict =
-    slot === undefined
-      ? { kind: "deny", denial: denials.busy }
-      : await (options.admitInstance?.(read.request) ??
-          decideAdmission(read.request, { ...options, answerMs: options.answerMs - slot.waitedMs }));
+    slot === undefined ? { kind: "deny", denial: denials.busy } : await decide(read.request, options, slot);
   const { bytes, denied } = await buildResponse(read.request, verdict, options);
   const milliseconds = performance.now() - startedAt;
   // The broker permits a reply only for a while, and only on the socket that received the request.
@@ -145,6 +145,11 @@ async function answer(
     const line = denialLine(denial);
     options.onEvent({ kind: "denied", reason: denial.reason, line, cause, milliseconds, ...who });
   }
+}
+
+function decide(request: CalloutRequest, options: CalloutOptions, { waitedMs }: LoginSlot): Promise<Verdict> {
+  const answerMs = options.answerMs - waitedMs;
+  return options.admitInstance?.(request, answerMs) ?? decideAdmission(request, { ...options, answerMs });
 }
 
 type SignedResponse = {
