@@ -113,7 +113,7 @@ export function registerActor(program: Command): void {
   );
   handle<PermissionOptions>(narrow, narrowActor);
   handle(
-    actor.command("revoke <who>").description("Revoke an actor's grant, disconnect it and reject new connections."),
+    actor.command("revoke <who>").description("Revoke an actor's grant, disconnect it and delete its inbox."),
     revokeActor,
   );
   const retire = actor
