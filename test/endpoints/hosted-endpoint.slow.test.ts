@@ -252,6 +252,8 @@ describe("W133.08 calls to a killed server have accurate outcomes", () => {
     onTestFinished(() => server.kill());
     await worker.endpoints.resolve(WORK, "do");
     await server.kill();
+    // Until the broker has noticed the closed socket, it still routes calls there.
+    await expect.poll(() => worker.endpoints.liveness(WORK, server.instanceId)).toBe("gone");
     expect(await failure(ask("early"))).toMatchObject({ code: ErrorCode.Unavailable, outcome: "not-executed" });
     expect(server.begun).toEqual([]);
   });
