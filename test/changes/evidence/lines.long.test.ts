@@ -144,24 +144,53 @@ describe("JavaScript", () => {
     ),
   };
 
+  const counterProject = {
+    "vitest.config.mjs": 'import vue from "@vitejs/plugin-vue";\nexport default { plugins: [vue()] };\n',
+    "Counter.vue": "<template><button /></template>\n",
+    "counter.test.js": text(
+      'import { mount } from "@vue/test-utils";',
+      'import Counter from "./Counter.vue";',
+      'it("counts", () => mount(Counter).find("button").trigger("click"));',
+    ),
+  };
+
   test.for([
     ["script setup", "Vitest 3", vitest3],
     ["script setup", "Vitest 5", vitest5],
     ["options", "Vitest 5", vitest5],
   ] as const)("a Vue component with %s, under %s", async ([style, , vitest]) => {
-    const files = {
-      "vitest.config.mjs": 'import vue from "@vitejs/plugin-vue";\nexport default { plugins: [vue()] };\n',
-      "Counter.vue": "<template><button /></template>\n",
-      "counter.test.js": text(
-        'import { mount } from "@vue/test-utils";',
-        'import Counter from "./Counter.vue";',
-        'it("counts", () => mount(Counter).find("button").trigger("click"));',
-      ),
-    };
     const changed = { "Counter.vue": `${template}${SCRIPTS[style]}` };
     const script = withTools(`${vitest} run --globals --environment=happy-dom`);
-    expectMarkedLines(await measure(script, files, changed), changed);
+    expectMarkedLines(await measure(script, counterProject, changed), changed);
   });
+
+  test.for(["script setup", "options"] as const)(
+    "a Vue expression on several lines has run only if all its branches have, with %s",
+    async (style) => {
+      const expressions = text(
+        "<template>",
+        "  <button />",
+        '  <p :title="count > 9',
+        "    ? 'many' : count\" /> <!-- partly -->",
+        '  <p :title="count < 9',
+        "    ? count",
+        '    : missing.crash()" /> <!-- partly -->',
+        "  <p>{{ count > 9",
+        "    ? 'many' : count }}</p> <!-- partly -->",
+        '  <p v-if="count < 9" :class="{',
+        "    few: count < 9 && count >= 0,",
+        '  }" />',
+        "</template>",
+      );
+      // No expression's first line changes.
+      const before = expressions.replaceAll(" <!-- partly -->", "").replace("few", "some");
+      const componentScript = SCRIPTS[style].replaceAll(/ \/\/ .*/g, "");
+      const files = { ...counterProject, "Counter.vue": `${before}${componentScript}` };
+      const changed = { "Counter.vue": `${expressions}${componentScript}` };
+      const script = withTools(`${vitest3} run --globals --environment=happy-dom`);
+      expectMarkedLines(await measure(script, files, changed), changed, 1);
+    },
+  );
 });
 
 // Python 3.12 has another mechanism than earlier versions.

@@ -7,7 +7,7 @@
 import type { Node } from "acorn";
 import { parseScript } from "./parse.ts";
 import { type Region, codeChildrenOf, codeNodesOf, regionFinder, regionsOf } from "./scripts/regions.cjs";
-import { splitComponent } from "./vue.ts";
+import { type Component, splitComponent } from "./vue.ts";
 
 /** A token by which the recorder finds a part in compiled code. Its line counts from 1, and its column from 0. */
 type Anchor = { readonly line: number; readonly column: number; readonly text: string };
@@ -24,6 +24,7 @@ export type ChangedFile = {
   readonly parts: readonly SourcePart[];
   /** The changed lines of a component's template. Their parts are known only once it is compiled. */
   readonly templateLines: readonly number[];
+  readonly multilineExpressions: Component["multilineExpressions"];
 };
 
 /** JavaScript takes these for line breaks, and Git does not. */
@@ -37,7 +38,9 @@ const TOKEN = /[\p{ID_Continue}$]+|./uy;
 export function divideFile(path: string, text: string, changed: readonly number[]): ChangedFile | undefined {
   if (OTHER_LINE_BREAK.test(text)) return undefined;
   const source = text.replace(/^\uFEFF/, "");
-  const component = path.endsWith(".vue") ? splitComponent(source) : { scripts: [{ path, source }], templateLines: [] };
+  const component = path.endsWith(".vue")
+    ? splitComponent(source)
+    : { scripts: [{ path, source }], templateLines: [], multilineExpressions: [] };
   if (component === undefined) return undefined;
 
   const changedLines = new Set(changed);
@@ -47,7 +50,8 @@ export function divideFile(path: string, text: string, changed: readonly number[
     if (program === undefined) return undefined;
     for (const part of partsOf(program, script.source, changedLines)) parts.push(part);
   }
-  return { parts, templateLines: component.templateLines.filter((line) => changedLines.has(line)) };
+  const templateLines = component.templateLines.filter((line) => changedLines.has(line));
+  return { parts, templateLines, multilineExpressions: component.multilineExpressions };
 }
 
 function partsOf(program: Node, source: string, changed: ReadonlySet<number>): SourcePart[] {

@@ -1,10 +1,13 @@
 /** Splits a Vue component into its scripts and the lines of its template that have code. */
 import sax from "sax";
+import type { LineRange } from "../../../../../../shared/changes/contract/evidence.ts";
 
 export type Component = {
   /** Each `source` has the script at the same lines and columns as the component. `path` has its language's extension. */
   readonly scripts: readonly { readonly path: string; readonly source: string }[];
   readonly templateLines: readonly number[];
+  /** The template's directives and interpolations that have more than one line. */
+  readonly multilineExpressions: readonly LineRange[];
 };
 
 type Range = { readonly start: number; readonly end: number };
@@ -17,6 +20,8 @@ const INTERPOLATION = /\{\{[^]*?(?:\}\}|$)/g;
 /** Such as ` class="title"` or ` @click="save"`. */
 const ATTRIBUTE = /\s(?<name>[^\s=/>]+)(?:\s*=\s*(?:"[^"]*"|'[^']*'))?/g;
 const DIRECTIVE_NAME = /^(?:v-|[:@#.])/;
+/** An expression is an interpolation, or a directive's value in quotes. */
+const EXPRESSION_OR_LINE_BREAK = new RegExp(`${INTERPOLATION.source}|"[^"]*"|'[^']*'|\n`, "g");
 
 const blank = (text: string): string => text.replaceAll(/[^\n]/g, " ");
 
@@ -31,7 +36,9 @@ export function splitComponent(source: string): Component | undefined {
       source: blank(source.slice(0, start)) + source.slice(start, end),
     }));
   const template = markup.blocks.find(({ name }) => name === "template");
-  return { scripts, templateLines: template === undefined ? [] : linesWithCode(source, template, markup) };
+  if (template === undefined) return { scripts, templateLines: [], multilineExpressions: [] };
+  const code = templateCode(source, template, markup);
+  return { scripts, templateLines: linesWithWords(code), multilineExpressions: findMultilineExpressions(code) };
 }
 
 function readMarkup(source: string): Markup | undefined {
@@ -62,8 +69,8 @@ function readMarkup(source: string): Markup | undefined {
   return depth === 0 ? markup : undefined;
 }
 
-/** The name of an element, a directive and an interpolation are code. Plain text and attributes are not. */
-function linesWithCode(source: string, template: Block, { openingTags, comments }: Markup): number[] {
+/** Replaces everything with spaces, except the names of elements, directives and interpolations. */
+function templateCode(source: string, template: Block, { openingTags, comments }: Markup): string {
   const code = blank(source).split("");
   const write = (start: number, text: string): void => {
     for (let index = 0; index < text.length; index += 1) code[start + index] = text.charAt(index);
@@ -77,7 +84,20 @@ function linesWithCode(source: string, template: Block, { openingTags, comments 
     if (start >= template.start && end <= template.end) write(start, withoutPlainAttributes(source.slice(start, end)));
   for (const match of content.matchAll(INTERPOLATION)) write(template.start + match.index, match[0]);
   for (const { start, end } of comments) write(start, blank(source.slice(start, end)));
+  return code.join("");
+}
 
-  const lines = code.join("").split("\n");
-  return lines.flatMap((text, index) => (/\w/.test(text) ? index + 1 : []));
+function linesWithWords(code: string): number[] {
+  return code.split("\n").flatMap((text, index) => (/\w/.test(text) ? index + 1 : []));
+}
+
+function findMultilineExpressions(code: string): LineRange[] {
+  const ranges: LineRange[] = [];
+  let line = 1;
+  for (const [text] of code.matchAll(EXPRESSION_OR_LINE_BREAK)) {
+    const first = line;
+    line += text.split("\n").length - 1;
+    if (text !== "\n" && line > first) ranges.push({ first, last: line });
+  }
+  return ranges;
 }

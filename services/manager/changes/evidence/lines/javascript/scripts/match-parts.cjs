@@ -7,20 +7,21 @@ const { regionFinder } = require("./regions.cjs");
 
 const keyOf = ({ line, column }) => `${line}:${column}`;
 
-/** Lists the tokens that come from the file and are in a region with a probe, each with its `place` in the file. */
-function placedTokens({ tokens, regions }, findPlace) {
+const isWithin = ({ first, last }, line) => first <= line && line <= last;
+
+/** Lists the tokens that are in a region with a probe. Those that are known to come from the file have a `place` in it. */
+function tokensWithProbe({ tokens, regions }, findPlace) {
   const findRegion = regionFinder(regions);
   return tokens.flatMap((token) => {
     const region = findRegion(token.start);
     const hasProbe = region?.probe !== undefined && region.probe.kind !== "impossible";
-    const place = hasProbe ? findPlace(token) : undefined;
-    return place === undefined ? [] : { place, region, text: String(token.value ?? token.type.label) };
+    return hasProbe ? { place: findPlace(token), region, text: String(token.value ?? token.type.label) } : [];
   });
 }
 
 function matchScriptParts(parts, tokens) {
   const tokensByPlace = new Map();
-  for (const token of tokens) {
+  for (const token of tokens.filter(({ place }) => place !== undefined)) {
     const key = keyOf(token.place);
     if (!tokensByPlace.has(key)) tokensByPlace.set(key, []);
     tokensByPlace.get(key).push(token);
@@ -48,11 +49,40 @@ function placesInTemplate(tokens) {
 }
 
 /**
+ * Returns the tokens that have a place. A later line of an expression has no mapping before its first name, so the tokens
+ * there take the place of the token before them.
+ */
+function placeContinuedLines(tokens, multilineExpressions) {
+  let previous;
+  return tokens.flatMap((token) => {
+    previous = token.place ?? previous;
+    if (token.place !== undefined) return token;
+    const isContinued = previous !== undefined && multilineExpressions.some((range) => isWithin(range, previous.line));
+    return isContinued ? { ...token, place: { ...previous, isExact: false } } : [];
+  });
+}
+
+/**
+ * Maps each line of a template to the changed lines that its code may really be on. Vue's source maps often name the
+ * wrong line of an expression, so each branch counts for all the lines of its expression.
+ */
+function changedLinesByMappedLine({ templateLines, multilineExpressions }) {
+  const changed = new Map(templateLines.map((line) => [line, [line]]));
+  for (const range of multilineExpressions) {
+    const own = templateLines.filter((line) => isWithin(range, line));
+    if (own.length === 0) continue;
+    for (let line = range.first; line <= range.last; line += 1) changed.set(line, own.concat(changed.get(line) ?? []));
+  }
+  return changed;
+}
+
+/**
  * The manager does not parse templates, so there each region of the render function is a part. Code outside that
  * function only builds constants, whether or not they are ever rendered.
  */
-function matchTemplateParts(templateLines, tokens, { regions, wrapper }) {
-  const changed = new Set(templateLines);
+function matchTemplateParts(file, allTokens, { regions, wrapper }) {
+  const changed = changedLinesByMappedLine(file);
+  const tokens = placeContinuedLines(allTokens, file.multilineExpressions);
   const functions = regions.filter(({ isFunction, start }) => isFunction && start !== wrapper?.start);
   const isInFunction = (region) => functions.some(({ start, end }) => start < region.start && region.end <= end);
 
@@ -69,15 +99,16 @@ function matchTemplateParts(templateLines, tokens, { regions, wrapper }) {
   return placesByRegion.map(([region, places]) => {
     const key = keyOf(places[0]);
     regionsAtPlace.set(key, (regionsAtPlace.get(key) ?? 0) + 1);
-    const lines = [...new Set(places.map(({ line }) => line))];
+    const mappedLines = [...new Set(places.map(({ line }) => line))];
+    const lines = [...new Set(mappedLines.flatMap((line) => changed.get(line)))];
     return { region, id: `template ${key} ${regionsAtPlace.get(key)}`, lines };
   });
 }
 
 /** Returns the `region`, the `id` and the changed `lines` of each part that has such lines. */
-function matchParts({ parts, templateLines }, script, findPlace) {
-  const tokens = placedTokens(script, findPlace);
-  const matches = [...matchScriptParts(parts, tokens), ...matchTemplateParts(templateLines, tokens, script)];
+function matchParts(file, script, findPlace) {
+  const tokens = tokensWithProbe(script, findPlace);
+  const matches = [...matchScriptParts(file.parts, tokens), ...matchTemplateParts(file, tokens, script)];
   return matches.filter(({ lines }) => lines.length > 0);
 }
 
