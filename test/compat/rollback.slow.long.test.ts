@@ -1,7 +1,10 @@
-/** Version 0.6.0 runs on what this version stores about standby, failing schedules, notifications and requests. */
+/** Version 0.6.0 runs on what this version stores about standby, failing schedules, notifications, requests and tasks. */
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
+import { CALC, CALC_TESTS } from "../changes/support/old-failures.ts";
+import { PLANNED_PERSONA, plannedTask } from "../support/agents/coding-agent.ts";
+import { createRepository, git } from "../support/changes/repository.ts";
 import { cli } from "../support/programs/cli.ts";
 import { personaText } from "../support/spaces/managed-space.ts";
 import { clientOf, messageOf, startListener, tokenIn } from "../webhooks/a2a/support.ts";
@@ -121,5 +124,32 @@ test.runIf(hasRelease)(
     expect(read("downloads/orders.csv")).toBe("order,total");
     expect(await ask()).toEqual(answer);
     expect(await callOverA2a("GetTask", { id: task.id })).toEqual(task);
+  },
+);
+
+test.runIf(hasRelease)(
+  `${SIXTH_RELEASE} lands a task whose tests were compared by name, and whose line partly ran`,
+  { timeout: 600_000 },
+  async () => {
+    const home = scratchDirectory();
+    const [current, released] = [cliAt(CHECKOUT, home), cliAt(await installRelease(SIXTH_RELEASE), home)];
+    const tests = `const { it } = require("node:test");\n${CALC_TESTS}`;
+    createRepository(current.project, { ...PLANNED_PERSONA, "calc.js": CALC, "calc.test.js": tests });
+    const fix = "sed -i 's|a / 3|(a ? a / 2 : 0)|' calc.js";
+
+    await current.up();
+    const task = plannedTask({ turns: [fix, "true"] });
+    const runId = await start(current, ...task, "--check", "node --test", "--allow-old-failures");
+    await approvalFrom(current, `run ${runId}`);
+    const { stdout: question } = await current.run("approvals");
+    expect(question).toContain("NO NEW FAILURES");
+    expect(question).toContain("Partly ran: calc.js:2");
+    await current.json("down");
+
+    await released.up();
+    await released.json("approve", String((await approvalFrom(released, `run ${runId}`))["id"]));
+    const output = { landed: true, tests: "failed", noNewFailures: true };
+    expect(await follow(released, runId)).toMatchObject({ state: "completed", output });
+    expect(git(released.project, "show", "main:calc.js")).toContain("a / 2");
   },
 );

@@ -111,6 +111,15 @@ function conflictInLand({ via, check }: JsonRecord): string | undefined {
   return 'a pull request is not rebased, so `check` cannot be used with `via: "pr"`';
 }
 
+/**
+ * A host drops the fields of a change that it does not know, and then hashes the checkpoint's input. Every release must
+ * get the same hash, or it could not continue another release's run. So each field added after 0.6.0 is `unhashed`.
+ */
+const SHOWN_CHANGE: Field = {
+  schema: z.object(Change.shape, CHANGE_HINT),
+  unhashed: new Set(["byName", "noTestLoads", "partly", "withoutBranches"]),
+};
+
 /** Every step that a workflow can use. */
 export const STEPS = new StepTable({
   steps: {
@@ -118,6 +127,6 @@ export const STEPS = new StepTable({
     diff: { signature: DIFF },
     land: { signature: LAND, conflictIn: conflictInLand },
   },
-  checkpointAttachments: { change: { schema: z.object(Change.shape, CHANGE_HINT) }, review: { schema: Verdict } },
+  checkpointAttachments: { change: SHOWN_CHANGE, review: { schema: Verdict } },
   simulated: SIMULATED_ANSWERS,
 });

@@ -20,12 +20,21 @@ import { never } from "./walk.ts";
 const OFFLINE_PARTICIPANT_FIX =
   "start the run without --detach, or keep a session of that actor online; a checkpoint can ask someone who is offline";
 
+function withoutFields(value: Json, names: ReadonlySet<string>): Json {
+  const text = JSON.stringify(value, (name, field: unknown) => (names.has(name) ? undefined : field));
+  return JSON.parse(text) as Json;
+}
+
 /** Hashes the inputs that must be the same on replay. For a scope, these include its kind and name. */
-function hashInput(kind: StepKind, name: string, input: JsonRecord, { hashed }: Signature): string {
+function hashInput(kind: StepKind, name: string, input: JsonRecord, { hashed, options }: Signature): string {
   let fields: ValueRecord = input;
   if (hashed.includes("kind")) fields = { ...input, kind, name };
   // "fail" and "proceed" only decide how the program reads an expiry, so a migration may swap them.
   else if (kind === "checkpoint" && input["onExpiry"] !== "escalate") fields = { ...input, onExpiry: undefined };
+  for (const [option, { unhashed }] of options) {
+    const value = input[option];
+    if (unhashed !== undefined && value !== undefined) fields = { ...fields, [option]: withoutFields(value, unhashed) };
+  }
   return digest(atOnce(canonicalFields(fields, hashed)));
 }
 

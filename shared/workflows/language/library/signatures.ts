@@ -25,6 +25,8 @@ export type Field = {
   readonly required?: boolean;
   /** Returns the field to use instead, for a value of another form that has its own schema and code. */
   readonly formOf?: ((value: unknown) => Field | undefined) | undefined;
+  /** For an option that is hashed: the names of the fields in its value, at any depth, that the hash leaves out. */
+  readonly unhashed?: ReadonlySet<string>;
   /** What differs in the standard language. */
   readonly standard?: Field;
   /** What differs for runs of earlier releases, which may have caught the error. `false` if they lack the option. */
