@@ -2,6 +2,7 @@
 import { Option } from "commander";
 import { CotalError, ErrorCode, notExecuted, systemCode } from "../../shared/core/contract/errors.ts";
 import { saveFile, uploadFile } from "../../shared/messaging/client/files/disk.ts";
+import { type Content, type MessageOptions, extractMentions } from "../../shared/messaging/client/publish/compose.ts";
 import { type Part, text } from "../../shared/messaging/contract/parts.ts";
 import type { Destination } from "../../shared/messaging/contract/recipients-shapes.ts";
 import type { Session } from "../../shared/sdk/session/types.ts";
@@ -15,16 +16,20 @@ export const fileOption = (): Option =>
 export type SaveOption = { readonly save?: string | undefined };
 export const saveOption = (): Option => new Option("--save <directory>", "save the messages' files in this directory");
 
-/** Uploads the files, and returns the parts of the message. */
+type Draft = { readonly content: Content; readonly options: MessageOptions };
+
+/** Uploads the files, and returns what to send. */
 export async function withFiles(
   session: Session,
   message: string,
   to: Destination,
   paths: readonly string[] = [],
-): Promise<Part[]> {
+): Promise<Draft> {
+  if (paths.length === 0) return { content: message, options: {} };
   const parts: Part[] = [text(message)];
   for (const path of paths) parts.push(await uploadFile(session, path, to));
-  return parts;
+  // The SDK finds mentions only in a message that is plain text.
+  return { content: parts, options: { mentions: extractMentions(message) } };
 }
 
 export type SavedFile = { readonly name: string; readonly digest: string } & (

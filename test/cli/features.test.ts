@@ -38,6 +38,20 @@ test("a managed agent starts, answers a direct message and stops", async () => {
   expect(await space.json("ps")).toEqual([]);
 });
 
+test("a post and a direct message have their mentions, with and without a file", async () => {
+  const file = join(space.root, "notes.txt");
+  writeFileSync(file, "notes");
+  await space.json("whoami", "--as", "carol");
+  for (const attachment of [[], ["--file", file]]) {
+    await space.json("send", "notes", "Over to @Carol", ...attachment);
+    await space.json("dm", "carol", "Over to @Carol", ...attachment);
+  }
+  const both = [{ mentions: ["carol"] }, { mentions: ["carol"] }];
+  expect(await space.json("history", "notes")).toMatchObject(both);
+  const received = await space.json("tail", "--dm", "--count", "2", "--as", "carol");
+  expect(received.filter((item) => "parts" in item)).toMatchObject(both);
+});
+
 test("a handle lends a command", async () => {
   await assign("com.example.echo");
   await space.json("actor", "grant", "echo", "--capability", "serve");

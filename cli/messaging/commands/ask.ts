@@ -74,9 +74,9 @@ async function ask(
     if (!namesAgent && REQUEST_OPTIONS.every((name) => options[name] === undefined))
       return askRole(session, out, who, text);
     const to = await findTarget(target, session, out, who);
-    const parts = await withFiles(session, text, destinationOf(to), options.file);
+    const { content } = await withFiles(session, text, destinationOf(to), options.file);
     const { thread, timeout: timeoutMs, idempotencyKey } = options;
-    const request = await session.request(to, parts, { thread, schema, timeoutMs, idempotencyKey });
+    const request = await session.request(to, content, { thread, schema, timeoutMs, idempotencyKey });
     if ((options.wait ?? options.stream ?? options.save) !== undefined)
       return waitAndPrint(session, request, out, options);
     const { id } = request;

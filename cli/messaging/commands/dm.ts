@@ -37,8 +37,8 @@ async function dm(
     const names = isUserSpace(target) ? await namesFor(session, [to]) : {};
     const name = who === to || personAddress(names, who) !== undefined ? undefined : who;
     const label = peerLabel({ id: to, name }, session.me.principal.owner, names);
-    const parts = await withFiles(session, text, { kind: "dm", to }, options.file);
-    printSent(out, await session.dm(to, parts), { to }, label);
+    const draft = await withFiles(session, text, { kind: "dm", to }, options.file);
+    printSent(out, await session.dm(to, draft.content, draft.options), { to }, label);
     const namesakes = Object.values(names).filter((each) => each !== label && each.replace(/-\d+$/, "") === label);
     if (namesakes.length > 0)
       out.note(`There is also ${namesakes.join(", ")}. See who is who with: cotal who --people`);

@@ -26,8 +26,9 @@ async function send(
   const text = await textArgument(words);
   const target = getTarget();
   const credentials = await memberCredentials(target, options, out);
-  const sent = await withSession({ target, credentials, out, isLongRunning: false }, async (session) =>
-    session.send(channel, await withFiles(session, text, { kind: "chat", channel }, options.file)),
-  );
+  const sent = await withSession({ target, credentials, out, isLongRunning: false }, async (session) => {
+    const draft = await withFiles(session, text, { kind: "chat", channel }, options.file);
+    return session.send(channel, draft.content, draft.options);
+  });
   printSent(out, sent, { channel }, `#${channel}`);
 }
