@@ -46,8 +46,9 @@ test("every suite runs and has its own result, and the worst decides", async () 
   });
 
   edit({ "api/add.js": add("a - b") });
-  expect(describeEvidence((await check()).evidence, undefined).slice(0, 3)).toEqual([
+  expect(describeEvidence((await check()).evidence, undefined).slice(0, 4)).toEqual([
     expect.stringMatching(/^Tests: FAILED .*\[1 passed, 1 failed\]: cd api && node --test: exit code 1$/),
+    '  Newly failing: "adds 1"',
     "  Suite: FAILED (cd api && node --test) [1 failed]: exit code 1",
     "  Suite: passed (cd web && node --test # the front end) [1 passed]",
   ]);
