@@ -12,8 +12,8 @@ import { newKey } from "../../../shared/core/keys/keys.ts";
 import { PERMISSION_VIOLATION_MESSAGE } from "../../../shared/daemon/process/permission-telemetry.ts";
 
 const ROOT = join(import.meta.dirname, "..", "..", "..");
-/** This process's identity as a Vitest worker, such as `VITEST_WORKER_ID`, and its suite. */
-const NOT_INHERITED = /^(?:VITEST|NODE_V8_COVERAGE|COTAL_TEST_THOROUGH|COTAL_TEST_REQUIRE_ALL)/;
+/** This process's identity as a Vitest worker, such as `VITEST_WORKER_ID`, and the settings of its run. */
+const NOT_INHERITED = /^(?:VITEST|NODE_V8_COVERAGE|COTAL_TEST_(?:THOROUGH|REQUIRE_ALL|DOCKER_SETUP))/;
 const RUNNER = join(ROOT, "scripts", "test.ts");
 const HEAD = `import { beforeAll, describe, expect, test } from "vitest";\n`;
 const PASSES = `test("a", () => {});`;
