@@ -88,7 +88,11 @@ test("a cancelled run whose clean-up fails", async () => {
 
 test("a run that keeps retrying a step", { timeout: 300_000 }, async () => {
   await space.served.drain();
-  const runId = await space.startRun('await cotal.call(cotal.input.endpoint, "echo", { text: "" }, { name: "echo" });');
+  // By default, the step would fail after half a minute, which can be before doctor has run.
+  const runId = await space.startRun(`
+    const retry = { attempts: 20, backoff: "250ms" };
+    await cotal.call(cotal.input.endpoint, "echo", { text: "" }, { name: "echo", retry });
+  `);
   await expectReported({
     doctor: `run ${runId}`,
     event: ["run.stuck", { runId }],
