@@ -14,7 +14,7 @@ import { readAllSteps, runsOf } from "../../../shared/workflows/client/runs.ts";
 import { PLAN_WORKFLOW, type PlanEdit } from "../../../shared/changes/contract/plan.ts";
 import type { Run, RunUsage } from "../../../shared/workflows/contract/shapes.ts";
 import { isRequestOf } from "../../workflows/run/held-agents.ts";
-import { detailOf, summaryOf } from "./text.ts";
+import { detailOf, mostUrgentDetail, summaryOf } from "./text.ts";
 import { BoardResult, type Progress, StoredTask } from "./updates.ts";
 
 export type BoardTask = StoredTask & { detail: string; usage: RunUsage | undefined; approvals: Approval[] };
@@ -82,7 +82,7 @@ export class PlanClient {
       const current: StoredTask = isHeld ? { ...stored, state: "needs-you" } : stored;
       const task = run.endedAt === undefined ? current : await this.#afterEnd(stored, child);
       const held =
-        child && (child.error?.message ?? agents.find((each) => each.run === child.runId && each.detail)?.detail);
+        child && (child.error?.message ?? mostUrgentDetail(agents.filter((each) => each.run === child.runId)));
       const detail = detailOf(task, this.#tasks, this.#progress, approvals[0]?.approval.prompt ?? held);
       return { ...task, detail, approvals, usage: usageOf(children) };
     });

@@ -1,10 +1,21 @@
 /** Describes a plan and its tasks. Work on an integration branch is never described as being on the user's. */
+import type { AgentInfo } from "../../../shared/agents/contract/manager-shapes.ts";
 import type { Run } from "../../../shared/workflows/contract/shapes.ts";
 import { plural } from "../../core/output/text.ts";
 import type { Progress, StoredTask } from "./updates.ts";
 
 const testCaveat = (tests: string | null | undefined): string =>
   tests === "passed" || tests === undefined ? "" : ` (tests: ${tests ?? "not run"})`;
+
+/** A task has room for the detail of one agent. A warning about an idle reviewer must not hide why the coder has stopped. */
+export function mostUrgentDetail(agents: readonly AgentInfo[]): string | undefined {
+  const withDetail = agents.filter(({ detail }) => Boolean(detail));
+  const held = withDetail.find(
+    ({ state, queuedSince }) => queuedSince !== undefined || (state !== "idle" && state !== "working"),
+  );
+  const working = withDetail.find(({ state }) => state === "working");
+  return (held ?? working ?? withDetail[0])?.detail;
+}
 
 /** `obstacle` is what holds up a task that is in progress. */
 export function detailOf(
