@@ -383,27 +383,31 @@ describe("locating the space", () => {
   });
 });
 
-test("PH.02: a missing store is reported with advice and recreated empty on request", async () => {
-  const lost = await startUnauditedSpace("--auth", "static");
-  onTestFinished(() => lost.stop());
-  process.kill(lost.pid("broker"), "SIGSTOP");
-  rmSync(join(lost.state, "broker", "store"), { recursive: true, force: true });
-  mkdirSync(join(lost.state, "broker", "store"));
-  process.kill(lost.pid("broker"), "SIGKILL");
-  const doctor = await eventually(
-    () => lost.run("doctor", "--json"),
-    (ran) => ran.out.includes("every stream of space main is missing"),
-  );
-  expect(doctor.code).toBe(5);
-  expect(doctor.items()).toContainEqual(
-    expect.objectContaining({
-      kind: "finding",
-      check: "store shape",
-      message: matching(/^every stream of space main is missing/),
-    }),
-  );
-  await lost.run("down");
-  await lost.json("space", "recreate-streams", "--all");
-  expect((await cli(["up", "--detach", "--state", lost.state])).code).toBe(0);
-  expect((await lost.run("doctor")).code).toBe(0);
-});
+// Doctor asks the broker itself if it has an operator's credential. In an open space, it asks the provisioner.
+test.each(["static", "open"])(
+  "PH.02: a missing store is reported, and recreated empty on request (%s)",
+  async (auth) => {
+    const lost = await startUnauditedSpace("--auth", auth);
+    onTestFinished(() => lost.stop());
+    process.kill(lost.pid("broker"), "SIGSTOP");
+    rmSync(join(lost.state, "broker", "store"), { recursive: true, force: true });
+    mkdirSync(join(lost.state, "broker", "store"));
+    process.kill(lost.pid("broker"), "SIGKILL");
+    const doctor = await eventually(
+      () => lost.run("doctor", "--json"),
+      (ran) => ran.out.includes("every stream of space main is missing"),
+    );
+    expect(doctor.code).toBe(5);
+    expect(doctor.items()).toContainEqual(
+      expect.objectContaining({
+        kind: "finding",
+        check: "store shape",
+        message: matching(/^every stream of space main is missing/),
+      }),
+    );
+    await lost.run("down");
+    await lost.json("space", "recreate-streams", "--all");
+    expect((await cli(["up", "--detach", "--state", lost.state])).code).toBe(0);
+    expect((await lost.run("doctor")).code).toBe(0);
+  },
+);

@@ -54,11 +54,7 @@ export async function check(context: SpaceContext) {
   const drift = await verifyStreams(context.store, specs);
   // The other checks need the streams.
   if (drift.some(isMissing))
-    return {
-      findings: drift.map((difference) => driftFinding(context.space, difference)),
-      clockSkewMs: 0,
-      checked: ["store shapes"],
-    };
+    return { findings: shapeFindings(context.space, drift), clockSkewMs: 0, checked: ["store shapes"] };
   const clockSkewMs = await clockSkew(context);
   const brokerNow = (): number => context.now() + clockSkewMs;
   const results = await Promise.all([
@@ -75,12 +71,7 @@ export async function check(context: SpaceContext) {
     disk(context),
     retention(context),
   ]);
-  const findings = [
-    ...drift.map((difference) => driftFinding(context.space, difference)),
-    ...results.flat(),
-    ...replicas,
-    ...clock(clockSkewMs),
-  ];
+  const findings = [...shapeFindings(context.space, drift), ...results.flat(), ...replicas, ...clock(clockSkewMs)];
   return { findings: findings.slice(0, MAX_FINDINGS), clockSkewMs, checked: CHECKED };
 }
 
@@ -92,9 +83,16 @@ function clock(skewMs: number): Finding[] {
 
 const isMissing = ({ field }: Drift): boolean => field === "stream";
 
+/** The missing streams share one finding, because they usually have one cause, such as an emptied store. */
+function shapeFindings(space: string, drift: readonly Drift[]): Finding[] {
+  const lost = drift.filter(isMissing).map(({ stream }) => stream);
+  const changed = drift.filter((each) => !isMissing(each)).map((each) => driftFinding(space, each));
+  if (lost.length === 0) return changed;
+  return [{ check: "store shape", level: "error", ...describeLoss(space, lost) }, ...changed];
+}
+
 function driftFinding(space: string, drift: Drift): Finding {
   const { stream } = drift;
-  if (isMissing(drift)) return { check: "store shape", level: "error", ...describeLoss(space, [stream]) };
   return {
     check: "store shape",
     level: "error",
