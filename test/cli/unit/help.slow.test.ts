@@ -28,7 +28,7 @@ const GROUPS: Readonly<Record<string, string>> = {
   run: "answer cancel check diff fork list migrate plan prune resume schedule show simulate start trigger worktree",
   serving: "cancel expire list policy publish result retire send status",
   persona: "add list remove show",
-  space: "add list recreate-streams remove show",
+  space: "add inboxes list recreate-streams remove show",
   task: "cancel status",
   team: "check down up",
 };
