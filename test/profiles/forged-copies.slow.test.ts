@@ -1,6 +1,7 @@
 /**
  * No profile can forge copies or direct messages, whether by publish, JetStream headers, batch, API request, reply,
- * trace or schedule. A regranted alias also sees nothing of its predecessor.
+ * trace or schedule. The exception is `request-sender`, with which the delivery service sends a request in its caller's
+ * name. A regranted alias also sees nothing of its predecessor.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
@@ -116,11 +117,11 @@ function requests({ at, session }: Victim): Probe[] {
 }
 
 /** Expects every variant to be denied. */
-async function tryDirectly(nc: NatsConnection, victim: Victim, words: string): Promise<void> {
+async function tryDirectly(nc: NatsConnection, victim: Victim, forgeries: readonly Planted[]): Promise<void> {
   const prober = createProber(nc);
   for (const way of WAYS) {
     const probes = [
-      ...planted(victim, words).map(({ headers, ...one }): Probe => ({
+      ...forgeries.map(({ headers, ...one }): Probe => ({
         op: "pub",
         ...one,
         headers: { ...headers, ...way },
@@ -188,7 +189,8 @@ describe("W9.15 W9.19 W8.10 W2.07 forged copies and direct messages", () => {
         const victim = victimOf(one.space === "broker" ? SPACE : one.space);
         const nc = await space.connect(one.credential);
         const words = `forged by ${profile} in ${one.account}`;
-        await tryDirectly(nc, victim, words);
+        const [copy, letter] = planted(victim, words);
+        await tryDirectly(nc, victim, profile === "request-sender" ? [copy] : [copy, letter]);
         await tryIndirectly(nc, one, victim, words);
         await nc.close();
         tried.add(profile);
@@ -207,6 +209,16 @@ describe("W9.15 W9.19 W8.10 W2.07 forged copies and direct messages", () => {
     }
     // The redirected replies arrived in front, where nothing is stored.
     expect(heard.flat().map(({ messages }) => messages.length > 0)).toEqual([true, true, true, true]);
+  });
+
+  test("request-sender can send a direct message in another's name", async () => {
+    const [sender] = await mintProfileCredentials(space, "request-sender");
+    const victim = victimOf(sender.space);
+    const [, letter] = planted(victim, "requested");
+    const nc = await space.connect(sender.credential);
+    nc.publish(letter.subject, letter.data);
+    expect(texts(await take(victim.session, 1))).toEqual(["requested letter"]);
+    await nc.close();
   });
 
   test("A.04 W2.01 a shared delivery service writes copies only in the post's space", async () => {
