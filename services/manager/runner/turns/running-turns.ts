@@ -79,6 +79,14 @@ export class RunningTurns {
     const turn = new Turn(this.#context, driver, inputs);
     if (inputs.some(({ kind, request }) => kind === "workflow" || request)) this.#lastRequested.set(driver, turn);
     driver.onQuestions?.((questions) => turn.ask(questions));
+    this.watchBackground(driver, thread);
+    const running = { turn, driver, release };
+    this.#turns.set(thread, running);
+    return running;
+  }
+
+  /** Follows what a conversation does between its turns. This may report a change before it returns. */
+  watchBackground(driver: Driver, thread?: Thread): void {
     driver.onBackground?.({
       text: (text) => void this.#lastRequested.get(driver)?.followUp(text),
       busy: (isBusy) => {
@@ -87,9 +95,6 @@ export class RunningTurns {
         this.#onChange();
       },
     });
-    const running = { turn, driver, release };
-    this.#turns.set(thread, running);
-    return running;
   }
 
   remove({ thread }: Turn, isToBeRepeated: boolean): void {

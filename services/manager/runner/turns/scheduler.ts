@@ -58,6 +58,8 @@ export class Scheduler {
       for (const turn of this.running.all()) turn.steer();
       this.#advance();
     });
+    // A program can be busy before its first turn, as when a terminal opens with a question.
+    this.running.watchBackground(driver);
     driver.watchHealth?.(({ outage, skills }) => {
       if (this.#serverOutage !== undefined && outage === undefined) this.#retry = undefined;
       this.#serverOutage = outage;
