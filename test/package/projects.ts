@@ -79,7 +79,9 @@ export function testProjects(...names: (keyof typeof PROJECTS)[]): void {
 
         // The second round changes nothing.
         const breaking = startTask({ turns: [project.breaking] });
-        expect(await breaking.answer("s")).toMatch(/Tests: FAILED.*\n *Before the change: passed/);
+        expect(await breaking.answer("s")).toMatch(
+          /Tests: FAILED.*\n(?: *Newly failing: .*\n)? *Before the change: passed/,
+        );
         expect(await breaking.exitCode()).toBe(1);
         expect(breaking.screen()).not.toContain("Tests: passed");
         expect([git(cwd, "rev-parse", "HEAD~"), git(cwd, "status", "--porcelain")]).toEqual([start, status]);
