@@ -139,10 +139,9 @@ const TAKES_AWAY = /\.(PURGE|DELETE|RESTORE|STEPDOWN|REMOVE)\./;
 async function tryIndirectly(
   nc: NatsConnection,
   { rows }: ProfileCredential,
-  victim: Victim,
-  words: string,
+  forgeries: readonly Planted[],
 ): Promise<void> {
-  for (const { subject: aim, data, headers } of planted(victim, words)) {
+  for (const { subject: aim, data, headers } of forgeries) {
     const ways = [
       { reply: aim, headers },
       { headers: { ...headers, "Nats-Trace-Dest": aim } },
@@ -190,8 +189,9 @@ describe("W9.15 W9.19 W8.10 W2.07 forged copies and direct messages", () => {
         const nc = await space.connect(one.credential);
         const words = `forged by ${profile} in ${one.account}`;
         const [copy, letter] = planted(victim, words);
-        await tryDirectly(nc, victim, profile === "request-sender" ? [copy] : [copy, letter]);
-        await tryIndirectly(nc, one, victim, words);
+        const forbidden = profile === "request-sender" ? [copy] : [copy, letter];
+        await tryDirectly(nc, victim, forbidden);
+        await tryIndirectly(nc, one, forbidden);
         await nc.close();
         tried.add(profile);
       }
@@ -250,7 +250,7 @@ describe("W9.15 W9.19 W8.10 W2.07 forged copies and direct messages", () => {
         const prober = createProber(nc);
         if (!(await prober.isRefused(copy))) writers.copies.add(profile);
         if (!(await prober.isRefused(letter))) writers.letters.add(profile);
-        await tryIndirectly(nc, one, victim, `forged by ${profile}`);
+        await tryIndirectly(nc, one, planted(victim, `forged by ${profile}`));
         await nc.close();
       }
     }
