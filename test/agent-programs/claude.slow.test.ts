@@ -82,7 +82,7 @@ describeBehaviours("claude", (agents) => {
     },
   );
 
-  test.runIf(TESTS_SANDBOX)("in a sandbox, it shares renewals of its login with the user", async () => {
+  test.runIf(TESTS_SANDBOX)("in a sandbox, it shares login renewals with the user", { tags: "long" }, async () => {
     const { home, model } = agents().machine;
     const file = join(home, ".claude/.credentials.json");
     const login = (accessToken: string) =>

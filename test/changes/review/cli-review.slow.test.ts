@@ -114,7 +114,7 @@ test("an agent asks for a review through MCP, once it has the capabilities", asy
   expect(result.notes).toContainEqual(expect.stringContaining("the reviewer may be your own program"));
 }, 300_000);
 
-test("an agent is told that its own program reviews, whatever its actor and the persona are called", async () => {
+test("an agent is told that its own program reviews, whatever the names are", { tags: "long" }, async () => {
   const command = [process.execPath, join(import.meta.dirname, "../../support/agents/coding-agent.mjs"), "{}"];
   const persona = `---\n${JSON.stringify({ agent: "gemini", command })}\n---\n`;
   commitFiles(cwd, { ...PARTIAL_FIX, "median.js": CORRECT, ".cotal/agents/critic.md": persona });
@@ -127,39 +127,43 @@ test("an agent is told that its own program reviews, whatever its actor and the 
   let [result] = await agent.rows("review", { id });
   while (result.next !== undefined) [result] = await agent.rows("review", { id });
   expect(result.report).toContain("The coder's own program (gemini) is the reviewer");
-}, 300_000);
+});
 
-test("of three attempts whose shortest is wrong a right one ranks first, and a reviewer's test lands with its fix", async () => {
-  const write = (files) =>
-    Object.entries(files)
-      .map(([path, text]) => `echo ${btoa(text)} | base64 -d > ${path}`)
-      .join("; ");
-  const helper = `${CORRECT}export const mean = () => 1;\n`;
-  const ownNames = nodeTest("assert.equal(median([3, 2, 1, 0, 4]), 2 * mean())", "mean, median");
-  const attempts = `case $PWD in
+test(
+  "of three attempts whose shortest is wrong a right one ranks first, and a reviewer's test lands with its fix",
+  { tags: "long", timeout: 600_000 },
+  async () => {
+    const write = (files) =>
+      Object.entries(files)
+        .map(([path, text]) => `echo ${btoa(text)} | base64 -d > ${path}`)
+        .join("; ");
+    const helper = `${CORRECT}export const mean = () => 1;\n`;
+    const ownNames = nodeTest("assert.equal(median([3, 2, 1, 0, 4]), 2 * mean())", "mean, median");
+    const attempts = `case $PWD in
     *attempt-1) ${write(PARTIAL_FIX)} ;;
     *attempt-2) ${write({ "median.js": helper, "test/mean.test.js": `${ownNames}\n\n` })} ;;
     *attempt-3) ${write({ "median.js": `${CORRECT}\n`, "test/sorts.test.js": nodeTest("assert.equal(median([10, 11, 9]), 10)") })} ;;
   esac`;
-  const empty = { path: "test/empty.test.js", code: nodeTest("assert.throws(() => median([]))") };
-  const turns = [
-    attempts,
-    { "median.js": CORRECT.replace("  return", '  if (!numbers.length) throw new Error("empty");\n  return') },
-  ];
-  const reviews = [refusal({ ...findingWith("true"), test: empty })];
-  const terminal = inTerminal(...plannedTask({ turns, reviews }), "--attempts", "3");
+    const empty = { path: "test/empty.test.js", code: nodeTest("assert.throws(() => median([]))") };
+    const turns = [
+      attempts,
+      { "median.js": CORRECT.replace("  return", '  if (!numbers.length) throw new Error("empty");\n  return') },
+    ];
+    const reviews = [refusal({ ...findingWith("true"), test: empty })];
+    const terminal = inTerminal(...plannedTask({ turns, reviews }), "--attempts", "3");
 
-  const pick = await terminal.answer("p");
-  expect(pick).toMatch(/Pick attempt 3.*\s+Attempt 3.*\s+Attempt 2.*\s+Attempt 1.*tests passed/);
-  expect(pick).toMatch(
-    /On attempt 3 +pass +not comparable +\(its own\)\n[^]*On attempt 1 +\(its own\) +not comparable +FAIL/,
-  );
-  expect(await terminal.answer("y")).toMatch(/the reviewer's test fails[^]*Reproduced, and fixed: median.js:2/);
-  expect([await terminal.exitCode(), git(cwd, "diff", "--name-only", "main")]).toEqual([
-    0,
-    "median.js\ntest/empty.test.js\ntest/sorts.test.js",
-  ]);
-}, 600_000);
+    const pick = await terminal.answer("p");
+    expect(pick).toMatch(/Pick attempt 3.*\s+Attempt 3.*\s+Attempt 2.*\s+Attempt 1.*tests passed/);
+    expect(pick).toMatch(
+      /On attempt 3 +pass +not comparable +\(its own\)\n[^]*On attempt 1 +\(its own\) +not comparable +FAIL/,
+    );
+    expect(await terminal.answer("y")).toMatch(/the reviewer's test fails[^]*Reproduced, and fixed: median.js:2/);
+    expect([await terminal.exitCode(), git(cwd, "diff", "--name-only", "main")]).toEqual([
+      0,
+      "median.js\ntest/empty.test.js\ntest/sorts.test.js",
+    ]);
+  },
+);
 
 test("review --fix starts a coder, whose dispute the person decides", { tags: "long", timeout: 600_000 }, async () => {
   commitFiles(cwd, PARTIAL_FIX);
