@@ -33,10 +33,11 @@ export const FIXED_FILES: readonly string[] = [
   "test/identity/edge.slow.test.ts",
 ];
 
-export const FIXED_BUDGET_SECONDS = 13 * 60;
-export const SLICE_BUDGET_SECONDS = 14 * 60;
+/** With three minutes for the installation and the checks, the two budgets add up to the 30 minutes of `.ci/run`. */
+export const FIXED_BUDGET_SECONDS = 15 * 60;
+export const SLICE_BUDGET_SECONDS = 12 * 60;
 /** A slice takes no more files beyond this, which leaves room for its files to grow. */
-const SLICE_TARGET_SECONDS = 12 * 60;
+const SLICE_TARGET_SECONDS = 10 * 60;
 
 /** These run one file at a time, on a quiet machine. */
 const FULL_RUN_ONLY: readonly ProjectName[] = ["container-long", "solo"];
@@ -120,6 +121,8 @@ function firstSliceWithRoom(schedule: Durations, file: string): number {
     const others = filesInSlice(schedule, slice).filter((other) => other !== file);
     if (others.length === 0) return slice;
     const hasGroup = others.some((other) => groupOf(other) === groupOf(file));
-    if (hasGroup && estimateSeconds(schedule, [...others, file]) <= SLICE_TARGET_SECONDS) return slice;
+    // A file that is longer than the target still leaves room for others to run beside it.
+    const limit = Math.max(SLICE_TARGET_SECONDS, ...others.map((other) => plannedSeconds(schedule, other)));
+    if (hasGroup && estimateSeconds(schedule, [...others, file]) <= limit) return slice;
   }
 }

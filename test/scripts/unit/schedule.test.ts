@@ -5,10 +5,15 @@ import type { Entry } from "../../../scripts/test/durations.ts";
 import { FIXED_FILES, filesInSlice, scheduleOf, sliceNumbers } from "../../../scripts/test/schedule.ts";
 
 const FILES = Array.from({ length: 10 }, (_, index) => `test/m${index}.long.test.ts`);
-const RECORDED = scheduleOf(FILES, new Map(), new Map(FILES.map((file) => [file, 360])));
+const RECORDED = scheduleOf(FILES, new Map(), new Map(FILES.map((file) => [file, 300])));
 
-test("a slice takes files until it has twelve minutes", () => {
+test("a slice takes files until it has ten minutes", () => {
   expect(sliceNumbers(RECORDED).map((slice) => filesInSlice(RECORDED, slice).length)).toEqual([0, 6, 4]);
+});
+
+test("a file of over ten minutes shares its slice with those that fit beside it", () => {
+  const schedule = scheduleOf(FILES, new Map(), new Map(FILES.map((file, index) => [file, index === 0 ? 700 : 300])));
+  expect(filesInSlice(schedule, 2)).toEqual(FILES.slice(0, 5));
 });
 
 test("a new file gets a slice and no duration, and moves no other file", () => {
@@ -18,7 +23,7 @@ test("a new file gets a slice and no duration, and moves no other file", () => {
 
 test.each([
   [400, 2],
-  [800, 4],
+  [700, 4],
 ])("a file that now takes %i s is in slice %i, and moves no other file", (seconds, slice) => {
   const file = "test/m1.long.test.ts";
   expect(scheduleOf(FILES, RECORDED, new Map([[file, seconds]]))).toEqual(
@@ -34,7 +39,7 @@ function problemsWith(entries: Readonly<Record<string, Entry>>, slice = "1"): re
 }
 
 test.each([
-  ["test/a.test.ts", 900, "The fixed part takes"],
+  ["test/a.test.ts", 1000, "The fixed part takes"],
   ["test/a.slow.test.ts", 900, "Slice 2 takes 900 s"],
   ["test/a/unit/deeper/a.test.ts", 1, "belongs to no project"],
   ["shared/a.test.ts", 1, "belongs to no project"],
