@@ -1,4 +1,5 @@
 /** Changes to a project whose tests already fail. */
+import { expect } from "vitest";
 import { describeEvidence } from "../../../shared/changes/contract/evidence-text.ts";
 import type { Files } from "../../support/changes/repository.ts";
 import { checkedProject } from "./checked-project.ts";
@@ -38,3 +39,25 @@ export const CALC_TESTS = [
   'it("adds", () => assert.equal(add(1, 2), 3));',
   "",
 ].join("\n");
+
+type Compared = Awaited<ReturnType<typeof compare>>;
+
+/** Expects that the change only fixes `halves`, and that `breaking` then also breaks `adds`. */
+export async function expectFixThenBreak(
+  project: Compared,
+  nameOf: (test: string) => string,
+  breaking: Record<string, string>,
+) {
+  expect(project.found, `It printed: ${project.printed}`).toEqual({
+    status: "failed",
+    result: "no-new-failures",
+    fixed: [nameOf("halves")],
+    stillFailing: [nameOf("doubles")],
+  });
+  expect(project.tests?.after?.lines).toMatchObject({ ran: 1, total: 1 });
+  project.edit(breaking);
+  expect((await project.check()).evidence?.tests).toMatchObject({
+    failsAsBefore: false,
+    byName: { result: "new-failures", newlyFailing: { names: [nameOf("adds")] }, fixed: { count: 1 } },
+  });
+}
