@@ -33,6 +33,8 @@ export async function runVitest({ files, isThorough, vitestArgs }: Batch, stop: 
         [REPORT_FILE]: reportFile,
         [PRINTED_FOLDER]: outputs,
         [ADMISSION_FOLDER]: admission,
+        // For `stopLeftovers`. The name has no prefix, because `cotal up --detach` does not pass on `COTAL_` variables.
+        TEST_RUN_DIRECTORY: `${directory}/`,
         TMPDIR: memory ?? tmpdir(),
         COTAL_TEST_WORKTREES: join(directory, "worktrees"),
         COTAL_TEST_THOROUGH: isThorough ? "1" : "",
