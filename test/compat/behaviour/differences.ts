@@ -167,6 +167,20 @@ const IN_MANUALS: readonly Difference[] = [
       ["2 files changed, +2 -1", "3 files changed, +3 -1"],
     ],
   },
+  {
+    releases: [SIXTH_RELEASE],
+    file: "docs/tutorial.md",
+    kind: "corrected result",
+    reason:
+      "No test takes one branch of the second task's line, so the line ran only partly. The coder gets one more turn, in which the scripted agent writes a note to a third file.",
+    edits: [
+      [
+        "1 of 1 changed line ran.\n    Before the change: passed",
+        "0 of 1 changed line ran completely. Partly ran: cart.js:2\n    Before the change: passed",
+      ],
+      ["2 files changed, +2 -1", "3 files changed, +3 -1"],
+    ],
+  },
 ];
 
 export const DIFFERENCES = [...IN_CLI_TESTS, ...IN_MANUALS];
