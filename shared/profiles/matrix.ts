@@ -222,7 +222,8 @@ export const PROFILES = {
     accounts: [Auth],
     trusted: true,
     lifeSeconds: CredentialLifetime.Host,
-    replyWithinSeconds: 10,
+    // The service accepts a request that is 12 seconds old, by a clock that may be 10 behind, and may take 8 to answer.
+    replyWithinSeconds: 30,
     rows: authCalloutRows,
   }),
   "auth-ledger": built<HolderScope>({

@@ -31,6 +31,8 @@ const MOST_MB = 20;
 /** The per-minute limit on rejection logs across all spaces (`services/auth/main.ts`), plus a margin. */
 const LINES_A_MINUTE = 120;
 const OTHER_LINES = 50;
+/** The largest requests take five minutes on two busy cores. */
+const TIMEOUT_MS = 900_000;
 
 /** Fits in a CONNECT line, which is limited to 64 KiB. */
 const JUNK_BEARERS: Readonly<Record<string, () => Readonly<Record<string, string>>>> = {
@@ -111,7 +113,7 @@ describe("the callout", () => {
     async (kind) => {
       await expectBounded(kind, (count) => callout.send(kind, count, keys));
     },
-    300_000,
+    TIMEOUT_MS,
   );
 
   test.each(Object.entries(JUNK_BEARERS))(
@@ -124,7 +126,7 @@ describe("the callout", () => {
         }),
       );
     },
-    300_000,
+    TIMEOUT_MS,
   );
 });
 
@@ -169,22 +171,26 @@ describe.each(Object.entries(SERVERS))("%s", (server, { routes, at }) => {
       console.log(JSON.stringify(Object.fromEntries(statuses)));
       expect([...statuses.keys()]).not.toContain("500");
     },
-    300_000,
+    TIMEOUT_MS,
   );
 
-  test("unfinished request bodies are closed without leaking", async () => {
-    const [{ method, path } = { method: "GET", path: "/livez" } as const] = routes;
-    const junk = junkHttp({ ...at(), method, path });
-    const twice = async (): Promise<void> => {
-      for (let wave = 0; wave < 2; wave += 1) await junk.slow(SLOW);
-    };
-    await twice();
-    const before = await memory.collectedMiB();
-    await twice();
-    const after = await memory.collectedMiB();
-    junk.close();
-    console.log(`${server}, slow bodies: ${before.toFixed(1)} MiB, then ${after.toFixed(1)} MiB`);
-    expect(Math.abs(after - before) * 1.048_576).toBeLessThan(MOST_MB);
-    await expectHonestPeopleComeIn();
-  }, 300_000);
+  test(
+    "unfinished request bodies are closed without leaking",
+    async () => {
+      const [{ method, path } = { method: "GET", path: "/livez" } as const] = routes;
+      const junk = junkHttp({ ...at(), method, path });
+      const twice = async (): Promise<void> => {
+        for (let wave = 0; wave < 2; wave += 1) await junk.slow(SLOW);
+      };
+      await twice();
+      const before = await memory.collectedMiB();
+      await twice();
+      const after = await memory.collectedMiB();
+      junk.close();
+      console.log(`${server}, slow bodies: ${before.toFixed(1)} MiB, then ${after.toFixed(1)} MiB`);
+      expect(Math.abs(after - before) * 1.048_576).toBeLessThan(MOST_MB);
+      await expectHonestPeopleComeIn();
+    },
+    TIMEOUT_MS,
+  );
 });

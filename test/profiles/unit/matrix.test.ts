@@ -745,7 +745,7 @@ describe("the daemons' profiles", () => {
       "auth sub $SYS.REQ.USER.AUTH",
     ]);
     expect(rowsOf("auth-callout").at(-1)).toMatchObject({ queue: "callout" });
-    expect(PROFILES["auth-callout"].replyWithinSeconds).toBe(10);
+    expect(PROFILES["auth-callout"].replyWithinSeconds).toBe(30);
     const others = BUILT.filter((name) => "replyWithinSeconds" in PROFILES[name]);
     expect(others).toEqual(["auth-callout", "jetstream-responder"]);
   });

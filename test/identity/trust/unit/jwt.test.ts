@@ -59,7 +59,7 @@ describe("minting", () => {
       });
       expect(claims.nats.bearer_token ?? false).toBe(false);
       // `resp` denies publishing by default and allows replies to any subject. Only two profiles have it.
-      const resp = { "auth-callout": { max: 1, ttl: 10e9 }, "jetstream-responder": { max: 1001, ttl: 30e9 } }[name];
+      const resp = { "auth-callout": { max: 1, ttl: 30e9 }, "jetstream-responder": { max: 1001, ttl: 30e9 } }[name];
       expect(claims.nats.resp).toEqual(resp);
       expect(claims.nats.pub).toEqual(resp && permissions.pub.allow.length === 0 ? undefined : permissions.pub);
     },
