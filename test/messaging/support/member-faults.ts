@@ -1,6 +1,6 @@
 /** Checks what members received against CHAT posts, DLV copies, membership rows and observed acks (§4, §7, §8). */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { AckBody } from "../../../shared/core/contract/broker-subjects.ts";
+import { AckBody, jsApi } from "../../../shared/core/contract/broker-subjects.ts";
 import { dlvDurable } from "../../../shared/core/contract/names.ts";
 import type { ShownMessage } from "./member-process.ts";
 import { dump } from "../../support/broker/raw-jetstream.ts";
@@ -9,8 +9,13 @@ import type { Minted } from "../../support/spaces/clients.ts";
 
 export type StoredPost = { readonly seq: number; readonly channel: string; readonly id: string };
 
-/** An observed ack, with its durable and DLV sequence. */
-export type ObservedAck = { readonly durable: string; readonly copy: number; readonly at: bigint };
+/** An observed ack, with its durable and DLV sequence. The ack of a page also covers every earlier copy. */
+export type ObservedAck = {
+  readonly durable: string;
+  readonly copy: number;
+  readonly isPage: boolean;
+  readonly at: bigint;
+};
 
 export type FaultReport = { readonly faults: readonly string[]; readonly copies: number; readonly again: number };
 
@@ -21,7 +26,16 @@ export function watchAcks(store: NatsConnection): readonly ObservedAck[] {
     callback: (error, { subject, data }) => {
       if (error !== null || !isDone(new TextDecoder().decode(data))) return;
       const [, , , durable = "", , copy] = subject.split(".");
-      acks.push({ durable, copy: Number(copy), at: process.hrtime.bigint() });
+      acks.push({ durable, copy: Number(copy), isPage: false, at: process.hrtime.bigint() });
+    },
+  });
+  // A member with a large backlog reads it in pages, and the delivery service moves its durable past each handled page.
+  store.subscribe(jsApi.consumerReset("DLV_main", "*"), {
+    callback: (error, request) => {
+      if (error !== null) return;
+      const durable = request.subject.split(".").at(-1) ?? "";
+      const { seq } = request.json<{ seq: number }>();
+      acks.push({ durable, copy: seq - 1, isPage: true, at: process.hrtime.bigint() });
     },
   });
   return acks;
@@ -81,10 +95,14 @@ export async function faultsOf(seen: Observations, who: Minted, shown: readonly 
   const idOf = new Map(copies.map(({ seq, source }) => [seq, idAt.get(source) ?? ""]));
   const durable = dlvDurable(who.view.principal, who.view.uid);
   const ackedAt = new Map<string, bigint>();
-  for (const { copy, at } of acks.filter((one) => one.durable === durable)) {
-    const id = idOf.get(copy) ?? `copy ${copy}`;
-    if (!ackedAt.has(id)) ackedAt.set(id, at);
-    if (!(byId.get(id) ?? []).some((one) => one.at < at)) fault("acknowledged before it was shown", [id]);
+  for (const { copy, isPage, at } of acks.filter((one) => one.durable === durable)) {
+    const covered = isPage ? [...idOf.keys()].filter((seq) => seq <= copy) : [copy];
+    for (const seq of covered) {
+      const id = idOf.get(seq) ?? `copy ${seq}`;
+      if (ackedAt.has(id)) continue;
+      ackedAt.set(id, at);
+      if (!(byId.get(id) ?? []).some((one) => one.at < at)) fault("acknowledged before it was shown", [id]);
+    }
   }
   // The early-ack check is meaningful only if most acks were observed. Some are missed during broker crashes.
   if (ackedAt.size * 2 < copies.length) fault("acks that were seen, of copies", [`${ackedAt.size}/${copies.length}`]);
