@@ -11,6 +11,7 @@ const FIRST = 5000;
 const ORDER = 1000;
 
 async function comeIn(setup: CalloutSetup, count: number): Promise<void> {
+  await setup.renewBearers();
   // On a busy machine some logins time out and are retried.
   for (let done = 0; done < count; done += ORDER)
     await setup.connects("ours", { count: ORDER, inFlight: 32, again: 9 });

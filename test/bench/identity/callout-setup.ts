@@ -38,6 +38,8 @@ export type CalloutSetup = {
   readonly services: readonly AuthService[];
   readonly connects: (side: SideName, order: Order & { readonly again?: number }) => Promise<Taken>;
   readonly exchanges: (side: SideName, order: Order) => Promise<Taken>;
+  /** Gives the clients new bearer tokens, which last 15 minutes. */
+  readonly renewBearers: () => Promise<void>;
   /** Adds a process to each side to share the load. */
   readonly addResponder: () => Promise<void>;
   readonly close: () => Promise<void>;
@@ -97,13 +99,16 @@ export async function openCalloutSetup(
     const bodies = [...tokens.values()].flatMap((idToken) =>
       Array.from({ length: crowd.actors }, (_, at) => ({ space: OURS, idToken, actor: `agent_${at}` })),
     );
-    const answers = await signIn(first, bodies);
     const load = child("callout-load.ts");
     const tell = (told: Load): Promise<unknown> => ask(load, told.kind, told);
-    const seats: Seat[] = answers.map(({ bearer, lifecycleUid: uid }) => ({ bearer, uid }));
-    await tell({ kind: "seats", seats });
+    const renewBearers = async (): Promise<void> => {
+      const answers = await signIn(first, bodies);
+      const seats: Seat[] = answers.map(({ bearer, lifecycleUid: uid }) => ({ bearer, uid }));
+      await tell({ kind: "seats", seats });
+      sides.ours = { ...sides.ours, sentinel: answers[0]?.sentinel ?? "" };
+    };
+    await renewBearers();
 
-    sides.ours = { ...sides.ours, sentinel: answers[0]?.sentinel ?? "" };
     const texts = bodies.map((body) => JSON.stringify(body));
     const { port } = space.broker;
     return {
@@ -112,6 +117,7 @@ export async function openCalloutSetup(
         (await tell({ kind: "connects", port, sentinel: sides[side].sentinel, ...order })) as Taken,
       exchanges: async (side, order) =>
         (await tell({ kind: "exchanges", listeners: sides[side].listeners, bodies: texts, ...order })) as Taken,
+      renewBearers,
       addResponder: async () => {
         await addOurs();
         await addBare();
@@ -137,7 +143,7 @@ function settings(proof: Pick<BareSetup, "issuer" | "audience" | "jwks">): Reado
   };
 }
 
-/** Runs each user's first exchange, which creates the actors. */
+/** Runs an exchange for each actor. The first one creates the actor. */
 async function signIn(service: AuthService, bodies: readonly object[]): Promise<ExchangeAnswer[]> {
   const answers: ExchangeAnswer[] = [];
   const once = async (body: object): Promise<number> => {
