@@ -16,15 +16,6 @@ describe.runIf(TESTS_MACHINES)("two managers of one repository", { timeout: 600_
 
   test("twelve tasks finish where there is room for four", () => expectTwelveTasksToFinish(space, 400_000));
 
-  test("a task that waits for an answer gives its slots to the next", async () => {
-    await space.addMachine({ COTAL_MANAGER_CAPACITY: "2" });
-    const runs = await startCopies(space, 2);
-    for (const run of runs) await space.question(run, "Open a pull request");
-    expect((await space.agents.list()).agents).toHaveLength(4);
-    for (const run of runs) await space.approve(run, "Open a pull request");
-    for (const run of runs) await space.complete(run);
-  });
-
   test("a queued task names its lost manager, and waits for another beside one that only forwards", async () => {
     const lost = await space.addMachine(SMALL);
     const first = await space.begin("do", scriptedTask("holder").text, "--pr");
@@ -60,5 +51,19 @@ describe.runIf(TESTS_MACHINES)("two managers of one repository", { timeout: 600_
       expect((await space.machineOf(run)).id).toBe(large.id);
     }
     await expect.poll(() => small.metric("queued_tasks"), PATIENT).toBe(0);
+  });
+});
+
+describe.runIf(TESTS_MACHINES)("agents that can reopen their conversations", { timeout: 600_000 }, () => {
+  beforeAll(async () => void (space = await startMachines({}, { agentsCanReopen: true })));
+  afterAll(() => space?.stop());
+
+  test("a task that waits for an answer gives its slots to the next", async () => {
+    await space.addMachine({ COTAL_MANAGER_CAPACITY: "2" });
+    const runs = await startCopies(space, 2);
+    for (const run of runs) await space.question(run, "Open a pull request");
+    expect((await space.agents.list()).agents).toHaveLength(4);
+    for (const run of runs) await space.approve(run, "Open a pull request");
+    for (const run of runs) await space.complete(run);
   });
 });

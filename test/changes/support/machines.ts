@@ -28,9 +28,9 @@ export type Machines = Awaited<ReturnType<typeof startMachines>>;
 export type Machine = Awaited<ReturnType<Machines["addMachine"]>>;
 
 /** `settings` are for every manager. */
-export async function startMachines(settings: Env = {}) {
+export async function startMachines(settings: Env = {}, { agentsCanReopen = false } = {}) {
   return extend(await createLocalSpace(), async (space) => {
-    const project = await addProject(space);
+    const project = await addProject(space, agentsCanReopen);
     return { project, ...project, ...(await addMachines(space, project, settings)) };
   });
 }
@@ -46,7 +46,7 @@ export async function restoreMachines({ project }: Machines, backup: string, set
 }
 
 /** The tests of `alice/shop` fail while it has `one.txt` without `two.txt`, so `twoRounds` needs its second turn. */
-async function addProject({ root, defer }: LocalSpace) {
+async function addProject({ root, defer }: LocalSpace, agentsCanReopen: boolean) {
   const gitea = await startGitea();
   defer(gitea.stop);
   const gates = createGates(join(root, "gates"));
@@ -64,7 +64,8 @@ async function addProject({ root, defer }: LocalSpace) {
     git(clone, "push", remoteOf(name), "HEAD:refs/heads/main");
   }
   git(clone, "remote", "add", "origin", remoteOf("shop"));
-  const command = ["/bin/sh", "-c", `${gates.script("start")}; exec ${process.execPath} ${AGENT}`];
+  const agent = `exec env CAN_REOPEN=${agentsCanReopen} ${process.execPath} ${AGENT}`;
+  const command = ["/bin/sh", "-c", `${gates.script("start")}; ${agent}`];
   const persona = `---\n${JSON.stringify({ command })}\n---\n`;
   writeFiles(root, {
     token: bot.token,

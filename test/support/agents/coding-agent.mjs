@@ -11,6 +11,7 @@
 //   reply:    its final text for any other question, which it then answers without a tool
 //   memory:   the start of the paths of files in which each conversation outlasts the process
 // The plan can instead be its argument. Scripts have the prompt in $PROMPT.
+// With CAN_REOPEN=true, it offers to reopen its conversation, so a manager may put it on standby.
 import { spawnSync } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -75,7 +76,7 @@ async function takeTurn({ sessionId, prompt }) {
 }
 
 const METHODS = {
-  initialize: () => ({ protocolVersion: 1, agentCapabilities: {} }),
+  initialize: () => ({ protocolVersion: 1, agentCapabilities: { loadSession: process.env.CAN_REOPEN === "true" } }),
   "session/new": () => ({ sessionId: randomUUID() }),
   "session/prompt": takeTurn,
 };
