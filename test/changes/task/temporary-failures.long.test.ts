@@ -76,7 +76,7 @@ test.runIf(TESTS_GITEA)("tasks wait while the forge is down at their start, and 
   const input = { task: TASK[1], coder: "planned", reviewer: "planned", check: null, pr: true };
   const [run] = await space.json("run", "start", DO, "--input", JSON.stringify(input), "--detach", "--space", "main");
   const triggered = inTerminal("run", "show", String(run?.["runId"]), "--follow");
-  await Promise.all([typed.next("Trying again"), triggered.next("forge is unavailable"), sleep(60_000)]);
+  await Promise.all([typed.next("trying again"), triggered.next("forge is unavailable"), sleep(60_000)]);
   await expect.poll(async () => (await space.run("doctor")).out, PATIENCE).toContain("1 step of a run waits");
   link.block(false);
 
@@ -93,7 +93,7 @@ test("cotal do waits for a login that times out", async () => {
   const { up, inTerminal, whileFrozen } = await createProject();
   await up();
   const terminal = inTerminal(...TASK);
-  await whileFrozen("auth", () => terminal.next("Trying again"));
+  await whileFrozen("auth", () => terminal.next("trying again"));
   await terminal.answer("y");
   expect(await terminal.exitCode()).toBe(0);
 });
@@ -102,7 +102,7 @@ test("cotal do waits for a manager that does not answer", async () => {
   const { up, inTerminal, whileFrozen } = await createProject();
   await up();
   const terminal = inTerminal(...TASK);
-  await whileFrozen("manager", () => terminal.next("Trying again"));
+  await whileFrozen("manager", () => terminal.next("trying again"));
   await terminal.answer("y");
   expect(await terminal.exitCode()).toBe(0);
 });
