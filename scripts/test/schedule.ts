@@ -43,6 +43,7 @@ const SLICE_TARGET_SECONDS = 10 * 60;
 const FULL_RUN_ONLY: readonly ProjectName[] = ["container-long", "solo"];
 /** These repeat one operation for many minutes, so each would take most of a slice. */
 const SOAK_FILES: readonly string[] = [
+  "test/agents/many-spawns.long.test.ts",
   "test/identity/auth-junk.long.test.ts",
   "test/identity/auth-memory.long.test.ts",
   "test/workflows/many-failed.long.test.ts",

@@ -6,12 +6,7 @@ import { launcherPaths } from "../../shared/local/state-folder.ts";
 import { ProbedService } from "../../shared/sdk/index.ts";
 import { cli, including, processesUsing } from "../support/programs/cli.ts";
 import { personaText, sigkill, startManagedSpace, untilAgent } from "../support/spaces/managed-space.ts";
-import {
-  expectAdoptionAfterKill,
-  expectNoLeaks,
-  expectNothingLeft,
-  expectOnlyListedRunners,
-} from "./support/manager-scenarios.ts";
+import { expectAdoptionAfterKill, expectNothingLeft, expectOnlyListedRunners } from "./support/manager-scenarios.ts";
 import { sleep } from "../support/programs/process-usage.ts";
 
 vi.setConfig({ testTimeout: 900_000 });
@@ -25,10 +20,6 @@ const start: typeof startManagedSpace = async (...args) => {
 
 test("all of 30 agents survive SIGKILL of the manager and are adopted", async () => {
   await expectAdoptionAfterKill(await start(), 30);
-});
-
-test("500 spawns and despawns leak no process, consumer or file", async () => {
-  await expectNoLeaks(await start(), 500);
 });
 
 test("spawns and despawns complete when the manager is killed part-way", async () => {

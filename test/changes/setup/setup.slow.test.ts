@@ -1,4 +1,4 @@
-/** The inferred setup with npm and Debian's Python. `setup.long.test.ts` has the other tools. */
+/** The inferred setup with npm and Debian's Python. The long files beside it have the other tools. */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
