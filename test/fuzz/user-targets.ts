@@ -136,7 +136,7 @@ export const USER_TARGETS: Targets = {
   cron: { seeds: ["*/5 9-17 1,L * MON-FRI"], parse: ({ text }) => nextTick({ cron: text, timeZone: "UTC" }, 1.7e12) },
   persona: {
     seeds: [PERSONA],
-    regressions: [`---\nx: { ${"a: ".repeat(10_000)}1 }\n---\n`],
+    regressions: [`---\nx: { ${"a: ".repeat(10_000)}1 }\n---\n`, `---\na: &a [b]\nb: *a\n${"c\n".repeat(30_000)}---\n`],
     parse: ({ text }) => parsePersona(text, "coder.md"),
   },
   checklist: {
@@ -159,6 +159,7 @@ export const USER_TARGETS: Targets = {
   },
   "changed-component": {
     seeds: ['<template><p v-if="a" id="b">{{ c }}</p><!-- d --></template>\n<script lang="ts">f(1);</script>\n'],
+    regressions: ["<script>f(1);</script>\n".repeat(5000)],
     refusal: "returned",
     parse: ({ text }) => divideFile("Add.vue", text, [1, 2]),
   },

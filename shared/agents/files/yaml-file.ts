@@ -62,11 +62,16 @@ export function parseYamlFile(text: string, file: string): YamlFile {
 
 /** The library returns syntax errors, but overflows the stack on some deeply nested input. */
 function parseSyntax(text: string, file: string, lines: LineCounter): Document {
+  // The library creates an Error for each mistake. With their stack traces, a file full of mistakes takes seconds.
+  const { stackTraceLimit } = Error;
+  Error.stackTraceLimit = 0;
   try {
     return parseDocument(text, { lineCounter: lines, merge: true, prettyErrors: false, logLevel: "error" });
   } catch (thrown) {
     if (thrown instanceof RangeError) throw badRequest(`${file}: invalid YAML: it is nested too deeply`, FIX_HINT);
     throw thrown;
+  } finally {
+    Error.stackTraceLimit = stackTraceLimit;
   }
 }
 

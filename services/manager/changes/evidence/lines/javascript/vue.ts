@@ -15,6 +15,8 @@ type Range = { readonly start: number; readonly end: number };
 type Block = Range & { readonly name: string; readonly language: string | undefined };
 type Markup = { readonly blocks: Block[]; readonly openingTags: Range[]; readonly comments: Range[] };
 
+/** Vue allows one `<script>` and one `<script setup>`. Each takes as much time and memory here as the whole file. */
+const MAX_SCRIPTS = 2;
 const ROOT_TAG = "<whole-component>";
 const INTERPOLATION = /\{\{[^]*?(?:\}\}|$)/g;
 /** Such as ` class="title"` or ` @click="save"`. */
@@ -25,16 +27,16 @@ const EXPRESSION_OR_LINE_BREAK = new RegExp(`${INTERPOLATION.source}|"[^"]*"|'[^
 
 const blank = (text: string): string => text.replaceAll(/[^\n]/g, " ");
 
-/** Returns nothing if a block does not end. */
+/** Returns nothing if a block does not end, or if there are too many scripts. */
 export function splitComponent(source: string): Component | undefined {
   const markup = readMarkup(source);
   if (markup === undefined) return undefined;
-  const scripts = markup.blocks
-    .filter(({ name }) => name === "script")
-    .map(({ start, end, language = "js" }) => ({
-      path: `script.${language}`,
-      source: blank(source.slice(0, start)) + source.slice(start, end),
-    }));
+  const scriptBlocks = markup.blocks.filter(({ name }) => name === "script");
+  if (scriptBlocks.length > MAX_SCRIPTS) return undefined;
+  const scripts = scriptBlocks.map(({ start, end, language = "js" }) => ({
+    path: `script.${language}`,
+    source: blank(source.slice(0, start)) + source.slice(start, end),
+  }));
   const template = markup.blocks.find(({ name }) => name === "template");
   if (template === undefined) return { scripts, templateLines: [], multilineExpressions: [] };
   const code = templateCode(source, template, markup);
