@@ -159,7 +159,7 @@ export const USER_TARGETS: Targets = {
   },
   "changed-component": {
     seeds: ['<template><p v-if="a" id="b">{{ c }}</p><!-- d --></template>\n<script lang="ts">f(1);</script>\n'],
-    regressions: ["<script>f(1);</script>\n".repeat(5000)],
+    regressions: ["<script>f(1);</script>\n".repeat(5000), `<template><!-- ${"a -- ".repeat(20_000)}--></template>`],
     refusal: "returned",
     parse: ({ text }) => divideFile("Add.vue", text, [1, 2]),
   },

@@ -64,7 +64,12 @@ function readMarkup(source: string): Markup | undefined {
     const end = Math.max(open.start, source.lastIndexOf("</", position() - 1));
     markup.blocks.push({ ...open, end });
   };
-  parser.oncomment = () => void markup.comments.push(currentTag());
+  parser.oncomment = () => {
+    const comment = currentTag();
+    // The parser reports a comment again at each `--` in it. Keeping every report would take quadratic time later.
+    if (markup.comments.at(-1)?.start === comment.start) markup.comments.pop();
+    markup.comments.push(comment);
+  };
   // oxlint-disable-next-line unicorn/prefer-add-event-listener -- sax has only such properties.
   parser.onerror = () => void parser.resume();
   parser.write(source);
