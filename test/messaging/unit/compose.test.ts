@@ -2,7 +2,7 @@
 import { randomBytes } from "node:crypto";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { createComposer, extractMentions } from "../../../shared/messaging/client/publish/compose.ts";
+import { type Content, createComposer, extractMentions } from "../../../shared/messaging/client/publish/compose.ts";
 import { type LocalCredentials, resolveIdentity } from "../../../shared/identity/client/identity.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { principal } from "../../../shared/core/contract/principals.ts";
@@ -93,7 +93,7 @@ describe("validation before publishing", () => {
 });
 
 describe("mentions", () => {
-  const mentioned = (content: string, mentions?: readonly string[]) =>
+  const mentioned = (content: Content, mentions?: readonly string[]) =>
     read(compose.chat("general", content, mentions === undefined ? {} : { mentions }).payload).mentions;
 
   test("are lowercased, deduplicated and extracted from the text by default", () => {
@@ -106,6 +106,13 @@ describe("mentions", () => {
   test("W4.06 include every name in the text", () => {
     const names = Array.from({ length: 200 }, (_, n) => `peer${n}`);
     expect(mentioned(`@${names.join(" @")}`)).toEqual(names);
+  });
+
+  test("may be more than 64 in a list of parts, if its text has them", () => {
+    const names = Array.from({ length: 200 }, (_, n) => `peer${n}`);
+    const textWithout = (count: number) => [{ kind: "text", text: `@${names.slice(count).join(" @")}` } as const];
+    expect(mentioned(textWithout(64), names)).toEqual(names);
+    expect(refusal(() => mentioned(textWithout(65), names)).code).toBe(ErrorCode.BadRequest);
   });
 
   test("are rejected if malformed or more than 64", () => {

@@ -22,7 +22,10 @@ export type Content = string | readonly Part[];
 
 /** Options of `session.send`, `dm` and `ask`. */
 export type MessageOptions = {
-  /** Names of peers to notify, case-insensitive, at most 64. For a text body, defaults to each `@name` in the text. */
+  /**
+   * Names of peers to notify, case-insensitive. For a text body, defaults to each `@name` in the text. At most 64 may be
+   * names that the text does not mention.
+   */
   readonly mentions?: readonly string[];
   /** The id of the message that this one answers. */
   readonly replyTo?: string;
@@ -81,6 +84,7 @@ export function createComposer(identity: Identity, random: RandomBytes, now: () 
       ...(options.contextId === undefined ? {} : { contextId: options.contextId }),
     };
     checkMessage(message);
+    checkMentionCount(message);
     return message;
   };
   const toOutgoing = (destination: Destination, subject: string, stream: string, message: CotalMessage): Outgoing => ({
@@ -129,11 +133,18 @@ function publishChannel(channelName: string): string {
 function mentionsOf(content: Content, explicit: readonly string[] | undefined): string[] {
   const names = explicit ?? (typeof content === "string" ? extractMentions(content) : []);
   if (names.length === 0) return [];
-  const lower = [...new Set(names.map(normaliseMention))];
-  if (explicit !== undefined && lower.length > MAX_MENTIONS) {
-    throw badRequest(`the mentions option can name at most ${MAX_MENTIONS} peers, but it names ${lower.length}`);
-  }
-  return lower;
+  return [...new Set(names.map(normaliseMention))];
+}
+
+/** Names in the text do not count, so that a text mentions the same peers with and without an attached file. */
+function checkMentionCount({ mentions = [], parts }: CotalMessage): void {
+  if (mentions.length <= MAX_MENTIONS) return;
+  const inText = new Set(parts.flatMap((part) => (part.kind === "text" ? extractMentions(part.text) : [])));
+  const added = mentions.filter((name) => !inText.has(name)).length;
+  if (added <= MAX_MENTIONS) return;
+  throw badRequest(
+    `the mentions option can add at most ${MAX_MENTIONS} peers to those in the text, but it adds ${added}`,
+  );
 }
 
 function normaliseMention(name: unknown): string {
