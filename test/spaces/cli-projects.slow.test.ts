@@ -34,7 +34,10 @@ afterAll(async () => {
   rmSync(root, { recursive: true });
 });
 
-const run = (cwd: string, ...args: string[]): Promise<CliResult> => cli([...args, "--state", local.state], { cwd });
+/** The tests look at the process of a sleeping run's agent, which standby would stop after a minute. */
+const NO_STANDBY = { COTAL_MANAGER_STANDBY_SECONDS: "0" };
+const run = (cwd: string, ...args: string[]): Promise<CliResult> =>
+  cli([...args, "--state", local.state], { cwd, env: NO_STANDBY });
 
 async function json(cwd: string, ...args: string[]): Promise<Item[]> {
   const ran = await run(cwd, ...args, "--json");

@@ -61,6 +61,23 @@ const IN_CLI_TESTS: readonly Difference[] = [
     edits: [newProvisionerDigests(2)],
   },
   {
+    releases: BOTH,
+    file: "test/endpoints/cli-endpoints.*",
+    kind: "addition",
+    reason: "`cotal describe` lists the provisioner's two new commands, and the test allows no others.",
+    edits: [
+      ["[...commands.keys()].toSorted()", '[...commands.keys(), "inbox-replicas", "service-pass-on"].toSorted()'],
+    ],
+  },
+  {
+    releases: BOTH,
+    file: "test/spaces/cli-projects.*",
+    kind: "internal",
+    reason:
+      "The test reads /proc for a sleeping run's agent. If the file takes over a minute, that agent is on standby, and has no process until its next turn.",
+    edits: [["local.state], { cwd });", 'local.state], { cwd, env: { COTAL_MANAGER_STANDBY_SECONDS: "0" } });']],
+  },
+  {
     releases: FIFTH,
     file: "test/cli/faults.*",
     kind: "text for people",
