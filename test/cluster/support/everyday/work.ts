@@ -86,7 +86,9 @@ export async function task(user: User): Promise<Request> {
   const approvals = approvalsOf(await openSession(user, "cli"));
   await approvals.list();
   return async (id) => {
-    const args = [...plannedTask({ turns: [{ "NOTES.md": id }] }), "--check", "test"];
+    // A request that fails in a fault leaves its task running, so the changes of two tasks must not conflict.
+    const ownFile = `${id}.md`;
+    const args = [...plannedTask({ turns: [{ "NOTES.md": "Notes", [ownFile]: id }] }), "--check", "test"];
     let result: CliResult | undefined;
     void startCotal(user, ...args).ended.then((ended) => (result = ended));
     const approveUntilEnded = async (): Promise<boolean> => {
@@ -99,6 +101,6 @@ export async function task(user: User): Promise<Request> {
     };
     await until("cotal do has ended", approveUntilEnded, 2 * ANSWER_LIMIT_MS);
     assert.equal(result!.code, 0, `${result!.out.slice(-600)} ${result!.err}`);
-    assert.ok(readFileSync(join(user.project, "NOTES.md"), "utf8").includes(id), "the change has not landed");
+    assert.ok(readFileSync(join(user.project, ownFile), "utf8").includes(id), "the change has not landed");
   };
 }
