@@ -12,8 +12,9 @@ export async function expectNoParserFaults(runs: number, timeoutMs: number): Pro
   const folder = mkdtempSync(join(tmpdir(), "cotal-fuzz-"));
   const args = [`--max-old-space-size=${MAX_HEAP_MIB}`, join(import.meta.dirname, "child.ts"), folder, String(runs)];
   const options = { timeout: timeoutMs, killSignal: "SIGKILL", reject: false } as const;
-  const { stdout, stderr, exitCode } = await execa(process.execPath, args, options);
+  const { stdout, stderr, exitCode, timedOut } = await execa(process.execPath, args, options);
+  const ending = timedOut ? `not finished after ${timeoutMs} ms` : `exit code ${exitCode}`;
   const hint = `with COTAL_TEST_SEED=${TEST_SEED}; the failing inputs are in ${folder}\n${stderr}`;
-  expect(exitCode === 0 && stdout === "" ? "" : `${stdout}\nexit code ${exitCode} ${hint}`).toBe("");
+  expect(exitCode === 0 && stdout === "" ? "" : `${stdout}\n${ending} ${hint}`).toBe("");
   rmdirSync(folder);
 }

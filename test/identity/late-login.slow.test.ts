@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";
 import { PERMISSION_VIOLATION_MESSAGE } from "../../shared/daemon/process/permission-telemetry.ts";
+import { freePort } from "../support/broker/nats-server.ts";
 import { stopProcess } from "../support/faults/stopped.ts";
 import { startAuthService } from "../support/identity/auth-service.ts";
 import { startSpace } from "../support/spaces/space.ts";
@@ -15,7 +16,8 @@ test("answers to old login requests are not reported as a missing permission", a
   // The delivery service would disconnect the frozen process.
   const space = await startSpace({ auth: "user", delivery: false });
   onTestFinished(() => space.stop());
-  const auth = await startAuthService(space, { waitMs: 60_000 });
+  const healthPort = await freePort();
+  const auth = await startAuthService(space, { waitMs: 60_000, env: { COTAL_HEALTH_PORT: String(healthPort) } });
   const signedIn = await auth.signIn("alice");
 
   const logins: Promise<string>[] = [];
@@ -34,6 +36,11 @@ test("answers to old login requests are not reported as a missing permission", a
   const connection = await auth.connect(signedIn);
   expect(connection.isUp()).toBe(true);
   await connection.close();
+  // Some requests were too old and others were answered, so the oldest answered one was near the limit.
+  const metrics = await (await fetch(`http://127.0.0.1:${healthPort}/metrics`)).text();
+  expect(metrics).toMatch(/^cotal_auth_connects_total\{.*result="expired".*\} [1-9]/m);
+  const answered = Number(/^cotal_auth_connect_duration_seconds_count\S* (\d+)/m.exec(metrics)?.[1]);
+  expect(answered).toBeGreaterThan(logins.length / 4);
   await auth.stop();
   expect(auth.log()).not.toContain(PERMISSION_VIOLATION_MESSAGE);
 });
