@@ -90,7 +90,9 @@ test("W4.04 W7.11 W7.12 10,000 posts, 20 members, 5 channels, kills between two 
     while (posted < POSTS || kills < LEAST_KILLS) {
       const burst = Array.from({ length: 20 }, () => fanout.post(random.pick(CHANNELS), `p${(posted += 1)}`));
       await Promise.all(burst);
-      await new Promise((resolve) => setTimeout(resolve, 20));
+      // Kills take longer on a slow machine, which would otherwise also get more posts to copy.
+      const pauseMs = posted < POSTS ? 20 : 500;
+      await new Promise((resolve) => setTimeout(resolve, pauseMs));
     }
   };
   let isOver = false;
