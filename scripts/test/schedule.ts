@@ -47,6 +47,7 @@ const SOAK_FILES: readonly string[] = [
   "test/identity/auth-junk.long.test.ts",
   "test/identity/auth-memory.long.test.ts",
   "test/workflows/many-failed.long.test.ts",
+  "test/workflows/workflow-differential.long.test.ts",
 ];
 
 export const isFixed = (file: string): boolean => FIXED_FILES.includes(file) || QUICK.includes(projectOf(file));

@@ -61,8 +61,8 @@ export type Group = {
 const GROUPS = {
   quick: { order: 1, maxWorkers: WORKERS, filesAtOnce: 4, reservedSeconds: 5 },
   slow: { order: 2, maxWorkers: Math.min(3 * availableParallelism(), 12), filesAtOnce: 2.5, reservedSeconds: 40 },
-  installed: { order: 3, maxWorkers: 4, filesAtOnce: 2.5, reservedSeconds: 120 },
-  long: { order: 4, maxWorkers: 3, filesAtOnce: 3, reservedSeconds: 180 },
+  installed: { order: 3, maxWorkers: 4, filesAtOnce: 2.5, reservedSeconds: 400 },
+  long: { order: 4, maxWorkers: 3, filesAtOnce: 3, reservedSeconds: 600 },
   // Beside other files, containers and clusters get too little processor time.
   alone: { order: 5, maxWorkers: 1, filesAtOnce: 1, reservedSeconds: 200 },
 } satisfies Record<string, Group>;

@@ -1,4 +1,4 @@
 /** Needs `go` and `cargo` on PATH. */
 import { testProjects } from "./projects.ts";
 
-testProjects("npm", "Husky", "pnpm", "Go", "Cargo");
+testProjects("Go", "Cargo");
