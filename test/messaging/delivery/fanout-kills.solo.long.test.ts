@@ -90,9 +90,7 @@ test("W4.04 W7.11 W7.12 10,000 posts, 20 members, 5 channels, kills between two 
     while (posted < POSTS || kills < LEAST_KILLS) {
       const burst = Array.from({ length: 20 }, () => fanout.post(random.pick(CHANNELS), `p${(posted += 1)}`));
       await Promise.all(burst);
-      // Kills take longer on a slow machine, which would otherwise also get more posts to copy.
-      const pauseMs = posted < POSTS ? 20 : 500;
-      await new Promise((resolve) => setTimeout(resolve, pauseMs));
+      await new Promise((resolve) => setTimeout(resolve, 20));
     }
   };
   let isOver = false;
