@@ -127,20 +127,26 @@ test.runIf(hasRelease)(
   },
 );
 
+/** Returns once the task asks whether to land. */
+async function startTaskWithOldFailures() {
+  const home = scratchDirectory();
+  const [current, released] = [cliAt(CHECKOUT, home), cliAt(await installRelease(SIXTH_RELEASE), home)];
+  const tests = `const { it } = require("node:test");\n${CALC_TESTS}`;
+  createRepository(current.project, { ...PLANNED_PERSONA, "calc.js": CALC, "calc.test.js": tests });
+  const fix = "sed -i 's|a / 3|(a ? a / 2 : 0)|' calc.js";
+
+  await current.up();
+  const task = plannedTask({ turns: [fix, "true"] });
+  const runId = await start(current, ...task, "--check", "node --test", "--allow-old-failures");
+  await approvalFrom(current, `run ${runId}`);
+  return { current, released, runId };
+}
+
 test.runIf(hasRelease)(
   `${SIXTH_RELEASE} lands a task whose tests were compared by name, and whose line partly ran`,
   { timeout: 600_000 },
   async () => {
-    const home = scratchDirectory();
-    const [current, released] = [cliAt(CHECKOUT, home), cliAt(await installRelease(SIXTH_RELEASE), home)];
-    const tests = `const { it } = require("node:test");\n${CALC_TESTS}`;
-    createRepository(current.project, { ...PLANNED_PERSONA, "calc.js": CALC, "calc.test.js": tests });
-    const fix = "sed -i 's|a / 3|(a ? a / 2 : 0)|' calc.js";
-
-    await current.up();
-    const task = plannedTask({ turns: [fix, "true"] });
-    const runId = await start(current, ...task, "--check", "node --test", "--allow-old-failures");
-    await approvalFrom(current, `run ${runId}`);
+    const { current, released, runId } = await startTaskWithOldFailures();
     const { stdout: question } = await current.run("approvals");
     expect(question).toContain("NO NEW FAILURES");
     expect(question).toContain("Partly ran: calc.js:2");
@@ -151,5 +157,31 @@ test.runIf(hasRelease)(
     const output = { landed: true, tests: "failed", noNewFailures: true };
     expect(await follow(released, runId)).toMatchObject({ state: "completed", output });
     expect(git(released.project, "show", "main:calc.js")).toContain("a / 2");
+  },
+);
+
+test.runIf(hasRelease)(
+  `${SIXTH_RELEASE} and this version replay each other's attempts to land a change with old failures`,
+  { timeout: 600_000 },
+  async () => {
+    const { current, released, runId } = await startTaskWithOldFailures();
+    const approve = async (version: typeof current) =>
+      version.json("approve", String((await approvalFrom(version, `run ${runId}`))["id"]));
+    // An uncommitted edit of the same file keeps the change from landing.
+    writeFileSync(join(current.project, "calc.js"), `${CALC}// My edit\n`);
+
+    for (const [version, next] of [
+      [current, released],
+      [released, current],
+    ]) {
+      await approve(version);
+      await expect.poll(async () => (await version.run("approvals")).stdout, POLL).toContain("landing failed");
+      await version.json("down");
+      await next.up();
+    }
+
+    git(current.project, "restore", "calc.js");
+    await approve(current);
+    expect(await follow(current, runId)).toMatchObject({ state: "completed", output: { landed: true } });
   },
 );

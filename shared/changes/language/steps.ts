@@ -103,7 +103,9 @@ const LAND = signature(
     author: { schema: LandArgs.shape.author },
     pullRequest: { schema: LandArgs.shape.pullRequest },
   },
-  ["change", "check", "via", "squash", "target", "sign", "author", "pullRequest", "allowOldFailures"],
+  // `allowOldFailures` is not hashed. On 0.6.0, a task makes the same step without it (workflows/lib/land.ts), and each
+  // release must replay the step that the other recorded.
+  ["change", "check", "via", "squash", "target", "sign", "author", "pullRequest"],
 );
 
 function conflictInLand({ via, check }: JsonRecord): string | undefined {

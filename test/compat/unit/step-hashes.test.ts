@@ -20,18 +20,13 @@ function hashedPaths(shape: Shape, path: string, unhashed?: ReadonlySet<string>)
   ];
 }
 
-/** An earlier release refuses a step with one of these options, instead of hashing it differently. */
-const ADDED_OPTIONS = new Set(["land.allowOldFailures"]);
-
 function digestOfHashedInputs(kind: string): string {
   const { params, options, hashed } = STEPS.signatureOf(kind);
   const fields = new Map([...params, ...options]);
-  const paths = hashed
-    .filter((name) => !ADDED_OPTIONS.has(`${kind}.${name}`))
-    .flatMap((name) => {
-      const { schema = z.unknown(), unhashed } = fields.get(name) ?? {};
-      return hashedPaths(z.toJSONSchema(schema, { io: "input", unrepresentable: "any" }) as Shape, name, unhashed);
-    });
+  const paths = hashed.flatMap((name) => {
+    const { schema = z.unknown(), unhashed } = fields.get(name) ?? {};
+    return hashedPaths(z.toJSONSchema(schema, { io: "input", unrepresentable: "any" }) as Shape, name, unhashed);
+  });
   return canonicalDigest([...new Set(paths)].toSorted());
 }
 
