@@ -23,6 +23,8 @@ export class TerminalInput {
   /** What a person has typed since their last Enter, and the question that was open when they began. */
   #draft = "";
   #draftAnswers: Question | undefined;
+  /** A draft that the screen did not show. It was a shortcut, unless its echo is only late. */
+  #unshownDraft = "";
   #hasOutputSinceKey = false;
   #question: Question | undefined;
   /** The question at which a person pressed Enter, until the program prints something new. */
@@ -49,6 +51,7 @@ export class TerminalInput {
   /** As a paste, the text cannot act as the shortcut keys of a dialog that has just opened. */
   type(text: string, asPaste: boolean): void {
     this.#isErased = false;
+    this.#unshownDraft = "";
     if (this.#typed === text && this.#isTypedAtCursor) return;
     this.#eraseTyped();
     [this.#typed, this.#isErased] = [text, false];
@@ -87,6 +90,7 @@ export class TerminalInput {
     this.#isTypedAtCursor = typed !== undefined && new RegExp(`${typed.source} ?\\0`).test(screen);
     const found = findQuestion(rest ?? screen);
     this.#question = found?.isAbove === true && found.text === this.#answered?.text ? undefined : found;
+    if (this.#unshownDraft !== "" && screen.includes(this.#unshownDraft + CURSOR)) this.#setDraft(this.#unshownDraft);
     if (this.#draft === "" || !this.#hasOutputSinceKey) return;
     // A key can also choose an option or be a shortcut, which leaves no text to finish.
     const line = screen.split("\n").find((text) => text.includes(CURSOR)) ?? "";
@@ -95,10 +99,14 @@ export class TerminalInput {
       this.#draftAnswers === undefined
         ? isAtEmptyPrompt(screen) && !isShown
         : !line.includes(this.#draft + CURSOR) && !(isShown && line.includes(this.#draftAnswers.text));
-    if (isUsed) this.#setDraft("");
+    if (!isUsed) return;
+    const unshown = this.#draftAnswers === undefined ? this.#draft : "";
+    this.#setDraft("");
+    this.#unshownDraft = unshown;
   }
 
   #setDraft(draft: string): void {
+    this.#unshownDraft = "";
     this.#draft = draft.slice(-MAX_DRAFT_LENGTH);
     if (draft === "") this.#draftAnswers = undefined;
   }

@@ -142,3 +142,18 @@ test.each([
   const paths = Array.from({ length: kept + 2 }, save);
   expect(new Set(readdirSync(dir).map((name) => join(dir, name)))).toEqual(new Set(paths.slice(2)));
 });
+
+test("a person's text counts as half-typed if its echo comes after other output", () => {
+  const input = new TerminalInput(() => {});
+  input.press("half");
+  input.onOutput("> ");
+  input.inspect("> \0");
+  input.onOutput("half");
+  input.inspect("> half\0");
+  expect(input.hasDraft).toBe(true);
+
+  // The screen does not show the Enter yet.
+  input.press("\r");
+  input.inspect("> half\0");
+  expect(input.hasDraft).toBe(false);
+});
