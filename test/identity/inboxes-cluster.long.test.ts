@@ -2,6 +2,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { execa } from "execa";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { mapConcurrent } from "../../shared/core/async/map-concurrent.ts";
@@ -11,7 +12,7 @@ import { inboxConsumer } from "../../shared/messaging/server/inbox-state.ts";
 import { connect } from "../../shared/sdk/index.ts";
 import { credentialsOf, numbers } from "../bench/cluster/agents.ts";
 import { CORE_DAEMONS, startDeployment } from "../bench/cluster/deployment.ts";
-import { expireTokens, savedBrokers, savedPosition } from "../support/identity/inboxes.ts";
+import { expireTokens, savedBrokers, savedPosition, setInboxReplicas } from "../support/identity/inboxes.ts";
 import { programFile } from "../support/programs/programs.ts";
 
 vi.setConfig({ testTimeout: 900_000 });
@@ -113,6 +114,30 @@ test("a sleeping inbox loses and repeats nothing when its broker dies, and gets 
   await expect.poll(replicas, POLL).toBe(3);
   await send(sender.session, first.session, "after");
   await expect.poll(() => second.texts, POLL).toEqual(["before", "during", "after"]);
+});
+
+test("inboxes keep working if a broker dies while they get their replicas back", async () => {
+  const { store, startAgent, inboxes, brokers } = await startCluster();
+  await setInboxReplicas(store, 1);
+  const agents = await Promise.all(numbers(8).map(startAgent));
+  const sender = agents[0].session;
+  await expect.poll(async () => (await savedBrokers(store)).filter(Boolean), POLL).toHaveLength(16);
+
+  await setInboxReplicas(store, 3);
+  const inspect = () => consumerInfo(store, "DM_main", inboxConsumer("main", sender.me, "dm").name);
+  const hasFollowers = ({ cluster }) => cluster.replicas?.length > 0;
+  await retry({ until: hasFollowers, retryIf: () => true, delay: 10, timeoutMs: POLL.timeout }, inspect);
+  // A leader adds its first follower after about half a second. If that one has just died, the two have no majority.
+  await sleep(150);
+  await brokers[2].kill();
+
+  for (const { session } of agents) await send(sender, session, "during");
+  const received = () => agents.map(({ texts }) => texts.join());
+  await expect.poll(received, POLL).toEqual(agents.map(() => "during"));
+  await brokers[2].restart();
+  await expect.poll(async () => (await inboxes()).consumers, POLL).toEqual({ replicated: 16, changing: 0, single: 0 });
+  for (const { session } of agents) await send(sender, session, "after");
+  await expect.poll(received, POLL).toEqual(agents.map(() => "during,after"));
 });
 
 test("a broker that has returned gets consumers back, with their state", async () => {

@@ -91,6 +91,9 @@ const isSame = (row: SavedPosition, saved: SavedPosition | undefined): boolean =
 
 function isChangingReplicas({ store }: RecreateDeps, { config, cluster }: ConsumerInfo): boolean {
   if (store.info?.cluster === undefined) return false;
+  // From nats-server 2.15, replicas join one at a time, and `desired` is present until the last one has joined.
+  // Until then, the loss of one broker can leave the consumer without a majority, even if its follower is `current`.
+  if (cluster !== undefined && "desired" in cluster) return true;
   const followers = cluster?.replicas ?? [];
   return config.num_replicas === 1 ? followers.length > 0 : !followers.some(({ current }) => current);
 }
