@@ -43,7 +43,7 @@ export function checkHistory(history: History, hasOneReplica = false): Violation
     ...under("lost", operations.flatMap(losses)),
     ...under(
       "repeated",
-      operations.filter((each) => !(hasOneReplica && isRepeatFromPosition(each, periods))).flatMap(repeats),
+      operations.filter((each) => !isRepeatFromPosition(each, periods, hasOneReplica)).flatMap(repeats),
     ),
     ...under("wrong-outcome", operations.flatMap(wrongOutcomes)),
     ...under("revoked-access", revokedAccess(history, periods)),
@@ -75,15 +75,22 @@ function repeats({ id, kind, effects, readBack }: Operation): string[] {
 }
 
 /**
- * A consumer with one replica delivers again what was acknowledged just before a fault, or during it. A session drops
- * such a message, but a new one cannot. The returning actor has a new session each time.
+ * A consumer with one replica delivers again what was acknowledged just before a broker was lost, or while it was away. A
+ * session drops such a message, but a new one cannot. The returning actor has a new session each time, and in every space
+ * it reads before its inbox has the other replicas back.
  */
-function isRepeatFromPosition({ kind, effects }: Operation, periods: readonly FaultPeriod[]): boolean {
-  const isInNewSessions =
-    kind === "return" || (kind === "dm" && new Set(effects.map(({ pid }) => pid)).size === effects.length);
-  const isNearFault = (effect: EventOf<"effect">): boolean =>
-    periods.some(({ at, recoveredAt }) => at - UNSAVED_MS <= effect.at && effect.at <= recoveredAt);
-  return isInNewSessions && effects.slice(0, -1).every(isNearFault);
+function isRepeatFromPosition(
+  { kind, effects }: Operation,
+  periods: readonly FaultPeriod[],
+  hasOneReplica: boolean,
+): boolean {
+  const isInNewProcesses = new Set(effects.map(({ pid }) => pid)).size === effects.length;
+  const canRepeat = kind === "return" || (kind === "dm" && hasOneReplica && isInNewProcesses);
+  const isOneMessage = new Set(effects.map(({ key }) => key)).size === 1;
+  const brokerLosses = periods.filter(({ fault }) => fault.target === "broker" || fault.target === "machine");
+  const isNearLoss = (effect: EventOf<"effect">): boolean =>
+    brokerLosses.some(({ at, recoveredAt }) => at - UNSAVED_MS <= effect.at && effect.at <= recoveredAt);
+  return canRepeat && isOneMessage && effects.slice(0, -1).every(isNearLoss);
 }
 
 function mayRepeat(kind: WorkKind, earlier: EventOf<"effect">, later: EventOf<"effect">): boolean {

@@ -57,6 +57,24 @@ function failedRun(second: number, outcome: string): History {
   ];
 }
 
+test.each([
+  ["is read again by a returning actor after a broker's loss", {}, []],
+  ["was read long before that loss", { second: 80 }, ["repeated"]],
+  ["is read again although no broker was lost", { fault: "kill:auth:c" }, ["repeated"]],
+  ["is read again with another id", { key: "y" }, ["repeated"]],
+  ["is read again from an inbox that was awake", { kind: "dm" }, ["repeated"]],
+  ["is read again from an awake inbox with one replica", { kind: "dm", hasOneReplica: true }, []],
+])("a message that %s", (_, change, expected) => {
+  const { kind = "return", second = 99, fault = "kill:machine:c", key = "x", hasOneReplica = false } = change;
+  const history = [
+    ...work(kind, second),
+    event(100, { type: "fault", fault: namedFault(fault) }, "c"),
+    event(120, { type: "effect", id: "x", key, attempt: 1, pid: 9 }),
+  ];
+  const rules = checkHistory(history, hasOneReplica).map(({ rule }) => rule);
+  expect(rules.filter((rule) => rule === "repeated")).toEqual(expected);
+});
+
 test("a correct history has no violations", () => {
   expect(checkHistory(outage())).toEqual([]);
 });
