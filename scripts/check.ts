@@ -4,6 +4,7 @@ import { totalmem } from "node:os";
 import { delimiter, join } from "node:path";
 import { checkConformance } from "./check/conformance.ts";
 import { checkCycles } from "./check/cycles.ts";
+import { checkEndToEnd } from "./check/end-to-end.ts";
 import { checkLayers } from "./check/layers.ts";
 import { checkLinks } from "./check/links.ts";
 import { checkLiterals } from "./check/literals.ts";
@@ -36,6 +37,7 @@ const CHECKERS: Readonly<Record<string, Checker>> = {
   literals: checkLiterals,
   conformance: checkConformance,
   schedule: checkSchedule,
+  "end-to-end": checkEndToEnd,
   links: checkLinks,
   lockfile: checkLockfile,
   words: checkWords,

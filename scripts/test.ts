@@ -11,22 +11,28 @@
 import { randomInt } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { countTests } from "./check/titles.ts";
+import type { Batch } from "./test/batches.ts";
 import { findDocker } from "./test/docker.ts";
 import { readDurations, writeDurations } from "./test/durations.ts";
+import { currentCommit, describePass, readLastPasses, savePasses } from "./test/passes.ts";
 import { type Progress, resumeProgress, saveProgress, startProgress } from "./test/progress.ts";
-import { isFixed, scheduleOf } from "./test/schedule.ts";
-import { type Batch, selectBatches } from "./test/selection.ts";
+import { select } from "./test/selection.ts";
 import { MEMORY_DISK_PROJECTS, allTestFiles, needsDocker, projectOf } from "./test/suites.ts";
 import { EMPTY_TALLY, type FileResult, type Report, add, isSuccess, summary, withFailures } from "./test/tally.ts";
+import { isMain } from "./test/tiers.ts";
 import { runVitest } from "./test/vitest.ts";
 
 const args = process.argv.slice(2);
 const stopping = new AbortController();
+const commit = currentCommit();
 const notRun: string[] = [];
+/** The files that failed or did not run. */
+const notPassed: string[] = [];
 let total = EMPTY_TALLY;
 
 function skip(files: readonly string[], reason: string): void {
   for (const file of files) {
+    notPassed.push(file);
     notRun.push(`Not run: ${file} (${reason})`);
     total = add(total, { ...EMPTY_TALLY, skipped: countTests(file, readFileSync(file, "utf8")) });
   }
@@ -60,6 +66,7 @@ async function runBatch(batch: Batch): Promise<FileResult[]> {
     report = await runVitest(batch, signal);
   }
   for (const { file, passed, skipped, failures } of report.files) {
+    if (failures.length > 0) notPassed.push(file);
     const isAllSkipped = skipped > 0 && passed + failures.length === 0;
     if (isAllSkipped && batch.vitestArgs === undefined) notRun.push(`Not run: ${file} (it skipped all its tests)`);
   }
@@ -73,11 +80,32 @@ async function runBatch(batch: Batch): Promise<FileResult[]> {
   return report.failures.length > 0 ? [] : report.files.filter(isSuccess);
 }
 
+function recordPasses({ vitestArgs }: Batch, results: readonly FileResult[]): void {
+  // The user's filter may have skipped most of a file.
+  const files = results.flatMap(({ file, skipped }) => (vitestArgs === undefined || skipped === 0 ? [file] : []));
+  if (commit !== undefined && files.length > 0) savePasses(files, commit);
+}
+
 function recordDurations({ isThorough }: Batch, results: readonly FileResult[]): void {
-  // The fixed part's budget is for a run without its long cases.
-  const usual = results.filter(({ file }) => !(isThorough && isFixed(file)));
-  const measured = new Map(usual.map(({ file, seconds }) => [file, seconds]));
-  writeDurations(scheduleOf(allTestFiles(), readDurations(), measured));
+  const existing = new Set(allTestFiles());
+  const durations = new Map([...readDurations()].filter(([file]) => existing.has(file)));
+  for (const { file, seconds, cpuSeconds } of results) {
+    // The landing tier's budget is for a run without the main files' long cases.
+    const times = isThorough && isMain(file) ? durations.get(file) : { seconds, cpuSeconds };
+    durations.set(file, { ...times, passedAt: commit });
+  }
+  writeDurations(durations);
+}
+
+/** Prints the commit at which each file last passed, unless it has just passed. */
+function printCommits(notRepeated: Progress["passed"]): void {
+  for (const result of notRepeated)
+    console.log(`Not repeated: ${result.file} (passed at ${result.commit ?? "no commit"})`);
+  if (notPassed.length > 0) {
+    const lastPass = readLastPasses(readDurations());
+    for (const file of notPassed) console.log(`${file}: ${describePass(lastPass(file))}`);
+  }
+  if (commit !== undefined) console.log(`This run tested commit ${commit}.`);
 }
 
 async function run(selected: readonly Batch[], progress: Progress | undefined): Promise<void> {
@@ -87,24 +115,23 @@ async function run(selected: readonly Batch[], progress: Progress | undefined): 
     total = batch.files.flatMap((file) => earlier.get(file) ?? []).reduce(add, total);
     for (const part of splitByDisk({ ...batch, files: batch.files.filter((file) => !earlier.has(file)) })) {
       const passed = await runBatch(part);
+      recordPasses(part, passed);
       if (args.includes("--record")) recordDurations(part, passed);
       if (progress === undefined) continue;
-      progress.passed.push(...passed);
+      progress.passed.push(...passed.map((result) => ({ ...result, commit })));
       saveProgress(progress);
     }
   }
   if (stopping.signal.aborted) total = withFailures(total, ["the run was stopped before its end"]);
   if (process.env["COTAL_TEST_REQUIRE_ALL"] && notRun.length > 0)
     total = withFailures(total, [`COTAL_TEST_REQUIRE_ALL is set, but some files could not run (${notRun.length})`]);
-  if (earlier.size > 0) {
-    console.log(`${earlier.size} files were not repeated. Their run began at commit ${progress?.startedAtCommit}.`);
-  }
-  if (progress !== undefined && !isSuccess(total)) console.log("To continue: npm run test:all -- --resume");
+  printCommits(selected.flatMap(({ files }) => files.flatMap((file) => earlier.get(file) ?? [])));
+  if (progress !== undefined && !isSuccess(total)) console.log("To continue, repeat the command with --resume.");
   console.log([...notRun, summary(total)].join("\n"));
   if (!isSuccess(total)) process.exitCode = 1;
 }
 
-const batches = selectBatches(args.filter((arg) => arg !== "--list"));
+const { batches, isResumable } = select(args.filter((arg) => arg !== "--list"));
 if (args.includes("--list")) {
   console.log(batches.flatMap(({ files }) => files).join("\n"));
 } else {
@@ -114,5 +141,5 @@ if (args.includes("--list")) {
     console.log(`COTAL_TEST_SEED=${process.env["COTAL_TEST_SEED"]}`);
   }
   const openProgress = args.includes("--resume") ? resumeProgress : startProgress;
-  await run(batches, args.includes("--all") ? openProgress() : undefined);
+  await run(batches, isResumable ? openProgress() : undefined);
 }

@@ -1,5 +1,4 @@
-# A change runs what .ci/run runs by default. Each night, each slice runs on its own machine, and another
-# runs the tests that are in no slice, such as the long Docker tests.
+# A change runs the landing tier. Each night, every test runs, divided by cost between several machines.
 # This workflow is checked with actionlint, but has not run on GitHub.
 name: Tests
 
@@ -15,48 +14,34 @@ permissions:
   contents: read
 
 jobs:
-  select:
+  landing:
+    if: github.event_name == 'push' || github.event_name == 'pull_request'
     runs-on: ubuntu-24.04
-    outputs:
-      parts: ${{ steps.list.outputs.parts }}
-    steps:
-      - uses: actions/checkout@v4
-      - name: List the arguments of each job
-        id: list
-        env:
-          IS_FULL: ${{ github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' }}
-        run: |
-          parts='["--ci"]'
-          if [[ $IS_FULL == true ]]; then
-            parts=$(jq -c '[1, (.. | .slice? | numbers)] | unique | map("--slice=\(.)") + ["--unsliced"]' test/durations.json)
-          fi
-          echo "parts=$parts" >>"$GITHUB_OUTPUT"
-
-  test:
-    needs: select
-    runs-on: ubuntu-24.04
-    timeout-minutes: 350
-    strategy:
-      fail-fast: false
-      matrix:
-        part: ${{ fromJSON(needs.select.outputs.parts) }}
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
         with:
           # The compatibility tests extract earlier releases.
           fetch-depth: 0
           persist-credentials: false
-      - uses: actions/setup-node@v4
+      - uses: ./.github/actions/run-tests
         with:
-          # The package's tests use the Node on PATH, which should be the oldest supported one.
-          node-version: 20
-      - uses: mamba-org/setup-micromamba@v2
-      - name: Allow the user namespaces that the sandbox needs
-        run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
-      - name: Run the checks and the tests
-        env:
-          PART: ${{ matrix.part }}
-        # The cluster tests create network namespaces, which needs root.
-        run: |
-          sudo chown -R root: .
-          sudo env PATH="$PATH" COTAL_TEST_REQUIRE_ALL=1 .ci/run "$PART"
+          arguments: --tier=landing
+
+  nightly:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 350
+    strategy:
+      fail-fast: false
+      matrix:
+        # test/scripts/unit/selection.test.ts fails if there are too few parts for the time limit.
+        part: [1, 2, 3, 4, 5, 6, 7, 8, 9, 10]
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: ./.github/actions/run-tests
+        with:
+          arguments: --all --part=${{ matrix.part }}/${{ strategy.job-total }}

@@ -10,10 +10,10 @@
  * 3. Every file that a row names exists.
  * 4. A row has a known status. A rule that is met has a test, and any status but "conforms" has a reason in its notes.
  * 5. The totals are those of the rows, counted apart for the rules that come from a specification's text.
- * 6. A rule without a test in CI's fixed part or in a slice is not met, and its Coverage cell says so.
+ * 6. A rule whose only tests need a machine of their own is not met, and its Coverage cell says so.
  * 7. A rule is listed once in the rows `| CAUSE | Explanation | RULES |`, unless it is met.
  */
-import { isFullRunOnly } from "../test/schedule.ts";
+import { needsOwnMachine } from "../test/own-machine.ts";
 import { RULE_ID, type TitledRules, titledRules } from "./titles.ts";
 import { type Finding, type Tree } from "./tree.ts";
 
@@ -119,8 +119,8 @@ function checkRow(
   else if (withoutId.length > 0) {
     problems.push(`is in no title of ${withoutId.join(", ")}, but in ${[...filesWithId].join(", ")}`);
   }
-  if (filesWithId.size > 0 && [...filesWithId].every(isFullRunOnly)) {
-    if (MET.includes(row.cells[1] ?? "")) problems.push("is met, so it needs a test in CI's fixed part or in a slice");
+  if (filesWithId.size > 0 && [...filesWithId].every(needsOwnMachine)) {
+    if (MET.includes(row.cells[1] ?? "")) problems.push("is met, so it needs a test that can run beside others");
     else if (!row.cells[3]?.includes("full run"))
       problems.push("is tested only in the full run; say so under Coverage");
   }

@@ -33,6 +33,19 @@ export function countTests(file: string, source: string): number {
   return Math.max(1, [...walk(parseSource(file, source).program)].filter(isTest).length);
 }
 
+/** The titles of a file's tests, except for those that are skipped or have the tag `long`. */
+export function usualTitles(file: string, source: string): string[] {
+  const isLong = (node: SyntaxNode): boolean => {
+    const options = calleeNames(node) === undefined ? undefined : children(node, "arguments")[1];
+    return options?.type === "ObjectExpression" && [...walk(options)].some((inner) => literalText(inner) === "long");
+  };
+  const runs = (node: SyntaxNode): boolean => !isSkipped(node) && !isLong(node);
+  return [...walk(parseSource(file, source).program, runs)].flatMap((node) => {
+    const [first] = calleeNames(node) !== undefined && runs(node) ? children(node, "arguments") : [];
+    return (first && literalText(first)) ?? [];
+  });
+}
+
 function* idsOf(program: SyntaxNode): Generator<string> {
   const titles = new Set<SyntaxNode>();
   for (const node of walk(program, (inner) => !isSkipped(inner))) {

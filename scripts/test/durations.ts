@@ -1,14 +1,15 @@
-/** Reads and writes the generated file with each test file's duration and slice. */
+/** Reads and writes the generated file with each test file's last recorded run. */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { z } from "zod";
 
 export const DURATIONS_FILE = "test/durations.json";
 
 const Entry = z.strictObject({
-  /** `null` if the file has not been measured. */
-  seconds: z.number().nonnegative().nullable(),
-  /** Absent for the fixed part, and for files that only the full run has. */
-  slice: z.int().positive().optional(),
+  seconds: z.number().nonnegative().optional(),
+  /** The processor time of the file and of the processes that it started. Quick and container files have none. */
+  cpuSeconds: z.number().nonnegative().optional(),
+  /** A commit at which the file passed. */
+  passedAt: z.string().optional(),
 });
 
 export type Entry = z.infer<typeof Entry>;
@@ -27,3 +28,5 @@ export function writeDurations(durations: Durations): void {
   const lines = [...durations].map(([file, entry]) => `  ${JSON.stringify(file)}: ${JSON.stringify(entry)}`);
   writeFileSync(DURATIONS_FILE, `{\n${lines.toSorted().join(",\n")}\n}\n`);
 }
+
+export const isMeasured = (durations: Durations, file: string): boolean => durations.get(file)?.seconds !== undefined;

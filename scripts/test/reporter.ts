@@ -75,7 +75,10 @@ function resultOf(module: TestModule): FileResult {
   // Many files start their space while they are imported. The set-up time is left out: it is the wait for admission.
   const { collectDuration, duration } = module.diagnostic();
   const seconds = Math.ceil((collectDuration + duration) / 100) / 10;
-  return { file, seconds, passed: passed.length, skipped: skipped.length, failures };
+  // test/support/harness/admit.ts measures this.
+  const cpu: unknown = Reflect.get(module.meta(), "cpuSeconds");
+  const cpuSeconds = typeof cpu === "number" ? Math.ceil(cpu * 10) / 10 : undefined;
+  return { file, seconds, cpuSeconds, passed: passed.length, skipped: skipped.length, failures };
 }
 
 /** One line, with the error's message and the test code that it came from. */

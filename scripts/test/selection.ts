@@ -1,54 +1,81 @@
 /**
  * Turns the command line of scripts/test.ts into batches of files.
  *
- * `--ci`, `--slice=N`, `--unsliced`, `--all` and `--record` select from the schedule, and take only paths besides. Otherwise
- * the flags of suites.ts select projects, and every other argument goes to Vitest.
+ * The flags in `OPTIONS` select files by their cost, and take only paths besides. Without any, the flags of suites.ts
+ * select projects, and every other argument goes to Vitest.
  */
 import { parseArgs } from "node:util";
-import { type Durations, readDurations } from "./durations.ts";
-import {
-  FIXED_SLICE,
-  filesInSlice,
-  isFixed,
-  isFullRunOnly,
-  isMeasured,
-  readCurrentSlice,
-  scheduleOf,
-  sliceNumbers,
-} from "./schedule.ts";
+import { type Batch, thoroughBatches, usualBatches } from "./batches.ts";
+import { affectedPaths, changedSince } from "./changed.ts";
+import { divide } from "./cost.ts";
+import { type Durations, isMeasured, readDurations } from "./durations.ts";
+import { needsOwnMachine } from "./own-machine.ts";
 import { SUITE_FLAGS, allTestFiles, filesOf, selectProjects } from "./suites.ts";
+import { TIERS, filesInTier, tiersOf } from "./tiers.ts";
 
-export type Batch = {
-  readonly title?: string;
-  readonly files: readonly string[];
-  /** Includes `long` tests, `longOnly` rows and every case of the property tests. */
-  readonly isThorough: boolean;
-  /** The user's own arguments for Vitest, which may narrow `files`. Without them, every file must report a result. */
-  readonly vitestArgs?: readonly string[];
+export type Selection = {
+  readonly batches: readonly Batch[];
+  /** Whether the run saves its progress for `--resume`. */
+  readonly isResumable: boolean;
 };
 
-const SCHEDULE_FLAG = /^--(?:ci|slice|unsliced|all|record)(?:=|$)/;
+const SCHEDULE_FLAG = /^--(?:tier|since|all|record|ci|slice|unsliced)(?:=|$)/;
 const OPTIONS = {
-  ci: { type: "boolean" },
-  slice: { type: "string" },
-  unsliced: { type: "boolean" },
+  tier: { type: "string" },
+  since: { type: "string" },
   all: { type: "boolean" },
+  part: { type: "string" },
   resume: { type: "boolean" },
   record: { type: "boolean" },
+  // The same as `--tier=landing`.
+  ci: { type: "boolean" },
+  // The slices from 1 to `SLICES` and `--unsliced` together run every file.
+  slice: { type: "string" },
+  unsliced: { type: "boolean" },
 } as const;
+const SLICES = 40;
 
-export function selectBatches(args: readonly string[]): Batch[] {
-  if (!args.some((arg) => SCHEDULE_FLAG.test(arg))) return [suiteBatch(args)];
+type Options = ReturnType<typeof parseArgs<{ options: typeof OPTIONS }>>["values"];
+
+export function select(args: readonly string[]): Selection {
+  if (!args.some((arg) => SCHEDULE_FLAG.test(arg))) return { batches: [suiteBatch(args)], isResumable: false };
 
   const { values, positionals: paths } = parseArgs({ args: [...args], options: OPTIONS, allowPositionals: true });
-  const schedule = scheduleOf(allTestFiles(), readDurations());
-  let batches: Batch[];
-  if (values.all === true) batches = fullRunBatches(schedule);
-  else if (values.slice !== undefined) batches = [sliceBatch(schedule, Number(values.slice))];
-  else if (values.unsliced === true) batches = [unslicedBatch(schedule)];
-  else if (values.ci === true) batches = ciBatches(schedule);
-  else batches = recordingBatches(schedule, paths.length > 0);
-  return batches.map((batch) => ({ ...batch, files: narrow(batch.files, paths) }));
+  const options = { ...(values.ci === true && { tier: "landing" }), ...values };
+  const durations = readDurations();
+  const all = allTestFiles();
+  const chosen = chooseFiles(options, all, durations);
+  // `--record` alone measures the files that it names, or else the unmeasured ones.
+  let files = narrow(chosen ?? all.filter((file) => paths.length > 0 || !isMeasured(durations, file)), paths);
+  if (options.since !== undefined) {
+    const affected = affectedPaths(changedSince(options.since));
+    files = files.filter((file) => affected.some((path) => file.startsWith(path)));
+  }
+  if (options.part !== undefined) files = partOf(durations, files, options.part);
+  return chosen === undefined || options.tier === "landing"
+    ? { batches: usualBatches(files), isResumable: false }
+    : { batches: thoroughBatches(durations, files), isResumable: true };
+}
+
+function chooseFiles(options: Options, all: readonly string[], durations: Durations): readonly string[] | undefined {
+  if (options.tier !== undefined) {
+    const tier = TIERS.find((name) => name === options.tier);
+    if (tier === undefined) throw new Error(`There is no tier "${options.tier}"; use one of: ${TIERS.join(", ")}`);
+    return filesInTier(tiersOf(all, durations), tier);
+  }
+  if (options.slice !== undefined) {
+    const sliced = all.filter((file) => !needsOwnMachine(file));
+    return partOf(durations, sliced, `${options.slice}/${SLICES}`);
+  }
+  if (options.unsliced === true) return all.filter(needsOwnMachine);
+  return options.all === true || options.since !== undefined ? all : undefined;
+}
+
+function partOf(durations: Durations, files: readonly string[], part: string): string[] {
+  const [, index = "0", count = "0"] = /^(\d+)\/(\d+)$/.exec(part) ?? [];
+  if (Number(index) < 1 || Number(index) > Number(count))
+    throw new Error(`There is no part ${part}; write a number and the count of parts, such as 2/6`);
+  return divide(durations, files, Number(count))[Number(index) - 1] ?? [];
 }
 
 function suiteBatch(args: readonly string[]): Batch {
@@ -60,34 +87,6 @@ function suiteBatch(args: readonly string[]): Batch {
     isThorough: args.includes("--long") || Boolean(process.env["COTAL_TEST_THOROUGH"]),
     vitestArgs: args.filter((arg) => !SUITE_FLAGS.has(arg)),
   };
-}
-
-function sliceBatch(schedule: Durations, slice: number): Batch {
-  if (!sliceNumbers(schedule).includes(slice)) throw new Error(`There is no slice ${slice}; see npm run slices`);
-  return { title: `Slice ${slice}`, files: filesInSlice(schedule, slice), isThorough: true };
-}
-
-function ciBatches(schedule: Durations): Batch[] {
-  const current = readCurrentSlice();
-  const fixed = { title: "Fixed part", files: filesInSlice(schedule, FIXED_SLICE), isThorough: false };
-  return [...(current === FIXED_SLICE ? [] : [fixed]), sliceBatch(schedule, current)];
-}
-
-function unslicedBatch(schedule: Durations): Batch {
-  return { title: "Only in the full run", files: [...schedule.keys()].filter(isFullRunOnly), isThorough: true };
-}
-
-function fullRunBatches(schedule: Durations): Batch[] {
-  return [...sliceNumbers(schedule).map((slice) => sliceBatch(schedule, slice)), unslicedBatch(schedule)];
-}
-
-/** Each file is measured with the cases that CI usually runs. */
-function recordingBatches(schedule: Durations, includesMeasured: boolean): Batch[] {
-  const files = [...schedule.keys()].filter((file) => includesMeasured || !isMeasured(schedule, file));
-  return [
-    { title: "Fixed part", files: files.filter(isFixed), isThorough: false },
-    { title: "Other files", files: files.filter((file) => !isFixed(file)), isThorough: true },
-  ];
 }
 
 const narrow = (files: readonly string[], paths: readonly string[]): readonly string[] =>

@@ -1,7 +1,7 @@
 import { relative } from "node:path";
 import { BaseSequencer, type TestSpecification } from "vitest/node";
+import { plannedSeconds } from "./cost.ts";
 import { readDurations } from "./durations.ts";
-import { plannedSeconds } from "./schedule.ts";
 
 /** Starts the longest files first, so that a run does not end with one of them alone. */
 export class LongestFirst extends BaseSequencer {

@@ -52,19 +52,34 @@ const shortTimings = TWO_OF_EACH ? LOCAL_ENV : { [TIMINGS_VARIABLE]: JSON.string
 export type Group = {
   readonly order: number;
   readonly maxWorkers: number;
-  /** How many of its files run at once on two cores, on average. */
+  /** How many of its files run at once on two cores, on average. Estimates use it for a file without a CPU time. */
   readonly filesAtOnce: number;
+  /** The same for files that mostly wait. */
+  readonly mostFilesAtOnce: number;
   /** The time that the schedule reserves for a file that has not been measured. */
   readonly reservedSeconds: number;
+  /** If set, its files reserve cores by their recorded CPU time, and this many without one. */
+  readonly unmeasuredCores?: number;
 };
 
-const GROUPS = {
-  quick: { order: 1, maxWorkers: WORKERS, filesAtOnce: 4, reservedSeconds: 5 },
-  slow: { order: 2, maxWorkers: Math.min(3 * availableParallelism(), 12), filesAtOnce: 2.5, reservedSeconds: 40 },
-  installed: { order: 3, maxWorkers: 4, filesAtOnce: 2.5, reservedSeconds: 400 },
-  long: { order: 4, maxWorkers: 3, filesAtOnce: 3, reservedSeconds: 600 },
-  // Beside other files, containers and clusters get too little processor time.
-  alone: { order: 5, maxWorkers: 1, filesAtOnce: 1, reservedSeconds: 200 },
+const SLOW_WORKERS = Math.min(3 * availableParallelism(), 12);
+
+export const GROUPS = {
+  quick: { order: 1, maxWorkers: WORKERS, filesAtOnce: 4, mostFilesAtOnce: 4, reservedSeconds: 5 },
+  slow: { order: 2, maxWorkers: SLOW_WORKERS, filesAtOnce: 2.5, mostFilesAtOnce: 4, reservedSeconds: 40 },
+  installed: { order: 3, maxWorkers: 4, filesAtOnce: 2.5, mostFilesAtOnce: 3, reservedSeconds: 400 },
+  long: { order: 4, maxWorkers: 5, filesAtOnce: 3, mostFilesAtOnce: 4, reservedSeconds: 600, unmeasuredCores: 0.65 },
+  // A cluster's test fails if a request times out, so it shares the machine only if its load is known.
+  cluster: {
+    order: 5,
+    maxWorkers: 3,
+    filesAtOnce: 1,
+    mostFilesAtOnce: 2,
+    reservedSeconds: 200,
+    unmeasuredCores: Infinity,
+  },
+  // These need both cores, or use them in containers, where the time is not measured.
+  alone: { order: 6, maxWorkers: 1, filesAtOnce: 1, mostFilesAtOnce: 1, reservedSeconds: 200 },
 } satisfies Record<string, Group>;
 
 const files = (include: string, ...exclude: string[]) => ({
@@ -87,15 +102,19 @@ const PROJECTS = {
   "timed-long": { ...slow, env: LOCAL_ENV, ...files(TIMED_LONG, `${CLUSTER}/**`) },
   release: { ...installed, env: BROKER_ENV, ...files(`${RELEASE}/${SLOW}`) },
   browser: { ...installed, env: shortTimings, ...files(`test/browser/${SLOW}`) },
-  long: { group: GROUPS.long, ...files(`test/${LONG}`, SLOW_LONG, SOLO, `${CLUSTER}/**`, `${CONTAINER}/**`) },
+  long: {
+    group: GROUPS.long,
+    ...admitted,
+    ...files(`test/${LONG}`, SLOW_LONG, SOLO, `${CLUSTER}/**`, `${CONTAINER}/**`),
+  },
   cluster: { group: GROUPS.alone, env: LOCAL_ENV, testTimeout: 360_000, ...files(`${CLUSTER}/${SLOW}`) },
-  "cluster-long": { group: GROUPS.alone, env: LOCAL_ENV, ...files(`${CLUSTER}/${LONG}`, SOLO) },
+  "cluster-long": { group: GROUPS.cluster, ...admitted, env: LOCAL_ENV, ...files(`${CLUSTER}/${LONG}`, SOLO) },
   container: { group: GROUPS.alone, ...files(`${CONTAINER}/${SLOW}`) },
   "container-long": { group: GROUPS.alone, ...files(`${CONTAINER}/${LONG}`) },
   solo: { group: GROUPS.alone, ...files(`test/${SOLO}`) },
 };
 
-/** A test or group with this tag runs only with COTAL_TEST_THOROUGH, which slices and `npm run test:long` set. */
+/** A test or group with this tag runs only with COTAL_TEST_THOROUGH, which scripts/test.ts sets for a thorough batch. */
 export const LONG_TAG = { name: "long", skip: !process.env["COTAL_TEST_THOROUGH"] };
 
 export type ProjectName = keyof typeof PROJECTS;
@@ -140,7 +159,10 @@ export const needsDocker = (project: ProjectName): boolean => project.startsWith
 export const filesOf = (project: ProjectName, cwd: string): string[] =>
   globSync(PROJECTS[project].include, { cwd, exclude: PROJECTS[project].exclude });
 
-export const allTestFiles = (): string[] => ALL.flatMap((project) => filesOf(project, process.cwd())).toSorted();
+let everyFile: readonly string[] | undefined;
+
+export const allTestFiles = (): readonly string[] =>
+  (everyFile ??= ALL.flatMap((project) => filesOf(project, process.cwd())).toSorted());
 
 const projectsByFile = new Map<string, readonly ProjectName[]>();
 

@@ -10,7 +10,7 @@ const TALLY = z.object({
 
 export type Tally = z.infer<typeof TALLY>;
 
-export const FileResult = TALLY.extend({ file: z.string(), seconds: z.number() });
+export const FileResult = TALLY.extend({ file: z.string(), seconds: z.number(), cpuSeconds: z.number().optional() });
 export type FileResult = z.infer<typeof FileResult>;
 
 /** The result of one run of Vitest. `failures` are those that belong to no single file. */

@@ -4,12 +4,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { execa } from "execa";
 import { ADMISSION_FOLDER } from "../../test/support/harness/admission.ts";
+import type { Batch } from "./batches.ts";
 import { auditIssued } from "./issued.ts";
 import { stopLeftovers } from "./leftovers.ts";
 import { createMemoryDirectory } from "./memory-disk.ts";
 import { REPORT_FILE } from "./reporter.ts";
 import { PRINTED_FOLDER, findLeaks } from "./secrets.ts";
-import type { Batch } from "./selection.ts";
 import { MEMORY_DISK_PROJECTS, projectOf } from "./suites.ts";
 import { Report, unexplainedExit } from "./tally.ts";
 

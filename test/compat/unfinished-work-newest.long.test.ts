@@ -1,4 +1,4 @@
-/** This is a file of its own so that it fits a slice. */
+/** This is a file of its own so that it can run beside the older releases. */
 import { test } from "vitest";
 import { LAST_TWO_RELEASES, hasRelease } from "./release.ts";
 import { expectWorkContinues } from "./unfinished-work.ts";

@@ -132,9 +132,9 @@ describe("conformance", () => {
     ]);
   });
 
-  test("requires a rule that conforms to have a test that CI runs", () => {
+  test("requires a rule that conforms to have a test that can run beside others", () => {
     const row = "| W99.09 | conforms | asks | all, only in the full run | test/c.solo.long.test.ts | — |";
-    expect(check(row, "").problems).toEqual([expect.stringContaining("needs a test in CI's fixed part")]);
+    expect(check(row, "").problems).toEqual([expect.stringContaining("needs a test that can run beside others")]);
     expect(check(row, `test("W99.09 holds", () => {});`).problems).toEqual([]);
   });
 
@@ -144,11 +144,11 @@ describe("conformance", () => {
     ["a tagged table", `test.each(["W99.01 holds"])("%s", { tags: "long" }, () => {});`],
     ["a test in a tagged group", `describe("x", { tags: "long" }, () => { test("W99.01 holds", () => {}); });`],
     ["a row in longOnly", `test.each(["other", ...longOnly(["W99.01 holds"])])("%s", () => {});`],
-  ])("a slice covers a rule with %s", (_what, tests) => {
+  ])("a rule can be covered by %s", (_what, tests) => {
     expect(check(`| W99.01 | conforms | asks | all | ${TEST} | — |`, tests).problems).toEqual([]);
   });
 
-  test("a slice covers a rule with a long file", () => {
+  test("a rule can be covered by a long file", () => {
     expect(check("| W99.08 | conforms | asks | all | test/d.long.test.ts | — |", "").problems).toEqual([]);
   });
 

@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { execa } from "execa";
+import { execa, execaSync } from "execa";
 import { afterEach, describe, expect, test } from "vitest";
 import { PRINTED_FOLDER } from "../../../scripts/test/secrets.ts";
 import { type Report, type Tally, summary, unexplainedExit } from "../../../scripts/test/tally.ts";
@@ -153,27 +153,50 @@ describe("npm test", () => {
 
 describe("the schedule", () => {
   const SCHEDULED = {
-    ".ci/slice": "2",
     "test/durations.json": JSON.stringify({
-      "test/current.slow.test.ts": { seconds: 500, slice: 2 },
-      "test/later.long.test.ts": { seconds: 500, slice: 3 },
+      "test/cheap.slow.test.ts": { seconds: 5 },
+      "test/costly.slow.test.ts": { seconds: 4000 },
+      "test/later.long.test.ts": { seconds: 500, passedAt: "0123abcd" },
     }),
-    "test/fixed.test.ts": PASSES,
-    "test/current.slow.test.ts": PASSES,
+    "test/main.test.ts": PASSES,
+    "test/cheap.slow.test.ts": PASSES,
+    "test/costly.slow.test.ts": PASSES,
     "test/later.long.test.ts": PASSES,
   };
   const FAILS_IF_THOROUGH = `${PASSES} describe("d", { tags: "long" }, () => { ${FAILS} });`;
 
   test.each([
-    ["2", "test/fixed.test.ts", FAILS, "1 passed, 1 failed"],
-    ["2", "test/current.slow.test.ts", FAILS_IF_THOROUGH, "2 passed, 1 failed"],
-    ["2", "test/later.long.test.ts", FAILS, "2 passed, 0 failed"],
-    ["3", "test/later.long.test.ts", FAILS, "1 passed, 1 failed"],
-    ["2", "test/fixed.test.ts", FAILS_IF_THOROUGH, "2 passed, 0 failed"],
-    ["1", "test/fixed.test.ts", FAILS_IF_THOROUGH, "1 passed, 1 failed"],
-  ])("CI at slice %s, with a failure in %s (case %#)", (slice, file, source, last) => {
-    const folder = project({ ...SCHEDULED, ".ci/slice": slice, [file]: source });
-    expect(run(folder, "--ci")).toMatchObject({ last, exitCode: last.endsWith("0 failed") ? 0 : 1 });
+    ["landing", "test/main.test.ts", FAILS, "1 passed, 1 failed"],
+    ["landing", "test/main.test.ts", FAILS_IF_THOROUGH, "2 passed, 0 failed"],
+    ["landing", "test/cheap.slow.test.ts", FAILS_IF_THOROUGH, "2 passed, 1 failed"],
+    ["release", "test/main.test.ts", FAILS_IF_THOROUGH, "3 passed, 1 failed"],
+    ["feature", "test/later.long.test.ts", FAILS, "0 passed, 1 failed"],
+  ])("the %s tier, with a failure in %s (case %#)", (tier, file, source, last) => {
+    const folder = project({ ...SCHEDULED, [file]: source });
+    expect(run(folder, `--tier=${tier}`)).toMatchObject({ last, exitCode: last.endsWith("0 failed") ? 0 : 1 });
+  });
+
+  test("--since runs a changed feature's files, and a failure names the commit of the last pass", () => {
+    const files = { "test/pools/a.long.test.ts": PASSES, "test/other/a.test.ts": FAILS, "shared/pools/a.ts": "" };
+    const folder = project({ ...files, ".gitignore": "node_modules\n.test-*" });
+    symlinkSync(execaSync("which", ["git"]).stdout, join(folder, "git"));
+    const git = (...args: string[]) =>
+      execaSync("git", ["-c", "user.name=a", "-c", "user.email=a@example.com", ...args], { cwd: folder }).stdout;
+    const commit = (file: string, text: string) => {
+      writeFileSync(join(folder, file), text);
+      git("add", ".");
+      git("commit", "--message", file);
+      return git("rev-parse", "--short=8", "HEAD");
+    };
+    git("init");
+    const base = commit("README", "");
+    const good = commit("shared/pools/a.ts", "// changed");
+    expect(run(folder, `--since=${base}`).last).toBe("1 passed, 0 failed");
+
+    const bad = commit("test/pools/a.long.test.ts", HEAD + FAILS);
+    const { text } = run(folder, `--since=${base}`);
+    expect(text).toContain(`test/pools/a.long.test.ts: last passed at ${good}, 1 commit ago\n`);
+    expect(text).toContain(`This run tested commit ${bad}.`);
   });
 
   test("tests that need an absent Docker count as skipped", () => {
@@ -197,7 +220,9 @@ describe("the schedule", () => {
     const waits = `import { spawn } from "node:child_process";
       const { pid } = spawn(process.execPath, ["-e", "setTimeout(() => {}, 600000)"], { detached: true, stdio: "ignore" });
       test("a", () => { console.log("waiting for " + pid); return new Promise(() => {}); });`;
-    const folder = project({ ...SCHEDULED, "test/bad.test.ts": FAILS, "test/current.slow.test.ts": waits });
+    const folder = project({ ...SCHEDULED, "test/bad.test.ts": FAILS, "test/costly.slow.test.ts": waits });
+    // It could end before or after the signal.
+    rmSync(join(folder, "test/cheap.slow.test.ts"));
     const running = execa(process.execPath, [RUNNER, "--all"], {
       ...optionsIn(folder),
       extendEnv: false,
@@ -206,8 +231,9 @@ describe("the schedule", () => {
     running.stdout.on("data", (chunk: Buffer) => chunk.includes("waiting") && running.kill("SIGINT"));
     const { stdout, exitCode } = await running;
     expect(exitCode).toBe(1);
+    expect(stdout).toContain("test/later.long.test.ts: last passed at 0123abcd\n");
     expect(stdout.split("\n").slice(-5)).toEqual([
-      "Not run: test/current.slow.test.ts (stopped)",
+      "Not run: test/costly.slow.test.ts (stopped)",
       "Not run: test/later.long.test.ts (stopped)",
       expect.stringContaining("Failed: test/bad.test.ts"),
       "Failed: the run was stopped before its end",
@@ -218,9 +244,11 @@ describe("the schedule", () => {
     expect(pid).toBeDefined();
     await expect.poll(() => tryReadFile(`/proc/${pid}/cmdline`) ?? "").toBe("");
 
-    for (const name of ["bad", "current.slow"]) writeFileSync(join(folder, `test/${name}.test.ts`), HEAD + PASSES);
-    writeFileSync(join(folder, "test/fixed.test.ts"), HEAD + FAILS);
-    expect(run(folder, "--all", "--resume")).toMatchObject({ last: "4 passed, 0 failed", exitCode: 0 });
+    for (const name of ["bad", "costly.slow"]) writeFileSync(join(folder, `test/${name}.test.ts`), HEAD + PASSES);
+    writeFileSync(join(folder, "test/main.test.ts"), HEAD + FAILS);
+    const resumed = run(folder, "--all", "--resume");
+    expect(resumed).toMatchObject({ last: "4 passed, 0 failed", exitCode: 0 });
+    expect(resumed.text).toContain("Not repeated: test/main.test.ts");
     expect(run(folder, "--all")).toMatchObject({ last: "3 passed, 1 failed", exitCode: 1 });
   });
 
@@ -229,9 +257,20 @@ describe("the schedule", () => {
     expect(run(folder, "--record").last).toBe("1 passed, 1 failed");
     expect(JSON.parse(readFileSync(join(folder, "test/durations.json"), "utf8"))).toEqual({
       ...JSON.parse(SCHEDULED["test/durations.json"]),
-      "test/fixed.test.ts": { seconds: expect.any(Number) },
-      "test/bad.slow.test.ts": { seconds: null, slice: 2 },
+      "test/main.test.ts": { seconds: expect.any(Number) },
     });
+  });
+
+  test("a recording has the processor time of a slow file's children", () => {
+    const busy = "while (process.cpuUsage().user < 2e6);";
+    const folder = project({
+      "test/support/harness/admit.ts": `import "${join(ROOT, "test", "support", "harness", "admit.ts")}";`,
+      "test/a.slow.test.ts": `import { execFileSync } from "node:child_process";
+        test("a", () => void execFileSync(process.execPath, ["-e", "${busy}"]));`,
+    });
+    expect(run(folder, "--record").last).toBe("1 passed, 0 failed");
+    const recorded = JSON.parse(readFileSync(join(folder, "test/durations.json"), "utf8"));
+    expect(recorded["test/a.slow.test.ts"].cpuSeconds).toBeGreaterThanOrEqual(2);
   });
 });
 
