@@ -30,15 +30,34 @@ export async function* requestLines(nc: NatsConnection, space: string): AsyncGen
   }
 }
 
-function parseRow(value: unknown): { row: { sender: Sender } | undefined; ttlSeconds: number } {
+/** Returns the row with the new lifecycles of its parties, or undefined if it is invalid. */
+function restoredRow(value: unknown, plan: Plan): { row: object; ttlSeconds: number } | undefined {
+  const newUid = (address: string | undefined, uid: string | undefined): string | undefined =>
+    successor(plan, `${address}.${uid}`)?.uid ?? uid;
+  const withNewSender = ({ sender, ...fields }: { sender: Sender }): object => ({
+    ...fields,
+    sender: { ...sender, uid: newUid(dotForm(sender), sender.uid) },
+  });
+
   const request = RequestRow.safeParse(value).data;
-  if (request !== undefined) return { row: request, ttlSeconds: requestTtlSeconds(request, Date.now()) };
+  if (request !== undefined) {
+    const { to, route = to, recipientUid, agent, agentUid } = request;
+    const row = {
+      ...withNewSender(request),
+      recipientUid: "agent" in route ? newUid(route.agent, recipientUid) : undefined,
+      agentUid: newUid(agent, agentUid),
+    };
+    return { row, ttlSeconds: requestTtlSeconds(request, Date.now()) };
+  }
   const task = A2aTaskRow.safeParse(value).data;
-  if (task !== undefined) return { row: task, ttlSeconds: a2aTaskTtlSeconds(task) };
-  return { row: ThreadRow.safeParse(value).data, ttlSeconds: THREAD_TTL_SECONDS };
+  if (task !== undefined) return { row: withNewSender(task), ttlSeconds: a2aTaskTtlSeconds(task) };
+  const thread = ThreadRow.safeParse(value).data;
+  if (thread === undefined) return undefined;
+  const row = { ...withNewSender(thread), agentUid: newUid(thread.agent, thread.agentUid) };
+  return { row, ttlSeconds: THREAD_TTL_SECONDS };
 }
 
-/** Gives each row to its sender's new lifecycle. Does nothing for a backup of an earlier version. */
+/** Gives each row to the new lifecycles of its parties. Does nothing for a backup of an earlier version. */
 export async function restoreRequests(
   nc: NatsConnection,
   folder: string,
@@ -49,10 +68,8 @@ export async function restoreRequests(
   const records = bucketOf({ store: nc, space: manifest.space }, "records");
   for await (const { subject, data } of readLines(folder, REQUESTS_FILE, Line)) {
     const [key, value] = [kvKeyOf(records.name, subject), parseJson(Buffer.from(data, "base64"))];
-    const { row, ttlSeconds } = parseRow(value);
-    if (key === undefined || row === undefined) throw damagedBackup(`${REQUESTS_FILE} has an invalid row`);
-    const { sender } = row;
-    const uid = successor(plan, `${dotForm(sender)}.${sender.uid}`)?.uid ?? sender.uid;
-    await records.put(key, { ...row, sender: { ...sender, uid } }, { ifRevision: 0, ttlSeconds });
+    const restored = restoredRow(value, plan);
+    if (key === undefined || restored === undefined) throw damagedBackup(`${REQUESTS_FILE} has an invalid row`);
+    await records.put(key, restored.row, { ifRevision: 0, ttlSeconds: restored.ttlSeconds });
   }
 }

@@ -5,7 +5,7 @@ import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
 import { canonicalDigest } from "../../../shared/core/contract/canonical.ts";
 import { type CotalError, ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
-import { type Caller, dotForm, parseDotForm } from "../../../shared/core/contract/principals.ts";
+import { type Caller, dotForm } from "../../../shared/core/contract/principals.ts";
 import { type Part, checkParts } from "../../../shared/messaging/contract/parts.ts";
 import { isControlPart } from "../../../shared/messaging/contract/request-status.ts";
 import {
@@ -13,17 +13,28 @@ import {
   type RequestArgs,
   type RequestCommandAnswer,
   type RequestCommandArgs,
+  type RequestRef,
   type RequestReport,
   type SendRequestArgs,
   checkRequestSize,
-  requestIdOf,
 } from "../../../shared/messaging/contract/requests.ts";
 import { type RequestRow, requestIdFor } from "../../../shared/messaging/server/request-rows.ts";
 import { handleA2aTask } from "./a2a-tasks.ts";
-import { MAX_WRITE_ATTEMPTS, type RequestContext, changeRequest, readRequest, writeRequest } from "./context.ts";
+import {
+  MAX_WRITE_ATTEMPTS,
+  type RequestContext,
+  annotateRequest,
+  changeRequest,
+  readRequest,
+  readRequestByRef,
+  writeRequest,
+} from "./context.ts";
+import { currentLifecycle } from "./lifecycles.ts";
 import { mayAnswer, readReply } from "./replies.ts";
 import { announceChange, endRequest, settle } from "./settle.ts";
 import { advance } from "./threads.ts";
+import { addChild, readChildren } from "./tree.ts";
+import { sumUsage, withUsage } from "./usage.ts";
 
 export async function handleRequest(
   context: RequestContext,
@@ -33,7 +44,7 @@ export async function handleRequest(
   if (args.op === "task-get" || args.op === "task-put" || args.op === "task-list")
     return handleA2aTask(context, args, { ...caller.principal, uid: lifecycleOf(context, caller) });
   if (args.op === "send") return reportWithReply(context, await advance(context, await create(context, args, caller)));
-  if ("messageId" in args) return reportOf(await checkAsRecipient(context, args, dotForm(caller.principal)));
+  if ("messageId" in args) return reportOf(await checkAsRecipient(context, args, caller));
 
   let request = (await readRequest(context, caller.principal, args.id))?.value;
   if (request?.sender.uid !== lifecycleOf(context, caller)) throw unknownRequest();
@@ -48,7 +59,9 @@ export async function handleRequest(
 const lifecycleOf = ({ isOpen }: RequestContext, { uid }: Caller): string => (isOpen ? "" : uid);
 
 function create(context: RequestContext, args: SendRequestArgs, caller: Caller): Promise<RequestRow> {
-  const { to, parts, name, thread, schema, timeoutMs = REQUEST_LIMITS.defaultTimeoutMs } = args;
+  const { to, parts, name, thread, schema, parent, traceparent } = args;
+  // A child has as long as its parent, unless its sender allows less.
+  const { timeoutMs = parent === undefined ? REQUEST_LIMITS.defaultTimeoutMs : REQUEST_LIMITS.maxTimeoutMs } = args;
   checkRequestSize(parts);
   checkParts(parts);
   if (parts.some(isControlPart)) throw badRequest("a request cannot have one of Cotal's own parts");
@@ -57,18 +70,23 @@ function create(context: RequestContext, args: SendRequestArgs, caller: Caller):
   const sender = { ...caller.principal, uid: lifecycleOf(context, caller) };
 
   return retryOnConflict(MAX_WRITE_ATTEMPTS, async () => {
-    const [existing, after] = await Promise.all([readRequest(context, sender, id), lastSequences(context)]);
+    const [existing, after, recipientUid] = await Promise.all([
+      readRequest(context, sender, id),
+      lastSequences(context),
+      "agent" in to ? currentLifecycle(context, to.agent) : undefined,
+    ]);
     if (existing?.value.sender.uid === sender.uid) {
       if (existing.value.digest === digest) return existing.value;
       throw badRequest(`the idempotency key belongs to ${id}, which is a different request`, "use a new key");
     }
     const createdAt = Date.now();
-    const request: RequestRow = {
+    let request: RequestRow = {
       v: 1,
       id,
       messageId: `${id}-${randomBytes(8).toString("hex")}`,
       sender,
       to,
+      recipientUid,
       thread,
       schema,
       digest,
@@ -76,10 +94,22 @@ function create(context: RequestContext, args: SendRequestArgs, caller: Caller):
       expiresAt: createdAt + timeoutMs,
       after,
       unsent: { name, parts },
+      traceparent,
     };
+    if (parent !== undefined) request = await addChild(context, await readParent(context, parent), request);
     await writeRequest(context, request, existing?.revision);
     return request;
   });
+}
+
+async function readParent(context: RequestContext, ref: RequestRef): Promise<RequestRow> {
+  const parent = await readRequestByRef(context, ref);
+  if (parent !== undefined) return settle(context, parent);
+  throw notExecuted(
+    ErrorCode.NotFound,
+    "the parent is not a stored request",
+    "name the request that you have received",
+  );
 }
 
 /** A sender that repeats a request may have uploaded its files again. */
@@ -93,16 +123,18 @@ async function lastSequences({ store, space }: RequestContext): Promise<RequestR
 
 async function checkAsRecipient(
   context: RequestContext,
-  { op, sender, messageId }: Extract<RequestArgs, { messageId: string }>,
-  agent: string,
+  { op, usage, ...ref }: Extract<RequestArgs, { messageId: string }>,
+  caller: Caller,
 ): Promise<RequestRow> {
-  const principal = parseDotForm(sender);
-  const stored = principal && (await readRequest(context, principal, requestIdOf(messageId) ?? ""))?.value;
-  if (stored?.messageId !== messageId || !(await mayAnswer(context, stored, agent))) throw unknownRequest();
+  const [agent, agentUid] = [dotForm(caller.principal), context.isOpen ? undefined : caller.uid];
+  const stored = await readRequestByRef(context, ref);
+  if (stored === undefined || !(await mayAnswer(context, stored, agent))) throw unknownRequest();
+  if (usage !== undefined) await annotateRequest(context, stored, (current) => withUsage(current, agent, usage));
   // The recipient has the message, even if the row does not show yet that it was sent.
   const request = await advance(context, { ...stored, unsent: undefined });
-  if (op === "check" || request.end !== undefined || request.agent === agent) return request;
-  const { row } = await changeRequest(context, request, () => ({ agent, unsent: undefined }));
+  const hasBegun = request.agent === agent && request.agentUid === agentUid;
+  if (op === "check" || request.end !== undefined || hasBegun) return request;
+  const { row } = await changeRequest(context, request, () => ({ agent, agentUid, unsent: undefined }));
   // The agent gets the state in this reply.
   await announceChange(context, { ...row, agent: undefined });
   return row;
@@ -123,14 +155,28 @@ function reportOf({ id, to, thread = id, expiresAt, schema, agent, end }: Reques
 }
 
 async function reportWithReply(context: RequestContext, request: RequestRow): Promise<RequestReport> {
-  if (request.end?.replySeq === undefined) return reportOf(request);
+  if (request.end === undefined) return reportOf(request);
+  const tree = await readTree(context, request);
+  const isShared = ({ end }: RequestRow): boolean => end?.sharedConversation === true;
+  // A sender can know that about the agent that it has asked, but not about that agent's peers.
+  const hasSharedPeer = !isShared(request) && tree.some(isShared);
+  const report = { ...reportOf(request), usage: sumUsage(tree), ...(hasSharedPeer && { hasSharedPeer }) };
+  if (request.end.replySeq === undefined) return report;
   const reply = await readReply(context, request, request.end.replySeq);
-  if (reply !== undefined) return { ...reportOf(request), reply: { id: reply.message.id, parts: reply.message.parts } };
+  if (reply !== undefined) return { ...report, reply: { id: reply.message.id, parts: reply.message.parts } };
   throw notExecuted(
     ErrorCode.NotFound,
     `${request.id} ended as ${request.end.state}, but its reply is no longer stored`,
     "ask the operator to raise the history limit of direct messages",
   );
+}
+
+/** Returns the request and its descendants. These are settled, because a reply that nobody has read yet reports usage too. */
+async function readTree(context: RequestContext, request: RequestRow): Promise<RequestRow[]> {
+  const rows = [request];
+  for (const child of await readChildren(context, request))
+    rows.push(...(await readTree(context, await settle(context, child))));
+  return rows;
 }
 
 const unknownRequest = (): CotalError =>

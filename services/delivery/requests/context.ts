@@ -2,9 +2,8 @@
 import type { NatsConnection } from "@nats-io/transport-node";
 import { type Row, bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { retryOnConflict } from "../../../shared/core/broker/errors.ts";
-import type { Principal } from "../../../shared/core/contract/principals.ts";
-import { AclRow } from "../../../shared/identity/rows/ledger.ts";
-import type { RequestState } from "../../../shared/messaging/contract/requests.ts";
+import { type Principal, parseDotForm } from "../../../shared/core/contract/principals.ts";
+import { type RequestRef, type RequestState, requestIdOf } from "../../../shared/messaging/contract/requests.ts";
 import { RequestRow, requestKey, requestTtlSeconds } from "../../../shared/messaging/server/request-rows.ts";
 import type { Anycast } from "../anycast/anycast.ts";
 import type { ReplyIndex } from "./reply-index.ts";
@@ -48,34 +47,31 @@ export async function writeRequest(
   await bucketOf(context, "records").put(requestKey(row.sender, row.id), row, { ifRevision, ttlSeconds });
 }
 
+/** Returns undefined if a later actor of the sender's name has replaced the row. */
+export async function readRequestByRef(context: RequestContext, ref: RequestRef): Promise<RequestRow | undefined> {
+  const [sender, id] = [parseDotForm(ref.sender), requestIdOf(ref.messageId)];
+  const stored = sender === undefined || id === undefined ? undefined : await readRequest(context, sender, id);
+  return stored?.value.messageId === ref.messageId ? stored.value : undefined;
+}
+
+type Change = (current: RequestRow) => Partial<RequestRow> | undefined;
+type Changed = { readonly row: RequestRow; readonly isChanged: boolean };
+
 /** Applies `change` unless the request has ended, or `change` returns undefined. Returns the row as it is then. */
-export function changeRequest(
-  context: RequestContext,
-  request: RequestRow,
-  change: (current: RequestRow) => Partial<RequestRow> | undefined,
-): Promise<{ readonly row: RequestRow; readonly isChanged: boolean }> {
+export function changeRequest(context: RequestContext, request: RequestRow, change: Change): Promise<Changed> {
+  return annotateRequest(context, request, (current) => (current.end === undefined ? change(current) : undefined));
+}
+
+/** Like `changeRequest`, but also after the request has ended. Use it only for counts, which do not affect the result. */
+export function annotateRequest(context: RequestContext, request: RequestRow, change: Change): Promise<Changed> {
   return retryOnConflict(MAX_WRITE_ATTEMPTS, async () => {
     const stored = await readRequest(context, request.sender, request.id);
     // A later actor of the same name can have replaced the row.
     if (stored?.value.messageId !== request.messageId) return { row: request, isChanged: false };
-    const fields = stored.value.end === undefined ? change(stored.value) : undefined;
+    const fields = change(stored.value);
     if (fields === undefined) return { row: stored.value, isChanged: false };
     const row = { ...stored.value, ...fields };
     await writeRequest(context, row, stored.revision);
     return { row, isChanged: true };
   });
-}
-
-/** `address` is `owner.actor`. */
-const activeLifecycles = (context: RequestContext, address: string): Promise<Row<AclRow>[]> =>
-  bucketOf(context, "acl").list(`${address}.*`, AclRow);
-
-export async function holdsRole(context: RequestContext, address: string, role: string): Promise<boolean> {
-  return context.isOpen || (await activeLifecycles(context, address)).some(({ value }) => value.role === role);
-}
-
-/** A request in a role's queue can wait for a future holder. */
-export async function isRecipientGone(context: RequestContext, { route }: RequestRow): Promise<boolean> {
-  if (context.isOpen || route === undefined || "role" in route) return false;
-  return (await activeLifecycles(context, route.agent)).length === 0;
 }

@@ -6,10 +6,13 @@ import { dotForm } from "../../../shared/core/contract/principals.ts";
 import { DEFAULT_LIMITS } from "../../../shared/core/contract/space-settings.ts";
 import { schemaMismatch } from "../../../shared/messaging/contract/answer-schema.ts";
 import { type CotalMessage, readDelivery } from "../../../shared/messaging/contract/message.ts";
+import { isFromSharedConversation } from "../../../shared/messaging/contract/parts.ts";
 import { structuredAnswerIn } from "../../../shared/messaging/contract/request-status.ts";
 import { REPLY_PART, ReplyPart } from "../../../shared/messaging/contract/requests.ts";
+import type { Usage } from "../../../shared/messaging/contract/usage.ts";
 import type { RequestEnd, RequestRow } from "../../../shared/messaging/server/request-rows.ts";
-import { type RequestContext, holdsRole } from "./context.ts";
+import type { RequestContext } from "./context.ts";
+import { holdsRole } from "./lifecycles.ts";
 import { isOldRunnersFailure } from "./old-runners.ts";
 
 export type Reply = { readonly entry: StoredEntry; readonly message: CotalMessage };
@@ -41,8 +44,12 @@ export async function mayAnswer(context: RequestContext, request: RequestRow, ad
   return take?.state === "taken" && take.taker.id === address;
 }
 
+export const usageIn = ({ message }: Reply): Usage | undefined =>
+  ReplyPart.safeParse(message.parts.find(({ kind }) => kind === REPLY_PART)).data?.usage;
+
 /** Returns undefined for a reply that only reports progress. */
-export function endOf({ schema, previousAgent }: RequestRow, { entry, message }: Reply): RequestEnd | undefined {
+export function endOf(request: RequestRow, { entry, message }: Reply): RequestEnd | undefined {
+  const { schema, previousAgent, isPreviousAgentGone = false } = request;
   const at = entry.timeMs;
   const part = message.parts.find(({ kind }) => kind === REPLY_PART) ?? {
     kind: REPLY_PART,
@@ -56,8 +63,14 @@ export function endOf({ schema, previousAgent }: RequestRow, { entry, message }:
     return { state: "failed", at, reason: "the reply is too large or nested too deeply; send it as a file" };
   }
 
-  const hasChangedAgent = previousAgent !== undefined && previousAgent !== message.from.id;
-  const end = { state, at, replySeq: entry.seq, conversationLost: declared.conversationLost ?? hasChangedAgent };
+  const hasChangedAgent = isPreviousAgentGone || (previousAgent !== undefined && previousAgent !== message.from.id);
+  const end = {
+    state,
+    at,
+    replySeq: entry.seq,
+    conversationLost: declared.conversationLost ?? hasChangedAgent,
+    ...(isFromSharedConversation(message.parts) && { sharedConversation: true }),
+  };
   if (state !== "answered" || schema === undefined) return end;
   const mismatch = schemaMismatch(structuredAnswerIn(message.parts), schema);
   if (mismatch === undefined) return end;

@@ -4,23 +4,17 @@
  * The route is stored first, then the message, then the fact that it was sent. Whoever finds a route without that fact
  * searches for the message before sending it, because the broker detects a duplicate for only two minutes.
  */
-import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
-import { entriesAfter } from "../../../shared/core/broker/storage/leader.ts";
 import { createWriter } from "../../../shared/core/broker/storage/write.ts";
-import { Header } from "../../../shared/core/contract/headers.ts";
 import { encodeJson } from "../../../shared/core/contract/json.ts";
-import { spaceNames } from "../../../shared/core/contract/names.ts";
-import { dotForm, principal } from "../../../shared/core/contract/principals.ts";
-import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
-import { AclRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
 import type { CotalMessage } from "../../../shared/messaging/contract/message.ts";
 import type { Part } from "../../../shared/messaging/contract/parts.ts";
 import { REQUEST_PART, type RequestPart, type RequestTarget } from "../../../shared/messaging/contract/requests.ts";
 import type { RequestRow, ThreadRow } from "../../../shared/messaging/server/request-rows.ts";
-import { type RequestContext, changeRequest, holdsRole } from "./context.ts";
-import { endRequest, removeFromRoleQueue } from "./settle.ts";
-
-type Position = { readonly stream: string; readonly filter: string; readonly after: number };
+import { type RequestContext, changeRequest } from "./context.ts";
+import { exists, holdsRole } from "./lifecycles.ts";
+import { findMessage, positionOf } from "./position.ts";
+import { SENDER_RETIRED, endRequest, removeFromRoleQueue } from "./settle.ts";
 
 /** Does nothing if the message has been sent. */
 export async function sendRequest(
@@ -29,10 +23,11 @@ export async function sendRequest(
   thread?: ThreadRow,
 ): Promise<RequestRow> {
   if (request.unsent === undefined) return request;
-  if (!(await senderExists(context, request))) {
-    return endRequest(context, request, { state: "cancelled", at: Date.now(), reason: "its sender was retired" });
+  // A request can wait in its thread until after its sender has been revoked.
+  if (!(await exists(context, dotForm(request.sender), request.sender.uid))) {
+    return endRequest(context, request, { state: "cancelled", at: Date.now(), reason: SENDER_RETIRED });
   }
-  const chosen = { route: await chooseRoute(context, request, thread), previousAgent: thread?.agent };
+  const chosen = await chooseRoute(context, request, thread);
   const routed = await changeRequest(context, request, ({ route }) => (route === undefined ? chosen : undefined));
   const { route, unsent, messageId } = routed.row;
   if (route === undefined || unsent === undefined) return routed.row;
@@ -49,33 +44,24 @@ export async function sendRequest(
   return row;
 }
 
-/** A request can wait in its thread until after its sender has been revoked. */
-async function senderExists(context: RequestContext, { sender }: RequestRow): Promise<boolean> {
-  if (context.isOpen) return true;
-  return (await bucketOf(context, "acl").read(ledgerKey.acl(sender, sender.uid), AclRow)) !== undefined;
-}
-
 /** A follow-up to a role goes directly to the holder that has the conversation. */
-async function chooseRoute(context: RequestContext, { to }: RequestRow, thread?: ThreadRow): Promise<RequestTarget> {
-  if ("agent" in to || thread?.agent === undefined || thread.isAgentAbsent === true) return to;
-  return (await holdsRole(context, thread.agent, to.role)) ? { agent: thread.agent } : to;
-}
-
-function positionOf({ space }: RequestContext, { sender, after }: RequestRow, route: RequestTarget): Position {
-  const [names, subjects] = [spaceNames(space), spaceSubjects(space)];
-  if ("role" in route) return { stream: names.task, filter: subjects.svc(route.role, sender), after: after.task };
-  const [owner = "", actor = ""] = route.agent.split(".");
-  return { stream: names.dm, filter: subjects.inst(principal(owner, actor), sender), after: after.dm };
-}
-
-async function findMessage({ store }: RequestContext, position: Position, id: string): Promise<number | undefined> {
-  for await (const { seq, headers } of entriesAfter(store, position)) if (headers?.get(Header.MsgId) === id) return seq;
-  return undefined;
+async function chooseRoute(
+  context: RequestContext,
+  { to }: RequestRow,
+  thread?: ThreadRow,
+): Promise<Partial<RequestRow>> {
+  const { agent, agentUid, conversation } = thread ?? {};
+  const chosen = { route: to, conversation, previousAgent: agent };
+  if (agent === undefined) return chosen;
+  if (!(await exists(context, agent, agentUid))) return { ...chosen, isPreviousAgentGone: true };
+  if ("agent" in to || thread?.isAgentAbsent === true) return chosen;
+  const hasRole = await holdsRole(context, agent, to.role, agentUid);
+  return hasRole ? { ...chosen, route: { agent }, recipientUid: agentUid } : chosen;
 }
 
 function messageOf(
   { space }: RequestContext,
-  { id, messageId, createdAt, sender, thread, expiresAt, schema, previousAgent }: RequestRow,
+  { id, messageId, createdAt, sender, thread, expiresAt, schema, previousAgent, traceparent }: RequestRow,
   route: RequestTarget,
   { name, parts }: NonNullable<RequestRow["unsent"]>,
   conversation = messageId,
@@ -86,6 +72,7 @@ function messageOf(
     schema,
     conversation,
     isFollowUp: previousAgent !== undefined,
+    traceparent,
   };
   return {
     id: messageId,

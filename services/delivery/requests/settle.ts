@@ -4,56 +4,115 @@
  * Invariant: the end is written once, by compare-and-set. Everyone therefore gets the same result, even if an answer,
  * a second answer, a cancellation and the deadline coincide.
  */
+import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { deleteMessage } from "../../../shared/core/broker/storage/delete.ts";
 import { leaderGet } from "../../../shared/core/broker/storage/leader.ts";
 import { encodeJson } from "../../../shared/core/contract/json.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
-import { parseDotForm } from "../../../shared/core/contract/principals.ts";
+import { dotForm, parseDotForm } from "../../../shared/core/contract/principals.ts";
 import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import { readDelivery } from "../../../shared/messaging/contract/message.ts";
 import type { RequestUpdate } from "../../../shared/messaging/contract/requests.ts";
 import type { RequestEnd, RequestRow } from "../../../shared/messaging/server/request-rows.ts";
-import { type RequestContext, changeRequest, isRecipientGone } from "./context.ts";
-import { endOf, mayAnswer, readReply } from "./replies.ts";
+import { type RequestContext, changeRequest, readRequestByRef } from "./context.ts";
+import { currentLifecycle, exists } from "./lifecycles.ts";
+import { findMessage, positionOf } from "./position.ts";
+import { type Reply, endOf, mayAnswer, readReply, usageIn } from "./replies.ts";
+import { readChildren } from "./tree.ts";
+import { withUsage } from "./usage.ts";
 
 /** A search over this many sequences is recorded, so that another process need not repeat it. */
 const LONG_SEARCH = 10_000;
+const CONCURRENT_CHILDREN = 8;
 const NO_RECIPIENT = "the agent that it was sent to has been retired, or does not exist";
+const AGENT_RETIRED = "the agent that worked on it has been retired";
+export const SENDER_RETIRED = "its sender was retired";
 
-/** Ends the request if it has been answered in time, has expired, or can no longer be answered. */
+/** Ends the request if it has been answered in time, has expired, can no longer be answered, or is no longer needed. */
 export async function settle(context: RequestContext, request: RequestRow): Promise<RequestRow> {
   if (request.end !== undefined) return request;
   // These are read first, so that the search finds every reply from before.
-  const hasNoRecipient = await isRecipientGone(context, request);
+  const [unanswerable, unneeded] = await Promise.all([
+    whyUnanswerable(context, request),
+    whyUnneeded(context, request),
+  ]);
   const hasExpired = Date.now() >= request.expiresAt;
   const { seqs, searchedTo } = await context.replies(request);
   for (const seq of seqs) {
     const reply = await readReply(context, request, seq);
     if (reply === undefined || reply.entry.timeMs > request.expiresAt) continue;
-    const [end, agent] = [endOf(request, reply), reply.message.from.id];
-    if (end !== undefined && (await mayAnswer(context, request, agent)))
-      return endRequest(context, request, end, agent);
+    const end = endOf(request, reply);
+    if (end !== undefined && (await mayAnswer(context, request, reply.message.from.id)))
+      return endRequest(context, request, end, reply);
   }
   if (hasExpired) return endRequest(context, request, { state: "expired", at: request.expiresAt });
-  if (hasNoRecipient) return endRequest(context, request, { state: "failed", at: Date.now(), reason: NO_RECIPIENT });
+  const at = Date.now();
+  if (unneeded !== undefined) return endRequest(context, request, { state: "cancelled", at, reason: unneeded });
+  if (unanswerable !== undefined) return endRequest(context, request, { state: "failed", at, reason: unanswerable });
   if (request.unsent !== undefined || searchedTo - request.after.dm < LONG_SEARCH) return request;
   return (await changeRequest(context, request, ({ after }) => ({ after: { ...after, dm: searchedTo } }))).row;
 }
 
-/** `agent` is the one whose reply ends the request. */
+async function whyUnanswerable(context: RequestContext, request: RequestRow): Promise<string | undefined> {
+  const { to, recipientUid, agent, agentUid, messageId } = request;
+  const route = request.route ?? (recipientUid === undefined ? undefined : to);
+  if (route === undefined) return undefined;
+  if ("agent" in route) return (await exists(context, route.agent, recipientUid)) ? undefined : NO_RECIPIENT;
+  if (agent === undefined || (await exists(context, agent, agentUid))) return undefined;
+  // A request that is still in the role's queue goes to another holder. One that waited for its children has left it.
+  const seq = await findMessage(context, positionOf(context, request, route), messageId);
+  return seq === undefined ? AGENT_RETIRED : undefined;
+}
+
+/** A request reads its ancestors itself, so that no agent can start on it once one of them has been given up. */
+async function whyUnneeded(context: RequestContext, { ancestors, sender }: RequestRow): Promise<string | undefined> {
+  if (ancestors === undefined) return undefined;
+  const rows = await Promise.all(ancestors.map((ancestor) => readRequestByRef(context, ancestor)));
+  const givenUp = rows.find((row) => row !== undefined && isGivenUp(row));
+  if (givenUp !== undefined) return `the request that it was made for has ended as ${givenUp.end?.state}`;
+  const isParentOpen = rows.at(-1)?.end === undefined;
+  return isParentOpen && !(await exists(context, dotForm(sender), sender.uid)) ? SENDER_RETIRED : undefined;
+}
+
+const isGivenUp = ({ end }: RequestRow): boolean =>
+  end?.state === "cancelled" || end?.state === "expired" || end?.state === "failed";
+
+/** `reply` is the one that ends the request. */
 export async function endRequest(
   context: RequestContext,
   request: RequestRow,
   end: RequestEnd,
-  agent?: string,
+  reply?: Reply,
 ): Promise<RequestRow> {
-  const ending = { end, unsent: undefined, ...(agent !== undefined && { agent }) };
-  const { row, isChanged } = await changeRequest(context, request, () => ending);
+  const agent = reply && (await agentOf(context, request, reply));
+  const { row, isChanged } = await changeRequest(context, request, (current) => ({
+    ...agent,
+    ...(reply && withUsage(current, reply.message.from.id, usageIn(reply))),
+    end,
+    unsent: undefined,
+  }));
   if (!isChanged) return row;
   context.telemetry.onEnded(end.state);
   await announceChange(context, row);
-  if (agent === undefined) await removeFromRoleQueue(context, row);
+  if (reply === undefined) await removeFromRoleQueue(context, row);
+  if (isGivenUp(row)) await settleDescendants(context, row);
   return row;
+}
+
+/** An agent that has replied without `begin` is not in the row yet. */
+async function agentOf(context: RequestContext, request: RequestRow, { message }: Reply): Promise<Partial<RequestRow>> {
+  const agent = message.from.id;
+  const known = request.agent === agent ? request.agentUid : request.recipientUid;
+  return { agent, agentUid: known ?? (await currentLifecycle(context, agent)) };
+}
+
+/** Cancels them promptly. If a crash prevents this, each is cancelled when it is next settled. */
+async function settleDescendants(context: RequestContext, request: RequestRow): Promise<void> {
+  await mapConcurrent(await readChildren(context, request), CONCURRENT_CHILDREN, async (child) => {
+    const settled = await settle(context, child);
+    // A child that has been answered can have left its own children open.
+    if (!isGivenUp(settled)) await settleDescendants(context, settled);
+  });
 }
 
 /** Prompts the sender and the agent to read the state. They also poll, in case this is lost. */

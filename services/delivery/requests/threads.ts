@@ -14,7 +14,7 @@ import {
   ThreadRow,
   threadKey,
 } from "../../../shared/messaging/server/request-rows.ts";
-import { MAX_WRITE_ATTEMPTS, type RequestContext, readRequest } from "./context.ts";
+import { MAX_WRITE_ATTEMPTS, type RequestContext, changeRequest, readRequest } from "./context.ts";
 import { sendRequest } from "./send.ts";
 import { endRequest, settle } from "./settle.ts";
 
@@ -24,7 +24,10 @@ export async function advance(context: RequestContext, stored: RequestRow): Prom
   if (request.thread === undefined && request.end === undefined) return sendRequest(context, request);
   if (request.end === undefined && request.unsent === undefined) return request;
 
-  if (request.end === undefined && !(await joinThread(context, request))) {
+  if (request.end === undefined && request.isThreadInherited === true) {
+    await sendNext(context, request);
+    if (!(await joinThread(context, request, 1))) return leaveInheritedThread(context, request);
+  } else if (request.end === undefined && !(await joinThread(context, request, REQUEST_LIMITS.openPerThread))) {
     const reason = `its thread already has ${REQUEST_LIMITS.openPerThread} open requests`;
     return endRequest(context, request, { state: "failed", at: Date.now(), reason });
   }
@@ -33,14 +36,22 @@ export async function advance(context: RequestContext, stored: RequestRow): Prom
   return request;
 }
 
-/** Returns false if the thread is full. */
-function joinThread(context: RequestContext, request: RequestRow): Promise<boolean> {
+/** The sender has not asked for an order, so instead of waiting, the request gets a conversation of its own. */
+async function leaveInheritedThread(context: RequestContext, request: RequestRow): Promise<RequestRow> {
+  const { row } = await changeRequest(context, request, ({ route }) =>
+    route === undefined ? { thread: undefined, isThreadInherited: undefined } : undefined,
+  );
+  return row.thread === undefined ? sendRequest(context, row) : row;
+}
+
+/** Returns false if the thread already has `maxOpen` requests. */
+function joinThread(context: RequestContext, request: RequestRow, maxOpen: number): Promise<boolean> {
   const [records, key] = [bucketOf(context, "records"), threadKey(request)];
   return retryOnConflict(MAX_WRITE_ATTEMPTS, async () => {
     const stored = await records.read(key, ThreadRow);
     const thread = stored?.value.sender.uid === request.sender.uid ? stored.value : await newThread(context, request);
     if (thread.queue.includes(request.id)) return true;
-    if (thread.queue.length >= REQUEST_LIMITS.openPerThread) return false;
+    if (thread.queue.length >= maxOpen) return false;
     const joined = { ...thread, queue: [...thread.queue, request.id] };
     await records.put(key, joined, { ifRevision: stored?.revision, ttlSeconds: THREAD_TTL_SECONDS });
     return true;
@@ -50,8 +61,10 @@ function joinThread(context: RequestContext, request: RequestRow): Promise<boole
 /** A thread that is named after a request continues that request. */
 async function newThread(
   context: RequestContext,
-  { sender, to, messageId, thread = "" }: RequestRow,
+  { sender, to, messageId, thread = "", isThreadInherited }: RequestRow,
 ): Promise<ThreadRow> {
+  // An agent that is first asked as a role's holder, and then by name, continues the same conversation.
+  if (isThreadInherited === true) return { v: 1, sender, conversation: thread, queue: [] };
   const first = REQUEST_ID.test(thread) ? (await readRequest(context, sender, thread))?.value : undefined;
   const isOwn = first?.sender.uid === sender.uid;
   const continues = isOwn && first.thread === undefined && canonicalJson(first.to) === canonicalJson(to);
@@ -75,8 +88,8 @@ async function sendNext(context: RequestContext, member: RequestRow): Promise<vo
   }
 }
 
-function conversationAfter({ end, agent, route }: RequestRow): Partial<ThreadRow> {
-  if (end?.state === "answered" || end?.state === "needs-input") return { agent, isAgentAbsent: false };
+function conversationAfter({ end, agent, agentUid, route }: RequestRow): Partial<ThreadRow> {
+  if (end?.state === "answered" || end?.state === "needs-input") return { agent, agentUid, isAgentAbsent: false };
   const wasIgnored = end?.state === "expired" && route !== undefined && agent === undefined;
   return wasIgnored ? { isAgentAbsent: true } : {};
 }

@@ -1,12 +1,7 @@
 /** The tokens and money that an agent program reports for its model. */
-import { z } from "zod";
+import { Usage } from "../../messaging/contract/usage.ts";
 
-/** A field is absent if it is unknown. The cost is the program's estimate, in a currency such as `USD`. */
-export const Usage = z.object({
-  tokens: z.int().nonnegative().optional(),
-  cost: z.object({ amount: z.number().nonnegative(), currency: z.string() }).optional(),
-});
-export type Usage = z.infer<typeof Usage>;
+export { Usage };
 
 /** The cost of a preset that reports none. It is known only for `scripted`, which uses no model. */
 export const unreportedCost = (preset: string | undefined): Usage["cost"] =>

@@ -1,8 +1,9 @@
 /** A request's status as programs get it, from the delivery service's report. */
 import type { Json } from "../../core/contract/canonical.ts";
 import { parseJson } from "../../core/contract/json.ts";
-import { AUTOMATIC_PART, type ArtifactPart, type DataPart, type Part, textOfParts } from "./parts.ts";
+import { AUTOMATIC_PART, type ArtifactPart, type DataPart, EXCHANGE_PART, type Part, textOfParts } from "./parts.ts";
 import { REPLY_PART, REQUEST_PART, type RequestReport, type RequestState, type RequestTarget } from "./requests.ts";
+import type { RequestUsage } from "./usage.ts";
 
 /** The state of a request and, once it has ended, its result. */
 export type RequestStatus = {
@@ -26,11 +27,15 @@ export type RequestStatus = {
   /** In epoch milliseconds. */
   readonly expiresAt: number;
   readonly endedAt?: number;
+  /** What the request and its descendants have used. Set once it has ended. */
+  readonly usage?: RequestUsage;
+  /** True if the agent asked a peer that has one conversation for all senders, so the answer can reveal their text. */
+  readonly hasSharedPeer?: boolean;
 };
 
 /** Whether a part is for Cotal itself, and not for the message's reader. */
 export const isControlPart = ({ kind }: Pick<Part, "kind">): boolean =>
-  kind === AUTOMATIC_PART || kind === REQUEST_PART || kind === REPLY_PART;
+  kind === AUTOMATIC_PART || kind === REQUEST_PART || kind === REPLY_PART || kind === EXCHANGE_PART;
 
 export const filesIn = (parts: readonly Part[]): ArtifactPart[] =>
   parts.filter((part): part is ArtifactPart => part.kind === "artifact");
@@ -43,7 +48,7 @@ export const structuredAnswerIn = (parts: readonly Part[]): Json | undefined =>
   dataIn(parts) ?? (parseJson(textOfParts(parts)) as Json | undefined);
 
 export function statusOfReport(report: RequestReport): RequestStatus {
-  const { id, state, to, thread, agent, reply, expiresAt, endedAt } = report;
+  const { id, state, to, thread, agent, reply, expiresAt, endedAt, usage, hasSharedPeer } = report;
   // The service has validated the message.
   const parts = (reply?.parts ?? []) as Part[];
   const value = report.hasSchema && state === "answered" ? structuredAnswerIn(parts) : dataIn(parts);
@@ -60,5 +65,7 @@ export function statusOfReport(report: RequestReport): RequestStatus {
     conversationLost: report.conversationLost === true,
     expiresAt,
     ...(endedAt !== undefined && { endedAt }),
+    ...(usage !== undefined && { usage }),
+    ...(hasSharedPeer === true && { hasSharedPeer }),
   };
 }

@@ -8,8 +8,10 @@ import { badRequest } from "../../core/contract/errors.ts";
 import { encodeJson } from "../../core/contract/json.ts";
 import { ROLE_TOKEN } from "../../core/contract/grammar.ts";
 import { parseDotForm } from "../../core/contract/principals.ts";
+import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
 import { A2aTaskArgs, A2aTaskPage, StoredA2aTask } from "./a2a-tasks.ts";
 import { AnswerSchema } from "./answer-schema.ts";
+import { ReportedUsage, RequestUsage } from "./usage.ts";
 
 const DAY_MS = 86_400_000;
 
@@ -19,6 +21,12 @@ export const REQUEST_LIMITS = {
   /** Of a thread's name, and of an idempotency key. */
   nameLength: 256,
   openPerThread: 100,
+  /** The levels of a tree of requests, including its root. */
+  depth: 8,
+  /** The requests that can be made for one request. */
+  children: 200,
+  /** The requests of a tree, besides its root. */
+  descendants: 1000,
   defaultTimeoutMs: DAY_MS,
   maxTimeoutMs: 7 * DAY_MS,
   /** How long a result can be fetched. */
@@ -34,6 +42,8 @@ export function checkRequestSize(parts: readonly unknown[]): void {
 }
 
 export const REQUEST_ID = /^req_[0-9a-f]{24}$/;
+/** The name of the thread that a child inherits from its parent. */
+export const INHERITED_THREAD = /^for\/[0-9a-f]{24}$/;
 /** A request's id can be derived from its idempotency key, so the id of its message also has a random part. */
 const MESSAGE_ID = /^(req_[0-9a-f]{24})-[0-9a-f]{16}$/;
 
@@ -58,6 +68,15 @@ export type RequestState = z.infer<typeof RequestState>;
 
 export const isOpenState = (state: RequestState): boolean => state === "waiting" || state === "working";
 
+const MessageId = z.string().regex(MESSAGE_ID);
+const Traceparent = z.string().max(128);
+
+/** Names a request by its message. Only the request's parties, and those whom they tell, know that message's id. */
+export const RequestRef = z.object({ sender: Address, messageId: MessageId });
+export type RequestRef = z.infer<typeof RequestRef>;
+
+// The input of `request` is a union, in which `added` cannot be used. Its later arguments are therefore unlisted, and
+// the delivery service of version 0.7.0 ignores them.
 export const SendRequestArgs = z.object({
   op: z.literal("send"),
   /** A repeat with the same key returns the same request. */
@@ -69,6 +88,9 @@ export const SendRequestArgs = z.object({
   thread: Name.optional(),
   schema: AnswerSchema.optional(),
   timeoutMs: z.int().min(1).max(REQUEST_LIMITS.maxTimeoutMs).optional(),
+  /** The request for which this one is made. */
+  parent: unlisted(RequestRef),
+  traceparent: unlisted(Traceparent),
 });
 export type SendRequestArgs = z.infer<typeof SendRequestArgs>;
 
@@ -76,7 +98,13 @@ export const RequestArgs = z.union([
   SendRequestArgs,
   z.object({ op: z.enum(["status", "cancel"]), id: RequestId }),
   /** For the recipient. `begin` also records that it works on the request. Neither returns the answer. */
-  z.object({ op: z.enum(["begin", "check"]), sender: Address, messageId: z.string().regex(MESSAGE_ID) }),
+  z.object({
+    op: z.enum(["begin", "check"]),
+    sender: Address,
+    messageId: MessageId,
+    /** What the recipient has used for the request so far. */
+    usage: unlisted(ReportedUsage),
+  }),
 ]);
 export type RequestArgs = z.infer<typeof RequestArgs>;
 
@@ -93,6 +121,9 @@ export const RequestReport = z.object({
   /** Why the service itself failed or cancelled the request. */
   reason: z.string().optional(),
   conversationLost: z.boolean().optional(),
+  /** Set for the sender, once the request has ended. */
+  usage: unlisted(RequestUsage),
+  hasSharedPeer: unlisted(z.boolean()),
 });
 export type RequestReport = z.infer<typeof RequestReport>;
 
@@ -112,6 +143,7 @@ export const RequestPart = z.object({
   conversation: z.string().max(REQUEST_LIMITS.nameLength),
   /** Set if an earlier request of the thread has been answered. */
   isFollowUp: z.boolean().optional(),
+  traceparent: Traceparent.optional(),
 });
 export type RequestPart = z.infer<typeof RequestPart>;
 
@@ -121,6 +153,8 @@ export const ReplyPart = z.object({
   kind: z.literal(REPLY_PART),
   state: z.enum(["working", "answered", "needs-input", "failed"]),
   conversationLost: z.boolean().optional(),
+  /** What the agent has used for the request, without the requests that it made. An invalid value counts as unreported. */
+  usage: ReportedUsage.optional().catch(undefined),
 });
 export type ReplyPart = z.infer<typeof ReplyPart>;
 

@@ -5,7 +5,8 @@ import type { Principal } from "../../core/contract/principals.ts";
 import { recordKey } from "../../endpoints/rows/record-kinds.ts";
 import { A2aTask } from "../contract/a2a-tasks.ts";
 import { AnswerSchema } from "../contract/answer-schema.ts";
-import { END_STATES, REQUEST_LIMITS, RequestTarget } from "../contract/requests.ts";
+import { END_STATES, REQUEST_LIMITS, RequestRef, RequestTarget } from "../contract/requests.ts";
+import { Usage } from "../contract/usage.ts";
 
 const Sender = z.object({ owner: z.string(), actor: z.string(), uid: z.string() });
 export type Sender = z.infer<typeof Sender>;
@@ -17,6 +18,7 @@ export const RequestEnd = z.looseObject({
   replySeq: z.int().optional(),
   reason: z.string().optional(),
   conversationLost: z.boolean().optional(),
+  sharedConversation: z.boolean().optional(),
 });
 export type RequestEnd = z.infer<typeof RequestEnd>;
 
@@ -26,7 +28,13 @@ export const RequestRow = z.looseObject({
   messageId: z.string(),
   sender: Sender,
   to: RequestTarget,
+  /** The lifecycle of the agent in `to` or `route`. A later actor of that name does not get the request. */
+  recipientUid: z.string().optional(),
   thread: z.string().optional(),
+  /** Set if the sender chose no thread, so that `thread` is derived from the parent's conversation. */
+  isThreadInherited: z.boolean().optional(),
+  /** The `conversation` of its thread, from when the route is chosen. */
+  conversation: z.string().optional(),
   schema: AnswerSchema.optional(),
   /** Of the arguments, to refuse the same idempotency key for a different request. */
   digest: z.string(),
@@ -40,22 +48,35 @@ export const RequestRow = z.looseObject({
   route: RequestTarget.optional(),
   /** The agent that had the thread's conversation when the route was chosen. */
   previousAgent: z.string().optional(),
+  /** Set if that agent had been retired by then, so that an agent of its name is another one. */
+  isPreviousAgentGone: z.boolean().optional(),
   /** The message's sequence in the role queue or among the direct messages, if known. */
   seq: z.int().optional(),
   agent: z.string().optional(),
+  agentUid: z.string().optional(),
   end: RequestEnd.optional(),
+  /** The requests for which this one was made, from the tree's root to the parent. */
+  ancestors: z.array(RequestRef).optional(),
+  /** The requests that were made for this one. Each is listed before its own row is written, so that row can be missing. */
+  children: z.array(z.object({ sender: z.string(), id: z.string() })).optional(),
+  /** For the root of a tree: how many other requests the tree has. */
+  descendants: z.int().optional(),
+  traceparent: z.string().optional(),
+  /** What each agent that has worked on the request has reported, by its address. */
+  usage: z.record(z.string(), Usage).optional(),
 });
 export type RequestRow = z.infer<typeof RequestRow>;
 
 export const ThreadRow = z.looseObject({
   v: z.literal(1),
   sender: Sender,
-  /** The message id of its first request. */
+  /** The message id of its first request, or the name of an inherited thread. */
   conversation: z.string(),
   /** The ids of its open requests, oldest first. Only the first is sent. */
   queue: z.array(z.string()),
   /** The agent that has the conversation. */
   agent: z.string().optional(),
+  agentUid: z.string().optional(),
   /** Set if that agent has let a request expire without starting on it. */
   isAgentAbsent: z.boolean().optional(),
 });
@@ -68,6 +89,10 @@ export const requestIdFor = ({ owner, actor }: Principal, key: string): string =
 
 export const requestKey = ({ owner, actor }: Principal, id: string): string =>
   recordKey("request", { owner, actor, id });
+
+/** The thread of the requests that are made for `parent`, and for the other requests of its conversation. */
+export const inheritedThread = ({ conversation, messageId }: RequestRow): string =>
+  `for/${shortDigest(conversation ?? messageId)}`;
 
 export const threadKey = ({ sender: { owner, actor }, to, thread }: RequestRow): string =>
   recordKey("thread", { owner, actor, id: shortDigest([to, thread]) });

@@ -307,9 +307,18 @@ function buildSession(deps: SessionDeps): {
     },
     onItem: (handler, { concurrency = 1, ...listenOptions } = {}) => {
       const handling = readers.handle(handler, concurrency);
-      if (options.limits?.roleHeld === undefined) consumers.holdRoleRequests(Math.min(concurrency, limits.held));
+      const holdRoleRequests = (count: number): void => {
+        if (options.limits?.roleHeld === undefined) consumers.holdRoleRequests(Math.min(count, limits.held));
+      };
+      holdRoleRequests(concurrency);
       consumers.listenInBackground(listenOptions);
-      return handling;
+      return {
+        ...handling,
+        setConcurrency: (changed) => {
+          handling.setConcurrency(changed);
+          holdRoleRequests(changed);
+        },
+      };
     },
     inboxState: () => ({
       dm: consumers.state("dm"),

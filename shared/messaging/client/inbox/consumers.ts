@@ -180,7 +180,10 @@ export function createInboxConsumers(options: InboxConsumersOptions): InboxConsu
         mailbox.fail(error);
       });
     },
-    holdRoleRequests: (count) => void (roleHeld = count),
+    holdRoleRequests: (count) => {
+      roleHeld = count;
+      readers.get("role")?.capacityChanged();
+    },
     state: (rail) => readers.get(rail)?.state() ?? "closed",
     held: () => [...readers.values()].reduce((sum, reader) => sum + reader.held(), 0),
     disconnected: () => {

@@ -62,6 +62,7 @@ export type DurableReader = {
   readonly disconnected: () => void;
   readonly reconnected: () => void;
   readonly held: () => number;
+  readonly capacityChanged: () => void;
   readonly state: () => PullState;
   /** Stops pulling. Messages that still arrive are NAKed. */
   readonly stopPulling: () => Promise<void>;
@@ -201,6 +202,7 @@ export function createDurableReader(options: DurableOptions): DurableReader {
       flush();
     },
     held: holds.size,
+    capacityChanged: loop.kick,
     state: loop.state,
     stopPulling: async () => {
       stopping = true;

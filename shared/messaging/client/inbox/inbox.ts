@@ -26,6 +26,8 @@ export type Handling = {
   readonly stop: () => Promise<void>;
   /** Resolves when reading ends, with the error that ended the session, if any. */
   readonly ended: Promise<CotalError | undefined>;
+  /** Changes how many items are handled at once. Running handlers continue. */
+  readonly setConcurrency: (concurrency: number) => void;
 };
 
 export type Readers = {
@@ -41,8 +43,12 @@ export function createReaders(mailbox: Mailbox<InboxItem>, events: Events): Read
   // A count and not a set of promises, because a long-lived set that keeps changing fills V8's old generation.
   let running = 0;
   const waiters: (() => void)[] = [];
+  const nextChange = (): Promise<void> => new Promise((resolve) => void waiters.push(resolve));
+  const announceChange = (): void => {
+    while (waiters.length > 0) waiters.pop()?.();
+  };
   const untilFewerThan = async (limit: number): Promise<void> => {
-    while (running >= limit) await new Promise<void>((resolve) => void waiters.push(resolve));
+    while (running >= limit) await nextChange();
   };
   let reading = false;
   const claimInbox = (): void => {
@@ -105,18 +111,19 @@ export function createReaders(mailbox: Mailbox<InboxItem>, events: Events): Read
       events.emit({ type: "handler-failed", id: item.id, error: toCotalError(thrown) });
     } finally {
       running -= 1;
-      while (waiters.length > 0) waiters.pop()?.();
+      announceChange();
     }
   };
 
-  const handle = (handler: Handler, concurrency: number): Handling => {
+  const handle = (handler: Handler, initialConcurrency: number): Handling => {
     claimInbox();
+    let concurrency = initialConcurrency;
     let stopping = false;
     const loop = async (): Promise<CotalError | undefined> => {
       let failure: CotalError | undefined;
       try {
         for (;;) {
-          if (running >= concurrency) await untilFewerThan(concurrency);
+          while (running >= concurrency) await nextChange();
           if (stopping) return undefined;
           let item: InboxItem | undefined;
           try {
@@ -142,6 +149,10 @@ export function createReaders(mailbox: Mailbox<InboxItem>, events: Events): Read
         stopping = true;
         mailbox.release();
         await ended;
+      },
+      setConcurrency: (changed) => {
+        concurrency = changed;
+        announceChange();
       },
     };
   };

@@ -5,13 +5,21 @@ import { type RandomBytes, dotForm, generateNonce } from "../../../core/contract
 import type { Session } from "../../../sdk/session/types.ts";
 import { type Part, checkParts, text } from "../../contract/parts.ts";
 import { type RequestStatus, statusOfReport } from "../../contract/request-status.ts";
-import { REQUEST_ID, type RequestTarget, SendRequestArgs, checkRequestSize } from "../../contract/requests.ts";
+import {
+  REQUEST_ID,
+  type RequestRef,
+  type RequestTarget,
+  SendRequestArgs,
+  checkRequestSize,
+  requestIdOf,
+} from "../../contract/requests.ts";
 import type { Content } from "../publish/compose.ts";
 import { resolveRecipient } from "../publish/recipient.ts";
 import { uploadAll } from "./files.ts";
 import type { Follow } from "./follow.ts";
 import type { RequestLink } from "./link.ts";
 import type { RequestOptions, SentRequest } from "./types.ts";
+import type { ReceivedMessage } from "./work.ts";
 
 type SenderOptions = {
   readonly session: () => Session;
@@ -39,10 +47,11 @@ export function createRequestSender({ session, link, follow, random }: SenderOpt
     };
   };
   const sendNow = async (target: RequestTarget, content: Content, options: RequestOptions): Promise<SentRequest> => {
-    const { thread, schema, timeoutMs, files = [], idempotencyKey: key = generateNonce(random) } = options;
+    const { thread, schema, timeoutMs, traceparent, files = [], idempotencyKey: key = generateNonce(random) } = options;
     const parts = partsOf(content);
     const to = await resolveTarget(session(), target);
-    const args = parseArgs({ op: "send", key, to, parts, name: session().me.name, thread, schema, timeoutMs });
+    const [{ name }, parent] = [session().me, refOf(options.parent)];
+    const args = parseArgs({ op: "send", key, to, parts, name, thread, schema, timeoutMs, parent, traceparent });
     const uploaded = await uploadAll(session(), files, to);
     return get((await link.command({ ...args, parts: [...parts, ...uploaded] })).id);
   };
@@ -58,6 +67,12 @@ export function createRequestSender({ session, link, follow, random }: SenderOpt
     });
   };
   return { send, get };
+}
+
+function refOf(parent: ReceivedMessage | undefined): RequestRef | undefined {
+  if (parent === undefined) return undefined;
+  if (requestIdOf(parent.id) !== undefined) return { sender: parent.from.id, messageId: parent.id };
+  throw badRequest("parent is not the message of a request", "pass its item of the inbox, or in onRequest call ask");
 }
 
 function partsOf(content: Content): readonly Part[] {

@@ -14,6 +14,7 @@ import { REPLY_PART, type ReplyPart, requestIdOf } from "../../contract/requests
 import { ROLE_OFFERS, senderFilter } from "../../contract/accept-from.ts";
 import type { Handler, Handling } from "../inbox/inbox.ts";
 import type { InboxItem } from "../inbox/item.ts";
+import { type CountWaiting, askFor } from "./ask-for.ts";
 import { uploadAll } from "./files.ts";
 import type { IncomingRequest, RequestAnswer, RequestHandler, ServeOptions } from "./types.ts";
 import { termsOf } from "./work.ts";
@@ -27,13 +28,19 @@ export function serveRequests(server: Server, handler: RequestHandler, options: 
   const { session } = server;
   const { concurrency = 1, otherwise } = options;
   const accepts = senderFilter(session.me.principal.owner, server.acceptFrom);
+  let waitingHandlers = 0;
+  const countWaiting = (change: number): void => {
+    waitingHandlers += change;
+    handling.setConcurrency(concurrency + waitingHandlers);
+  };
   const receive: Handler = async (item) => {
     if (!expectsAnswer(item)) return otherwise?.(item);
-    if (accepts(item.from.id)) return answer(server, item, handler);
+    if (accepts(item.from.id)) return answer(server, item, handler, countWaiting);
     if (item.kind === "ask" && item.deliveries < ROLE_OFFERS) return item.nak(0);
     return reply(server, item, { state: "failed", text: `you are not in the acceptFrom list of ${session.me.name}` });
   };
-  return session.onItem(receive, { concurrency, durable: otherwise !== undefined });
+  const handling = session.onItem(receive, { concurrency, durable: otherwise !== undefined });
+  return handling;
 }
 
 function expectsAnswer(item: InboxItem): boolean {
@@ -42,7 +49,12 @@ function expectsAnswer(item: InboxItem): boolean {
   return item.replyTo === undefined && item.notice === undefined && !isAutomatic;
 }
 
-async function answer(server: Server, item: InboxItem, handler: RequestHandler): Promise<void> {
+async function answer(
+  server: Server,
+  item: InboxItem,
+  handler: RequestHandler,
+  countWaiting: CountWaiting,
+): Promise<void> {
   const { end, ...work } = await server.session.requests.begin(item);
   const terms = termsOf(item);
   const request: IncomingRequest = {
@@ -57,6 +69,8 @@ async function answer(server: Server, item: InboxItem, handler: RequestHandler):
     value: dataIn(item.parts),
     files: filesIn(item.parts),
     schema: terms?.schema,
+    traceparent: terms?.traceparent,
+    ask: askFor(server.session, item, countWaiting),
   };
   try {
     if (work.signal.aborted) return;
@@ -85,8 +99,13 @@ const failureOf = (thrown: unknown): RequestAnswer => ({
 });
 
 async function reply({ session, closing }: Server, item: InboxItem, result: RequestAnswer): Promise<void> {
-  const { state = "answered", value, files = [], conversationLost } = result;
-  const ending: ReplyPart = { kind: REPLY_PART, state, ...(conversationLost !== undefined && { conversationLost }) };
+  const { state = "answered", value, files = [], conversationLost, usage } = result;
+  const ending: ReplyPart = {
+    kind: REPLY_PART,
+    state,
+    ...(conversationLost !== undefined && { conversationLost }),
+    ...(usage !== undefined && { usage }),
+  };
   const parts: Part[] = [
     ...(result.text === undefined ? [] : [text(result.text)]),
     ...(value === undefined ? [] : [{ kind: "data", data: value } as const]),

@@ -3,9 +3,12 @@ import type { Json } from "../../../core/contract/canonical.ts";
 import type { AnswerSchema } from "../../contract/answer-schema.ts";
 import type { ArtifactPart } from "../../contract/parts.ts";
 import type { RequestStatus } from "../../contract/request-status.ts";
+import type { RequestTarget } from "../../contract/requests.ts";
+import type { Usage } from "../../contract/usage.ts";
 import type { FileSource } from "../files/chunks.ts";
 import type { Handler } from "../inbox/inbox.ts";
 import type { InboxItem } from "../inbox/item.ts";
+import type { Content } from "../publish/compose.ts";
 import type { TextChange } from "./drafts.ts";
 import type { ReceivedMessage, RequestWork } from "./work.ts";
 
@@ -28,6 +31,13 @@ export type RequestOptions = {
   readonly timeoutMs?: number | undefined;
   /** A repeat with the same key sends nothing, and returns the same request. Use it to continue after a restart. */
   readonly idempotencyKey?: string | undefined;
+  /**
+   * The received request for which you ask, such as an item of the inbox. The new request is its child: it inherits the
+   * deadline, the trace and the conversation, and is cancelled if the parent is cancelled, expires or fails.
+   */
+  readonly parent?: ReceivedMessage | undefined;
+  /** The W3C trace context, which the recipient gets. Default: the parent's. */
+  readonly traceparent?: string | undefined;
 };
 
 /** A request that this actor has sent. A `signal` only ends the wait, and does not cancel the request. */
@@ -67,6 +77,17 @@ export type IncomingRequest = Pick<InboxItem, "from" | "text" | "parts"> &
     readonly files: readonly ArtifactPart[];
     /** The fields that the answer's `value` must have. */
     readonly schema: AnswerSchema | undefined;
+    /** The W3C trace context, to pass to the calls that you make for the request. */
+    readonly traceparent: string | undefined;
+    /**
+     * Sends a peer a child of this request, and waits for its result. Meanwhile the handler does not count against
+     * `concurrency`, so agents that ask each other cannot block each other.
+     */
+    readonly ask: (
+      to: RequestTarget,
+      content: Content,
+      options?: Omit<RequestOptions, "parent">,
+    ) => Promise<RequestStatus>;
   };
 
 /** What the callback of `session.onRequest` returns, unless that is only text. */
@@ -78,6 +99,8 @@ export type RequestAnswer = {
   readonly files?: readonly FileToSend[];
   /** Whether you lacked the earlier conversation of a follow-up. Default: true if another agent had it. */
   readonly conversationLost?: boolean;
+  /** What your model has used, without the requests that you made. It is added to the `usage` of the result. */
+  readonly usage?: Usage;
 };
 
 /** The callback of `session.onRequest`. If it throws, the request fails, and the sender gets the error's message. */

@@ -1,0 +1,37 @@
+/** Looks up a request's parties in the ledger. An open space has no ledger, so there everyone exists and has every role. */
+import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
+import { AclRow } from "../../../shared/identity/rows/ledger.ts";
+import type { RequestContext } from "./context.ts";
+
+type Lifecycle = { readonly uid: string; readonly role: string | undefined };
+
+/** `address` is `owner.actor`. With `uid`, returns only that lifecycle. */
+async function activeLifecycles(context: RequestContext, address: string, uid?: string): Promise<Lifecycle[]> {
+  const acl = bucketOf(context, "acl");
+  if (uid === undefined) {
+    const rows = await acl.list(`${address}.*`, AclRow);
+    return rows.map(({ key, value }) => ({ uid: key.slice(address.length + 1), role: value.role }));
+  }
+  const row = await acl.read(`${address}.${uid}`, AclRow);
+  return row === undefined ? [] : [{ uid, role: row.value.role }];
+}
+
+/** Without `uid`, any actor of that name counts. */
+export async function exists(context: RequestContext, address: string, uid?: string): Promise<boolean> {
+  return context.isOpen || (await activeLifecycles(context, address, uid)).length > 0;
+}
+
+export async function holdsRole(
+  context: RequestContext,
+  address: string,
+  role: string,
+  uid?: string,
+): Promise<boolean> {
+  return context.isOpen || (await activeLifecycles(context, address, uid)).some((each) => each.role === role);
+}
+
+/** Returns undefined unless exactly one actor has the address. */
+export async function currentLifecycle(context: RequestContext, address: string): Promise<string | undefined> {
+  const active = context.isOpen ? [] : await activeLifecycles(context, address);
+  return active.length === 1 ? active[0]?.uid : undefined;
+}

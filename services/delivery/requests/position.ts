@@ -1,0 +1,30 @@
+/** Finds a request's message in its stream. */
+import { type StreamPosition, entriesAfter } from "../../../shared/core/broker/storage/leader.ts";
+import { Header } from "../../../shared/core/contract/headers.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import { principal } from "../../../shared/core/contract/principals.ts";
+import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
+import type { RequestTarget } from "../../../shared/messaging/contract/requests.ts";
+import type { RequestRow } from "../../../shared/messaging/server/request-rows.ts";
+import type { RequestContext } from "./context.ts";
+
+export function positionOf(
+  { space }: RequestContext,
+  { sender, after }: RequestRow,
+  route: RequestTarget,
+): StreamPosition {
+  const [names, subjects] = [spaceNames(space), spaceSubjects(space)];
+  if ("role" in route) return { stream: names.task, filter: subjects.svc(route.role, sender), after: after.task };
+  const [owner = "", actor = ""] = route.agent.split(".");
+  return { stream: names.dm, filter: subjects.inst(principal(owner, actor), sender), after: after.dm };
+}
+
+/** Returns the message's sequence. */
+export async function findMessage(
+  { store }: RequestContext,
+  position: StreamPosition,
+  id: string,
+): Promise<number | undefined> {
+  for await (const { seq, headers } of entriesAfter(store, position)) if (headers?.get(Header.MsgId) === id) return seq;
+  return undefined;
+}

@@ -1,0 +1,74 @@
+/**
+ * Links a request to the one for which it was made.
+ *
+ * Invariant: a child is listed in its open parent, by compare-and-set, before the child's own row exists. So the limits
+ * hold for concurrent sends, and whoever ends the parent knows all its children.
+ */
+import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
+import { type CotalError, ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { dotForm, parseDotForm } from "../../../shared/core/contract/principals.ts";
+import { REQUEST_LIMITS } from "../../../shared/messaging/contract/requests.ts";
+import { type RequestRow, inheritedThread } from "../../../shared/messaging/server/request-rows.ts";
+import { type RequestContext, annotateRequest, changeRequest, readRequest, readRequestByRef } from "./context.ts";
+
+const CONCURRENT_READS = 16;
+
+/** Lists the new request in `parent`, and returns it with what it inherits. Throws at a limit, or if `parent` has ended. */
+export async function addChild(context: RequestContext, parent: RequestRow, child: RequestRow): Promise<RequestRow> {
+  const ancestors = [...(parent.ancestors ?? []), { sender: dotForm(parent.sender), messageId: parent.messageId }];
+  if (ancestors.length >= REQUEST_LIMITS.depth) throw limitError(`requests can be nested ${REQUEST_LIMITS.depth} deep`);
+  const entry = { sender: dotForm(child.sender), id: child.id };
+  const isListed = ({ children = [] }: RequestRow): boolean =>
+    children.some(({ sender, id }) => sender === entry.sender && id === entry.id);
+
+  if (parent.end === undefined && !isListed(parent)) {
+    assertRoomForChild(parent);
+    await countInRoot(context, parent);
+  }
+  const { row } = await changeRequest(context, parent, (current) => {
+    if (isListed(current)) return undefined;
+    assertRoomForChild(current);
+    return { children: [...(current.children ?? []), entry] };
+  });
+  if (row.end !== undefined) {
+    const message = `the request that this one is for has ended as ${row.end.state}`;
+    throw notExecuted(ErrorCode.FailedPrecondition, message, "stop working on it");
+  }
+  return {
+    ...child,
+    ancestors,
+    expiresAt: Math.min(child.expiresAt, parent.expiresAt),
+    traceparent: child.traceparent ?? parent.traceparent,
+    ...(child.thread === undefined && { thread: inheritedThread(parent), isThreadInherited: true }),
+  };
+}
+
+function assertRoomForChild({ children = [] }: RequestRow): void {
+  if (children.length >= REQUEST_LIMITS.children)
+    throw limitError(`at most ${REQUEST_LIMITS.children} requests can be made for one request`);
+}
+
+/** A send that is repeated after a crash can count twice, which only makes the limit stricter. */
+async function countInRoot(context: RequestContext, parent: RequestRow): Promise<void> {
+  const [rootRef] = parent.ancestors ?? [];
+  const root = rootRef === undefined ? parent : await readRequestByRef(context, rootRef);
+  if (root === undefined) return;
+  await annotateRequest(context, root, ({ descendants = 0 }) => {
+    if (descendants >= REQUEST_LIMITS.descendants)
+      throw limitError(`a request can lead to at most ${REQUEST_LIMITS.descendants} others`);
+    return { descendants: descendants + 1 };
+  });
+}
+
+/** Its code is not `resource-exhausted`, because clients wait and retry after that. */
+const limitError = (limit: string): CotalError =>
+  notExecuted(ErrorCode.FailedPrecondition, `${limit}, and that limit is reached`, "answer with what you have");
+
+export async function readChildren(context: RequestContext, parent: RequestRow): Promise<RequestRow[]> {
+  const rows = await mapConcurrent(parent.children ?? [], CONCURRENT_READS, async ({ sender, id }) => {
+    const principal = parseDotForm(sender);
+    return principal && (await readRequest(context, principal, id))?.value;
+  });
+  // The idempotency key of a send that did not finish can have been used for another request since.
+  return rows.flatMap((row) => (row?.ancestors?.at(-1)?.messageId === parent.messageId ? row : []));
+}
