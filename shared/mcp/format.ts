@@ -81,7 +81,12 @@ export function* messageLines(item: InboxItem, viewerOwner: string): Generator<s
     state: item.parts.flatMap((part) => ReplyPart.safeParse(part).data?.state ?? [])[0],
     sentAt: timeOf(item.ts),
   };
-  let rest = bodyOf(item, viewerOwner);
+  yield* textLines(header, bodyOf(item, viewerOwner));
+}
+
+/** Yields the lines of a message that has these fields and this text. */
+export function* textLines(header: object, body: string): Generator<string, void> {
+  let rest = body;
   do {
     const total = rest.length;
     const { line, length } = fitPrefix(rest, (text) => ({

@@ -2,10 +2,9 @@
 import { z } from "zod";
 import { describeAudience } from "../messaging/client/publish/audience.ts";
 import type { MessageOptions } from "../messaging/client/publish/compose.ts";
-import type { Sent } from "../sdk/session/types.ts";
 import { concreteChannel } from "../core/contract/channels.ts";
 import { countFitting, formatObject, jsonLine, messageLines } from "./format.ts";
-import { type Tool, defineTool, isNotObserver, withoutAtSign } from "./tool.ts";
+import { type SentByTool, type Tool, defineTool, isNotObserver, withoutAtSign } from "./tool.ts";
 
 const DEFAULT_LIMIT = 20;
 /** Below the 60 s after which MCP clients commonly give up. */
@@ -31,9 +30,10 @@ export const MESSAGE_TOOLS: readonly Tool[] = [
     description: "Send a direct message. To answer a dm or request, use its `from` as `to`.",
     input: z.object({ to: z.string().describe("Name or id"), text: Text, replyTo: ReplyTo }),
     allowed: isNotObserver,
-    run: async ({ to, text, replyTo }, { session, resolveRecipient }) => {
-      const id = await resolveRecipient(withoutAtSign(to));
-      return formatSent(await session.dm(id, text, messageOptions(replyTo)), { to: id });
+    run: async ({ to, text, replyTo }, { session, peers, resolveRecipient }) => {
+      const [id, options] = [await resolveRecipient(withoutAtSign(to)), messageOptions(replyTo)];
+      const sending = peers?.send({ agent: id }, text, options.replyTo) ?? session.dm(id, text, options);
+      return formatSent(await sending, { to: id });
     },
   }),
   defineTool({
@@ -41,7 +41,8 @@ export const MESSAGE_TOOLS: readonly Tool[] = [
     description: "Send a request to one holder of a role. Any answer arrives in your inbox.",
     input: z.object({ role: z.string(), text: Text }),
     allowed: isNotObserver,
-    run: async ({ role, text }, { session }) => formatSent(await session.ask(role, text), { role }),
+    run: async ({ role, text }, { session, peers }) =>
+      formatSent(await (peers?.send({ role }, text) ?? session.ask(role, text)), { role }),
   }),
   defineTool({
     name: "cotal_inbox",
@@ -84,8 +85,8 @@ function messageOptions(replyTo: string | undefined, mentions: readonly string[]
   };
 }
 
-function formatSent(sent: Sent, destination: object): string {
-  const { id, audience, waitsFor } = sent;
+function formatSent(sent: SentByTool, destination: object): string {
+  const { id, audience, waitsFor, next } = sent;
   const note = audience.state === "online" ? undefined : describeAudience(sent);
-  return formatObject({ id, ...destination, audience: audience.state, note, waitsFor });
+  return formatObject({ id, ...destination, audience: audience.state, note, waitsFor, next });
 }

@@ -33,8 +33,11 @@ export const REQUEST_TOOL: Tool = defineTool({
     if (args.id && args.text) throw badRequest("give either id or text", "for a follow-up, give text and thread");
     if (args.cancel === true && !args.id) throw badRequest("cancel needs id");
     const request = args.id ? context.session.requests.get(args.id) : await send(args, context);
-    const status = args.cancel === true ? await request.cancel() : await waitBriefly(request, context.signal);
-    return formatStatus(status, args.offset ?? 0);
+    const waitMs = context.peers?.waitMs ?? MAX_WAIT_SECONDS * 1000;
+    const status = args.cancel === true ? await request.cancel() : await waitBriefly(request, waitMs, context.signal);
+    if (!isOpenState(status.state)) return formatStatus(status, args.offset ?? 0);
+    const next = context.peers?.afterWaiting(status.id, waitMs) ?? "call again with this id to wait longer";
+    return formatStatus(status, 0, next);
   },
 });
 
@@ -51,11 +54,11 @@ async function send(
   return context.session.request(to, text, { thread: thread || undefined, schema: fields });
 }
 
-async function waitBriefly(request: SentRequest, callerGone: AbortSignal): Promise<RequestStatus> {
+async function waitBriefly(request: SentRequest, waitMs: number, callerGone: AbortSignal): Promise<RequestStatus> {
   const waited = new AbortController();
   const stop = (): void => waited.abort();
   callerGone.addEventListener("abort", stop, { signal: waited.signal });
-  void pause(MAX_WAIT_SECONDS * 1000, waited.signal).then(stop);
+  void pause(waitMs, waited.signal).then(stop);
   try {
     return await request.result({ signal: waited.signal });
   } catch (error) {
@@ -69,12 +72,13 @@ async function waitBriefly(request: SentRequest, callerGone: AbortSignal): Promi
 function formatStatus(
   { id, state, thread, agent, text, value, files, conversationLost }: RequestStatus,
   offset: number,
+  whileOpen?: string,
 ): string {
   const attached = [...(value === undefined ? [] : [value]), ...files].map((each) => JSON.stringify(each));
   const rest = [text, ...attached].filter(Boolean).join("\n").slice(offset);
   const header = { id, state, thread, from: agent, conversationLost: conversationLost || undefined };
   const nextStep = (shown: number): string | undefined => {
-    if (isOpenState(state)) return "call again with this id to wait longer";
+    if (whileOpen !== undefined) return whileOpen;
     return shown < rest.length ? `call again with this id and offset ${offset + shown} for the rest` : undefined;
   };
   return fitPrefix(rest, (start) => ({ ...header, text: start, next: nextStep(start.length) })).line;

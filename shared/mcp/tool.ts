@@ -1,6 +1,7 @@
 /** Types shared by the MCP tools: a tool's definition, and the connected agent that it acts as. */
 import { z } from "zod";
-import type { Session } from "../sdk/session/types.ts";
+import type { RequestTarget } from "../messaging/contract/requests.ts";
+import type { Sent, Session } from "../sdk/session/types.ts";
 import type { BatchInbox } from "./inbox.ts";
 
 /** Decides which tools are listed. The broker enforces the actual permissions. */
@@ -13,9 +14,24 @@ export type AgentPermissions = {
   readonly observer?: boolean;
 };
 
+/** `next` tells the model what follows from its message. */
+export type SentByTool = Pick<Sent, "id" | "kind" | "audience" | "waitsFor"> & { readonly next?: string };
+
+/** How an agent that works in turns asks its peers. It need not wait for an answer, because that starts its next turn. */
+export type Peers = {
+  /** Sends a direct message or a role request. */
+  readonly send: (to: RequestTarget, text: string, replyTo?: string) => Promise<SentByTool>;
+  /** How long a tool call waits for an answer. */
+  readonly waitMs: number;
+  /** Reports that a wait for this request has brought no answer. Returns what the model should do, if it can end its turn. */
+  readonly afterWaiting: (id: string, waitedMs: number) => string | undefined;
+};
+
 export type Agent = {
   readonly session: Session;
   readonly inbox: BatchInbox;
+  /** Set for a managed agent. */
+  readonly peers?: Peers;
   /** Says which other sessions with this name hold unread messages, if any do. Never rejects. */
   readonly describeOtherHolders?: (seemsEmpty: boolean) => Promise<string | undefined>;
   /** Undefined if the auth service does not report them. */

@@ -21,6 +21,8 @@ import { notAcceptedError, senderFilter } from "../../../shared/messaging/contra
 import { createExchanges } from "./turns/exchanges.ts";
 import { admit, readInbox } from "./turns/intake.ts";
 import { hasRequestEnded } from "./turns/message-work.ts";
+import { watchParents } from "./turns/parent-checks.ts";
+import { Parents } from "./turns/parents.ts";
 import { createPermissions } from "./turns/permissions.ts";
 import { Heading } from "./turns/prompts.ts";
 import { InputQueue } from "./turns/queue.ts";
@@ -61,7 +63,8 @@ export async function driveAgent(runner: RunnerContext, child: Child | undefined
   const session = rememberChannels(connected, store);
   const queue = new InputQueue(store);
   const accepts = senderFilter(session.me.principal.owner, launch.persona.acceptFrom);
-  const workflows = createWorkflowTurns({ dir, launch }, store, queue);
+  const parents = new Parents({ transcript: runner.transcript, session, store, queue });
+  const workflows = createWorkflowTurns({ dir, launch }, store, queue, parents);
   const context: TurnContext = {
     ...runner,
     session,
@@ -70,6 +73,7 @@ export async function driveAgent(runner: RunnerContext, child: Child | undefined
     accepts,
     permissions,
     workflows,
+    parents,
     exchanges: createExchanges(store, runner.timings.holdMs, launch.persona.maxExchangeTurns),
     sending: new Set(),
   };
@@ -79,7 +83,14 @@ export async function driveAgent(runner: RunnerContext, child: Child | undefined
   store.saveSoon();
   driver.watchRequests?.((request) => hasRequestEnded(session, request));
   const scheduler = new Scheduler(context, driver);
-  tools.start((thread) => ({ ...context, thread, turn: () => scheduler.running.ofToolCall(thread) }));
+  const { running } = scheduler;
+  tools.start((thread) => ({
+    ...context,
+    thread,
+    turn: () => running.ofToolCall(thread),
+    mayBlockOthers: (turn) => running.mayBlockOthers(turn),
+  }));
+  watchParents(context);
   receiveUntilStopped(context, scheduler);
   publishPresence(context, scheduler);
   return {
@@ -178,15 +189,17 @@ function turnControls(context: TurnContext, scheduler: Scheduler): Controls {
     turnWithFiles: turn,
     steer: async (message) => {
       assertAccepted(context, message.from);
-      const workflowTurn = scheduler.running.all().find(({ key }) => workflows.get(key) !== undefined);
+      const workflowTurn = scheduler.running.all().find(({ workKey }) => workflows.get(workKey) !== undefined);
       return { isQueued: (await workflowTurn?.addMessage(message)) === true };
     },
     cancelTurn: ({ id }) => {
       scheduler.running
         .all()
-        .find(({ key }) => key === workflowKey(id))
+        .find(({ workKey }) => workKey === workflowKey(id))
         ?.cancel("interrupted");
       workflows.settle(workflowKey(id), { status: "cancelled", note: "the turn was cancelled" });
+      // After a restart, the turn is open only once the manager has sent it again.
+      context.parents.close(workflowKey(id), "given-up");
     },
     prompt: ({ from, text }) => {
       assertAccepted(context, from);

@@ -15,6 +15,8 @@ export function standbyControl(context: TurnContext, scheduler: Scheduler, drive
   return async ({ mayEndProcesses, suspension }) => {
     const wouldMissPosts = session.joined().some(({ state }) => state === "joined live");
     if (driver.canReopen?.() !== true || wouldMissPosts) return null;
+    // A child can end without a message, and only a message wakes an agent.
+    if (context.parents.all().length > 0) return null;
     if (!mayEndProcesses && (await hasStartedProcesses())) return null;
     const inputs = queue.all();
     const quietPosts = inputs.filter(({ kind }) => kind === "quiet-post").length;

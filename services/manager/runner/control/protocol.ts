@@ -92,6 +92,10 @@ export const DEFAULT_TIMINGS = {
   toolsMs: 10_000,
   /** How long a permission request waits for a decision before it is denied. */
   approvalMs: 30 * 60_000,
+  /** How long `cotal_request` waits for an answer. MCP clients commonly give up after 60 seconds. */
+  peerWaitMs: 45_000,
+  /** How long the agent waits for a peer to start on a message that may only thank that peer. */
+  thanksMs: 2 * 60_000,
   /** How long a thread's conversation stays open without a turn. */
   threadIdleMs: 10 * 60_000,
   /** How long the agent may take to become ready before its start fails. */

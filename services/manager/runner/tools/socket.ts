@@ -7,7 +7,8 @@ import { listen } from "../control/socket.ts";
 import { agentSocketPath } from "../files.ts";
 import { baseInstructions } from "../turns/prompts.ts";
 import { THREAD_LIMITS } from "../turns/threads.ts";
-import { type ToolHost, toolAgent } from "./tool-agent.ts";
+import { toolAgent } from "./tool-agent.ts";
+import type { ToolHost } from "./tool-host.ts";
 
 type HostOf = (thread: string | undefined) => ToolHost;
 

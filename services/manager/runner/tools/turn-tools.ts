@@ -7,8 +7,9 @@ import type { TurnOutcome, WorkflowTurn } from "../control/protocol.ts";
 import { fitAnswer } from "../long-text.ts";
 import { parseAnswer } from "../turns/answers.ts";
 import { questionsIn, withQuestions } from "../turns/questions.ts";
+import type { Child } from "../turns/store.ts";
 import { workflowKey } from "../turns/workflow.ts";
-import type { ToolHost } from "./tool-agent.ts";
+import type { ToolHost } from "./tool-host.ts";
 
 /** What waits for the turn. Only a workflow's turn has an `id`. */
 type Awaited = Partial<Pick<WorkflowTurn, "id" | "schema">>;
@@ -17,7 +18,7 @@ export function turnTools(started: Promise<ToolHost>): Tool[] {
   const settle = async (outcomeOf: (awaited: Awaited, earlier?: TurnOutcome) => TurnOutcome): Promise<string> => {
     const host = await started;
     const turn = host.turn();
-    const awaited = turn && (turn.request?.tracked ?? host.workflows.get(turn.key));
+    const awaited = turn && (turn.request?.tracked ?? host.workflows.get(turn.workKey));
     if (turn === undefined || awaited === undefined) {
       throw notExecuted(ErrorCode.FailedPrecondition, "no workflow is waiting for this turn", "answer in plain text");
     }
@@ -71,13 +72,27 @@ export function turnTools(started: Promise<ToolHost>): Tool[] {
           .describe("A JSON object, as text, with the fields of the question's schema"),
       }),
       run: async ({ value }) => {
-        const { workflows } = await started;
+        const host = await started;
+        const { workflows } = host;
         return settle(({ id, schema }) => {
           if (schema === undefined) throw badRequest("this turn is not a question", "end it with a summary");
+          assertNoReplyIsDue(host);
           if (id === undefined) return { status: "answered", value: parseAnswer(value, schema) };
           return workflows.readAnswer(workflowKey(id), value, schema);
         });
       },
     }),
   ];
+}
+
+/** A message of this turn does not count, because a model that writes to a peer and answers needs no reply. */
+function assertNoReplyIsDue({ parents, turn: currentTurn }: ToolHost): void {
+  const turn = currentTurn();
+  if (turn === undefined) return;
+  const isDue = ({ isMessage, mayBeThanks, isAwaited, at }: Child): boolean =>
+    isAwaited && !mayBeThanks && !(isMessage && at >= turn.startedAt);
+  const ids = parents.outstanding(turn.workKey, turn.inputs).flatMap((child) => (isDue(child) ? child.id : []));
+  if (ids.length === 0) return;
+  const next = "end your turn to wait for them, or call cotal_request with id and cancel for each that you do not need";
+  throw notExecuted(ErrorCode.FailedPrecondition, `you have not read the replies to ${ids.join(", ")}`, next);
 }

@@ -1,5 +1,5 @@
 /** Reads the agent's inbox into its queue, and applies the persona's `acceptFrom`, `muted` and `quiet`. */
-import { createHash, randomUUID } from "node:crypto";
+import { hasThreads } from "../../../../shared/agents/files/persona.ts";
 import type { InboxItem } from "../../../../shared/messaging/client/inbox/item.ts";
 import type { Session } from "../../../../shared/sdk/session/types.ts";
 import { messageLines } from "../../../../shared/mcp/format.ts";
@@ -7,11 +7,15 @@ import { covers } from "../../../../shared/core/contract/channels.ts";
 import { toCotalError } from "../../../../shared/core/contract/errors.ts";
 import { termsOf } from "../../../../shared/messaging/client/requests/work.ts";
 import { ROLE_OFFERS } from "../../../../shared/messaging/contract/accept-from.ts";
+import { isFromSharedConversation } from "../../../../shared/messaging/contract/parts.ts";
 import { filesIn, isControlPart } from "../../../../shared/messaging/contract/request-status.ts";
 import { ReplyPart } from "../../../../shared/messaging/contract/requests.ts";
+import { matchChild } from "./child-replies.ts";
+import { keyOf } from "./message-key.ts";
+import { NOT_NEEDED } from "./parents.ts";
 import { Heading, delegatedReplyHeading, requestHeading } from "./prompts.ts";
-import { isAddressed, matchDelegation, requestOf, sendRefusal } from "./replies.ts";
-import type { Input } from "./store.ts";
+import { answeredId, isAddressed, matchDelegation, requestOf, sendRefusal } from "./replies.ts";
+import type { Exchange, Input } from "./store.ts";
 import { threadOfMessage } from "./threads.ts";
 import type { TurnContext } from "./turn.ts";
 
@@ -21,18 +25,6 @@ const MAX_POSTS = 120;
 /** Limits queued mentions, because live channels have no backpressure. */
 const MAX_MENTIONS = 500;
 const OVERFLOW_DELAY_MS = 30_000;
-
-/** Identifies a message across redeliveries. If it has no id, its stream sequence is used, or else a random value. */
-export function keyOf({ kind, from, id, receivedSeq, ts }: InboxItem): string {
-  return messageKey(kind, from.id, id === "" ? [receivedSeq ?? randomUUID(), ts] : id);
-}
-
-export function messageKey(kind: InboxItem["kind"], sender: string, id: unknown): string {
-  return createHash("sha256")
-    .update(JSON.stringify([kind, sender, id]))
-    .digest("base64url")
-    .slice(0, 22);
-}
 
 /** Passes posts and direct messages to `receive` until the session ends or the returned function is called. */
 export function readInbox(
@@ -61,22 +53,38 @@ export function admit(context: TurnContext, item: InboxItem): void {
   if (isMuted || item.historical || (item.kind === "dm" && item.notice !== undefined)) return item.ack();
   if (isProgressReport(item)) return item.ack();
   if (!context.accepts(item.from.id)) return refuse(context, item);
+  warnOfSharedPeer(context, item);
   const key = keyOf(item);
   if (queue.mergeRedelivery(key, item)) return;
-  const classified = classify(context, item);
+  if (item.kind === "dm" && context.store.state.unneededChildren.includes(answeredId(item) ?? "")) {
+    context.transcript.add("runner", `Set aside the reply from ${item.from.id}: ${NOT_NEEDED}`);
+    return item.ack();
+  }
+  const exchange = context.exchanges.of(item);
+  const childsReply = matchChild(context, item);
+  const classified = childsReply ?? classify(context, item, exchange);
   const files = isAddressed(item, context.session.me.name) ? filesIn(item.parts) : [];
   // The prompt of a tracked request lists its files and schema apart from its text.
   const parts =
     termsOf(item) === undefined
       ? item.parts
       : item.parts.filter((part) => part.kind !== "artifact" && !isControlPart(part));
-  const lines = [...messageLines({ ...item, parts }, context.session.me.principal.owner)];
+  // The model knows its question by the request's id, and not by the id of the request's message.
+  const shown = {
+    ...item,
+    parts,
+    ...(item.replyTo !== undefined && { replyTo: childsReply?.replyFor?.child ?? item.replyTo }),
+  };
+  const lines = [...messageLines(shown, context.session.me.principal.owner)];
   const input: Input = {
     key,
     from: item.from.id,
     lines,
-    exchange: context.exchanges.of(item),
-    thread: classified.kind === "quiet-post" || classified.kind === "post" ? undefined : threadOfMessage(context, item),
+    exchange,
+    thread:
+      classified.kind === "quiet-post" || classified.kind === "post"
+        ? undefined
+        : threadOfMessage(context, item, exchange),
     ...(files.length > 0 && { files }),
     ...classified,
   };
@@ -92,28 +100,51 @@ export function admit(context: TurnContext, item: InboxItem): void {
 const isProgressReport = ({ parts, replyTo }: InboxItem): boolean =>
   replyTo !== undefined && parts.some((part) => ReplyPart.safeParse(part).data?.state === "working");
 
+/** An agent with threads keeps its senders apart only if the peers that it asks do so too. */
+function warnOfSharedPeer({ launch, session, status }: TurnContext, { from, parts }: InboxItem): void {
+  if (!hasThreads(launch.persona) || !isFromSharedConversation(parts)) return;
+  const peer = from.id.replace(`${session.me.principal.owner}.`, "");
+  const next = `set conversations in the persona of ${peer} to per-thread, or to shared to accept that`;
+  status.warn(
+    `peer ${from.id}`,
+    `its peer ${peer} has one conversation, so an answer can reveal another sender's text (${next})`,
+  );
+}
+
 function classify(
   { session, store, launch }: TurnContext,
   item: InboxItem,
-): Pick<Input, "kind" | "heading" | "request"> {
+  exchange: Exchange | undefined,
+): Pick<Input, "kind" | "heading" | "request" | "thread"> {
   if (item.kind === "chat" && covers(launch.persona.quiet ?? [], item.channel)) {
     return { kind: "quiet-post", heading: Heading.Posts };
   }
-  const request = requestOf(item, session.me);
+  const received = requestOf(item, session.me, exchange);
+  const mayBeFromAgent = received?.tracked !== undefined || exchange !== undefined;
+  const sharesConversation =
+    mayBeFromAgent && launch.persona.conversations === undefined && !hasThreads(launch.persona);
+  const request = received && { ...received, ...(sharesConversation && { sharesConversation }) };
   const heading = requestHeading(request?.tracked);
   if (item.kind === "ask") return { kind: "role-request", heading, request };
   const delegated = matchDelegation(store.state.delegations, item);
-  if (delegated !== undefined)
-    return { kind: "reply", heading: delegatedReplyHeading(delegated.from), request: delegated };
+  if (delegated !== undefined) {
+    const { request: original, thread } = delegated;
+    return {
+      kind: "reply",
+      heading: delegatedReplyHeading(original.from),
+      request: original,
+      ...(thread !== undefined && { thread }),
+    };
+  }
   if (request !== undefined) return { kind: "request", heading, request };
   return isAddressed(item, session.me.name)
     ? { kind: "reply", heading: Heading.Reply }
     : { kind: "post", heading: Heading.Posts };
 }
 
-function refuse({ session, transcript }: TurnContext, item: InboxItem): void {
+function refuse({ session, transcript, exchanges }: TurnContext, item: InboxItem): void {
   if (item.kind === "ask" && item.deliveries < ROLE_OFFERS) return item.nak(0);
-  const request = requestOf(item, session.me);
+  const request = requestOf(item, session.me, exchanges.of(item));
   if (request === undefined) return item.ack();
   transcript.add("runner", `Refused a message from ${item.from.id}, who is not in acceptFrom`);
   sendRefusal(session, request, "you are not in its acceptFrom list").then(item.ack, () => item.nak(OVERFLOW_DELAY_MS));

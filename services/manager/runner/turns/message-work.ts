@@ -103,7 +103,14 @@ export class MessageWork {
     };
   }
 
-  end(): void {
+  /** `isAnswered` says that a reply has ended the request, and has reported its usage. */
+  end(isAnswered: boolean): void {
+    const { session } = this.#context;
+    const { id: messageId = "", from: sender = "", tracked } = this.#input.request ?? {};
+    const usage = isAnswered ? undefined : tracked?.usage;
+    // If this fails and no reply follows, the request's result says that its usage is unreported.
+    if (usage !== undefined)
+      callRequestCommand(session.call, { op: "check", sender, messageId, usage }).catch(() => undefined);
     this.#work?.end();
     this.answer?.cleanUp();
   }

@@ -7,7 +7,7 @@ import type { InboxItem } from "../../../../shared/messaging/client/inbox/item.t
 import type { Session } from "../../../../shared/sdk/session/types.ts";
 import { ErrorCode, toCotalError } from "../../../../shared/core/contract/errors.ts";
 import { MAX_NAME_LENGTH } from "../../../../shared/core/contract/grammar.ts";
-import { AUTOMATIC_PART, type Part, text } from "../../../../shared/messaging/contract/parts.ts";
+import { AUTOMATIC_PART, EXCHANGE_PART, type Part, text } from "../../../../shared/messaging/contract/parts.ts";
 import { isMentioned } from "../../../../shared/core/contract/agent-names.ts";
 import { termsOf } from "../../../../shared/messaging/client/requests/work.ts";
 import { REPLY_PART, type ReplyPart, requestIdOf } from "../../../../shared/messaging/contract/requests.ts";
@@ -15,10 +15,9 @@ import { fitAnswer } from "../long-text.ts";
 import type { Delegation, Exchange, Request } from "./store.ts";
 
 /** How long a direct message without `replyTo` is taken as the answer to an open question. */
-const UNMARKED_REPLY_MS = 10 * 60_000;
+export const UNMARKED_REPLY_MS = 10 * 60_000;
 const MAX_ID_LENGTH = 256;
 const MAX_CONTEXT_LENGTH = 4096;
-const EXCHANGE_CONTEXT = /^([\w-]{22,36})#(\d{1,9})$/;
 
 /** People send as the actor `cli`, and expect an answer to their replies too. */
 export const isPerson = (sender: string): boolean => sender.endsWith(".cli");
@@ -27,53 +26,61 @@ export function isAddressed(item: InboxItem, name: string): boolean {
   return item.kind !== "chat" || isMentioned(item.mentions, name);
 }
 
-/** Returns the exchange that a managed agent has put in its message's `contextId`. See `exchanges.ts`. */
-export function exchangeIn(item: InboxItem): Exchange | undefined {
-  if (isPerson(item.from.id) || termsOf(item) !== undefined) return undefined;
-  const [, id, hops] = EXCHANGE_CONTEXT.exec(item.contextId ?? "") ?? [];
-  return id === undefined ? undefined : { id, hops: Number(hops) };
-}
+export const contextIdOf = ({ id, hops }: Exchange): string => `${id}#${hops}`;
+
+/** The message's `contextId`, unless that only repeats its exchange. See `exchanges.ts`. */
+export const chosenContext = ({ contextId }: InboxItem, exchange: Exchange | undefined): string | undefined =>
+  exchange !== undefined && contextId === contextIdOf(exchange) ? undefined : contextId;
+
+export const exchangeParts = (exchange: Exchange | undefined): Part[] =>
+  exchange === undefined ? [] : [{ kind: EXCHANGE_PART, ...exchange }];
 
 /** The id of the message or tracked request that this one replies to. */
 export const answeredId = ({ replyTo }: InboxItem): string | undefined => requestIdOf(replyTo) ?? replyTo;
 
 /** Returns the message as a request, or undefined if its sender expects no answer. */
-export function requestOf(item: InboxItem, me: Session["me"]): Request | undefined {
+export function requestOf(item: InboxItem, me: Session["me"], exchange?: Exchange): Request | undefined {
   const isNotice = item.kind === "dm" && item.notice !== undefined;
   // The kind `ask` is a role request, which expects an answer even if it has `replyTo`.
   const isReply = item.kind !== "ask" && item.replyTo !== undefined && !isPerson(item.from.id);
   const isAutomatic = item.parts.some(({ kind }) => kind === AUTOMATIC_PART);
-  if (isNotice || isReply || isAutomatic || item.from.id === me.id || !isAddressed(item, me.name)) return undefined;
   const terms = termsOf(item);
+  // An agent that asks its own role can get that request itself.
+  const isEcho = item.from.id === me.id && terms === undefined;
+  if (isNotice || isReply || isAutomatic || isEcho || !isAddressed(item, me.name)) return undefined;
+  const tracked = terms && { schema: terms.schema, isFollowUp: terms.isFollowUp, traceparent: terms.traceparent };
   return {
     id: item.id.slice(0, MAX_ID_LENGTH),
     from: item.from.id,
     name: keepStart(item.from.name, MAX_NAME_LENGTH),
     channel: item.kind === "chat" ? item.channel : undefined,
-    contextId: exchangeIn(item) === undefined ? item.contextId?.slice(0, MAX_CONTEXT_LENGTH) : undefined,
-    tracked: terms && item.kind !== "chat" ? { schema: terms.schema, isFollowUp: terms.isFollowUp } : undefined,
+    contextId: chosenContext(item, exchange)?.slice(0, MAX_CONTEXT_LENGTH),
+    tracked: item.kind === "chat" ? undefined : tracked,
   };
 }
 
+/** A message that a managed peer sends during a turn has a `contextId`, so its own question is not taken as an answer. */
+export const isUnmarked = (item: InboxItem): boolean =>
+  item.kind === "dm" && (item.replyTo ?? item.contextId) === undefined && !isPerson(item.from.id);
+
 /**
  * A delegation is a message that the agent sent while working on a request. If `item` answers one, returns that
- * request. An answer names the delegation in `replyTo`, or is an unmarked direct message from its recipient (`to`).
+ * delegation. An answer names the delegation in `replyTo`, or is an unmarked direct message from its recipient (`to`).
  */
-export function matchDelegation(delegations: readonly Delegation[], item: InboxItem): Request | undefined {
-  // A message that a managed peer sends during a turn has a `contextId`, so its own question is not taken as an answer.
-  const isUnmarked = item.kind === "dm" && (item.replyTo ?? item.contextId) === undefined && !isPerson(item.from.id);
+export function matchDelegation(delegations: readonly Delegation[], item: InboxItem): Delegation | undefined {
   const match = delegations.find(({ id, to, at }) =>
-    isUnmarked ? to === item.from.id && Date.now() - at < UNMARKED_REPLY_MS : id === answeredId(item),
+    isUnmarked(item) ? to === item.from.id && Date.now() - at < UNMARKED_REPLY_MS : id === answeredId(item),
   );
   // Clear `to`, so that later direct messages without `replyTo` from this peer are not taken as answers too.
-  if (match !== undefined) match.to = undefined;
-  return match?.request;
+  if (match !== undefined) Object.assign(match, { to: undefined, isAnswered: true });
+  return match;
 }
 
 /** The part with which a reply states the result of a tracked request. */
 export function stateParts({ tracked }: Request, state: ReplyPart["state"]): ReplyPart[] {
   if (tracked === undefined) return [];
-  return [{ kind: REPLY_PART, state, ...(tracked.conversationLost === true && { conversationLost: true }) }];
+  const { conversationLost, usage } = tracked;
+  return [{ kind: REPLY_PART, state, ...(conversationLost === true && { conversationLost }), ...(usage && { usage }) }];
 }
 
 /** Answers a mention in its channel if the agent may post there, and anything else by direct message. */
@@ -84,7 +91,13 @@ export async function sendAutomatic(
   state: ReplyPart["state"] = "working",
   attached: readonly Part[] = [],
 ): Promise<void> {
-  const parts: Part[] = [text(fitAnswer(body)), ...attached, { kind: AUTOMATIC_PART }, ...stateParts(request, state)];
+  const parts: Part[] = [
+    text(fitAnswer(body)),
+    ...attached,
+    { kind: AUTOMATIC_PART, ...(request.sharesConversation === true && { sharedConversation: true }) },
+    ...stateParts(request, state),
+    ...exchangeParts(request.exchange),
+  ];
   const options = { replyTo: request.id, ...(request.contextId !== undefined && { contextId: request.contextId }) };
   if (request.channel !== undefined) {
     try {

@@ -1,12 +1,14 @@
 /** Tells the senders of unread requests that a retired agent will not answer. */
 import { join } from "node:path";
-import { pause } from "../../../../shared/core/async/wait.ts";
+import { pause, waitAtMost } from "../../../../shared/core/async/wait.ts";
 import { managedAgent } from "../../../../shared/identity/client/managed-agent.ts";
 import { connect } from "../../../../shared/sdk/session/session.ts";
 import type { Session } from "../../../../shared/sdk/session/types.ts";
 import { isConcrete } from "../../../../shared/core/contract/channels.ts";
 import { AgentFile } from "../files.ts";
-import { keyOf, readInbox } from "./intake.ts";
+import { readInbox } from "./intake.ts";
+import { keyOf } from "./message-key.ts";
+import { isRequest } from "./parents.ts";
 import { requestOf, sendRefusal } from "./replies.ts";
 import { type Request, type Store, openStore } from "./store.ts";
 
@@ -23,8 +25,8 @@ export type Retirement = {
 };
 
 /**
- * Declines the messages that the runner saved as unread, then those still in the inbox. Role requests (`ask`) stay for
- * other holders. Best effort: retirement goes ahead even if a sender cannot be told.
+ * Declines the requests that wait for peers and the messages that the runner saved as unread, then those still in the
+ * inbox. Role requests (`ask`) that have not had a turn stay for other holders. Best effort: retirement goes ahead even if a sender cannot be told.
  */
 export async function declineUnreadMessages(session: Session, store: Store, cause: Retirement = {}): Promise<void> {
   const { state, save } = store;
@@ -35,7 +37,14 @@ export async function declineUnreadMessages(session: Session, store: Store, caus
     if (request !== undefined && !notified.has(key)) sends.push(sendRefusal(session, request, why).catch(ignore));
     notified.add(key);
   };
-  for (const { key, request } of state.unread.splice(0)) notifySender(key, request);
+  const parents = state.parents.splice(0);
+  for (const { key, request, hasWaited } of parents) if (hasWaited === true) notifySender(`parent ${key}`, request);
+  for (const { key, request, replyFor } of state.unread.splice(0))
+    if (replyFor === undefined) notifySender(key, request);
+  for (const child of parents.flatMap(({ children }) => children)) {
+    if (child.isAwaited && isRequest(child))
+      sends.push(waitAtMost(session.requests.get(child.id).cancel().then(ignore, ignore), MAX_READ_MS));
+  }
   for (const channel of unjoined?.channels.filter(isConcrete) ?? []) {
     const range = { sinceMs: unjoined?.sinceMs ?? 0, limit: MAX_UNJOINED_POSTS };
     const posts = await session.history(channel, range).catch(() => []);

@@ -2,8 +2,9 @@
 import { hasThreads } from "../../../../shared/agents/files/persona.ts";
 import type { AgentActivity } from "../../../../shared/agents/contract/activity.ts";
 import type { Driver, HeldConversation } from "../drivers/driver.ts";
+import { isPost } from "./queue.ts";
 import type { Input } from "./store.ts";
-import { maxConcurrentTurns } from "./threads.ts";
+import { maxConcurrentTurns, takesRoleRequests } from "./threads.ts";
 import { Turn, type TurnContext } from "./turn.ts";
 
 /** Undefined stands for the main conversation. */
@@ -50,6 +51,15 @@ export class RunningTurns {
 
   canTakeRoleRequest(): boolean {
     return hasThreads(this.#context.launch.persona) || this.#inBackground.size === 0;
+  }
+
+  /** Whether other work may be waiting for this turn to end. Nothing shows whether a role's queue has a request. */
+  mayBlockOthers(turn: Turn): boolean {
+    const isRunning = ({ key }: Input): boolean =>
+      this.all().some(({ inputs }) => inputs.some((input) => input.key === key));
+    const waiting = this.#context.queue.all().filter((input) => !isPost(input) && !isRunning(input));
+    if (this.hasRoom()) return waiting.some(({ thread }) => thread === turn.thread);
+    return waiting.length > 0 || takesRoleRequests(this.#context);
   }
 
   isConversationFree({ thread }: Input): boolean {

@@ -256,11 +256,19 @@ export class Scheduler {
   /** While every turn fails, a new message goes first. Its turn shows whether the agent or the others are at fault. */
   #nextTurn(): ReturnType<InputQueue["next"]> {
     const { queue, timings } = this.#context;
-    const isFree = (input: Input): boolean => this.running.isConversationFree(input);
+    const isFree = (input: Input): boolean => this.running.isConversationFree(input) && this.#isParentReady(input);
     const untried = this.#everyTurnFails()
       ? queue.untried((input) => this.#isHeld(input) || !isFree(input))
       : undefined;
     return untried === undefined ? queue.next(timings.batchMs, this.#isHeld, isFree) : { inputs: [untried], dueAt: 0 };
+  }
+
+  /** After a restart, a reply waits until its parent's first turn has been repeated, or the manager has sent its turn again. */
+  #isParentReady({ replyFor }: Input): boolean {
+    const { parents, workflows } = this.#context;
+    const parent = parents.get(replyFor?.parent);
+    if (parent === undefined) return true;
+    return parent.hasWaited === true && (parent.request ?? workflows.get(parent.key)) !== undefined;
   }
 
   #remainingSearchMs(): number {

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import type { Usage as ReportedUsage } from "../../../../shared/agents/contract/usage.ts";
 import type { ReceivedMessage } from "../../../../shared/messaging/client/requests/work.ts";
 import type { ArtifactPart } from "../../../../shared/messaging/contract/parts.ts";
-import type { RequestPart } from "../../../../shared/messaging/contract/requests.ts";
+import type { RequestPart, RequestTarget } from "../../../../shared/messaging/contract/requests.ts";
 import { AgentFile, readJson, replaceFile } from "../files.ts";
 
 /** A message whose sender (principal `from`, display `name`) expects an answer. `channel` is set for a mention. */
@@ -14,11 +14,17 @@ export type Request = {
   readonly channel?: string | undefined;
   /** To send with the answer. */
   readonly contextId?: string | undefined;
+  /** Set if the answer continues an exchange. */
+  readonly exchange?: Exchange | undefined;
+  /** Set if the answer is to say that it comes from a conversation that all senders share. */
+  readonly sharesConversation?: boolean | undefined;
   /** Set if the delivery service records the result, which the answer must then state. */
   readonly tracked?: TrackedRequest | undefined;
 };
 
-export type TrackedRequest = Pick<RequestPart, "schema" | "isFollowUp"> & {
+export type TrackedRequest = Pick<RequestPart, "schema" | "isFollowUp" | "traceparent"> & {
+  /** What its turns have used so far. */
+  usage?: ReportedUsage;
   /** Whether its first turn lacked the thread's earlier conversation. */
   conversationLost?: boolean;
   /** Why each earlier answer did not match the schema. */
@@ -31,6 +37,40 @@ export type Delegation = {
   to: string | undefined;
   readonly at: number;
   readonly request: Request;
+  readonly thread?: string | undefined;
+  /** Set if no further reply is needed to answer `request`. */
+  isAnswered?: boolean;
+};
+
+/** A question that the agent has sent a peer for a `Parent`. */
+export type Child = {
+  /** The id of a request, or of a plain message if the agent's credential cannot send requests. */
+  readonly id: string;
+  readonly to: RequestTarget;
+  readonly at: number;
+  /** Set if the model sent it as a message. The peer then gets it even if the parent is answered first. */
+  readonly isMessage: boolean;
+  /** Set for a message to a peer that has already answered. It can be a further question, or only thanks. */
+  readonly mayBeThanks: boolean;
+  /** True until the model has read how the child ended. */
+  isAwaited: boolean;
+  /** Its first reply. */
+  reply?: { readonly id: string; readonly from: string; readonly needsInput: boolean };
+};
+
+/** A tracked request or a workflow's turn, for which the agent has asked peers. See `parents.ts`. */
+export type Parent = {
+  /** The key of the input with which it arrived. */
+  readonly key: string;
+  readonly from: string;
+  /** Absent for a workflow's turn. */
+  readonly request?: Request | undefined;
+  readonly thread?: string | undefined;
+  readonly children: Child[];
+  /** Set once a turn for it has ended, so that only replies can continue it. */
+  hasWaited?: boolean;
+  /** The final text of turns that waited only because of `Child.mayBeThanks`. It starts the answer. */
+  keptText?: string | undefined;
 };
 
 /** The turn that a message among agents follows from, and its distance from it. See `exchanges.ts`. */
@@ -55,6 +95,8 @@ export type Input = {
   readonly lines: readonly string[];
   /** What the turn's final text answers. */
   readonly request?: Request | undefined;
+  /** For a reply: the key of the `Parent` that it continues, and the id of the `Child` that it ends. */
+  readonly replyFor?: { readonly parent: string; readonly child: string } | undefined;
   readonly exchange?: Exchange | undefined;
   /** Names its conversation, unless that is the agent's main one. See `threads.ts`. */
   readonly thread?: string | undefined;
@@ -120,6 +162,10 @@ export type StoredState = ConversationState & {
   /** Failed turns per input. A failed turn with several inputs records 0 for each, since any could be the cause. */
   failures: [key: string, count: number][];
   delegations: Delegation[];
+  /** Each stays until it ends, so its deadline bounds this list. */
+  parents: Parent[];
+  /** The ids of the latest children whose replies are no longer needed. */
+  unneededChildren: string[];
   exchanges: ExchangeCount[];
   /** The files of stored workflow results. */
   results: string[];
@@ -147,6 +193,8 @@ export function openStore(dir: string): Store {
     handledPosts: [],
     failures: [],
     delegations: [],
+    parents: [],
+    unneededChildren: [],
     exchanges: [],
     results: [],
     used: [],

@@ -11,8 +11,8 @@ import type { InboxItem } from "../../../../shared/messaging/client/inbox/item.t
 import { termsOf } from "../../../../shared/messaging/client/requests/work.ts";
 import type { Session } from "../../../../shared/sdk/session/types.ts";
 import type { AgentCommand, RunnerInput } from "../control/protocol.ts";
-import { answeredId, exchangeIn } from "./replies.ts";
-import { type Store, type ThreadState, pushBounded } from "./store.ts";
+import { answeredId, chosenContext } from "./replies.ts";
+import { type Exchange, type Store, type ThreadState, pushBounded } from "./store.ts";
 
 export const THREAD_LIMITS = {
   /** Open conversations, unless `maxConcurrentTurns` is higher. Some programs start a process for each. */
@@ -23,7 +23,6 @@ export const THREAD_LIMITS = {
   remembered: 1000,
 } as const;
 
-/** More than the delegations that are stored, so that each of those finds its thread. */
 const MAX_SENT_MESSAGES = 512;
 /** A server is built for several requests at once. */
 const A2A_TURNS = 16;
@@ -49,13 +48,15 @@ export function threadOf(persona: Persona, sender: string, contextId = ""): stri
 export function threadOfMessage(
   { launch, store }: RunnerInput & { readonly store: Store },
   item: InboxItem,
+  exchange: Exchange | undefined,
 ): string | undefined {
   if (!hasThreads(launch.persona)) return undefined;
   const answered = item.kind === "ask" ? undefined : answeredId(item);
   const question = store.state.sentFrom?.find(([id]) => id === answered);
   if (question !== undefined) return question[1] ?? undefined;
   if (item.kind === "chat") return undefined;
-  return threadOf(launch.persona, item.from.id, termsOf(item)?.conversation ?? exchangeIn(item)?.id ?? item.contextId);
+  const context = chosenContext(item, exchange) ?? (item.contextId === undefined ? undefined : exchange?.id);
+  return threadOf(launch.persona, item.from.id, termsOf(item)?.conversation ?? context);
 }
 
 /** Notes the conversation from which the agent has sent a message. */

@@ -21,7 +21,6 @@ type Result = { readonly state: ReplyPart["state"]; readonly text: string; reado
 type ToolUse = {
   readonly outcome: TurnOutcome | undefined;
   readonly answer: { readonly content: unknown; readonly at: number } | undefined;
-  readonly awaited: ReadonlySet<string>;
 };
 
 /** How many turns the agent gets to give an answer that matches the schema. */
@@ -56,9 +55,10 @@ export class TrackedAnswer {
     };
   }
 
-  conclude(tools: ToolUse, ending: TurnEnd): Result | "ask-again" {
+  /** `waits` is set if a later turn continues the request. */
+  conclude(tools: ToolUse, ending: TurnEnd, waits: boolean): Result | "ask-again" {
     this.#tracked.conversationLost ??= this.#tracked.isFollowUp === true && ending.isNewConversation === true;
-    const result = this.#resultOf(tools, ending);
+    const result = waits ? ({ state: "working", text: textOf(tools, ending) } as const) : this.#resultOf(tools, ending);
     this.#continues = result === "ask-again" || result.state === "working";
     return result;
   }
@@ -77,7 +77,6 @@ export class TrackedAnswer {
     if (ending.stoppedEarly !== undefined) {
       return { state: "failed", text: `The agent stopped early: ${ending.stoppedEarly}.\n\n${text}`.trim() };
     }
-    if (tools.awaited.size > 0) return { state: "working", text };
     if (this.#context.preset.hidesEarlyStops === true && ending.endedSilently === true && tools.answer === undefined) {
       return { state: "failed", text: "The agent gave no final text, as after a refusal or at a token limit." };
     }
@@ -113,7 +112,7 @@ export class TrackedAnswer {
 }
 
 /** The model may have sent the answer with a tool and then only remarked on that, so the result has both. */
-function textOf({ answer }: ToolUse, { text, writtenAt = Infinity }: TurnEnd): string {
+export function textOf({ answer }: ToolUse, { text, writtenAt = Infinity }: TurnEnd): string {
   if (typeof answer?.content !== "string") return text;
   const isNew = writtenAt > answer.at && text !== answer.content;
   return isNew ? `${answer.content}\n\n${text}`.trim() : answer.content;

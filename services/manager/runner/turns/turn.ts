@@ -9,6 +9,7 @@
  */
 import type { AgentQuestion } from "../../../../shared/agents/contract/questions.ts";
 import { TurnWarning } from "../../../../shared/agents/contract/turn-warnings.ts";
+import { type Usage, totalUsage, unreportedCost } from "../../../../shared/agents/contract/usage.ts";
 import { pause } from "../../../../shared/core/async/wait.ts";
 import type { Session } from "../../../../shared/sdk/session/types.ts";
 import { ErrorCode, notExecuted, toCotalError } from "../../../../shared/core/contract/errors.ts";
@@ -17,19 +18,21 @@ import type { TurnOutcome } from "../control/protocol.ts";
 import type { Driver, PromptResult } from "../drivers/driver.ts";
 import type { SenderFilter } from "../../../../shared/messaging/contract/accept-from.ts";
 import { type AddedMessage, type AddedMessages, createAddedMessages } from "./added-messages.ts";
-import { type Exchanges, contextIdOf, nextInExchange } from "./exchanges.ts";
+import { type Exchanges, nextInExchange } from "./exchanges.ts";
 import { type TurnEnd, answerRequest, answerSteered } from "./final-text.ts";
 import { countTurn } from "./limits.ts";
 import { MessageWork } from "./message-work.ts";
+import { type Parents, joinText } from "./parents.ts";
 import type { Permissions } from "./permissions.ts";
-import { Heading, hungCallLine, plainMessageOf, readable } from "./prompts.ts";
+import { Heading, hungCallLine, parentsReplyHeading, plainMessageOf, readable, withFields } from "./prompts.ts";
 import { questionsIn, withQuestions } from "./questions.ts";
 import { type InputQueue, isFromPerson, isPost } from "./queue.ts";
-import { isPerson, sendAutomatic, sendRefusal } from "./replies.ts";
+import { contextIdOf, isPerson, sendAutomatic, sendRefusal } from "./replies.ts";
 import { DEFAULT_TIMEOUT_MS, stallError, watchTurn } from "./watch-turn.ts";
 import { type Steering, createSteering } from "./steering.ts";
 import type { Exchange, Input, Request, Store } from "./store.ts";
 import { withTextBlock } from "./text-block.ts";
+import { textOf } from "./tracked-answer.ts";
 import type { WorkflowTurns } from "./workflow.ts";
 
 export type TurnContext = RunnerContext & {
@@ -39,6 +42,7 @@ export type TurnContext = RunnerContext & {
   readonly accepts: SenderFilter;
   readonly permissions: Permissions;
   readonly workflows: WorkflowTurns;
+  readonly parents: Parents;
   readonly exchanges: Exchanges;
   /**
    * Questions that the agent is sending to others. A quick reply can arrive before its question is recorded, so the
@@ -53,22 +57,24 @@ type Phase = "preparing" | "prompting" | Cancellation | "settling";
 
 const MAX_FAILURES = 3;
 const HIDDEN_STOP = "it gave no final text, which this program also does after a refusal or at a token limit";
+const LOST_CONVERSATION = "it lost its conversation while it waited for a peer";
 
 export class Turn {
   /** What the model reads in this turn. The `cotal_inbox` tool appends any that it fetches during the turn. */
   inputs: readonly Input[];
   /** The key of the first input, which is the one that the turn is for. */
   readonly key: string;
+  /** The key of the input that began the work. It differs from `key` if a peer's reply continues that work. */
+  readonly workKey: string;
   /** Names its conversation, unless that is the main one. */
   readonly thread: string | undefined;
+  readonly startedAt = Date.now();
   /** The message that the turn must answer, if its first input expects an answer. */
   readonly request: Request | undefined;
   /** The last message that the model sent to the requester with a tool, and when (`performance.now()`). */
   answer: { readonly content: unknown; readonly at: number } | undefined;
   /** Whether the model has asked a peer, whose reply will start a turn that answers `request`. */
   hasAskedPeer = false;
-  /** The ids of its unanswered direct messages and requests to peers. A tracked request stays open for them. */
-  readonly awaited = new Set<string>();
   /** Whether the model has sent any message with a tool. */
   hasSent = false;
   /** Set by `cotal_yield`, `cotal_answer` and a question for a person. */
@@ -83,15 +89,23 @@ export class Turn {
   readonly #earlierFailures: number | undefined;
   #phase: Phase = "settling";
   #mayIgnoreCancel = false;
+  /** Set once the program has been told to end a turn in which it only waits for peers. */
+  #isReleased = false;
+  /** Set once a reply has ended the request. */
+  #isAnswered = false;
   #timer: NodeJS.Timeout | undefined;
 
   constructor(context: TurnContext, driver: Driver, inputs: readonly Input[]) {
     const [first] = inputs;
     this.inputs = inputs;
     this.key = first?.key ?? "";
-    this.request = first?.request;
+    const parent = first && context.parents.of(first);
+    this.workKey = parent?.key ?? this.key;
+    // The parent's copy has what earlier turns have recorded.
+    const request = parent?.request ?? first?.request;
+    this.request = request;
     this.thread = first?.thread;
-    this.#message = first && MessageWork.isNeeded(first) ? new MessageWork(context, first) : undefined;
+    this.#message = first && MessageWork.isNeeded(first) ? new MessageWork(context, { ...first, request }) : undefined;
     this.#context = context;
     this.#driver = driver;
     this.#earlierFailures = first && context.queue.failures(first);
@@ -110,7 +124,7 @@ export class Turn {
     try {
       return await this.#prepareAndAttempt(this.#message);
     } finally {
-      this.#message.end();
+      this.#message.end(this.#isAnswered);
     }
   }
 
@@ -140,12 +154,15 @@ export class Turn {
 
     const costBefore = this.#spent();
     const result = await this.#prompt();
+    // A program can end its turn while one of its questions is still being sent.
+    if (this.#context.sending.size > 0) await Promise.allSettled(this.#context.sending);
     if (stopping.aborted) return undefined;
     const phase = this.#beginSettling();
     const timedOut: TurnError = { ended: "with-error", message: "the turn took longer than turnTimeout" };
     // Whatever the agent answers to the cancellation, it has not finished.
-    const ending = phase === "timed-out" ? timedOut : phase === "stalled" ? stallError(this.#context) : result;
     const isFinished = result.ended === "normally" && (this.outcome !== undefined || result.stoppedEarly === undefined);
+    const own: PromptResult = this.#isReleased && !isFinished ? { ended: "normally", text: "" } : result;
+    const ending = phase === "timed-out" ? timedOut : phase === "stalled" ? stallError(this.#context) : own;
     const isCutShort = phase === "interrupted" || (phase === "suspended" && !isFinished);
     const hasAsked = ending.ended === "normally" && questionsIn(this.outcome).length > 0;
     const how = hasAsked ? "ended with a question" : describe(ending);
@@ -205,9 +222,29 @@ export class Turn {
     );
   }
 
+  get isInterrupted(): boolean {
+    return this.#phase === "interrupted";
+  }
+
+  /** Whether the model would still read a tool's result. */
+  get isListening(): boolean {
+    return this.#phase === "prompting" && !this.#isReleased;
+  }
+
+  /** Ends a turn in which the model only waits for peers, to free its slot. Their replies start further turns. */
+  release(): void {
+    if (!this.isListening) return;
+    this.#isReleased = true;
+    this.#context.transcript.add(
+      "runner",
+      "Ending its turn, which only waits for a peer, so that other work can start",
+    );
+    this.#driver.cancel();
+  }
+
   /** Makes questions for a person the turn's outcome. Returns false unless a workflow or a tracked request can take them. */
   ask(questions: readonly AgentQuestion[]): boolean {
-    const workflow = this.request?.tracked === undefined ? this.#context.workflows.get(this.key) : {};
+    const workflow = this.request?.tracked === undefined ? this.#context.workflows.get(this.workKey) : {};
     if (workflow === undefined || this.#phase !== "prompting") return false;
     try {
       this.outcome = withQuestions(workflow, this.outcome, questions);
@@ -225,7 +262,7 @@ export class Turn {
 
   /** Returns whether the agent program has queued the message. Only a workflow's `turn` takes one, and no `ask`. */
   async addMessage(message: AddedMessage): Promise<boolean> {
-    const workflowTurn = this.#context.workflows.get(this.key);
+    const workflowTurn = this.#context.workflows.get(this.workKey);
     if (workflowTurn === undefined || workflowTurn.schema !== undefined || !this.#isOpen()) return false;
     return this.#added.add(message);
   }
@@ -238,11 +275,9 @@ export class Turn {
   /** Returns the request, marked so that its answer continues the exchange if the turn is part of one. */
   replyTo(request: Request): Request {
     const exchange = this.nextInExchange();
-    return exchange.hops === 1 ||
-      request.contextId !== undefined ||
-      (isPerson(request.from) && request.channel === undefined)
-      ? request
-      : { ...request, contextId: contextIdOf(exchange) };
+    const isToPerson = isPerson(request.from) && request.channel === undefined;
+    if (exchange.hops === 1 || isToPerson || request.tracked !== undefined) return request;
+    return { ...request, exchange, contextId: request.contextId ?? contextIdOf(exchange) };
   }
 
   /** The inputs that the agent's messages follow from. There are none if it has done work, or a person has posted. */
@@ -268,12 +303,13 @@ export class Turn {
 
   /** Gives up on the inputs, and tells whoever waits for them. */
   async setAside(status: "failed" | "cancelled", why: string): Promise<undefined> {
-    const { session, queue, workflows, transcript } = this.#context;
+    const { session, queue, workflows, parents, transcript } = this.#context;
     const ended = this.#message?.whyUnneeded();
     transcript.add("runner", `Set aside the message from ${this.inputs[0]?.from}: ${ended ?? why}`);
     if (ended === undefined && !(await this.#reply((request) => sendRefusal(session, request, why)))) return;
-    workflows.settle(this.key, { status, note: why });
-    queue.finish(this.inputs);
+    queue.finish(this.inputs.filter(({ kind }) => kind !== "workflow"));
+    workflows.settle(this.workKey, { status, note: why });
+    parents.close(this.workKey, "given-up");
   }
 
   async #prompt(): Promise<PromptResult> {
@@ -282,7 +318,7 @@ export class Turn {
     const text = [
       ...this.#retryLines(),
       ...(posts.length === 0 ? [] : [Heading.Posts, ...posts]),
-      ...this.inputs.flatMap((input) => (isPost(input) ? [] : [input.heading, ...this.#linesOf(input)])),
+      ...this.inputs.flatMap((input) => (isPost(input) ? [] : [this.#headingOf(input), ...this.#linesOf(input)])),
     ].join("\n");
     this.#phase = "prompting";
     const allLines = this.inputs.flatMap(({ key, lines }) =>
@@ -313,8 +349,18 @@ export class Turn {
     return this.#earlierFailures === undefined ? [] : [Heading.Retry];
   }
 
-  #linesOf({ key, kind, lines }: Input): readonly string[] {
-    if (key === this.key && this.#message !== undefined) return this.#message.lines();
+  #headingOf({ heading, kind }: Input): string {
+    const { parents, workflows } = this.#context;
+    const parent = parents.get(this.workKey);
+    if (parent === undefined || kind !== "reply") return heading;
+    const { schema } = this.request?.tracked ?? workflows.get(parent.key) ?? {};
+    return parentsReplyHeading(parent, parents.outstanding(parent.key, this.inputs).length, schema !== undefined);
+  }
+
+  #linesOf({ key, kind, lines: received, replyFor }: Input): readonly string[] {
+    const lines = key === this.key ? (this.#message?.lines() ?? received) : received;
+    const schema = replyFor && this.#context.workflows.get(replyFor.parent)?.schema;
+    if (schema !== undefined) return withFields(lines, { schema });
     if (kind !== "workflow" || this.#driver.isModel !== true) return lines;
     return lines.map((line) => withTextBlock(line, this.#context.preset.expands));
   }
@@ -347,7 +393,8 @@ export class Turn {
     // A provider outage with no reported usage does not count against the agent's limits.
     if (result.ended === "normally" || result.outage === undefined || (tokens ?? cost) !== undefined) {
       countTurn(store.state, tokens ?? 0, Date.now());
-      workflows.count(this.key, { tokens, cost });
+      workflows.count(this.workKey, { tokens, cost });
+      this.#countForRequest({ tokens, cost });
     }
     if (result.ended === "normally" && totalCost && cost === undefined && (store.state.switches ?? 0) > 0) {
       status.warn("cost", "its cost leaves out turns for which its present program reported none");
@@ -356,16 +403,39 @@ export class Turn {
     status.save({ turns: turns + 1, tokens: tokens === undefined ? total : (total ?? 0) + tokens });
   }
 
+  #countForRequest(reported: Usage): void {
+    const tracked = this.request?.tracked;
+    if (tracked === undefined) return;
+    const free = unreportedCost(this.#context.command.preset);
+    const usage = free === undefined ? reported : { tokens: 0, cost: free };
+    tracked.usage = totalUsage(tracked.usage === undefined ? [usage] : [tracked.usage, usage]);
+  }
+
+  /** Puts the text that earlier turns have kept for the answer before this turn's. */
+  #withKeptText(ending: TurnEnd): TurnEnd {
+    const kept = this.#context.parents.takeKeptText(this.workKey);
+    if (!kept) return ending;
+    if (this.outcome?.status === "done") this.outcome = { ...this.outcome, note: joinText(kept, this.outcome.note) };
+    const text = this.outcome?.status === "done" && ending.text === "" ? "" : joinText(kept, ending.text);
+    return { ...ending, text, endedSilently: false };
+  }
+
   /** `steered` are the people's messages that the turn has handled besides its inputs. */
-  async #complete(ending: TurnEnd, steered: readonly Input[]): Promise<undefined> {
-    const { queue, workflows, store, status, preset, exchanges } = this.#context;
+  async #complete(ownEnding: TurnEnd, steered: readonly Input[]): Promise<undefined> {
+    const { queue, workflows, parents, store, status, preset, exchanges } = this.#context;
+    // The model has seen only the reply, and not what it was working on.
+    if (this.workKey !== this.key && ownEnding.isNewConversation === true)
+      return this.setAside("failed", LOST_CONVERSATION);
+    const mayWait = this.outcome === undefined && ownEnding.stoppedEarly === undefined;
+    const waits = mayWait && parents.waitsAfter(this.workKey, this.inputs, textOf(this, ownEnding));
+    const ending = waits ? ownEnding : this.#withKeptText(ownEnding);
     if ([...this.inputs, ...steered].some(isFromPerson)) exchanges.release();
     else if (this.hasSent) exchanges.count(this.#causes());
     store.state.isFailing = undefined;
     if (store.state.hungCall?.keys.includes(this.key) === true) store.state.hungCall = undefined;
     status.warn("turn", undefined);
     const tracked = this.#message?.answer;
-    const result = tracked?.conclude(this, ending);
+    const result = tracked?.conclude(this, ending, waits);
     // The input stays queued, and its next prompt says what was wrong.
     if (result === "ask-again") {
       for (const input of this.inputs) queue.setFailures(input, undefined);
@@ -376,7 +446,10 @@ export class Turn {
     if (!(await this.#reply(answer))) return;
     for (const input of this.inputs) queue.setFailures(input, undefined);
     store.state.failedBeforeSuccess = store.state.failures.filter(([, count]) => count > 0).map(([key]) => key);
-    queue.finish(this.inputs.filter(({ kind }) => kind !== "workflow"));
+    queue.finish(this.inputs.filter(({ kind }) => waits || kind !== "workflow"));
+    this.#isAnswered = !waits;
+    if (result !== undefined && !waits)
+      parents.close(this.workKey, result.state === "failed" ? "given-up" : "answered");
     // Before the workflow's result, which may end the run and retire the agent.
     for (const input of steered) {
       if (!(await this.#reply((request) => answerSteered(this.#context, request, ending), input))) return;
@@ -385,10 +458,11 @@ export class Turn {
     }
     const added = this.#added.handled();
     added.forEach(() => status.count("steer"));
-    workflows.markSteered(this.key, added);
+    workflows.markSteered(this.workKey, added);
+    if (waits) return;
     const hidden = preset.hidesEarlyStops === true && ending.endedSilently === true ? HIDDEN_STOP : undefined;
-    if (this.outcome === undefined) workflows.settleWithText(this.key, ending.text, ending.stoppedEarly ?? hidden);
-    else workflows.settle(this.key, this.outcome);
+    if (this.outcome === undefined) workflows.settleWithText(this.workKey, ending.text, ending.stoppedEarly ?? hidden);
+    else workflows.settle(this.workKey, this.outcome);
   }
 
   /** Sends the requester what the agent wrote after this turn had ended. */

@@ -10,6 +10,7 @@ import { AgentFile, readJson, replaceFile } from "../files.ts";
 import { fitAnswer } from "../long-text.ts";
 import { isAmbiguous } from "./ambiguity.ts";
 import { objectIn, parseAnswer } from "./answers.ts";
+import type { Parents } from "./parents.ts";
 import { workflowHeading, workflowLine } from "./prompts.ts";
 import type { InputQueue } from "./queue.ts";
 import { type Store, pushBounded } from "./store.ts";
@@ -58,10 +59,12 @@ type OpenTurn = {
 /** The key of a workflow turn's input, and the name of its result file. */
 export const workflowKey = (id: string): string => createHash("sha256").update(id).digest("hex").slice(0, 32);
 
+/** `parents` is absent for a program that asks its peers itself. */
 export function createWorkflowTurns(
   context: Pick<RunnerContext, "dir" | "launch">,
   store: Store,
   queue: InputQueue,
+  parents?: Parents,
 ): WorkflowTurns {
   const results = join(context.dir, AgentFile.Results);
   const open = new Map<string, OpenTurn>();
@@ -95,6 +98,7 @@ export function createWorkflowTurns(
       rmSync(join(results, old), { force: true });
     open.delete(key);
     queue.finish(queue.all().filter((input) => input.key === key));
+    parents?.close(key, ["cancelled", "failed", "unanswered"].includes(outcome.status) ? "given-up" : "answered");
     waiting.resolve(result);
   };
   return {
@@ -104,7 +108,9 @@ export function createWorkflowTurns(
       if (known !== undefined) return known;
       const waiting = { turn, files: attachFiles(context, turn), attempts: 0, ...deferred<TurnResult>() };
       open.set(key, waiting);
-      enqueue(key, waiting);
+      // After a restart, the replies to an earlier prompt continue the turn.
+      if (parents?.isWaiting(key) === true) queue.emit("added");
+      else enqueue(key, waiting);
       return waiting.promise;
     },
     get: (key) => open.get(key)?.turn,
@@ -136,7 +142,7 @@ export function createWorkflowTurns(
     },
     markSteered: (key, ids) => {
       const waiting = open.get(key);
-      if (waiting !== undefined && ids.length > 0) waiting.steered = ids;
+      if (waiting !== undefined && ids.length > 0) waiting.steered = [...(waiting.steered ?? []), ...ids];
     },
     settle,
   };

@@ -1,0 +1,206 @@
+/**
+ * Sends the model's questions to its peers. In a turn for a tracked request or a workflow, each question is a request
+ * and a child of that work, whichever tool the model has used. See `../turns/parents.ts`.
+ */
+import { isDeepStrictEqual } from "node:util";
+import { isCode } from "../../../../shared/core/broker/errors.ts";
+import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
+import type { SentByTool } from "../../../../shared/mcp/tool.ts";
+import type { Content } from "../../../../shared/messaging/client/publish/compose.ts";
+import { type ChildKeys, createChildKeys } from "../../../../shared/messaging/client/requests/child-keys.ts";
+import { destinationOf } from "../../../../shared/messaging/client/requests/files.ts";
+import type { RequestOptions, SentRequest } from "../../../../shared/messaging/client/requests/types.ts";
+import { notAcceptedError } from "../../../../shared/messaging/contract/accept-from.ts";
+import type { RequestStatus } from "../../../../shared/messaging/contract/request-status.ts";
+import {
+  INHERITED_THREAD,
+  REQUEST_ID,
+  REQUEST_LIMITS,
+  type RequestTarget,
+  isOpenState,
+} from "../../../../shared/messaging/contract/requests.ts";
+import type { Session } from "../../../../shared/sdk/session/types.ts";
+import { followChild, noteReply, noticeKey } from "../turns/child-replies.ts";
+import { messageKey } from "../turns/message-key.ts";
+import { isPerson } from "../turns/replies.ts";
+import type { Child, Parent } from "../turns/store.ts";
+import type { Turn } from "../turns/turn.ts";
+import { recordQuestion, sendMessage, whileSending } from "./messages.ts";
+import type { ToolHost } from "./tool-host.ts";
+
+type Question = Pick<Child, "to" | "isMessage" | "mayBeThanks">;
+
+const Advice = {
+  Awaited:
+    "to wait for the reply, end your turn; if you need none, call cotal_yield with done, or cotal_answer, when you answer",
+  Reply: "this is a reply, so nobody waits for an answer to it; to ask, call cotal_request",
+} as const;
+
+const childKeys = new WeakMap<Turn, ChildKeys>();
+
+/** Returns undefined unless a tracked request or a workflow waits for the turn. */
+function workOf(
+  { workflows }: ToolHost,
+  { workKey: key, request, thread }: Turn,
+): Omit<Parent, "children"> | undefined {
+  const from = request?.tracked === undefined ? workflows.get(key)?.from : request.from;
+  return from === undefined ? undefined : { key, from, request, thread };
+}
+
+/** Implements `cotal_dm` and `cotal_anycast`. */
+export async function sendToPeer(
+  host: ToolHost,
+  to: RequestTarget,
+  text: string,
+  replyTo?: string,
+): Promise<SentByTool> {
+  const turn = host.turn();
+  assertNotInterrupted(turn);
+  const work = turn && workOf(host, turn);
+  const peer = "agent" in to ? to.agent : undefined;
+  // A workflow's agent asks a person with `cotal_ask_user`, so its message to one only informs.
+  const isToRequester = peer !== undefined && (peer === work?.from || (work?.request === undefined && isPerson(peer)));
+  if (turn === undefined || work === undefined || isToRequester) return sendMessage(host, to, text, replyTo);
+
+  const { children = [] } = host.parents.get(work.key) ?? {};
+  if (isReply(turn, children, peer, replyTo))
+    return { ...(await sendMessage(host, to, text, replyTo)), next: Advice.Reply };
+  const lastReply = children.findLast(({ reply }) => peer !== undefined && reply?.from === peer)?.reply;
+  const question = { to, isMessage: true, mayBeThanks: lastReply?.needsInput === false };
+  try {
+    const destination = destinationOf(to);
+    const [{ id }, audience] = await Promise.all([
+      sendRequest(host, question, text, {}),
+      host.session.audience(destination),
+    ]);
+    return { id, kind: destination.kind, audience, next: Advice.Awaited };
+  } catch (thrown) {
+    // A credential from version 0.6.0 or earlier cannot send requests.
+    if (!isCode(thrown, ErrorCode.PermissionDenied)) throw thrown;
+    return whileSending(host, async () => {
+      const sent = await sendMessage(host, to, text);
+      addChild(host, turn, sent.id, question);
+      return { ...sent, next: Advice.Awaited };
+    });
+  }
+}
+
+/** A model does not stop at once, and must start nothing more for work that has been cancelled. */
+function assertNotInterrupted(turn: Turn | undefined): void {
+  if (turn?.isInterrupted === true) throw notExecuted(ErrorCode.Cancelled, "your turn has been interrupted", "end it");
+}
+
+/** Models also copy the id of their own request, or of another peer's reply, into the `replyTo` of a question. */
+function isReply(
+  turn: Turn,
+  children: readonly Child[],
+  peer: string | undefined,
+  replyTo: string | undefined,
+): boolean {
+  if (replyTo === undefined || replyTo === turn.request?.id) return false;
+  const { reply } = children.find((child) => child.reply?.id === replyTo || child.id === replyTo) ?? {};
+  // The answer to a peer's question lets that peer continue, so its result is still to come.
+  return reply === undefined || (reply.from === peer && !reply.needsInput);
+}
+
+/** Implements `cotal_request`. */
+export function linkedRequests(host: ToolHost): Pick<Session, "request" | "requests"> {
+  const { session } = host;
+  return {
+    request: async (to, content, options = {}) => {
+      const turn = host.turn();
+      // Two of this agent's conversations must not share one at the peer, even if the model gives them one name.
+      const own = turn?.thread ?? host.thread;
+      const needsPrefix = own !== undefined && options.thread !== undefined && !isOwnThreadName(options.thread, own);
+      const thread = needsPrefix ? `${own}/${options.thread}` : options.thread;
+      const question = { to, isMessage: false, mayBeThanks: false };
+      return markingRead(host, turn, await sendRequest(host, question, content, { ...options, thread }));
+    },
+    requests: { ...session.requests, get: (id) => markingRead(host, host.turn(), session.requests.get(id)) },
+  };
+}
+
+const isOwnThreadName = (name: string, own: string): boolean =>
+  REQUEST_ID.test(name) || INHERITED_THREAD.test(name) || name.startsWith(`${own}/`);
+
+function sendRequest(
+  host: ToolHost,
+  question: Question,
+  content: Content,
+  options: RequestOptions,
+): Promise<SentRequest> {
+  const turn = host.turn();
+  if (turn === undefined) return host.session.request(question.to, content, options);
+  assertNotInterrupted(turn);
+  return whileSending(host, async () => {
+    const inherited = workOf(host, turn) && childOptions(host, turn, question, content, options);
+    const sent = await host.session.request(question.to, content, { ...options, ...inherited });
+    host.exchanges.sent(sent.id, turn.nextInExchange());
+    recordQuestion(host, turn, sent.id);
+    if (inherited !== undefined) addChild(host, turn, sent.id, question);
+    return sent;
+  });
+}
+
+function childOptions(
+  host: ToolHost,
+  turn: Turn,
+  { to, isMessage }: Question,
+  content: Content,
+  options: RequestOptions,
+): RequestOptions {
+  const { request, key, workKey } = turn;
+  const keyOf = childKeys.get(turn) ?? createChildKeys(key);
+  childKeys.set(turn, keyOf);
+  const idempotencyKey = keyOf(to, content, options);
+  if (request !== undefined) return { idempotencyKey, parent: { id: request.id, from: { id: request.from } } };
+
+  // The delivery service does not know a workflow's turn, so each child of one is the root of a tree.
+  const { children = [] } = host.parents.get(workKey) ?? {};
+  if (children.length >= REQUEST_LIMITS.children) {
+    const message = `at most ${REQUEST_LIMITS.children} requests can be made for one turn, and that limit is reached`;
+    throw notExecuted(ErrorCode.FailedPrecondition, message, "answer with what you have");
+  }
+  // Messages to one peer share a conversation, but none must wait in its thread for an earlier one.
+  const isPeerAsked = children.some((child) => child.reply === undefined && isDeepStrictEqual(child.to, to));
+  const thread = isMessage && !isPeerAsked ? `turn/${workKey}` : options.thread;
+  return { idempotencyKey, thread, traceparent: host.workflows.get(workKey)?.traceparent };
+}
+
+function addChild(host: ToolHost, turn: Turn, id: string, question: Question): void {
+  const child = { ...question, id, at: Date.now(), isAwaited: true };
+  const work = workOf(host, turn);
+  // The workflow has cancelled its turn while the question was being sent.
+  if (work === undefined) return void host.parents.cancel(child);
+  const parent = host.parents.addChild(work, child);
+  if (parent !== undefined) void followChild(host, parent, child);
+}
+
+/** An answer that the model has read as a tool's result starts no turn. A later one does. */
+function markingRead(host: ToolHost, turn: Turn | undefined, request: SentRequest): SentRequest {
+  const { session, queue, parents, accepts } = host;
+  const markRead = (status: RequestStatus): RequestStatus => {
+    const { id, state, agent, replyId } = status;
+    if (isOpenState(state)) return status;
+    const { parent, child } = parents.findChild((each) => each.id === id) ?? {};
+    const isUsed = parent === undefined || (parent.key === turn?.workKey && turn.isListening);
+    const keys = [
+      ...(child === undefined ? [] : [noticeKey(child)]),
+      ...(agent && replyId ? [messageKey("dm", agent, replyId)] : []),
+    ];
+    if (child !== undefined) noteReply(child, status);
+    if (isUsed) {
+      if (child !== undefined) child.isAwaited = false;
+      // A turn's own input must stay queued until the turn has ended.
+      for (const key of keys) if (turn?.inputs.some((input) => input.key === key) !== true) queue.markRead(key);
+    }
+    if (agent !== undefined && replyId !== undefined && !accepts(agent)) throw notAcceptedError(session.me.name, agent);
+    return status;
+  };
+  return {
+    ...request,
+    status: () => request.status().then(markRead),
+    result: (options) => request.result(options).then(markRead),
+    cancel: () => request.cancel().then(markRead),
+  };
+}
