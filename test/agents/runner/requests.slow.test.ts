@@ -1,5 +1,5 @@
 /** Tracked requests and threads, with real runners. */
-import { randomBytes } from "node:crypto";
+import { randomBytes, randomUUID } from "node:crypto";
 import { mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
@@ -140,6 +140,19 @@ describe("an agent with threads", () => {
     expect(await ask("a2", { thread: "a" })).toMatchObject({ text: "a1;a2;" });
     await restart();
     expect(await ask("b2", { thread: "b" })).toMatchObject({ text: "b1;b2;", conversationLost: false });
+  });
+
+  test("takes a sender's contextId for its own, even if that looks like the counter of an exchange", async () => {
+    const { agent, ann, cwd } = await start({ ...THREADS, maxExchangeTurns: 1 });
+    for (const prefix of ["acme-customer-support-eu", "a".repeat(22), randomUUID()]) {
+      for (const ticket of [17, 18, 42, 4711]) {
+        const contextId = `${prefix}#${ticket}`;
+        await ann.dm(agent.id, contextId, { contextId });
+        expect(await take(ann, 1)).toMatchObject([{ text: `${contextId};`, contextId }]);
+      }
+    }
+    expect(new Set(promptsIn(cwd).map(({ sessionId }) => sessionId)).size).toBe(12);
+    expect(agent.runner.status().events?.loop).toBeUndefined();
   });
 
   test("keeps eight conversations open", async () => {

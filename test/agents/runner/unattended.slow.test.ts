@@ -135,7 +135,8 @@ test("a held exchange outlasts a restart, and continues by itself when its time 
   const agent = await runners.start("patient", { maxExchangeTurns: 1 }, { holdMs: 3_600_000 });
   const peer = await space.sessions.minted({ owner: OWNER, actor: "peer" });
   const thankTwice = async (id: string) => {
-    await peer.dm(agent.id, "Thanks", { contextId: `${id.repeat(22)}#3` });
+    const exchange = { kind: "ai.cotal.exchange", id: id.repeat(22), hops: 3 };
+    await peer.dm(agent.id, [{ kind: "text", text: "Thanks" }, exchange]);
     const turn = await agent.nextTurn();
     await agent.tool("cotal_dm", { to: peer.me.id, text: "Thank you" });
     turn.end();
@@ -149,6 +150,25 @@ test("a held exchange outlasts a restart, and continues by itself when its time 
   await expect.poll(() => agent.runner.status().reason).toContain("possible loop");
   await thankTwice("y");
   expect((await agent.nextTurn()).text).toContain("Thanks again, y");
+});
+
+test("a loop with a peer that counts only in contextId, as runners of 0.7.0 do, is stopped", async () => {
+  const agent = await runners.start("newer", { maxExchangeTurns: 2 });
+  const older = await space.sessions.minted({ owner: OWNER, actor: "older", role: "older" });
+  older.onItem(async ({ contextId, replyTo }) => {
+    const [id, hops] = contextId.split("#");
+    if (replyTo === undefined) await older.dm(agent.id, "Thank you too", { contextId: `${id}#${Number(hops) + 1}` });
+  });
+  const play = async () => {
+    for (;;) {
+      const turn = await agent.nextTurn();
+      await agent.tool("cotal_anycast", { role: "older", text: "Thanks" });
+      turn.end();
+    }
+  };
+  void play();
+  await program.dm(agent.id, "Begin");
+  await expect.poll(() => agent.runner.status().reason, { timeout: 30_000 }).toContain("possible loop");
 });
 
 describe("a person's message to a busy agent", () => {

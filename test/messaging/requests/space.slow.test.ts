@@ -8,6 +8,7 @@ import { readDirectMessages } from "../../../shared/sdk/index.ts";
 import { THREAD_AGENT, promptsIn } from "../../support/agents/thread-agent.ts";
 import { matching } from "../../support/programs/cli.ts";
 import { sourceFile } from "../../support/programs/programs.ts";
+import { take } from "../../support/spaces/sessions.ts";
 import { type ManagedSpace, credentialsOf, sigkill, startManagedSpace } from "../../support/spaces/managed-space.ts";
 
 const POLL = { timeout: 60_000 };
@@ -85,6 +86,59 @@ test("a request fails when its recipient is retired", async () => {
   expect(await request.status()).toMatchObject({ state: "waiting" });
   await space.json("actor", "revoke", "leaver");
   expect(await request.result()).toMatchObject({ state: "failed", text: matching(/retired/) });
+});
+
+/** Each call returns a new actor of this name, which retires the one before. */
+function successorsOf(actor: string, ...grant: string[]) {
+  let exists = false;
+  return async () => {
+    if (exists) await space.json("actor", "revoke", actor);
+    exists = true;
+    await space.json("actor", "grant", actor, ...grant);
+    return space.openSession(signedIn({ actor, state: space.state }));
+  };
+}
+
+test("W8.08 W8.23 a recipient's successor gets none of its requests, even if it replaces it between two checks", async () => {
+  const nextBob = successorsOf("bob");
+  await nextBob();
+  const send = (text: string) => space.session.request({ agent: "bob" }, text, { thread: "t" });
+  const requests = [await send("sent"), await send("queued")];
+  const handled: string[] = [];
+  (await nextBob()).onRequest(({ text }) => (handled.push(text), "ok"));
+  for (const request of requests)
+    expect(await request.result()).toMatchObject({ state: "failed", text: matching(/retired/) });
+  expect(await (await send("new")).result()).toMatchObject({ state: "answered" });
+  expect(handled).toEqual(["new"]);
+});
+
+test.each(["role", "agent"])(
+  "a follow-up to one %s reports that a successor of the same name lacks the conversation",
+  async (kind) => {
+    const name = `holder_${kind}`;
+    const nextHolder = successorsOf(name, "--role", name);
+    const isLost = async () =>
+      (await (await space.session.request({ [kind]: name }, "hello", { thread: "t" })).result()).conversationLost;
+    (await nextHolder()).onRequest(() => "first");
+    expect([await isLost(), await isLost()]).toEqual([false, false]);
+    (await nextHolder()).onRequest(() => "second");
+    expect([await isLost(), await isLost()]).toEqual([true, false]);
+  },
+);
+
+test("a role request fails with its children if its holder is revoked after taking it from the queue", async () => {
+  const holder = await successorsOf("taker", "--role", "taken")();
+  const request = await space.session.request({ role: "taken" }, "work");
+  const [parent] = await take(holder, 1);
+  (await holder.requests.begin(parent)).end();
+  await holder.request({ role: "triage" }, "hold taken", { parent });
+  await expect.poll(() => promptCount("hold taken"), POLL).toBe(1);
+  await holder.drain();
+  expect(await request.status()).toMatchObject({ state: "working" });
+  await space.json("actor", "revoke", "taker");
+  expect(await request.result()).toMatchObject({ state: "failed", text: matching(/retired/), usage: { requests: 2 } });
+  for (const name of ["one", "two"])
+    await expect.poll(() => space.agents.get(name), POLL).toMatchObject({ state: "idle" });
 });
 
 test("a workflow asks a role and a running agent once, although its host is killed", async () => {
