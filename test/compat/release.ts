@@ -1,4 +1,5 @@
 /** Runs a release beside this checkout. It is extracted from Git history, so no keys or data are committed. */
+import { hash } from "node:crypto";
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -6,6 +7,7 @@ import { execa, execaSync } from "execa";
 import { expect, onTestFinished } from "vitest";
 import type { Item } from "../support/programs/cli.ts";
 import { freePort } from "../support/broker/nats-server.ts";
+import { ensureDirectory } from "../support/harness/cached-directory.ts";
 import { printed } from "../support/harness/printed.ts";
 import { programFile } from "../support/programs/programs.ts";
 
@@ -88,6 +90,12 @@ async function fillCompileCache(root: string): Promise<void> {
     });
 }
 
+/** A bundle contains this checkout's dependencies, so the lockfile is part of the key. */
+function cachedBundleOf(commit: string): string {
+  const dependencies = hash("sha256", readFileSync(join(CHECKOUT.root, "package-lock.json"))).slice(0, 12);
+  return join(CHECKOUT.root, "node_modules", ".cache", "cotal-releases", `${commit}-${dependencies}`);
+}
+
 /** Extracts a release, and bundles its programs if it has a build script. `edit` can change its source first. */
 export async function installRelease(commit: string, edit?: (root: string) => void): Promise<Version> {
   const root = await extractRelease(commit);
@@ -97,8 +105,20 @@ export async function installRelease(commit: string, edit?: (root: string) => vo
     await fillCompileCache(root);
     return { root, program: join(root, "cli", "bin.js") };
   }
-  await execa(process.execPath, [build, "--js-only"]);
-  return { root, program: join(root, "dist", "cli", "main.js") };
+  const dist = join(root, "dist");
+  const bundle = () => execa(process.execPath, [build, "--js-only"]);
+  if (edit === undefined) {
+    const cached = cachedBundleOf(commit);
+    await ensureDirectory(cached, async (staged) => {
+      await bundle();
+      cpSync(dist, staged, { recursive: true });
+    });
+    // Tests move or remove their release, so each needs a copy.
+    if (!existsSync(dist)) cpSync(cached, dist, { recursive: true });
+  } else {
+    await bundle();
+  }
+  return { root, program: join(dist, "cli", "main.js") };
 }
 
 /**
