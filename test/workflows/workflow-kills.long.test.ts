@@ -2,6 +2,7 @@
 import { execa } from "execa";
 import { expect, onTestFinished, test } from "vitest";
 import { readJournal } from "../../services/workflow/store/journal-reader.ts";
+import { bundledChild } from "../support/programs/bundled-child.ts";
 import { sourceFile } from "../support/programs/programs.ts";
 import { until } from "../support/until.ts";
 import { SAMPLE_PROGRAMS } from "./support/workflow-programs.ts";
@@ -17,6 +18,7 @@ test.each(["before", "after"])(
   async (when) => {
     const space = await startWorkflowSpace("manager");
     onTestFinished(space.stop);
+    const child = await bundledChild(sourceFile("test/workflows/support/workflow-child"));
     // This host drives nothing. It stores the runs, and reports when they have ended.
     const { host, close } = await space.openHost({ maxLoaded: 0 });
     const runIds = await Promise.all(SAMPLE_PROGRAMS.map(({ source }) => space.startRun(source)));
@@ -32,7 +34,7 @@ test.each(["before", "after"])(
     ]).finally(() => done.abort());
     let kills = 0;
     while (!done.signal.aborted) {
-      const args = [sourceFile("test/workflows/support/workflow-child"), space.url, space.state, when];
+      const args = [child, space.url, space.state, when];
       const { signal } = await execa(process.execPath, args, { reject: false, cancelSignal: done.signal });
       if (signal === "SIGKILL") kills += 1;
     }

@@ -10,9 +10,11 @@ import { identify } from "../../../shared/daemon/process/process-identity.ts";
 import { sigkill, startManagedSpace } from "../../support/spaces/managed-space.ts";
 import { commitFiles, createRepository, git, worktreesOf, writeFiles } from "../../support/changes/repository.ts";
 import { longOnly } from "../../support/harness/long-only.ts";
+import { bundledChild } from "../../support/programs/bundled-child.ts";
 import { WORKSPACE_CHILD, newWorkspace, shell } from "../support/workspace-fixture.ts";
 import { newJobId, openTestWorkspace } from "../support/workspace.ts";
 
+const CHILD = await bundledChild(WORKSPACE_CHILD);
 const POLL = { timeout: 80_000, interval: 100 };
 
 /**
@@ -36,7 +38,7 @@ const dyingGit = (
   esac`;
 
 const performInChild = (root: string, jobId: string, step: Step) =>
-  execa(process.execPath, [WORKSPACE_CHILD, root, jobId, JSON.stringify(step)], {
+  execa(process.execPath, [CHILD, root, jobId, JSON.stringify(step)], {
     env: { PATH: `${root}/bin:${process.env["PATH"]}` },
     reject: false,
   });

@@ -7,6 +7,7 @@ import { createInterface } from "node:readline";
 import { printed } from "../../support/harness/printed.ts";
 import type { TestSpace } from "../../support/spaces/space.ts";
 import type { Minted } from "../../support/spaces/clients.ts";
+import { bundledChild } from "../../support/programs/bundled-child.ts";
 
 export const MEMBER_ACK_WAIT_MS = 10_000;
 
@@ -38,7 +39,7 @@ export type MemberOptions = {
   readonly onDeath: (death: Death | "fault", stderr?: string) => void;
 };
 
-const CHILD = join(import.meta.dirname, "member-child.ts");
+const CHILD = await bundledChild(join(import.meta.dirname, "member-child.ts"));
 
 export function startMember({ space, who, channels, die, onDeath }: MemberOptions): Member {
   const file = join(space.state, `${who.view.uid}.creds`);
