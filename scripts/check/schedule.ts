@@ -2,7 +2,7 @@
 import { estimateSeconds } from "../test/cost.ts";
 import { DURATIONS_FILE, isMeasured, parseDurations } from "../test/durations.ts";
 import { projectsOf } from "../test/suites.ts";
-import { MAIN_BUDGET_SECONDS, MAIN_FILES, RELEASE_FILES, filesInTier, isMain, tiersOf } from "../test/tiers.ts";
+import { LANDING_BUDGET_SECONDS, MAIN_FILES, RELEASE_FILES, filesInTier, isMain, tiersOf } from "../test/tiers.ts";
 import type { Finding, Tree } from "./tree.ts";
 
 const TEST_FILE = /\.(?:test|spec)\.tsx?$/;
@@ -18,9 +18,9 @@ export function checkSchedule(tree: Tree): Finding {
   const problems = missing.map((file) => `${file} does not exist; update scripts/test/tiers.ts or end-to-end.ts`);
 
   const mainSeconds = Math.round(estimateSeconds(durations, files.filter(isMain)));
-  if (mainSeconds > MAIN_BUDGET_SECONDS) {
+  if (mainSeconds > LANDING_BUDGET_SECONDS) {
     problems.push(
-      `The main files take ${mainSeconds} s, and their budget is ${MAIN_BUDGET_SECONDS} s; give a file the suffix .slow, or speed it up and run npm run test:record -- FILE`,
+      `The main files take ${mainSeconds} s, and a landing's budget is ${LANDING_BUDGET_SECONDS} s; give a file the suffix .slow, or speed it up and run npm run test:record -- FILE`,
     );
   }
 

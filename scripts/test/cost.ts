@@ -3,7 +3,7 @@ import type { Durations } from "./durations.ts";
 import { groupOf } from "./suites.ts";
 
 /** The processor time that tests get per second. The rest goes to Vitest, or is idle while a file waits to start. */
-const USABLE_CORES = 1.6;
+const USABLE_CORES = 1.75;
 
 /** The file's recorded duration, or the time that is reserved for an unmeasured file of its kind. */
 export const plannedSeconds = (durations: Durations, file: string): number =>

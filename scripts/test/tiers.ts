@@ -15,9 +15,7 @@ export const TIERS = ["landing", "release", "feature"] as const;
 export type Tier = (typeof TIERS)[number];
 
 /** `.ci/run` may take 30 minutes. Installing, checking and starting Vitest take five, and the rest is for slower machines. */
-export const LANDING_BUDGET_SECONDS = 18 * 60;
-/** Leaves part of the landing tier for the cheap files. */
-export const MAIN_BUDGET_SECONDS = 15 * 60;
+export const LANDING_BUDGET_SECONDS = 17 * 60;
 
 /** Every landing runs these and the files of `npm test`, without their long cases. */
 export const MAIN_FILES: ReadonlySet<string> = new Set([

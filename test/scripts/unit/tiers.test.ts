@@ -37,7 +37,7 @@ describe("tiers", () => {
   test("a file that mostly waits is cheaper than a shorter one that computes", () => {
     const tiers = tiersWith({
       ...main,
-      "test/computes.slow.test.ts": { seconds: 18, cpuSeconds: 27 },
+      "test/computes.slow.test.ts": { seconds: 18, cpuSeconds: 30 },
       "test/waits.slow.test.ts": { seconds: 40, cpuSeconds: 2 },
     });
     expect([...tiers.values()]).toEqual(["landing", "release", "landing"]);
@@ -63,7 +63,7 @@ describe("the check of the schedule", () => {
   };
 
   test.each([
-    ["test/a.test.ts", 1000, "The main files take"],
+    ["test/a.test.ts", 2000, "The main files take"],
     ["test/a/unit/deeper/a.test.ts", 1, "belongs to no project"],
     ["shared/a.test.ts", 1, "belongs to no project"],
   ])("rejects %s with %i s", (file, seconds, problem) => {
