@@ -8,8 +8,11 @@ import { RequestRow, requestKey, requestTtlSeconds } from "../../../shared/messa
 import type { Anycast } from "../anycast/anycast.ts";
 import type { ReplyIndex } from "./reply-index.ts";
 
+export type TreeLimit = "depth" | "children" | "descendants";
+
 export type RequestTelemetry = {
   readonly onEnded: (state: RequestState) => void;
+  readonly onLimit: (limit: TreeLimit) => void;
   readonly onSwept: (open: number, oldestAgeMs: number) => void;
   readonly onError: (error: unknown) => void;
 };

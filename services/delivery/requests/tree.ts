@@ -5,29 +5,41 @@
  * hold for concurrent sends, and whoever ends the parent knows all its children.
  */
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
-import { type CotalError, ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { dotForm, parseDotForm } from "../../../shared/core/contract/principals.ts";
 import { REQUEST_LIMITS } from "../../../shared/messaging/contract/requests.ts";
 import { type RequestRow, inheritedThread } from "../../../shared/messaging/server/request-rows.ts";
-import { type RequestContext, annotateRequest, changeRequest, readRequest, readRequestByRef } from "./context.ts";
+import {
+  type RequestContext,
+  type TreeLimit,
+  annotateRequest,
+  changeRequest,
+  readRequest,
+  readRequestByRef,
+} from "./context.ts";
 
 const CONCURRENT_READS = 16;
+const LIMIT_TEXTS: Readonly<Record<TreeLimit, string>> = {
+  depth: `requests can be nested ${REQUEST_LIMITS.depth} deep`,
+  children: `at most ${REQUEST_LIMITS.children} requests can be made for one request`,
+  descendants: `a request can lead to at most ${REQUEST_LIMITS.descendants} others`,
+};
 
 /** Lists the new request in `parent`, and returns it with what it inherits. Throws at a limit, or if `parent` has ended. */
 export async function addChild(context: RequestContext, parent: RequestRow, child: RequestRow): Promise<RequestRow> {
   const ancestors = [...(parent.ancestors ?? []), { sender: dotForm(parent.sender), messageId: parent.messageId }];
-  if (ancestors.length >= REQUEST_LIMITS.depth) throw limitError(`requests can be nested ${REQUEST_LIMITS.depth} deep`);
+  assertBelowLimit(context, "depth", ancestors.length);
   const entry = { sender: dotForm(child.sender), id: child.id };
   const isListed = ({ children = [] }: RequestRow): boolean =>
     children.some(({ sender, id }) => sender === entry.sender && id === entry.id);
 
   if (parent.end === undefined && !isListed(parent)) {
-    assertRoomForChild(parent);
+    assertBelowLimit(context, "children", parent.children?.length);
     await countInRoot(context, parent);
   }
   const { row } = await changeRequest(context, parent, (current) => {
     if (isListed(current)) return undefined;
-    assertRoomForChild(current);
+    assertBelowLimit(context, "children", current.children?.length);
     return { children: [...(current.children ?? []), entry] };
   });
   if (row.end !== undefined) {
@@ -43,26 +55,24 @@ export async function addChild(context: RequestContext, parent: RequestRow, chil
   };
 }
 
-function assertRoomForChild({ children = [] }: RequestRow): void {
-  if (children.length >= REQUEST_LIMITS.children)
-    throw limitError(`at most ${REQUEST_LIMITS.children} requests can be made for one request`);
-}
-
 /** A send that is repeated after a crash can count twice, which only makes the limit stricter. */
 async function countInRoot(context: RequestContext, parent: RequestRow): Promise<void> {
   const [rootRef] = parent.ancestors ?? [];
   const root = rootRef === undefined ? parent : await readRequestByRef(context, rootRef);
   if (root === undefined) return;
   await annotateRequest(context, root, ({ descendants = 0 }) => {
-    if (descendants >= REQUEST_LIMITS.descendants)
-      throw limitError(`a request can lead to at most ${REQUEST_LIMITS.descendants} others`);
+    assertBelowLimit(context, "descendants", descendants);
     return { descendants: descendants + 1 };
   });
 }
 
-/** Its code is not `resource-exhausted`, because clients wait and retry after that. */
-const limitError = (limit: string): CotalError =>
-  notExecuted(ErrorCode.FailedPrecondition, `${limit}, and that limit is reached`, "answer with what you have");
+/** The code is not `resource-exhausted`, because clients wait and retry after that. */
+function assertBelowLimit({ telemetry }: RequestContext, limit: TreeLimit, count = 0): void {
+  if (count < REQUEST_LIMITS[limit]) return;
+  telemetry.onLimit(limit);
+  const message = `${LIMIT_TEXTS[limit]}, and that limit is reached`;
+  throw notExecuted(ErrorCode.FailedPrecondition, message, "answer with what you have");
+}
 
 export async function readChildren(context: RequestContext, parent: RequestRow): Promise<RequestRow[]> {
   const rows = await mapConcurrent(parent.children ?? [], CONCURRENT_READS, async ({ sender, id }) => {

@@ -11,6 +11,11 @@ export function requestTelemetry({
     help: "Requests to agents and roles that have ended, by state.",
     labels: ["space", "state"],
   });
+  const limited = metrics.counter({
+    name: `${metrics.prefix}agent_requests_limited_total`,
+    help: "Requests that an agent made for another request, and that a limit on their tree refused: depth, children or descendants. Growth suggests that agents ask each other in a loop.",
+    labels: ["space", "limit"],
+  });
   const open = metrics.gauge({
     name: `${metrics.prefix}agent_requests_open`,
     help: "Requests to agents and roles that have not ended. Every process reports those of the whole space.",
@@ -23,6 +28,7 @@ export function requestTelemetry({
   });
   return (space) => ({
     onEnded: (state) => ended.inc({ space, state }),
+    onLimit: (limit) => limited.inc({ space, limit }),
     onSwept: (count, oldestAgeMs) => {
       open.set({ space }, count);
       oldest.set({ space }, oldestAgeMs / 1000);

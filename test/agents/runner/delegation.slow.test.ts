@@ -131,6 +131,32 @@ describe.each(["request", "workflow"])("for a %s", (kind) => {
     expect(await answer()).toBe("looking,paid,sent");
   });
 
+  test("a peer's direct message without replyTo is its answer, unless it has a context of its own", async () => {
+    const { answer, billing, turn } = await begin();
+    await call(lead, "cotal_dm", { to: billing.name, text: "paid?" });
+    turn.end("I have asked.");
+    await billing.session.dm(lead.id, "another subject", { contextId: "mine" });
+    (await lead.nextTurn()).end("for billing");
+    await billing.session.dm(lead.id, "paid");
+    (await lead.nextTurn()).end("It is paid.");
+    expect(await answer()).toBe("It is paid.");
+  });
+
+  test("a reaction to its thanks does not end it while another reply is to come", async () => {
+    const { answer, billing, shipping, turn } = await begin();
+    for (const peer of [billing, shipping]) await call(lead, "cotal_dm", { to: peer.name, text: "well?" });
+    turn.end("I have asked.");
+    const { id } = await billing.reply("paid");
+    const second = await lead.nextTurn();
+    await call(lead, "cotal_dm", { to: billing.name, text: "Thanks!", replyTo: id });
+    second.end("One more.");
+    await billing.reply("You're welcome");
+    (await lead.nextTurn()).end("Glad to help.");
+    await shipping.reply("sent");
+    (await lead.nextTurn()).end("Paid and sent.");
+    expect(await answer()).toBe("Paid and sent.");
+  });
+
   async function afterOneReply(...parts) {
     const begun = await begin();
     await call(lead, "cotal_dm", { to: begun.billing.name, text: "paid?" });

@@ -140,6 +140,13 @@ describe("an ACP agent", () => {
     }
   });
 
+  test("its post mentions the peers in its text", async () => {
+    const turn = await turnFor("tell bob");
+    await agent.tool("cotal_send", { channel: "open", text: "@bob look" });
+    expect(await nextMessage(ann)).toMatchObject({ text: "@bob look", mentions: ["bob"] });
+    await finish(turn);
+  });
+
   test("another owner cannot reach the model by message, post, history, roster, workflow or prompt", async () => {
     const eve = await peer("eve", "other");
     await eve.send("news", "foreign post");

@@ -89,13 +89,13 @@ test("a request fails when its recipient is retired", async () => {
 });
 
 /** Each call returns a new actor of this name, which retires the one before. */
-function successorsOf(actor: string, ...grant: string[]) {
+function successorsOf(actor: string, role?: string) {
   let exists = false;
   return async () => {
     if (exists) await space.json("actor", "revoke", actor);
     exists = true;
-    await space.json("actor", "grant", actor, ...grant);
-    return space.openSession(signedIn({ actor, state: space.state }));
+    await space.json("actor", "grant", actor, ...(role === undefined ? [] : ["--role", role]));
+    return space.sessions.own({ credentials: signedIn({ actor, state: space.state }), role });
   };
 }
 
@@ -116,7 +116,7 @@ test.each(["role", "agent"])(
   "a follow-up to one %s reports that a successor of the same name lacks the conversation",
   async (kind) => {
     const name = `holder_${kind}`;
-    const nextHolder = successorsOf(name, "--role", name);
+    const nextHolder = successorsOf(name, name);
     const isLost = async () =>
       (await (await space.session.request({ [kind]: name }, "hello", { thread: "t" })).result()).conversationLost;
     (await nextHolder()).onRequest(() => "first");
@@ -127,7 +127,7 @@ test.each(["role", "agent"])(
 );
 
 test("a role request fails with its children if its holder is revoked after taking it from the queue", async () => {
-  const holder = await successorsOf("taker", "--role", "taken")();
+  const holder = await successorsOf("taker", "taken")();
   const request = await space.session.request({ role: "taken" }, "work");
   const [parent] = await take(holder, 1);
   (await holder.requests.begin(parent)).end();

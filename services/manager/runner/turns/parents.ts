@@ -12,6 +12,7 @@ import { toCotalError } from "../../../../shared/core/contract/errors.ts";
 import { REQUEST_ID } from "../../../../shared/messaging/contract/requests.ts";
 import type { Session } from "../../../../shared/sdk/session/types.ts";
 import type { RunnerContext } from "../context.ts";
+import type { TurnEnd } from "./final-text.ts";
 import type { InputQueue } from "./queue.ts";
 import { type Child, type Input, type Parent, type Store, pushBounded } from "./store.ts";
 
@@ -98,6 +99,15 @@ export class Parents {
     parent.keptText = mayHaveAnswered ? joinText(parent.keptText, finalText) : undefined;
     parent.hasWaited = true;
     return true;
+  }
+
+  /** Call when a turn has ended. Returns true if its model saw only a reply, and not the work that the reply is for. */
+  hasLostConversation(key: string, { isNewConversation }: TurnEnd): boolean {
+    const parent = this.get(key);
+    if (parent === undefined || isNewConversation === undefined) return false;
+    const isLost = isNewConversation && parent.hasWaited === true && parent.isInConversation === true;
+    parent.isInConversation = true;
+    return isLost;
   }
 
   takeKeptText(key: string): string | undefined {

@@ -69,6 +69,8 @@ export type Parent = {
   readonly children: Child[];
   /** Set once a turn for it has ended, so that only replies can continue it. */
   hasWaited?: boolean;
+  /** Set once the program has ended a turn for it normally. Before that, its conversation still counts as new. */
+  isInConversation?: boolean;
   /** The final text of turns that waited only because of `Child.mayBeThanks`. It starts the answer. */
   keptText?: string | undefined;
 };

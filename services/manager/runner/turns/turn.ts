@@ -9,7 +9,6 @@
  */
 import type { AgentQuestion } from "../../../../shared/agents/contract/questions.ts";
 import { TurnWarning } from "../../../../shared/agents/contract/turn-warnings.ts";
-import { type Usage, totalUsage, unreportedCost } from "../../../../shared/agents/contract/usage.ts";
 import { pause } from "../../../../shared/core/async/wait.ts";
 import type { Session } from "../../../../shared/sdk/session/types.ts";
 import { ErrorCode, notExecuted, toCotalError } from "../../../../shared/core/contract/errors.ts";
@@ -20,7 +19,6 @@ import type { SenderFilter } from "../../../../shared/messaging/contract/accept-
 import { type AddedMessage, type AddedMessages, createAddedMessages } from "./added-messages.ts";
 import { type Exchanges, nextInExchange } from "./exchanges.ts";
 import { type TurnEnd, answerRequest, answerSteered } from "./final-text.ts";
-import { countTurn } from "./limits.ts";
 import { MessageWork } from "./message-work.ts";
 import { type Parents, joinText } from "./parents.ts";
 import type { Permissions } from "./permissions.ts";
@@ -33,6 +31,7 @@ import { type Steering, createSteering } from "./steering.ts";
 import type { Exchange, Input, Request, Store } from "./store.ts";
 import { withTextBlock } from "./text-block.ts";
 import { textOf } from "./tracked-answer.ts";
+import { startCounting } from "./turn-usage.ts";
 import type { WorkflowTurns } from "./workflow.ts";
 
 export type TurnContext = RunnerContext & {
@@ -152,21 +151,23 @@ export class Turn {
     if (failures > MAX_FAILURES) return this.setAside("failed", `its turn failed or crashed ${MAX_FAILURES} times`);
     for (const input of this.inputs) queue.setFailures(input, failures);
 
-    const costBefore = this.#spent();
+    const countUsage = startCounting(this.#context, this.#driver, this);
     const result = await this.#prompt();
     // A program can end its turn while one of its questions is still being sent.
     if (this.#context.sending.size > 0) await Promise.allSettled(this.#context.sending);
+    // A cancellation meanwhile has nothing left to wait for.
+    clearTimeout(this.#timer);
     if (stopping.aborted) return undefined;
     const phase = this.#beginSettling();
     const timedOut: TurnError = { ended: "with-error", message: "the turn took longer than turnTimeout" };
     // Whatever the agent answers to the cancellation, it has not finished.
     const isFinished = result.ended === "normally" && (this.outcome !== undefined || result.stoppedEarly === undefined);
-    const own: PromptResult = this.#isReleased && !isFinished ? { ended: "normally", text: "" } : result;
+    const own: PromptResult = this.#isReleased && !isFinished ? releasedEnding(result) : result;
     const ending = phase === "timed-out" ? timedOut : phase === "stalled" ? stallError(this.#context) : own;
     const isCutShort = phase === "interrupted" || (phase === "suspended" && !isFinished);
     const hasAsked = ending.ended === "normally" && questionsIn(this.outcome).length > 0;
     const how = hasAsked ? "ended with a question" : describe(ending);
-    this.#count(isCutShort ? `was ${phase}` : how, result, costBefore);
+    countUsage(isCutShort ? `was ${phase}` : how, result);
     const steered = await this.#steering.finish();
 
     if (phase === "interrupted") return this.setAside("cancelled", "its turn was interrupted");
@@ -380,37 +381,6 @@ export class Turn {
     this.#context.fail(notExecuted(ErrorCode.DeadlineExceeded, "the agent did not end a cancelled turn"));
   }
 
-  #spent(): number {
-    return this.#driver.spent?.() ?? this.#context.status.get().cost?.amount ?? 0;
-  }
-
-  #count(how: string, result: PromptResult, costBefore: number): void {
-    const { status, store, transcript, workflows } = this.#context;
-    const { turns, tokens: total, cost: totalCost } = status.get();
-    const { tokens } = result;
-    const amount = this.#spent() - costBefore;
-    const cost = totalCost && amount > 0 ? { ...totalCost, amount } : undefined;
-    // A provider outage with no reported usage does not count against the agent's limits.
-    if (result.ended === "normally" || result.outage === undefined || (tokens ?? cost) !== undefined) {
-      countTurn(store.state, tokens ?? 0, Date.now());
-      workflows.count(this.workKey, { tokens, cost });
-      this.#countForRequest({ tokens, cost });
-    }
-    if (result.ended === "normally" && totalCost && cost === undefined && (store.state.switches ?? 0) > 0) {
-      status.warn("cost", "its cost leaves out turns for which its present program reported none");
-    }
-    transcript.add("turn", `Turn ${turns + 1} ${how}`, tokens);
-    status.save({ turns: turns + 1, tokens: tokens === undefined ? total : (total ?? 0) + tokens });
-  }
-
-  #countForRequest(reported: Usage): void {
-    const tracked = this.request?.tracked;
-    if (tracked === undefined) return;
-    const free = unreportedCost(this.#context.command.preset);
-    const usage = free === undefined ? reported : { tokens: 0, cost: free };
-    tracked.usage = totalUsage(tracked.usage === undefined ? [usage] : [tracked.usage, usage]);
-  }
-
   /** Puts the text that earlier turns have kept for the answer before this turn's. */
   #withKeptText(ending: TurnEnd): TurnEnd {
     const kept = this.#context.parents.takeKeptText(this.workKey);
@@ -423,9 +393,7 @@ export class Turn {
   /** `steered` are the people's messages that the turn has handled besides its inputs. */
   async #complete(ownEnding: TurnEnd, steered: readonly Input[]): Promise<undefined> {
     const { queue, workflows, parents, store, status, preset, exchanges } = this.#context;
-    // The model has seen only the reply, and not what it was working on.
-    if (this.workKey !== this.key && ownEnding.isNewConversation === true)
-      return this.setAside("failed", LOST_CONVERSATION);
+    if (parents.hasLostConversation(this.workKey, ownEnding)) return this.setAside("failed", LOST_CONVERSATION);
     const mayWait = this.outcome === undefined && ownEnding.stoppedEarly === undefined;
     const waits = mayWait && parents.waitsAfter(this.workKey, this.inputs, textOf(this, ownEnding));
     const ending = waits ? ownEnding : this.#withKeptText(ownEnding);
@@ -489,6 +457,12 @@ export class Turn {
     }
     return false;
   }
+}
+
+/** Whatever the program answered to the cancellation, its turn has ended as intended, without an answer. */
+function releasedEnding(result: PromptResult): TurnEnd {
+  const isNewConversation = result.ended === "normally" ? result.isNewConversation : undefined;
+  return { ended: "normally", text: "", ...(isNewConversation !== undefined && { isNewConversation }) };
 }
 
 function describe(ending: PromptResult): string {
