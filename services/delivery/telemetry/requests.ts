@@ -14,7 +14,7 @@ export function requestTelemetry({
   const limited = metrics.counter({
     name: `${metrics.prefix}agent_requests_limited_total`,
     help: "Requests that an agent made for another request, and that a limit on their tree refused: depth, children or descendants. Growth suggests that agents ask each other in a loop.",
-    labels: ["space", "limit"],
+    labels: ["space", "reason"],
   });
   const open = metrics.gauge({
     name: `${metrics.prefix}agent_requests_open`,
@@ -28,7 +28,7 @@ export function requestTelemetry({
   });
   return (space) => ({
     onEnded: (state) => ended.inc({ space, state }),
-    onLimit: (limit) => limited.inc({ space, limit }),
+    onLimit: (limit) => limited.inc({ space, reason: limit }),
     onSwept: (count, oldestAgeMs) => {
       open.set({ space }, count);
       oldest.set({ space }, oldestAgeMs / 1000);
