@@ -7,6 +7,7 @@ import { beforeAll, describe, expect, onTestFailed, test, vi } from "vitest";
 import type { PresetName } from "../../shared/agents/files/persona.ts";
 import { take } from "../support/spaces/sessions.ts";
 import type { Step } from "./coding-model.ts";
+import { disableRetries } from "./offline-machine.ts";
 import { PERMISSIVE_SETTINGS, PROJECT_RULE } from "./permissive-settings.ts";
 import { PATIENCE, type RealAgent, type RealAgents, startRealAgents } from "./real-agents.ts";
 
@@ -198,19 +199,6 @@ export function describeBehaviours(preset: PresetName, more?: (agents: () => Rea
       expect(result).toMatchObject({ note: expect.stringContaining(agent.id) });
     });
 
-    for (const [status, message, outage] of [
-      [429, "Rate limit reached.", "rate_limit"],
-      [503, "The service is unavailable.", "overloaded"],
-    ] as const) {
-      row(`it pauses while its provider answers ${status}, and then does the work`, async (agent) => {
-        let step: Step = { status, message };
-        const result = agent.work(() => step);
-        await statusOf(agent).toMatchObject({ state: "paused", reason: expect.stringContaining(`(${outage})`) });
-        step = { say: "Finished" };
-        expect(await result).toMatchObject({ status: "done", note: "Finished" });
-      });
-    }
-
     for (const stop of ["refusal", "length"] as const) {
       row(`a turn that the model stops early (${stop}) is blocked`, async (agent) => {
         // The other programs report no sign of the stop if the model has written any text.
@@ -253,6 +241,27 @@ export function describeBehaviours(preset: PresetName, more?: (agents: () => Rea
       // OpenCode recovers by itself, and its summary of the conversation then precedes the answer.
       expect(await agent.nextMessage()).toMatch(/^first$/m);
       expect(await agent.nextMessage()).toBe("second");
+    });
+  });
+
+  describe(`${preset} once it has stopped retrying`, { tags: tagsOf(preset, "allow") }, () => {
+    let agent: RealAgent;
+    beforeAll(async () => {
+      const restore = disableRetries(agents.machine);
+      agent = await agents.start("outage", { permissions: "allow" });
+      return () => agent.runner.stop().finally(restore);
+    }, 300_000);
+
+    test.each([
+      [429, "Rate limit reached.", "rate_limit"],
+      [503, "The service is unavailable.", "overloaded"],
+    ])("it pauses while its provider answers %i, and then does the work", async (status, message, outage) => {
+      onTestFailed(() => printDiagnosis(agent));
+      let step: Step = { status, message };
+      const result = agent.work(() => step);
+      await statusOf(agent).toMatchObject({ state: "paused", reason: expect.stringContaining(`(${outage})`) });
+      step = { say: "Finished" };
+      expect(await result).toMatchObject({ status: "done", note: "Finished" });
     });
   });
 

@@ -1,4 +1,9 @@
-/** A temporary home directory and a network with only loopback, on which the scripted model listens. Needs Linux. */
+/**
+ * A temporary home directory and a network with only loopback, on which the scripted model listens. Needs Linux.
+ *
+ * Each program has its vendor's defaults, except for the settings that point it at the model and keep it offline. Any
+ * other setting here would hide from every test what a user gets, so it belongs in a preset or in the test that needs it.
+ */
 import { once } from "node:events";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -29,7 +34,7 @@ const RELAY = `
     .listen(${PORT}, "127.0.0.1", () => console.log("ready"));
   process.stdin.resume().on("end", process.exit);`;
 
-const QUIET = { privacy: { usageStatisticsEnabled: false }, general: { enableAutoUpdate: false } };
+export const QUIET = { privacy: { usageStatisticsEnabled: false }, general: { enableAutoUpdate: false } };
 export const CODEX_CONFIG = `model_provider = "scripted"
 check_for_update_on_startup = false
 analytics.enabled = false
@@ -39,27 +44,20 @@ name = "scripted"
 base_url = "${MODEL_URL}/v1"
 wire_api = "responses"
 env_key = "OPENAI_API_KEY"
-request_max_retries = 0
-stream_max_retries = 0
 `;
 const HOME_FILES: Files = {
   ".gitconfig": "[user]\nname = Test\nemail = test@example.com\n[init]\ndefaultBranch = main\n",
   ".codex/config.toml": CODEX_CONFIG,
-  ".gemini/settings.json": { ...QUIET, general: { ...QUIET.general, maxAttempts: 1 } },
-  ".qwen/settings.json": {
-    ...QUIET,
-    memory: { enableManagedAutoMemory: false },
-    ui: { enableFollowupSuggestions: false },
-    model: { generationConfig: { maxRetries: 0 } },
-  },
+  ".gemini/settings.json": QUIET,
+  ".qwen/settings.json": QUIET,
 };
 const MODEL_ENV = {
   ANTHROPIC_API_KEY: "unused-anthropic-key",
   ANTHROPIC_BASE_URL: MODEL_URL,
   CLAUDE_CODE_DISABLE_NONESSENTIAL_TRAFFIC: "1",
-  CLAUDE_CODE_MAX_RETRIES: "0",
   GEMINI_API_KEY: "unused-gemini-key",
   GEMINI_MODEL: "gemini-2.5-flash",
+  // The manual asks every user for this step. Without it, Gemini CLI connects to no MCP server.
   GEMINI_CLI_TRUST_WORKSPACE: "true",
   GOOGLE_GEMINI_BASE_URL: MODEL_URL,
   OPENAI_API_KEY: "unused-openai-key",
@@ -87,6 +85,23 @@ export function writeFiles(directory: string, files: Files): void {
     mkdirSync(dirname(join(directory, name)), { recursive: true });
     writeFileSync(join(directory, name), typeof content === "string" ? content : JSON.stringify(content));
   }
+}
+
+/**
+ * Makes the programs that start from now on give up after one failed request, instead of retrying for minutes. It is for
+ * tests of what Cotal does once they have given up. Returns a function that restores the defaults.
+ */
+export function disableRetries({ home, env }: OfflineMachine): () => void {
+  env["CLAUDE_CODE_MAX_RETRIES"] = "0";
+  writeFiles(home, {
+    ".codex/config.toml": `${CODEX_CONFIG}request_max_retries = 0\nstream_max_retries = 0\n`,
+    ".gemini/settings.json": { ...QUIET, general: { ...QUIET.general, maxAttempts: 1 } },
+    ".qwen/settings.json": { ...QUIET, model: { generationConfig: { maxRetries: 0 } } },
+  });
+  return () => {
+    delete env["CLAUDE_CODE_MAX_RETRIES"];
+    writeFiles(home, HOME_FILES);
+  };
 }
 
 /** `programs` are directories to put on PATH. */
