@@ -39,7 +39,7 @@ export type CodingModel = {
 
 /**
  * Node closes a connection that is idle for about as long as an approval takes on a busy machine. A request that is sent
- * at that moment fails, and since the programs' retries are off, the whole turn would be repeated.
+ * at that moment fails, and if the program's retries are off, the whole turn would be repeated.
  */
 const KEEP_CONNECTIONS = { keepAliveTimeout: 0 };
 
@@ -110,11 +110,12 @@ const APIS = {
         .filter((part) => part.content?.[0]?.type !== "tool_reference")
         .map((part) => (part.type === "tool_result" ? { result: flatten(part.content) } : { user: part.text })),
     tools: ({ tools = [] }) => tools.map(({ name }) => name),
-    // Claude Code loads an MCP tool when the model searches for it.
+    // Claude Code loads an MCP tool, and some of its own, when the model searches for it.
     call: (step, tools) => {
       const server = step.tool?.startsWith("cotal_") ? "cotal" : step.server;
-      return server && tools.includes("ToolSearch") && !tools.includes(`mcp__${server}__${step.tool}`)
-        ? { name: "ToolSearch", args: { query: `select:mcp__${server}__${step.tool}` } }
+      const name = server ? `mcp__${server}__${step.tool}` : step.tool;
+      return name && tools.includes("ToolSearch") && !tools.includes(name)
+        ? { name: "ToolSearch", args: { query: `select:${name}` } }
         : namedCall(step, tools);
     },
     reply: ({ say, stop, name, args, tokens = 10 }, id, { model }) => {

@@ -6,6 +6,7 @@ import { isWithin } from "../../core/paths.ts";
 import { readAgentsTextFile } from "../../core/text-file.ts";
 import type { PresetName } from "../files/persona.ts";
 import { configPath } from "./environment.ts";
+import { claudeManagedFiles } from "./presets/claude-threads.ts";
 import { claudeSettingsFiles } from "./presets/claude.ts";
 import { type AgentSetup, at, readVendorSettings } from "./presets/preset.ts";
 
@@ -15,7 +16,6 @@ const EVERY_COMMAND = "*";
 /** Such as `Bash(npm run *)`. */
 const BASH_RULE = /^(?:Bash|Shell|run_shell_command)\((?<pattern>.+)\)$/s;
 const RULES_FOR_EVERY_COMMAND = ["Bash", "Shell", "run_shell_command", "*"];
-const CLAUDE_MANAGED_DIRECTORIES = ["/etc/claude-code", "/Library/Application Support/ClaudeCode"];
 /** The program in a rule of Codex, such as `npm` in `pattern = ["npm", "test"]`. */
 const CODEX_PROGRAM = /pattern\s*=\s*\[\s*["'](?<program>[^"']+)/;
 const CODEX_ASKS = /decision\s*=\s*["']prompt/;
@@ -73,12 +73,6 @@ function filesIn(directory: string, extension: string): string[] {
   const names = existsSync(directory) ? readdirSync(directory) : [];
   return names.filter((name) => name.endsWith(extension)).map((name) => join(directory, name));
 }
-
-const claudeManagedFiles = (): string[] =>
-  CLAUDE_MANAGED_DIRECTORIES.flatMap((directory) => [
-    join(directory, "managed-settings.json"),
-    ...filesIn(join(directory, "managed-settings.d"), ".json"),
-  ]);
 
 /** Codex enforces its own rules that forbid a command. Of a rule that asks, only the program is read. */
 function codexRestrictions({ env }: Place): string[] {

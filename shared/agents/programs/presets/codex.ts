@@ -9,6 +9,8 @@
 import { existsSync, readdirSync, realpathSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
+import { hasThreads } from "../../files/persona.ts";
+import { isObject, parseJson } from "../../../core/contract/json.ts";
 import { readAgentsTextFile } from "../../../core/text-file.ts";
 import { nodeProgram } from "../../../core/node-program.ts";
 import { configPath } from "../environment.ts";
@@ -27,6 +29,7 @@ import {
   isPresent,
   mustAsk,
   projectDirectories,
+  sharingWarning,
 } from "./preset.ts";
 import { sandboxOf } from "../../sandbox/settings.ts";
 
@@ -34,6 +37,11 @@ const ASKING_MODE = "read-only";
 const KEY_IN_MEMORY = ["-c", 'cli_auth_credentials_store="ephemeral"'];
 const NO_PROXY =
   "Cotal cannot find the codex program, so it may use your own Codex permissions and miss outages (set CODEX_PATH)";
+const READS_TRANSCRIPTS = sharingWarning(
+  "Codex reads any file without asking, including its transcripts (use another program if that matters)",
+);
+/** These override the user's and the repository's settings. The last also keeps other Codex processes from using a thread. */
+const NO_MEMORIES = { features: { memories: false }, memories: { use_memories: false, generate_memories: false } };
 
 const inCodexHome = (env: Environment, file: string): string => configPath(env, "CODEX_HOME", ".codex", file);
 
@@ -56,11 +64,28 @@ export const codex: Preset = {
       DISABLE_MCP_CONFIG_FILTERING: "true",
       CODEX_ACP_PROMPT_SUGGESTIONS: "false",
       ...(mustAsk(context.persona) ? { INITIAL_AGENT_MODE: ASKING_MODE } : {}),
+      ...(hasThreads(context.persona) ? { CODEX_CONFIG: withoutMemories(context.env["CODEX_CONFIG"]) } : {}),
       ...proxyEnvironment(context),
     },
   }),
-  warnings: (setup) => [...("COTAL_CODEX_PROXY" in setup.env ? [] : [NO_PROXY]), ...ruleWarnings(setup)],
+  warnings: (setup) => [
+    ...("COTAL_CODEX_PROXY" in setup.env ? [] : [NO_PROXY]),
+    ...ruleWarnings(setup),
+    ...(hasThreads(setup.persona) && mustAsk(setup.persona) ? [READS_TRANSCRIPTS] : []),
+  ],
 };
+
+/** Adds `NO_MEMORIES` to the JSON that the adapter applies to each thread. A key there can be a dotted path. */
+function withoutMemories(text = ""): string {
+  const parsed = parseJson(text);
+  const config = new Map(Object.entries(isObject(parsed) ? parsed : {}));
+  for (const [table, values] of Object.entries(NO_MEMORIES)) {
+    const own = config.get(table);
+    config.set(table, { ...(isObject(own) && own), ...values });
+    for (const key of Object.keys(values)) config.delete(`${table}.${key}`);
+  }
+  return JSON.stringify(Object.fromEntries(config));
+}
 
 function ruleWarnings({ persona, env }: AgentSetup): string[] {
   const directory = inCodexHome(env, "rules");

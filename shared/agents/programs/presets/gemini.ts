@@ -7,12 +7,14 @@
 import { randomUUID } from "node:crypto";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import type { Persona } from "../../files/persona.ts";
+import { type Persona, hasThreads } from "../../files/persona.ts";
 import { isObject } from "../../../core/contract/json.ts";
+import { configuredPolicies, threadPolicy, threadWarnings } from "./gemini-threads.ts";
 import {
   at,
   type AgentSetup,
   type Preset,
+  type PresetContext,
   cannotEnforce,
   mustAsk,
   projectDirectories,
@@ -33,6 +35,26 @@ priority = 999
 const QWEN_ASKED_TOOLS = ["Bash", "Edit", "Write", "WebFetch"];
 
 const QWEN_FILES = ["QWEN.md", "AGENTS.md"];
+/** Turns off what Qwen Code shares between its sessions. A variable overrides its setting. */
+const QWEN_THREADS = {
+  settings: {
+    memory: {
+      enableManagedAutoMemory: false,
+      enableManagedAutoDream: false,
+      enableAutoSkill: false,
+      enableTeamMemory: false,
+    },
+    agents: { crossSessionMessaging: false },
+    // Scheduled prompts and a team's tasks are stored where every session finds them.
+    experimental: { cron: false, agentTeam: false },
+  },
+  env: {
+    QWEN_CODE_MEMORY_TEAM: "0",
+    QWEN_CODE_ENABLE_AGENT_TEAM: "0",
+    // It searches this directory without asking. The default is the one that also has its transcripts.
+    QWEN_CODE_MEMORY_BASE_DIR: "/dev/null",
+  },
+};
 
 const modelFlag = ({ model }: Persona): string[] => (model === undefined ? [] : [`--model=${model}`]);
 
@@ -45,21 +67,22 @@ export const gemini: Preset = {
   hidesEarlyStops: true,
   // No setting keeps it from reading GEMINI.md.
   ownInstructions: (setup) => {
-    const names = ["GEMINI.md", ...(configuredFiles(setup, ".gemini") ?? [])];
+    const names = geminiFiles(setup);
     return { namesIn: () => names, importsWithin: "/" };
   },
   configure: (context) => {
-    const { persona, env, write } = context;
+    const { persona, env } = context;
     const theirs = mustAsk(persona) ? projectServers(context, ".gemini") : [];
     // Gemini starts a repository's server if its name is allowed, even one that ours then replaces.
     const ours = theirs.includes("cotal") ? OTHER_SERVER_NAME : "cotal";
     if (theirs.includes(ours)) throw cannotEnforce(persona, `.gemini/settings.json has an MCP server named ${ours}`);
-    const asking = (): string[] => [
-      `--admin-policy=${write("policy.toml", GEMINI_POLICY)}`,
-      ...withoutServers(context, ".gemini", theirs, ours),
-    ];
     return {
-      args: ["--acp", ...modelFlag(persona), ...(mustAsk(persona) ? asking() : [])],
+      args: [
+        "--acp",
+        ...modelFlag(persona),
+        ...policyFlag(context),
+        ...withoutServers(context, ".gemini", theirs, ours),
+      ],
       env: {
         COTAL_MCP_NAME: ours,
         GEMINI_CLI_NO_RELAUNCH: "true",
@@ -68,7 +91,22 @@ export const gemini: Preset = {
       },
     };
   },
+  warnings: threadWarnings,
 };
+
+const geminiFiles = (setup: AgentSetup): string[] => ["GEMINI.md", ...(configuredFiles(setup, ".gemini") ?? [])];
+
+function policyFlag(context: PresetContext): string[] {
+  const { persona, write } = context;
+  // Of two rules with the same priority, the first applies.
+  const rules = [
+    ...(hasThreads(persona) ? [threadPolicy(geminiFiles(context))] : []),
+    ...(mustAsk(persona) ? [GEMINI_POLICY] : []),
+  ];
+  if (rules.length === 0) return [];
+  const paths = [write("policy.toml", rules.join("\n")), ...(mustAsk(persona) ? [] : configuredPolicies(context))];
+  return [`--admin-policy=${paths.join(",")}`];
+}
 
 export const qwen: Preset = {
   driver: "acp",
@@ -83,13 +121,18 @@ export const qwen: Preset = {
   configure: (context) => {
     const { persona, env, write } = context;
     const isAsking = mustAsk(persona);
+    const threads = hasThreads(persona) ? QWEN_THREADS : undefined;
     const fileName = qwenFilesInstead(context);
     const system = (): string => {
       const own = readVendorSettings(env["QWEN_CODE_SYSTEM_SETTINGS_PATH"] ?? "/etc/qwen-code/settings.json");
       const ask = [at(own, "permissions", "ask") ?? [], QWEN_ASKED_TOOLS].flat();
       const permissions = { ...(at(own, "permissions") as object), ask };
       const files = fileName && { context: { ...(at(own, "context") as object), fileName } };
-      return write("system.json", JSON.stringify({ ...own, ...(isAsking && { permissions }), ...files }));
+      const apart = Object.entries(threads?.settings ?? {}).map(
+        ([name, values]) => [name, { ...(at(own, name) as object), ...values }] as const,
+      );
+      const settings = { ...own, ...(isAsking && { permissions }), ...files, ...Object.fromEntries(apart) };
+      return write("system.json", JSON.stringify(settings));
     };
     return {
       args: [
@@ -104,7 +147,10 @@ export const qwen: Preset = {
         QWEN_CODE_LEGACY_MCP_BLOCKING: "1",
         QWEN_CODE_SYSTEM_DEFAULTS_PATH:
           env["QWEN_CODE_SYSTEM_DEFAULTS_PATH"] ?? write("defaults.json", '{"tools":{"toolSearch":{"enabled":false}}}'),
-        ...(isAsking || fileName !== undefined ? { QWEN_CODE_SYSTEM_SETTINGS_PATH: system() } : {}),
+        ...threads?.env,
+        ...(isAsking || fileName !== undefined || threads !== undefined
+          ? { QWEN_CODE_SYSTEM_SETTINGS_PATH: system() }
+          : {}),
       },
     };
   },

@@ -127,6 +127,9 @@ export const cannotEnforce = ({ name, permissions }: Persona, why: string): Cota
     "change that file, or set permissions: allow in the persona",
   );
 
+/** For state that the conversations of a per-thread agent share, and that Cotal cannot turn off. */
+export const sharingWarning = (why: string): string => `its conversations may reveal each other's text, because ${why}`;
+
 /** Reads a nested field of a vendor's JSON. */
 export function at(value: unknown, ...path: string[]): unknown {
   return path.reduce<unknown>((inner, key) => (inner instanceof Object ? Reflect.get(inner, key) : undefined), value);

@@ -1,9 +1,15 @@
 /** Preset settings that depend on the machine. */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { PRESETS, presetWarnings } from "../../../../shared/agents/programs/presets.ts";
+import { threadWarnings as claudeThreadWarnings } from "../../../../shared/agents/programs/presets/claude-threads.ts";
+import {
+  threadPolicy,
+  threadWarnings as geminiThreadWarnings,
+} from "../../../../shared/agents/programs/presets/gemini-threads.ts";
+import { writeFiles } from "../../../agent-programs/offline-machine.ts";
 
 function setUp() {
   const cwd = mkdtempSync(join(tmpdir(), "cotal-presets-"));
@@ -32,4 +38,104 @@ test("Qwen Code keeps the rules of the machine's system settings", () => {
     ask: ["Read", "Bash", "Edit", "Write", "WebFetch"],
     deny: ["WebSearch"],
   });
+});
+
+function setUpThreads(permissions = "deny") {
+  const setup = setUp();
+  return { ...setup, persona: { ...setup.persona, permissions, conversations: "per-thread" } };
+}
+
+test.each(["claude", "codex", "gemini", "qwen"])("%s keeps its memory if the agent has one conversation", (name) => {
+  const configured = (conversations) => {
+    const setup = setUpThreads("allow");
+    const context = { ...setup, persona: { ...setup.persona, conversations } };
+    const { args = [], env } = PRESETS[name].configure(context);
+    return JSON.stringify([args, env, PRESETS[name].sessionMeta?.(context)]);
+  };
+  const restriction = /memor(?:y|ies)(?:_|Enabled|\\?")|admin-policy/i;
+  expect(configured("per-thread")).toMatch(restriction);
+  expect(configured("shared")).not.toMatch(restriction);
+});
+
+test("a per-thread Codex keeps the rest of CODEX_CONFIG, and warns that it can read its transcripts", () => {
+  const setup = setUpThreads();
+  const own = { model: "m", "features.memories": true, features: { apps: false }, memories: { use_memories: true } };
+  const given = { ...setup.env, CODEX_PATH: "/opt/codex", CODEX_CONFIG: JSON.stringify(own) };
+  const { env } = PRESETS.codex.configure({ ...setup, env: given });
+  expect(JSON.parse(env.CODEX_CONFIG)).toEqual({
+    model: "m",
+    features: { apps: false, memories: false },
+    memories: { use_memories: false, generate_memories: false },
+  });
+  const warnings = (permissions) =>
+    presetWarnings(PRESETS.codex, { ...setup, persona: { ...setup.persona, permissions }, env: { ...given, ...env } });
+  expect(warnings("deny")).toEqual([expect.stringContaining("including its transcripts")]);
+  expect(warnings("allow")).toEqual([]);
+});
+
+test("a per-thread Qwen Code keeps the machine's other settings, but not its memory", () => {
+  const setup = setUpThreads("allow");
+  const machine = { memory: { enableManagedAutoMemory: true, agentMaxTurns: 3 }, ui: { theme: "dark" } };
+  const path = setup.write("machine.json", JSON.stringify(machine));
+  const { env } = PRESETS.qwen.configure({ ...setup, env: { ...setup.env, QWEN_CODE_SYSTEM_SETTINGS_PATH: path } });
+  expect(JSON.parse(readFileSync(env.QWEN_CODE_SYSTEM_SETTINGS_PATH, "utf8"))).toMatchObject({
+    memory: { enableManagedAutoMemory: false, agentMaxTurns: 3 },
+    ui: { theme: "dark" },
+  });
+});
+
+test("a per-thread Claude Code warns of managed settings that turn its memory on again", () => {
+  const setup = setUpThreads();
+  const warnings = (env) => {
+    writeFiles(setup.cwd, { "managed-settings.d/10.json": { env } });
+    return claudeThreadWarnings(setup, [setup.cwd]);
+  };
+  expect(warnings({ CLAUDE_CODE_DISABLE_AUTO_MEMORY: 1, OTHER: "0" })).toEqual([]);
+  expect(warnings({ CLAUDE_CODE_DISABLE_AUTO_MEMORY: "0" })).toEqual([
+    expect.stringContaining("10.json sets CLAUDE_CODE_DISABLE_AUTO_MEMORY"),
+  ]);
+});
+
+test("a per-thread Gemini CLI warns of what its policy cannot prevent", () => {
+  const setup = setUpThreads();
+  const system = join(setup.cwd, "etc");
+  expect(geminiThreadWarnings(setup, system)).toEqual([]);
+  writeFiles(setup.cwd, {
+    "etc/policies/company.toml": "",
+    ".gemini/projects.json": { projects: { [realpathSync(setup.cwd)]: "shop" } },
+    ".gemini/tmp/shop/memory/MEMORY.md": "An address",
+    ".gemini/settings.json": { experimental: { autoMemory: true } },
+  });
+  expect(geminiThreadWarnings(setup, system)).toEqual([
+    expect.stringContaining("ignores Cotal's policy"),
+    expect.stringContaining("shop/memory/MEMORY.md"),
+    expect.stringContaining("experimental.autoMemory"),
+  ]);
+  expect(geminiThreadWarnings({ ...setup, persona: { name: "coder" } }, system)).toEqual([]);
+});
+
+test("a per-thread Gemini CLI with permissions: allow keeps the user's admin policies", () => {
+  const setup = setUpThreads("allow");
+  writeFiles(setup.cwd, { ".gemini/settings.json": { adminPolicyPaths: ["/company"] } });
+  expect(PRESETS.gemini.configure(setup).args).toContain(`--admin-policy=${join(setup.cwd, "policy.toml")},/company`);
+});
+
+test.each([
+  ["write_file", { file_path: "src/gemini.MD" }, true],
+  ["replace", { file_path: "RULES (old).md" }, true],
+  ["write_file", { file_path: "../.gemini/tmp/shop/./memory/note.md" }, true],
+  ["write_file", { content: 'See "GEMINI.md"', file_path: "src/memory/GEMINI.md.ts" }, false],
+  ["read_file", { file_path: "GEMINI.md" }, false],
+  ["read_file", { file_path: "src/chats/a%20b.ts" }, false],
+  ["read_file", { file_path: "/home/u/.gemini/tmp/shop/tool-outputs/1.txt" }, false],
+  ["read_file", { file_path: "/home/u/%2Egemini/tmp/shop/chats/1.jsonl" }, true],
+  ["glob", { dir_path: "/home/u/.gemini/tmp/shop", pattern: "**" }, true],
+  ["grep_search", { dir_path: "src", pattern: ".gemini/tmp" }, false],
+])("Gemini CLI's policy for threads decides %s %j: denied is %s", (tool, args, isDenied) => {
+  const text = Object.entries(args).map(([name, value]) => `\0"${name}":${JSON.stringify(value)}\0`);
+  const patterns = threadPolicy(["GEMINI.md", "RULES (old).md"])
+    .split("[[rule]]")
+    .filter((rule) => rule.includes(`"${tool}"`))
+    .map((rule) => new RegExp(JSON.parse(/^argsPattern = (.*)/m.exec(rule)[1])));
+  expect(patterns.some((pattern) => pattern.test(`{${text.join(",")}}`))).toBe(isDenied);
 });
