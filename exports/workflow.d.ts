@@ -19,6 +19,15 @@ declare namespace Cotal {
   };
   type Schema = Record<string, keyof FieldTypes>;
   type Answer<S extends Schema> = { readonly [Field in keyof S]: FieldTypes[S[Field]] };
+  /** What a request has used, together with all the requests that agents made for it. */
+  type RequestUsage = {
+    readonly requests: number;
+    readonly tokens: number;
+    /** One sum for each currency. */
+    readonly costs: readonly { readonly amount: number; readonly currency: string }[];
+    /** How many of the requests an agent worked on without reporting tokens, or a cost. */
+    readonly unreported: { readonly tokens: number; readonly cost: number };
+  };
   /** With `needs-input`, `text` is the agent's question. Answer it with another request in the same `thread`. */
   type RequestResult<S extends Schema> = {
     readonly id: string;
@@ -27,6 +36,7 @@ declare namespace Cotal {
     readonly text: string;
     readonly files: readonly Data[];
     readonly conversationLost: boolean;
+    readonly usage: RequestUsage;
   } & (
     | { readonly state: "answered"; readonly value: Answer<S> }
     | { readonly state: "needs-input"; readonly value: null }
@@ -358,7 +368,13 @@ declare const cotal: {
   request<const S extends Cotal.Schema>(
     to: { role: string } | { agent: string },
     text: string,
-    options: Cotal.Named & { thread?: string; schema?: S; deadline?: Cotal.Duration },
+    options: Cotal.Named & {
+      thread?: string;
+      schema?: S;
+      deadline?: Cotal.Duration;
+      /** Counts the request's usage against the run's budget. */
+      countUsage?: boolean;
+    },
   ): Promise<Cotal.RequestResult<S>>;
   /** Ends an agent before the run ends. */
   despawn(agent: Cotal.Agent, options?: Partial<Cotal.Named>): Promise<null>;

@@ -65,6 +65,18 @@ test("W133.06 one trace leads from a run through its turns to endpoint calls, wi
   }
 });
 
+test("the recipient of a run's request gets the span of that step", async () => {
+  const peer = await space.actor("peer", []);
+  peer.onRequest(({ traceparent = "" }) => traceparent);
+  const { output } = await space.finish(
+    `cotal.output((await cotal.request({ agent: "${peer.me.id}" }, "Hello", { name: "greet" })).text);`,
+  );
+  const [, traceId, spanId] = String(output).split("-");
+  await expect
+    .poll(() => receiver.spans().find(({ name }) => name === "request greet"), POLL)
+    .toMatchObject({ traceId, spanId });
+});
+
 test("a run joins its starter's trace, continues it after a crash, and reports only the code of an error", async () => {
   const traceId = "ab".repeat(16);
   const traceparent = `00-${traceId}-${"cd".repeat(8)}-01`;

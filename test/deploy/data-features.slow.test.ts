@@ -116,6 +116,17 @@ await cotal.request({ role: "helper" }, "hello", { name: "ask" });`;
   await expect.poll(uses).toEqual([]);
 });
 
+test("a run with countUsage also prevents a rollback to a release that has requests", async () => {
+  const source = `await checkpoint("go", "Continue?", { timeout: "1d" });
+await cotal.request({ role: "helper" }, "hello", { name: "ask", countUsage: true });`;
+  const { runId } = await runsOf(owner).start({ source });
+
+  expect(await uses()).toContainEqual(expect.stringContaining(`${runId} mentions the option countUsage`));
+
+  await runsOf(owner).cancel(runId);
+  await expect.poll(uses).toEqual([]);
+});
+
 test("a trigger counts, and gets a note, only if its workflow sends a request", async () => {
   const set = (source: string) =>
     notesOf("run", "trigger", "set", fileWith("triage.js", source), "--event", "issues.opened", "--sender", "alice");

@@ -128,6 +128,21 @@ describe.concurrent("a budget", () => {
     await until("the question is gone", async () => (await approvalsFor(runId)).length === 0, WAIT_MS);
   });
 
+  test("counts a managed agent's requests with countUsage, and its own agent's only once", async () => {
+    await space.agents.spawn({ persona: "priced", name: "outsider" });
+    const runId = await start(
+      "1k tokens, 5 USD",
+      `const own = await spawn("priced");
+       await cotal.request({ agent: "outsider" }, "abc", { name: "other", countUsage: true });
+       await cotal.request({ agent: own.agent }, "abcd", { name: "own", countUsage: true });
+       await turn(own, { name: "work", prompt: "a" });`,
+    );
+    expect(await runs.result(runId)).toMatchObject({
+      state: "completed",
+      budget: { limits: [{ spent: 80 }, { spent: 0.75 }], uncounted: [] },
+    });
+  });
+
   test("in time ends a long wait with a question, and does not count waiting for a person", async () => {
     const [sleeping, asking] = await Promise.all([
       start("1s", `await sleep("1h");`),

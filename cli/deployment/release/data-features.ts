@@ -83,6 +83,11 @@ async function* requests(data: SpaceData): AsyncGenerator<string> {
   yield* programsWith(data, mentionsRequest, "mentions the step request, which that release lacks");
 }
 
+const mentionsCountUsage = (source: string): boolean => mentionsRequest(source) && /\bcountUsage\b/.test(source);
+
+const countedRequests = (data: SpaceData): AsyncIterable<string> =>
+  programsWith(data, mentionsCountUsage, "mentions the option countUsage, which that release lacks");
+
 /** A task's row records its end only once a caller asks, so its run decides. `requests` finds the other open tasks. */
 async function* publishedOverA2a({ read, files }: SpaceData): AsyncGenerator<string> {
   for (const { name } of readPublications(files))
@@ -161,6 +166,7 @@ async function* storedConversations({ read }: SpaceData): AsyncGenerator<string>
 export const DATA_FEATURES: Readonly<Record<string, (data: SpaceData) => AsyncIterable<string>>> = {
   a2a: publishedOverA2a,
   conversations: storedConversations,
+  "count-usage": countedRequests,
   "large-programs": largePrograms,
   "no-pass-on": keptServiceAccess,
   "one-replica": inboxesWithOneReplica,

@@ -5,14 +5,17 @@
  * another host, counts nothing twice.
  */
 import type { AgentInfo } from "../../../shared/agents/contract/manager-shapes.ts";
+import type { RequestUsage } from "../../../shared/messaging/contract/usage.ts";
 import {
   type Budget,
   type BudgetStatus,
   type Measure,
+  type Uncounted,
   amountOf,
   measuresOf,
 } from "../../../shared/workflows/contract/budget.ts";
 import {
+  REQUESTED_AGENTS,
   describeSpent,
   describeUncounted,
   formatAmount,
@@ -82,7 +85,8 @@ export function countAgent(row: BudgetRow, budget: Budget, info: AgentInfo, hasA
     const isSilent = reported.silentPrompts >= (hasAnswered ? 1 : MAX_SILENT_PROMPTS);
     const isKnown = measure === "cost" && PRESETS_WITHOUT_COST.has(info.agent);
     // The preset `scripted` uses no model.
-    if ((isSilent || isKnown) && info.agent !== "scripted") markUncounted(row, info, measure);
+    if ((isSilent || isKnown) && info.agent !== "scripted")
+      markUncounted(row, { persona: info.fallback ?? info.persona, agent: info.agent, measure });
   }
   Object.assign(agent, { prompts: agent.prompts + prompts, awaitsApproval: info.state === "waiting" });
   if (info.uid !== undefined) agent.uid = info.uid;
@@ -92,10 +96,26 @@ export function countAgent(row: BudgetRow, budget: Budget, info: AgentInfo, hasA
 const isUncounted = ({ uncounted }: Pick<BudgetRow, "uncounted">, persona: string, measure: Measure): boolean =>
   uncounted.some((each) => each.persona === persona && each.measure === measure);
 
-function markUncounted(row: BudgetRow, info: AgentInfo, measure: Measure): void {
-  const persona = info.fallback ?? info.persona;
-  if (!isUncounted(row, persona, measure))
-    row.uncounted.push({ persona, agent: info.agent, measure, isAccepted: false });
+function markUncounted(row: BudgetRow, uncounted: Uncounted): void {
+  if (!isUncounted(row, uncounted.persona, uncounted.measure)) row.uncounted.push({ ...uncounted, isAccepted: false });
+}
+
+/** The budget's measures for which a request's usage is incomplete. A cost in another currency is as good as none. */
+export function unreportedMeasures({ unreported, costs }: RequestUsage, budget: Budget): Measure[] {
+  const hasOtherCurrency = costs.some(({ amount, currency }) => amount > 0 && currency !== budget.cost?.currency);
+  const isMissing = { tokens: unreported.tokens > 0, cost: unreported.cost > 0 || hasOtherCurrency, timeMs: false };
+  return measuresOf(budget).filter((measure) => isMissing[measure]);
+}
+
+/** Adds the usage of a step in `row.requests` and removes the step, so that a repeat adds nothing. */
+export function countRequest(row: BudgetRow, budget: Budget, requestId: string, usage: RequestUsage): void {
+  const request = row.requests?.[requestId];
+  if (request === undefined) return;
+  delete row.requests?.[requestId];
+  if (budget.tokens !== undefined) row.spent.tokens += usage.tokens;
+  row.spent.cost += usage.costs.find(({ currency }) => currency === budget.cost?.currency)?.amount ?? 0;
+  for (const measure of unreportedMeasures(usage, budget))
+    markUncounted(row, { persona: request.recipient, agent: REQUESTED_AGENTS, measure });
 }
 
 const spentOf = ({ spent, countedTo }: BudgetRow, measure: Measure, now: number): number =>

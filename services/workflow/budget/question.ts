@@ -95,6 +95,7 @@ export async function leaveBudget(host: HostContext, { runId, budget: ref, paren
   const { value } = await changeBudget(host, ref, (row) => {
     delete row.work[runId];
     for (const [name, { run }] of Object.entries(row.agents)) if (run === runId) delete row.agents[name];
+    for (const [id, { run }] of Object.entries(row.requests ?? {})) if (run === runId) delete row.requests?.[id];
     if (isLast) row.isClosed = true;
   });
   if (isLast && value.question !== undefined) await withdrawCheckpoint(host, tokenOf(ref, value));

@@ -1,5 +1,5 @@
 /** `cotal.request`: asks a running agent or a role. The step's request id is the idempotency key, so it asks once. */
-import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { ErrorCode, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
@@ -21,17 +21,25 @@ import { requestIdFor, requestKey } from "../../../shared/messaging/server/reque
 import { failure } from "../../../shared/workflows/language/engine/outcomes.ts";
 import { LIMITS } from "../../../shared/workflows/language/limits.ts";
 import type { EffectOutcome, EffectRequest } from "../../../shared/workflows/language/types.ts";
+import { NO_USAGE, UNKNOWN_USAGE, chargeRequest, chargeUsage, trackRequest } from "../budget/requests.ts";
+import { stepTrace } from "../tracing.ts";
 import { withCurrentLogin } from "./current-login.ts";
 import { type Effect, type EffectContext, type Progress, succeeded, waiting } from "./effect.ts";
-import { failedStep } from "./failures.ts";
+import { failedStep, isRejection } from "./failures.ts";
 
 type Step = EffectRequest<"request">;
+type StepId = Pick<Step, "requestId">;
 
 const LOOKUP_DEADLINE_MS = 10_000;
 /** After the deadline, because the delivery service's clock may be behind. */
 const OVERDUE_POLL_MS = 500;
 
 export const agentRequest: Effect<"request"> = {
+  prepare: (run, { input, requestId }) => {
+    if (input.countUsage !== true || run.row.budget === undefined) return undefined;
+    const recipient = "role" in input.to ? `the role ${input.to.role}` : `the agent ${input.to.agent}`;
+    return trackRequest(run, requestId, recipient).then(() => null);
+  },
   advance: async (run, step) => {
     const { records } = run.host.store;
     const key = requestKey(run.admission.identity, idOf(run, step));
@@ -39,21 +47,42 @@ export const agentRequest: Effect<"request"> = {
     const row = await records.get(key);
     const remainingMs = Math.ceil(deadlineOf(step) - run.host.now());
     // A row is kept until after the deadline, so this also covers a run that was paused until the row was removed.
-    if (row === undefined && remainingMs <= 0) return expired(step, deadlineOf(step));
-    const report = (row && (await readReport(run, step))) ?? (await send(run, step, Math.max(1, remainingMs)));
-    if (!isOpenState(report.state)) return outcomeOf(step, report);
+    if (row === undefined && remainingMs <= 0) {
+      const mayBeRemoved = run.host.now() - step.startedAt >= REQUEST_LIMITS.resultRetentionMs;
+      await chargeUsage(run, step.requestId, mayBeRemoved ? UNKNOWN_USAGE : NO_USAGE);
+      return expired(step, deadlineOf(step));
+    }
+    let report: RequestReport;
+    try {
+      report = (row && (await readReport(run, step))) ?? (await send(run, step, Math.max(1, remainingMs)));
+    } catch (error) {
+      if (isRejection(toCotalError(error))) await chargeUsage(run, step.requestId, row ? UNKNOWN_USAGE : NO_USAGE);
+      throw error;
+    }
+    if (!isOpenState(report.state)) return conclude(run, step, report);
     const watch = { stream: records.stream, filter: records.subject(key), after: row?.revision ?? 0 };
     return waiting({ watches: [watch], at: Math.max(report.expiresAt, run.host.now() + OVERDUE_POLL_MS) });
   },
   peek: async (run, step): Promise<Progress | undefined> => {
     const report = await readReport(run, step);
     if (report === undefined || isOpenState(report.state) || report.state === "cancelled") return undefined;
-    return outcomeOf(step, report);
+    return conclude(run, step, report);
   },
-  stop: async (run, step) => void (await command(run, { op: "cancel", id: idOf(run, step) })),
+  stop: async (run, step) => {
+    const report = await readReport(run, step, "cancel");
+    await (report === undefined ? chargeUsage(run, step.requestId, NO_USAGE) : charge(run, step, report));
+  },
 };
 
-const idOf = ({ admission }: EffectContext, { requestId }: Pick<Step, "requestId">): string =>
+const charge = (run: EffectContext, step: StepId, report: RequestReport): Promise<void> =>
+  chargeRequest(run, step.requestId, report, () => readReport(run, step));
+
+async function conclude(run: EffectContext, step: Step, report: RequestReport): Promise<EffectOutcome> {
+  await charge(run, step, report);
+  return outcomeOf(step, report);
+}
+
+const idOf = ({ admission }: EffectContext, { requestId }: StepId): string =>
   requestIdFor(admission.identity, requestId);
 
 const deadlineOf = ({ dueAt, startedAt }: Step): number => dueAt ?? startedAt + REQUEST_LIMITS.defaultTimeoutMs;
@@ -61,9 +90,13 @@ const deadlineOf = ({ dueAt, startedAt }: Step): number => dueAt ?? startedAt + 
 const command = (run: EffectContext, args: RequestArgs): Promise<RequestReport> =>
   withCurrentLogin(run, EndpointName.Delivery, ({ call }) => callRequestCommand(call, args));
 
-async function readReport(run: EffectContext, step: Step): Promise<RequestReport | undefined> {
+async function readReport(
+  run: EffectContext,
+  step: StepId,
+  op: "status" | "cancel" = "status",
+): Promise<RequestReport | undefined> {
   try {
-    return await command(run, { op: "status", id: idOf(run, step) });
+    return await command(run, { op, id: idOf(run, step) });
   } catch (error) {
     if (isCode(error, ErrorCode.NotFound)) return undefined;
     throw error;
@@ -75,7 +108,11 @@ async function send(run: EffectContext, { input, requestId: key }: Step, timeout
   const parts = [text(input.text)];
   checkRequestSize(parts);
   const to = await resolveTarget(run, input.to);
-  const options = { ...(thread !== undefined && { thread }), ...(schema !== undefined && { schema }) };
+  const options = {
+    ...(thread !== undefined && { thread }),
+    ...(schema !== undefined && { schema }),
+    ...stepTrace(run.row, key),
+  };
   const limitedMs = Math.min(timeoutMs, REQUEST_LIMITS.maxTimeoutMs);
   return command(run, { op: "send", key, to, parts, name: `run-${run.row.runId}`, timeoutMs: limitedMs, ...options });
 }
@@ -101,7 +138,8 @@ function outcomeOf(step: Step, report: RequestReport): EffectOutcome {
     const code = state === "failed" ? ErrorCode.FailedPrecondition : ErrorCode.Cancelled;
     return { ...failedStep({ code, message: `the request to ${nameOf(step)} ended as ${state}: ${answer}` }), endedAt };
   }
-  const result = { id, state, thread, agent, text: answer, value, files, conversationLost };
+  const { usage = UNKNOWN_USAGE } = report;
+  const result = { id, state, thread, agent, text: answer, value, files, conversationLost, usage };
   if (Buffer.byteLength(JSON.stringify(result)) <= LIMITS.valueBytes) return succeeded(result, endedAt);
   const message = `the answer of ${nameOf(step)} is larger than ${LIMITS.valueBytes / 1024} KiB`;
   return { ...failedStep({ code: ErrorCode.ResourceExhausted, message }), endedAt };

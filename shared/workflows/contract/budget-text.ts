@@ -25,10 +25,18 @@ const PROGRAM_NAMES: Readonly<Record<string, string>> = {
 /** Returns undefined for a preset that is no vendor's program, such as `scripted`. */
 export const programName = (preset: string): string | undefined => PROGRAM_NAMES[preset];
 
-export function describeUncounted({ persona, agent = "", measure }: Uncounted, unit = ""): string {
+/** The `agent` of an `Uncounted` that stands for whoever works on a run's requests to one recipient. */
+export const REQUESTED_AGENTS = "request";
+
+function describeAgents({ persona, agent = "" }: Uncounted): string {
+  if (agent === REQUESTED_AGENTS) return `An agent that works on requests to ${persona}`;
   const [program, label] = [PROGRAM_NAMES[agent], personaLabel(persona)];
-  const who = program === undefined ? `The persona ${label}` : label === agent ? program : `${program} (${label})`;
-  return `${who} does not report its ${measure === "cost" ? `cost in ${unit}` : "tokens"}, so that limit cannot stop it.`;
+  return program === undefined ? `The persona ${label}` : label === agent ? program : `${program} (${label})`;
+}
+
+export function describeUncounted(uncounted: Uncounted, unit = ""): string {
+  const what = uncounted.measure === "cost" ? `cost in ${unit}` : "tokens";
+  return `${describeAgents(uncounted)} does not report its ${what}, so that limit cannot stop it.`;
 }
 
 /** Suggests a limit for personas that none of a budget's limits can stop. */

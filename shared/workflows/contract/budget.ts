@@ -24,7 +24,10 @@ export type Budget = z.infer<typeof Budget>;
 export const Measure = z.enum(["tokens", "cost", "timeMs"]);
 export type Measure = z.infer<typeof Measure>;
 
-/** A persona whose agents do not report what a limit measures. `agent` is its preset. */
+/**
+ * A persona whose agents do not report what a limit measures. `agent` is its preset. For a workflow's requests, `agent`
+ * is `request`, and `persona` describes their recipient, such as `the role triage`.
+ */
 export const Uncounted = z.object({ persona: z.string(), agent: z.string().optional(), measure: Measure });
 export type Uncounted = z.infer<typeof Uncounted>;
 

@@ -163,7 +163,14 @@ type OwnInputs = {
   /** Result: `{ id }`. */
   post: { channel: string; text: string };
   /** Result: `{ id, state, thread, agent, text, value, files, conversationLost }`, if it is answered or needs input. */
-  request: { to: RequestTarget; text: string; thread?: string; schema?: AnswerSchema; deadline?: number };
+  request: {
+    to: RequestTarget;
+    text: string;
+    thread?: string;
+    schema?: AnswerSchema;
+    deadline?: number;
+    countUsage?: boolean;
+  };
   /** Ends an agent. Result: null, once the agent has ended. */
   despawn: { agent: string };
   /** Runs `source`, by default the run's own program, as another run. Result: its output. Fails with L4103 or L4105. */

@@ -41,6 +41,8 @@ export const BudgetRow = z.object({
   work: z.record(z.string(), z.array(z.string())),
   /** The agents that have not ended, by name. */
   agents: z.record(z.string(), TrackedAgent),
+  /** The `request` steps whose usage is still to be added, by the step's request id. `recipient` is for people. */
+  requests: z.record(z.string(), z.object({ run: z.string(), recipient: z.string() })).optional(),
   /** `isAccepted` means that a person has let the run go on regardless. */
   uncounted: z.array(Uncounted.extend({ isAccepted: z.boolean() })),
   /** How many questions have been asked. */

@@ -292,6 +292,7 @@ export const OWN_SIGNATURES: Readonly<Record<OwnStepKind, Signature>> = {
       thread: { schema: Label },
       schema: answerSchema,
       deadline: { schema: Interval.refine((ms) => ms <= REQUEST_LIMITS.maxTimeoutMs, "expected at most 7d") },
+      countUsage: { schema: z.boolean() },
     },
     ["to", "text", "thread", "schema"],
   ),

@@ -265,5 +265,6 @@ function timedOut(steps: StepTable, { kind, name }: EffectRequest, at: number): 
 /** A script gives the answer's text, or those fields of the result that matter to it. */
 function requestResult({ requestId: id, input }: EffectRequest<"request">, answer: Json): Json {
   const defaults = { id, state: "answered", thread: input.thread ?? id, agent: "simulation", text: "", value: null };
-  return { ...defaults, files: [], conversationLost: false, ...(isObject(answer) ? answer : { text: answer }) };
+  const usage = { requests: 1, tokens: 0, costs: [], unreported: { tokens: 0, cost: 0 } };
+  return { ...defaults, files: [], conversationLost: false, usage, ...(isObject(answer) ? answer : { text: answer }) };
 }

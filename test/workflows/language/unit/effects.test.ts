@@ -116,3 +116,16 @@ test("a result is either rejected when it arrives or can be replayed, at any dep
     });
   expect([await outcomeAt(64), await outcomeAt(65)]).toEqual([null, "L3041"]);
 });
+
+test("countUsage is not part of a request's hash, and a simulated result has usage", async () => {
+  const source = (options: string) =>
+    `cotal.output((await cotal.request({ role: "triage" }, "Hello", { name: "ask", ${options} })).usage);`;
+  const host = new TestHost({ ask: { result: "Hi" } });
+  const result = {
+    state: "completed",
+    output: { requests: 1, tokens: 0, costs: [], unreported: { tokens: 0, cost: 0 } },
+  };
+  expect(await host.finish(source(""))).toEqual(result);
+  expect(await host.finish(source("countUsage: true"))).toEqual(result);
+  expect(host.performed).toHaveLength(1);
+});
