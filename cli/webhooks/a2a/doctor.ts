@@ -1,47 +1,51 @@
-/** Finds publications whose agent, role or callers do not exist, or whose callers lack a capability. */
+/** Finds publications whose agent, role or callers do not exist, or whose callers lack a capability or share a conversation. */
 import { eachPage } from "../../../shared/core/async/each-page.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
 import { CapabilityName } from "../../../shared/endpoints/contract/wire/capabilities.ts";
 import { ActorListAnswer, type PublicActor } from "../../../shared/identity/contract/shapes.ts";
 import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
-import { operatorCredentials, withClient } from "../../core/connection/operator.ts";
+import { type CommandClient, operatorCredentials, withClient } from "../../core/connection/operator.ts";
 import type { Target } from "../../core/connection/target.ts";
 import { type Publication, readPublications } from "./publications.ts";
+import { type Problem, agentsWithSeveralCallers, sharedConversationProblems } from "./shared-conversations.ts";
 
 export const PUBLICATIONS_CHECK = "publications";
 
-type Problem = { readonly message: string; readonly next: string };
 /** By `owner.actor`. */
 type Actors = ReadonlyMap<string, PublicActor>;
 
-/** Needs the operator's credential. Returns `undefined` if nothing is published. */
-export async function publicationFindings(
-  target: Target,
-  publications = readPublications(target),
-): Promise<Finding[] | undefined> {
+/** Needs the operator's credential. Checks the publication `only`, or all. Returns `undefined` if nothing is published. */
+export async function publicationFindings(target: Target, only?: string): Promise<Finding[] | undefined> {
+  const publications = readPublications(target);
   if (publications.length === 0) return undefined;
-  const actors = await activeActors(target);
-  return publications.flatMap(({ name, to, callers }) => {
-    const problems = [recipientProblem(to, actors), ...callers.map((caller) => callerProblem(to, caller, actors))];
-    return problems
-      .filter((problem) => problem !== undefined)
-      .map(({ message, next }): Finding => ({
-        check: PUBLICATIONS_CHECK,
-        level: "warning",
-        message: `${name}: ${message}`,
-        next,
-      }));
+  const isChecked = (name: string): boolean => only === undefined || name === only;
+  const problems = await withClient(target, operatorCredentials(target), async (client) => {
+    const actors = await activeActors(client);
+    const exposures = agentsWithSeveralCallers([...actors.values()], publications).filter(({ names }) =>
+      names.some(isChecked),
+    );
+    return [
+      ...publications
+        .filter(({ name }) => isChecked(name))
+        .flatMap((publication) => actorProblems(publication, actors)),
+      ...(await sharedConversationProblems(target, client, exposures)),
+    ];
   });
+  return problems.map((problem): Finding => ({ check: PUBLICATIONS_CHECK, level: "warning", ...problem }));
 }
 
-function activeActors(target: Target): Promise<Actors> {
-  return withClient(target, operatorCredentials(target), async ({ askAuth }) => {
-    const active = new Map<string, PublicActor>();
-    for await (const { actors } of eachPage((at) => askAuth("actor-list", { ...at }, ActorListAnswer))) {
-      for (const actor of actors) if (actor.state === "active") active.set(dotForm(actor), actor);
-    }
-    return active;
-  });
+async function activeActors({ askAuth }: CommandClient): Promise<Actors> {
+  const active = new Map<string, PublicActor>();
+  for await (const { actors } of eachPage((at) => askAuth("actor-list", { ...at }, ActorListAnswer))) {
+    for (const actor of actors) if (actor.state === "active") active.set(dotForm(actor), actor);
+  }
+  return active;
+}
+
+function actorProblems({ name, to, callers }: Publication, actors: Actors): Problem[] {
+  return [recipientProblem(to, actors), ...callers.map((caller) => callerProblem(to, caller, actors))]
+    .filter((problem) => problem !== undefined)
+    .map(({ message, next }) => ({ message: `${name}: ${message}`, next }));
 }
 
 function recipientProblem(to: Publication["to"], actors: Actors): Problem | undefined {

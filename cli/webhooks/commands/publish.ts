@@ -112,7 +112,7 @@ async function warnOfMistakes(target: Target, publication: Publication, out: Out
   const unknown = "start" in to ? to.checkpoints.filter((name) => !to.start.source.includes(name)) : [];
   for (const name of unknown) out.note(oneLine(`Warning: the workflow does not mention the checkpoint ${name}.`));
   try {
-    for (const { message, next } of (await publicationFindings(target, [publication])) ?? [])
+    for (const { message, next } of (await publicationFindings(target, publication.name)) ?? [])
       out.note(`Warning: ${message}; ${next}.`);
   } catch (thrown) {
     out.note(oneLine(`Its agents and callers were not checked: ${toCotalError(thrown).message}`));

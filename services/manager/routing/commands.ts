@@ -61,8 +61,11 @@ function agentHandlers(context: RoutingContext): HandlerTable {
     const gathered = await fleet.gather("status", null, caller.principal);
     const answering = gathered.answers.map(({ manager }) => manager);
     const strandedTasks = await strandedProblems(context, caller.principal.owner, answering);
+    const isOperator = caller.principal.owner === context.systemOwner;
     return {
-      managers: gathered.answers.map(({ result }) => result),
+      managers: gathered.answers.map(({ result }) =>
+        isOperator ? result : { ...result, sharingByDefault: undefined },
+      ),
       unreachable: unreachable(context, gathered),
       ...(strandedTasks.length > 0 && { strandedTasks }),
     };

@@ -193,3 +193,7 @@ export const DEFAULT_TURNS_PER_HOUR = 300;
 /** Whether each sender and thread has its own conversation. */
 export const hasThreads = ({ agent, conversations }: PersonaFields): boolean =>
   conversations === undefined ? agent === "a2a" : conversations === "per-thread";
+
+/** Whether all senders share a conversation without the persona saying so. A `program` manages its own conversations. */
+export const sharesByDefault = (persona: PersonaFields): boolean =>
+  persona.conversations === undefined && !hasThreads(persona) && persona.agent !== "program";
