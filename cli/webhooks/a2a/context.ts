@@ -12,6 +12,8 @@ export type CallContext = {
   readonly url: string;
   /** Aborted when the caller disconnects or the listener stops. It ends waits, but never a write. */
   readonly signal: AbortSignal;
+  /** Counts the call against the publication's `maxOpenMessages` until it ends. Returns false at that limit. */
+  readonly admitMessage: () => boolean;
 };
 
 /** Repeats an idempotent call while a daemon restarts. */

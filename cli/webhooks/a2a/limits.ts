@@ -2,7 +2,7 @@
 import { type Buckets, createBuckets } from "../../../shared/endpoints/server/token-buckets.ts";
 import type { Publication } from "./publications.ts";
 
-const MAX_OPEN_PER_CALLER = 64;
+export const MAX_OPEN_PER_CALLER = 64;
 const MAX_OPEN = 256;
 const MAX_BUCKETS = 10_000;
 
@@ -11,6 +11,7 @@ export type Refusal = { readonly message: string; readonly retryAfter: number };
 export class CallLimits {
   readonly #bucketsByRate = new Map<number, Buckets>();
   readonly #openByCaller = new Map<string, number>();
+  readonly #messagesByKey = new Map<string, number>();
   readonly #onOpenCalls: (count: number) => void;
   #open = 0;
 
@@ -36,6 +37,15 @@ export class CallLimits {
 
   release(caller: string): void {
     this.#count(caller, -1);
+  }
+
+  /** Returns the function to call when the call has ended, or undefined at the limit. */
+  admitMessage({ name, maxOpenMessages = Infinity }: Publication, caller: string): (() => void) | undefined {
+    const key = `${name} ${caller}`;
+    const open = (): number => this.#messagesByKey.get(key) ?? 0;
+    if (open() >= maxOpenMessages) return undefined;
+    this.#messagesByKey.set(key, open() + 1);
+    return () => void this.#messagesByKey.set(key, open() - 1);
   }
 
   #count(caller: string, change: number): void {

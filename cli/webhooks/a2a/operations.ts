@@ -10,6 +10,7 @@ import { cardOf } from "./card.ts";
 import type { CallContext } from "./context.ts";
 import { concludingUpdates, updatesAfter, waitForResult } from "./follow.ts";
 import { listTasks } from "./list.ts";
+import { messageWithParent } from "./parent.ts";
 import { type Snapshot, hasEnded, isInProgress } from "./progress.ts";
 import { taskOf } from "./render.ts";
 import { acceptMessage } from "./send.ts";
@@ -27,9 +28,15 @@ export function operationsOf(context: CallContext, translate: (thrown: unknown) 
     <A, R>(operation: (args: A) => Promise<R>) =>
     (args: A): Promise<R> =>
       operation(args).catch((thrown: unknown) => Promise.reject(translate(thrown)));
-  const accept = ({ message, configuration }: SendMessageRequest): Promise<Snapshot> => {
+  const accept = (request: SendMessageRequest): Promise<Snapshot> => {
+    const { configuration } = request;
     checkHistoryLength(configuration?.historyLength);
-    return configuration?.taskPushNotificationConfig === undefined ? acceptMessage(context, message) : refusePush();
+    if (configuration?.taskPushNotificationConfig !== undefined) return refusePush();
+    if (!context.admitMessage()) {
+      const limit = `you already have ${context.publication.maxOpenMessages} open calls with a message, which is the limit`;
+      throw new UnsupportedOperationError(`${limit}; answer with what you have, or wait until one has ended`);
+    }
+    return acceptMessage(context, messageWithParent(request));
   };
 
   return {

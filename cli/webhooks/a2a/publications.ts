@@ -23,6 +23,8 @@ export const Publication = z.object({
   /** As `owner.actor`. */
   callers: z.array(z.string()),
   callsPerMinute: z.number(),
+  /** How many calls that send a message each caller may have open. */
+  maxOpenMessages: z.number().optional(),
   publishedAt: z.number(),
 });
 export type Publication = z.infer<typeof Publication>;

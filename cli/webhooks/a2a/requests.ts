@@ -1,6 +1,7 @@
 /** The tasks of an agent or a role. Each message is a request, and each context a thread. */
 import type { Message } from "@a2a-js/sdk";
 import { ContentTypeNotSupportedError } from "@a2a-js/sdk/errors";
+import { A2A_PARENT_KEY } from "../../../shared/agents/contract/a2a-parent.ts";
 import { type Json, canonicalDigest } from "../../../shared/core/contract/canonical.ts";
 import type { FileToSend } from "../../../shared/messaging/client/requests/types.ts";
 import { A2A_MESSAGE_PART, type A2aTask } from "../../../shared/messaging/contract/a2a-tasks.ts";
@@ -8,6 +9,7 @@ import { type Part, text } from "../../../shared/messaging/contract/parts.ts";
 import type { RequestStatus } from "../../../shared/messaging/contract/request-status.ts";
 import type { RequestState, RequestTarget } from "../../../shared/messaging/contract/requests.ts";
 import type { CallContext } from "./context.ts";
+import { childRefusal, parentOf } from "./parent.ts";
 import type { Progress, State } from "./progress.ts";
 
 const STATES: Readonly<Record<RequestState, State>> = {
@@ -27,7 +29,9 @@ export async function sendRequest(
   message: Message,
   key: string,
 ): Promise<string> {
-  const { contextId, metadata = {}, referenceTaskIds } = message;
+  const { contextId, referenceTaskIds } = message;
+  // Whoever knows the parent can add children to it, so the recipient must not get it.
+  const { [A2A_PARENT_KEY]: _parent, ...metadata } = message.metadata ?? {};
   const parts: Part[] = [];
   const files: FileToSend[] = [];
   for (const { content, filename, mediaType } of message.parts) {
@@ -40,7 +44,12 @@ export async function sendRequest(
   if (Object.keys(metadata).length + referenceTaskIds.length > 0)
     parts.push({ kind: A2A_MESSAGE_PART, metadata, referenceTaskIds });
   const thread = `a2a/${canonicalDigest([publication.name, contextId])}`;
-  return (await session.request(to, parts, { thread, files, idempotencyKey: `a2a/${key}` })).id;
+  const parent = parentOf(message);
+  try {
+    return (await session.request(to, parts, { thread, files, parent, idempotencyKey: `a2a/${key}` })).id;
+  } catch (thrown) {
+    throw parent === undefined ? thrown : childRefusal(thrown);
+  }
 }
 
 export function progressOfRequest(task: A2aTask, status: RequestStatus): Progress {

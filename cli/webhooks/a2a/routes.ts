@@ -70,8 +70,13 @@ export function createA2aRoutes(
       const refusal = limits.admit(publication, dotForm(bearer));
       if (refusal !== undefined)
         return refuse(response, "rate-limited", refusal.message, { "retry-after": String(refusal.retryAfter) });
+      let releaseMessage: (() => void) | undefined;
+      const admitMessage = (): boolean => {
+        releaseMessage = limits.admitMessage(publication, dotForm(bearer));
+        return releaseMessage !== undefined;
+      };
       try {
-        const context = { session, publication, url, signal };
+        const context = { session, publication, url, signal, admitMessage };
         if (file !== undefined) return await sendFile(context, response, task, file);
         let result: Result = "served";
         await answerCall(context, { headers, body, response }, (thrown) => {
@@ -80,6 +85,7 @@ export function createA2aRoutes(
         });
         return result;
       } finally {
+        releaseMessage?.();
         limits.release(dotForm(bearer));
       }
     });

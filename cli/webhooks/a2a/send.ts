@@ -17,6 +17,7 @@ import { dotForm } from "../../../shared/core/contract/principals.ts";
 import { A2A_TASK_LIMITS, type A2aTask, type TaskMessage } from "../../../shared/messaging/contract/a2a-tasks.ts";
 import { runsOf } from "../../../shared/workflows/client/runs.ts";
 import type { CallContext } from "./context.ts";
+import { parentOf } from "./parent.ts";
 import type { Checkpoint, Snapshot } from "./progress.ts";
 import { statusMessageOf } from "./render.ts";
 import { sendRequest } from "./requests.ts";
@@ -57,6 +58,7 @@ function assertValid(message: Message | undefined): asserts message is Message {
     throw new RequestMalformedError(`a message needs 1 to ${MAX_PARTS} parts, each with content`);
   const invalid = nonJsonPath(Message.toJSON(message), "message", HISTORY_DEPTH);
   if (invalid !== undefined) throw new RequestMalformedError(`${invalid} is invalid, or nested too deeply`);
+  parentOf(message);
 }
 
 /** Returns the entry of an earlier copy of the message. Throws if the message contradicts the task. */

@@ -20,6 +20,7 @@ import { type Invocation, handle } from "../../program.ts";
 import { budgetOption } from "../../workflows/run/budget.ts";
 import { languageOption, loadProgram } from "../../workflows/run/program-file.ts";
 import { publicationFindings } from "../a2a/doctor.ts";
+import { MAX_OPEN_PER_CALLER } from "../a2a/limits.ts";
 import { A2A_PATH, type Publication, publicationFile, readPublications } from "../a2a/publications.ts";
 import { isHeld, signInTarget } from "../files.ts";
 
@@ -32,6 +33,7 @@ type PublishOptions = LanguageOption & {
   readonly budget?: string;
   readonly description?: string;
   readonly rate: number;
+  readonly maxOpen?: number;
 };
 
 const DEFAULT_CALLS_PER_MINUTE = 120;
@@ -54,6 +56,11 @@ export function registerPublish(agent: Command): void {
       "maximum calls per minute by each caller",
       wholeNumber("--rate", 1, 100_000),
       DEFAULT_CALLS_PER_MINUTE,
+    )
+    .option(
+      "--max-open <n>",
+      "maximum messages whose results each caller waits for at once; stops agents that keep asking each other",
+      wholeNumber("--max-open", 1, MAX_OPEN_PER_CALLER),
     )
     .addHelpText("after", examples("agent publish support --role triage --caller shop"));
   handle(command, publish);
@@ -97,7 +104,8 @@ async function publish(invocation: Invocation<PublishOptions>, name = ""): Promi
   const callers: string[] = [];
   for (const who of options.caller) callers.push(await addressOf(target, who));
   const description = options.description || name;
-  const publication = { name, description, to, callers, callsPerMinute: options.rate, publishedAt: Date.now() };
+  const limits = { callsPerMinute: options.rate, maxOpenMessages: options.maxOpen };
+  const publication = { name, description, to, callers, ...limits, publishedAt: Date.now() };
   if (!existsSync(publicationFile(target, name))) out.note(rollbackNote("an A2A publication"));
   writePrivate(publicationFile(target, name), JSON.stringify(publication));
   out.item(itemOf(publication), oneLine(`Published the ${describe(to)} at ${A2A_PATH}${name}.`));

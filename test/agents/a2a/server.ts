@@ -16,12 +16,14 @@ const part = ($case: string, value: unknown, filename = "") => ({ content: { $ca
 
 /** Returns true if it has taken over the response. */
 type Intercept = (request: IncomingMessage, body: string, response: ServerResponse) => boolean;
+/** Returns the answer to the command `relay`. */
+type Relay = (argument: string, metadata: Record<string, string>) => Promise<string>;
 
 export async function startA2aServer({ streaming = true, cardUrl = "http://localhost:1/rpc" } = {}) {
   const seen = { executions: [] as string[], cancels: 0, authorizations: [] as (string | undefined)[] };
   const contexts = new Map<string, string>();
   const released = deferred<void>();
-  const hooks: { intercept?: Intercept } = {};
+  const hooks: { intercept?: Intercept; relay?: Relay } = {};
 
   const execute = async ({ taskId, contextId, userMessage, task }, bus) => {
     const text: string = userMessage.parts[0].content.value;
@@ -55,6 +57,7 @@ export async function startA2aServer({ streaming = true, cardUrl = "http://local
       await released.promise;
       add(part("text", ", done"), true);
     } else if (command === "copy") add(part("raw", userMessage.parts[1].content.value, "copy.bin"));
+    else if (command === "relay") add(part("text", await hooks.relay?.(argument, userMessage.metadata)));
     else if (command === "link") add(part("url", argument));
     else if (text.includes("JSON object"))
       add(part("data", { order: Number(/\d+/.exec(text)), wantsRefund: /refund order/i.test(text) }));

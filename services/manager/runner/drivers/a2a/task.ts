@@ -7,6 +7,7 @@
 import { randomUUID } from "node:crypto";
 import { Role, type SendMessageRequest, type Task, TaskState } from "@a2a-js/sdk";
 import { TaskNotFoundError } from "@a2a-js/sdk/errors";
+import { A2A_PARENT_KEY, encodeParent } from "../../../../../shared/agents/contract/a2a-parent.ts";
 import { backoffDelay } from "../../../../../shared/core/async/backoff.ts";
 import { pause } from "../../../../../shared/core/async/wait.ts";
 import { type ConversationState, type SentMessage, type Store, pushBounded } from "../../turns/store.ts";
@@ -132,7 +133,10 @@ export class RemoteTask {
         taskId: last?.status?.state === TaskState.TASK_STATE_INPUT_REQUIRED ? last.id : "",
         role: Role.ROLE_USER,
         parts: await partsOf(message),
-        metadata: { "ai.cotal.from": message.from },
+        metadata: {
+          "ai.cotal.from": message.from,
+          ...(message.request && { [A2A_PARENT_KEY]: encodeParent(message.request) }),
+        },
         extensions: [],
         referenceTaskIds: [],
       },
