@@ -7,6 +7,7 @@ import { readStackRecord } from "../../../shared/local/stack-record.ts";
 import { promptsIn } from "../../support/agents/thread-agent.ts";
 import { randomFor } from "../../support/random/seeded.ts";
 import { type ManagedSpace, credentialsOf, sigkill, startManagedSpace } from "../../support/spaces/managed-space.ts";
+import { until } from "../../support/until.ts";
 
 const POLL = { timeout: 240_000, interval: 100 };
 const CUSTOMERS = 20;
@@ -115,7 +116,7 @@ test(
       const options = { thread: "ticket", timeoutMs: fate === "expired" ? 15_000 : undefined };
       const request = await session.request({ role: "lead" }, JSON.stringify(plan), options);
       if (fate === "cancelled") {
-        await expect.poll(() => unanswered.some(({ text }) => text.includes(marker)), POLL).toBe(true);
+        await until(`${marker} is blocked`, () => unanswered.some(({ text }) => text.includes(marker)), POLL.timeout);
         await request.cancel();
       }
       const result = await request.result();

@@ -122,7 +122,7 @@ describe.each(["request", "workflow"])("for a %s", (kind) => {
     for (const text of ["paid", "sent"])
       await expect.poll(() => readOptional(join(lead.dir, "turns.json")), POLL).toContain(`"${text}\\"`);
     turn.end("I have asked.");
-    const read = [];
+    const read: string[] = [];
     while (read.length < 3) {
       const next = await lead.nextTurn();
       read.push(lastLine(next).text);

@@ -165,10 +165,11 @@ test("the limits on children and descendants hold for concurrent sends, and a re
   }));
   await changeRow(alice, request.id, { children: listed });
   const send = (idempotencyKey: string) => session.request(absent.role, "part", { parent, idempotencyKey });
-  const results = await Promise.allSettled([..."abcdef"].map(send));
+  const keys = ["a", "b", "c", "d", "e", "f"];
+  const results = await Promise.allSettled(keys.map(send));
   const refusals = results.flatMap((result) => result.reason?.message ?? []);
   expect(refusals).toEqual(Array(3).fill(expect.stringContaining("at most 200 requests")));
-  await send("abcdef"[results.findIndex(({ status }) => status === "fulfilled")]);
+  await send(keys[results.findIndex(({ status }) => status === "fulfilled")]);
 
   await changeRow(alice, request.id, { children: [], descendants: 999 });
   await send("last");
