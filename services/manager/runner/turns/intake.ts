@@ -1,5 +1,5 @@
 /** Reads the agent's inbox into its queue, and applies the persona's `acceptFrom`, `muted` and `quiet`. */
-import { hasThreads } from "../../../../shared/agents/files/persona.ts";
+import { hasThreads, sharesByDefault } from "../../../../shared/agents/files/persona.ts";
 import type { InboxItem } from "../../../../shared/messaging/client/inbox/item.ts";
 import type { Session } from "../../../../shared/sdk/session/types.ts";
 import { messageLines } from "../../../../shared/mcp/format.ts";
@@ -121,8 +121,7 @@ function classify(
   }
   const received = requestOf(item, session.me, exchange);
   const mayBeFromAgent = received?.tracked !== undefined || exchange !== undefined;
-  const sharesConversation =
-    mayBeFromAgent && launch.persona.conversations === undefined && !hasThreads(launch.persona);
+  const sharesConversation = mayBeFromAgent && sharesByDefault(launch.persona);
   const request = received && { ...received, ...(sharesConversation && { sharesConversation }) };
   const heading = requestHeading(request?.tracked);
   if (item.kind === "ask") return { kind: "role-request", heading, request };
