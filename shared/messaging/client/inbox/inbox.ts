@@ -26,13 +26,13 @@ export type Handling = {
   readonly stop: () => Promise<void>;
   /** Resolves when reading ends, with the error that ended the session, if any. */
   readonly ended: Promise<CotalError | undefined>;
-  /** Changes how many items are handled at once. Running handlers continue. */
-  readonly setConcurrency: (concurrency: number) => void;
+  /** Changes how many items are handled at once. Running handlers continue. The SDK's sessions always have it. */
+  readonly setConcurrency?: (concurrency: number) => void;
 };
 
 export type Readers = {
   readonly iterate: (options?: { readonly autoAck?: boolean }) => Inbox;
-  readonly handle: (handler: Handler, concurrency: number) => Handling;
+  readonly handle: (handler: Handler, concurrency: number) => Required<Handling>;
   /** Resolves when no handler is running, or after the timeout. */
   readonly idle: (timeoutMs: number) => Promise<void>;
 };
@@ -115,7 +115,7 @@ export function createReaders(mailbox: Mailbox<InboxItem>, events: Events): Read
     }
   };
 
-  const handle = (handler: Handler, initialConcurrency: number): Handling => {
+  const handle = (handler: Handler, initialConcurrency: number): Required<Handling> => {
     claimInbox();
     let concurrency = initialConcurrency;
     let stopping = false;

@@ -31,7 +31,7 @@ export function serveRequests(server: Server, handler: RequestHandler, options: 
   let waitingHandlers = 0;
   const countWaiting = (change: number): void => {
     waitingHandlers += change;
-    handling.setConcurrency(concurrency + waitingHandlers);
+    handling.setConcurrency?.(concurrency + waitingHandlers);
   };
   const receive: Handler = async (item) => {
     if (!expectsAnswer(item)) return otherwise?.(item);
