@@ -329,7 +329,10 @@ test("an agent that is retired while it waits fails its request, frees the threa
   expect(await lead.runner.call("prepareStandby", { mayEndProcesses: true })).toBeNull();
   await lead.runner.call("pause", {});
   await lead.runner.stop({ retire: true });
-  expect(await request.result()).toMatchObject({ state: "failed", text: expect.stringContaining("retired") });
+  expect(await request.result()).toMatchObject({
+    state: "failed",
+    text: expect.stringMatching(/waited for its peers.*retired/),
+  });
   await whenAborted(signal);
   const successor = await space.sessions.minted({ owner: OWNER, actor: "successor", role: "retiring" });
   onTestFinished(() => successor.close());
@@ -411,6 +414,22 @@ describe("an agent with threads", () => {
     expect([result.state, result.hasSharedPeer === true]).toEqual(["answered", warns]);
     const warning = `its peer ${peer.persona.name} has one conversation`;
     await expect.poll(() => (lead.runner.status().warning ?? "").includes(warning), POLL).toBe(warns);
+  });
+
+  test("loses that warning once the peer has threads too", async () => {
+    const [lead, peer, caller] = await Promise.all([
+      startLead({ ...SCRIPTED, conversations: "per-thread" }),
+      startLead(SCRIPTED),
+      client(),
+    ]);
+    const ask = async () =>
+      (await caller.session.request({ agent: lead.id }, `ask ${peer.persona.name} hello`)).result();
+    await ask();
+    await expect.poll(lead.log, POLL).toContain("Warning: its peer");
+    await peer.runner.stop();
+    await peer.restart({ persona: { ...peer.persona, conversations: "per-thread" } });
+    await ask();
+    await expect.poll(() => lead.runner.status().warning, POLL).toBeUndefined();
   });
 
   test("cannot call the commands that would show it other threads", async () => {

@@ -7,7 +7,7 @@ import { covers } from "../../../../shared/core/contract/channels.ts";
 import { toCotalError } from "../../../../shared/core/contract/errors.ts";
 import { termsOf } from "../../../../shared/messaging/client/requests/work.ts";
 import { ROLE_OFFERS } from "../../../../shared/messaging/contract/accept-from.ts";
-import { isFromSharedConversation } from "../../../../shared/messaging/contract/parts.ts";
+import { AUTOMATIC_PART, isFromSharedConversation } from "../../../../shared/messaging/contract/parts.ts";
 import { filesIn, isControlPart } from "../../../../shared/messaging/contract/request-status.ts";
 import { ReplyPart } from "../../../../shared/messaging/contract/requests.ts";
 import { matchChild } from "./child-replies.ts";
@@ -101,14 +101,16 @@ const isProgressReport = ({ parts, replyTo }: InboxItem): boolean =>
   replyTo !== undefined && parts.some((part) => ReplyPart.safeParse(part).data?.state === "working");
 
 /** An agent with threads keeps its senders apart only if the peers that it asks do so too. */
-function warnOfSharedPeer({ launch, session, status }: TurnContext, { from, parts }: InboxItem): void {
-  if (!hasThreads(launch.persona) || !isFromSharedConversation(parts)) return;
+function warnOfSharedPeer({ launch, session, status, transcript }: TurnContext, { from, parts }: InboxItem): void {
+  if (!hasThreads(launch.persona) || !parts.some(({ kind }) => kind === AUTOMATIC_PART)) return;
+  const subject = `peer ${from.id}`;
+  if (!isFromSharedConversation(parts)) return status.warn(subject, undefined);
   const peer = from.id.replace(`${session.me.principal.owner}.`, "");
-  const next = `set conversations in the persona of ${peer} to per-thread, or to shared to accept that`;
-  status.warn(
-    `peer ${from.id}`,
-    `its peer ${peer} has one conversation, so an answer can reveal another sender's text (${next})`,
-  );
+  const next =
+    "set conversations in the peer's persona to per-thread, or to shared to accept that; its next reply ends this warning";
+  const warning = `its peer ${peer} has one conversation, so an answer can reveal another sender's text (${next})`;
+  if (status.get().warning?.includes(warning) !== true) transcript.add("runner", `Warning: ${warning}`);
+  status.warn(subject, warning);
 }
 
 function classify(

@@ -9,7 +9,7 @@ import { AgentFile } from "../files.ts";
 import { readInbox } from "./intake.ts";
 import { keyOf } from "./message-key.ts";
 import { isRequest } from "./parents.ts";
-import { requestOf, sendRefusal } from "./replies.ts";
+import { requestOf, sendNotice, sendRefusal } from "./replies.ts";
 import { type Request, type Store, openStore } from "./store.ts";
 
 /** The inbox counts as empty after this long without a message. */
@@ -38,7 +38,10 @@ export async function declineUnreadMessages(session: Session, store: Store, caus
     notified.add(key);
   };
   const parents = state.parents.splice(0);
-  for (const { key, request, hasWaited } of parents) if (hasWaited === true) notifySender(`parent ${key}`, request);
+  for (const { request, hasWaited } of parents) {
+    const notice = `stopped while it waited for its peers, who may have done part of the work: ${why}`;
+    if (hasWaited === true && request !== undefined) sends.push(sendNotice(session, request, notice).catch(ignore));
+  }
   for (const { key, request, replyFor } of state.unread.splice(0))
     if (replyFor === undefined) notifySender(key, request);
   for (const child of parents.flatMap(({ children }) => children)) {
