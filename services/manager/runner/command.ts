@@ -71,9 +71,11 @@ export function prepareCommand(dir: string, launch: Launch, managerEnv: NodeJS.P
   const args = found.preset === "scripted" ? [runnerProgram("scripted/main", launch.build)] : found.args;
   const presetArgs = (configured?.args ?? []).filter((arg) => !args.includes(arg));
   const line = { file: found.file, args: [...args, ...presetArgs, ...options] };
+  // An A2A agent whose server runs elsewhere has no program.
+  const hasProgram = found.file !== "";
   const command = {
     ...found,
-    ...(user === undefined ? line : inSharedWorkspace(launch.cwd, line, user.gid)),
+    ...(user === undefined || !hasProgram ? line : inSharedWorkspace(launch.cwd, line, user.gid)),
     mcp,
     servers,
     env: {

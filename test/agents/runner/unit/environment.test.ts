@@ -77,3 +77,15 @@ test.each(Object.entries(CLOUDS))("Claude gets the variables of %s only if the u
   expect(claude({ files: { "project/.claude/settings.json": { env: on } } })).toEqual([]);
   expect(received("agent: codex", ALL_CLOUDS, { env: on })).toEqual([]);
 });
+
+test.each([
+  ["", ""],
+  ["command: /usr/bin/env", "/bin/sh"],
+])("under another user, an A2A agent with the field %j runs the program %j", (field, file) => {
+  const home = mkdtempSync(join(tmpdir(), "cotal-environment-"));
+  onTestFinished(() => rmSync(home, { recursive: true }));
+  const { persona } = parsePersona(`---\nagent: a2a\nurl: http://127.0.0.1:9000\n${field}\n---\n`, "billing.md");
+  const user = { uid: process.getuid(), gid: process.getgid(), home };
+  const launch = { persona, cwd: home, user, access: { name: "billing", owner: "u_owner", space: "main" } };
+  expect(prepareCommand(home, launch, { HOME: home }).file).toBe(file);
+});
