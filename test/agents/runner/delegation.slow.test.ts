@@ -1,6 +1,7 @@
 /** A managed agent asks its peers while a request or a workflow waits for it. The test plays the model and the peers. */
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { readOptional } from "../../../services/manager/runner/files.ts";
 import { whenAborted } from "../../../shared/core/async/wait.ts";
 import type { InboxItem, Session } from "../../../shared/sdk/index.ts";
@@ -286,6 +287,31 @@ describe.each(["request", "workflow"])("for a %s", (kind) => {
     await billing.reply("refunded");
     (await agent.nextTurn()).end("Refunded.");
     expect([await result, billing.items]).toEqual(["Refunded.", []]);
+  });
+
+  test("after a crash just before it stores a child, the reply starts no turn, and asking again finds it", async () => {
+    const agent = await startLead();
+    const { answer, caller, billing } = await begin({}, agent);
+    const file = join(agent.dir, "turns.json");
+    const ask = () => call(agent, "cotal_request", { role: billing.name, text: "refund" });
+    process.kill(space.delivery.pid(), "SIGSTOP");
+    void ask().catch(() => undefined);
+    const whileSending = await vi
+      .waitUntil(() => /"unneededChildren":\["req_/.test(readOptional(file)) && readOptional(file), POLL)
+      .finally(() => process.kill(space.delivery.pid(), "SIGCONT"));
+    const question = await billing.next();
+    process.kill(agent.runner.identity.pid, "SIGKILL");
+    await agent.runner.exited;
+    writeFileSync(file, whileSending);
+
+    await billing.session.dm(agent.id, "refunded", { replyTo: question.id });
+    await agent.restart();
+    const result = answer();
+    const again = await agent.nextTurn();
+    await expect.poll(agent.log, POLL).toContain(`Set aside the reply from ${billing.id}`);
+    again.end((await ask()).text);
+    expect([await result, billing.items]).toEqual(["refunded", []]);
+    await expectNoOtherTurn(agent, caller.session);
   });
 
   test("it fails if its conversation is lost while it waits", async () => {

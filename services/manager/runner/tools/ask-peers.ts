@@ -19,6 +19,7 @@ import {
   type RequestTarget,
   isOpenState,
 } from "../../../../shared/messaging/contract/requests.ts";
+import { requestIdFor } from "../../../../shared/messaging/server/request-rows.ts";
 import type { Session } from "../../../../shared/sdk/session/types.ts";
 import { followChild, noteReply, noticeKey } from "../turns/child-replies.ts";
 import { messageKey } from "../turns/message-key.ts";
@@ -134,6 +135,8 @@ function sendRequest(
   assertNotInterrupted(turn);
   return whileSending(host, async () => {
     const inherited = workOf(host, turn) && childOptions(host, turn, question, content, options);
+    if (inherited !== undefined)
+      host.parents.expectChild(requestIdFor(host.session.me.principal, inherited.idempotencyKey));
     const sent = await host.session.request(question.to, content, { ...options, ...inherited });
     host.exchanges.sent(sent.id, turn.nextInExchange());
     recordQuestion(host, turn, sent.id);
@@ -148,7 +151,7 @@ function childOptions(
   { to, isMessage }: Question,
   content: Content,
   options: RequestOptions,
-): RequestOptions {
+): RequestOptions & { readonly idempotencyKey: string } {
   const { request, key, workKey } = turn;
   const keyOf = childKeys.get(turn) ?? createChildKeys(key);
   childKeys.set(turn, keyOf);

@@ -63,6 +63,17 @@ export class Parents {
     return undefined;
   }
 
+  /**
+   * Call before a child is sent. If the runner dies before `addChild`, the child's replies then start no turn. A repeated
+   * turn that asks again gets the result from the delivery service.
+   */
+  expectChild(id: string): void {
+    const { store } = this.#context;
+    if (this.findChild((child) => child.id === id) !== undefined) return;
+    pushBounded(store.state.unneededChildren, id, MAX_UNNEEDED);
+    store.save();
+  }
+
   /** Returns undefined if an earlier attempt at the turn has added this child. */
   addChild(work: Omit<Parent, "children">, child: Child): Parent | undefined {
     const { store } = this.#context;

@@ -166,7 +166,7 @@ export type StoredState = ConversationState & {
   delegations: Delegation[];
   /** Each stays until it ends, so its deadline bounds this list. */
   parents: Parent[];
-  /** The ids of the latest children whose replies are no longer needed. */
+  /** The ids of the latest children whose replies are no longer needed, and of those that are being sent. */
   unneededChildren: string[];
   exchanges: ExchangeCount[];
   /** The files of stored workflow results. */
