@@ -2,6 +2,7 @@
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { readOptional } from "../../../services/manager/runner/files.ts";
 import { signedIn } from "../../../shared/local/signed-in.ts";
 import { readStackRecord } from "../../../shared/local/stack-record.ts";
 import { promptsIn } from "../../support/agents/thread-agent.ts";
@@ -127,7 +128,8 @@ test(
       Promise.all(customers.map(serve)),
       killProcesses(() => promptsIn(cwd).length),
     ]);
-    expect(results.map(({ state, text }) => (state === "answered" ? text.split("\n")[0] : state))).toEqual(
+    const outcomes = results.map(({ state, text }) => (state === "answered" ? text.split("\n")[0] : state));
+    expect(outcomes, `refused tool calls:\n${readOptional(join(cwd, "errors.jsonl"))}`).toEqual(
       customers.map(({ fate, plan }) => (fate === "answered" ? answerOf(plan) : fate)),
     );
 

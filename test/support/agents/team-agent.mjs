@@ -1,7 +1,7 @@
 /**
  * An ACP agent whose requests are plans in JSON. It asks a peer for each of a plan's parts, and answers with the plan's
  * name and the parts' results. Like a weak model, it ignores Cotal's headings, and writes something in every turn. It logs
- * each prompt to `prompts.jsonl`.
+ * each prompt to `prompts.jsonl`, and each refused tool call to `errors.jsonl`.
  */
 import { randomUUID } from "node:crypto";
 import { appendFileSync, existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
@@ -13,7 +13,11 @@ const tools = new Map();
 function open({ sessionId = randomUUID(), mcpServers }) {
   const [_bridge, socket, thread] = mcpServers[0].args;
   const callTool = toolCaller(socket, thread);
-  tools.set(sessionId, async (name, args) => JSON.parse((await callTool(name, args)).text.replace(/^[^{].*/, "{}")));
+  tools.set(sessionId, async (name, args) => {
+    const { ok, text } = await callTool(name, args);
+    if (!ok) appendFileSync("errors.jsonl", `${JSON.stringify({ name, args, text })}\n`);
+    return text.startsWith("{") ? JSON.parse(text) : {};
+  });
   return { sessionId };
 }
 

@@ -5,6 +5,8 @@
 import { hasThreads } from "../../../../shared/agents/files/persona.ts";
 import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
 import { dotForm } from "../../../../shared/core/contract/principals.ts";
+import { RESTART_MS } from "../../../../shared/endpoints/client/restart-wait.ts";
+import { retryTransient } from "../../../../shared/endpoints/client/transient.ts";
 import { EndpointName } from "../../../../shared/endpoints/contract/wire/names.ts";
 import type { Agent, AgentPermissions } from "../../../../shared/mcp/tool.ts";
 import { resolveRecipient } from "../../../../shared/messaging/client/publish/recipient.ts";
@@ -35,7 +37,9 @@ export function toolAgent(host: ToolHost, permissions: AgentPermissions): Agent 
       afterWaiting: (id, waitedMs) => (countWait(host, id, waitedMs) ? WAIT_BY_ENDING : undefined),
     },
     permissions,
-    resolveRecipient: async (who) => dotForm(await resolveRecipient(host.session, who)),
+    // A model that gets an error may answer without its peer, so the lookup outlasts a restart of the delivery service.
+    resolveRecipient: async (who) =>
+      dotForm(await retryTransient(() => resolveRecipient(host.session, who), host.stopping, RESTART_MS)),
   };
 }
 

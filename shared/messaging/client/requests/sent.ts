@@ -2,6 +2,8 @@
 import { badRequest } from "../../../core/contract/errors.ts";
 import { isObject } from "../../../core/contract/json.ts";
 import { type RandomBytes, dotForm, generateNonce } from "../../../core/contract/principals.ts";
+import { RESTART_MS } from "../../../endpoints/client/restart-wait.ts";
+import { retryTransient } from "../../../endpoints/client/transient.ts";
 import type { Session } from "../../../sdk/session/types.ts";
 import { type Part, checkParts, text } from "../../contract/parts.ts";
 import { type RequestStatus, statusOfReport } from "../../contract/request-status.ts";
@@ -49,7 +51,7 @@ export function createRequestSender({ session, link, follow, random }: SenderOpt
   const sendNow = async (target: RequestTarget, content: Content, options: RequestOptions): Promise<SentRequest> => {
     const { thread, schema, timeoutMs, traceparent, files = [], idempotencyKey: key = generateNonce(random) } = options;
     const parts = partsOf(content);
-    const to = await resolveTarget(session(), target);
+    const to = await retryTransient(() => resolveTarget(session(), target), link.closing, RESTART_MS);
     const [{ name }, parent] = [session().me, refOf(options.parent)];
     const args = parseArgs({ op: "send", key, to, parts, name, thread, schema, timeoutMs, parent, traceparent });
     const uploaded = await uploadAll(session(), files, to);
