@@ -158,6 +158,19 @@ describe.each(["request", "workflow"])("for a %s", (kind) => {
     expect(await answer()).toBe("Paid and sent.");
   });
 
+  test("a message to a peer whose reply is still unread is no thanks", async () => {
+    const { answer, billing, turn } = await begin();
+    await call(lead, "cotal_dm", { to: billing.name, text: "paid?" });
+    const { id } = await billing.reply("paid");
+    await expect.poll(() => readOptional(join(lead.dir, "turns.json")), POLL).toContain(id);
+    await call(lead, "cotal_dm", { to: billing.name, text: "when?" });
+    turn.end("I have asked.");
+    (await lead.nextTurn()).end("Still waiting.");
+    await billing.reply("Monday");
+    (await lead.nextTurn()).end("Paid on Monday.");
+    expect(await answer()).toBe("Paid on Monday.");
+  });
+
   async function afterOneReply(...parts) {
     const begun = await begin();
     await call(lead, "cotal_dm", { to: begun.billing.name, text: "paid?" });

@@ -66,7 +66,11 @@ export async function sendToPeer(
   const { children = [] } = host.parents.get(work.key) ?? {};
   if (isReply(turn, children, peer, replyTo))
     return { ...(await sendMessage(host, to, text, replyTo)), next: Advice.Reply };
-  const lastReply = children.findLast(({ reply }) => peer !== undefined && reply?.from === peer)?.reply;
+  const isRead = ({ id, isAwaited }: Child): boolean =>
+    !isAwaited || turn.inputs.some(({ replyFor }) => replyFor?.child === id);
+  const lastReply = children.findLast(
+    (child) => peer !== undefined && child.reply?.from === peer && isRead(child),
+  )?.reply;
   const question = { to, isMessage: true, mayBeThanks: lastReply?.needsInput === false };
   try {
     const destination = destinationOf(to);

@@ -50,7 +50,7 @@ export type Child = {
   readonly at: number;
   /** Set if the model sent it as a message. The peer then gets it even if the parent is answered first. */
   readonly isMessage: boolean;
-  /** Set for a message to a peer that has already answered. It can be a further question, or only thanks. */
+  /** Set for a message to a peer whose answer the model has read. It can be a further question, or only thanks. */
   readonly mayBeThanks: boolean;
   /** True until the model has read how the child ended. */
   isAwaited: boolean;
