@@ -52,6 +52,7 @@ describe("two members that ask each other through publications", () => {
   async function startPair({ forwards = false, holdAt = Infinity, fields = [] as string[], flags = [] as string[] }) {
     const names = [`ping${(count += 1)}`, `pong${count}`];
     const parents: string[] = [];
+    let waitingLevels = 0;
     const servers = await Promise.all(
       names.map(async (name, index) => {
         const server = await startA2aServer();
@@ -60,7 +61,9 @@ describe("two members that ask each other through publications", () => {
           const next = Number(level) + 1;
           parents.push(metadata[PARENT]);
           const forwarded = forwards ? { [PARENT]: metadata[PARENT] } : {};
-          return askPublication(names[1 - index], next === holdAt ? "hold" : `relay ${next}`, forwarded);
+          waitingLevels += 1;
+          const asking = askPublication(names[1 - index], next === holdAt ? "hold" : `relay ${next}`, forwarded);
+          return asking.finally(() => (waitingLevels -= 1));
         };
         space.writePersona(name, "agent: a2a", `url: ${server.url}`, ...fields);
         await space.agents.spawn({ persona: name, name });
@@ -74,6 +77,7 @@ describe("two members that ask each other through publications", () => {
       names,
       parents,
       executions,
+      waitingLevels: () => waitingLevels,
       cancels: () => servers[0].seen.cancels + servers[1].seen.cancels,
       start: (options = {}) => send(names[0], "relay 1", options),
       expectBothServe: async () => {
@@ -119,14 +123,18 @@ describe("two members that ask each other through publications", () => {
   });
 
   test("with the parent forwarded, all stop when the root is cancelled or expires", async () => {
-    const { executions, cancels, start, expectBothServe, despawn } = await startPair({ forwards: true, holdAt: 6 });
+    const pair = await startPair({ forwards: true, holdAt: 6 });
+    const { executions, waitingLevels, cancels, start, expectBothServe, despawn } = pair;
     const root = await start();
     await expect.poll(executions, POLL).toContain("hold");
     expect(await root.cancel()).toMatchObject({ state: "cancelled", usage: { requests: 6 } });
     await expect.poll(cancels, POLL).toBe(6);
 
+    // All levels expire at once, so one can end by itself before it is cancelled. Only `hold` never ends by itself.
     expect(await (await start({ timeoutMs: 3000 })).result()).toMatchObject({ state: "expired" });
-    await expect.poll(() => executions().length - cancels(), POLL).toBe(0);
+    await expect.poll(waitingLevels, POLL).toBe(0);
+    const newHolds = executions().filter((text) => text === "hold").length - 1;
+    await expect.poll(cancels, POLL).toBeGreaterThanOrEqual(6 + newHolds);
     await expectBothServe();
     await despawn();
   });
