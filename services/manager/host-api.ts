@@ -139,6 +139,8 @@ const OPERATIONS = {
   control: [Agent.extend({ action: shape.ControlAction, by: text }), shape.AgentInfo, WAITS],
   steer: [Agent.extend({ ...SteerArgs.omit({ agent: true }).shape, from: text }), SteerAnswer, WAITS],
   despawn: [Agent.extend({ by: text, reason: text }), shape.AgentInfo, WAITS],
+  /** Has its own name because an older manager would ignore the `drainMs` of `despawn`. */
+  drain: [Agent.extend({ by: text, reason: text, drainMs: z.int().min(0) }), shape.AgentInfo, WAITS],
   turn: TURN,
   /** Has its own name because an older manager would ignore the `files` of `turn`. */
   turnWithFiles: TURN,

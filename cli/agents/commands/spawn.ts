@@ -7,6 +7,7 @@ import { checkedWorkspace, localDirectories } from "../project.ts";
 import { localWorkspace } from "../../core/connection/project-notices.ts";
 import { enterProject } from "../../core/connection/project-space.ts";
 import { parseCommaList } from "../../core/exit.ts";
+import { lifetimeOption } from "../../core/json-argument.ts";
 import { patternArgument } from "../../messaging/channel-names.ts";
 import { examples } from "../../core/output/help.ts";
 import { oneLine } from "../../core/output/text.ts";
@@ -14,7 +15,9 @@ import { type Invocation, handle } from "../../program.ts";
 import { sendTranscript } from "../resume.ts";
 
 type SpawnOptions = Omit<SpawnArgs, "persona"> & { readonly id?: string };
-type DespawnOptions = Omit<DespawnArgs, "agent">;
+type DespawnOptions = Pick<DespawnArgs, "reason" | "force"> & { readonly drain?: number | true };
+
+const DEFAULT_DRAIN_MS = 10 * 60_000;
 
 export function registerSpawn(program: Command): void {
   const command = program
@@ -67,6 +70,12 @@ export function registerDespawn(program: Command): void {
   const command = program
     .command("despawn <agents...>")
     .description("Stop agents for good and free their names. Branches and uncommitted work are kept.")
+    .addHelpText("after", examples("despawn reviewer", "despawn triage --drain 2m"))
+    .option(
+      "--drain [duration]",
+      "let each finish its work first, for at most this long (default: 10m)",
+      lifetimeOption("--drain"),
+    )
     .option("--reason <text>", "recorded, and shown by cotal ps --all")
     .option("--force", "revoke the agent and free its name even if its manager does not answer");
   handle<DespawnOptions>(command, despawn);
@@ -74,10 +83,11 @@ export function registerDespawn(program: Command): void {
 
 async function despawn(invocation: Invocation<DespawnOptions>, ...names: string[]): Promise<void> {
   const { options, out } = invocation;
+  const drainMs = options.drain === true ? DEFAULT_DRAIN_MS : options.drain;
   const results = await withAgents(invocation, (agents) =>
     Promise.allSettled(
       names.map(async (name) => {
-        const agent = await agents.despawn(name, { reason: options.reason, force: options.force });
+        const agent = await agents.despawn(name, { reason: options.reason, force: options.force, drainMs });
         out.item(agentItem(agent), `Despawned ${agent.name}.`);
       }),
     ),

@@ -30,7 +30,9 @@ import {
   writeRequest,
 } from "./context.ts";
 import { currentLifecycle } from "./lifecycles.ts";
+import { moveRequest } from "./move.ts";
 import { mayAnswer, readReply } from "./replies.ts";
+import { markSent } from "./send.ts";
 import { announceChange, endRequest, settle } from "./settle.ts";
 import { advance } from "./threads.ts";
 import { addChild, readChildren } from "./tree.ts";
@@ -44,7 +46,10 @@ export async function handleRequest(
   if (args.op === "task-get" || args.op === "task-put" || args.op === "task-list")
     return handleA2aTask(context, args, { ...caller.principal, uid: lifecycleOf(context, caller) });
   if (args.op === "send") return reportWithReply(context, await advance(context, await create(context, args, caller)));
-  if ("messageId" in args) return reportOf(await checkAsRecipient(context, args, caller));
+  if ("messageId" in args) {
+    const checked = await checkAsRecipient(context, args, caller);
+    return args.op === "check" && args.handBack === true ? handBack(context, checked, caller) : reportOf(checked);
+  }
 
   let request = (await readRequest(context, caller.principal, args.id))?.value;
   if (request?.sender.uid !== lifecycleOf(context, caller)) throw unknownRequest();
@@ -130,14 +135,21 @@ async function checkAsRecipient(
   const stored = await readRequestByRef(context, ref);
   if (stored === undefined || !(await mayAnswer(context, stored, agent))) throw unknownRequest();
   if (usage !== undefined) await annotateRequest(context, stored, (current) => withUsage(current, agent, usage));
-  // The recipient has the message, even if the row does not show yet that it was sent.
-  const request = await advance(context, { ...stored, unsent: undefined });
+  // The recipient has the message, even if the row does not show yet that it was sent. After a move, it may have the old one.
+  const asReceived = (row: RequestRow): Partial<RequestRow> => (row.moves === undefined ? markSent(row) : {});
+  const request = await advance(context, { ...stored, ...asReceived(stored) });
   const hasBegun = request.agent === agent && request.agentUid === agentUid;
   if (op === "check" || request.end !== undefined || hasBegun) return request;
-  const { row } = await changeRequest(context, request, () => ({ agent, agentUid, unsent: undefined }));
+  const { row } = await changeRequest(context, request, (current) => ({ agent, agentUid, ...asReceived(current) }));
   // The agent gets the state in this reply.
   await announceChange(context, { ...row, agent: undefined });
   return row;
+}
+
+async function handBack(context: RequestContext, request: RequestRow, caller: Caller): Promise<RequestReport> {
+  const holder = { address: dotForm(caller.principal), uid: caller.uid };
+  const moved = request.end === undefined ? await moveRequest(context, request, holder) : undefined;
+  return moved === undefined ? reportOf(request) : { ...reportOf(await advance(context, moved)), isHandedBack: true };
 }
 
 function reportOf({ id, to, thread = id, expiresAt, schema, agent, end }: RequestRow): RequestReport {

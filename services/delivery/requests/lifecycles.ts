@@ -5,6 +5,8 @@ import type { RequestContext } from "./context.ts";
 
 type Lifecycle = { readonly uid: string; readonly role: string | undefined };
 
+const PAGE_ROWS = 256;
+
 /** `address` is `owner.actor`. With `uid`, returns only that lifecycle. */
 async function activeLifecycles(context: RequestContext, address: string, uid?: string): Promise<Lifecycle[]> {
   const acl = bucketOf(context, "acl");
@@ -28,6 +30,21 @@ export async function holdsRole(
   uid?: string,
 ): Promise<boolean> {
   return context.isOpen || (await activeLifecycles(context, address, uid)).some((each) => each.role === role);
+}
+
+/** Without a ledger, no other holder is known. */
+export async function hasOtherHolder(
+  context: RequestContext,
+  role: string,
+  { address, uid }: { readonly address: string; readonly uid: string | undefined },
+): Promise<boolean> {
+  if (context.isOpen) return false;
+  const isSame = (key: string): boolean =>
+    uid === undefined ? key.startsWith(`${address}.`) : key === `${address}.${uid}`;
+  const page = { filter: "*.*.*", cursor: 1, limit: PAGE_ROWS, via: "leader" } as const;
+  for await (const { key, value } of bucketOf(context, "acl").scan(AclRow, page))
+    if (value.role === role && !isSame(key)) return true;
+  return false;
 }
 
 /** Returns undefined unless exactly one actor has the address. */

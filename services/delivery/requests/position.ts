@@ -19,6 +19,18 @@ export function positionOf(
   return { stream: names.dm, filter: subjects.inst(principal(owner, actor), sender), after: after.dm };
 }
 
+/** The id by which the broker detects a duplicate. A request that has moved is not a duplicate of its earlier message. */
+export const storedIdOf = ({ messageId, moves }: RequestRow): string =>
+  moves === undefined ? messageId : `${messageId}.${moves}`;
+
+/** Whether the request is in its role's queue, or about to be. A message stays there until a holder acknowledges it. */
+export async function isInRoleQueue(context: RequestContext, request: RequestRow): Promise<boolean> {
+  const { route, unsent } = request;
+  if (route === undefined || "agent" in route) return false;
+  if (unsent !== undefined) return true;
+  return (await findMessage(context, positionOf(context, request, route), storedIdOf(request))) !== undefined;
+}
+
 /** Returns the message's sequence. */
 export async function findMessage(
   { store }: RequestContext,

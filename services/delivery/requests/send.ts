@@ -13,7 +13,7 @@ import { REQUEST_PART, type RequestPart, type RequestTarget } from "../../../sha
 import type { RequestRow, ThreadRow } from "../../../shared/messaging/server/request-rows.ts";
 import { type RequestContext, changeRequest } from "./context.ts";
 import { exists, holdsRole } from "./lifecycles.ts";
-import { findMessage, positionOf } from "./position.ts";
+import { findMessage, positionOf, storedIdOf } from "./position.ts";
 import { SENDER_RETIRED, endRequest, removeFromRoleQueue } from "./settle.ts";
 
 /** Does nothing if the message has been sent. */
@@ -29,20 +29,30 @@ export async function sendRequest(
   }
   const chosen = await chooseRoute(context, request, thread);
   const routed = await changeRequest(context, request, ({ route }) => (route === undefined ? chosen : undefined));
-  const { route, unsent, messageId } = routed.row;
+  const { route, unsent, moves } = routed.row;
   if (route === undefined || unsent === undefined) return routed.row;
 
   const position = positionOf(context, routed.row, route);
-  let seq = routed.isChanged ? undefined : await findMessage(context, position, messageId);
+  const msgId = storedIdOf(routed.row);
+  let seq = routed.isChanged ? undefined : await findMessage(context, position, msgId);
   if (seq === undefined) {
-    const payload = encodeJson(messageOf(context, routed.row, route, unsent, thread?.conversation));
+    const payload = encodeJson(
+      messageOf(context, routed.row, route, unsent, thread?.conversation ?? routed.row.conversation),
+    );
     const writer = createWriter({ nc: await context.front() });
-    ({ seq } = await writer.append(position.stream, position.filter, payload, { msgId: messageId }));
+    ({ seq } = await writer.append(position.stream, position.filter, payload, { msgId }));
   }
-  const { row } = await changeRequest(context, request, () => ({ unsent: undefined, seq }));
+  const { row } = await changeRequest(context, request, (current) =>
+    current.moves === moves ? { ...markSent(current), seq } : undefined,
+  );
   if (row.end?.state === "cancelled") await removeFromRoleQueue(context, { ...row, seq });
   return row;
 }
+
+export const markSent = ({ to, unsent, content = unsent }: RequestRow): Partial<RequestRow> => ({
+  unsent: undefined,
+  content: "role" in to ? content : undefined,
+});
 
 /** A follow-up to a role goes directly to the holder that has the conversation. */
 async function chooseRoute(

@@ -16,7 +16,8 @@ import type { RequestUpdate } from "../../../shared/messaging/contract/requests.
 import type { RequestEnd, RequestRow } from "../../../shared/messaging/server/request-rows.ts";
 import { type RequestContext, changeRequest, readRequestByRef } from "./context.ts";
 import { currentLifecycle, exists } from "./lifecycles.ts";
-import { findMessage, positionOf } from "./position.ts";
+import { holderOf, moveRequest } from "./move.ts";
+import { isInRoleQueue } from "./position.ts";
 import { type Reply, endOf, mayAnswer, readReply, usageIn } from "./replies.ts";
 import { readChildren } from "./tree.ts";
 import { withUsage } from "./usage.ts";
@@ -28,7 +29,10 @@ const NO_RECIPIENT = "the agent that it was sent to has been retired, or does no
 const AGENT_RETIRED = "the agent that worked on it has been retired";
 export const SENDER_RETIRED = "its sender was retired";
 
-/** Ends the request if it has been answered in time, has expired, can no longer be answered, or is no longer needed. */
+/**
+ * Ends the request if it has been answered in time, has expired, can no longer be answered, or is no longer needed. If its
+ * holder has been retired and the role has another, it makes the request unsent instead.
+ */
 export async function settle(context: RequestContext, request: RequestRow): Promise<RequestRow> {
   if (request.end !== undefined) return request;
   // These are read first, so that the search finds every reply from before.
@@ -48,20 +52,23 @@ export async function settle(context: RequestContext, request: RequestRow): Prom
   if (hasExpired) return endRequest(context, request, { state: "expired", at: request.expiresAt });
   const at = Date.now();
   if (unneeded !== undefined) return endRequest(context, request, { state: "cancelled", at, reason: unneeded });
-  if (unanswerable !== undefined) return endRequest(context, request, { state: "failed", at, reason: unanswerable });
+  if (unanswerable !== undefined) {
+    const holder = holderOf(request);
+    const moved = holder && (await moveRequest(context, request, holder));
+    return moved ?? endRequest(context, request, { state: "failed", at, reason: unanswerable });
+  }
   if (request.unsent !== undefined || searchedTo - request.after.dm < LONG_SEARCH) return request;
   return (await changeRequest(context, request, ({ after }) => ({ after: { ...after, dm: searchedTo } }))).row;
 }
 
 async function whyUnanswerable(context: RequestContext, request: RequestRow): Promise<string | undefined> {
-  const { to, recipientUid, agent, agentUid, messageId } = request;
+  const { to, recipientUid, agent, agentUid } = request;
   const route = request.route ?? (recipientUid === undefined ? undefined : to);
   if (route === undefined) return undefined;
   if ("agent" in route) return (await exists(context, route.agent, recipientUid)) ? undefined : NO_RECIPIENT;
   if (agent === undefined || (await exists(context, agent, agentUid))) return undefined;
   // A request that is still in the role's queue goes to another holder. One that waited for its children has left it.
-  const seq = await findMessage(context, positionOf(context, request, route), messageId);
-  return seq === undefined ? AGENT_RETIRED : undefined;
+  return (await isInRoleQueue(context, request)) ? undefined : AGENT_RETIRED;
 }
 
 /** A request reads its ancestors itself, so that no agent can start on it once one of them has been given up. */
@@ -90,6 +97,7 @@ export async function endRequest(
     ...(reply && withUsage(current, reply.message.from.id, usageIn(reply))),
     end,
     unsent: undefined,
+    content: undefined,
   }));
   if (!isChanged) return row;
   context.telemetry.onEnded(end.state);

@@ -32,6 +32,10 @@ export type FinalState = z.infer<typeof FinalState>;
 const End = AgentEnd.extend({ state: FinalState, code: z.enum(ErrorCode).optional(), next: z.string().optional() });
 export type End = z.infer<typeof End>;
 
+/** `until` is when the agent ends at the latest. */
+const Drain = z.object({ by: z.string(), reason: z.string(), until: z.number() });
+export type Drain = z.infer<typeof Drain>;
+
 const StoredPersona = z.custom<Persona>((value) => typeof value === "object" && value !== null);
 
 /** A `FallbackChain` as it was at the spawn, and the agent's position in it. Position 0 is its own persona. */
@@ -99,6 +103,8 @@ const AgentRecord = z.object({
   runEndedAt: z.number().optional(),
   /** The actor of another run, such as a fork, that last gave the agent a turn. */
   adoptedBy: z.string().optional(),
+  /** Once set, the agent only finishes its work, and then ends. */
+  drain: Drain.optional(),
   /** Once set, the agent is only ever cleaned up. */
   end: End.optional(),
 });

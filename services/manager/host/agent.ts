@@ -10,6 +10,7 @@ import { readStatus } from "../runner/files.ts";
 import type { AgentRecord, End } from "./agent-files.ts";
 import type { HostContext } from "./context.ts";
 import { currentPersona, fallbackName, fallbackNotes } from "./fallback.ts";
+import { isServing } from "./serving.ts";
 import { keptUntil } from "./run-agents/limits.ts";
 import { sandboxOf } from "../../../shared/agents/sandbox/settings.ts";
 import { unreportedCost } from "../../../shared/agents/contract/usage.ts";
@@ -105,7 +106,7 @@ export class Agent {
   }
 
   info(): AgentInfo {
-    const { name, owner, goal, personaVersion, restarts, spawnedAt, uids, worktree, end } = this.record;
+    const { name, owner, goal, personaVersion, restarts, spawnedAt, uids, worktree, end, drain } = this.record;
     const persona = currentPersona(this.record);
     const runner = this.process?.exit === undefined ? this.process?.runner : undefined;
     const status = runner?.status() ?? readStatus(this.directory);
@@ -116,9 +117,12 @@ export class Agent {
       actor: this.record.actor,
       uid: uids.at(-1),
       state: this.#state(),
+      serving: isServing(this.record, this.readyRunner?.status()),
+      drainsUntil: end === undefined ? drain?.until : undefined,
       detail:
         this.problem ??
         failedStarts?.cause ??
+        this.#drainDetail() ??
         this.#standbyDetail() ??
         (end === undefined
           ? [status.reason ?? status.failure?.message, status.warning, ...fallbackNotes(this.record)]
@@ -154,6 +158,13 @@ export class Agent {
     };
   }
 
+  #drainDetail(): string | undefined {
+    const { drain, end } = this.record;
+    if (drain === undefined || end !== undefined) return undefined;
+    const work = this.readyRunner?.status().state === "waiting" ? "work that waits for a person" : "its work";
+    return `finishing ${work}; it ends by ${new Date(drain.until).toISOString().slice(0, 19)}Z`;
+  }
+
   #standbyDetail(): string | undefined {
     if (this.record.standby !== "on") return undefined;
     if (this.record.standsByForTurn !== true) return "stopped until its pools have work";
@@ -172,7 +183,7 @@ export class Agent {
   }
 
   #state(): AgentState {
-    if (this.record.end !== undefined) return "stopping";
+    if (this.record.end !== undefined || this.record.drain !== undefined) return "stopping";
     if (this.record.standby === "on") return this.isStoppedAndSuspended ? "paused" : "idle";
     const state = this.readyRunner?.status().state;
     if (state !== undefined && state !== "stopped") return state;

@@ -17,6 +17,7 @@ import type { Agent } from "./agent.ts";
 import type { HostedAgents } from "./agents.ts";
 import { agentIdOf } from "./claims.ts";
 import type { HostContext } from "./context.ts";
+import { beginDrain } from "./drain.ts";
 import { currentPersona, withoutSwitches } from "./fallback.ts";
 import { keepAwakeDuringWork, needsMachineAwake } from "./keep-awake.ts";
 import type { AssignmentHosting } from "../assignments/hosting.ts";
@@ -103,6 +104,12 @@ export function hostOperations(
       agent?.end({ state: "stopped", by, reason });
       await agent?.until(() => agent.isRemoved, WAIT_MS);
       return find(agents, agentId)?.info ?? throwEnded(agents, agentId);
+    },
+    drain: async (args) => {
+      const agent = agents.get(args.agentId);
+      if (agent !== undefined) beginDrain(agent, args);
+      await agent?.until(() => agent.isRemoved, WAIT_MS);
+      return find(agents, args.agentId)?.info ?? throwEnded(agents, args.agentId);
     },
     turn: (args) => runTurn(neededForTurn(agents, args.agentId), args),
     turnWithFiles: (args) => runTurn(neededForTurn(agents, args.agentId), args),

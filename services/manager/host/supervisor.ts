@@ -26,6 +26,7 @@ import type { AgentRecord, End } from "./agent-files.ts";
 import type { Agent } from "./agent.ts";
 import { withdrawStaleApprovals } from "./approvals.ts";
 import { advanceLaunch, advanceName, reclaimName } from "./claims.ts";
+import { finishDrain } from "./drain.ts";
 import { currentPersona } from "./fallback.ts";
 import { skipFailedFallback } from "./fallback-switch.ts";
 import { adoptProcess, notifySenders, startProcess, stopProcess } from "./processes.ts";
@@ -48,16 +49,19 @@ const credentialOf = (record: AgentRecord) => ({
   secretDigest: record.secretDigest,
 });
 
+const isLeaving = ({ record }: Agent): boolean => record.end !== undefined || record.drain !== undefined;
+
 /** Resolves when the agent has been removed or the space closes. Never rejects. */
 export async function supervise(agent: Agent): Promise<void> {
   const { closing, log } = agent.context;
   let failures = 0;
   while (!closing.aborted && !agent.isRemoved) {
-    const { end, restart } = agent.record;
+    const { end, restart, drain } = agent.record;
     try {
       await adoptProcess(agent);
-      if (end === undefined) await run(agent).catch((thrown: unknown) => failIfNew(agent, toCotalError(thrown)));
-      else await remove(agent, end);
+      if (end !== undefined) await remove(agent, end);
+      else if (drain !== undefined) await finishDrain(agent, drain);
+      else await run(agent).catch((thrown: unknown) => failIfNew(agent, toCotalError(thrown)));
       failures = 0;
     } catch (thrown) {
       if (closing.aborted) return;
@@ -68,7 +72,7 @@ export async function supervise(agent: Agent): Promise<void> {
       if (agent.process === undefined)
         agent.failedStarts = { count: (agent.failedStarts?.count ?? 0) + 1, cause: err.message };
       await agent.until(
-        () => agent.record.end !== end || agent.record.restart !== restart,
+        () => agent.record.end !== end || agent.record.restart !== restart || agent.record.drain !== drain,
         backoffDelay(BACKOFF, failures),
       );
       failures += 1;
@@ -120,7 +124,7 @@ async function standBy(agent: Agent): Promise<void> {
   agent.problem = undefined;
   agent.failedStarts = undefined;
   const recheckMs = agent.record.automaticStandby === undefined ? RECHECK_MS : AUTOMATIC_STANDBY_RECHECK_MS;
-  await agent.until(() => agent.record.standby !== "on" || agent.record.end !== undefined, recheckMs);
+  await agent.until(() => agent.record.standby !== "on" || isLeaving(agent), recheckMs);
 }
 
 /** Enrols a new agent, or checks an existing one. Returns its lifecycle UID, or `undefined` if it has been revoked. */
@@ -185,13 +189,13 @@ async function launch(agent: Agent): Promise<void> {
   // That takes seconds, so it is skipped for an agent that was only stopped while idle.
   if (launches > 0 && agent.record.standby === undefined)
     await agent.context.identities.takeOver(credentialOf(agent.record));
-  if (agent.record.end === undefined) await startProcess(agent);
+  if (!isLeaving(agent)) await startProcess(agent);
 }
 
 async function monitor(agent: Agent): Promise<void> {
   const { process, context } = agent;
   const isToldToStop = (): boolean =>
-    agent.record.end !== undefined || agent.record.restart !== undefined || agent.record.standby === "on";
+    isLeaving(agent) || agent.record.restart !== undefined || agent.record.standby === "on";
   const isInterrupted = (): boolean => isToldToStop() || process?.exit !== undefined;
   await agent.until(() => isInterrupted() || process?.isReady === true, RECHECK_MS);
   if (process?.isReady === true && !agent.record.hasBeenReady) {

@@ -34,7 +34,9 @@ export async function runTurn(agent: Agent, args: HostArgs<"turn">): Promise<Hos
     args,
     Math.max(MIN_WAIT_MS, Math.min(args.waitMs, permitEndsAt - Date.now())),
   );
-  if (agent.record.end !== undefined) throw agentDownError(name, agent.record.end.reason);
+  // The end of this turn may be what has completed a drain.
+  const isFinishedInDrain = outcome !== undefined && agent.record.drain !== undefined;
+  if (agent.record.end !== undefined && !isFinishedInDrain) throw agentDownError(name, agent.record.end.reason);
   if (outcome !== undefined) return untilCounted(agent).then(() => resultOf(name, outcome));
   if (Date.now() < permitEndsAt) return null;
   await cancelTurn(agent, args.turnId);

@@ -172,6 +172,8 @@ async function despawn(context: RoutingContext, caller: Caller, args: shape.Desp
   const cause = { by: dotForm(caller.principal), reason: args.reason ?? "despawned" };
   try {
     const { agentId, info } = await locateForChange(context, caller, args.agent);
+    const { drainMs } = args;
+    if (drainMs !== undefined) return await context.fleet.call(info.manager, "drain", { agentId, ...cause, drainMs });
     return await context.fleet.call(info.manager, "despawn", { agentId, ...cause });
   } catch (thrown) {
     if (args.force !== true || !(isTransient(thrown) || isCode(thrown, ErrorCode.NotFound))) throw thrown;

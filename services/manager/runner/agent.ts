@@ -18,6 +18,7 @@ import { AgentFile } from "./files.ts";
 import { standbyControl } from "./standby.ts";
 import { openToolSocket } from "./tools/socket.ts";
 import { notAcceptedError, senderFilter } from "../../../shared/messaging/contract/accept-from.ts";
+import { drainControl } from "./turns/drain.ts";
 import { createExchanges } from "./turns/exchanges.ts";
 import { admit, readInbox } from "./turns/intake.ts";
 import { hasRequestEnded } from "./turns/message-work.ts";
@@ -96,6 +97,7 @@ export async function driveAgent(runner: RunnerContext, child: Child | undefined
   return {
     ...turnControls(context, scheduler),
     prepareStandby: standbyControl(context, scheduler, driver),
+    drain: drainControl(context, scheduler),
     activity: () => scheduler.running.recentWork() ?? { calls: [], text: "" },
     ...("write" in driver ? terminalControls(context, scheduler, driver as TerminalDriver) : {}),
   };

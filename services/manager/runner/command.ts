@@ -2,6 +2,7 @@
 import { mkdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { ACCESS_VARIABLE } from "../../../shared/identity/client/managed-agent.ts";
+import { RUNNER_SOCKET_VARIABLE } from "../../../shared/identity/contract/program-link.ts";
 import { nodeProgram } from "../../../shared/core/node-program.ts";
 import type { AgentCommand, Launch } from "./control/protocol.ts";
 import { agentEnvironment } from "../../../shared/agents/programs/environment.ts";
@@ -84,7 +85,10 @@ export function prepareCommand(dir: string, launch: Launch, managerEnv: NodeJS.P
       ...fixedDirectoryEnvironment(found.preset),
       COTAL_AGENT_NAME: access.name,
       ...(driver === "program"
-        ? { [ACCESS_VARIABLE]: join(dir, user === undefined ? AgentFile.Access : AgentFile.ProgramAccess) }
+        ? {
+            [ACCESS_VARIABLE]: join(dir, user === undefined ? AgentFile.Access : AgentFile.ProgramAccess),
+            [RUNNER_SOCKET_VARIABLE]: agentSocketPath(dir, launch, "sdk"),
+          }
         : { COTAL_MCP_SOCKET: mcpSocket }),
       ...(driver === "terminal"
         ? { COTAL_MCP_CONFIG: write("mcp.json", JSON.stringify({ mcpServers: { cotal: mcp, ...named } })) }

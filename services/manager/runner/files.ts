@@ -44,7 +44,7 @@ function socketDirectory(dir: string): string {
 export const socketPath = (dir: string, name: "control" | "mcp"): string => join(socketDirectory(dir), `${name}.sock`);
 
 /** The path of a socket that the agent program connects to. A sandbox sees these, but not the control socket. */
-export function agentSocketPath(dir: string, { persona }: Launch, name: "mcp" | "net" | "env"): string {
+export function agentSocketPath(dir: string, { persona }: Launch, name: "mcp" | "net" | "env" | "sdk"): string {
   const directory = socketDirectory(dir);
   return join(sandboxOf(persona) === undefined ? directory : join(realPath(directory), "box"), `${name}.sock`);
 }

@@ -13,6 +13,7 @@ import { serveControl, toFailure } from "./control/socket.ts";
 import { lastOutput, startChild } from "./drivers/child.ts";
 import { parseOwn, socketPath } from "./files.ts";
 import { PRESETS, presetWarnings } from "../../../shared/agents/programs/presets.ts";
+import { openProgramLink } from "./program-link.ts";
 import type { ProgramTurns } from "./program-turns.ts";
 import { openStatus } from "./status.ts";
 import { openTranscript } from "./transcript.ts";
@@ -52,6 +53,7 @@ async function run(dir: string, input: RunnerInput): Promise<void> {
     console.error(error);
   });
 
+  context.status.set({ canDrain: true });
   const controls = deferred<Controls>();
   await serveControl(socketPath(dir, "control"), dispatch(context, controls.promise, stop));
   const { startMs } = context.timings;
@@ -79,14 +81,19 @@ async function startAgent(context: RunnerContext): Promise<Controls> {
     context.status.warn(warning, warning);
   await Promise.all([superviseSandbox(context), serveServerSettings(context)]);
   context.stopping.throwIfAborted();
+  if (context.preset.driver === "program") return startProgram(context);
   const needsChild = context.preset.driver !== "terminal" && context.command.file !== "";
   const child = needsChild ? await startChild(context) : undefined;
-  if (context.preset.driver === "program") {
-    context.status.set({ state: "idle" });
-    return programControls(context);
-  }
   const { driveAgent } = await import("./agent.ts");
   return driveAgent(context, child);
+}
+
+async function startProgram(context: RunnerContext): Promise<Controls> {
+  const drain = await openProgramLink(context);
+  context.stopping.throwIfAborted();
+  await startChild(context);
+  context.status.set({ state: "idle" });
+  return { ...programControls(context), drain };
 }
 
 function programControls(context: RunnerContext): Controls {

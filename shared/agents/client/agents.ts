@@ -16,6 +16,7 @@ import { CHUNK_BYTES } from "../contract/transfer.ts";
 import { MAX_UPLOAD_BYTES } from "../contract/upload-limits.ts";
 import { UploadAnswer, UploadedFile } from "../contract/uploads.ts";
 import { type AgentGoalOptions, type ManagerCalls, type Transport, checked, managerCalls } from "./manager-calls.ts";
+import { type ServingOptions, waitUntilServing } from "./serving.ts";
 
 /** `NAME`, `OWNER.NAME`, or an object such as the result of `spawn`. */
 export type AgentAddress = string | shape.AgentRef;
@@ -43,8 +44,23 @@ export type AgentControl = {
   readonly membership: (agent: AgentAddress, action: "join" | "leave", channel: string) => Promise<shape.AgentInfo>;
   /** Stops an idle agent's processes and frees its slot. Its next `turn` or `ask` starts it again, in its conversation. */
   readonly standby: (agent: AgentAddress) => Promise<shape.AgentInfo>;
-  /** Stops an agent and retires its identity. Resolves once its name is free. Safe to repeat. */
+  /**
+   * Stops an agent and retires its identity. Resolves once its name is free. Safe to repeat. Its role's open requests and
+   * threads move to another holder, if there is one.
+   *
+   * With `drainMs`, it first finishes what it has started, for at most that long, and is listed as `stopping`. Its manager
+   * completes the drain even if the caller exits. A repeat can shorten the time, but not extend it.
+   */
   readonly despawn: (agent: AgentAddress, options?: Omit<shape.DespawnArgs, "agent">) => Promise<shape.AgentInfo>;
+  /**
+   * Resolves once the agent has been able to take requests, including those for its role, for `stableMs` without a restart.
+   * `spawn` does not wait for that: a program may not have called `onRequest`, and an A2A server may be down. No request is
+   * sent, so this does not show that its answers are right.
+   *
+   * Throws `failed-precondition` if it ends, and `deadline-exceeded` if it does not serve in time. Throws `unimplemented` if
+   * it keeps running but cannot tell, because its manager or its program's SDK is of version 0.7.0 or earlier.
+   */
+  readonly waitUntilServing: (agent: AgentAddress, options?: ServingOptions) => Promise<shape.AgentInfo>;
   /** Resolves when the agent has ended for good, with the cause if still known. A restart does not count. */
   readonly waitUntilDown: (agent: AgentAddress, signal?: AbortSignal) => Promise<shape.AgentEnd | undefined>;
   /** Iterates over the entries of an agent's log. Requires the capability `approve`. */
@@ -112,7 +128,9 @@ export function agentControlOf(session: Transport): AgentControl {
     },
     membership: (agent, action, channel) => callOnAgent("membership", agent, { action, channel }),
     standby: (agent) => callOnAgent("standby", agent),
-    despawn: async (agent, options) => waitWhile("stopping", await callOnAgent("despawn", agent, options), get),
+    despawn: async (agent, options) =>
+      waitWhile("stopping", await callOnAgent("despawn", agent, options), get, SETTLE_MS + (options?.drainMs ?? 0)),
+    waitUntilServing: (agent, options = {}) => waitUntilServing((last) => get(last ?? agent), options),
     waitUntilDown: (agent, signal = NEVER) => waitUntilDown(get, agent, signal),
     logs: (agent, options = {}) => readLog(request, () => get(agent), options),
     activity: async (agent) => request("activity", { agent: refOf(agent) }, AgentActivity),
@@ -164,8 +182,9 @@ async function waitWhile(
   state: shape.AgentState,
   first: shape.AgentInfo,
   get: AgentControl["get"],
+  limitMs = SETTLE_MS,
 ): Promise<shape.AgentInfo> {
-  const deadline = performance.now() + SETTLE_MS;
+  const deadline = performance.now() + limitMs;
   let info = first;
   while (info.state === state && performance.now() < deadline) {
     await pause(POLL_MS, undefined);

@@ -18,6 +18,8 @@ export const MAX_PERSONA_CHARACTERS = 65_536;
 /** A spawn whose agent is not ready after this time ends as `uncertain` (§13.6). */
 export const SPAWN_READINESS_MS = 30_000;
 
+const MAX_DRAIN_MS = 7 * 86_400_000;
+
 const count = z.number().int().min(0);
 const uid = z.string().regex(LIFECYCLE_UID);
 const token = z.string().regex(PRINCIPAL_TOKEN, "must be 1 to 64 letters, digits or underscores");
@@ -99,6 +101,10 @@ export const AgentInfo = z.object({
   /** The lifecycle UID. It is absent until the agent has an identity, and changes only when a backup is restored. */
   uid: uid.optional(),
   state: AgentState,
+  /** Whether it would take a request now, also one for its role. Absent if its manager or its program does not report that. */
+  serving: unlisted(z.boolean()),
+  /** Present while it is `stopping` because it is being drained: the latest time at which it ends. */
+  drainsUntil: unlisted(count),
   /** Explains the state, or warns of a problem. */
   detail: z.string().optional(),
   persona: id,
@@ -168,6 +174,8 @@ export const DespawnArgs = z.strictObject({
   reason: line.optional(),
   /** If the agent's manager does not answer, revokes the agent and frees its name anyway. */
   force: z.boolean().optional(),
+  /** Lets the agent finish its work first, for at most this long. Meanwhile it takes no requests for its role. */
+  drainMs: added(5, count.max(MAX_DRAIN_MS)),
 });
 export type DespawnArgs = z.infer<typeof DespawnArgs>;
 

@@ -34,7 +34,7 @@ export function refusePersonaPath(args: unknown): void {
 export const MANAGER_CLUSTER = defineBuiltinCluster({
   endpoint: EndpointName.Manager,
   urn: "ai.cotal.manager.v1",
-  revision: 4,
+  revision: 5,
   commands: [
     {
       name: "spawn",

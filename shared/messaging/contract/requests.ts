@@ -104,6 +104,8 @@ export const RequestArgs = z.union([
     messageId: MessageId,
     /** What the recipient has used for the request so far. */
     usage: unlisted(ReportedUsage),
+    /** With `check`: the recipient is leaving, so another holder of the request's role should get it. */
+    handBack: unlisted(z.boolean()),
   }),
 ]);
 export type RequestArgs = z.infer<typeof RequestArgs>;
@@ -124,6 +126,8 @@ export const RequestReport = z.object({
   /** Set for the sender, once the request has ended. */
   usage: unlisted(RequestUsage),
   hasSharedPeer: unlisted(z.boolean()),
+  /** The answer to `handBack`, if the request is left to another holder. */
+  isHandedBack: unlisted(z.boolean()),
 });
 export type RequestReport = z.infer<typeof RequestReport>;
 

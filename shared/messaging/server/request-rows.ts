@@ -22,6 +22,8 @@ export const RequestEnd = z.looseObject({
 });
 export type RequestEnd = z.infer<typeof RequestEnd>;
 
+const Content = z.object({ name: z.string(), parts: z.array(z.unknown()) });
+
 export const RequestRow = z.looseObject({
   v: z.literal(1),
   id: z.string(),
@@ -43,7 +45,11 @@ export const RequestRow = z.looseObject({
   /** The request's message and its answer have higher sequences than these. */
   after: z.object({ dm: z.int(), task: z.int() }),
   /** The content, until its message is stored. */
-  unsent: z.object({ name: z.string(), parts: z.array(z.unknown()) }).optional(),
+  unsent: Content.optional(),
+  /** The content of a role's request, from then until it ends, so that it can move to another holder. */
+  content: Content.optional(),
+  /** How often it has been returned to its role's queue. */
+  moves: z.int().optional(),
   /** Where the message goes. It is stored before the message is sent, so that a repeat goes to the same subject. */
   route: RequestTarget.optional(),
   /** The agent that had the thread's conversation when the route was chosen. */

@@ -13,6 +13,7 @@ export { agentFailure, personaVersion } from "../../agents/client/agents.ts";
 export type { Agents } from "./agents.ts";
 export type { AgentGoalOptions } from "../../agents/client/manager-calls.ts";
 export type { AgentAddress, LogOptions } from "../../agents/client/agents.ts";
+export type { ServingOptions } from "../../agents/client/serving.ts";
 export type {
   AgentEnd,
   AgentFailure,

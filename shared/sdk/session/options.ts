@@ -45,6 +45,8 @@ export type SessionOptions = {
   readonly limits?: Partial<Limits>;
   /** Cancels the wait for the first connection. */
   readonly signal?: AbortSignal;
+  /** Set by `managedAgent`, so that the agent's manager can drain the session. */
+  readonly runnerSocket?: string;
 };
 
 /** Connection settings resolved from the options and the join link. */

@@ -56,6 +56,8 @@ import { shutDown } from "../../messaging/client/shutdown.ts";
 import { openIdentity } from "../../identity/client/user-identity.ts";
 import { rememberBroker } from "../../delegation/client/broker-address.ts";
 import { rememberConnection } from "./connection-of.ts";
+import { rememberLeaveRole } from "./leave-role.ts";
+import { linkToRunner } from "./runner-link.ts";
 import { CLUSTER_PUBLISH_TIMEOUT_MS, type Limits, resolveLimits } from "../../messaging/client/limits.ts";
 import { PermissionViolationError } from "@nats-io/transport-node";
 import type { DeliveryCommand, ReadCommand } from "../../endpoints/client/builtin-digests.ts";
@@ -234,6 +236,7 @@ function buildSession(deps: SessionDeps): {
     random,
     acceptFrom: options.acceptFrom ?? ["*"],
     session: () => session,
+    leavingRole: consumers.leavingRole,
   });
   const watches = new Set<OwnedWatch>();
 
@@ -398,6 +401,11 @@ function buildSession(deps: SessionDeps): {
     channels.up();
     for (const watch of watches) watch.up();
   };
+  rememberLeaveRole(session, consumers.leaveRole);
+  if (options.runnerSocket !== undefined) {
+    const isBusy = (): boolean => readers.isHandling() || consumers.held() > 0;
+    linkToRunner(options.runnerSocket, { consumers, isBusy, closed });
+  }
   if (isPresent) presence.start();
   return { session, handleStatus };
 }

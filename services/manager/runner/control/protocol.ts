@@ -147,6 +147,10 @@ export type RunnerStatus = {
   readonly offer?: PermissionRequest | undefined;
   /** The agent program, which leads a process group. */
   readonly program?: ProcessIdentity | undefined;
+  /** What an SDK program's sessions report. Absent until one does, which those of version 0.7.0 and earlier never do. */
+  readonly programSession?: "open" | "takes-role" | "closed" | undefined;
+  /** Absent if the runner is of a release without `drain`. */
+  readonly canDrain?: boolean | undefined;
   /** Totals across restarts. */
   readonly turns: number;
   readonly tokens?: number | undefined;
@@ -258,7 +262,9 @@ export type Commands = {
     readonly mayEndProcesses: boolean;
     readonly suspension?: string | undefined;
   }): Promise<{ readonly quietPosts: number } | null>;
-  /** With `retire`, the senders of unread requests are told that no answer will come. */
+  /** Stops taking role requests for good. Replies when the agent has finished its work. Safe to repeat. */
+  drain(args: object): Promise<void>;
+  /** With `retire`, unread requests go to another holder of their role, or their senders are told that no answer will come. */
   stop(args: { readonly retire?: boolean }): void;
 };
 

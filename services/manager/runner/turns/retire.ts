@@ -1,10 +1,12 @@
-/** Tells the senders of unread requests that a retired agent will not answer. */
+/** Passes a retired agent's requests to other holders of its role, or tells their senders that it will not answer. */
 import { join } from "node:path";
 import { pause, waitAtMost } from "../../../../shared/core/async/wait.ts";
 import { managedAgent } from "../../../../shared/identity/client/managed-agent.ts";
 import { connect } from "../../../../shared/sdk/session/session.ts";
 import type { Session } from "../../../../shared/sdk/session/types.ts";
 import { isConcrete } from "../../../../shared/core/contract/channels.ts";
+import { handBack } from "../../../../shared/messaging/client/requests/hand-back.ts";
+import { leaveRole } from "../../../../shared/sdk/session/leave-role.ts";
 import { AgentFile } from "../files.ts";
 import { readInbox } from "./intake.ts";
 import { keyOf } from "./message-key.ts";
@@ -26,21 +28,28 @@ export type Retirement = {
 
 /**
  * Declines the requests that wait for peers and the messages that the runner saved as unread, then those still in the
- * inbox. Role requests (`ask`) that have not had a turn stay for other holders. Best effort: retirement goes ahead even if a sender cannot be told.
+ * inbox. Role requests (`ask`) that have not had a turn stay for other holders, and tracked ones move to them if they can.
+ * Best effort: retirement goes ahead even if a sender cannot be told.
  */
 export async function declineUnreadMessages(session: Session, store: Store, cause: Retirement = {}): Promise<void> {
   const { state, save } = store;
   const { why = "it was retired", unjoined } = cause;
   const notified = new Set(state.handled);
   const sends: Promise<void>[] = [];
+  const decline = (request: Request, tellSender: () => Promise<void>): void =>
+    void sends.push(
+      mustTellSender(session, request)
+        .then((must) => (must ? tellSender() : undefined))
+        .catch(ignore),
+    );
   const notifySender = (key: string, request: Request | undefined): void => {
-    if (request !== undefined && !notified.has(key)) sends.push(sendRefusal(session, request, why).catch(ignore));
+    if (request !== undefined && !notified.has(key)) decline(request, () => sendRefusal(session, request, why));
     notified.add(key);
   };
   const parents = state.parents.splice(0);
   for (const { request, hasWaited } of parents) {
     const notice = `stopped while it waited for its peers, who may have done part of the work: ${why}`;
-    if (hasWaited === true && request !== undefined) sends.push(sendNotice(session, request, notice).catch(ignore));
+    if (hasWaited === true && request !== undefined) decline(request, () => sendNotice(session, request, notice));
   }
   for (const { key, request, replyFor } of state.unread.splice(0))
     if (replyFor === undefined) notifySender(key, request);
@@ -72,6 +81,13 @@ export async function declineUnreadMessages(session: Session, store: Store, caus
   await Promise.all(sends);
   state.handled = [...notified];
   save();
+}
+
+/** The delivery service moves or fails a tracked request that it could not be asked about, once the agent is retired. */
+async function mustTellSender(session: Session, { id, from, tracked }: Request): Promise<boolean> {
+  if (tracked === undefined || session.me.role === undefined) return true;
+  await leaveRole(session);
+  return (await waitAtMost(handBack(session.call, { id, from: { id: from } }), MAX_READ_MS)) === "kept";
 }
 
 const ignore = (): void => undefined;

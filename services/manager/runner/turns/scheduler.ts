@@ -14,7 +14,7 @@ import type { ConditionCode, Driver } from "../drivers/driver.ts";
 import { isQuotaEnd } from "../drivers/vendors.ts";
 import { FallbackOffer } from "./fallback-offer.ts";
 import { reachedLimit } from "./limits.ts";
-import type { InputQueue } from "./queue.ts";
+import { type InputQueue, isPost } from "./queue.ts";
 import type { Input } from "./store.ts";
 import { RunningTurns } from "./running-turns.ts";
 import { takesRoleRequests } from "./threads.ts";
@@ -47,6 +47,8 @@ export class Scheduler {
   #timer: NodeJS.Timeout | undefined;
   /** Set while no turn may start, because the manager is about to stop the runner. */
   #stopExpected: NodeJS.Timeout | undefined;
+  /** Set while the agent is drained. It selects the inputs that may go to another holder, and so must not start. */
+  #mayMove: ((input: Input) => boolean) | undefined;
   #fetchesRole = false;
   #roleChange: Promise<void> = Promise.resolve();
 
@@ -131,6 +133,26 @@ export class Scheduler {
       this.#stopExpected = undefined;
       this.#advance();
     }, withinMs);
+  }
+
+  /** Leaves the role's queue to `drain.ts`. Call `reconsider` when the result of `mayMove` changes. */
+  beginDrain(mayMove: (input: Input) => boolean): void {
+    this.#mayMove = mayMove;
+    this.#fetchesRole = false;
+  }
+
+  reconsider(): void {
+    this.#advance();
+  }
+
+  /** Whether there is work that someone waits for, and that the agent can finish. A paused agent cannot. */
+  canFinishMore(): boolean {
+    const { queue, parents } = this.#context;
+    if (!this.running.isEmpty) return true;
+    const delay = this.#delay();
+    if (delay !== undefined && delay.code !== "retrying") return false;
+    const hasInput = queue.all().some((input) => !isPost(input) && !this.#isHeld(input));
+    return hasInput || parents.all().length > 0 || this.running.hasUnfinishedWork;
   }
 
   /** Ends a pause only if it has this reason. */
@@ -256,7 +278,8 @@ export class Scheduler {
   /** While every turn fails, a new message goes first. Its turn shows whether the agent or the others are at fault. */
   #nextTurn(): ReturnType<InputQueue["next"]> {
     const { queue, timings } = this.#context;
-    const isFree = (input: Input): boolean => this.running.isConversationFree(input) && this.#isParentReady(input);
+    const isFree = (input: Input): boolean =>
+      this.running.isConversationFree(input) && this.#isParentReady(input) && this.#mayMove?.(input) !== true;
     const untried = this.#everyTurnFails()
       ? queue.untried((input) => this.#isHeld(input) || !isFree(input))
       : undefined;
@@ -367,7 +390,7 @@ export class Scheduler {
     const { session, queue, transcript } = this.#context;
     // Keep listening while a role request is queued: pausing would give it back, and the session fetches no other.
     const wanted = hasRoom || queue.all().some(({ kind }) => kind === "role-request");
-    if (!takesRoleRequests(this.#context) || wanted === this.#fetchesRole) return;
+    if (!takesRoleRequests(this.#context) || this.#mayMove !== undefined || wanted === this.#fetchesRole) return;
     this.#fetchesRole = wanted;
     this.#roleChange = this.#roleChange
       .then(() => (this.#fetchesRole ? session.listen() : session.pauseRole()))

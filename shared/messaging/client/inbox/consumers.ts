@@ -8,6 +8,7 @@
  * 3. A missing durable (`absence.ts`) causes an event and a read error. It never looks like an empty inbox.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
+import { deferred } from "../../../core/async/deferred.ts";
 import { CotalError, ErrorCode, Outcome, toCotalError } from "../../../core/contract/errors.ts";
 import { type SpaceNames, dlvDurable, dmDurable, roleDurable, spaceNames } from "../../../core/contract/names.ts";
 import { type RandomBytes, generateNonce } from "../../../core/contract/principals.ts";
@@ -55,6 +56,12 @@ export type InboxConsumers = {
   /** Calls `listen` in the background and passes a failure to the inbox reader. */
   readonly listenInBackground: (options: ListenOptions | undefined) => void;
   readonly pauseRole: () => Promise<void>;
+  /** Stops fetching role requests for good, but keeps those that it has. Resolves once no further one can arrive. */
+  readonly leaveRole: () => Promise<void>;
+  /** The result of `leaveRole`, once that has been called. */
+  readonly leavingRole: () => Promise<void> | undefined;
+  /** Resolves when the session first fetches role requests. */
+  readonly roleOpened: Promise<void>;
   /** Changes how many role requests may be unacknowledged at once. */
   readonly holdRoleRequests: (count: number) => void;
   readonly state: (rail: DurableRail) => PullState | "closed";
@@ -77,6 +84,8 @@ export function createInboxConsumers(options: InboxConsumersOptions): InboxConsu
   let roleHeld = limits.roleHeld;
   let closed = false;
   let pausing: Promise<void> | undefined;
+  let leaving: Promise<void> | undefined;
+  const roleOpened = deferred<void>();
 
   const stateListener = (rail: DurableRail, durable: string) => (state: PullState, before: PullState) => {
     if (state === "missing") {
@@ -90,6 +99,8 @@ export function createInboxConsumers(options: InboxConsumersOptions): InboxConsu
   const open = (rail: DurableRail, durable: string, kind: DeliveryKind, target?: string): void => {
     if (readers.has(rail) || closed) return;
     const isRoleQueue = rail === "role";
+    if (isRoleQueue && leaving !== undefined) return;
+    if (isRoleQueue) roleOpened.resolve();
     const enqueue = (item: InboxItem): void => mailbox.push(Lane.Durable, item);
     const subject = spaceSubjects(space).dlv(me, identity.uid);
     const copies = { subject, events, deliver: enqueue, hidden: options.hidden, inFlight: options.inFlight };
@@ -159,12 +170,18 @@ export function createInboxConsumers(options: InboxConsumersOptions): InboxConsu
     open("role", roleDurable(identity.role), DeliveryKind.Svc, identity.role);
   };
 
+  // `stopPulling` rejects only if the connection drops, which ends the pulls too.
+  const stopPullingRole = async (): Promise<void> =>
+    readers
+      .get("role")
+      ?.stopPulling()
+      .catch(() => undefined);
+
   const pauseRole = async (): Promise<void> => {
     const reader = readers.get("role");
     taker?.close();
     taker = undefined;
-    // This rejects only if the connection drops, which ends the pulls too.
-    await reader?.stopPulling().catch(() => undefined);
+    await stopPullingRole();
     reader?.nakAll();
     reader?.stop();
     readers.delete("role");
@@ -173,6 +190,9 @@ export function createInboxConsumers(options: InboxConsumersOptions): InboxConsu
   return {
     listen,
     pauseRole: () => (pausing ??= pauseRole().finally(() => (pausing = undefined))),
+    leaveRole: () => (leaving ??= stopPullingRole()),
+    leavingRole: () => leaving,
+    roleOpened: roleOpened.promise,
     listenInBackground: (listenOptions) => {
       listen(listenOptions).catch((thrown: unknown) => {
         const error = toCotalError(thrown);

@@ -35,6 +35,7 @@ export type Readers = {
   readonly handle: (handler: Handler, concurrency: number) => Required<Handling>;
   /** Resolves when no handler is running, or after the timeout. */
   readonly idle: (timeoutMs: number) => Promise<void>;
+  readonly isHandling: () => boolean;
 };
 
 const BACKOFF = { baseMs: 1000, capMs: 60_000 };
@@ -160,6 +161,7 @@ export function createReaders(mailbox: Mailbox<InboxItem>, events: Events): Read
   return {
     iterate,
     handle,
+    isHandling: () => running > 0,
     idle: async (timeoutMs) => {
       await waitAtMost(untilFewerThan(1), timeoutMs);
     },

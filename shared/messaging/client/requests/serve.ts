@@ -16,10 +16,17 @@ import type { Handler, Handling } from "../inbox/inbox.ts";
 import type { InboxItem } from "../inbox/item.ts";
 import { type CountWaiting, askFor } from "./ask-for.ts";
 import { uploadAll } from "./files.ts";
+import { handBack } from "./hand-back.ts";
 import type { IncomingRequest, RequestAnswer, RequestHandler, ServeOptions } from "./types.ts";
 import { termsOf } from "./work.ts";
 
-type Server = { readonly session: Session; readonly closing: AbortSignal; readonly acceptFrom: readonly string[] };
+type Server = {
+  readonly session: Session;
+  readonly closing: AbortSignal;
+  readonly acceptFrom: readonly string[];
+  /** Returns a promise once the session is being drained. It resolves when no further role request can arrive. */
+  readonly leavingRole: () => Promise<void> | undefined;
+};
 
 const MAX_ERROR_LENGTH = 2000;
 const RETRY_MS = 1000;
@@ -35,6 +42,12 @@ export function serveRequests(server: Server, handler: RequestHandler, options: 
   };
   const receive: Handler = async (item) => {
     if (!expectsAnswer(item)) return otherwise?.(item);
+    const leaving = server.leavingRole();
+    if (leaving !== undefined) {
+      await leaving;
+      if (item.kind === "ask") return item.nak(0);
+      if ((await handBack(session.call, item)) === "released") return;
+    }
     if (accepts(item.from.id)) return answer(server, item, handler, countWaiting);
     if (item.kind === "ask" && item.deliveries < ROLE_OFFERS) return item.nak(0);
     return reply(server, item, { state: "failed", text: `you are not in the acceptFrom list of ${session.me.name}` });

@@ -19,6 +19,7 @@ type Dependencies = {
   readonly random: RandomBytes;
   readonly acceptFrom: readonly string[];
   readonly session: () => Session;
+  readonly leavingRole: () => Promise<void> | undefined;
 };
 
 export type SessionRequests = {
@@ -28,7 +29,7 @@ export type SessionRequests = {
 };
 
 export function createSessionRequests(dependencies: Dependencies): SessionRequests {
-  const { session, call, random, acceptFrom } = dependencies;
+  const { session, call, random, acceptFrom, leavingRole } = dependencies;
   const closed = new AbortController();
   const closing = closed.signal;
   // Every call that waits for a retry listens to it.
@@ -39,7 +40,8 @@ export function createSessionRequests(dependencies: Dependencies): SessionReques
     api: {
       request: sender.send,
       requests: { get: sender.get, begin: (message) => beginWork(link, message) },
-      onRequest: (handler, options) => serveRequests({ session: session(), closing, acceptFrom }, handler, options),
+      onRequest: (handler, options) =>
+        serveRequests({ session: session(), closing, acceptFrom, leavingRole }, handler, options),
     },
     reconnected: () => link.recheck(),
     close: () => closed.abort(),

@@ -1,0 +1,53 @@
+/**
+ * Returns a role's request to the role's queue, when the holder that has it is leaving or has been retired.
+ *
+ * Invariants
+ * 1. A move is one compare-and-set that makes the request unsent again. Whoever advances it next sends it, as after a crash.
+ * 2. A request moves only while another actor has the role. Otherwise its sender would wait for nobody.
+ */
+import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import type { RequestRow } from "../../../shared/messaging/server/request-rows.ts";
+import { type RequestContext, changeRequest } from "./context.ts";
+import { hasOtherHolder } from "./lifecycles.ts";
+import { isInRoleQueue } from "./position.ts";
+
+/** `uid` tells the holder from a later actor of its name. */
+export type Holder = { readonly address: string; readonly uid: string | undefined };
+
+/** The holder that the request was sent to, or else the one that has started on it. */
+export function holderOf({ route, recipientUid, agent, agentUid }: RequestRow): Holder | undefined {
+  if (route !== undefined && "agent" in route) return { address: route.agent, uid: recipientUid };
+  return agent === undefined ? undefined : { address: agent, uid: agentUid };
+}
+
+/** Returns undefined if the request cannot move. Otherwise `from` no longer needs to answer it. */
+export async function moveRequest(
+  context: RequestContext,
+  request: RequestRow,
+  from: Holder,
+): Promise<RequestRow | undefined> {
+  const { to, route, moves = 0, unsent, content = unsent } = request;
+  if ("agent" in to || route === undefined || content === undefined) return undefined;
+  if (!(await hasOtherHolder(context, to.role, from))) return undefined;
+  const isElsewhere = (holderOf(request) ?? from).address !== from.address;
+  if (isElsewhere || (await isInRoleQueue(context, request))) return request;
+
+  const { lastSeq } = await streamState(context.store, spaceNames(context.space).task);
+  const { row } = await changeRequest(context, request, (current) => {
+    if ((current.moves ?? 0) !== moves || current.agent !== request.agent) return undefined;
+    return {
+      moves: moves + 1,
+      route: to,
+      unsent: content,
+      content: undefined,
+      after: { ...current.after, task: lastSeq },
+      seq: undefined,
+      recipientUid: undefined,
+      agent: undefined,
+      agentUid: undefined,
+      ...(current.previousAgent === from.address && { isPreviousAgentGone: true }),
+    };
+  });
+  return row;
+}

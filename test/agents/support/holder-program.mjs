@@ -1,0 +1,27 @@
+/**
+ * An SDK program that holds a role. Its arguments are the SDK's file and a mode. It answers `hold FILE` once that file
+ * exists, `question` with a question, and `ask ROLE TEXT` with that role's answer.
+ */
+import { existsSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
+
+const [sdk, mode] = process.argv.slice(2);
+const { connect, managedAgent } = await import(sdk);
+const { runnerSocket, ...withoutLink } = managedAgent();
+// The SDK of version 0.7.0 has no link to the runner.
+const session = await connect(mode === "unlinked" ? withoutLink : { ...withoutLink, runnerSocket });
+
+async function answer({ text, ask }) {
+  const [command, argument, ...rest] = text.split(" ");
+  if (command === "question") return { state: "needs-input", text: "Which order?" };
+  if (command === "ask") return (await ask({ role: argument }, rest.join(" "))).text;
+  if (command === "slow") await sleep(Number(argument));
+  if (command === "hold") while (!existsSync(argument)) await sleep(20);
+  return text;
+}
+
+if (mode !== "deaf") session.onRequest(answer, { concurrency: 4 });
+if (mode === "exits") setTimeout(() => process.exit(1), 300);
+process.once("SIGTERM", () => void session.drain());
+await session.closed;
+process.exit();
