@@ -14,20 +14,31 @@ FROM $NODE_IMAGE AS node
 FROM $NODE_IMAGE AS packages
 WORKDIR /app
 COPY package.json package-lock.json ./
-# The image runs the source on its own Node, so it needs no build. The optional packages contain prebuilt addons.
+# For the SDK, for scripts that import the source, and for what a bundle cannot contain, such as prebuilt addons.
 RUN --mount=type=cache,target=/tmp/npm npm ci --cache /tmp/npm --omit=dev --ignore-scripts --no-audit --no-fund --loglevel=error
 
-FROM $NODE_IMAGE AS web
+FROM $NODE_IMAGE AS tools
 WORKDIR /app
 COPY package.json package-lock.json tsconfig.json ./
 RUN --mount=type=cache,target=/tmp/npm npm ci --cache /tmp/npm --ignore-scripts --no-audit --no-fund --loglevel=error
+
+FROM tools AS web
 COPY shared ./shared
 COPY console ./console
 RUN node node_modules/vite/bin/vite.js build console/web
 
+FROM tools AS programs
+COPY scripts/build ./scripts/build
+COPY shared ./shared
+COPY services ./services
+COPY launcher ./launcher
+COPY cli ./cli
+COPY console/server ./console/server
+RUN node scripts/build/image.ts /built
+
 FROM $NODE_IMAGE AS app
 WORKDIR /app
-ENV NODE_ENV=production NODE_COMPILE_CACHE=/app/.compiled
+ENV NODE_ENV=production
 COPY package.json LICENSE ./
 COPY shared ./shared
 COPY services ./services
@@ -40,10 +51,11 @@ COPY workflows ./workflows
 COPY examples/workflows ./examples/workflows
 # The daemons report this digest, so that cotal doctor finds containers of different builds.
 RUN find shared services -type f -exec sha256sum {} + | LC_ALL=C sort | sha256sum | cut -c 1-12 >.cotal-build
+# Adds dist/, and replaces each program's source file, such as services/auth/main.ts, with a link to its build.
+COPY --from=programs /built ./
 # Make the files readable regardless of the checkout's umask. Docker copies each file that chmod touches.
 RUN find /app \( ! -perm -444 -o -type d ! -perm -111 \) -exec chmod a+rX {} + && install -d -o node -g node /app/.compiled
 COPY --from=packages /app/node_modules ./node_modules
-USER node
 RUN node launcher/container/warm-cache.ts
 
 FROM $NODE_IMAGE AS core

@@ -2,13 +2,12 @@
  * Builds the package into `dist/`, or into the directory given with `--out`.
  * With `--js-only` it builds just the programs, which is enough for tests that start them.
  */
-import { globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { globSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join, relative, resolve } from "node:path";
 import { parseArgs } from "node:util";
-import { builtinPublication, publicationFile } from "../services/provisioner/endpoints/builtin-artifacts.ts";
-import { BUILTIN_CLUSTERS } from "../shared/profiles/builtin-contracts.ts";
 import { bundleBroker } from "./build/broker.ts";
 import { ROOT, bundleCli, bundleConsole, bundleLibrary, bundleServices } from "./build/bundles.ts";
+import { writeContracts } from "./build/contracts.ts";
 import { compileDeclarations } from "./build/declarations.ts";
 import { licenseNotices } from "./build/notices.ts";
 import { copyScripts } from "./build/scripts.ts";
@@ -21,11 +20,7 @@ if (values.out === undefined) rmSync(dir, { recursive: true, force: true });
 const bundledFiles = (await Promise.all([bundleCli(dir), bundleServices(dir)])).flat();
 copyScripts(dir);
 copyWorkflows(dir, "examples/workflows");
-for (const endpoint of new Set(BUILTIN_CLUSTERS.map((cluster) => cluster.endpoint))) {
-  const file = join(dir, publicationFile(endpoint));
-  mkdirSync(dirname(file), { recursive: true });
-  writeFileSync(file, JSON.stringify(builtinPublication(endpoint)));
-}
+writeContracts(dir);
 
 if (values["js-only"] !== true) {
   await bundleLibrary(dir);

@@ -51,8 +51,11 @@ export const asciiComments: Plugin = {
   },
 };
 
+/** A file in `loaders`, which starts a bundle and decides when to write its code cache. */
+type Loader = "cli" | "program" | "image";
+
 /** Bundles the CLI and its dependencies into one script that evaluates commands on demand. Returns the bundled files. */
-export async function bundleCli(dir: string): Promise<string[]> {
+export async function bundleCli(dir: string, loader: Loader = "cli"): Promise<string[]> {
   const bundle = await build({
     ...COMMON,
     input: { "cli/main": "./cli/main.ts" },
@@ -60,13 +63,22 @@ export async function bundleCli(dir: string): Promise<string[]> {
     plugins: [lazyImports(RARELY_USED), lazyShapes()],
     output: { ...CACHEABLE, dir, entryFileNames: "cli/bundle-[hash].cjs", codeSplitting: false },
   });
-  await writeLoaders(dir, bundle, "cli");
+  await writeLoaders(dir, bundle, loader);
   return inputFiles(bundle);
 }
 
-/** Bundles the programs that `cotal up` starts, with their dependencies. Returns the bundled files. */
-export async function bundleServices(dir: string): Promise<string[]> {
-  const files = ["launcher/background-main.ts", ...globSync("services/**/main.ts", { cwd: ROOT })];
+/** The programs that `cotal up` and its daemons start. */
+export const servicePrograms = (): string[] => [
+  "launcher/background-main.ts",
+  ...globSync("services/**/main.ts", { cwd: ROOT }),
+];
+
+/** Bundles programs with their dependencies, in chunks that they share. Returns the bundled files. */
+export async function bundleServices(
+  dir: string,
+  files: readonly string[] = servicePrograms(),
+  loader: Loader = "program",
+): Promise<string[]> {
   const bundle = await build({
     ...COMMON,
     input: Object.fromEntries(files.map((file) => [file.replace(/\.ts$/, ""), `./${file}`])),
@@ -79,12 +91,12 @@ export async function bundleServices(dir: string): Promise<string[]> {
       chunkFileNames: "chunks/[name]-[hash].cjs",
     },
   });
-  await writeLoaders(dir, bundle, "program");
+  await writeLoaders(dir, bundle, loader);
   return inputFiles(bundle);
 }
 
 /** For each entry point of a bundle, writes the file that Node starts. */
-async function writeLoaders(dir: string, { output }: RolldownOutput, loader: "cli" | "program"): Promise<void> {
+async function writeLoaders(dir: string, { output }: RolldownOutput, loader: Loader): Promise<void> {
   const commands = Object.values(COMMAND_GROUPS).flatMap((entries) => entries.map(({ name }) => name));
   for (const file of output) {
     if (file.type !== "chunk" || !file.isEntry) continue;
@@ -120,14 +132,17 @@ export async function bundleConsole(dir: string): Promise<string[]> {
     configLoader: "native",
     build: { outDir: join(dir, "console", "assets") },
   });
-  const server = await build({
+  return [web as RolldownOutput, await bundleConsoleServer(dir)].flatMap(inputFiles);
+}
+
+export function bundleConsoleServer(dir: string): Promise<RolldownOutput> {
+  return build({
     ...COMMON,
     input: { "console/server/main": "./console/server/main.ts" },
     // Only a checkout imports Vite.
     external: ["vite", WEBSOCKET],
     output: { dir, codeSplitting: false },
   });
-  return [web as RolldownOutput, server].flatMap(inputFiles);
 }
 
 export function inputFiles({ output }: RolldownOutput): string[] {

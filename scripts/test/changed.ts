@@ -14,6 +14,7 @@ const AFFECTED: readonly (readonly [source: RegExp, folders: readonly string[]])
   [/^(?:launcher|shared\/local)\//, ["launcher", "spaces"]],
   [/^(?:cli\/)?console\//, ["console", "browser"]],
   [/^(?:deploy|cli\/deployment|launcher\/container)\/|^(?:Dockerfile|docker-compose\.yml)$/, ["deploy", "container"]],
+  [/^scripts\/build\/(?:loaders\/)?image\.ts$/, ["container"]],
   [/^shared\/(?:core|daemon|sdk)\//, ["cluster"]],
   [/^shared\/(?:sdk|endpoints)\//, ["conformance"]],
   [/^shared\/[\w-]+\/(?:contract|rows|permissions)\b/, ["compat"]],

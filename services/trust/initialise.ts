@@ -31,6 +31,7 @@ import { text as readText } from "node:stream/consumers";
 import { parseArgs } from "node:util";
 import { DAEMON_NAMES } from "../../shared/identity/keys/daemons.ts";
 import { CotalError, ErrorCode, Outcome, badRequest, toCotalError } from "../../shared/core/contract/errors.ts";
+import { shippedFile } from "../../shared/core/shipped-files.ts";
 import { spaceToken } from "../../shared/core/contract/subjects.ts";
 import {
   assertNotBeingRemoved,
@@ -221,7 +222,7 @@ function link(path: string, target: string): void {
 
 /** Runs the trust program with inherited output, and exits if it fails. */
 function runTrust(...args: readonly string[]): void {
-  const program = join(import.meta.dirname, "main.ts");
+  const program = shippedFile("services/trust/main.ts");
   const [command = "", ...rest] = args;
   const { status } = spawnSync(process.execPath, [program, command, "--state", VOLUMES.state, ...rest], {
     stdio: ["ignore", "inherit", "inherit"],
@@ -237,13 +238,19 @@ const COMMANDS: Readonly<Record<string, () => Promise<void> | void>> = {
   folders: () => names.map(spaceToken).forEach(linkFolders),
   recover: () => recover(names),
 };
-try {
-  const run = Object.hasOwn(COMMANDS, commandName) ? COMMANDS[commandName] : undefined;
-  if (run === undefined)
-    throw badRequest(`unknown command ${JSON.stringify(commandName)}`, "use broker, spaces, add, folders or recover");
-  await withInitialiserLock(VOLUMES.state, run);
-} catch (thrown) {
-  const { code, message, next } = toCotalError(thrown);
-  process.stdout.write(`${JSON.stringify({ kind: "error", code, message, next })}\n`);
-  process.exitCode = 1;
+
+async function main(): Promise<void> {
+  try {
+    const run = Object.hasOwn(COMMANDS, commandName) ? COMMANDS[commandName] : undefined;
+    if (run === undefined)
+      throw badRequest(`unknown command ${JSON.stringify(commandName)}`, "use broker, spaces, add, folders or recover");
+    await withInitialiserLock(VOLUMES.state, run);
+  } catch (thrown) {
+    const { code, message, next } = toCotalError(thrown);
+    process.stdout.write(`${JSON.stringify({ kind: "error", code, message, next })}\n`);
+    process.exitCode = 1;
+  }
 }
+
+// The image's build bundles this file as CommonJS, which has no top-level await.
+void main();

@@ -10,7 +10,7 @@ import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { exchangeOnce } from "../../shared/local/sign-in/sign-in.ts";
 import { signedIn } from "../../shared/local/signed-in.ts";
 import { connect } from "../../shared/sdk/index.ts";
-import { DAEMONS, DAEMON_NAMES } from "../../shared/identity/keys/daemons.ts";
+import { DAEMON_NAMES } from "../../shared/identity/keys/daemons.ts";
 import { scratchDirectory } from "../compat/release.ts";
 import { agentsOf, expectDurable } from "./support/agents.ts";
 import { stopAllProcesses, eventually, textsOf } from "../support/programs/cli.ts";
@@ -135,12 +135,9 @@ test("doctor checks the services that are not on the broker too", async () => {
   await expect.poll(() => doctor(project), POLL).toMatch(/Checked: broker servers, containers, delivery, .*serving/);
 });
 
-test("the image has the example workflow, and a compile cache that a daemon uses", async () => {
-  const daemon = `node --max-semi-space-size=${DAEMONS.delivery.semiSpaceMib} services/delivery/main.ts`;
-  const debug = `NODE_DEBUG_NATIVE=COMPILE_CACHE COTAL_DRAIN_MS=none ${daemon} 2>&1 | grep delivery/main.ts`;
-  const out = await project.compose("exec", "-T", "delivery", "sh", "-ec", `cotal init /tmp/team; ${debug}`);
+test("the image has the example workflow", async () => {
+  const out = await project.compose("exec", "-T", "delivery", "cotal", "init", "/tmp/team");
   expect(out).toContain("Created /tmp/team/review.js");
-  expect(out).toContain("was accepted");
 });
 
 test("each agent has its own user, and can open no file of the manager or of another agent", async () => {

@@ -1,14 +1,18 @@
 /** Builds the images, and checks what they contain. */
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { execa } from "execa";
 import { beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import manifest from "../../package.json" with { type: "json" };
 import { Bucket } from "../../shared/core/broker/storage/bucket.ts";
+import { DAEMONS, DAEMON_NAMES } from "../../shared/identity/keys/daemons.ts";
 import { matching } from "../support/programs/cli.ts";
 import { checkout } from "../support/programs/documented.ts";
 import { connectStoreObserver } from "../support/spaces/store-observer.ts";
 import { IMAGE, imageSettings } from "./support/compose.ts";
 import { startEnvironmentSpace } from "./support/environments.ts";
+
+const STARTS = { timeout: 120_000 };
 
 test("both images build and run the CLI, and only the manager's has Git", { timeout: 1_200_000 }, async () => {
   // The cache depends on file modes, so this needs the same kind of copy as the Compose tests.
@@ -23,6 +27,40 @@ test("both images build and run the CLI, and only the manager's has Git", { time
     [manifest.version, "/usr/bin/git"],
     [manifest.version],
   ]);
+});
+
+const inImage = execa({ stdin: "ignore", lines: true });
+const RUN = ["run", "--rm", "--network", "none"];
+
+test("programs that are started by their source paths run the build, with its code cache", STARTS, async () => {
+  const daemons = DAEMON_NAMES.map((name) => ({
+    command: `--max-semi-space-size=${DAEMONS[name].semiSpaceMib} services/${name}/main.ts`,
+    result: `2 /app/dist/services/${name}/main.js`,
+  }));
+  const programs = [
+    ...daemons,
+    { command: "--max-semi-space-size=4 services/trust/renewer.ts", result: "2 /app/dist/services/trust/renewer.js" },
+    { command: "launcher/container/proxy.ts", result: "0 /app/dist/launcher/container/proxy.js" },
+    { command: "services/trust/initialise.ts folders main", result: "0 /app/dist/services/trust/initialise.js" },
+    { command: "cli/main.ts send --help", result: "0 /app/dist/cli/main.js" },
+  ];
+  const script = readFileSync(join(import.meta.dirname, "support/scripts/start-programs.sh"), "utf8");
+  const commands = programs.map(({ command }) => command);
+
+  const { stdout } = await inImage`docker ${RUN} --user root ${IMAGE} sh -c ${script} sh ${commands}`;
+
+  expect(stdout).toEqual(programs.map(({ result }) => result));
+});
+
+test("only root can change the build and its caches", STARTS, async () => {
+  const writable = "find /app/dist ! -type l ( ! -user root -o -perm /022 )".split(" ");
+  expect((await inImage`docker ${RUN} ${IMAGE} ${writable}`).stdout).toEqual([]);
+});
+
+test("a program in the workspace imports the SDK and the source", STARTS, async () => {
+  const program = `console.log(typeof (await import("cotal")).connect, (await import("/app/shared/identity/keys/daemons.ts")).DAEMON_NAMES.length)`;
+  const { stdout } = await inImage`docker ${RUN} --workdir /workspace ${IMAGE} node --input-type=module -e ${program}`;
+  expect(stdout).toEqual([`function ${DAEMON_NAMES.length}`]);
 });
 
 test.each([
