@@ -99,7 +99,7 @@ LABEL org.opencontainers.image.title="cotal" \
 # deploy/rollback keeps the data only between images of the same format, and first looks for uses of the features that the
 # older image lacks (cli/deployment/release/data-features.ts).
 LABEL cotal-data-format="9" \
-      cotal-data-features="a2a conversations count-usage large-programs no-pass-on one-replica requests substitute-actors"
+      cotal-data-features="a2a conversations count-usage large-programs no-pass-on one-replica requests stored-publications substitute-actors"
 ENV NODE_ENV=production \
     NODE_COMPILE_CACHE=/app/.compiled \
     # Return large buffers to the kernel after a burst of load (launcher/processes/daemon-memory.ts).
@@ -110,7 +110,7 @@ ENV NODE_ENV=production \
 COPY --link --from=app /app /app
 WORKDIR /app
 # A new volume inherits the owner of its first mount point.
-RUN install -d -o 1000 -g 1000 -m 700 /state /desk /copy /keys /keys/provisioner /keys/auth /keys/delivery /keys/manager /keys/serving /keys/workflow /broker /broker/trust /broker/data /broker/data-2 /broker/data-3 && \
+RUN install -d -o 1000 -g 1000 -m 700 /state /desk /copy /keys /keys/provisioner /keys/a2a /keys/auth /keys/delivery /keys/manager /keys/serving /keys/workflow /broker /broker/trust /broker/data /broker/data-2 /broker/data-3 && \
     install -d -m 711 /managed && install -d -m 777 /workspace && \
     # Lets programs in the workspace import the SDK.
     mkdir /node_modules && ln -s /app /node_modules/cotal && \

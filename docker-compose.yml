@@ -6,9 +6,10 @@
 #   broker          one nats-server; deploy/grow adds two more
 #   provisioner, auth-plane, auth-edge, delivery, manager   the daemons, each with only its own keys
 #   serving         the gateway for durable commands over HTTP
+#   a2a             serves what `cotal agent publish` offers to A2A clients
 #   workflow        the host of workflow runs
-#   proxy           one host port each for the loopback exchange and the gateway, however many instances they have;
-#                   it also probes the services that Prometheus cannot scrape
+#   proxy           one host port each for the loopback exchange, the gateway and the A2A server, however many
+#                   instances they have; it also probes the services that Prometheus cannot scrape
 #   console         the web console, which has no keys and acts as each signed-in user
 #   prometheus      scrapes every daemon
 #   cli             the CLI, for example `docker compose run --rm --no-deps cli who`
@@ -150,6 +151,7 @@ services:
       - keys-auth:/keys/auth
       - keys-delivery:/keys/delivery
       - keys-serving:/keys/serving
+      - keys-a2a:/keys/a2a
       - keys-workflow:/keys/workflow
       - keys-manager:/keys/manager
       - desk:/desk
@@ -173,6 +175,7 @@ services:
       - keys-auth:/keys/auth:nocopy
       - keys-delivery:/keys/delivery:nocopy
       - keys-serving:/keys/serving:nocopy
+      - keys-a2a:/keys/a2a:nocopy
       - keys-workflow:/keys/workflow:nocopy
       - keys-manager:/keys/manager:nocopy
       - desk:/desk:nocopy
@@ -280,6 +283,31 @@ services:
     volumes: ["keys-serving:/keys:ro,nocopy"]
     deploy: { resources: { limits: { cpus: "1", memory: 384m } } }
 
+  a2a:
+    <<: *daemon
+    # The images of 0.7.0 and earlier lack this daemon. After a rollback to one, the container only answers its health check.
+    entrypoint:
+      - sh
+      - -c
+      - |
+        [ ! -e services/a2a ] || exec "$$@"
+        echo "This release has no A2A server. The service triggers serves its publications."
+        exec node -e 'http.createServer((_, reply) => reply.writeHead(200, { "content-type": "text/plain" }).end()).listen(9464)'
+      - a2a
+    command: [node, --max-semi-space-size=8, services/a2a/main.ts]
+    # The proxy moves its calls to another instance at once. Those that came directly get this long to finish.
+    stop_grace_period: 35s
+    environment:
+      <<: *space
+      COTAL_A2A_KEYS: /keys/{space}
+      COTAL_A2A_LISTEN: 0.0.0.0
+      COTAL_A2A_URL: ${COTAL_A2A_URL:-http://127.0.0.1:${COTAL_A2A_PORT:-7880}}
+      COTAL_DRAIN_MS: "30000"
+      MALLOC_MMAP_THRESHOLD_: "131072"
+    networks: [plane, outside, agents]
+    volumes: ["keys-a2a:/keys:ro,nocopy"]
+    deploy: { resources: { limits: { cpus: "1", memory: 512m } } }
+
   manager:
     <<: *daemon
     image: ${COTAL_IMAGE:-cotal:local}
@@ -328,7 +356,7 @@ services:
 
   proxy:
     <<: [*image, *tight]
-    command: [node, launcher/container/proxy.ts, "auth-edge:7480", "auth-edge:7481", "serving:7580"]
+    command: [node, launcher/container/proxy.ts, "auth-edge:7480", "auth-edge:7481", "serving:7580", "a2a:7880"]
     restart: unless-stopped
     environment:
       COTAL_MONITORED: ${COTAL_MONITORED-console,renewer,prometheus}
@@ -338,10 +366,11 @@ services:
     volumes:
       ["renewer-status:/status/renewer:ro", "broker-status:/status/brokers:ro", "backup-status:/status/backup:ro"]
     networks: [plane, outside]
-    # Plain HTTP, so both must stay on 127.0.0.1.
+    # Plain HTTP, so they must stay on 127.0.0.1.
     ports:
       - "127.0.0.1:${COTAL_LOOPBACK_PORT:-${COTAL_FACE_PORTS:-7480}}:7480"
       - "127.0.0.1:${COTAL_SERVING_PORTS:-7580}:7580"
+      - "127.0.0.1:${COTAL_A2A_PORT:-7880}:7880"
     healthcheck: { test: [CMD, bash, -c, "</dev/tcp/127.0.0.1/7480"] }
     deploy: { resources: { limits: { cpus: "1", memory: 256m } } }
 
@@ -463,6 +492,7 @@ volumes:
   keys-auth:
   keys-delivery:
   keys-serving:
+  keys-a2a:
   keys-workflow:
   keys-manager:
   managed:

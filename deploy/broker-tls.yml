@@ -17,6 +17,7 @@ services:
   delivery: *daemon
   workflow: *daemon
   serving: *daemon
+  a2a: *daemon
   manager: *daemon
   console: *daemon
   cli: *client

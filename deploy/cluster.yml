@@ -82,6 +82,10 @@ services:
     environment: { COTAL_SERVERS: *servers }
     deploy: { replicas: 2 }
 
+  a2a:
+    environment: { COTAL_SERVERS: *servers }
+    deploy: { replicas: 2 }
+
 volumes:
   broker-2-data:
   broker-3-data:

@@ -23,6 +23,8 @@ scrape_configs:
     dns_sd_configs: [{ names: [delivery], type: A, port: 9464, refresh_interval: 10s }]
   - job_name: serving
     dns_sd_configs: [{ names: [serving], type: A, port: 9464, refresh_interval: 10s }]
+  - job_name: a2a
+    dns_sd_configs: [{ names: [a2a], type: A, port: 9464, refresh_interval: 10s }]
   - job_name: workflow
     dns_sd_configs: [{ names: [workflow], type: A, port: 9464, refresh_interval: 10s }]
   - job_name: proxy

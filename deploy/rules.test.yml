@@ -27,6 +27,7 @@ tests:
       - { series: 'up{job="auth-plane", instance="a"}', values: "1x12" }
       - { series: 'up{job="delivery", instance="a"}', values: "1x12" }
       - { series: 'up{job="serving", instance="a"}', values: "1x12" }
+      - { series: 'up{job="a2a", instance="a"}', values: "1x12" }
       - { series: 'up{job="workflow", instance="a"}', values: "1x12" }
       - { series: 'up{job="manager", instance="a"}', values: "1x12" }
       - { series: 'process_start_time_seconds{job="prometheus"}', values: "0x12" }
@@ -48,6 +49,7 @@ tests:
       - { series: 'up{job="auth-edge", instance="a"}', values: "0x12" }
       - { series: 'up{job="delivery", instance="a"}', values: "1x12" }
       - { series: 'up{job="serving", instance="a"}', values: "1x12" }
+      - { series: 'up{job="a2a", instance="a"}', values: "1x12" }
       - { series: 'up{job="workflow", instance="a"}', values: "1x12" }
       - { series: 'up{job="manager", instance="a"}', values: "1x12" }
     alert_rule_test:
@@ -66,7 +68,9 @@ tests:
       - { series: 'cotal_manager_check_state{job="manager", instance="a", check="loop:space:main"}', values: "1x40" }
       - { series: 'cotal_manager_check_state{job="manager", instance="a", check="loop:space:lab"}', values: "1x40" }
       - { series: 'cotal_serving_check_state{job="serving", instance="a", check="loop:space:main"}', values: "1x40" }
+      - { series: 'cotal_a2a_check_state{job="a2a", instance="a", check="loop:space:main"}', values: "1x40" }
       - { series: 'cotal_serving_check_state{job="serving", instance="a", check="loop:space:lab"}', values: "1x40" }
+      - { series: 'cotal_a2a_check_state{job="a2a", instance="a", check="loop:space:lab"}', values: "1x40" }
       - { series: 'cotal_workflow_check_state{job="workflow", instance="a", check="loop:space:main"}', values: "1x40" }
       - { series: 'cotal_workflow_check_state{job="workflow", instance="a", check="loop:space:lab"}', values: "1x40" }
       - { series: 'cotal_delivery_check_state{job="delivery", instance="a", check="loop:space:main"}', values: "0x40" }
@@ -96,6 +100,7 @@ tests:
       - { series: 'cotal_provisioner_check_state{job="provisioner", check="loop:space:lab"}', values: "1x8 stale" }
       - { series: 'cotal_delivery_check_state{job="delivery", check="loop:space:lab"}', values: "1x20" }
       - { series: 'cotal_serving_check_state{job="serving", check="loop:space:lab"}', values: "1x20" }
+      - { series: 'cotal_a2a_check_state{job="a2a", check="loop:space:lab"}', values: "1x20" }
     alert_rule_test:
       - eval_time: 2m
         alertname: CotalDaemonMissing
@@ -107,6 +112,24 @@ tests:
               summary: "No provisioner instance is running for the space lab"
               runbook: docs/operations/monitoring.md#respond-to-an-alert
 
+  - name: CotalDaemonMissing, for the A2A server, but not while a container of an earlier release stands in for it
+    interval: 15s
+    input_series:
+      - { series: 'cotal_provisioner_check_state{job="provisioner", check="loop:space:lab"}', values: "1x20" }
+      - { series: 'cotal_delivery_check_state{job="delivery", check="loop:space:lab"}', values: "1x20" }
+      - { series: 'cotal_serving_check_state{job="serving", check="loop:space:lab"}', values: "1x20" }
+      - { series: 'up{job="a2a", instance="a"}', values: "1x8 stale" }
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: CotalDaemonMissing
+      - eval_time: 4m
+        alertname: CotalDaemonMissing
+        exp_alerts:
+          - exp_labels: { severity: critical, job: a2a, space: lab }
+            exp_annotations:
+              summary: "No a2a instance is running for the space lab"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+
   - name: CotalDaemonMissing, when users sign in and only the daemons of a static space are left
     interval: 15s
     input_series:
@@ -114,6 +137,7 @@ tests:
       - { series: 'cotal_provisioner_check_state{job="provisioner", check="loop:space:lab"}', values: "1x8" }
       - { series: 'cotal_delivery_check_state{job="delivery", check="loop:space:lab"}', values: "1x8" }
       - { series: 'cotal_serving_check_state{job="serving", check="loop:space:lab"}', values: "1x8" }
+      - { series: 'cotal_a2a_check_state{job="a2a", check="loop:space:lab"}', values: "1x8" }
     alert_rule_test:
       - eval_time: 30s
         alertname: CotalDaemonMissing
@@ -282,6 +306,21 @@ tests:
           - exp_labels: { severity: critical, space: main }
             exp_annotations:
               summary: A Serving service in main is not handling its inputs
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+
+  - name: CotalA2aCallsFail
+    interval: 15s
+    input_series:
+      - { series: 'cotal_a2a_calls_total{space="main", result="failed"}', values: "0+1x32" }
+      - { series: 'cotal_a2a_calls_total{space="lab", result="failed"}', values: "0 1x31" }
+      - { series: 'cotal_a2a_calls_total{space="lab", result="unauthenticated"}', values: "0+1x32" }
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: CotalA2aCallsFail
+        exp_alerts:
+          - exp_labels: { severity: warning, space: main }
+            exp_annotations:
+              summary: A2A calls in main keep failing
               runbook: docs/operations/monitoring.md#respond-to-an-alert
 
   - name: CotalServingStorage

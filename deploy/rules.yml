@@ -3,7 +3,7 @@ groups:
   - name: cotal
     rules:
       - alert: CotalBrokerDown
-        expr: max({__name__=~"cotal_[a-z]+_check_state", check=~"connection:.+"}) == 0
+        expr: max({__name__=~"cotal_[a-z0-9]+_check_state", check=~"connection:.+"}) == 0
         for: 15s
         # Until the daemons have recovered, so that the alerts which it inhibits are not sent afterwards.
         keep_firing_for: 1m
@@ -20,23 +20,28 @@ groups:
           runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalDaemonMissing
         # Each daemon has a check for each of its spaces. Every space needs the first three daemons, and one in which
-        # users sign in, or that one of the other four serves, also needs those four.
+        # users sign in, or that one of the other four serves, also needs those four. Every space needs the A2A server
+        # too, unless its container only stands in for it, with an image from before that daemon.
         expr: |
           group by (job, space) (label_replace(
             (
-              label_replace(group by (check) ({__name__=~"cotal_[a-z]+_check_state", check=~"loop:space:.+"}), "job", "provisioner", "", "")
-              or label_replace(group by (check) ({__name__=~"cotal_[a-z]+_check_state", check=~"loop:space:.+"}), "job", "delivery", "", "")
-              or label_replace(group by (check) ({__name__=~"cotal_[a-z]+_check_state", check=~"loop:space:.+"}), "job", "serving", "", "")
+              label_replace(group by (check) ({__name__=~"cotal_[a-z0-9]+_check_state", check=~"loop:space:.+"}), "job", "provisioner", "", "")
+              or label_replace(group by (check) ({__name__=~"cotal_[a-z0-9]+_check_state", check=~"loop:space:.+"}), "job", "delivery", "", "")
+              or label_replace(group by (check) ({__name__=~"cotal_[a-z0-9]+_check_state", check=~"loop:space:.+"}), "job", "serving", "", "")
               or (
-                label_replace(group by (check) ({__name__=~"cotal_[a-z]+_check_state", check=~"loop:space:.+"}), "job", "auth-plane", "", "")
-                or label_replace(group by (check) ({__name__=~"cotal_[a-z]+_check_state", check=~"loop:space:.+"}), "job", "auth-edge", "", "")
-                or label_replace(group by (check) ({__name__=~"cotal_[a-z]+_check_state", check=~"loop:space:.+"}), "job", "manager", "", "")
-                or label_replace(group by (check) ({__name__=~"cotal_[a-z]+_check_state", check=~"loop:space:.+"}), "job", "workflow", "", "")
+                label_replace(group by (check) ({__name__=~"cotal_[a-z0-9]+_check_state", check=~"loop:space:.+"}), "job", "a2a", "", "")
+                unless on () (up{job="a2a"} == 1 unless on (instance) cotal_a2a_check_state)
+              )
+              or (
+                label_replace(group by (check) ({__name__=~"cotal_[a-z0-9]+_check_state", check=~"loop:space:.+"}), "job", "auth-plane", "", "")
+                or label_replace(group by (check) ({__name__=~"cotal_[a-z0-9]+_check_state", check=~"loop:space:.+"}), "job", "auth-edge", "", "")
+                or label_replace(group by (check) ({__name__=~"cotal_[a-z0-9]+_check_state", check=~"loop:space:.+"}), "job", "manager", "", "")
+                or label_replace(group by (check) ({__name__=~"cotal_[a-z0-9]+_check_state", check=~"loop:space:.+"}), "job", "workflow", "", "")
               ) and on (check) (
                 label_replace(cotal_provisioner_space_info{auth="user"}, "check", "loop:space:$1", "space", "(.+)")
                 or {__name__=~"cotal_(auth|manager|workflow)_check_state", check=~"loop:space:.+"}
               )
-            ) unless on (job, check) {__name__=~"cotal_[a-z]+_check_state", check=~"loop:space:.+"},
+            ) unless on (job, check) {__name__=~"cotal_[a-z0-9]+_check_state", check=~"loop:space:.+"},
             "space", "$1", "check", "loop:space:(.+)"
           ))
         for: 30s
@@ -54,8 +59,9 @@ groups:
             or absent(up{job="delivery"})
             or absent(up{job="manager"})
             or absent(up{job="serving"})
+            or absent(up{job="a2a"})
             or absent(up{job="workflow"})
-          ) unless on () {__name__=~"cotal_[a-z]+_check_state", check=~"loop:space:.+"}
+          ) unless on () {__name__=~"cotal_[a-z0-9]+_check_state", check=~"loop:space:.+"}
           unless on () time() - process_start_time_seconds{job="prometheus"} < 30
         for: 30s
         labels: { severity: critical, space: "*" }
@@ -67,8 +73,8 @@ groups:
         # Helm chart replaces this expression.
         expr: |
           max by (job, space) (label_replace(
-            count by (job, check) ({__name__=~"cotal_[a-z]+_check_state", check=~"loop:space:.+"})
-              < max_over_time(count by (job, check) ({__name__=~"cotal_[a-z]+_check_state", check=~"loop:space:.+"})[30m:15s]),
+            count by (job, check) ({__name__=~"cotal_[a-z0-9]+_check_state", check=~"loop:space:.+"})
+              < max_over_time(count by (job, check) ({__name__=~"cotal_[a-z0-9]+_check_state", check=~"loop:space:.+"})[30m:15s]),
             "space", "$1", "check", "loop:space:(.+)"
           )) and on () up{job="proxy"}
         for: 30s
@@ -80,7 +86,7 @@ groups:
         # The second line skips the first start, when the proxy is up long before the renewer.
         expr: |
           min by (job) (label_replace(cotal_proxy_service_state, "job", "$1", "service", "(.+)")) == 0
-          and on () {__name__=~"cotal_[a-z]+_check_state", check=~"loop:space:.+"}
+          and on () {__name__=~"cotal_[a-z0-9]+_check_state", check=~"loop:space:.+"}
         for: 30s
         labels: { severity: critical }
         annotations:
@@ -129,7 +135,7 @@ groups:
           summary: "The server {{ $labels.server }} is using {{ $value | humanizePercentage }} of its memory"
           runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalCheckFailing
-        expr: '{__name__=~"cotal_[a-z]+_check_state"} == 0'
+        expr: '{__name__=~"cotal_[a-z0-9]+_check_state"} == 0'
         for: 2m
         labels: { severity: warning }
         annotations:
@@ -217,7 +223,7 @@ groups:
         # time after the outage.
         expr: |
           sum by (space, group) (increase(cotal_delivery_fanout_events_total{state="failed"}[10m])) > 5
-          unless on () min_over_time(max({__name__=~"cotal_[a-z]+_check_state", check=~"connection:.+"})[10m:15s]) == 0
+          unless on () min_over_time(max({__name__=~"cotal_[a-z0-9]+_check_state", check=~"connection:.+"})[10m:15s]) == 0
         for: 1m
         labels: { severity: warning }
         annotations:
@@ -233,24 +239,24 @@ groups:
       - alert: CotalPermissionViolation
         # The second term covers a violation at startup, when the counter first appears above zero.
         expr: |
-          sum by (job) (increase({__name__=~"cotal_[a-z]+_permission_violations_total", class="own"}[10m])) > 0
+          sum by (job) (increase({__name__=~"cotal_[a-z0-9]+_permission_violations_total", class="own"}[10m])) > 0
           or sum by (job) (
-            {__name__=~"cotal_[a-z]+_permission_violations_total", class="own"}
-            unless last_over_time({__name__=~"cotal_[a-z]+_permission_violations_total", class="own"}[5m] offset 10m)
+            {__name__=~"cotal_[a-z0-9]+_permission_violations_total", class="own"}
+            unless last_over_time({__name__=~"cotal_[a-z0-9]+_permission_violations_total", class="own"}[5m] offset 10m)
           ) > 0
         labels: { severity: warning }
         annotations:
           summary: "The broker denied {{ $labels.job }} a permission that it needs; its log names the subject"
           runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalRequestsFail
-        expr: sum by (job, space, command) (rate({__name__=~"cotal_[a-z]+_requests_total", result=~"internal|unavailable|deadline-exceeded"}[5m])) > 0.1
+        expr: sum by (job, space, command) (rate({__name__=~"cotal_[a-z0-9]+_requests_total", result=~"internal|unavailable|deadline-exceeded"}[5m])) > 0.1
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "Command {{ $labels.command }} is failing on {{ $labels.job }} in {{ $labels.space }}"
           runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalOverload
-        expr: sum by (job, space) (rate({__name__=~"cotal_[a-z]+_(requests|exchanges|connects)_total", result=~"resource-exhausted|busy|limited"}[5m])) > 1
+        expr: sum by (job, space) (rate({__name__=~"cotal_[a-z0-9]+_(requests|exchanges|connects)_total", result=~"resource-exhausted|busy|limited"}[5m])) > 1
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -278,7 +284,7 @@ groups:
           summary: "Role requests in {{ $labels.space }} are being fetched but not taken"
           runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalClientOverLimit
-        expr: sum by (space, reason) (increase({__name__=~"cotal_[a-z]+_limit_violations_total"}[10m])) > 0
+        expr: sum by (space, reason) (increase({__name__=~"cotal_[a-z0-9]+_limit_violations_total"}[10m])) > 0
         labels: { severity: warning }
         annotations:
           summary: "A client in {{ $labels.space }} broke a flood limit: {{ $labels.reason }}"
@@ -287,7 +293,7 @@ groups:
         # The second line and the delay are explained at CotalFanoutFails.
         expr: |
           sum by (space) (increase(cotal_delivery_connection_looks_total{result="partial"}[10m])) > 3
-          unless on () min_over_time(max({__name__=~"cotal_[a-z]+_check_state", check=~"connection:.+"})[10m:15s]) == 0
+          unless on () min_over_time(max({__name__=~"cotal_[a-z0-9]+_check_state", check=~"connection:.+"})[10m:15s]) == 0
         for: 1m
         labels: { severity: warning }
         annotations:
@@ -356,6 +362,13 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "A Serving service in {{ $labels.space }} is close to its storage quota"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
+      - alert: CotalA2aCallsFail
+        expr: sum by (space) (increase(cotal_a2a_calls_total{result="failed"}[2m])) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A2A calls in {{ $labels.space }} keep failing"
           runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalTimersFail
         expr: sum by (space) (increase(cotal_provisioner_timer_faults_total[2m])) > 0
@@ -494,15 +507,15 @@ groups:
       - alert: CotalLoopRestarts
         # The second line and the delay are explained at CotalFanoutFails.
         expr: |
-          sum by (job, instance, loop) (increase({__name__=~"cotal_[a-z]+_loop_restarts_total"}[15m])) > 3
-          unless on () min_over_time(max({__name__=~"cotal_[a-z]+_check_state", check=~"connection:.+"})[15m:15s]) == 0
+          sum by (job, instance, loop) (increase({__name__=~"cotal_[a-z0-9]+_loop_restarts_total"}[15m])) > 3
+          unless on () min_over_time(max({__name__=~"cotal_[a-z0-9]+_check_state", check=~"connection:.+"})[15m:15s]) == 0
         for: 1m
         labels: { severity: warning }
         annotations:
           summary: "Loop {{ $labels.loop }} on {{ $labels.job }} keeps restarting"
           runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalMemory
-        expr: process_resident_memory_bytes{job=~"provisioner|auth-.*|delivery|manager|serving"} > 350 * 1024 * 1024 or process_resident_memory_bytes{job=~"workflow"} > 900 * 1024 * 1024
+        expr: process_resident_memory_bytes{job=~"provisioner|auth-.*|delivery|manager|serving"} > 350 * 1024 * 1024 or process_resident_memory_bytes{job=~"a2a"} > 460 * 1024 * 1024 or process_resident_memory_bytes{job=~"workflow"} > 900 * 1024 * 1024
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -516,7 +529,7 @@ groups:
       - record: cotal:space_work:rate5m
         expr: |
           sum by (job, instance, space) (
-            rate({__name__=~"cotal_[a-z]+_requests_total"}[5m])
+            rate({__name__=~"cotal_[a-z0-9]+_requests_total"}[5m])
             or rate(cotal_delivery_copies_total[5m])
             or label_replace(rate(cotal_delivery_copies_skipped_total[5m]), "result", "skipped", "", "")
             or rate(cotal_workflow_steps_total[5m])
@@ -524,6 +537,7 @@ groups:
             or rate(cotal_auth_connects_total[5m])
             or rate(cotal_auth_exchanges_total[5m])
             or rate(cotal_serving_inputs_total[5m])
+            or rate(cotal_a2a_calls_total[5m])
           )
       # A daemon uses one core at most. An instance's use counts in full for its busiest space, and in proportion for
       # the others.

@@ -52,6 +52,7 @@ import { type StreamDigest, digestMessages } from "./stream-digest.ts";
 import { type Plan, planRestore, rowOf, successor } from "../../shared/backup/plan.ts";
 import { verifyRestore } from "./verify.ts";
 import { restoreFiles } from "./files.ts";
+import { restorePublications } from "./publications.ts";
 import { restoreRequests } from "./requests.ts";
 import { restoreServing } from "./serving.ts";
 import { restoreWorkflows } from "./workflows.ts";
@@ -112,6 +113,7 @@ export async function restoreSpace(options: RestoreOptions): Promise<RestoreRepo
   await ensureStreams(nc, specs);
   await restoreWorkflows(nc, folder, manifest, plan);
   await restoreRequests(nc, folder, manifest, plan);
+  await restorePublications(nc, folder, manifest);
   await restoreFiles(nc, folder, manifest, plan);
   const writer = createWriter({ nc });
   const channels = await writeChannels(writer, options);

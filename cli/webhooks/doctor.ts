@@ -7,7 +7,7 @@ import { deploymentOf } from "../../shared/core/keys/deployment.ts";
 import type { Finding } from "../../shared/spaces/contract/provisioner-shapes.ts";
 import type { Target } from "../core/connection/target.ts";
 import { formatAge } from "../core/output/time.ts";
-import { readPublications } from "./a2a/publications.ts";
+import { readPublicationFiles } from "../a2a/publication-files.ts";
 import { isHeld, readSecret, readStored } from "./files.ts";
 import { activeDestinations } from "./notify/destinations.ts";
 import { Problems } from "./notify/notifier.ts";
@@ -62,7 +62,7 @@ export function notificationFindings(target: Target): Finding[] | undefined {
 
 export async function triggerFindings(target: Target): Promise<Finding[] | undefined> {
   const triggers = readTriggers(target);
-  if (triggers.length + readPublications(target).length === 0) return undefined;
+  if (triggers.length + readPublicationFiles(target).length === 0) return undefined;
   const findings: Finding[] = [];
   if (!isHeld(webhookPaths(target).listenerLock)) {
     const next =

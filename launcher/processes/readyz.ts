@@ -33,8 +33,8 @@ export function showsServed(checks: readonly HealthCheck[], space: string): bool
   return checks.some(({ name, ok }) => ok && name === `loop:space:${space}`) && !isUnregistered(checks, space);
 }
 
-/** Matches the checks of one space: `loop:space:main`, `connection:main.store`, `claim:main` or `plane:main`. */
-const SPACE_CHECK = /^(?:loop:space:|connection:|claim:|plane:)([^.]+)/;
+/** Matches the checks of one space: `loop:space:main`, `connection:main.store`, `claim:main`, `plane:main` or `calls:main`. */
+const SPACE_CHECK = /^(?:loop:space:|connection:|claim:|plane:|calls:)([^.]+)/;
 
 /** Undefined for a check of the whole process. */
 export const spaceOfCheck = (name: string): string | undefined => SPACE_CHECK.exec(name)?.[1];

@@ -37,7 +37,7 @@ export function webhookPaths({ state, space }: SpaceLocation) {
     /** The secrets of actors that need no sign-in. */
     actors: at("actors"),
     triggers: at("triggers"),
-    /** One file for each agent, role or workflow that is published over A2A. */
+    /** One file for each agent, role or workflow that only this state directory publishes over A2A. */
     publications: at("publications"),
     /** One file for each issue, which names the latest run that a trigger started for it. */
     issues: at("issues"),

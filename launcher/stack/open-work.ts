@@ -10,17 +10,20 @@ import { TrustCommand, type TrustProgram } from "../processes/trust-program.ts";
 import { spareCheckouts, storedWorktrees } from "../state/manager-data.ts";
 import { launcherPaths } from "../../shared/local/state-folder.ts";
 import { agentDirectories } from "../../shared/local/stored-agents.ts";
+import { publishedNames } from "./a2a-server.ts";
 import { webhookPaths } from "./notifier.ts";
 import { type BackgroundOptions, forEachSpace } from "./renewal.ts";
 
 const WorkReply = z.looseObject({ work: z.array(OpenWork) });
 const ClientsReply = z.looseObject({ actors: z.array(z.string()) });
 
-/** An A2A publication counts as a trigger, because the same listener starts work for it. */
+/** An A2A publication counts as a trigger, because it too starts work for an outside caller. */
 export const openTriggers = (state: string, space: string): OpenWork[] =>
   openWorkOf("trigger", [
     ...listIfThere(webhookPaths({ state, space }).triggers),
-    ...listIfThere(webhookPaths({ state, space }).publications).map((name) => `a2a/${name}`),
+    ...[...new Set([...listIfThere(webhookPaths({ state, space }).publications), ...publishedNames(state, space)])].map(
+      (name) => `a2a/${name}`,
+    ),
   ]);
 
 /** `state` has the space's keys. */

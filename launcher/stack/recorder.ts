@@ -17,6 +17,8 @@ export type Recorder = {
   readonly phase: (phase: StackRecord["phase"]) => void;
   /** Moves the daemons on standby to those that should be running. */
   readonly endStandby: () => void;
+  /** The same for a daemon that starts on demand. */
+  readonly endOnDemand: (daemon: string) => void;
   readonly runsDaemon: (daemon: string) => boolean;
   readonly otherSpaces: (spaces: OtherSpaces) => void;
   /** Sets a child's health port, or clears it while the child restarts. */
@@ -65,6 +67,12 @@ export function createRecorder(state: string, supervised: readonly Supervised[])
       if (record === undefined) return;
       const { standby = [], daemons = [], ...rest } = record;
       record = { ...rest, daemons: [...daemons, ...standby] };
+      write();
+    },
+    endOnDemand: (daemon) => {
+      if (record?.onDemand?.includes(daemon) !== true) return;
+      const { onDemand, daemons = [] } = record;
+      record = { ...record, onDemand: onDemand.filter((name) => name !== daemon), daemons: [...daemons, daemon] };
       write();
     },
     runsDaemon: (daemon) => record?.daemons?.includes(daemon) === true,

@@ -43,11 +43,11 @@ async function waitForNotifier(state: string, space: string): Promise<void> {
 
 /** Deletes the space's files, except those of its managers and the `kept` entries of its folder. */
 export function removeSpaceFiles(state: string, space: string, kept: readonly string[] = []): void {
-  const { exchangeFile, used, managed, remoteManager } = launcherPaths(state);
+  const { exchangeFile, used, published, managed, remoteManager } = launcherPaths(state);
   const removing = trustPaths(state).removing(space);
   // `cotal manager` may use these for a space of the same name on another machine.
   const remoteManagers = dirname(remoteManager(space, "NAME"));
-  for (const file of [exchangeFile(space), used(space)]) rmSync(file, { force: true });
+  for (const file of [exchangeFile(space), used(space), published(space)]) rmSync(file, { force: true });
   const keptNames = [...kept, managed(space), remoteManagers].map((path) => basename(path));
   removeEntries(trustPaths(state).space(space), [...keptNames, basename(removing)]);
   removeEntries(trustPaths(state).space(space), keptNames);

@@ -51,7 +51,7 @@ function inferAuthMode(state: string): AuthMode | undefined {
   return modes.includes("user") ? "user" : modes.find((mode) => mode !== undefined);
 }
 
-const CONFIGURABLE_DAEMONS: readonly DaemonName[] = ["delivery", "workflow", "serving"];
+const CONFIGURABLE_DAEMONS: readonly DaemonName[] = ["delivery", "workflow", "serving", "a2a"];
 
 /**
  * Returns the user's `COTAL_<DAEMON>_*` variables for one daemon or all configurable ones. `…_KEYS`, the daemon's key
@@ -82,6 +82,14 @@ export function daemonEnv(
   if (name === "serving") {
     // A port file would override `COTAL_SERVING_PORT`, so there is none if the user chose a port.
     return { ...env, COTAL_SERVING_PORT_FILE: own["COTAL_SERVING_PORT"] ? "" : launcherPaths(state).servingPort };
+  }
+  if (name === "delivery") return { ...env, COTAL_DELIVERY_PUBLISHED_FILE: launcherPaths(state).published("{space}") };
+  if (name === "a2a") {
+    return {
+      ...env,
+      COTAL_A2A_PORT_FILE: own["COTAL_A2A_PORT"] ? "" : launcherPaths(state).a2aPort,
+      COTAL_A2A_EXCHANGE: launcherPaths(state).exchangeFile("{space}"),
+    };
   }
   if (name !== "auth") return env;
   // The development issuer signs in anyone who can read the state directory. `cotal up` prints a warning.

@@ -27,6 +27,7 @@ import { daemonDrainMs, launchDaemon } from "../processes/daemon-process.ts";
 import type { StackInfo, Report } from "./events.ts";
 import type { Child } from "../processes/child.ts";
 import { type Lock, takeLock } from "./lock.ts";
+import { A2A_SERVER, startWhenPublished } from "./a2a-server.ts";
 import { saveFileSettings } from "./file-settings.ts";
 import { daemonEnv, resolveStackSettings } from "./settings.ts";
 import { type Recorder, createRecorder } from "./recorder.ts";
@@ -144,7 +145,9 @@ async function bringUp(options: StackOptions, children: Supervised[], recorder: 
   const timed = stepTimer(report);
   const isOpen = auth === "open";
   standByIfNew(state);
-  const wanted = daemonsFor(auth, options.without);
+  const allowed = daemonsFor(auth, options.without);
+  const hasA2a = allowed.includes(A2A_SERVER);
+  const wanted = allowed.filter((name) => name !== A2A_SERVER);
   const hasStandby = wanted.includes(GATEWAY) && isOnStandby(state);
   if (wanted.includes(GATEWAY) && !hasStandby) endStandby(state);
   const daemons = hasStandby ? wanted.filter((name) => name !== GATEWAY) : wanted;
@@ -230,6 +233,7 @@ async function bringUp(options: StackOptions, children: Supervised[], recorder: 
     drainMs: daemonDrainMs(),
     daemons,
     ...(hasStandby && { standby: [GATEWAY] }),
+    ...(hasA2a && { onDemand: [A2A_SERVER] }),
     manager,
     children: [],
   });
@@ -263,8 +267,14 @@ async function bringUp(options: StackOptions, children: Supervised[], recorder: 
   saveFileSettings(state);
   await untilRegistered(daemons);
   if (auth === "user") await startPageExchange(options);
-  signal.throwIfAborted();
   isStarting = false;
+  if (hasA2a) {
+    await startWhenPublished(options, () => {
+      recorder.endOnDemand(A2A_SERVER);
+      return timed(A2A_SERVER, DAEMONS[A2A_SERVER].purpose, () => startDaemon(A2A_SERVER));
+    });
+  }
+  signal.throwIfAborted();
   recorder.phase("ready");
   if (hasStandby) {
     const start = (): Promise<void> => startDaemon(GATEWAY).then(() => untilRegistered([GATEWAY]));

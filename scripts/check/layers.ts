@@ -30,6 +30,7 @@ const FEATURES = [
   "agents",
   "workflows",
   "serving",
+  "a2a",
   "changes",
 ];
 /** These combine the features. */

@@ -16,6 +16,7 @@ import { DeliveryFile } from "../../shared/identity/keys/delivery-folder.ts";
 import { ProvisionerFile, trustPaths } from "../../shared/identity/keys/folder.ts";
 import type { Generated } from "./generated.ts";
 import { code, generatedNotice, table } from "./markdown.ts";
+import { a2aConfig } from "../../services/a2a/config.ts";
 import { servingConfig } from "../../services/serving/config.ts";
 import { managerConfig } from "../../services/manager/config.ts";
 import { workflowConfig } from "../../services/workflow/config.ts";
@@ -73,6 +74,7 @@ const DAEMON_DOCS: Record<DaemonName, { config: Pick<Config<unknown>, "settings"
   },
   workflow: { config: workflowConfig, files: {} },
   serving: { config: servingConfig, files: {} },
+  a2a: { config: a2aConfig, files: {} },
 };
 
 const INTRO = `# Settings
@@ -151,8 +153,8 @@ export function generateConfiguration(): Generated[] {
       ["variable", "default", "meaning"],
       CLI_ENVIRONMENT.map(([name, fallback, meaning]) => [code(name), fallback, meaning]),
     ),
-    "Of the daemon settings in your shell, `cotal up` passes on only `COTAL_DELIVERY_*`, `COTAL_WORKFLOW_*` and",
-    "`COTAL_SERVING_*` (except their key folders and port file), and `COTAL_MANAGER_CAPACITY`, `COTAL_MANAGER_KEEP_AWAKE`,",
+    "Of the daemon settings in your shell, `cotal up` passes on only `COTAL_DELIVERY_*`, `COTAL_WORKFLOW_*`, `COTAL_A2A_*` and",
+    "`COTAL_SERVING_*` (except their key folders and the files that it sets), and `COTAL_MANAGER_CAPACITY`, `COTAL_MANAGER_KEEP_AWAKE`,",
     "`COTAL_MANAGER_KEEP_FAILED_SECONDS`, `COTAL_MANAGER_STANDBY_SECONDS`,",
     "`COTAL_MANAGER_EXECUTION`, `COTAL_MANAGER_WORKSPACE`, `COTAL_MANAGER_WORKTREES`, `COTAL_MANAGER_PERSONAS`,",
     "`COTAL_MANAGER_MAX_STORED_MIB`, `COTAL_MANAGER_MOVE_AFTER_SECONDS`, `COTAL_MANAGER_A2A_ORIGINS`,",

@@ -120,6 +120,7 @@ export const EXAMPLE_HOLDERS: { readonly [Name in BuiltProfile]: ScopeOf<Name> }
   "transfer-reader": { ...holder("manager", "managermanagermanagermanag"), instanceId: LAPTOP },
   "run-pruner": holder("workflow", "workflowworkflowworkflowwo"),
   serving: { ...holder("serving", "servingservingservingservi"), instanceId: "servingservingservingservi", epoch: 1 },
+  a2a: { ...holder("a2a", "a2aa2aa2aa2aa2aa2aa2aa2aa2"), instanceId: "a2aa2aa2aa2aa2aa2aa2aa2aa2", epoch: 1 },
   "serving-caller": { ...holder("serving", "servingservingservingservi"), endpoint: "com.example.builds" },
   "daemon-entrant": holder("delivery", "deliverydeliverydeliveryde"),
   "credential-requester": holder("manager", "managermanagermanagermanag"),

@@ -35,7 +35,7 @@ export function generateMetrics(): Generated[] {
     "[`cotal run trigger serve`](../guides/triggers.md) has only these metrics.",
     metricsTable("cli/webhooks/triggers", "triggers"),
     "After its first [A2A](../guides/publish-a2a.md) call, it also has:",
-    metricsTable("cli/webhooks/a2a", "triggers"),
+    metricsTable("cli/a2a", "triggers"),
     "## `console`",
     "The [console](../guides/console.md)'s server has only these metrics, on `COTAL_CONSOLE_METRICS_PORT`.",
     metricsTable("console/server", "console"),

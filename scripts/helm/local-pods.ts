@@ -11,10 +11,10 @@ import { freePort } from "../../test/support/broker/nats-server.ts";
 import { RELEASE, type Release, environment } from "./release.ts";
 import type { Env, Sandbox } from "./sandbox.ts";
 
-const CONTAINER_PORTS = ["4222", "6222", "7480", "7580", "7780", "8222", "9464", "9465"];
+const CONTAINER_PORTS = ["4222", "6222", "7480", "7580", "7780", "7880", "8222", "9464", "9465"];
 /** The pod's own address, a Service or another pod, with a port. */
 const ADDRESS = new RegExp(
-  String.raw`(?:0\.0\.0\.0|127\.0\.0\.1|${RELEASE}-([a-z-]+)(-\d)?(?:\.${RELEASE}-pods)?):(\d+)`,
+  String.raw`(?:0\.0\.0\.0|127\.0\.0\.1|${RELEASE}-([a-z][a-z\d-]*?)(-\d)?(?:\.${RELEASE}-pods)?):(\d+)`,
   "g",
 );
 

@@ -9,6 +9,7 @@ import { deliveryConfig } from "../../services/delivery/config.ts";
 import { variableNames } from "../../shared/daemon/process/config.ts";
 import { managerConfig } from "../../services/manager/config.ts";
 import { provisionerConfig } from "../../services/provisioner/config.ts";
+import { a2aConfig } from "../../services/a2a/config.ts";
 import { servingConfig } from "../../services/serving/config.ts";
 import { workflowConfig } from "../../services/workflow/config.ts";
 import { DAEMONS, DAEMON_NAMES, type DaemonName } from "../../shared/identity/keys/daemons.ts";
@@ -24,6 +25,7 @@ const CONFIGS = {
   manager: managerConfig,
   provisioner: provisionerConfig,
   serving: servingConfig,
+  a2a: a2aConfig,
   workflow: workflowConfig,
 } satisfies Record<DaemonName, unknown>;
 

@@ -11,6 +11,7 @@ const AFFECTED: readonly (readonly [source: RegExp, folders: readonly string[]])
   [/^services\/manager\/runner\/|^shared\/agents\/programs\//, ["agent-programs"]],
   [/^services\/workflow\//, ["workflows"]],
   [/^services\/serving\//, ["serving"]],
+  [/^services\/a2a\/|^services\/delivery\/publications\//, ["a2a"]],
   [/^(?:launcher|shared\/local)\//, ["launcher", "spaces"]],
   [/^(?:cli\/)?console\//, ["console", "browser"]],
   [/^(?:deploy|cli\/deployment|launcher\/container)\/|^(?:Dockerfile|docker-compose\.yml)$/, ["deploy", "container"]],

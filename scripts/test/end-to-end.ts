@@ -11,6 +11,7 @@ const installed = inFile("test/package/install.slow.test.ts");
 
 /** The keys are the folders in `shared` and `cli`. A title may be shortened. */
 export const END_TO_END: Readonly<Record<string, EndToEndTest>> = {
+  a2a: { file: "test/a2a/daemon.slow.test.ts", title: "starts with the first publication" },
   actions: { file: "test/actions/goals.test.ts", title: "reports progress in order, and its result stays readable" },
   agents: features("a managed agent starts, answers a direct message and stops"),
   backup: features("a backup restores a channel's history in a new state directory"),

@@ -1,6 +1,6 @@
 /** Settings of the delivery service. */
 import { setting } from "../../shared/daemon/process/config.ts";
-import { BROKER_MODE, wholeNumber } from "../../shared/daemon/process/settings.ts";
+import { BROKER_MODE, line, wholeNumber } from "../../shared/daemon/process/settings.ts";
 import { defineDaemonConfig } from "../../shared/daemon/config.ts";
 
 /** Maximum concurrent requests per space and per caller. */
@@ -49,6 +49,12 @@ export const deliveryConfig = defineDaemonConfig("delivery", DEFAULT_LIMITS, {
     default: 30 * 86_400,
     doc: "Seconds for which a file is stored, by default 30 days. A change also applies to existing files.",
     example: "604800",
+  }),
+  publishedFile: setting({
+    env: "COTAL_DELIVERY_PUBLISHED_FILE",
+    schema: line.optional(),
+    doc: "File in which to list the names that a space publishes over A2A; `{space}` is replaced by the space's name. Set by the launcher, which then starts the A2A server.",
+    example: "/var/lib/cotal/run/published-{space}",
   }),
   membershipSeconds: setting({
     env: "COTAL_DELIVERY_MEMBERSHIP_SECONDS",

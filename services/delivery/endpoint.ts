@@ -2,6 +2,7 @@
  * Serves the `delivery` endpoint. Its commands are divided into lanes, each with its own concurrency limit, so a flood
  * of reads cannot delay a membership change and a member cannot block its own eviction by sending requests.
  */
+import { PUBLICATIONS_CLUSTER } from "../../shared/a2a/contract/publications.ts";
 import type { Connection } from "../../shared/core/broker/connection/connect.ts";
 import { EndpointName } from "../../shared/endpoints/contract/wire/names.ts";
 import type { HandlerTable } from "../../shared/endpoints/server/serve.ts";
@@ -18,6 +19,7 @@ const commandSet = (...names: (DeliveryCommand | ReadCommand)[]): ReadonlySet<st
 
 const READS: ReadonlySet<string> = new Set(READS_CLUSTER.commands.map(({ name }) => name));
 const FILES: ReadonlySet<string> = new Set(FILES_CLUSTER.commands.map(({ name }) => name));
+const PUBLICATIONS: ReadonlySet<string> = new Set(PUBLICATIONS_CLUSTER.commands.map(({ name }) => name));
 /** Delivery status queries, which are expensive and never urgent. */
 const STATUS_QUERIES = commandSet("pending", "proof");
 const DAEMON_ONLY = commandSet("evict-principals", "principal-liveness", "reload-creds", "acl-swept");
@@ -26,7 +28,7 @@ const DAEMON_ONLY = commandSet("evict-principals", "principal-liveness", "reload
 const MAX_MEMBER_REQUEST_BYTES = 16 * 1024;
 
 function maxRequestBytes(command: string): number {
-  if (DAEMON_ONLY.has(command)) return Infinity;
+  if (DAEMON_ONLY.has(command) || command === "publication-set") return Infinity;
   if (command === "request") return MAX_MEMBER_REQUEST_BYTES + REQUEST_LIMITS.contentBytes;
   return MAX_MEMBER_REQUEST_BYTES + (command === "file-write" ? MAX_CHUNK_TEXT : 0);
 }
@@ -41,6 +43,7 @@ const LANES = [
   ["pages", commandSet("durable-page")],
   ["requests", commandSet("request")],
   ["files", FILES],
+  ["publications", PUBLICATIONS],
   ["proofs", STATUS_QUERIES],
   ["daemons", DAEMON_ONLY],
 ] as const;

@@ -10,6 +10,7 @@ const MIB = 2 ** 20;
 
 void runSpaceDaemon("delivery", deliveryConfig, (context) => {
   const { mode, membershipSeconds, fileMaxMib, fileQuotaMib, fileSpaceMib, fileRetentionSeconds } = context.values;
+  const { publishedFile } = context.values;
   const telemetry = deliveryTelemetry(context);
   const fileMetrics = fileTelemetry(context.metrics);
   const limits = {
@@ -22,5 +23,12 @@ void runSpaceDaemon("delivery", deliveryConfig, (context) => {
   if (mode === "open")
     return (scope) => openUnauthenticatedSpace(scope, files(scope.space), telemetry(scope.space).requests);
   return (scope) =>
-    openSpace(scope, telemetry(scope.space), membershipSeconds * 1000, context.values, files(scope.space));
+    openSpace(
+      scope,
+      telemetry(scope.space),
+      membershipSeconds * 1000,
+      context.values,
+      files(scope.space),
+      publishedFile,
+    );
 });

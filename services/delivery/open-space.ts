@@ -8,6 +8,7 @@
  * 4. JetStream API requests are answered before the service registers or is ready, and so before `cotal up` returns.
  */
 import { currentGroupCount } from "../../shared/messaging/server/markers.ts";
+import { bucketOf } from "../../shared/core/broker/storage/bucket.ts";
 import { dotForm } from "../../shared/core/contract/principals.ts";
 import { joinSpace, summarise } from "../../shared/daemon/join.ts";
 import type { OpenedSpace } from "../../shared/daemon/run.ts";
@@ -29,6 +30,8 @@ import { createMediator, readHandlers } from "./mediator/mediator.ts";
 import { storedAcl } from "./mediator/read-list.ts";
 import { startMonitor } from "./monitor/monitor.ts";
 import type { PrincipalLimits } from "./monitor/types.ts";
+import { publicationHandlers } from "./publications/commands.ts";
+import { maintainNamesFile } from "./publications/names-file.ts";
 import { createCredentialReload } from "./reload.ts";
 import { trackRequests } from "./requests/tracker.ts";
 import type { SpaceTelemetry } from "./telemetry/telemetry.ts";
@@ -39,6 +42,7 @@ export async function openSpace(
   feedIntervalMs: number,
   limits: PrincipalLimits,
   files: FileOptions,
+  publishedFile?: string,
 ): Promise<OpenedSpace> {
   const { space, connect } = scope;
   const keys = readDeliveryKeys(scope.keysPattern, space);
@@ -141,10 +145,13 @@ export async function openSpace(
   const disconnect = startMonitor(scope, identity, system, limits);
   await serveJetStreamApi(scope, identity, disconnect);
   const mediator = createMediator(space, readStore.nc, storedAcl(readStore.nc, space));
+  const records = bucketOf({ store: store.nc, space }, "records");
+  const onPublicationChange = await maintainNamesFile(scope, records, publishedFile);
   await serveDelivery(scope, instance, readFront, disconnect, {
     ...deliveryHandlers({ checker, anycast, requests, groups, store: store.nc, space, reload, setting: wantedGroups }),
     ...readHandlers(mediator, scope),
     ...serveFiles(scope, store.nc, mediator, files),
+    ...publicationHandlers(records, onPublicationChange),
   });
   await anycast.start();
   return { summary: summarise(instance) };

@@ -2,6 +2,7 @@
  * Serves an open space. Without identities there are no offline copies and no takes, so only reads, files and
  * requests are served. They still go through this service, so that clients read the same way in every space.
  */
+import { PUBLICATIONS_CLUSTER } from "../../shared/a2a/contract/publications.ts";
 import { DELIVERY_CLUSTER } from "../../shared/messaging/contract/delivery.ts";
 import { RequestArgs, WaitingRequestsArgs } from "../../shared/messaging/contract/requests.ts";
 import { CotalError, ErrorCode, Outcome, isUnreachable } from "../../shared/core/contract/errors.ts";
@@ -29,9 +30,10 @@ export async function openUnauthenticatedSpace(
   const mediator = createMediator(space, nc, openAcl);
   const me = instance.me.principal;
   const requests = trackRequests(scope, { me, store: nc, isOpen: true, telemetry, openFront: async () => nc });
+  const commands = [...DELIVERY_CLUSTER.commands, ...PUBLICATIONS_CLUSTER.commands];
   // Reads use the same connection as other commands, and no caller is ever disconnected.
   await serveDelivery(scope, instance, instance.front, undefined, {
-    ...Object.fromEntries(DELIVERY_CLUSTER.commands.map(({ name }) => [name, () => Promise.reject(unsupported(name))])),
+    ...Object.fromEntries(commands.map(({ name }) => [name, () => Promise.reject(unsupported(name))])),
     request: (args, { caller }) => requests.handle(RequestArgs.parse(args), caller),
     "requests-waiting": (args) => requests.findWaiting(WaitingRequestsArgs.parse(args).minAgeMs),
     ...readHandlers(mediator, scope),

@@ -1,7 +1,6 @@
 /** Metrics and logs of the serving gateway. They never include a payload, a signature or an application's error text. */
 import type { Context } from "../../shared/daemon/process/lifecycle.ts";
-import type { Fields, Log } from "../../shared/daemon/process/log.ts";
-import { createLogLimiter } from "../../shared/daemon/process/rate-limited-log.ts";
+import { limitedWarning } from "../../shared/daemon/process/rate-limited-log.ts";
 import { toCotalError } from "../../shared/core/contract/errors.ts";
 import type { ServiceInfo } from "../../shared/serving/contract/commands.ts";
 import type { TlsEvent } from "../../shared/daemon/http/tls.ts";
@@ -79,9 +78,4 @@ export function processorTelemetry({ log, metrics }: Sinks): (space: string) => 
       backlog.set({ space }, Math.max(0, ...services.map(({ backlogMs }) => backlogMs / 1000)));
     },
   });
-}
-
-function limitedWarning(log: Log, message: string): (fields: Fields) => void {
-  const limit = createLogLimiter(10, () => performance.now());
-  return (fields) => limit((dropped) => log.warn(message, { ...fields, ...dropped }));
 }

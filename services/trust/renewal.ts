@@ -2,6 +2,8 @@
  * Renews the credentials that are stored in files: the operator's, the delivery service's two system credentials and
  * each `requester.creds`. The files are reread at every connect. Renewal needs neither the broker nor the operator key.
  */
+import { existsSync } from "node:fs";
+import { type DaemonName, daemonsFor } from "../../shared/identity/keys/daemons.ts";
 import { isBeingRemoved, trustPaths, readTrustFile } from "../../shared/identity/keys/folder.ts";
 import { keyFromSeed } from "../../shared/core/keys/keys.ts";
 import { storedAuthMode, type KeyedAuthMode } from "../../shared/identity/keys/space-file.ts";
@@ -16,13 +18,14 @@ export async function ensureCredentials(
   trust: SpaceTrust,
   auth: KeyedAuthMode,
   nowSeconds: number,
+  daemons?: readonly DaemonName[],
 ): Promise<void> {
   const { systemKey, systemSigner } = trustPaths(state);
   const readKey = (path: string) => readTrustFile(path, (text) => keyFromSeed(text.trim()));
   const systemKeys = { system: readKey(systemKey), systemSigner: readKey(systemSigner) };
   await ensureOperatorCredential(state, trust, auth, nowSeconds);
   await ensureSystemCredentials(state, trust, systemKeys, auth, nowSeconds);
-  await ensureRequesterCredentials(state, trust, auth, nowSeconds);
+  await ensureRequesterCredentials(state, trust, auth, nowSeconds, daemons);
 }
 
 /** The caller must hold `withTrustLock`. Tries every space before it throws the first error. */
@@ -32,7 +35,10 @@ export async function renewSpaces(state: string, nowSeconds: number): Promise<vo
     try {
       // A space that is still being created or restored has no stored mode.
       const auth = storedAuthMode(state, space);
-      if (auth !== undefined) await ensureCredentials(state, ensureSpaceTrust(state, space), auth, nowSeconds);
+      if (auth === undefined) continue;
+      // During an upgrade, a new daemon's folder is missing until the initialiser has linked it to that daemon's volume.
+      const daemons = daemonsFor(auth).filter((daemon) => existsSync(trustPaths(state).keys(daemon, space)));
+      await ensureCredentials(state, ensureSpaceTrust(state, space), auth, nowSeconds, daemons);
     } catch (error) {
       errors.push(error);
     }

@@ -14,7 +14,7 @@ import { generateNonce, principal } from "../../shared/core/contract/principals.
 import { DEFAULT_LIMITS } from "../../shared/core/contract/space-settings.ts";
 import { formatCreds } from "../../shared/identity/keys/creds.ts";
 import { KeyFile, REQUESTER_FILE } from "../../shared/identity/keys/daemon-folder.ts";
-import { daemonsFor, hasSigningKeys } from "../../shared/identity/keys/daemons.ts";
+import { type DaemonName, daemonsFor, hasSigningKeys } from "../../shared/identity/keys/daemons.ts";
 import { readOrCreateUid, trustPaths, writePrivate } from "../../shared/identity/keys/folder.ts";
 import { mintUser } from "../../shared/profiles/jwt.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
@@ -30,9 +30,10 @@ export async function ensureRequesterCredentials(
   { space, keys, ownerSecret }: SpaceTrust,
   auth: "static" | "user",
   nowSeconds: number,
+  daemons: readonly DaemonName[] = daemonsFor(auth),
 ): Promise<void> {
   const lifeSeconds = limitLifetime(PROFILES[PROFILE].lifeSeconds);
-  for (const daemon of daemonsFor(auth)) {
+  for (const daemon of daemons) {
     const folder = trustPaths(state).keys(daemon, space);
     const path = join(folder, REQUESTER_FILE);
     if (hasSigningKeys(daemon) || isCurrent(path, keys.frontSigner, lifeSeconds, nowSeconds)) continue;

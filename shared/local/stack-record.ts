@@ -40,6 +40,8 @@ export const StackRecord = z.looseObject({
   daemons: z.array(z.string()).optional(),
   /** The daemons that start when a command needs them (`launcher/stack/standby.ts`). They then move to `daemons`. */
   standby: z.array(z.string()).optional(),
+  /** The daemons that start when a space has work for them (`launcher/stack/a2a-server.ts`). They then move too. */
+  onDemand: z.array(z.string()).optional(),
   /** Missing if no manager runs, or if written by a version that had no projects. */
   manager: ManagerStart.optional(),
   /** The spaces that the daemons have closed, and those that they do not all serve yet (`launcher/stack/sleep.ts`). */

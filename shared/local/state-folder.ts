@@ -46,6 +46,9 @@ export function launcherPaths(state: string) {
     restoreLock: join(state, "run", "restore.lock"),
     servingPort: join(state, "run", "serving.port"),
     servingStandby: join(state, "run", "serving.standby"),
+    a2aPort: join(state, "run", "a2a.port"),
+    /** Lists what a space publishes over A2A (`services/delivery/publications/names-file.ts`). */
+    published: (space: string) => join(state, "run", `published-${space}`),
     /** Its time is that of the space's last use (`space-use.ts`). */
     used: (space: string) => join(state, "run", `used-${space}`),
     /** Exists while a space sleeps (`launcher/stack/sleep.ts`). */

@@ -41,6 +41,7 @@ const RECORD_FAMILIES = [
   "request",
   "thread",
   "a2atask",
+  "publication",
 ] as const;
 
 const inbox = (scope: HolderScope): Row =>

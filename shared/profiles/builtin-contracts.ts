@@ -26,6 +26,8 @@ import { REMOTE_CLUSTER } from "../agents/contract/remote.ts";
 import { TRANSFER_BUCKET_CLUSTER, TRANSFER_CLUSTER } from "../agents/contract/transfer.ts";
 import { IDENTITY_RETENTION_CLUSTER, RETENTION_CLUSTER } from "../spaces/contract/retention.ts";
 import { type BuiltinCluster } from "../endpoints/contract/builtin.ts";
+import { PUBLICATIONS_CLUSTER } from "../a2a/contract/publications.ts";
+import { A2A_CLUSTER } from "../a2a/contract/server.ts";
 import { FILES_CLUSTER } from "../messaging/contract/files.ts";
 
 export const BUILTIN_CLUSTERS: readonly BuiltinCluster[] = [
@@ -46,6 +48,7 @@ export const BUILTIN_CLUSTERS: readonly BuiltinCluster[] = [
   DELIVERY_CLUSTER,
   READS_CLUSTER,
   FILES_CLUSTER,
+  PUBLICATIONS_CLUSTER,
   MANAGER_CLUSTER,
   ATTACH_CLUSTER,
   REMOTE_CLUSTER,
@@ -54,6 +57,7 @@ export const BUILTIN_CLUSTERS: readonly BuiltinCluster[] = [
   CUSTOM_SPAWN_CLUSTER,
   WORKFLOW_CLUSTER,
   SERVING_CLUSTER,
+  A2A_CLUSTER,
 ];
 
 export function isBuiltinEndpoint(name: string): name is EndpointName {

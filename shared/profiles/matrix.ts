@@ -28,6 +28,7 @@ import { backupReaderRows, spaceRestorerRows } from "./backup-profiles.ts";
 import { stateWriterRows, watchRows } from "../checkpoints/permissions.ts";
 import { journalWriterRows, runJournalRows, runPrunerRows, workflowRows } from "../workflows/permissions/host.ts";
 import { type ApplicationScope, servingCallerRows, servingRows } from "../serving/permissions.ts";
+import { a2aServerRows, publicationStoreRows } from "../a2a/permissions.ts";
 import { supervisorRows } from "../agents/permissions/manager.ts";
 import {
   type HandleHolderScope,
@@ -352,7 +353,13 @@ export const PROFILES = {
     accounts: [Front, Store],
     trusted: true,
     lifeSeconds: CredentialLifetime.Host,
-    rows: combine(deliveryRows, sendHeartbeatRows, watchHeartbeatRows, servesRows(EndpointName.Delivery)),
+    rows: combine(
+      deliveryRows,
+      publicationStoreRows,
+      sendHeartbeatRows,
+      watchHeartbeatRows,
+      servesRows(EndpointName.Delivery),
+    ),
   }),
   "delivery-reader": built<ServeScope>({
     summary: "the delivery service's read-only connections, for mediated reads",
@@ -446,6 +453,13 @@ export const PROFILES = {
     trusted: true,
     lifeSeconds: CredentialLifetime.Host,
     rows: servingCallerRows,
+  }),
+  a2a: built<ServeScope>({
+    summary: "the A2A server: reads the publications, and acts for a caller only with that caller's token",
+    accounts: [Front, Store],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.Host,
+    rows: combine(a2aServerRows, sendHeartbeatRows, servesRows(EndpointName.A2a)),
   }),
   "daemon-entrant": built<HolderScope>({
     summary: "a starting daemon, when it asks the ledger's writer to record its own credentials",

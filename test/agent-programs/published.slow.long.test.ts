@@ -4,7 +4,7 @@ import { TaskState } from "@a2a-js/sdk";
 import { expect, onTestFinished, test } from "vitest";
 import { PROGRAMS } from "../../shared/agents/programs/programs.ts";
 import { startManagedSpace } from "../support/spaces/managed-space.ts";
-import { clientOf, issueToken, messageOf, startListener } from "../webhooks/a2a/support.ts";
+import { clientOf, issueToken, messageOf, startListener } from "../a2a/support.ts";
 import { installAgents } from "./install.ts";
 import { startOfflineMachine } from "./offline-machine.ts";
 

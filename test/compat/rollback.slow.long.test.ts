@@ -7,7 +7,7 @@ import { PLANNED_PERSONA, plannedTask } from "../support/agents/coding-agent.ts"
 import { createRepository, git } from "../support/changes/repository.ts";
 import { cli } from "../support/programs/cli.ts";
 import { personaText } from "../support/spaces/managed-space.ts";
-import { clientOf, messageOf, startListener, tokenIn } from "../webhooks/a2a/support.ts";
+import { clientOf, messageOf, startListener, tokenIn } from "../a2a/support.ts";
 import { startReceiver } from "../webhooks/support/webhooks.ts";
 import { approved, failing } from "../workflows/support/slots.ts";
 import {

@@ -15,7 +15,7 @@ import { setInboxReplicas } from "../support/identity/inboxes.ts";
 import { withDaemons } from "../support/programs/cli.ts";
 import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
 import { personaText } from "../support/spaces/managed-space.ts";
-import { clientOf, issueToken, messageOf, startListener } from "../webhooks/a2a/support.ts";
+import { clientOf, issueToken, messageOf, startListener } from "../a2a/support.ts";
 
 let space: LocalSpace;
 let owner: Session;

@@ -43,6 +43,7 @@ import {
   sessionCaller,
   transferWriter,
 } from "./expected/views.ts";
+import { a2aServer } from "./expected/a2a.ts";
 import { servingCaller, servingGateway } from "./expected/serving.ts";
 import { journalWriter, runJournal, workflowFront, workflowStore } from "./expected/workflow.ts";
 import { requestHolder } from "./expected/request-holder.ts";
@@ -239,6 +240,14 @@ describe("daemons, each with one function", () => {
     const spaceAccounts = ["F", "S", "A"].map((letter) => `A${letter.repeat(55)}`);
     const evictor = await daemonCredential(space, "connection-evictor", "system", { ...scope, spaceAccounts });
     await expectHeld(evictor, only(connectionEvictor(who(evictor, "lab"), spaceAccounts)));
+  });
+
+  test("W9.14 the A2A server, in front and in the store", async () => {
+    const scope = { ...freshHolder(OWNER, "a2a"), space: "lab", epoch: EPOCH };
+    for (const account of ["front", "store"] as const) {
+      const credential = await daemonCredential(space, "a2a", account, { ...scope, instanceId: scope.holder.uid });
+      await expectHeld(credential, only(a2aServer(who(credential, "lab")).filter((one) => one.account === account)));
+    }
   });
 
   test("W9.14 the serving gateway, in front and in the store", async () => {

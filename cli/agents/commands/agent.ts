@@ -2,7 +2,7 @@
 import type { Command } from "commander";
 import type { ControlAction } from "../../../shared/agents/contract/manager-shapes.ts";
 import { handle } from "../../program.ts";
-import { registerPublish } from "../../webhooks/commands/publish.ts";
+import { registerPublish } from "../../a2a/commands.ts";
 import { withAgents } from "../connect.ts";
 import { agentItem } from "../format.ts";
 

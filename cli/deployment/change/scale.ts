@@ -21,6 +21,7 @@ const EFFECTS: Readonly<Record<string, string>> = {
   workflow: "They share runs.",
   serving:
     "They share the HTTP requests of all spaces. For each service's commands, one is active and the others are standbys.",
+  a2a: "They share the A2A calls of all spaces.",
   manager: "They share new agents and tasks. Each has its own workspace.",
 };
 

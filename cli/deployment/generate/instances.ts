@@ -81,8 +81,8 @@ function addForSpace(layout: Layout, from: string, space: string, number: number
   const instance = addInstance(layout, machine, `${from}-for-${space}-${number}`, from);
   instance.labels[Label.Space] = space;
   instance.ports = [];
-  // The gateways share one address, so each must accept the requests of every space.
-  if (from !== "serving") instance.environment["COTAL_SPACES"] = space;
+  // The gateways share one address, as do the A2A servers, so each must accept the requests of every space.
+  if (from !== "serving" && from !== "a2a") instance.environment["COTAL_SPACES"] = space;
   if (from === "auth-edge") keepOwnListeners(layout, instance, space);
   if (isManager(from)) separateManager(layout, instance, space);
 }

@@ -7,6 +7,7 @@
 import type { NatsConnection } from "@nats-io/transport-node";
 import { z } from "zod";
 import type { SpaceLocation } from "../../../launcher/stack/notifier.ts";
+import { ALL_PUBLICATIONS, PublicationRow } from "../../../shared/a2a/rows.ts";
 import { substituteActor } from "../../../shared/agents/contract/substitute-actor.ts";
 import { parsePersonaDraft } from "../../../shared/agents/files/persona-file.ts";
 import { NameRow } from "../../../shared/agents/rows.ts";
@@ -29,7 +30,7 @@ import { A2aTaskRow, RequestRow } from "../../../shared/messaging/server/request
 import { CallerPolicyRow, isPassedOn } from "../../../shared/user-services/rows.ts";
 import { ProgramRow, RunRow, ScheduleRow, workflowKey } from "../../../shared/workflows/rows/runs.ts";
 import { mentionsRequest } from "../../core/output/rollback-note.ts";
-import { readPublications } from "../../webhooks/a2a/publications.ts";
+import { readPublicationFiles } from "../../a2a/publication-files.ts";
 import { readTriggers } from "../../webhooks/triggers/store.ts";
 
 /** Yields the rows that match a filter and have the shape, each with its key. */
@@ -90,7 +91,7 @@ const countedRequests = (data: SpaceData): AsyncIterable<string> =>
 
 /** A task's row records its end only once a caller asks, so its run decides. `requests` finds the other open tasks. */
 async function* publishedOverA2a({ read, files }: SpaceData): AsyncGenerator<string> {
-  for (const { name } of readPublications(files))
+  for (const { name } of readPublicationFiles(files))
     yield `${name} is published over A2A, which that release cannot serve. Remove it with cotal agent unpublish.`;
   const unfinished = new Set<string>();
   for await (const { runId, end } of read("workflow", workflowKey.states, RunRow))
@@ -98,6 +99,13 @@ async function* publishedOverA2a({ read, files }: SpaceData): AsyncGenerator<str
   for await (const { task } of read("records", recordFilter("a2atask"), A2aTaskRow)) {
     if ("runId" in task.work && unfinished.has(task.work.runId))
       yield `The run ${task.work.runId} is an A2A task of ${task.publication}, which its caller could no longer reach. Let it finish, or cancel it.`;
+  }
+}
+
+async function* storedPublications({ read }: SpaceData): AsyncGenerator<string> {
+  for await (const { name, publication } of read("records", ALL_PUBLICATIONS, PublicationRow)) {
+    if (publication === undefined) continue;
+    yield `${name} is published in the space, which that release cannot serve. Remove it with cotal agent unpublish. Version 0.7.0 serves it if you then publish it with --local.`;
   }
 }
 
@@ -171,5 +179,6 @@ export const DATA_FEATURES: Readonly<Record<string, (data: SpaceData) => AsyncIt
   "no-pass-on": keptServiceAccess,
   "one-replica": inboxesWithOneReplica,
   requests,
+  "stored-publications": storedPublications,
   "substitute-actors": substituteActors,
 };

@@ -1,7 +1,7 @@
 /** `cotal actor`: manages actors and their permissions in a space with sign-in. */
 import { existsSync, rmSync } from "node:fs";
 import { resolve } from "node:path";
-import type { Command } from "commander";
+import { type Command, Option } from "commander";
 import type { z } from "zod";
 import { eachPage } from "../../../shared/core/async/each-page.ts";
 import { DERIVED_OWNER_TOKEN } from "../../../shared/core/contract/grammar.ts";
@@ -32,6 +32,8 @@ import {
 import { isUnreachable, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { newAgentSecret } from "../../../shared/daemon/managed-identities.ts";
 import { writePrivateInSharedFolder } from "../../../shared/identity/keys/folder.ts";
+import { callerSecretVia } from "../../a2a/caller-token.ts";
+import type { Call } from "../../../shared/endpoints/client/caller.ts";
 import { patternArgument } from "../../messaging/channel-names.ts";
 import { Exit, UsageError, argument, parseCommaList, collectList } from "../../core/exit.ts";
 import { lifetimeOption } from "../../core/json-argument.ts";
@@ -58,7 +60,12 @@ type PermissionOptions = {
   readonly capability?: string[];
 };
 type GrantOptions = PermissionOptions & { readonly name?: string; readonly add?: boolean };
-type SecretOptions = PermissionOptions & { readonly out?: string; readonly page?: string; readonly expiresIn?: number };
+type SecretOptions = PermissionOptions & {
+  readonly out?: string;
+  readonly page?: string;
+  readonly expiresIn?: number;
+  readonly a2aOnly?: boolean;
+};
 type ListOptions = { readonly owner?: string };
 type RetireOptions = { readonly uid?: string };
 
@@ -99,6 +106,11 @@ export function registerActor(program: Command): void {
   )
     .option("--out <file>", "new file to write, for withSecret of cotal/signed-in")
     .option("--page <url>", "print a link that signs this web page in to a local space")
+    .addOption(
+      new Option("--a2a-only", "make the secret work only for the A2A publications that list this caller").conflicts(
+        "page",
+      ),
+    )
     .option(
       "--expires-in <duration>",
       "how long the secret works, such as 12h or 90d (default: until revoked)",
@@ -179,8 +191,8 @@ async function issueSecret(invocation: Invocation<SecretOptions>, who = ""): Pro
   const file = options.out === undefined ? undefined : resolve(options.out);
   if (file !== undefined && existsSync(file))
     throw new UsageError(`${file} already exists`, { next: "remove it, or choose another file" });
-  await withActor(invocation, who, async (actorId, callAuth) => {
-    const { secret, secretDigest } = newAgentSecret();
+  await withActor(invocation, who, async (actorId, callAuth, call) => {
+    const { secret, secretDigest } = options.a2aOnly === true ? await callerSecretVia(call) : newAgentSecret();
     // Written first, so that a file that cannot be written leaves the earlier secret working.
     const content: SecretFile = { space: getTarget().space, ...actorId, secret };
     if (file !== undefined) writePrivateInSharedFolder(file, JSON.stringify(content));
@@ -342,7 +354,7 @@ export function repeatDuringFailover<T>(send: () => Promise<T>): Promise<T> {
 async function withActor<T>(
   { options, out, target: getTarget }: Invocation<object>,
   who: string,
-  run: (who: Principal, callAuth: CallAuth) => Promise<T>,
+  run: (who: Principal, callAuth: CallAuth, call: Call) => Promise<T>,
 ): Promise<T> {
   const target = getTarget();
   assertUsesSignIn(target);
@@ -357,7 +369,7 @@ async function withActor<T>(
       const send = () => client.askAuth(command, args, replySchema, REVOKE_DEADLINE_MS);
       return command === "actor-revoke" && client.isCluster ? repeatDuringFailover(send) : send();
     };
-    return withProgressNotice(out, SCAN_NOTICE, () => run(actorId, callAuth));
+    return withProgressNotice(out, SCAN_NOTICE, () => run(actorId, callAuth, client.call));
   });
 }
 

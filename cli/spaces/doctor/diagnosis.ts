@@ -47,7 +47,7 @@ import { managerFindings } from "../../agents/doctor/managers.ts";
 import { type OwnAgents, checkOwnAgents } from "../../agents/doctor/own-agents.ts";
 import type { Output } from "../../core/output/output.ts";
 import { runFindings, workflowFindings } from "../../workflows/doctor.ts";
-import { PUBLICATIONS_CHECK, publicationFindings } from "../../webhooks/a2a/doctor.ts";
+import { PUBLICATIONS_CHECK, publicationFindings } from "../../a2a/doctor.ts";
 import { notificationFindings, triggerFindings } from "../../webhooks/doctor.ts";
 import { readTriggers } from "../../webhooks/triggers/store.ts";
 import { isRenewalOverdue } from "../../../shared/core/keys/lifetimes.ts";

@@ -26,7 +26,8 @@ import { planOptions } from "../../changes/plan/start.ts";
 import type { AgentOptions } from "../../changes/task/agents.ts";
 import { budgetOption } from "../../workflows/run/budget.ts";
 import { languageOption, loadProgram } from "../../workflows/run/program-file.ts";
-import { A2A_PATH, readPublications } from "../a2a/publications.ts";
+import { A2A_PATH } from "../../../shared/a2a/contract/server.ts";
+import { publishedNames } from "../../a2a/publications.ts";
 import { chooseSecret, isHeld, signInTarget, takeLock } from "../files.ts";
 import { CAPABILITIES, assertMayStart, ensureActor } from "../triggers/actor.ts";
 import { startCountingLabels } from "../triggers/catch-up-state.ts";
@@ -246,12 +247,13 @@ async function serve(invocation: Invocation<{ host: string; port: number }>): Pr
     import("../process.ts"),
     import("../triggers/listener.ts"),
   ]);
+  const published = await publishedNames(target);
   const host = await startClientProcess("triggers", out);
   const { url, close } = await listen(target, { host: options.host, port: options.port }, host, out);
   out.item(
     { kind: "ready", url, triggers: names, healthPort: host.healthPort },
     `Ready for the webhooks of space ${target.space} at ${url}/NAME. Triggers: ${names.join(", ") || "none yet"}.`,
-    ...readPublications(target).map(({ name }) => `A2A: ${url}${A2A_PATH}${name}`),
+    ...published.map((name) => `A2A: ${url}${A2A_PATH}${name}`),
   );
   await whenAborted(host.stopping);
   await close();

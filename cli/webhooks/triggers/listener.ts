@@ -4,17 +4,17 @@
  * Invariant: nothing in a webhook is parsed, stored or logged before its signature is verified.
  */
 import { once } from "node:events";
-import type { IncomingMessage, ServerResponse } from "node:http";
+import type { IncomingMessage, RequestListener, ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { waitAtMost } from "../../../shared/core/async/wait.ts";
 import { ErrorCode, notExecuted, systemCode, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { readBody } from "../../../shared/daemon/http/body.ts";
 import { httpServer } from "../../../shared/daemon/http/server.ts";
 import { createBuckets } from "../../../shared/endpoints/server/token-buckets.ts";
 import type { Target } from "../../core/connection/target.ts";
 import type { Output } from "../../core/output/output.ts";
 import { oneLine } from "../../core/output/text.ts";
-import { A2A_PATH } from "../a2a/publications.ts";
-import type { A2aRoutes } from "../a2a/routes.ts";
+import { A2A_PATH } from "../../../shared/a2a/contract/server.ts";
 import { readSecret } from "../files.ts";
 import type { ClientProcess } from "../process.ts";
 import { isSigned } from "../signatures.ts";
@@ -36,6 +36,7 @@ const DRAIN_MS = 10_000;
 const UNSIGNED_RATE = { burst: 20, perMinute: 20 };
 
 const TOO_LARGE: Answer = { status: 413, result: "too-large", message: `the body is over ${MAX_BODY_BYTES} bytes` };
+const INCOMPLETE: Answer = { status: 400, result: "invalid", message: "the body is incomplete" };
 
 export async function listen(target: Target, address: Address, host: ClientProcess, out: Output): Promise<Listener> {
   const { metrics } = host;
@@ -83,8 +84,8 @@ export async function listen(target: Target, address: Address, host: ClientProce
     if (request.method !== "POST") return { status: 405, result: "invalid", message: "use POST" };
     const trigger = readTrigger(target, request.url?.split("?")[0]?.slice(1) ?? "");
     if (trigger === undefined) return { status: 404, result: "unknown-trigger", message: "there is no such trigger" };
-    const body = await readBody(request);
-    if (!Buffer.isBuffer(body)) return body;
+    const body = await readBody(request, MAX_BODY_BYTES);
+    if (!Buffer.isBuffer(body)) return body === "too-large" ? TOO_LARGE : INCOMPLETE;
     const { name, scheme } = trigger;
     if (!isSigned(scheme, readSecret(triggerPaths(target, name).secret, scheme), request.headers, body, Date.now())) {
       // Behind a proxy all senders share an address, so this limit must not apply to signed requests.
@@ -101,19 +102,13 @@ export async function listen(target: Target, address: Address, host: ClientProce
     return answer;
   };
 
-  let a2aRoutes: Promise<A2aRoutes> | undefined;
-  const loadA2aRoutes = async (): Promise<A2aRoutes> => {
-    const { createA2aRoutes } = await import("../a2a/routes.ts");
+  let a2aSite: Promise<RequestListener> | undefined;
+  const loadA2aSite = async (): Promise<RequestListener> => {
+    const { listenerSite } = await import("../../a2a/listener-site.ts");
     // A2A calls stay open for long, and must not use up the connections for webhooks.
-    return createA2aRoutes(target, host, out, (openCalls) => {
+    return listenerSite(target, host, out, (openCalls) => {
       server.maxConnections = MAX_CONNECTIONS + openCalls;
     });
-  };
-  const receiveA2a = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
-    const body = await readBody(request);
-    if (!Buffer.isBuffer(body)) return sendAnswer(response, body);
-    const routes = await (a2aRoutes ??= loadA2aRoutes());
-    return routes(request, body, response);
   };
 
   const { server, forceClose } = httpServer(
@@ -121,7 +116,7 @@ export async function listen(target: Target, address: Address, host: ClientProce
       // Starting a run may take longer than the server lets a connection be idle.
       request.once("end", () => request.socket.setTimeout(0));
       if (request.url?.startsWith(A2A_PATH) === true) {
-        void receiveA2a(request, response);
+        void (a2aSite ??= loadA2aSite()).then((serve) => serve(request, response));
         return;
       }
       void receive(request)
@@ -158,19 +153,4 @@ function sendAnswer(response: ServerResponse, { status, result, message, runId, 
     ...(retryAfter && { "retry-after": String(retryAfter) }),
   };
   response.writeHead(status, headers).end(`${JSON.stringify({ result, message, runId })}\n`);
-}
-
-/** The rest of a body that is too large is discarded, so that the sender can read the answer. */
-function readBody(request: IncomingMessage): Promise<Buffer | Answer> {
-  return new Promise((resolve) => {
-    const chunks: Buffer[] = [];
-    let size = 0;
-    request.on("data", (chunk: Buffer) => {
-      size += chunk.length;
-      if (size <= MAX_BODY_BYTES) chunks.push(chunk);
-      else resolve(TOO_LARGE);
-    });
-    request.once("end", () => resolve(Buffer.concat(chunks)));
-    request.once("error", () => resolve({ status: 400, result: "invalid", message: "the body is incomplete" }));
-  });
 }

@@ -10,5 +10,6 @@ daemons:
   auth-edge: { replicas: 1, resources: { requests: { cpu: 25m, memory: 128Mi } } }
   delivery: { replicas: 1, resources: { requests: { cpu: 25m, memory: 128Mi } } }
   serving: { replicas: 1, resources: { requests: { cpu: 25m, memory: 128Mi } } }
+  a2a: { replicas: 1, resources: { requests: { cpu: 25m, memory: 128Mi } } }
   workflow: { replicas: 1, resources: { requests: { cpu: 25m, memory: 192Mi } } }
   manager: { resources: { requests: { cpu: 100m, memory: 512Mi } } }

@@ -78,6 +78,9 @@ daemons:
   auth-edge: { replicas: 2, resources: *small }
   delivery: { replicas: 2, resources: *small }
   serving: { replicas: 2, resources: *small }
+  a2a:
+    replicas: 2
+    resources: { requests: { cpu: 100m, memory: 192Mi }, limits: { memory: 512Mi } }
   workflow:
     replicas: 2
     resources: { requests: { cpu: 100m, memory: 384Mi }, limits: { memory: 1Gi } }
@@ -135,7 +138,8 @@ notifier:
 # An empty list allows nothing.
 networkPolicy:
   enabled: true
-  # Peers that may connect to the broker, the public exchange, the serving gateway, the console and the triggers.
+  # Peers that may connect to the broker, the public exchange, the serving gateway, the A2A server, the console and the
+  # triggers.
   clients:
     - podSelector: { matchLabels: { cotal-client: "true" } }
   # Peers that may read the daemons' metrics.

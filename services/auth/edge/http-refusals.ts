@@ -6,13 +6,13 @@
  * 2. Every response has an outcome, which is `not-executed` unless a route failed (§10).
  */
 import { ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
-import { ExchangePath } from "../../../shared/identity/contract/exchange.ts";
+import { EXCHANGE_READY_PATH, ExchangePath } from "../../../shared/identity/contract/exchange.ts";
 import { type RouteResponse, type RefusalBody, refuse, retryLaterResponse } from "./refusals.ts";
 
 export const MAX_BODY_BYTES = 64 * 1024;
 
 /** Paths that need no authentication: the bearer verification keys and the space's health. */
-export const UNAUTHENTICATED_PATHS = { jwks: "/jwks", live: "/livez", ready: "/readyz" } as const;
+export const UNAUTHENTICATED_PATHS = { jwks: "/jwks", live: "/livez", ready: EXCHANGE_READY_PATH } as const;
 
 const { BadRequest, NotFound, PermissionDenied, Unauthenticated, Internal } = ErrorCode;
 

@@ -2,6 +2,8 @@
  * Limits log lines that clients can trigger, so that they cannot fill the disk. Writes the first lines of each minute,
  * and reports the number dropped as `leftOut` on the next line written.
  */
+import type { Fields, Log } from "./log.ts";
+
 export type LogLimiter = (write: (fields: { readonly leftOut?: number }) => void) => void;
 
 const MINUTE_MS = 60_000;
@@ -24,4 +26,10 @@ export function createLogLimiter(perMinute: number, now: () => number): LogLimit
     leftOut = 0;
     write(dropped === 0 ? {} : { leftOut: dropped });
   };
+}
+
+/** Returns a function that logs the warning, up to ten times a minute. */
+export function limitedWarning(log: Log, message: string): (fields: Fields) => void {
+  const limit = createLogLimiter(10, () => performance.now());
+  return (fields) => limit((dropped) => log.warn(message, { ...fields, ...dropped }));
 }

@@ -16,7 +16,7 @@ export const CALLER_CAPABILITIES = ["serve", "spawn", "run", "approve", "review"
 export type CallerProfile =
   | ("agent" | "observer" | "admin" | "operator" | "probe")
   | ("channel-writer" | "channel-purger" | "purger" | "deployer")
-  | ("provisioner" | "registrar" | "auth-server" | "auth-edge" | "delivery" | "workflow" | "serving")
+  | ("provisioner" | "registrar" | "auth-server" | "auth-edge" | "delivery" | "workflow" | "serving" | "a2a")
   | ("supervisor" | "remote-manager" | "environment-bootstrap" | "daemon-entrant" | "credential-requester");
 
 export type CallerName =

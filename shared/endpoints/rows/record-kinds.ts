@@ -71,6 +71,10 @@ export const RECORD_KINDS = Object.freeze({
   thread: { tokens: ["owner", "actor", "id"], ...permanent, writer: "delivery", reader: "daemon" },
   /** The requests or the run of an actor's A2A task. The row has a TTL. */
   a2atask: { tokens: ["owner", "actor", "id"], ...permanent, writer: "delivery", reader: "daemon" },
+  /** An agent, a role or a workflow that the space publishes over A2A. `id` is its name. */
+  publication: { tokens: ["id"], ...permanent, writer: "delivery", reader: "daemon" },
+  /** The key of A2A callers' restricted secrets. */
+  a2akey: { tokens: ["id"], ...permanent, writer: "delivery", reader: "daemon" },
   /** A goal's current state. It has no `spec` row, because the acceptance fact holds the request. */
   goal: {
     tokens: ["endpoint", "owner", "actor", "uid", "goalId"],

@@ -9,11 +9,12 @@ import type { ExchangeAt } from "./exchange.ts";
  * request, because a restart changes the port. Use an `http:` URL only on a private network.
  */
 export function agentExchange(where: string): () => ExchangeAt {
-  return () => {
-    const url = /^https?:\/\//.test(where) ? where : readUrl(where);
-    return { url: `${url.replace(/\/$/, "")}${AGENT_PATH_PREFIX}`, plaintext: true };
-  };
+  return () => ({ url: `${exchangeUrlAt(where)}${AGENT_PATH_PREFIX}`, plaintext: true });
 }
+
+/** The listener's URL, without a final slash. */
+export const exchangeUrlAt = (where: string): string =>
+  (/^https?:\/\//.test(where) ? where : readUrl(where)).replace(/\/$/, "");
 
 function readUrl(path: string): string {
   try {

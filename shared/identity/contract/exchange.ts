@@ -23,6 +23,9 @@ export const ExchangePath = {
   OperatorSessionClose: "/operator/session-close",
 } as const;
 
+/** Returns status 200 while the listener can exchange tokens. */
+export const EXCHANGE_READY_PATH = "/readyz";
+
 /** Under this prefix, `ExchangePath.Exchange` accepts only an agent's secret and needs no access secret. */
 export const AGENT_PATH_PREFIX = "/agent";
 

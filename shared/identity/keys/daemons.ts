@@ -63,6 +63,14 @@ const TABLE = {
     containers: ["serving"],
     issuedProfiles: ["serving", "serving-caller"],
   },
+  a2a: {
+    title: "A2A server",
+    purpose: "published agents and workflows",
+    modes: ["user", "static"],
+    semiSpaceMib: 8,
+    containers: ["a2a"],
+    issuedProfiles: ["a2a"],
+  },
   manager: {
     title: "manager",
     purpose: "starts and supervises agents",
@@ -80,7 +88,7 @@ export const DAEMONS: Readonly<Record<DaemonName, DaemonSpec>> = TABLE;
 export const DAEMON_NAMES = Object.keys(TABLE) as readonly DaemonName[];
 
 /** Daemons that `cotal up --without` can leave out. Messaging and endpoints work without them. */
-export const OPTIONAL_DAEMONS: readonly string[] = ["manager", "workflow", "serving"];
+export const OPTIONAL_DAEMONS: readonly string[] = ["manager", "workflow", "serving", "a2a"];
 
 export const daemonsFor = (mode: AuthMode, without: readonly string[] = []): DaemonName[] =>
   DAEMON_NAMES.filter((name) => DAEMONS[name].modes.includes(mode) && !without.includes(name));

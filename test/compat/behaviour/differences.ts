@@ -31,9 +31,11 @@ const IN_CLI_TESTS: readonly Difference[] = [
     releases: BOTH,
     file: "test/messaging/cli-delivery.*",
     kind: "addition",
-    reason: "The delivery service has `unread` and new commands for files and requests, and the test allows no others.",
+    reason:
+      "The delivery service has `unread` and new commands for files, requests and publications, and the test allows no others.",
     edits: [
       ['"frontier",', '"file-read", "file-usage", "file-write", "frontier",'],
+      ['"proof",', '"proof", "publication-changes", "publication-key", "publication-remove", "publication-set",'],
       ['"roster",\n          "watch",', '"request", "requests-waiting", "roster", "unread", "watch",'],
     ],
   },

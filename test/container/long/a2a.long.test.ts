@@ -5,7 +5,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { signedIn } from "../../../shared/local/signed-in.ts";
 import { connect } from "../../../shared/sdk/index.ts";
 import { freePort } from "../../support/broker/nats-server.ts";
-import { clientOf, expectPythonClientWorks, installPython, serveAgent, tokenIn } from "../../webhooks/a2a/support.ts";
+import { clientOf, expectPythonClientWorks, installPython, serveAgent, tokenIn } from "../../a2a/support.ts";
 import { type Compose, composeProject } from "../support/compose.ts";
 
 vi.setConfig({ testTimeout: 600_000, hookTimeout: 900_000 });

@@ -106,6 +106,7 @@ export async function composeProject(options: ComposeOptions = {}): Promise<Comp
     COTAL_PROMETHEUS_PUBLISH: `127.0.0.1:${prometheusPort}`,
     COTAL_FACE_PORTS: String(await freePort()),
     COTAL_SERVING_PORTS: String(await freePort()),
+    COTAL_A2A_PORT: String(await freePort()),
     // Any free port for each instance.
     COTAL_EXCHANGE_PUBLISH: "127.0.0.1:0",
     ...settings,

@@ -214,6 +214,8 @@ describe("the kinds of records", () => {
       "request owner.actor.id delivery daemon false",
       "thread owner.actor.id delivery daemon false",
       "a2atask owner.actor.id delivery daemon false",
+      "publication id delivery daemon false",
+      "a2akey id delivery daemon false",
       "goal endpoint.owner.actor.uid.goalId provisioner/provisioner daemon false",
       "lease endpoint.pool.owner.actor.uid.id provisioner/provisioner daemon false",
       "leasecall endpoint.pool.uid.id provisioner daemon false",

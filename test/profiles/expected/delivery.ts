@@ -37,6 +37,10 @@ const COMMANDS = [
   "request",
   "requests-waiting",
   "file-usage",
+  "publication-set",
+  "publication-remove",
+  "publication-changes",
+  "publication-key",
   "proof",
   "members",
   "reload-creds",
@@ -222,6 +226,7 @@ export function delivery(who: Who): Expected[] {
         ),
         ...pub(`$KV.cotal_records_${s}.request.*.*.*`, `$KV.cotal_records_${s}.thread.*.*.*`),
         ...pub(`$KV.cotal_records_${s}.a2atask.*.*.*`),
+        ...pub(`$KV.cotal_records_${s}.publication.*`, `$KV.cotal_records_${s}.a2akey.callers`),
         ...pub(`$JS.API.DIRECT.GET.KV_cotal_records_${s}`),
         // For the status of a sleeping inbox.
         ...pub(`$JS.API.STREAM.MSG.GET.KV_cotal_records_${s}`, `$JS.API.CONSUMER.CREATE.DM_${s}.*.cotal.${s}.inst.>`),

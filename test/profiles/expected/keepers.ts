@@ -106,6 +106,7 @@ export function spaceRestorer(who: Who): Expected[] {
             "request",
             "thread",
             "a2atask",
+            "publication",
           ].map((family) => kv("records", `${family}.>`)),
         ),
       ],

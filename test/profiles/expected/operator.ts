@@ -68,6 +68,8 @@ export function operator(who: Who): Expected[] {
           "handle-revoke",
         ),
         ...callsOf("delivery", who, "pending", "groups-show", "file-usage", "requests-waiting"),
+        ...callsOf("delivery", who, "publication-set", "publication-remove", "publication-changes", "publication-key"),
+        ...callsOf("a2a", who, "status"),
         ...sub(`cotal.${s}.live.manager.${dot(who)}.>`, `cotal.${s}.live.delivery.${dot(who)}.>`),
         ...pub(`cotal.${s}.live.manager.${dot(who)}`, `cotal.${s}.live.delivery.${dot(who)}`),
       ],

@@ -2,7 +2,7 @@
 import { type Expected, type Line, type Person, type Who, caller, dot, pub, sub } from "./kit.ts";
 
 export function requestHolder({ space, connId, sibling }: Who, operator: Person): Expected[] {
-  const endpoints = ["auth", "delivery", "provisioner", "manager", "workflow", "serving"];
+  const endpoints = ["auth", "delivery", "provisioner", "manager", "workflow", "serving", "a2a"];
   const requests = (endpoint: string, from = operator) => `cotal.${space}.ep.one.${endpoint}.*.${caller(from)}.*`;
   const inQueue = (subject: string, queue: string): Line => ({ op: "sub", subject, queue });
   return [

@@ -151,6 +151,7 @@ export async function mintProfileCredentials(space: TestSpace, profile: BuiltPro
     case "auth-server":
     case "workflow":
     case "serving":
+    case "a2a":
     case "delivery":
     case "delivery-reader":
     case "supervisor":

@@ -410,6 +410,10 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
         "pub cotal.main.ep.one.delivery.groups-show.<me>.*",
         "pub cotal.main.ep.one.delivery.file-usage.<me>.*",
         "pub cotal.main.ep.one.delivery.requests-waiting.<me>.*",
+        ...["set", "remove", "changes", "key"].map(
+          (verb) => `pub cotal.main.ep.one.delivery.publication-${verb}.<me>.*`,
+        ),
+        "pub cotal.main.ep.one.a2a.status.<me>.*",
         "pub cotal.main.ep.one.*.describe.<me>.*",
         ...["manager", "delivery"].flatMap((service) => [
           `sub cotal.main.live.${service}.${OPERATOR}.>`,

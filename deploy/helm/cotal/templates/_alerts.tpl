@@ -10,7 +10,7 @@
 {{- define "cotal.kubernetesAlerts" -}}
 {{- $release := .Release.Name }}
 {{- $namespace := printf "namespace=%q" .Release.Namespace }}
-{{- $spaces := printf `{%s,service="%s-pods",__name__=~"cotal_[a-z]+_check_state",check=~"loop:space:.+"` $namespace $release }}
+{{- $spaces := printf `{%s,service="%s-pods",__name__=~"cotal_[a-z0-9]+_check_state",check=~"loop:space:.+"` $namespace $release }}
 
 {{- $tooFew := list }}
 {{- range $name, $daemon := .Values.daemons }}

@@ -67,6 +67,14 @@ COTAL_SERVING_PLAIN: true
 MALLOC_MMAP_THRESHOLD_: 131072
 COTAL_SERVING_HOSTS: 127.0.0.1,localhost,{{ .Release.Name }}-serving,{{ $host }},{{ $host }}.svc
 
+{{- else if eq $name "a2a" }}
+COTAL_A2A_LISTEN: 0.0.0.0
+COTAL_A2A_PORT: 7880
+COTAL_A2A_URL: http://{{ .Release.Name }}-a2a.{{ .Release.Namespace }}:7880
+COTAL_A2A_EXCHANGE: http://{{ .Release.Name }}-auth-edge:{port}
+COTAL_DRAIN_MS: 30000
+MALLOC_MMAP_THRESHOLD_: 131072
+
 {{- else if eq $name "manager" }}
 COTAL_MANAGER_DATA: /managed/{space}
 COTAL_MANAGER_HOMES: /managed/.homes
@@ -89,7 +97,7 @@ add more.
 {{- $name := last . }}
 {{- $daemon := get $values.daemons $name }}
 {{- $program := include "cotal.program" $name }}
-{{- $semiSpaceMib := get (dict "provisioner" 8 "auth" 8 "workflow" 16 "serving" 8) $program | default 4 }}
+{{- $semiSpaceMib := get (dict "provisioner" 8 "auth" 8 "workflow" 16 "serving" 8 "a2a" 8) $program | default 4 }}
 {{- $env := include "cotal.defaultEnv" . | fromYaml }}
 {{- $authEnv := eq $program "auth" | ternary $values.auth.env dict -}}
 image: {{ $own.image | default $values.image | quote }}

@@ -10,7 +10,7 @@ every space. Each further one has a `space`, and adds the instances that `instan
 {{- range $space, $counts := $values.instances }}
 {{- $wanted := get ($counts | default dict) $name | int }}
 {{- if gt $wanted (int $shared.replicas) }}
-{{- if has $name (list "auth-edge" "serving") }}
+{{- if has $name (list "auth-edge" "serving" "a2a") }}
 {{- /* One Service carries the requests of every space, so each of its pods must serve them all. */}}
 {{- $_ := set $shared "replicas" $wanted }}
 {{- else }}

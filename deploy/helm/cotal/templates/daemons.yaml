@@ -27,13 +27,13 @@ spec:
       {{- include "cotal.podDefaults" $ | nindent 6 }}
       {{- include "cotal.spread" $component | nindent 6 }}
       automountServiceAccountToken: false
-      # A drain takes ten seconds at most (COTAL_DRAIN_MS).
-      terminationGracePeriodSeconds: 20
+      # A drain takes ten seconds at most, or 30 for the A2A server's open calls (COTAL_DRAIN_MS).
+      terminationGracePeriodSeconds: {{ eq $name "a2a" | ternary 40 20 }}
       securityContext: {{- include "cotal.podSecurity" $ | nindent 8 }}
       containers:
         - name: {{ $name }}
           securityContext: {{- include "cotal.containerSecurity" list | nindent 12 }}
-          {{- if has $name (list "auth-edge" "serving") }}
+          {{- if has $name (list "auth-edge" "serving" "a2a") }}
           # Keep listening while the pod is removed from its Service.
           lifecycle: { preStop: { exec: { command: [sleep, "5"] } } }
           {{- end }}

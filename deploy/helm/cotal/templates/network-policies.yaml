@@ -22,7 +22,8 @@
 {{- range concat (keys .Values.daemons) (list "broker" "trust") $console $webhooks }}
 {{- $_ := set $pods . (dict "podSelector" (dict "matchLabels" (include "cotal.labels" (list $ .) | fromYaml))) }}
 {{- end }}
-{{- $loopbackUsers := concat (list "manager" "trust") $webhooks }}
+{{- $a2a := hasKey .Values.daemons "a2a" | ternary (list "a2a") list }}
+{{- $loopbackUsers := concat (list "manager" "trust") $a2a $webhooks }}
 {{- $loopbackPeers := list }}
 {{- range $loopbackUsers }}{{ $loopbackPeers = append $loopbackPeers (get $pods .) }}{{ end }}
 {{- range $name, $own := $pods }}
@@ -51,6 +52,8 @@ spec:
     {{- include "cotal.rule" (list "from" $policy.clients $publicPorts) }}
     {{- else if eq $name "serving" }}
     {{- include "cotal.rule" (list "from" $policy.clients (list 7580)) }}
+    {{- else if eq $name "a2a" }}
+    {{- include "cotal.rule" (list "from" $policy.clients (list 7880)) }}
     {{- else if eq $name "triggers" }}
     {{- include "cotal.rule" (list "from" $policy.clients (list 7780)) }}
     {{- else if eq $name "console" }}

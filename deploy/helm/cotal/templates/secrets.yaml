@@ -3,7 +3,8 @@ Empty Secrets, and the trust pod's permission to fill them. Keys therefore never
 `create` permission, which cannot be limited to certain names.
 */}}
 {{- $secrets := list "broker-trust" }}
-{{- range $name, $_ := .Values.daemons }}
+{{- /* The trust pod fills those of the A2A server even if `helm upgrade --reuse-values` has left that daemon out. */}}
+{{- range $name := append (keys .Values.daemons) "a2a" | uniq | sortAlpha }}
 {{- range $.Values.spaces }}
 {{- $secrets = append $secrets (printf "keys-%s-%s" (include "cotal.program" $name) .) | uniq }}
 {{- end }}

@@ -42,6 +42,10 @@ spec:
 {{- include "cotal.service" (list . "websocket" "broker" (list 8080) $internal) }}
 {{- end }}
 {{- include "cotal.service" (list . "serving" "serving" (list 7580) $internal) }}
+{{- /* `helm upgrade --reuse-values` keeps the values of an earlier chart, which lack this daemon. */}}
+{{- if .Values.daemons.a2a }}
+{{- include "cotal.service" (list . "a2a" "a2a" (list 7880) $internal) }}
+{{- end }}
 {{- include "cotal.service" (list . "auth-edge" "auth-edge" $loopbackPorts $internal) }}
 {{- if include "cotal.hasConsole" . }}
 {{- include "cotal.service" (list . "console" "console" (list 7680) $internal) }}

@@ -19,6 +19,7 @@ export const EndpointName = {
   Manager: "manager",
   Workflow: "workflow",
   Serving: "serving",
+  A2a: "a2a",
 } as const;
 export type EndpointName = (typeof EndpointName)[keyof typeof EndpointName];
 

@@ -1,9 +1,10 @@
 /** Limits the calls of authenticated callers, so that a stranger cannot use up their share. */
+import type { RequestLimits } from "../../../shared/daemon/config.ts";
 import { type Buckets, createBuckets } from "../../../shared/endpoints/server/token-buckets.ts";
-import type { Publication } from "./publications.ts";
+import type { Publication } from "../../../shared/a2a/contract/publications.ts";
 
-export const MAX_OPEN_PER_CALLER = 64;
-const MAX_OPEN = 256;
+/** How many calls a space, and each of its callers, may have open at one server. */
+export const DEFAULT_OPEN_CALLS: RequestLimits = { concurrency: 256, perCaller: 64 };
 const MAX_BUCKETS = 10_000;
 
 export type Refusal = { readonly message: string; readonly retryAfter: number };
@@ -12,16 +13,23 @@ export class CallLimits {
   readonly #bucketsByRate = new Map<number, Buckets>();
   readonly #openByCaller = new Map<string, number>();
   readonly #messagesByKey = new Map<string, number>();
+  readonly #limits: RequestLimits;
   readonly #onOpenCalls: (count: number) => void;
   #open = 0;
 
-  constructor(onOpenCalls: (count: number) => void) {
+  constructor({ concurrency, perCaller }: RequestLimits, onOpenCalls: (count: number) => void) {
+    this.#limits = { concurrency, perCaller };
     this.#onOpenCalls = onOpenCalls;
+  }
+
+  get openCalls(): number {
+    return this.#open;
   }
 
   /** Unless it refuses the call, `release` must follow. */
   admit({ name, callsPerMinute: perMinute }: Publication, caller: string): Refusal | undefined {
-    if (this.#open >= MAX_OPEN || (this.#openByCaller.get(caller) ?? 0) >= MAX_OPEN_PER_CALLER)
+    const { concurrency, perCaller } = this.#limits;
+    if (this.#open >= concurrency || (this.#openByCaller.get(caller) ?? 0) >= perCaller)
       return { message: "too many calls are open", retryAfter: 1 };
     const buckets =
       this.#bucketsByRate.get(perMinute) ??

@@ -6,11 +6,11 @@ import { SendMessageRequest } from "@a2a-js/sdk";
 import { ClientFactory, JsonRpcTransportFactory } from "@a2a-js/sdk/client";
 import { execa } from "execa";
 import { expect } from "vitest";
-import { whenAborted } from "../../../shared/core/async/wait.ts";
-import { signedIn } from "../../../shared/local/signed-in.ts";
-import type { Session } from "../../../shared/sdk/index.ts";
-import { startCli } from "../../support/programs/cli.ts";
-import type { LocalSpace } from "../../support/spaces/local-space.ts";
+import { whenAborted } from "../../shared/core/async/wait.ts";
+import { signedIn } from "../../shared/local/signed-in.ts";
+import type { Session } from "../../shared/sdk/index.ts";
+import { startCli } from "../support/programs/cli.ts";
+import type { LocalSpace } from "../support/spaces/local-space.ts";
 
 /** For `hold…`, it writes half of its answer and waits for `release`. It asks back for `ask…`, and echoes the rest. */
 export function serveAgent(session: Session) {

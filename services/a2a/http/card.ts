@@ -1,5 +1,5 @@
 /** A publication's agent card. Anyone may read it, so it names no actor, role or program. */
-import type { Publication } from "./publications.ts";
+import type { Publication } from "../../../shared/a2a/contract/publications.ts";
 
 export const VERSION = "1.0";
 export const LEGACY_VERSION = "0.3";

@@ -16,8 +16,8 @@ import { z } from "zod";
 import { ErrorCode, isUnreachable, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { LEGACY_VERSION, VERSION } from "./card.ts";
-import type { CallContext } from "./context.ts";
-import { operationsOf } from "./operations.ts";
+import type { CallContext } from "../tasks/context.ts";
+import { operationsOf } from "../tasks/operations.ts";
 
 type Call = { readonly headers: IncomingHttpHeaders; readonly body: Buffer; readonly response: ServerResponse };
 

@@ -3,16 +3,15 @@
  *
  * Invariant: calls share a session only if they present the same secret.
  */
-import { canonicalDigest } from "../../../shared/core/contract/canonical.ts";
-import { type Principal, parseDotForm } from "../../../shared/core/contract/principals.ts";
-import { exchangeUrl, readLogin } from "../../../shared/local/sign-in/login-file.ts";
-import { exchangeAt } from "../../../shared/local/sign-in/sign-in.ts";
-import type { Session } from "../../../shared/sdk/session/types.ts";
-import { openSession } from "../../core/connection/session.ts";
-import type { Target } from "../../core/connection/target.ts";
-import type { Output } from "../../core/output/output.ts";
+import { actorSecretFor, isRestrictedSecret } from "../../shared/a2a/restricted-secret.ts";
+import { canonicalDigest } from "../../shared/core/contract/canonical.ts";
+import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
+import { type Principal, parseDotForm } from "../../shared/core/contract/principals.ts";
+import type { Session } from "../../shared/sdk/session/types.ts";
 
 export type Bearer = Principal & { readonly secret: string };
+/** Takes the actor's own secret. */
+export type SignIn = (bearer: Bearer) => Promise<Session>;
 export type WithSession = <T>(bearer: Bearer, use: (session: Session) => Promise<T>) => Promise<T>;
 
 type Shared = { readonly session: Promise<Session>; users: number };
@@ -21,23 +20,29 @@ type Shared = { readonly session: Promise<Session>; users: number };
 const SHARE_MS = 30_000;
 
 export function parseBearer(authorization = ""): Bearer | undefined {
-  const [, address = "", secret = ""] = /^Bearer +(\w+\.\w+)\.([\w-]{43})$/i.exec(authorization) ?? [];
+  const [, address = "", secret = ""] = /^Bearer +(\w+\.\w+)\.((?:a2a_)?[\w-]{43})$/i.exec(authorization) ?? [];
   const caller = parseDotForm(address);
   return caller && { ...caller, secret };
 }
 
-export function shareSessions(target: Target, out: Output): WithSession {
+/** `callerKey` returns `undefined` where the key cannot be read. Restricted secrets are then refused. */
+export function shareSessions(signIn: SignIn, callerKey: () => Promise<string | undefined>): WithSession {
   const latest = new Map<string, Shared>();
 
+  const signInWithAnySecret: SignIn = async (bearer) => {
+    if (!isRestrictedSecret(bearer.secret)) return signIn(bearer);
+    const key = await callerKey();
+    if (key === undefined)
+      throw notExecuted(ErrorCode.Unauthenticated, "this listener cannot check the secret", "call the A2A server");
+    return signIn({ ...bearer, secret: actorSecretFor(key, bearer.secret) });
+  };
   const closeIfUnused = (key: string, shared: Shared): void => {
     if (shared.users > 0 || latest.get(key) === shared) return;
     // The calls have already reported a failed sign-in.
     shared.session.then((session) => session.close()).catch(() => undefined);
   };
   const open = (key: string, bearer: Bearer): Shared => {
-    const exchange = (): ReturnType<typeof exchangeAt> => exchangeAt(target, exchangeUrl(readLogin(target)));
-    const credentials = { kind: "agent", space: target.space, ...bearer, exchange } as const;
-    const shared = { session: openSession({ target, credentials, out, isLongRunning: false }), users: 0 };
+    const shared = { session: signInWithAnySecret(bearer), users: 0 };
     const stopSharing = (): void => {
       clearTimeout(timer);
       if (latest.get(key) === shared) latest.delete(key);

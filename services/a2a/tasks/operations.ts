@@ -6,7 +6,7 @@ import {
   UnsupportedOperationError,
 } from "@a2a-js/sdk/errors";
 import type { A2ARequestHandler } from "@a2a-js/sdk/server";
-import { cardOf } from "./card.ts";
+import { cardOf } from "../http/card.ts";
 import type { CallContext } from "./context.ts";
 import { concludingUpdates, updatesAfter, waitForResult } from "./follow.ts";
 import { listTasks } from "./list.ts";
@@ -52,12 +52,16 @@ export function operationsOf(context: CallContext, translate: (thrown: unknown) 
       const { state, at } = snapshot.progress;
       // A result that is already there also comes as updates, so that a client sees the same events at any speed.
       const first: Snapshot = isInProgress(state) ? snapshot : { ...snapshot, progress: { state: "working", at } };
-      yield { payload: { $case: "task", value: await taskOf(context, first, request.configuration) } };
+      if (!context.isResumed)
+        yield { payload: { $case: "task", value: await taskOf(context, first, request.configuration) } };
       yield* isInProgress(state) ? updatesAfter(context, snapshot) : concludingUpdates(context, snapshot, "");
     },
     async *resubscribe({ id }) {
       const snapshot = await readSnapshot(context, id);
-      if (hasEnded(snapshot.progress.state)) throw new UnsupportedOperationError("the task has ended; get it instead");
+      const { state } = snapshot.progress;
+      if (context.isResumed)
+        return yield* isInProgress(state) ? updatesAfter(context, snapshot) : concludingUpdates(context, snapshot, "");
+      if (hasEnded(state)) throw new UnsupportedOperationError("the task has ended; get it instead");
       yield { payload: { $case: "task", value: await taskOf(context, snapshot) } };
       yield* updatesAfter(context, snapshot);
     },

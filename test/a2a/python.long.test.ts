@@ -2,9 +2,9 @@
 import { join } from "node:path";
 import { execa } from "execa";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { blocksOf, readPage } from "../../docs/pages.ts";
-import { freePort } from "../../support/broker/nats-server.ts";
-import { type ManagedSpace, startManagedSpace } from "../../support/spaces/managed-space.ts";
+import { blocksOf, readPage } from "../docs/pages.ts";
+import { freePort } from "../support/broker/nats-server.ts";
+import { type ManagedSpace, startManagedSpace } from "../support/spaces/managed-space.ts";
 import {
   type Agent,
   expectPythonClientWorks,

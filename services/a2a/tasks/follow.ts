@@ -6,7 +6,7 @@ import { type Snapshot, isInProgress } from "./progress.ts";
 import { answerArtifact, metadataOf, partsOf, statusIdOf, statusOf, textPart } from "./render.ts";
 import { readSnapshot } from "./tasks.ts";
 
-/** Nothing announces a run's checkpoint, or a message that another listener has received. */
+/** Nothing announces a run's checkpoint, or a message that another instance has received. */
 const POLL = { firstMs: 100, maxMs: 2000 };
 
 const openRequestOf = ({ task: { work }, progress }: Snapshot): string | undefined =>

@@ -2,9 +2,9 @@
 import { SendMessageRequest, TaskState } from "@a2a-js/sdk";
 import { ClientFactory, JsonRpcTransportFactory } from "@a2a-js/sdk/client";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { startA2aServer } from "../../agents/a2a/server.ts";
-import { matching } from "../../support/programs/cli.ts";
-import { type ManagedSpace, startManagedSpace } from "../../support/spaces/managed-space.ts";
+import { startA2aServer } from "../agents/a2a/server.ts";
+import { matching } from "../support/programs/cli.ts";
+import { type ManagedSpace, startManagedSpace } from "../support/spaces/managed-space.ts";
 import { clientOf, issueToken, messageOf, startListener } from "./support.ts";
 
 const PARENT = "ai.cotal.parent";

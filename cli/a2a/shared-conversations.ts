@@ -1,13 +1,13 @@
 /** Finds published agents whose one conversation several callers can reach, so that an answer can reveal another's text. */
-import { StatusAnswer } from "../../../shared/agents/contract/manager-shapes.ts";
-import { toCotalError } from "../../../shared/core/contract/errors.ts";
-import { dotForm } from "../../../shared/core/contract/principals.ts";
-import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
-import type { PublicActor } from "../../../shared/identity/contract/shapes.ts";
-import type { CommandClient } from "../../core/connection/operator.ts";
-import type { Target } from "../../core/connection/target.ts";
-import { withDaemon } from "../../spaces/doctor/silent-daemons.ts";
-import type { Publication } from "./publications.ts";
+import { StatusAnswer } from "../../shared/agents/contract/manager-shapes.ts";
+import { toCotalError } from "../../shared/core/contract/errors.ts";
+import { dotForm } from "../../shared/core/contract/principals.ts";
+import { EndpointName } from "../../shared/endpoints/contract/wire/names.ts";
+import type { PublicActor } from "../../shared/identity/contract/shapes.ts";
+import type { CommandClient } from "../core/connection/operator.ts";
+import type { Target } from "../core/connection/target.ts";
+import { withDaemon } from "../spaces/doctor/silent-daemons.ts";
+import type { Publication } from "../../shared/a2a/contract/publications.ts";
 
 export type Problem = { readonly message: string; readonly next: string };
 

@@ -4,10 +4,11 @@ import { cpSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { TaskState } from "@a2a-js/sdk";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { writeLogin } from "../../../shared/local/sign-in/login-file.ts";
-import { launcherPaths } from "../../../shared/local/state-folder.ts";
-import { withDaemons } from "../../support/programs/cli.ts";
-import { type LocalSpace, createLocalSpace, startLocalSpace } from "../../support/spaces/local-space.ts";
+import { writePrivate } from "../../shared/identity/keys/folder.ts";
+import { writeLogin } from "../../shared/local/sign-in/login-file.ts";
+import { launcherPaths } from "../../shared/local/state-folder.ts";
+import { type Item, withDaemons } from "../support/programs/cli.ts";
+import { type LocalSpace, createLocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
 import { type Agent, clientOf, issueToken, messageOf, startAgent, startListener } from "./support.ts";
 
 const NOT_FOUND = { code: -32001 };
@@ -32,21 +33,29 @@ async function publishWorkflow(name: string, source: string, ...flags: string[])
   return clientOf(`${url}/${name}`, token);
 }
 
-/** Its state directory has no credentials. */
-function startSecondListener(name: string) {
+/** The triggers' listener, with a publication's file as version 0.7.0 wrote it. Its state directory has no credentials. */
+async function startSecondListener(name: string) {
   const state = join(space.root, name);
-  const publications = "spaces/main/webhooks/publications";
-  cpSync(join(space.state, publications), join(state, publications), { recursive: true });
+  const callers = [token.split(".", 2).join(".")];
+  const file = {
+    name: "support",
+    description: "",
+    to: { role: "triage" },
+    callers,
+    callsPerMinute: 999,
+    publishedAt: 1,
+  };
+  writePrivate(join(state, "spaces/main/webhooks/publications/support"), JSON.stringify(file));
   cpSync(launcherPaths(space.state).exchangeFile("main"), launcherPaths(state).exchangeFile("main"));
   writeLogin({ state, space: "main" }, { v: 1, kind: "out" });
   return startListener(state, 0, "--server", `127.0.0.1:${space.port}`, "--space", "main");
 }
 
 beforeAll(async () => {
-  space = await startLocalSpace(withDaemons("workflow"));
+  space = await startLocalSpace(withDaemons("workflow", "a2a"));
   token = await issueToken(space, "shop", "--capability", "run,approve");
-  await publish("support", "--role", "triage");
-  ({ url } = await startListener(space.state));
+  const [published] = await publish("support", "--role", "triage");
+  url = String(published.url).replace(/\/support$/, "");
   shop = clientOf(`${url}/support`, token);
   agent = await startAgent(space);
 });
@@ -236,17 +245,22 @@ test("publish and doctor warn of a missing agent, role, caller or capability", a
   );
 });
 
-// Stopping the restored space also stops the first listener, so this test is the last.
-test("a restored space continues a task, and doctor reports that nothing serves it", async () => {
+// Stopping the restored space also stops the first one's processes, so this test is the last.
+test("a restored space serves its publications, and continues a task for a caller with a new secret", async () => {
   const { id: taskId } = await shop.send(messageOf("ask"));
+  const restricted = await issueToken(space, "other", "--a2a-only");
   const [backup, restored] = [join(space.root, "backup"), await createLocalSpace()];
   onTestFinished(restored.stop);
   await space.json("backup", "main", backup);
   await restored.json("restore", backup, "--port", String(restored.port));
-  await restored.up();
+  await restored.up([withDaemons("a2a")]);
   await startAgent(restored);
-  await restored.json("agent", "publish", "support", "--role", "triage", "--caller", "shop");
-  expect((await restored.run("doctor")).out).toContain("nothing listens for the calls of A2A clients");
-  const client = clientOf(`${(await startListener(restored.state)).url}/support`, await issueToken(restored, "shop"));
+
+  const withoutUrl = (items: Item[]) => items.map(({ url: _, ...fields }) => fields);
+  const published = await restored.json("agent", "published");
+  expect(withoutUrl(published)).toEqual(withoutUrl(await space.json("agent", "published")));
+  const restoredUrl = String(published.find(({ name }) => name === "support").url);
+  for (const old of [token, restricted]) expect(await clientOf(restoredUrl, old).httpStatus()).toBe(401);
+  const client = clientOf(restoredUrl, await issueToken(restored, "shop", "--a2a-only"));
   expect(await client.send(messageOf("17", { taskId }))).toMatchObject(answered({ text: "17;" }));
 });

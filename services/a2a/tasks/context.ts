@@ -2,7 +2,7 @@
 import { RESTART_MS } from "../../../shared/endpoints/client/restart-wait.ts";
 import { retryTransient } from "../../../shared/endpoints/client/transient.ts";
 import type { Session } from "../../../shared/sdk/session/types.ts";
-import type { Publication } from "./publications.ts";
+import type { Publication } from "../../../shared/a2a/contract/publications.ts";
 
 export type CallContext = {
   /** The caller's. */
@@ -10,8 +10,10 @@ export type CallContext = {
   readonly publication: Publication;
   /** The publication's address, as the caller reaches it. */
   readonly url: string;
-  /** Aborted when the caller disconnects or the listener stops. It ends waits, but never a write. */
+  /** Aborted when the caller disconnects or the server stops. It ends waits, but never a write. */
   readonly signal: AbortSignal;
+  /** Whether the caller has the start of this stream from another instance, and so gets only updates. */
+  readonly isResumed: boolean;
   /** Counts the call against the publication's `maxOpenMessages` until it ends. Returns false at that limit. */
   readonly admitMessage: () => boolean;
 };

@@ -1,0 +1,26 @@
+/** Backs up and restores what a space publishes over A2A. The callers' key is left out, like every other secret. */
+import type { NatsConnection } from "@nats-io/transport-node";
+import { ALL_PUBLICATIONS, PublicationRow, publicationKey } from "../../shared/a2a/rows.ts";
+import type { Manifest } from "../../shared/backup/format.ts";
+import { readLines } from "../../shared/backup/lines.ts";
+import { currentRows } from "../../shared/backup/stored-rows.ts";
+import { bucketOf, parseStored } from "../../shared/core/broker/storage/bucket.ts";
+import { parseJson } from "../../shared/core/contract/json.ts";
+import { spaceNames } from "../../shared/core/contract/names.ts";
+
+export const PUBLICATIONS_FILE = "publications.jsonl";
+
+export async function* publicationLines(nc: NatsConnection, space: string): AsyncGenerator<PublicationRow> {
+  for await (const { subject, data } of currentRows(nc, spaceNames(space).bucket.records, ALL_PUBLICATIONS)) {
+    const row = parseStored(subject, PublicationRow, parseJson(data));
+    if (row.publication !== undefined) yield row;
+  }
+}
+
+/** Does nothing for a backup of an earlier version. */
+export async function restorePublications(nc: NatsConnection, folder: string, manifest: Manifest): Promise<void> {
+  if (!manifest.files.some(({ name }) => name === PUBLICATIONS_FILE)) return;
+  const records = bucketOf({ store: nc, space: manifest.space }, "records");
+  for await (const row of readLines(folder, PUBLICATIONS_FILE, PublicationRow))
+    await records.put(publicationKey(row.name), row, { ifRevision: 0 });
+}

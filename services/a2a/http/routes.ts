@@ -1,0 +1,175 @@
+/**
+ * Serves one space's paths under `/a2a/NAME`: the card, the calls and the answers' files.
+ *
+ * Invariant: a body is parsed only after the space has accepted its caller's secret.
+ */
+import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from "node:http";
+import { pipeline } from "node:stream/promises";
+import type { Publication } from "../../../shared/a2a/contract/publications.ts";
+import { MAX_BODY_BYTES, RelayHeader } from "../../../shared/a2a/contract/server.ts";
+import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
+import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { ID_TOKEN } from "../../../shared/core/contract/grammar.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
+import { readBody } from "../../../shared/daemon/http/body.ts";
+import { type WithSession, parseBearer } from "../sessions.ts";
+import type { CallContext } from "../tasks/context.ts";
+import { ignoreNotFound } from "../tasks/task-store.ts";
+import { findSnapshot } from "../tasks/tasks.ts";
+import { cardOf, legacyCardOf } from "./card.ts";
+import { INTERRUPTED, answerCall, sendJson } from "./json-rpc.ts";
+import type { CallLimits } from "./limits.ts";
+
+const STATUSES = { unauthenticated: 401, "not-found": 404, "wrong-method": 405, "rate-limited": 429, failed: 503 };
+export type CallResult = keyof typeof STATUSES | "served";
+
+/** A space, as a server or the triggers' listener serves it. */
+export type Site = {
+  readonly find: (name: string) => Promise<Publication | undefined>;
+  readonly withSession: WithSession;
+  readonly limits: CallLimits;
+  readonly onResult: (result: CallResult) => void;
+  /** Gets the errors that are not the caller's fault. */
+  readonly onFailure: (thrown: unknown) => void;
+};
+
+export type HttpCall = {
+  readonly request: IncomingMessage;
+  readonly response: ServerResponse;
+  /** The start of the request's path, up to the publication's name. */
+  readonly basePath: string;
+  /** Ends the call with an error that tells its caller to repeat it. */
+  readonly stopping: AbortSignal;
+};
+
+const ROUTE =
+  /^(?<name>[^/]+)(?:\/?|(?<legacy>\/v0\.3)?(?<card>\/\.well-known\/agent-card\.json)|\/files\/(?<task>\w+)\/(?<file>\w+))$/;
+
+/** Never rejects. */
+export async function serveSite(site: Site, call: HttpCall): Promise<void> {
+  const { request, response } = call;
+  const body = await readBody(request, MAX_BODY_BYTES);
+  if (body === "too-large")
+    return sendJson(response, 413, { result: body, message: `the body is over ${MAX_BODY_BYTES} bytes` });
+  if (body === "incomplete") return sendJson(response, 400, { result: "invalid", message: "the body is incomplete" });
+
+  const result = await route(site, call, body).catch((thrown: unknown) => {
+    const { code } = toCotalError(thrown);
+    if (code === ErrorCode.Unauthenticated || code === ErrorCode.PermissionDenied) return refuseToken(response);
+    if (code === ErrorCode.ResourceExhausted)
+      return refuse(response, "rate-limited", "too many sign-ins", { "retry-after": "5" });
+    site.onFailure(thrown);
+    return refuse(response, "failed", INTERRUPTED, { "retry-after": "5" });
+  });
+  site.onResult(result);
+}
+
+async function route(
+  site: Site,
+  { request, response, basePath, stopping }: HttpCall,
+  body: Buffer,
+): Promise<CallResult> {
+  const { limits } = site;
+  const { headers } = request;
+  const path = request.url?.split("?")[0]?.slice(basePath.length) ?? "";
+  const { name = "", card, legacy, task = "", file } = ROUTE.exec(path)?.groups ?? {};
+  const publication = ID_TOKEN.test(name) ? await site.find(name) : undefined;
+  if (publication === undefined) return refuse(response, "not-found", "nothing is published here");
+  const allow = card === undefined && file === undefined ? "POST" : "GET";
+  if (request.method !== allow) return refuse(response, "wrong-method", `use ${allow}`, { allow });
+  const url = `${headers["x-forwarded-proto"] === "https" ? "https" : "http"}://${headers.host}${basePath}${name}`;
+  if (card !== undefined)
+    return sendCard(request, response, publication, (legacy === undefined ? cardOf : legacyCardOf)(publication, url));
+
+  const bearer = parseBearer(headers.authorization);
+  if (bearer === undefined || !publication.callers.includes(dotForm(bearer))) return refuseToken(response);
+  const signal = whileOpen(response, stopping);
+  return site.withSession(bearer, async (session) => {
+    const refusal = limits.admit(publication, dotForm(bearer));
+    if (refusal !== undefined)
+      return refuse(response, "rate-limited", refusal.message, { "retry-after": String(refusal.retryAfter) });
+    let releaseMessage: (() => void) | undefined;
+    const admitMessage = (): boolean => {
+      releaseMessage = limits.admitMessage(publication, dotForm(bearer));
+      return releaseMessage !== undefined;
+    };
+    try {
+      const isResumed = headers[RelayHeader.Resumes] !== undefined;
+      const context = { session, publication, url, signal, admitMessage, isResumed };
+      if (file !== undefined) return await sendFile(context, response, task, file);
+      let result: CallResult = "served";
+      await answerCall(context, { headers, body, response }, (thrown) => {
+        result = "failed";
+        site.onFailure(thrown);
+      });
+      return result;
+    } finally {
+      releaseMessage?.();
+      limits.release(dotForm(bearer));
+    }
+  });
+}
+
+export function refuse(
+  response: ServerResponse,
+  result: keyof typeof STATUSES,
+  message: string,
+  headers?: OutgoingHttpHeaders,
+): CallResult {
+  if (response.headersSent) response.destroy();
+  else sendJson(response, STATUSES[result], { result, message }, headers);
+  return result;
+}
+
+const refuseToken = (response: ServerResponse): CallResult =>
+  refuse(response, "unauthenticated", "send the bearer token OWNER.ACTOR.SECRET of a listed caller", {
+    "www-authenticate": "Bearer",
+  });
+
+function whileOpen(response: ServerResponse, stopping: AbortSignal): AbortSignal {
+  if (response.destroyed || stopping.aborted) return AbortSignal.abort();
+  const closed = new AbortController();
+  const abort = (): void => {
+    stopping.removeEventListener("abort", abort);
+    closed.abort();
+  };
+  stopping.addEventListener("abort", abort);
+  response.once("close", abort);
+  return closed.signal;
+}
+
+function sendCard(
+  { headers }: IncomingMessage,
+  response: ServerResponse,
+  publication: Publication,
+  card: object,
+): CallResult {
+  const caching = {
+    // The card's URL comes from the request's headers, so a shared cache must not store it.
+    "cache-control": "private, max-age=60",
+    etag: `"${digestHex(digestOf(JSON.stringify(card)))}"`,
+    "last-modified": new Date(publication.publishedAt).toUTCString(),
+  };
+  if (headers["if-none-match"] === caching.etag) response.writeHead(304, caching).end();
+  else sendJson(response, 200, card, caching);
+  return "served";
+}
+
+/** The reply has no length, so that it is incomplete if the digest turns out to be wrong. */
+async function sendFile(
+  context: CallContext,
+  response: ServerResponse,
+  taskId: string,
+  hex: string,
+): Promise<CallResult> {
+  const { session, signal } = context;
+  const file = (await findSnapshot(context, taskId))?.progress.files?.find(({ digest }) => digestHex(digest) === hex);
+  const chunks = file && session.files.download(file, { signal })[Symbol.asyncIterator]();
+  const first = await chunks?.next().catch(ignoreNotFound);
+  if (chunks === undefined || first === undefined)
+    return refuse(response, "not-found", "you have no such file, or it is no longer stored");
+  response.writeHead(200, { "content-type": "application/octet-stream", "x-content-type-options": "nosniff" });
+  if (first.done !== true) response.write(first.value);
+  await pipeline({ [Symbol.asyncIterator]: () => chunks }, response);
+  return "served";
+}

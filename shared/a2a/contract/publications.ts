@@ -1,0 +1,64 @@
+/** What a space publishes over A2A, and the delivery service's commands that store it. */
+import { z } from "zod";
+import { ID_TOKEN } from "../../core/contract/grammar.ts";
+import { defineBuiltinCluster, read, write } from "../../endpoints/contract/builtin.ts";
+import { EndpointName } from "../../endpoints/contract/wire/names.ts";
+import { RequestTarget } from "../../messaging/contract/requests.ts";
+
+const MAX_TEAM_LENGTH = 256;
+
+export const PublicationName = z.string().regex(ID_TOKEN);
+
+const Workflow = z.object({
+  /** The arguments of `Runs.start`. */
+  start: z.looseObject({ source: z.string(), name: z.string() }),
+  /** The names of the checkpoints that the caller answers. */
+  checkpoints: z.array(z.string()),
+});
+
+export const Publication = z.object({
+  name: PublicationName,
+  description: z.string(),
+  to: z.union([RequestTarget, Workflow]),
+  /** As `owner.actor`. */
+  callers: z.array(z.string()),
+  callsPerMinute: z.number(),
+  /** How many calls that send a message each caller may have open. */
+  maxOpenMessages: z.number().optional(),
+  publishedAt: z.number(),
+  /** The label of the team that created it. */
+  team: z.string().max(MAX_TEAM_LENGTH).optional(),
+});
+export type Publication = z.infer<typeof Publication>;
+
+/** The present state of one name. It has no `publication` if that has been removed. */
+export const PublicationChange = z.object({ name: z.string(), publication: Publication.optional() });
+export type PublicationChange = z.infer<typeof PublicationChange>;
+
+/** `revision` is the `after` of the next request. */
+export const PublicationChanges = z.object({
+  changes: z.array(PublicationChange),
+  revision: z.int(),
+  hasMore: z.boolean(),
+});
+export type PublicationChanges = z.infer<typeof PublicationChanges>;
+
+export const PUBLICATIONS_CLUSTER = defineBuiltinCluster({
+  endpoint: EndpointName.Delivery,
+  urn: "ai.cotal.publications.v1",
+  revision: 1,
+  commands: [
+    write("publication-set", z.strictObject({ publication: Publication }), z.object({ isNew: z.boolean() }), {
+      callers: ["operator"],
+    }),
+    write("publication-remove", z.strictObject({ name: PublicationName }), z.object({ existed: z.boolean() }), {
+      callers: ["operator"],
+    }),
+    // The names that have changed since a revision. With 0, those are all names.
+    read("publication-changes", z.strictObject({ after: z.int().min(0) }), PublicationChanges, {
+      callers: ["operator", "a2a"],
+    }),
+    // Returns the key of the callers' restricted secrets, and first creates it if necessary.
+    write("publication-key", z.strictObject({}), z.object({ key: z.string() }), { callers: ["operator", "a2a"] }),
+  ],
+});

@@ -1,0 +1,37 @@
+/** The A2A server's paths, and the contract of its endpoint. */
+import { z } from "zod";
+import { defineBuiltinCluster, read } from "../../endpoints/contract/builtin.ts";
+import { EndpointName } from "../../endpoints/contract/wire/names.ts";
+import { PublicationName } from "./publications.ts";
+
+export const A2A_PORT = 7880;
+
+/** A publication's name follows either path. The first is that of a server's default space. */
+export const A2A_PATH = "/a2a/";
+export const a2aPathOf = (space: string): string => `/spaces/${space}${A2A_PATH}`;
+
+export const CARD_PATH = "/.well-known/agent-card.json";
+
+export const MAX_BODY_BYTES = 1024 * 1024;
+
+/** Between the servers and a proxy that moves open calls from one instance to another. Every call is safe to repeat. */
+export const RelayHeader = {
+  /** On a request: the proxy repeats it if the connection breaks, so a server that stops need not finish it. */
+  Repeats: "x-cotal-repeats",
+  /** On a request: the caller already has the stream's first event. */
+  Resumes: "x-cotal-resumes",
+  /** On a reply: this instance has not opened the space, but another may have. */
+  NotReady: "x-cotal-not-ready",
+} as const;
+
+export const A2A_CLUSTER = defineBuiltinCluster({
+  endpoint: EndpointName.A2a,
+  urn: "ai.cotal.a2a.v1",
+  revision: 1,
+  commands: [
+    // Returns the URL that the space's names follow. With `name`, it fails unless that publication can be called.
+    read("status", z.strictObject({ name: PublicationName.optional() }), z.object({ baseUrl: z.string() }), {
+      callers: ["operator"],
+    }),
+  ],
+});

@@ -1,0 +1,165 @@
+/** Several A2A servers that stop and crash, called directly and through the proxy's relay, by clients that do not retry. */
+import { once } from "node:events";
+import { type Server, createServer } from "node:http";
+import { type AddressInfo, connect } from "node:net";
+import { TaskState } from "@a2a-js/sdk";
+import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
+import { relayA2a } from "../../launcher/container/a2a-relay.ts";
+import { daemonEnv } from "../../launcher/stack/settings.ts";
+import { freePort } from "../support/broker/nats-server.ts";
+import { type DaemonProcess, spawnDaemon } from "../support/spaces/daemon-process.ts";
+import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
+import { type Agent, clientOf, issueToken, messageOf, startAgent } from "./support.ts";
+
+const POLL = { timeout: 30_000 };
+const ANSWER = { artifacts: [{ parts: [{ text: "first second" }] }] };
+
+type Instance = DaemonProcess & { readonly port: number; readonly url: string };
+
+let space: LocalSpace;
+let agent: Agent;
+let tokens: string[];
+let relay: Server;
+let relayUrl: string;
+/** The relay tries these in turn, including those that have ended. */
+let instances: Instance[] = [];
+
+async function startInstance(env: Record<string, string> = {}): Promise<Instance> {
+  const port = await freePort();
+  const settings = daemonEnv("a2a", space.state, `nats://127.0.0.1:${space.port}`, { auth: "user", spaces: ["main"] });
+  const daemon = spawnDaemon("a2a", { ...settings, COTAL_A2A_PORT_FILE: "", COTAL_A2A_PORT: String(port), ...env });
+  const instance = { ...daemon, port, url: `http://127.0.0.1:${port}/a2a/support` };
+  instances.push(instance);
+  await daemon.ready;
+  return instance;
+}
+
+const untilReceived = (text: string) => expect.poll(() => agent.count(text), POLL).toBe(1);
+
+beforeAll(async () => {
+  space = await startLocalSpace();
+  tokens = [await issueToken(space, "shop", "--a2a-only"), await issueToken(space, "other")];
+  await space.json("agent", "publish", "support", "--role", "triage", "--caller", "shop,other", "--rate", "100000");
+  agent = await startAgent(space);
+  let turn = 0;
+  relay = createServer(relayA2a(() => connect(instances[(turn += 1) % instances.length].port, "127.0.0.1")));
+  await once(relay.listen(0, "127.0.0.1"), "listening");
+  relayUrl = `http://127.0.0.1:${(relay.address() as AddressInfo).port}/a2a/support`;
+});
+afterEach(async () => {
+  await Promise.all(instances.map((instance) => instance.stop()));
+  instances = [];
+});
+afterAll(async () => {
+  relay.close().closeAllConnections();
+  await space.stop();
+});
+
+test("every instance sees a change of a publication at once", async () => {
+  const both = await Promise.all([startInstance(), startInstance()]);
+  const statuses = () =>
+    Promise.all(both.flatMap(({ url }) => tokens.map((token) => clientOf(`${url}2`, token).httpStatus())));
+  expect(await statuses()).toEqual([404, 404, 404, 404]);
+  await space.json("agent", "publish", "support2", "--role", "triage", "--caller", "shop");
+  expect(await statuses()).toEqual([200, 401, 200, 401]);
+  await space.json("agent", "publish", "support2", "--role", "triage", "--caller", "other");
+  expect(await statuses()).toEqual([401, 200, 401, 200]);
+  await space.json("agent", "unpublish", "support2");
+  expect(await statuses()).toEqual([404, 404, 404, 404]);
+});
+
+test("a stopping instance takes no new call, finishes an open one, and interrupts one that outlasts its drain", async () => {
+  const instance = await startInstance({ COTAL_DRAIN_MS: "8000" });
+  const client = clientOf(instance.url, tokens[0]);
+  const [short, long] = ["hold-short", "hold-long"].map((text) => client.send(messageOf(text)));
+  await untilReceived("hold-short");
+  await untilReceived("hold-long");
+
+  const stopped = instance.kill("SIGTERM");
+  await expect.poll(() => client.httpStatus().catch(() => "refused"), POLL).toBe("refused");
+  agent.release("hold-short");
+
+  expect(await short).toMatchObject(ANSWER);
+  expect(await long).toMatchObject({ message: expect.stringContaining("repeat it") });
+  await stopped;
+  expect(instance.log()).toContain('"exitCode":0');
+  agent.release("hold-long");
+});
+
+test.each(["SIGTERM", "SIGKILL"] as const)(
+  "after %s, the relay moves open calls to the next instance",
+  async (signal) => {
+    const first = await startInstance();
+    const client = clientOf(relayUrl, tokens[0]);
+    const waiting = client.send(messageOf(`hold-call-${signal}`));
+    const stream = client.stream(messageOf(`hold-stream-${signal}`));
+    const events = [];
+    while (events.at(-1)?.artifact === undefined) events.push((await stream.next()).value);
+    await untilReceived(`hold-call-${signal}`);
+
+    await first.kill(signal);
+    await startInstance();
+    for (const kind of ["call", "stream"]) agent.release(`hold-${kind}-${signal}`);
+
+    expect(await waiting).toMatchObject(ANSWER);
+    events.push(...(await Array.fromAsync(stream)));
+    let text = "";
+    for (const { artifact, append } of events.filter((event) => event.artifact !== undefined))
+      text = (append ? text : "") + (artifact.parts[0]?.content.value ?? "");
+    expect(text).toBe("first second");
+    expect(events.filter((event) => "history" in event)).toHaveLength(1);
+    expect(events.at(-1).status.state).toBe(TaskState.TASK_STATE_COMPLETED);
+    expect(["call", "stream"].map((kind) => agent.count(`hold-${kind}-${signal}`))).toEqual([1, 1]);
+  },
+);
+
+test("a subscription whose task ends while no instance runs gets the result", async () => {
+  const first = await startInstance();
+  const client = clientOf(relayUrl, tokens[0]);
+  const { id } = await client.send(messageOf("hold-subscribed"), { returnImmediately: true });
+  await untilReceived("hold-subscribed");
+  const body = JSON.stringify({ jsonrpc: "2.0", id: 1, method: "SubscribeToTask", params: { id } });
+  const reply = await fetch(relayUrl, { method: "POST", headers: client.headers, body });
+
+  await first.kill();
+  agent.release("hold-subscribed");
+  await startInstance();
+
+  expect(await reply.text()).toMatch(/first second[^]*TASK_STATE_COMPLETED[^\n]*\n\n(?::\n\n)*$/);
+});
+
+test("no call fails or runs twice while one instance becomes three, each is replaced, and one is left", async () => {
+  const running = [await startInstance()];
+  const sent: string[] = [];
+  let isDone = false;
+  const callers = [...tokens, ...tokens].map(async (token, caller) => {
+    for (let number = 0; !isDone; number += 1) {
+      const text = `message ${caller}.${number}`;
+      sent.push(text);
+      expect(await clientOf(relayUrl, token).send(messageOf(text))).toMatchObject({
+        artifacts: [{ parts: [{ text: `${text};` }] }],
+      });
+    }
+  });
+  const change = async () => {
+    running.push(await startInstance(), await startInstance());
+    for (const signal of ["SIGTERM", "SIGKILL", "SIGTERM"] as const) {
+      await running.shift().kill(signal);
+      running.push(await startInstance());
+    }
+    for (const instance of running.slice(1)) await instance.kill("SIGTERM");
+  };
+
+  await Promise.all([change().finally(() => (isDone = true)), ...callers]);
+
+  expect(sent.length).toBeGreaterThan(20);
+  expect(sent.filter((text) => agent.count(text) !== 1)).toEqual([]);
+}, 120_000);
+
+test("the relay passes on refusals, cards with its own address, and bodies that are too large", async () => {
+  await startInstance();
+  const card = await (await fetch(`${relayUrl}/.well-known/agent-card.json`)).json();
+  expect(card.supportedInterfaces[0].url).toBe(relayUrl);
+  expect(await clientOf(relayUrl, "wrong").httpStatus()).toBe(401);
+  expect((await fetch(relayUrl, { method: "POST", body: "x".repeat(1024 * 1024 + 1) })).status).toBe(413);
+});
