@@ -2,7 +2,7 @@
  * Renews the credentials that are stored in files: the operator's, the delivery service's two system credentials and
  * each `requester.creds`. The files are reread at every connect. Renewal needs neither the broker nor the operator key.
  */
-import { existsSync } from "node:fs";
+import { existsSync, lstatSync } from "node:fs";
 import { type DaemonName, daemonsFor } from "../../shared/identity/keys/daemons.ts";
 import { isBeingRemoved, trustPaths, readTrustFile } from "../../shared/identity/keys/folder.ts";
 import { keyFromSeed } from "../../shared/core/keys/keys.ts";
@@ -28,6 +28,16 @@ export async function ensureCredentials(
   await ensureRequesterCredentials(state, trust, auth, nowSeconds, daemons);
 }
 
+/**
+ * In containers, each key folder is a link to its daemon's volume. During an upgrade the renewer starts before a new
+ * daemon has that link, and must not create an ordinary folder in its place.
+ */
+function daemonsToRenew(state: string, space: string, auth: KeyedAuthMode): DaemonName[] {
+  const { keys } = trustPaths(state);
+  const hasLinks = lstatSync(keys("provisioner", space)).isSymbolicLink();
+  return daemonsFor(auth).filter((daemon) => !hasLinks || existsSync(keys(daemon, space)));
+}
+
 /** The caller must hold `withTrustLock`. Tries every space before it throws the first error. */
 export async function renewSpaces(state: string, nowSeconds: number): Promise<void> {
   const errors: unknown[] = [];
@@ -36,9 +46,13 @@ export async function renewSpaces(state: string, nowSeconds: number): Promise<vo
       // A space that is still being created or restored has no stored mode.
       const auth = storedAuthMode(state, space);
       if (auth === undefined) continue;
-      // During an upgrade, a new daemon's folder is missing until the initialiser has linked it to that daemon's volume.
-      const daemons = daemonsFor(auth).filter((daemon) => existsSync(trustPaths(state).keys(daemon, space)));
-      await ensureCredentials(state, ensureSpaceTrust(state, space), auth, nowSeconds, daemons);
+      await ensureCredentials(
+        state,
+        ensureSpaceTrust(state, space),
+        auth,
+        nowSeconds,
+        daemonsToRenew(state, space, auth),
+      );
     } catch (error) {
       errors.push(error);
     }

@@ -256,7 +256,7 @@ test("a restored space serves its publications, and continues a task for a calle
   await restored.up([withDaemons("a2a")]);
   await startAgent(restored);
 
-  const withoutUrl = (items: Item[]) => items.map(({ url: _, ...fields }) => fields);
+  const withoutUrl = (items: Item[]) => items.map((item) => ({ ...item, url: undefined }));
   const published = await restored.json("agent", "published");
   expect(withoutUrl(published)).toEqual(withoutUrl(await space.json("agent", "published")));
   const restoredUrl = String(published.find(({ name }) => name === "support").url);

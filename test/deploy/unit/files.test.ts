@@ -57,7 +57,7 @@ function servicesOf(...path: string[]): Map<string, string> {
 
 const base = servicesOf("docker-compose.yml");
 const of = (services: ReadonlyMap<string, string>, name: string): string => services.get(name) ?? "";
-const DAEMONS = ["provisioner", "auth-plane", "auth-edge", "delivery", "workflow", "serving"];
+const DAEMONS = ["provisioner", "auth-plane", "auth-edge", "delivery", "workflow", "serving", "a2a"];
 
 describe("A.05 container configuration", () => {
   test("each service has a read-only root, no capability and bounded logs, in the overlays too", () => {
@@ -82,7 +82,7 @@ describe("A.05 container configuration", () => {
 
   test("each daemon mounts only its own keys, read-only, and only one-shot or offline containers mount all", () => {
     const mounts = (name: string): string[] =>
-      found(/\b((?:state|desk|keys-[a-z]+):\/[^\s,\]]*(?:,nocopy)?)/g, of(base, name));
+      found(/\b((?:state|desk|keys-[a-z0-9]+):\/[^\s,\]]*(?:,nocopy)?)/g, of(base, name));
     expect(DAEMONS.map(mounts)).toEqual([
       ["keys-provisioner:/keys:ro,nocopy"],
       ["keys-auth:/keys:ro,nocopy"],
@@ -90,6 +90,7 @@ describe("A.05 container configuration", () => {
       ["keys-delivery:/keys:ro,nocopy"],
       ["keys-workflow:/keys:ro,nocopy"],
       ["keys-serving:/keys:ro,nocopy"],
+      ["keys-a2a:/keys:ro,nocopy"],
     ]);
     expect([...base.keys()].filter((name) => mounts(name).some((one) => one.startsWith("state:")))).toEqual([
       "trust",
@@ -115,7 +116,7 @@ describe("A.05 container configuration", () => {
     for (const list of found(/networks: \[([^\]]*)\]/g, compose)) {
       expect(list.split(", ").filter((name) => !["plane", "outside", "agents"].includes(name))).toEqual([]);
     }
-    for (const program of found(/((?:services|cli)\/[a-z/]+\.(?:ts|js))/g, compose)) {
+    for (const program of found(/((?:services|cli)\/[a-z0-9/]+\.(?:ts|js))/g, compose)) {
       expect([program, existsSync(join(ROOT, program))]).toEqual([program, true]);
     }
   });
@@ -226,7 +227,7 @@ describe("alerts", () => {
   });
 
   test("A.02 every daemon is scraped, with or without the overlay, and every alert job is a service", () => {
-    const jobs = found(/job_name: ([a-z-]+)/g, textOf("deploy", "prometheus.yml"));
+    const jobs = found(/job_name: ([a-z0-9-]+)/g, textOf("deploy", "prometheus.yml"));
     expect(jobs.toSorted()).toEqual(
       [...DAEMONS, "manager", "machines", "proxy", "triggers", "notifier", "prometheus"].toSorted(),
     );
@@ -235,7 +236,7 @@ describe("alerts", () => {
     // The overlay's file adds only the broker.
     const [before = "", after = ""] = textOf("deploy", "prometheus-broker.yml").split(/ {2}- job_name: broker\n.*\n/);
     expect(before + after).toBe(textOf("deploy", "prometheus.yml"));
-    expect(found(/job="([a-z-]+)"/g, rules).filter((job) => !jobs.includes(job))).toEqual([]);
+    expect(found(/job="([a-z0-9-]+)"/g, rules).filter((job) => !jobs.includes(job))).toEqual([]);
   });
 });
 

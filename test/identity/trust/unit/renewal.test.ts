@@ -1,5 +1,5 @@
 /** Credential files are renewed without a broker. */
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { execa } from "execa";
@@ -18,7 +18,7 @@ const FILES = [
   "operator/operator.creds",
   `delivery/${DeliveryFile.Evictor}`,
   `delivery/${DeliveryFile.Observer}`,
-  ...["manager", "workflow", "serving"].map((daemon) => `${daemon}/requester.creds`),
+  ...["manager", "workflow", "serving", "a2a"].map((daemon) => `${daemon}/requester.creds`),
 ];
 
 let state: string;
@@ -46,6 +46,19 @@ test("a lower limit replaces every file at once, and then after each half lifeti
   await renewSpaces(state, NOW + 30);
   expect(expiries()).toEqual([90]);
   expect(views()[0]?.connId).toBe(operator?.connId);
+});
+
+test("where key folders are links to volumes, a new daemon gets its file only once it has its link", async () => {
+  const folderOf = (daemon: "provisioner" | "a2a"): string => trustPaths(state).keys(daemon, "main");
+  renameSync(folderOf("provisioner"), join(state, "provisioner-volume"));
+  symlinkSync(join(state, "provisioner-volume"), folderOf("provisioner"));
+  await renewSpaces(state, NOW);
+  expect(existsSync(folderOf("a2a"))).toBe(false);
+
+  mkdirSync(join(state, "a2a-volume"), { mode: 0o700 });
+  symlinkSync(join(state, "a2a-volume"), folderOf("a2a"));
+  await renewSpaces(state, NOW);
+  expect(existsSync(join(state, "a2a-volume", "requester.creds"))).toBe(true);
 });
 
 test("a damaged or unfinished space does not stop the others", async () => {
