@@ -36,7 +36,7 @@ export async function waitUntilServing(
     last = { info, since };
     if (info.ended !== undefined || info.state === "stopping") throw endedError(info);
     if (info.serving === true && now - since >= stableMs) return info;
-    const isUnknown = info.serving === undefined && info.state !== "starting";
+    const isUnknown = info.serving === undefined && isUp(info);
     if (isUnknown && now - since >= Math.max(stableMs, MIN_UNKNOWN_MS)) throw unknownError(info);
     const isUnderObservation = (info.serving === true || isUnknown) && since <= deadline;
     if (now >= deadline && !isUnderObservation) throw notServingError(info);
@@ -44,6 +44,8 @@ export async function waitUntilServing(
   }
   throw notExecuted(ErrorCode.Cancelled, "the wait for the agent was cancelled");
 }
+
+const isUp = ({ state }: AgentInfo): boolean => state === "idle" || state === "working";
 
 const isUnchanged = (before: AgentInfo, now: AgentInfo): boolean =>
   before.serving === now.serving && before.runnerPid === now.runnerPid && before.restarts === now.restarts;
@@ -60,11 +62,16 @@ const unknownError = ({ name }: AgentInfo): CotalError =>
     "upgrade its manager and, for agent: program, the cotal package that the program imports",
   );
 
-function notServingError({ name, state, detail, role, agent, restarts }: AgentInfo): CotalError {
-  const isUp = state === "idle" || state === "working";
-  const ignoresRole = agent === "program" && isUp && role !== undefined && restarts === 0;
-  const why = ignoresRole
-    ? `its program has not called session.onRequest for the role ${role}`
-    : (detail ?? (isUp && restarts > 0 ? "it keeps restarting" : `it is ${state}`));
-  return notExecuted(ErrorCode.DeadlineExceeded, `${name} does not take requests: ${why}`, `read cotal logs ${name}`);
+function notServingError(info: AgentInfo): CotalError {
+  const message = `${info.name} does not take requests: ${whyNotServing(info)}`;
+  return notExecuted(ErrorCode.DeadlineExceeded, message, `read cotal logs ${info.name}`);
+}
+
+function whyNotServing(info: AgentInfo): string {
+  const { state, detail, role, agent, restarts, serving } = info;
+  if (!isUp(info)) return detail ?? `it is ${state}`;
+  if (restarts > 0 && (serving !== false || agent === "program")) return "it has restarted, and has not settled since";
+  if (agent === "program" && role !== undefined && serving === false)
+    return `its program has not called session.onRequest for the role ${role}`;
+  return detail ?? "it did not become ready in time";
 }

@@ -109,6 +109,8 @@ export type Identity = {
   readonly uid: string;
   readonly name: string;
   readonly role?: string;
+  /** The role in the actor's grant when it signed in. The session takes its requests only if `role` is set. */
+  readonly grantedRole?: string | undefined;
   readonly inboxPrefix: string;
   readonly authenticator?: Authenticator;
   /** Fetches bearer tokens. The connection takes ownership and closes it. */

@@ -69,7 +69,7 @@ function resolveSpace(options: IdentityOptions, credentials: Pick<UserCredential
 }
 
 function identityOf(source: BearerSource, space: string, nonce: string, options: IdentityOptions): Identity {
-  const { owner, actor, lifecycleUid: uid, bearer } = source.current();
+  const { owner, actor, lifecycleUid: uid, bearer, grant } = source.current();
   const me = principal(owner, actor);
   return {
     mode: "auth",
@@ -79,6 +79,7 @@ function identityOf(source: BearerSource, space: string, nonce: string, options:
     uid,
     name: options.name ?? displayName(bearer) ?? actor,
     ...(options.role === undefined ? {} : { role: options.role }),
+    grantedRole: grant?.role,
     inboxPrefix: inboxPrefix(uid, nonce),
     connectionName: connId(uid, nonce),
     authenticator: bearerAuthenticator(source),

@@ -129,7 +129,7 @@ function buildSession(deps: SessionDeps): {
   const { nc, isUp } = connection;
   const { space, principal } = identity;
   // Keep credentials out of the public `me` object.
-  const { authenticator: _, credentialProvider: __, connectionName: ___, ...me } = identity;
+  const { authenticator: _, credentialProvider: __, connectionName: ___, grantedRole, ...me } = identity;
   const clock = (): number => performance.now();
   // Matches the broker's asynchronous permission violations to the operations that caused them.
   const denials = watchDenials(nc);
@@ -237,6 +237,7 @@ function buildSession(deps: SessionDeps): {
     acceptFrom: options.acceptFrom ?? ["*"],
     session: () => session,
     leavingRole: consumers.leavingRole,
+    unsetRole: identity.role === undefined ? grantedRole : undefined,
   });
   const watches = new Set<OwnedWatch>();
 

@@ -1,8 +1,8 @@
 /**
  * An SDK program that holds a role. Its arguments are the SDK's file and a mode. It answers `hold FILE` once that file
- * exists, `question` with a question, and `ask ROLE TEXT` with that role's answer.
+ * exists, `question` with a question, and `ask AGENT TEXT` with that agent's answer. It logs each `hold` to `held`.
  */
-import { existsSync } from "node:fs";
+import { appendFileSync, existsSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 
 const [sdk, mode] = process.argv.slice(2);
@@ -14,10 +14,12 @@ const session = await connect(mode === "unlinked" ? withoutLink : { ...withoutLi
 async function answer({ text, ask }) {
   const [command, argument, ...rest] = text.split(" ");
   if (command === "question") return { state: "needs-input", text: "Which order?" };
-  if (command === "ask") return (await ask({ role: argument }, rest.join(" "))).text;
+  if (command === "ask") return (await ask({ agent: argument }, rest.join(" "))).text;
   if (command === "slow") await sleep(Number(argument));
-  if (command === "hold") while (!existsSync(argument)) await sleep(20);
-  return text;
+  if (command !== "hold") return text;
+  appendFileSync("held", `${argument}\n`);
+  while (!existsSync(argument)) await sleep(20);
+  return "done";
 }
 
 if (mode !== "deaf") session.onRequest(answer, { concurrency: 4 });

@@ -141,6 +141,68 @@ test("a role request fails with its children if its holder is revoked after taki
     await expect.poll(() => space.agents.get(name), POLL).toMatchObject({ state: "idle" });
 });
 
+test("onRequest warns if the session has connected without its actor's role, and takes none of its requests", async () => {
+  const warnings: Error[] = [];
+  const record = (warning: Error) => void warnings.push(warning);
+  process.on("warning", record);
+  onTestFinished(() => void process.off("warning", record));
+  const withRole = await successorsOf("forgetful", "forgotten")();
+  const withoutRole = await space.openSession(signedIn({ actor: "forgetful", state: space.state }));
+  const request = await space.session.request({ role: "forgotten" }, "hello");
+  withoutRole.onRequest(() => "without the role");
+  expect(await (await space.session.request({ agent: "forgetful" }, "hello")).result()).toMatchObject({
+    state: "answered",
+  });
+  expect(await request.status()).toMatchObject({ state: "waiting" });
+  withRole.onRequest(() => "with the role");
+  expect(await request.result()).toMatchObject({ text: "with the role" });
+  expect(warnings).toMatchObject([
+    {
+      code: "COTAL_ROLE_NOT_SET",
+      message: matching(/forgetful has the role forgotten/),
+      detail: matching(/role: "forgotten"/),
+    },
+  ]);
+});
+
+test.each(["the same actor", "another actor"])(
+  "an outside holder that drains is replaced by %s without a failure",
+  async (by) => {
+    const isSameActor = by === "the same actor";
+    const role = isSameActor ? "replaced" : "succeeded";
+    const old = await successorsOf(role, role)();
+    old.onRequest(
+      async ({ text, ask }) =>
+        text === "question" ? { state: "needs-input", text } : (await ask({ role: "triage" }, text)).text,
+      { concurrency: 4 },
+    );
+    const send = (text: string, thread?: string) => space.session.request({ role }, text, { thread });
+    for (const thread of ["open", "later"]) await (await send("question", thread)).result();
+    const requests = [await send(`hold ${role}`), await send(`hold ${role}`, "open")];
+    await expect.poll(() => promptCount(`hold ${role}`), POLL).toBe(2);
+    const next = isSameActor
+      ? await space.sessions.own({ credentials: signedIn({ actor: role, state: space.state }), role })
+      : await successorsOf(`${role}_next`, role)();
+    next.onRequest(() => "next");
+    await old.drain();
+    requests.push(await send("17", "later"));
+    if (!isSameActor) {
+      expect(await requests[0].result()).toMatchObject({ text: "next" });
+      // The holder may only be restarting.
+      expect(await requests[2].status()).toMatchObject({ state: "waiting" });
+      await space.json("actor", "revoke", role);
+    }
+    expect(await Promise.all(requests.map((request) => request.result()))).toMatchObject(
+      [false, !isSameActor, !isSameActor].map((conversationLost) => ({
+        state: "answered",
+        text: "next",
+        conversationLost,
+      })),
+    );
+    writeFileSync(join(cwd, role), "");
+  },
+);
+
 test("a workflow asks a role and a running agent once, although its host is killed", async () => {
   const file = writeFile(
     "ask.js",

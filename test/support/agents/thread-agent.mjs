@@ -76,7 +76,10 @@ const methods = {
     protocolVersion: 1,
     agentCapabilities: { loadSession: canReopen, sessionCapabilities: { close: {} } },
   }),
-  "session/new": () => ({ sessionId: process.argv.includes("--one-session") ? "only" : randomUUID() }),
+  "session/new": () => {
+    if (process.argv.includes("--no-session")) throw new Error("no model is set");
+    return { sessionId: process.argv.includes("--one-session") ? "only" : randomUUID() };
+  },
   "session/load": () => ({}),
   "session/close": ({ sessionId }) => (log("closed.jsonl", sessionId), {}),
   "session/cancel": ({ sessionId }) => cancelled.add(sessionId),

@@ -6,6 +6,7 @@ import type { Call } from "../../../endpoints/client/caller.ts";
 import type { Session } from "../../../sdk/session/types.ts";
 import { createFollower } from "./follow.ts";
 import { createRequestLink } from "./link.ts";
+import { warnOfUnsetRole } from "./role-warning.ts";
 import { createRequestSender } from "./sent.ts";
 import { serveRequests } from "./serve.ts";
 import { beginWork } from "./work.ts";
@@ -20,6 +21,8 @@ type Dependencies = {
   readonly acceptFrom: readonly string[];
   readonly session: () => Session;
   readonly leavingRole: () => Promise<void> | undefined;
+  /** The actor's role, if the session has connected without it. */
+  readonly unsetRole: string | undefined;
 };
 
 export type SessionRequests = {
@@ -29,7 +32,7 @@ export type SessionRequests = {
 };
 
 export function createSessionRequests(dependencies: Dependencies): SessionRequests {
-  const { session, call, random, acceptFrom, leavingRole } = dependencies;
+  const { session, call, random, acceptFrom, leavingRole, me, unsetRole } = dependencies;
   const closed = new AbortController();
   const closing = closed.signal;
   // Every call that waits for a retry listens to it.
@@ -40,8 +43,10 @@ export function createSessionRequests(dependencies: Dependencies): SessionReques
     api: {
       request: sender.send,
       requests: { get: sender.get, begin: (message) => beginWork(link, message) },
-      onRequest: (handler, options) =>
-        serveRequests({ session: session(), closing, acceptFrom, leavingRole }, handler, options),
+      onRequest: (handler, options) => {
+        if (unsetRole !== undefined) warnOfUnsetRole(me.actor, unsetRole);
+        return serveRequests({ session: session(), closing, acceptFrom, leavingRole }, handler, options);
+      },
     },
     reconnected: () => link.recheck(),
     close: () => closed.abort(),
