@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { signedIn } from "../../../shared/local/signed-in.ts";
 import { readStackRecord } from "../../../shared/local/stack-record.ts";
-import { readDirectMessages } from "../../../shared/sdk/index.ts";
+import { type Session, readDirectMessages } from "../../../shared/sdk/index.ts";
 import { THREAD_AGENT, promptsIn } from "../../support/agents/thread-agent.ts";
 import { matching } from "../../support/programs/cli.ts";
 import { sourceFile } from "../../support/programs/programs.ts";
@@ -165,43 +165,41 @@ test("onRequest warns if the session has connected without its actor's role, and
   ]);
 });
 
-test.each(["the same actor", "another actor"])(
-  "an outside holder that drains is replaced by %s without a failure",
-  async (by) => {
-    const isSameActor = by === "the same actor";
-    const role = isSameActor ? "replaced" : "succeeded";
-    const old = await successorsOf(role, role)();
-    old.onRequest(
-      async ({ text, ask }) =>
-        text === "question" ? { state: "needs-input", text } : (await ask({ role: "triage" }, text)).text,
-      { concurrency: 4 },
-    );
-    const send = (text: string, thread?: string) => space.session.request({ role }, text, { thread });
-    for (const thread of ["open", "later"]) await (await send("question", thread)).result();
-    const requests = [await send(`hold ${role}`), await send(`hold ${role}`, "open")];
-    await expect.poll(() => promptCount(`hold ${role}`), POLL).toBe(2);
-    const next = isSameActor
-      ? await space.sessions.own({ credentials: signedIn({ actor: role, state: space.state }), role })
-      : await successorsOf(`${role}_next`, role)();
-    next.onRequest(() => "next");
-    await old.drain();
-    requests.push(await send("17", "later"));
-    if (!isSameActor) {
-      expect(await requests[0].result()).toMatchObject({ text: "next" });
-      // The holder may only be restarting.
-      expect(await requests[2].status()).toMatchObject({ state: "waiting" });
-      await space.json("actor", "revoke", role);
-    }
-    expect(await Promise.all(requests.map((request) => request.result()))).toMatchObject(
-      [false, !isSameActor, !isSameActor].map((conversationLost) => ({
-        state: "answered",
-        text: "next",
-        conversationLost,
-      })),
-    );
-    writeFileSync(join(cwd, role), "");
-  },
-);
+/**
+ * Drains an outside holder while `connectNext` holds its role too. Returns a request and a follow-up that the old holder had
+ * started, and the later answer to one of its questions.
+ */
+async function replaceOutsideHolder(role: string, connectNext: () => Promise<Session>) {
+  const old = await successorsOf(role, role)();
+  old.onRequest(
+    async ({ text, ask }) =>
+      text === "question" ? { state: "needs-input", text } : (await ask({ role: "triage" }, text)).text,
+    { concurrency: 4 },
+  );
+  const send = (text: string, thread?: string) => space.session.request({ role }, text, { thread });
+  for (const thread of ["open", "later"]) await (await send("question", thread)).result();
+  const started = [await send(`hold ${role}`), await send(`hold ${role}`, "open")];
+  onTestFinished(() => writeFileSync(join(cwd, role), ""));
+  await expect.poll(() => promptCount(`hold ${role}`), POLL).toBe(2);
+  (await connectNext()).onRequest(() => "next");
+  await old.drain();
+  return [...started, await send("17", "later")];
+}
+
+test("an outside holder that drains leaves all its requests to another instance of its actor", async () => {
+  const credentials = signedIn({ actor: "replaced", state: space.state });
+  const requests = await replaceOutsideHolder("replaced", () => space.sessions.own({ credentials, role: "replaced" }));
+  for (const request of requests) expect(await request.result()).toMatchObject({ state: "answered", text: "next" });
+});
+
+test("the follow-ups of an outside holder that drains move to another actor once it is revoked", async () => {
+  const [request, ...followUps] = await replaceOutsideHolder("succeeded", successorsOf("successor", "succeeded"));
+  expect(await request.result()).toMatchObject({ state: "answered", text: "next" });
+  expect(await followUps[1].status()).toMatchObject({ state: "waiting" });
+  await space.json("actor", "revoke", "succeeded");
+  for (const followUp of followUps)
+    expect(await followUp.result()).toMatchObject({ state: "answered", text: "next", conversationLost: true });
+});
 
 test("a workflow asks a role and a running agent once, although its host is killed", async () => {
   const file = writeFile(
