@@ -46,7 +46,7 @@ const WORKFLOW_OPTIONS = ["workflow", "checkpoint", "budget", "language"];
 export function registerPublish(agent: Command): void {
   const command = agent
     .command("publish <name>")
-    .description("Offer an agent, a role or a workflow to A2A clients at /a2a/NAME, or replace that publication.")
+    .description("Offer an agent, a role or a workflow to A2A clients as NAME, or replace that publication.")
     .requiredOption("--caller <actors>", "who may call it, comma-separated: your actors, or OWNER.ACTOR", collectList)
     .addOption(new Option("--agent <agent>", "the agent that answers").conflicts(["role", ...WORKFLOW_OPTIONS]))
     .addOption(new Option("--role <role>", "the role whose holders answer").conflicts(WORKFLOW_OPTIONS))

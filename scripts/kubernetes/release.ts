@@ -33,7 +33,7 @@ export async function assertAllReady(): Promise<void> {
   const ready = (await pods()).filter(({ status }) => status.containerStatuses?.every((one) => one.ready));
   assert.equal(
     ready.map(({ metadata }) => metadata.labels["app.kubernetes.io/component"]).join(" "),
-    "auth-edge auth-plane broker broker broker console delivery manager provisioner serving trust workflow",
+    "a2a auth-edge auth-plane broker broker broker console delivery manager provisioner serving trust workflow",
   );
 }
 

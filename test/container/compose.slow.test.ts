@@ -37,6 +37,7 @@ const MOUNTS: Readonly<Record<string, Readonly<Record<string, boolean>>>> = {
   delivery: { "keys-delivery": false },
   workflow: { "keys-workflow": false },
   serving: { "keys-serving": false },
+  a2a: { "keys-a2a": false },
   manager: { "keys-manager": false, managed: true, workspace: true },
   proxy: { "renewer-status": false, "broker-status": false, "backup-status": false },
   console: {},

@@ -25,8 +25,13 @@ test("cotal up renews every credential, and no daemon has to reopen the space", 
     // Without a setting of its own, the serving gateway starts only when a command needs it.
     COTAL_SERVING_PORT: String(await freePort()),
   };
-  const { state, run, session, openSession, stop } = await startManagedSpace(env, undefined, ["workflow", "serving"]);
+  const { state, run, session, openSession, stop } = await startManagedSpace(env, undefined, [
+    "workflow",
+    "serving",
+    "a2a",
+  ]);
   onTestFinished(stop);
+  expect(await run("agent", "publish", "nobody", "--role", "nobody", "--caller", "member")).toMatchObject({ code: 0 });
   const member = await openSession(signedIn({ actor: "member", state }));
   const traffic = await startTraffic([session], member, 200);
   const runs = runsOf(session);

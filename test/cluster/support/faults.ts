@@ -11,6 +11,7 @@ export type Fault = {
   readonly on: MachineName | "primary" | "task";
 };
 
+const RUNNING_DAEMONS = DAEMON_NAMES.filter((name) => machinesWith(name).length > 0);
 const ACTIONS = ["kill", "freeze", "partition", "wipe"] as const;
 const DAEMON_ACTIONS = ["kill", "freeze"] as const;
 
@@ -37,7 +38,7 @@ export function namedFault(name: string): Fault {
 /** Favours whole machines, and the machine of the auth primary. */
 export function randomFaults(random: SeededRandom, count: number): Fault[] {
   return Array.from({ length: count }, () => {
-    const daemon = random.chance(0.25) ? "auth" : random.pick(DAEMON_NAMES);
+    const daemon = random.chance(0.25) ? "auth" : random.pick(RUNNING_DAEMONS);
     const candidates = faultsOf(random.pick(["machine", "machine", "machine", "broker", "broker", daemon, daemon]));
     const onPrimary = candidates.filter(({ on }) => on === "primary");
     return random.pick(onPrimary.length > 0 && random.chance(0.4) ? onPrimary : candidates);

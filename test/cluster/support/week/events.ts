@@ -32,7 +32,7 @@ async function scale({ space }: Week): Promise<void> {
 /** The steps of docs/operations/rotate.md. */
 async function rotateKeys({ space, user }: Week): Promise<void> {
   await cotal(user, "keys", "rotate");
-  for (const name of ["provisioner", "auth", "delivery", "manager", "workflow", "serving"] as const) {
+  for (const name of ["provisioner", "auth", "delivery", "manager", "workflow", "serving", "a2a"] as const) {
     await space.restart(name);
   }
   await sleep(space.credentialSeconds! * 1000);
