@@ -79,8 +79,9 @@ export function clientOf(url: string, token: string) {
   const post = (method: string, params: object) =>
     fetch(url, { method: "POST", headers, body: JSON.stringify({ jsonrpc: "2.0", id: 1, method, params }) });
   const call = async (method: string, params: object) => {
-    const { result, error } = await (await post(method, params)).json();
-    return result?.task ?? result ?? error;
+    const reply = await post(method, params);
+    const { result, error, message } = await reply.json();
+    return reply.ok ? (result?.task ?? result ?? error) : { httpStatus: reply.status, message };
   };
   return {
     headers,

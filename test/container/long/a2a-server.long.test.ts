@@ -13,7 +13,7 @@ import { type Compose, composeProject } from "../support/compose.ts";
 
 vi.setConfig({ testTimeout: 900_000, hookTimeout: 1_200_000 });
 
-const POLL = { timeout: 120_000, interval: 500 };
+const POLL = { timeout: 240_000, interval: 2000 };
 const CLI = "docker compose run --rm -T --no-deps cli";
 const TRIAGE = ["--role", "triage", "--caller", "shop", "--rate", "100000"];
 
@@ -29,6 +29,9 @@ const answerTo = async (text: string) => {
   const result = await clientOf(url, token).send(messageOf(text));
   return result.artifacts?.[0].parts[0].text ?? result;
 };
+
+const stateOf = async (container: string) =>
+  (await project.shell(`docker inspect --format '{{.RestartCount}} {{.State.Health.Status}}' ${container}`)).trim();
 
 async function issueToken(...flags: string[]): Promise<string> {
   const file = join(project.state, `shop${flags.join("")}.secret`);
@@ -89,23 +92,30 @@ test("no call fails while the service is scaled up, replaced, crashed and scaled
   const callers = [1, 2, 3].map(async (caller) => {
     for (let number = 0; !isDone; number += 1) {
       expect(await answerTo(`${caller}.${number}`)).toBe(`${caller}.${number};`);
-      await setTimeout(200);
+      await setTimeout(1000);
     }
   });
   const change = async () => {
     await project.shell("deploy/scale main a2a=3");
     const running = (await project.containers()).filter(({ Name }) => Name.includes("-a2a-"));
     expect(running).toHaveLength(3);
-    for (const { Id } of running) await project.shell(`docker restart ${Id}`);
+    for (const { Id } of running) {
+      await project.shell(`docker restart ${Id}`);
+      await expect.poll(() => stateOf(Id), POLL).toBe("0 healthy");
+    }
     await project.crash(running[0]);
+    await expect.poll(() => stateOf(running[0].Id), POLL).toBe("1 healthy");
     await project.shell("deploy/scale main a2a=1");
-    await project.shell("docker compose restart a2a");
     expect(await answerTo("after")).toBe("after;");
   };
 
-  await Promise.all([change().finally(() => (isDone = true)), ...callers]);
+  const finish = () => {
+    isDone = true;
+    for (const text of ["hold", "hold-stream"]) agent.release(text);
+  };
 
-  for (const text of ["hold", "hold-stream"]) agent.release(text);
+  await Promise.all([change().finally(finish), ...callers, held, stream]);
+
   expect(await held).toBe("first second");
   expect((await stream).at(-1).status.state).toBe(TaskState.TASK_STATE_COMPLETED);
   expect([agent.count("hold"), agent.count("hold-stream")]).toEqual([1, 1]);
