@@ -105,7 +105,7 @@ export type HistoryOptions = {
 };
 
 /** A session's identity. */
-export type Me = Omit<Identity, "authenticator" | "credentialProvider" | "connectionName">;
+export type Me = Omit<Identity, "authenticator" | "credentialProvider" | "connectionName" | "grantedRole">;
 
 /** A connection to a space as one actor. Create it with `connect`. */
 export type Session = {
