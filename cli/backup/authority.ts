@@ -118,12 +118,15 @@ export async function writeActors(options: AuthorityOptions): Promise<number> {
   );
   const rows = async function* (): AsyncGenerator<() => Promise<unknown>> {
     for (const row of plan.actors) {
-      const { secretDigest: _, secretExpiresAt: _expiry, parent, ...fields } = row;
+      const { secretDigest, secretExpiresAt, parent, ...fields } = row;
+      // An expiry without a digest records that the restore ended the secret. Managers renew their agents' secrets.
+      const losesSecret = row.kind !== "managed" && (secretDigest ?? secretExpiresAt) !== undefined;
       const parentUid = parent === undefined ? undefined : uids.get(lifecycleOf(parent));
       const restored: ActorRow = {
         ...fields,
         lifecycleUid: uids.get(lifecycleOf(row)) ?? row.lifecycleUid,
         ...(parent === undefined ? {} : { parent: { ...parent, lifecycleUid: parentUid ?? parent.lifecycleUid } }),
+        ...(losesSecret && { secretExpiresAt: Math.min(secretExpiresAt ?? Infinity, now()) }),
         at: now(),
       };
       yield () => ledger.create("auth", actorKey.actor(row), restored);

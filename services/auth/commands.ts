@@ -6,6 +6,7 @@ import type { PrincipalConnections } from "../../shared/core/broker/cluster/prin
 import { principal } from "../../shared/core/contract/principals.ts";
 import { AUTH_CLUSTER } from "../../shared/identity/contract/commands.ts";
 import type { ActorGrantArgs, ActorNarrowArgs, PublicActor } from "../../shared/identity/contract/shapes.ts";
+import { secretFingerprint } from "../../shared/identity/contract/secret-fingerprint.ts";
 import type { ActorRow } from "../../shared/identity/rows/actors.ts";
 import { type HandlerTable, type Handlers, handlersOf } from "../../shared/endpoints/server/serve.ts";
 import { ownerToken } from "../../shared/identity/keys/owner.ts";
@@ -66,17 +67,18 @@ export function authHandlers(
       return {};
     },
     "chat-open": async (args, { caller }) => ({ session: await forwarding.chatOpen(caller, args) }),
-    "actor-list": async (page) => {
-      const { actors, unreadable, ...rest } = await administration.list(page);
-      return { ...rest, actors: actors.map(withoutSecret), unreadable: [...unreadable] };
+    "actor-list": async ({ identity, ...page }) => {
+      const derived = identity === undefined ? {} : { owner: ownerOf(identity) };
+      const { actors, unreadable, ...rest } = await administration.list({ ...page, ...derived });
+      return { ...rest, ...derived, actors: actors.map(withoutSecret), unreadable: [...unreadable] };
     },
   };
   return handlersOf(AUTH_CLUSTER, handlers);
 }
 
 function withoutSecret(row: ActorRow): PublicActor {
-  const { secretDigest: _, ...rest } = row;
-  return rest;
+  const { secretDigest, ...rest } = row;
+  return secretDigest === undefined ? rest : { ...rest, secretFingerprint: secretFingerprint(secretDigest) };
 }
 
 const toChangeReply = ({ narrowing, ...row }: UpdatedActor) => ({

@@ -5,6 +5,7 @@
  * const session = await connect({ servers: ["127.0.0.1:4222"], credentials: signedIn({ actor: "scout" }) });
  * ```
  */
+import { existsSync } from "node:fs";
 import { requestWake } from "./wake.ts";
 import { spaceOfDirectory } from "./project-spaces.ts";
 import { DEFAULT_SPACE, defaultState, launcherPaths } from "./state-folder.ts";
@@ -15,8 +16,8 @@ import { agentExchange } from "../identity/client/agent-exchange.ts";
 import type { ExchangeAt } from "../identity/client/exchange.ts";
 import type { AgentCredentials, UserCredentials } from "../identity/client/identity.ts";
 import { SecretFile } from "./sign-in/secret-file.ts";
-import { exchangeUrl, readLogin } from "./sign-in/login-file.ts";
-import { userCredentials } from "./sign-in/sign-in.ts";
+import { type LoginLocation, exchangeUrl, readLogin } from "./sign-in/login-file.ts";
+import { isOwnSpace, userCredentials } from "./sign-in/sign-in.ts";
 
 /** Options of `signedIn`. */
 export type SignedInOptions = {
@@ -51,26 +52,90 @@ export type SecretOptions = {
 };
 
 /**
- * Returns credentials for `connect` or `hostEndpoint` that need nobody's sign-in. Reads the file once.
+ * Returns credentials for `connect` or `hostEndpoint` that need nobody's sign-in. Reads the file once. Throws
+ * `failed-precondition` if neither the options, the state directory nor the file say where the token exchange is.
  * @example const credentials = withSecret("notes.secret"); // from cotal actor secret notes --out notes.secret
  */
 export function withSecret(file: string, options: SecretOptions = {}): AgentCredentials {
+  const stored = readSecretFile(file);
+  const location = { state: options.state ?? defaultState(process.env), space: stored.space };
+  const exchange = options.exchange === undefined ? exchangeOfState(location) : exchangeAtUrl(options.exchange);
+  return credentialsOf(stored, exchange ?? exchangeOfFile(stored, file));
+}
+
+/** What `fromSecret` returns. */
+export type SecretLogin = {
+  readonly servers: readonly string[];
+  readonly credentials: AgentCredentials;
+  /** The actor's role, so that `onRequest` gets that role's requests. */
+  readonly role?: string;
+};
+
+/**
+ * Returns all the options for `connect` or `hostEndpoint` from a secret's file, which also says where the space is.
+ * The default file is the one that `COTAL_SECRET_FILE` names.
+ * @example const session = await connect(fromSecret());
+ * @see docs/operations/application.md#connect-a-container
+ */
+export function fromSecret(file = process.env["COTAL_SECRET_FILE"]): SecretLogin {
+  if (!file) {
+    const next = "set it to the file that cotal team up or cotal actor secret wrote for this program";
+    throw notExecuted(ErrorCode.FailedPrecondition, "cannot sign in: COTAL_SECRET_FILE is not set", next);
+  }
+  const stored = readSecretFile(file);
+  const { servers, role } = stored;
+  if (servers === undefined) {
+    const next = "have the operator write a new one with cotal actor secret, or use withSecret";
+    throw notExecuted(ErrorCode.FailedPrecondition, `${file} does not say where the space is`, next);
+  }
+  const credentials = credentialsOf(stored, exchangeOfFile(stored, file));
+  return { servers, credentials, ...(role !== undefined && { role }) };
+}
+
+type LocateExchange = () => ExchangeAt;
+
+function readSecretFile(file: string): SecretFile {
   const text = tryReadFile(file);
   const stored = SecretFile.safeParse(parseJson(text ?? "")).data;
-  if (stored === undefined) {
-    const why = text === undefined ? "the file is missing or not readable" : "the file is damaged or of another kind";
-    const next = "have the operator write a new one with cotal actor secret";
-    throw notExecuted(ErrorCode.FailedPrecondition, `cannot read a secret from ${file}: ${why}`, next);
-  }
-  const { state = defaultState(process.env), exchange = exchangeUrl(readLogin({ state, space: stored.space })) } =
-    options;
-  const locate = agentExchange(exchange ?? launcherPaths(state).exchangeFile(stored.space));
-  const address = (): ExchangeAt => {
+  if (stored !== undefined) return stored;
+  const why = text === undefined ? "the file is missing or not readable" : "the file is damaged or of another kind";
+  const next = "have the operator write a new one with cotal actor secret or cotal team up";
+  throw notExecuted(ErrorCode.FailedPrecondition, `cannot read a secret from ${file}: ${why}`, next);
+}
+
+function credentialsOf({ space, owner, actor, secret }: SecretFile, exchange: LocateExchange): AgentCredentials {
+  return { kind: "agent", space, owner, actor, secret, exchange };
+}
+
+/** Omits `plaintext`, so that the secret never leaves this machine without TLS. */
+function exchangeAtUrl(urlOrFile: string): LocateExchange {
+  const locate = agentExchange(urlOrFile);
+  return () => ({ url: locate().url });
+}
+
+/** Returns `undefined` if the state directory does not know the space, so that waiting for it would never end. */
+function exchangeOfState(location: LoginLocation): LocateExchange | undefined {
+  const { state, space } = location;
+  const remote = exchangeUrl(readLogin(location));
+  if (remote !== undefined) return exchangeAtUrl(remote);
+  const exchangeFile = launcherPaths(state).exchangeFile(space);
+  if (!isOwnSpace(location) && !existsSync(exchangeFile)) return undefined;
+  const locate = exchangeAtUrl(exchangeFile);
+  return () => {
+    if (requestWake(location)) return locate();
     // The session repeats a failed exchange, and so waits for the space.
-    if (exchange === undefined && !requestWake({ state, space: stored.space }))
-      throw notExecuted(ErrorCode.Unavailable, `space ${stored.space} is waking`, "try again in a moment");
-    // Omits `plaintext`, so that the secret never leaves this machine without TLS.
-    return { url: locate().url };
+    throw notExecuted(ErrorCode.Unavailable, `space ${space} is waking`, "try again in a moment");
   };
-  return { kind: "agent", ...stored, exchange: address };
+}
+
+function exchangeOfFile({ space, state, privateExchange }: SecretFile, file: string): LocateExchange {
+  if (privateExchange !== undefined) return agentExchange(privateExchange);
+  const exchange = state === undefined ? undefined : exchangeOfState({ state, space });
+  if (exchange !== undefined) return exchange;
+  throw notExecuted(
+    ErrorCode.FailedPrecondition,
+    `cannot find the token exchange of space ${space} for the secret in ${file}`,
+    'pass its address, as in withSecret(file, { exchange: "https://auth.example.com" }); ' +
+      "for a container of a Compose deployment, write the file with cotal actor secret in the service cli",
+  );
 }

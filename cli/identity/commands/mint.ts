@@ -16,7 +16,7 @@ import { withClient } from "../../core/connection/operator.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { isUserSpace } from "../../../shared/local/sign-in/sign-in.ts";
 import { table } from "../../core/output/text.ts";
-import { CAPABILITY_HELP } from "./actor.ts";
+import { CAPABILITY_HELP } from "../actors/permissions.ts";
 import { examples } from "../../core/output/help.ts";
 
 const PROFILES = ["agent", "observer", "admin"] as const;

@@ -22,6 +22,7 @@ import { toDisplayError } from "../../core/output/system-errors.ts";
 import { frozenGateFindings } from "../../identity/doctor.ts";
 import { type CommandClient, operatorCredentials, withClient } from "../../core/connection/operator.ts";
 import { notRunningError, withConnectAdvice, operatorRenewalAdvice } from "../../core/connection/connect.ts";
+import { SECRETS_CHECK, lostSecretFindings } from "../../identity/lost-secrets.ts";
 import { actorCredentials, actorSecretFile } from "../../identity/actor-secret.ts";
 import { readLogin } from "../../../shared/local/sign-in/login-file.ts";
 import { type Note, serverFindings, serverNotes, versionNotes } from "./server-findings.ts";
@@ -144,6 +145,11 @@ export async function diagnose(
       name: "lifecycles",
       needs: ["broker", "sign-in", "operator"],
       run: (at) => checkLifecycles(at, broker?.isServerMissing === true),
+    },
+    {
+      name: SECRETS_CHECK,
+      needs: ["broker", "sign-in", "operator"],
+      run: async (at) => (everyService ? checkSecrets(at) : undefined),
     },
     {
       name: "workflows",
@@ -290,6 +296,9 @@ const checkLifecycles = (at: Target, isServerMissing: boolean): Promise<readonly
   withClient(at, operatorCredentials(at), (client) =>
     withCoreDaemon(at, "auth", () => frozenGateFindings(client, isServerMissing)),
   );
+
+const checkSecrets = (at: Target): Promise<readonly Finding[]> =>
+  withClient(at, operatorCredentials(at), (client) => withCoreDaemon(at, "auth", () => lostSecretFindings(client)));
 
 async function checkBinary(): Promise<Results> {
   return versionNotes(await brokerVersion(findBroker(process.env)));

@@ -23,10 +23,13 @@ const { allowSubscribe, allowPublish, role } = actorPermissionFields;
 /** Ten years. */
 export const MAX_SECRET_LIFETIME_MS = 3650 * 86_400_000;
 
+/** A user at an identity provider. */
+const OwnerIdentity = z.strictObject({ issuer: z.string().min(1), subject: z.string().min(1) });
+
 /** Creates an actor, or replaces the permissions of an active one. */
 export const ActorGrantArgs = z.strictObject({
   /** An owner token, or the identity that the service derives the token from. */
-  owner: z.union([token, z.strictObject({ issuer: z.string().min(1), subject: z.string().min(1) })]),
+  owner: z.union([token, OwnerIdentity]),
   actor: token,
   /** Display name. Defaults to the actor token. */
   name: z.string().optional(),
@@ -65,6 +68,8 @@ export const PublicActor = z.looseObject({
   ...ActorRow.omit({ secretDigest: true }).shape,
   inheritedCapabilities: unlisted(ActorRow.shape.inheritedCapabilities.unwrap()),
   secretExpiresAt: unlisted(ActorRow.shape.secretExpiresAt.unwrap()),
+  /** Present if the actor has a secret. See `secretFingerprint`. */
+  secretFingerprint: unlisted(z.string()),
 });
 export type PublicActor = z.infer<typeof PublicActor>;
 
@@ -128,8 +133,12 @@ export const OperationListAnswer = z.looseObject({
 export const ActorListArgs = z.strictObject({
   owner: token.optional(),
   cursor: z.number().int().nonnegative().optional(),
+  /** In place of `owner`: the identity that the service derives the token from. */
+  identity: added(4, OwnerIdentity),
 });
 export const ActorListAnswer = z.looseObject({
+  /** The token of `identity`. */
+  owner: unlisted(token),
   actors: z.array(PublicActor),
   /** Keys of rows that do not parse. */
   unreadable: z.array(z.string()),

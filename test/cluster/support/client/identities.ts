@@ -3,7 +3,7 @@ import { appendFileSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { connect as connectNats } from "@nats-io/transport-node";
-import { repeatDuringFailover } from "../../../../cli/identity/commands/actor.ts";
+import { repeatDuringFailover } from "../../../../cli/identity/actors/calls.ts";
 import { exchangeOnce } from "../../../../shared/local/sign-in/sign-in.ts";
 import { trackAuthenticator } from "../../../../shared/core/broker/connection/authenticator.ts";
 import { connId } from "../../../../shared/core/contract/principals.ts";
