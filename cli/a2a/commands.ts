@@ -39,7 +39,7 @@ type PublishOptions = LanguageOption & {
   readonly local?: boolean;
 };
 
-const DEFAULT_CALLS_PER_MINUTE = 120;
+export const DEFAULT_CALLS_PER_MINUTE = 120;
 const ONLY_LOCAL = " Version 0.7.0 serves it only if you publish it with --local.";
 const WORKFLOW_OPTIONS = ["workflow", "checkpoint", "budget", "language"];
 

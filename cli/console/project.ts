@@ -4,7 +4,7 @@ import { ErrorCode, badRequest, notExecuted } from "../../shared/core/contract/e
 import type { Credentials } from "../../shared/identity/client/identity.ts";
 import { readWorkflow } from "../../shared/workflows/client/read-workflow.ts";
 import { sizeProblem } from "../../shared/workflows/language/syntax/bundle.ts";
-import { isLocal } from "../agents/team-personas.ts";
+import { isLocal } from "../agents/team/personas.ts";
 import { localWorkspace } from "../core/connection/project-notices.ts";
 import { warnOfUnusedSettings } from "../core/connection/project-space.ts";
 import { withSession } from "../core/connection/session.ts";

@@ -16,7 +16,7 @@ import { OWN_ACTOR, isOwnSpace, signedInOwner } from "../../shared/local/sign-in
 /** The owner if nobody is signed in. A provider's issuer is an HTTP URL, so no person can have this identity. */
 const DEPLOYMENT = { issuer: "cotal:deployment", subject: "webhooks" };
 
-async function ownerOrDeployment(target: Target): Promise<string | typeof DEPLOYMENT> {
+export async function ownerOrDeployment(target: Target): Promise<string | typeof DEPLOYMENT> {
   try {
     return await signedInOwner(target);
   } catch (thrown) {

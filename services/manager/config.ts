@@ -44,6 +44,12 @@ const SETTINGS = {
     doc: "The directory of persona files. A relative path starts at the workspace.",
     example: "/etc/cotal/personas",
   }),
+  teamPersonas: setting<string | undefined>({
+    env: "COTAL_MANAGER_TEAM_PERSONAS",
+    schema: line.optional(),
+    doc: "A further directory of persona files, which `cotal team up` fills from another container. Its files come before those of `COTAL_MANAGER_PERSONAS`.",
+    example: "/managed/.teams/{space}/personas",
+  }),
   exchange: setting({
     env: "COTAL_MANAGER_EXCHANGE",
     schema: line,

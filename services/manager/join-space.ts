@@ -96,6 +96,7 @@ export function settingsFor(space: string, settingsTemplate: ManagerSettings): M
     ...settingsTemplate,
     workspace,
     personas,
+    teamPersonas: settingsTemplate.teamPersonas && resolve(fill(settingsTemplate.teamPersonas)),
     worktreeRoot,
     repository: settingsTemplate.repository && fill(settingsTemplate.repository),
     data: resolve(fill(settingsTemplate.data)),

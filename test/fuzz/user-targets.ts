@@ -7,7 +7,7 @@ import { reportParser } from "../../services/manager/changes/evidence/lines/repo
 import { testParser } from "../../services/manager/changes/evidence/by-name/formats/index.ts";
 import { parseClaimRule, satisfiesRule } from "../../services/auth/edge/claim-rules.ts";
 import { parseAnswer } from "../../services/manager/runner/turns/answers.ts";
-import { nextTick } from "../../services/workflow/commands/schedules.ts";
+import { nextTick } from "../../shared/workflows/cron.ts";
 import { parsePersona } from "../../shared/agents/files/persona-file.ts";
 import { readTeamFile } from "../../shared/agents/files/team-file.ts";
 import { Line, parseManifest, sealManifest } from "../../shared/backup/format.ts";

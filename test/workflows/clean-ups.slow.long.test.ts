@@ -1,6 +1,6 @@
 /** The order of clean-ups and the work that they undo, with children, schedules and forks, on a real space. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from "vitest";
-import { nextTick } from "../../services/workflow/commands/schedules.ts";
+import { nextTick } from "../../shared/workflows/cron.ts";
 import { readJournal } from "../../services/workflow/store/journal-reader.ts";
 import { pause } from "../../shared/core/async/wait.ts";
 import { compile } from "../../shared/changes/language/program.ts";

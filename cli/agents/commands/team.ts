@@ -1,32 +1,26 @@
-/** `cotal team`: checks a team file, makes the running agents match it, or stops them. */
+/** `cotal team`: checks a team file, makes the space match it, or stops its agents. */
 import { existsSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
-import type { Command } from "commander";
+import { type Command, Option } from "commander";
 import { findProject } from "../../../shared/local/project.ts";
 import { defaultAgentName } from "../../../shared/agents/files/persona.ts";
-import { TEAM_FILE, type Team, readTeamFile } from "../../../shared/agents/files/team-file.ts";
-import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
-import { agentsOf } from "../../../shared/sdk/agents/agents.ts";
-import { spawnAndWait } from "../../../shared/agents/client/slow-start.ts";
+import { NO_APPLICATION } from "../../../shared/agents/files/team-application.ts";
+import { TEAM_FILE, type Team, readTeamFile, readTeamYaml } from "../../../shared/agents/files/team-file.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
-import { agentSessionOptions } from "../connect.ts";
+import { PRINCIPAL_TOKEN, SPACE_TOKEN } from "../../../shared/core/contract/grammar.ts";
+import { unlessFailing } from "../../../shared/core/files.ts";
+import { trustPaths } from "../../../shared/identity/keys/folder.ts";
+import { assertUsesSignIn, isOwnSpace } from "../../../shared/local/sign-in/sign-in.ts";
 import { checkInThisShell, printLaunchFindings } from "../launch-findings.ts";
-import { applyChannelSettings } from "../team-channels.ts";
-import { rightsTable } from "../team-rights.ts";
-import { checkChanges } from "../team-checks.ts";
-import { isLocal, storePersona, unreachableError } from "../team-personas.ts";
-import { type TeamChange, inTeamFolder, isStart, planTeam, teamLabel } from "../team-plan.ts";
-import { withSession } from "../../core/connection/session.ts";
-import { resolveTarget } from "../../core/connection/target.ts";
+import { SecretFolder, bearerToken } from "../team/application/secrets.ts";
+import { type Reconciliation, type TeamOptions, reconcileAgents } from "../team/reconcile.ts";
+import { applicationTable, rightsTable } from "../team/rights.ts";
+import { type CommonOptions, type Target, resolveTarget } from "../../core/connection/target.ts";
+import { collectList } from "../../core/exit.ts";
 import { examples } from "../../core/output/help.ts";
 import type { Output } from "../../core/output/output.ts";
 import { oneLine, tableWithHeader } from "../../core/output/text.ts";
 import { type Invocation, handle } from "../../program.ts";
-
-type TeamOptions = { readonly file?: string; readonly dryRun?: boolean };
-
-const CONCURRENT_CHANGES = 4;
-const DONE = { start: "Started", replace: "Replaced", keep: "Unchanged:", stop: "Stopped" } as const;
 
 export function registerTeam(program: Command): void {
   const team = program
@@ -35,6 +29,8 @@ export function registerTeam(program: Command): void {
     .option("-f, --file <file>", `the team file (default: ${TEAM_FILE}, here or in the project's root)`)
     .addHelpText("after", examples("team check", "team up --dry-run", "team up staging.yaml"));
   const add = (name: string, description: string): Command => team.command(`${name} [file]`).description(description);
+  const pruneOption = (which: string): Option =>
+    new Option("--prune", `also remove the team's actors, publications and schedules${which}`);
   handle(
     add(
       "check",
@@ -42,9 +38,29 @@ export function registerTeam(program: Command): void {
     ),
     check,
   );
-  const upCommand = add("up", "Start missing agents, replace changed ones and stop removed ones.");
-  handle(upCommand.option("--dry-run", "only check the changes and show them"), up);
-  handle(add("down", "Despawn the team's agents."), down);
+  const upCommand = add(
+    "up",
+    "Start missing agents, replace changed ones and stop removed ones. Apply the file's other sections.",
+  )
+    .option("--dry-run", "only check the changes and show them")
+    .addOption(pruneOption(" that the file no longer has"))
+    .option("--renew <actors>", "give these actors of the team a new secret, even if they are revoked", collectList)
+    .addOption(
+      new Option(
+        "--actors-only",
+        "apply only the actors and the services' names, so that their programs can start",
+      ).conflicts("prune"),
+    );
+  handle(upCommand, up);
+  handle(add("down", "Despawn the team's agents.").addOption(pruneOption("")), down);
+  const secretCommand = team
+    .command("secret <actor>")
+    .description("Print the A2A bearer token of one of the team's actors.")
+    .option("--header", "print it as an HTTP header, for curl --header @-")
+    .addOption(
+      new Option("--path", "print the path of its secret's file instead, for COTAL_SECRET_FILE").conflicts("header"),
+    );
+  handle(secretCommand, printSecret);
 }
 
 function findTeamFile(): string {
@@ -54,14 +70,25 @@ function findTeamFile(): string {
 
 /** The exit code depends only on the files, because the manager may have another environment than this shell. */
 async function check({ options, out }: Invocation<TeamOptions>, file = options.file ?? findTeamFile()): Promise<void> {
-  const { personas, rights } = loadTeam(out, file);
+  const { personas, rights, roles, application } = loadTeam(out, file);
   const rows = personas.map(({ name: persona, agent, role, subscribe, allowSubscribe, allowPublish }) => {
     const name = defaultAgentName(persona);
     const channels = { subscribe, allowSubscribe, allowPublish };
-    out.item({ kind: "team-agent", name, agent, role, ...channels, rights: rights.get(persona) });
+    out.item({
+      kind: "team-agent",
+      name,
+      agent,
+      role,
+      ...channels,
+      rights: rights.get(persona),
+      holders: roles.get(persona)?.holders,
+    });
     return [name, agent ?? "-", role ?? "-", subscribe.join(",") || "-", allowPublish.join(",") || "-"];
   });
   out.lines(...tableWithHeader(["name", "agent", "role", "subscribes", "posts"], rows), ...rightsTable(rights));
+  out.lines(...applicationTable(application));
+  if (application.publications.length + application.schedules.length > 0)
+    (await import("../team/application/workflows.ts")).loadWorkflows(out, application);
   const findings = checkInThisShell(personas, dirname(file));
   printLaunchFindings(out, findings);
   const has = (level: string): boolean => findings.some((finding) => finding.level === level);
@@ -71,14 +98,26 @@ async function check({ options, out }: Invocation<TeamOptions>, file = options.f
 }
 
 function up(invocation: Invocation<TeamOptions>, file = invocation.options.file ?? findTeamFile()): Promise<void> {
-  return reconcile(invocation, file, loadTeam(invocation.out, file));
+  const { options, out } = invocation;
+  const team = loadTeam(out, file);
+  return reconcile({ target: targetOf(options, team.space), options, out, file, team, isDown: false });
 }
 
-/** Needs only the space's name from the file, so with `--space` it works even if the file is broken or deleted. */
+/** With `--space`, it works even if the file is broken or deleted, unless only the file has the team's name. */
 function down(invocation: Invocation<TeamOptions>, file = invocation.options.file ?? findTeamFile()): Promise<void> {
-  const space = invocation.options.space ?? loadTeam(invocation.out, file).space;
-  return reconcile(invocation, file, { space, personas: [], channels: [] });
+  const { options, out } = invocation;
+  const { name, space } = options.space === undefined ? loadTeam(out, file) : { ...options, name: readableName(file) };
+  const team = { name, personas: [], channels: [], roles: new Map(), application: NO_APPLICATION };
+  return reconcile({ target: targetOf(options, space), options, out, file, team, isDown: true });
 }
+
+function readableName(file: string): string | undefined {
+  const name = unlessFailing(() => readTeamYaml(file).fields["name"]);
+  return typeof name === "string" && SPACE_TOKEN.test(name) ? name : undefined;
+}
+
+const targetOf = (options: CommonOptions, space: string | undefined): Target =>
+  resolveTarget(space === undefined ? options : { space, ...options });
 
 function loadTeam(out: Output, file: string): Team {
   if (!existsSync(file)) throw notExecuted(ErrorCode.NotFound, `${file} does not exist`, "create it with cotal init");
@@ -88,46 +127,46 @@ function loadTeam(out: Output, file: string): Team {
   return team;
 }
 
-async function reconcile(
-  { options, out }: Invocation<TeamOptions>,
-  file: string,
-  { space, personas, channels }: Pick<Team, "space" | "personas" | "channels">,
-): Promise<void> {
-  const target = resolveTarget(space === undefined ? options : { space, ...options });
-  const team = teamLabel(file);
-  const wanted = isLocal(target) ? personas.map((persona) => inTeamFolder(persona, file)) : personas;
-  const connection = await agentSessionOptions({ options, out, target: () => target });
-  await withSession(connection, async (session) => {
-    const agents = agentsOf(session);
-    const { agents: running, unreachable } = await agents.list();
-    if (unreachable.length > 0) throw unreachableError(unreachable);
-    const changes = planTeam(team, wanted, running);
-    await checkChanges({ ...connection, session, agents }, changes);
-    // Before any agent starts, because an agent reads a channel's settings when it joins.
-    await applyChannelSettings(target, options, out, channels);
-    if (changes.length === 0) out.lines("The team has no running agents.");
-    const report = ({ action, name }: TeamChange): void => {
-      const applied = options.dryRun !== true;
-      out.item({ kind: "team-change", name, action, applied }, `${applied ? DONE[action] : `Would ${action}`} ${name}`);
-    };
-    if (options.dryRun === true) return changes.forEach(report);
+/** `--as` and `--creds` choose someone else, who must not get the operator's rights through a file. */
+function isOperator({ target, options }: Reconciliation): boolean {
+  if (options.as !== undefined || options.creds !== undefined) return false;
+  return isOwnSpace(target) && existsSync(trustPaths(target.state).operatorCreds(target.space));
+}
 
-    // Store the personas first, so that if one is refused, no agent has been stopped yet. Then stop agents before
-    // starting any, to free capacity.
-    for (const { persona, text } of changes) await storePersona(agents, target, persona, text);
-    await mapConcurrent(changes, CONCURRENT_CHANGES, async (change) => {
-      if (change.running !== undefined && change.action !== "keep") {
-        const reason = change.action === "stop" ? "removed from its team" : "its persona changed";
-        await agents.despawn(change.running, { reason });
-      }
-      if (!isStart(change)) report(change);
-    });
-    await mapConcurrent(changes.filter(isStart), CONCURRENT_CHANGES, async (change) => {
-      const { name, detail } = await spawnAndWait(agents, { persona: change.persona, name: change.name, team }, () =>
-        out.note(`Still waiting for ${change.name} to start.`),
-      );
-      report(change);
-      if (detail !== undefined) out.note(`${name}: ${oneLine(detail)}`);
-    });
-  });
+async function reconcile(reconciliation: Reconciliation): Promise<void> {
+  const { target, options, team } = reconciliation;
+  if (team.name !== undefined && isOperator(reconciliation))
+    return (await import("../team/application/apply.ts")).applyApplication(reconciliation, team.name);
+  const [section] = Object.entries(team.application).find(([, entries]) => entries.length > 0) ?? [];
+  const flag = options.prune === true ? "--prune" : options.renew && "--renew";
+  if (section === undefined && flag === undefined)
+    return options.actorsOnly === true ? undefined : reconcileAgents(reconciliation);
+  if (team.name === undefined)
+    throw notExecuted(ErrorCode.FailedPrecondition, `${flag} needs a team with a name`, "omit it");
+  assertUsesSignIn(target);
+  throw notExecuted(
+    ErrorCode.PermissionDenied,
+    `only the space's operator can ${section === undefined ? `use ${flag}` : `apply the section ${section}`}`,
+    "nothing was changed; run this where the space runs, without --as and --creds",
+  );
+}
+
+async function printSecret(
+  { options, out }: Invocation<TeamOptions & { readonly header?: boolean; readonly path?: boolean }>,
+  actor = "",
+): Promise<void> {
+  const { name, space } = loadTeam(out, options.file ?? findTeamFile());
+  const secrets = name === undefined ? undefined : new SecretFolder(targetOf(options, space), name);
+  const stored = PRINCIPAL_TOKEN.test(actor) ? secrets?.read(actor) : undefined;
+  if (secrets === undefined || stored === undefined) {
+    const next = "list it in the section actors, and run cotal team up";
+    throw notExecuted(ErrorCode.NotFound, `the team has no secret for ${oneLine(actor)} here`, next);
+  }
+  const [file, token] = [secrets.fileOf(actor), bearerToken(stored)];
+  if (options.path === true) out.item({ kind: "team-secret", actor, file }, file);
+  else
+    out.item(
+      { kind: "team-secret", actor, file, token },
+      options.header === true ? `Authorization: Bearer ${token}` : token,
+    );
 }

@@ -2,7 +2,7 @@
 import { badRequest } from "../../../shared/core/contract/errors.ts";
 import { LIMITS } from "../../../shared/workflows/language/limits.ts";
 import { PLAN_WORKFLOW } from "../../../shared/changes/contract/plan.ts";
-import { isLocal } from "../../agents/team-personas.ts";
+import { isLocal } from "../../agents/team/personas.ts";
 import { checkAgents, installAgent } from "../task/agents.ts";
 import { withDefaults } from "../task/defaults.ts";
 import { reviewerChoice } from "../task/models.ts";

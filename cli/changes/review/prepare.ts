@@ -9,7 +9,7 @@ import { shippedFile } from "../../../shared/core/shipped-files.ts";
 import { readWorkflow } from "../../../shared/workflows/client/read-workflow.ts";
 import type { BudgetOption } from "../../../shared/workflows/contract/budget.ts";
 import type { StartArgs } from "../../../shared/workflows/contract/shapes.ts";
-import { isLocal } from "../../agents/team-personas.ts";
+import { isLocal } from "../../agents/team/personas.ts";
 import { warn } from "../../core/connection/project-notices.ts";
 import { chooseTests } from "../setup/test-command.ts";
 import { checkAgents, chooseAgents, installAgent, presetOf } from "../task/agents.ts";

@@ -25,7 +25,7 @@ import { ID_TOKEN } from "../../../shared/core/contract/grammar.ts";
 import { readTextFile } from "../../../shared/core/text-file.ts";
 import { offerInstall } from "../../agents/install-program.ts";
 import { printLaunchFindings } from "../../agents/launch-findings.ts";
-import { storePersona } from "../../agents/team-personas.ts";
+import { storePersona } from "../../agents/team/personas.ts";
 import type { Target } from "../../core/connection/target.ts";
 import { UsageError } from "../../core/exit.ts";
 import type { Output } from "../../core/output/output.ts";

@@ -16,7 +16,7 @@ import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts"
 import { ID_TOKEN } from "../../../shared/core/contract/grammar.ts";
 import { readAllSteps, runsOf } from "../../../shared/workflows/client/runs.ts";
 import type { Run, RunStep } from "../../../shared/workflows/contract/shapes.ts";
-import { isLocal } from "../../agents/team-personas.ts";
+import { isLocal } from "../../agents/team/personas.ts";
 import { warn } from "../../core/connection/project-notices.ts";
 import type { Target } from "../../core/connection/target.ts";
 import { UsageError } from "../../core/exit.ts";

@@ -9,7 +9,7 @@ import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts
 import type { Session } from "../../../shared/sdk/session/types.ts";
 import type { Target } from "../../core/connection/target.ts";
 import type { Output } from "../../core/output/output.ts";
-import { isLocal } from "../../agents/team-personas.ts";
+import { isLocal } from "../../agents/team/personas.ts";
 import { oneLine } from "../../core/output/text.ts";
 
 type Context = { readonly session: Session | undefined; readonly target: Target; readonly out: Output };

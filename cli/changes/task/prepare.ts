@@ -4,7 +4,7 @@ import type { BudgetOption } from "../../../shared/workflows/contract/budget.ts"
 import type { StartArgs } from "../../../shared/workflows/contract/shapes.ts";
 import { taskOf } from "../../../shared/changes/contract/task.ts";
 import type { Persona } from "../../../shared/agents/files/persona.ts";
-import { isLocal } from "../../agents/team-personas.ts";
+import { isLocal } from "../../agents/team/personas.ts";
 import { signedInAuthor } from "../../../shared/local/sign-in/sign-in.ts";
 import {
   checkAgents,

@@ -3,7 +3,7 @@ import { launcherPaths } from "../../../shared/local/state-folder.ts";
 import { agentsOf } from "../../../shared/sdk/agents/agents.ts";
 import { isSameRepository } from "../../../shared/changes/forge/repository-name.ts";
 import { saveTeardownChoice } from "../../../shared/changes/worktrees/teardown-choice.ts";
-import { isLocal } from "../../agents/team-personas.ts";
+import { isLocal } from "../../agents/team/personas.ts";
 import { warn } from "../../core/connection/project-notices.ts";
 import { readKey } from "../../workflows/run/keyboard.ts";
 import { canAsk } from "./confirm.ts";

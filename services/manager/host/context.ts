@@ -79,6 +79,7 @@ export type HostSettings = Pick<
   ForgeSettings & {
     readonly data: string;
     readonly personas: string;
+    readonly teamPersonas?: string | undefined;
     readonly acceptedGitSettings?: string | undefined;
     readonly isolation?: "all" | "untrusted" | undefined;
     readonly homes?: string | undefined;
@@ -106,7 +107,8 @@ export function hostContext(
     | "catalog"
   >,
 ): HostContext {
-  const { data, personas, homes } = settings;
+  const { data, personas, teamPersonas, homes } = settings;
+  const personaFolders = [join(data, "personas"), teamPersonas, personas].filter((folder) => folder !== undefined);
   const users = homes === undefined ? undefined : agentUsers(resolve(homes));
   return {
     ...settings,
@@ -118,7 +120,7 @@ export function hostContext(
     usageLimits: new UsageLimits(),
     place: { data, personas, workspace: settings.workspace, forgeTokenFile: settings.forgeTokenFile },
     ...openWorkspace({ ...settings, ...rest, users, ...worktreeRootsOf(settings) }),
-    catalog: createCatalog([join(data, "personas"), personas], rest.state, settings),
+    catalog: createCatalog(personaFolders, rest.state, settings),
   };
 }
 

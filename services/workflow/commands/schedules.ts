@@ -7,10 +7,9 @@
  * 3. After an outage, one run starts, however many ticks were missed.
  */
 import { isDeepStrictEqual } from "node:util";
-import { Cron } from "croner";
 import { watchRows } from "../store/store.ts";
 import { isConflict } from "../../../shared/core/broker/errors.ts";
-import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { ErrorCode, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { dotForm, parseDotForm, type Caller } from "../../../shared/core/contract/principals.ts";
 import { ScheduleRow, type Wake, workflowKey } from "../../../shared/workflows/rows/runs.ts";
 import {
@@ -19,6 +18,7 @@ import {
   type ScheduleSetRequest,
   keepsFailing,
 } from "../../../shared/workflows/contract/shapes.ts";
+import { firstTick, nextTick } from "../../../shared/workflows/cron.ts";
 import type { HostContext } from "../context.ts";
 import { isRejection } from "../effects/failures.ts";
 import { latestRun } from "../store/chains.ts";
@@ -30,26 +30,13 @@ import { isOverQuota } from "../../../shared/daemon/retention.ts";
 
 const MAX_PER_OWNER = 100;
 
-/** Returns `undefined` if the expression has no later tick. */
-export function nextTick({ cron, timeZone }: Pick<Schedule, "cron" | "timeZone">, after: number): number | undefined {
-  try {
-    return new Cron(cron, { timezone: timeZone }).nextRun(new Date(after))?.getTime();
-  } catch {
-    throw badRequest(
-      `the cron expression ${JSON.stringify(cron)} or the time zone ${JSON.stringify(timeZone)} is invalid`,
-      'use an expression such as "0 9 * * mon-fri" and a zone such as Europe/Berlin',
-    );
-  }
-}
-
 /** `args.schedule` is the schedule's name, and `args.name` is the name of the program that it runs. */
 export async function setSchedule(host: HostContext, caller: Caller, args: ScheduleSetRequest): Promise<Schedule> {
   const { schedule, input = null, name = DEFAULT_NAME, cron, timeZone = "UTC", overlap = false } = args;
   const program = readMarks(args);
   host.compile(program.source, name, program.language);
   checkInput(input);
-  const nextAt = nextTick({ cron, timeZone }, host.now());
-  if (nextAt === undefined) throw badRequest("the cron expression matches no future time", "check its day and month");
+  const nextAt = firstTick({ cron, timeZone }, host.now());
   const createdBy = dotForm(caller.principal);
   const row: ScheduleRow = {
     v: 1,

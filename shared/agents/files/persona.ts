@@ -53,19 +53,19 @@ export const ChannelField: z.ZodType<string> = z.string().transform((text, conte
 });
 
 const DURATION_HINT = "expected a duration such as 90s, 10m or 2h, of at most 24d";
-const Duration = z
+export const Duration = z
   .string(DURATION_HINT)
   .transform((text) => durationMs(text, DURATION_FORMAT))
   .pipe(z.number(DURATION_HINT));
 
 // YAML scalars arrive as text, so that `model: 4.10` or a channel named 007 is not altered.
 // `wholeNumber` and `Flag` convert that text for the fields that are numbers or booleans.
-const wholeNumber = (minimum: number): z.ZodType<number> =>
+export const wholeNumber = (minimum: number): z.ZodType<number> =>
   z.preprocess(
     (value) => (typeof value === "string" && /^\d[\d_]*$/.test(value) ? Number(value.replaceAll("_", "")) : value),
     z.int("expected a whole number").min(minimum),
   );
-const Flag = z.union([z.boolean(), z.stringbool()], "expected true or false");
+export const Flag = z.union([z.boolean(), z.stringbool()], "expected true or false");
 
 const Name = z.string().regex(ROLE_TOKEN, "use 1 to 64 letters, digits, _ and -");
 const Text = z.string().min(1).max(MAX_TEXT_LENGTH);

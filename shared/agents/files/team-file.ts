@@ -12,6 +12,8 @@ import {
   parsePersonaFields,
 } from "./persona-file.ts";
 import { type Persona, PersonaFields, type PresetName, defaultAgentName } from "./persona.ts";
+import { expandVariables } from "./mcp-servers.ts";
+import { APPLICATION_SECTIONS, type Application, parseApplication } from "./team-application.ts";
 import { type ChannelSettings, parseChannels } from "./team-channels.ts";
 import { type TeamCommand, parseCommands } from "./team-commands.ts";
 import { parseDoDefaults } from "./team-do.ts";
@@ -24,15 +26,29 @@ import {
   rightsBeyondTeamFile,
   rightsIn,
 } from "./team-rights.ts";
-import { Fields, type YamlFile, omitEmpty, parseKnownFields, parseYamlFile, similarName } from "./yaml-file.ts";
+import { type TeamRole, parseRoles } from "./team-roles.ts";
+import {
+  type FieldPath,
+  Fields,
+  type YamlFile,
+  omitEmpty,
+  parseKnownFields,
+  parseYamlFile,
+  similarName,
+} from "./yaml-file.ts";
 
 export type Team = {
+  /** Identifies the team in its space. Without it, the file's path does. */
+  readonly name: string | undefined;
   readonly space: string | undefined;
   /** Each persona is named after its agent. */
   readonly personas: readonly Persona[];
   /** By the persona's name. */
   readonly rights: ReadonlyMap<string, readonly Right[]>;
   readonly channels: readonly ChannelSettings[];
+  /** By the name of the persona that holds the role. */
+  readonly roles: ReadonlyMap<string, TeamRole>;
+  readonly application: Application;
   readonly warnings: readonly string[];
   /** About agents whose rights differ from what the file's author may expect. */
   readonly rightsWarnings: readonly string[];
@@ -61,15 +77,22 @@ const IGNORED_AGENT_FIELDS = {
   continuity: "an agent keeps its conversation until it is despawned or replaced",
 };
 
+const ShortName = z.string().regex(SPACE_TOKEN, "use 1 to 32 letters, digits, _ and -");
 const TeamFields = z.object({
   apiVersion: z.literal("cotal/v1", "expected cotal/v1"),
   kind: z.literal("Mesh", "expected Mesh"),
-  space: z.string().regex(SPACE_TOKEN, "use 1 to 32 letters, digits, _ and -").optional(),
+  name: ShortName.optional(),
+  space: ShortName.optional(),
   agents: Fields,
   agent: Preset,
   personaPermissions: PersonaPermissions.optional(),
   channels: Fields.default({}),
   defaults: z.unknown().optional(),
+  roles: z.unknown().optional(),
+  actors: z.unknown().optional(),
+  services: z.unknown().optional(),
+  publications: z.unknown().optional(),
+  schedules: z.unknown().optional(),
   commands: z.unknown().optional(),
   do: z.unknown().optional(),
   broker: z.unknown().optional(),
@@ -92,14 +115,18 @@ export const readTeamCommands = (file: string): ReadonlyMap<string, TeamCommand>
 /** Throws `bad-request` with the file, line and field. */
 export function readTeamFile(file: string): Team {
   const yaml = readTeamYaml(file);
-  // A file that has commands or defaults for tasks needs no agents.
+  // A file that has commands, defaults for tasks or an application needs no agents.
   const entries = parseCommands(yaml).size + Object.keys(parseDoDefaults(yaml)).length;
-  const given = entries > 0 ? { ...yaml.fields, agents: yaml.fields["agents"] ?? {} } : yaml.fields;
+  const section = APPLICATION_SECTIONS.find((name) => name in yaml.fields);
+  const given =
+    entries > 0 || section !== undefined ? { ...yaml.fields, agents: yaml.fields["agents"] ?? {} } : yaml.fields;
   if (given["agents"] === undefined && typeof given["agent"] === "object" && given["agent"] !== null) {
     throw yaml.error(["agent"], "expected the name of the default preset", "list the agents under agents");
   }
   const team = parseKnownFields(yaml, TeamFields, given, []);
   warnOfIgnored(yaml, team, IGNORED_TEAM_FIELDS, []);
+  if (section !== undefined && team.name === undefined)
+    throw yaml.error([section], "this section needs a name for the team", "add a line such as name: support");
   const names = Object.keys(team.agents);
   const { channelsOf, settings } = parseChannels(yaml, team, names);
   const agents = names.map((name) => {
@@ -109,9 +136,15 @@ export function readTeamFile(file: string): Team {
     if (first !== name) throw yaml.error(path, `this is the same agent as ${first}, because - becomes _`, "rename one");
     return resolveAgent({ yaml, file, team }, name, channelsOf(name));
   });
+  const personas = agents.map(({ persona }) => persona);
+  const roles = parseRoles(yaml, personas);
+  const application = parseApplication({ yaml, file, personas, roles });
   return {
+    name: team.name,
     space: team.space,
-    personas: agents.map(({ persona }) => persona),
+    personas,
+    roles,
+    application,
     rights: new Map(agents.map(({ persona, rights }) => [persona.name, rights])),
     channels: settings,
     warnings: [...new Set(yaml.warnings)],
@@ -180,7 +213,7 @@ function readEntry({ yaml, file: teamFile, team }: Source, name: string) {
   const [path, entry] = [["agents", name], team.agents[name]];
   const given = typeof entry === "string" ? { persona: entry } : omitEmpty(yaml.parse(Fields, entry ?? {}, path));
   const { persona: stated, instructions, personaPermissions: policy, ...rest } = yaml.parse(AgentFields, given, path);
-  const overrides = parsePersonaFields(rest, yaml, path);
+  const overrides = parsePersonaFields(withExpandedUrl(rest, yaml, path), yaml, path);
   warnOfIgnored(yaml, rest, IGNORED_AGENT_FIELDS, path);
   for (const key of Object.keys(rest).filter((field) => similarName(field, ["personaPermissions"]) !== undefined)) {
     yaml.warnings.push(yaml.describe([...path, key], "this field has no effect; did you mean personaPermissions?"));
@@ -197,6 +230,18 @@ function readEntry({ yaml, file: teamFile, team }: Source, name: string) {
   }
   yaml.warnings.push(...(base?.yaml.warnings ?? []));
   return { overrides, instructions, policy, base: base && { draft: base.draft, file } };
+}
+
+/** An A2A agent's `url` can be a variable, because its server has another address in a container than on a laptop. */
+function withExpandedUrl(entry: Readonly<Record<string, unknown>>, yaml: YamlFile, path: FieldPath): typeof entry {
+  const { agent, url } = entry;
+  if (agent !== "a2a" || typeof url !== "string" || !url.startsWith("${")) return entry;
+  const valueOf = (variable: string, fallback?: string): string => {
+    const value = process.env[variable] || fallback;
+    if (value !== undefined) return value;
+    throw yaml.error([...path, "url"], `${variable} is not set`, `set it, or write \${${variable}:-ADDRESS}`);
+  };
+  return { ...entry, url: expandVariables(url, valueOf) };
 }
 
 function warnOfIgnored(

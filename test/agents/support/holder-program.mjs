@@ -12,6 +12,7 @@ const { runnerSocket, ...withoutLink } = managedAgent();
 const session = await connect(mode === "unlinked" ? withoutLink : { ...withoutLink, runnerSocket });
 
 async function answer({ text, ask }) {
+  if (mode === "fails") throw new Error("wrong API key");
   const [command, argument, ...rest] = text.split(" ");
   if (command === "question") return { state: "needs-input", text: "Which order?" };
   if (command === "ask") return (await ask({ agent: argument }, rest.join(" "))).text;

@@ -1,34 +1,34 @@
 /** Finds what would make `cotal team up` fail, before it stops an agent or changes a persona. */
 import { join } from "node:path";
-import { mintedGrant } from "../identity/minted-capabilities.ts";
-import { readIfThere } from "../../shared/core/files.ts";
-import { launcherPaths } from "../../shared/local/state-folder.ts";
-import { PERSONAL_CAPABILITIES } from "../../services/auth/managed/delegator.ts";
-import { isInheritable } from "../../shared/user-services/server/access.ts";
-import { type ActorPermissions, excessDelegation } from "../../services/auth/authority/envelope.ts";
-import { MAX_PERSONAS, MAX_TOTAL_KIB, parseDefinedPersona } from "../../shared/agents/files/defined-persona.ts";
-import { NOT_FOUND, fallbackProblem } from "../../shared/agents/programs/fallback.ts";
-import { type LaunchFinding, groupFindings } from "../../shared/agents/programs/launch-check.ts";
-import { parsePersona } from "../../shared/agents/files/persona-file.ts";
-import type { Agents } from "../../shared/sdk/agents/agents.ts";
-import type { Session } from "../../shared/sdk/session/types.ts";
-import type { ManagerInfo } from "../../shared/agents/contract/manager-shapes.ts";
-import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
-import { dotForm } from "../../shared/core/contract/principals.ts";
-import { grantedCapabilities } from "../../shared/endpoints/contract/wire/capabilities.ts";
-import { OWN_ACTOR, exchangeOnce } from "../../shared/local/sign-in/sign-in.ts";
-import type { CliSessionOptions } from "../core/connection/session.ts";
-import type { Target } from "../core/connection/target.ts";
-import { grantedActors } from "../messaging/recipient.ts";
-import { plural } from "../core/output/text.ts";
-import { printLaunchFindings } from "./launch-findings.ts";
-import { isLocal, previewPersona, unreachableError } from "./team-personas.ts";
-import { type TeamChange, isStart } from "./team-plan.ts";
+import { mintedGrant } from "../../identity/minted-capabilities.ts";
+import { readIfThere } from "../../../shared/core/files.ts";
+import { launcherPaths } from "../../../shared/local/state-folder.ts";
+import { PERSONAL_CAPABILITIES } from "../../../services/auth/managed/delegator.ts";
+import { isInheritable } from "../../../shared/user-services/server/access.ts";
+import { type ActorPermissions, excessDelegation } from "../../../services/auth/authority/envelope.ts";
+import { MAX_PERSONAS, MAX_TOTAL_KIB, parseDefinedPersona } from "../../../shared/agents/files/defined-persona.ts";
+import { NOT_FOUND, fallbackProblem } from "../../../shared/agents/programs/fallback.ts";
+import { type LaunchFinding, groupFindings } from "../../../shared/agents/programs/launch-check.ts";
+import { parsePersona } from "../../../shared/agents/files/persona-file.ts";
+import type { Agents } from "../../../shared/sdk/agents/agents.ts";
+import type { Session } from "../../../shared/sdk/session/types.ts";
+import type { ManagerInfo } from "../../../shared/agents/contract/manager-shapes.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
+import { grantedCapabilities } from "../../../shared/endpoints/contract/wire/capabilities.ts";
+import { OWN_ACTOR, exchangeOnce } from "../../../shared/local/sign-in/sign-in.ts";
+import type { CliSessionOptions } from "../../core/connection/session.ts";
+import type { Target } from "../../core/connection/target.ts";
+import { grantedActors } from "../../messaging/recipient.ts";
+import { plural } from "../../core/output/text.ts";
+import { printLaunchFindings } from "../launch-findings.ts";
+import { isLocal, personaFolder, previewPersona, unreachableError } from "./personas.ts";
+import { type TeamChange, isStart } from "./plan.ts";
 
 export type TeamContext = CliSessionOptions & { readonly session: Session; readonly agents: Agents };
 
 const refuse = (code: ErrorCode, message: string, next: string): Error =>
-  notExecuted(code, message, `nothing was changed; ${next}`);
+  notExecuted(code, message, `no agent was changed; ${next}`);
 
 /** Throws if the changes cannot all be made. Prints warnings about agents that would start but may not work. */
 export async function checkChanges(context: TeamContext, changes: readonly TeamChange[]): Promise<void> {
@@ -36,13 +36,19 @@ export async function checkChanges(context: TeamContext, changes: readonly TeamC
   const starts = changes.filter(isStart);
   if (starts.length === 0) return;
   const hosts = await hostsFor(context);
-  if (!isLocal(target)) await checkDefinitions(agents, changes);
+  if (personaFolder(target) === undefined) await checkDefinitions(agents, changes);
+  // The holders of roles start first, before any agent has stopped.
+  checkCapacity(
+    hosts,
+    starts.filter(({ role }) => role !== undefined),
+  );
   checkCapacity(hosts, changes);
   await Promise.all([checkNames(context, starts), checkPermissions(context, starts)]);
 
   const named: [string, LaunchFinding[]][] = [];
   // One at a time, because each check stores a copy that counts towards the owner's limits.
-  for (const change of starts) named.push([change.name, await askManagers(context, change, hosts.length)]);
+  for (const change of onePerPersona(starts))
+    named.push([change.name, await askManagers(context, change, hosts.length)]);
   // The managers checked each persona alone, so they could not find a fallback that is yet to be stored.
   const isPending = ({ message }: LaunchFinding): boolean =>
     changes.some(({ persona, text }) => text !== undefined && message === fallbackProblem(persona, NOT_FOUND));
@@ -52,6 +58,9 @@ export async function checkChanges(context: TeamContext, changes: readonly TeamC
   if (first === undefined) return;
   throw refuse(ErrorCode.FailedPrecondition, `the manager cannot start ${first.message}`, first.next);
 }
+
+const onePerPersona = (changes: readonly TeamChange[]): TeamChange[] =>
+  changes.filter((change) => change === changes.find(({ persona }) => persona === change.persona));
 
 /** The managers that could run the team. Only the local manager reads the personas in the state directory. */
 async function hostsFor({ agents, target }: TeamContext): Promise<ManagerInfo[]> {
@@ -76,7 +85,9 @@ async function checkDefinitions(agents: Agents, changes: readonly TeamChange[]):
   if (file !== undefined) {
     throw refuse(ErrorCode.Conflict, `${file.name} is a persona file on a manager's host`, "rename the agent");
   }
-  const wanted = changes.flatMap(({ persona: name, text }) => (text === undefined ? [] : { name, text }));
+  const wanted = onePerPersona(changes).flatMap(({ persona: name, text }) =>
+    text === undefined ? [] : { name, text },
+  );
   for (const { name, text } of wanted) parseDefinedPersona(text, `${name}.md`);
   const others = stored.filter(
     ({ name, source }) => source === "defined" && !changes.some(({ persona }) => persona === name),
@@ -90,9 +101,10 @@ async function checkDefinitions(agents: Agents, changes: readonly TeamChange[]):
   );
 }
 
+/** A holder that drains frees its slot only after the new agents have started. */
 function checkCapacity(hosts: readonly ManagerInfo[], changes: readonly TeamChange[]): void {
   const freed = (id: string): number =>
-    changes.filter(({ action, running }) => action !== "keep" && running?.manager === id).length;
+    changes.filter(({ action, running }) => ["stop", "replace"].includes(action) && running?.manager === id).length;
   const free = hosts.reduce((sum, host) => sum + Math.max(0, host.capacity - host.agents + freed(host.instanceId)), 0);
   const needed = changes.filter(isStart).length;
   if (needed <= free) return;

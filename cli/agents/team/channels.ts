@@ -1,14 +1,14 @@
 /** Applies a team file's channel settings, as `cotal channel set` would. */
 import { isDeepStrictEqual } from "node:util";
-import type { ChannelSettings } from "../../shared/agents/files/team-channels.ts";
-import { ErrorCode, toCotalError } from "../../shared/core/contract/errors.ts";
-import { View } from "../../shared/endpoints/contract/wire/views.ts";
-import { ChannelSetAnswer } from "../../shared/spaces/contract/provisioner-shapes.ts";
-import { withClient } from "../core/connection/operator.ts";
-import type { CommonOptions, Target } from "../core/connection/target.ts";
-import type { Output } from "../core/output/output.ts";
-import { oneLine } from "../core/output/text.ts";
-import { adminCredentials } from "../identity/identity.ts";
+import type { ChannelSettings } from "../../../shared/agents/files/team-channels.ts";
+import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { View } from "../../../shared/endpoints/contract/wire/views.ts";
+import { ChannelSetAnswer } from "../../../shared/spaces/contract/provisioner-shapes.ts";
+import { withClient } from "../../core/connection/operator.ts";
+import type { CommonOptions, Target } from "../../core/connection/target.ts";
+import type { Output } from "../../core/output/output.ts";
+import { oneLine } from "../../core/output/text.ts";
+import { adminCredentials } from "../../identity/identity.ts";
 
 /** Changes only the settings that the file states. A user who may not configure channels gets a warning. */
 export async function applyChannelSettings(

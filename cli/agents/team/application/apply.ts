@@ -1,0 +1,55 @@
+/**
+ * Applies a team file that has a name, as the operator. Everything is planned before the first change.
+ *
+ * The order keeps what is published working: actors and names, then agents, then the publications and schedules that
+ * use them. What the file no longer has goes last.
+ */
+import { teamActorName } from "../../../../shared/agents/files/team-application.ts";
+import { operatorCredentials, withClient } from "../../../core/connection/operator.ts";
+import { type Reconciliation, reconcileAgents } from "../reconcile.ts";
+import { narrowTeamActor, planActorRemovals, planActors } from "./actors.ts";
+import { type ApplicationContext, readContext, storedCredentials, workingCredentials } from "./context.ts";
+import { planPublications } from "./publications.ts";
+import { planSchedules } from "./schedules.ts";
+import { SecretFolder } from "./secrets.ts";
+import { planServices, warnOfMissingServices } from "./services.ts";
+import { type Step, runSteps } from "./steps.ts";
+import { loadWorkflows } from "./workflows.ts";
+
+export async function applyApplication(reconciliation: Reconciliation, name: string): Promise<void> {
+  const { target, out, options } = reconciliation;
+  const secrets = new SecretFolder(target, name);
+  const { prune = false, renew = [] } = options;
+  await withClient(target, operatorCredentials(target), (client) =>
+    secrets.whileLocked(async () =>
+      apply(reconciliation, await readContext({ target, out, client, team: name, secrets, prune, renew })),
+    ),
+  );
+}
+
+async function apply(reconciliation: Reconciliation, context: ApplicationContext): Promise<void> {
+  const { out, options, team, isDown } = reconciliation;
+  const { application } = team;
+  const applied = options.dryRun !== true;
+  const own = teamActorName(context.team);
+  if (isDown && context.actors.get(own)?.state !== "active") return reconcileAgents(reconciliation);
+
+  const workflows = loadWorkflows(out, application);
+  const actorSteps = planActors(context, team);
+  const firstSteps = [...actorSteps, ...planServices(context, application.services)];
+  if (options.actorsOnly === true) return runSteps(out, firstSteps, applied);
+  const revoked = actorSteps.filter(({ action }) => action === "skip").map((step) => step.name);
+  const laterSteps: Step[] = [
+    ...(await planPublications(context, application.publications, workflows)),
+    ...(await planSchedules(context, application.schedules, workflows, revoked)),
+  ];
+  const removals = planActorRemovals(context, team);
+
+  await runSteps(out, firstSteps, applied);
+  if (applied) await warnOfMissingServices(context, team);
+  const credentials = applied ? storedCredentials(context, own) : workingCredentials(context, own);
+  const runLaterSteps = (): Promise<void> => runSteps(out, laterSteps, applied);
+  await reconcileAgents(reconciliation, { credentials, whenStarted: runLaterSteps });
+  await runSteps(out, removals, applied);
+  if (applied) await narrowTeamActor(context, team);
+}

@@ -1,0 +1,67 @@
+/** Plans a team's A2A publications. Each is labelled with its team. */
+import { defaultAgentName } from "../../../../shared/agents/files/persona.ts";
+import type { TeamPublication } from "../../../../shared/agents/files/team-application.ts";
+import { canonicalJson } from "../../../../shared/core/contract/canonical.ts";
+import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
+import { dotForm } from "../../../../shared/core/contract/principals.ts";
+import {
+  type Publication,
+  listPublications,
+  removePublication,
+  setPublication,
+  waitUntilServed,
+} from "../../../a2a/publication-store.ts";
+import { DEFAULT_CALLS_PER_MINUTE } from "../../../a2a/commands.ts";
+import { nameLabel } from "../plan.ts";
+import type { ApplicationContext } from "./context.ts";
+import { type Step, removal } from "./steps.ts";
+import type { Workflows } from "./workflows.ts";
+
+export async function planPublications(
+  context: ApplicationContext,
+  wanted: readonly TeamPublication[],
+  workflows: Workflows,
+): Promise<Step[]> {
+  const { target, prune } = context;
+  const team = nameLabel(context.team);
+  const existing = await listPublications(target);
+  const steps = wanted.map((entry): Step => {
+    const { name } = entry;
+    const found = existing.find((each) => each.name === name);
+    if (found !== undefined && found.team !== team) {
+      const next = `rename it in the team file, or run cotal agent unpublish ${name}`;
+      throw notExecuted(ErrorCode.AlreadyExists, `${name} is already published outside this team`, next);
+    }
+    const publication = { ...toPublication(context, entry, workflows), team };
+    const isSame = found !== undefined && contentOf(found) === contentOf(publication);
+    const apply = async (): Promise<{ url: string }> => {
+      if (!isSame) await setPublication(target, publication);
+      return { url: await waitUntilServed(target, name) };
+    };
+    return { type: "publication", name, action: isSame ? "keep" : found === undefined ? "create" : "update", apply };
+  });
+  const surplus = existing
+    .filter((each) => each.team === team && wanted.every(({ name }) => name !== each.name))
+    .map(({ name }) => removal("publication", name, prune, async () => void (await removePublication(target, name))));
+  return [...steps, ...surplus];
+}
+
+/** Leaves out the time, and fields without a value. */
+const contentOf = (publication: Publication): string =>
+  canonicalJson(JSON.parse(JSON.stringify({ ...publication, publishedAt: undefined })));
+
+function toPublication({ owner }: ApplicationContext, entry: TeamPublication, workflows: Workflows): Publication {
+  const { name, description = name, agent = "", role, checkpoints = [], rate = DEFAULT_CALLS_PER_MINUTE } = entry;
+  const addressOf = (actor: string): string => (actor.includes(".") ? actor : dotForm({ owner, actor }));
+  const start = workflows.get(entry);
+  const member = role === undefined ? { agent: addressOf(defaultAgentName(agent)) } : { role };
+  return {
+    name,
+    description,
+    to: start === undefined ? member : { start, checkpoints },
+    callers: entry.callers.map(addressOf),
+    callsPerMinute: rate,
+    maxOpenMessages: entry.maxOpen,
+    publishedAt: Date.now(),
+  };
+}

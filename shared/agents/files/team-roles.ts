@@ -1,0 +1,44 @@
+/** The section `roles` of a team file: how many agents hold a role. See docs/reference/team-files.md. */
+import { z } from "zod";
+import { Duration, MAX_TEXT_LENGTH, type Persona, wholeNumber } from "./persona.ts";
+import { Fields, type YamlFile, parseKnownFields } from "./yaml-file.ts";
+
+export type TeamRole = {
+  readonly holders: number;
+  /** How long a holder that is no longer wanted may take to finish its requests. */
+  readonly drainMs: number;
+  /** A request that each new holder must answer before the old ones drain. */
+  readonly testRequest?: string | undefined;
+};
+
+export const DEFAULT_DRAIN_MS = 5 * 60_000;
+const MAX_HOLDERS = 64;
+/** Leaves room for a holder's number. */
+const MAX_NAME_LENGTH = 56;
+
+const RoleFields = z.object({
+  holders: wholeNumber(0)
+    .refine((count) => count <= MAX_HOLDERS, `expected at most ${MAX_HOLDERS}`)
+    .default(1),
+  drainTimeout: Duration.default(DEFAULT_DRAIN_MS),
+  testRequest: z.string("expected the text of a request").min(1).max(MAX_TEXT_LENGTH).optional(),
+});
+
+/** Returns each role by the name of the persona that holds it. */
+export function parseRoles(yaml: YamlFile, personas: readonly Persona[]): Map<string, TeamRole> {
+  const entries = Object.entries(yaml.parse(Fields, yaml.fields["roles"] ?? {}, ["roles"]));
+  return new Map(
+    entries.map(([role, entry]) => {
+      const path = ["roles", role];
+      const given = typeof entry === "string" ? { holders: entry } : (entry ?? {});
+      const { holders, drainTimeout, testRequest } = parseKnownFields(yaml, RoleFields, given, path);
+      const [holder, other] = personas.filter((persona) => persona.role === role);
+      if (holder === undefined) throw yaml.error(path, "no agent has this role", `set role: ${role} in a persona`);
+      if (other !== undefined)
+        throw yaml.error(path, `both ${holder.name} and ${other.name} have this role`, "give it to only one agent");
+      if (holder.name.length > MAX_NAME_LENGTH)
+        throw yaml.error(["agents", holder.name], `a holder's name can have at most ${MAX_NAME_LENGTH} characters`);
+      return [holder.name, { holders, drainMs: drainTimeout, testRequest }];
+    }),
+  );
+}
