@@ -112,6 +112,7 @@ WORKDIR /app
 # A new volume inherits the owner of its first mount point.
 RUN install -d -o 1000 -g 1000 -m 700 /state /desk /copy /keys /keys/provisioner /keys/a2a /keys/auth /keys/delivery /keys/manager /keys/serving /keys/workflow /broker /broker/trust /broker/data /broker/data-2 /broker/data-3 && \
     install -d -m 711 /managed && install -d -m 777 /workspace && \
+    install -d -o 1000 -g 1000 -m 700 /team-secrets && install -d -o 1000 -g 1000 -m 755 /managed/.teams && \
     # Lets programs in the workspace import the SDK.
     mkdir /node_modules && ln -s /app /node_modules/cotal && \
     printf '#!/bin/sh\nexec cotal-node /app/cli/bin.js "$@"\n' > /usr/local/bin/cotal && chmod 755 /usr/local/bin/cotal

@@ -3,6 +3,21 @@ set -eu
 caller_directory=$PWD
 cd "$(dirname "$0")/.."
 
+# In an application's repository, the scripts use the project and the files that include.yml gives `docker compose` there.
+adopt_application() {
+  application=$(dirname "$PWD")
+  grep -qs "^[^#]*${PWD##*/}/include.yml" "$application/compose.yaml" || return 0
+  ! grep -qs '^COMPOSE_FILE=' .env || return 0
+  if [ -z "${COMPOSE_PROJECT_NAME:-}" ] && ! grep -qs '^COMPOSE_PROJECT_NAME=' .env; then
+    name=$(cd "$application" && docker compose config | sed -n 's/^name: //p')
+    [ -n "$name" ] || exit 1
+    (umask 077 && printf '\nCOMPOSE_PROJECT_NAME=%s\n' "$name" >>.env)
+  fi
+  files=docker-compose.yml:deploy/application.yml:$application/containers.yaml
+  # Set-up adds its own overlays to the list in .env.
+  if [ "${0##*/}" = setup ]; then echo "COMPOSE_FILE=$files" >>.env; else export COMPOSE_FILE="${COMPOSE_FILE:-$files}"; fi
+}
+
 project=''
 OVERLAY=compose.generated.yml
 # shellcheck disable=SC2034 # Not every script uses it.
@@ -22,6 +37,8 @@ if [ "${1:-}" = --help ] && [ "${0##*/}" != setup ]; then
   sed -n '2,/^[^#]/s/^# \{0,1\}//p' "deploy/${0##*/}"
   exit
 fi
+
+adopt_application
 
 quietly() { docker compose --progress quiet "$@"; }
 

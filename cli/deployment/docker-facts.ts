@@ -14,6 +14,8 @@ export const STATELESS_SERVICES = Object.values(DAEMONS)
 export const isManager = (service: string): boolean => /^manager(?:-|$)/.test(service);
 
 export const Label = {
+  /** On the services of deploy/application.yml, which apply a team file. */
+  ApplicationStep: "cotal-application-step",
   /** On a generated service: the service of which it is another instance. */
   InstanceOf: "cotal-instance-of",
   /** On a generated service: the space for which it was added. */

@@ -1,21 +1,21 @@
-/** Starts the application in a temporary space of its own, for the demo and for tests. */
-import { execFile } from "node:child_process";
+/** Runs the application without containers, in a temporary space of its own, for the demo and for tests. */
+import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { type AddressInfo, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { type Session, connect } from "cotal";
-import { hostEndpoint } from "cotal/endpoint";
 import { runsOf } from "cotal/runs";
-import { signedIn } from "cotal/signed-in";
-import { ORDERS } from "./orders.mts";
+import { fromSecret } from "cotal/signed-in";
 
 /** Decides whether to approve a refund. */
 export type Approver = (question: string) => Promise<boolean> | boolean;
 
 export type App = {
+  /** The session of the actor `staff`. */
   readonly session: Session;
   /** Returns the reply to the customer. Throws if the ticket's workflow fails. */
   readonly handle: (ticket: string, approve: Approver) => Promise<string>;
@@ -24,33 +24,47 @@ export type App = {
 
 const HERE = import.meta.dirname;
 const WORKFLOW = readFileSync(join(HERE, "ticket.js"), "utf8");
+const run = promisify(execFile);
 
-const run = (program: string, ...args: string[]) =>
-  promisify(execFile)(program, args, { cwd: HERE, env: { ...process.env, COTAL_MANAGER_WORKSPACE: HERE } });
-
-/** `personas` is a directory with `classifier.md` and `writer.md`. */
-export async function startApp(personas = join(HERE, "personas")): Promise<App> {
-  await installPythonLibrary();
-  const [state, port] = [mkdtempSync(join(tmpdir(), "triage-")), await freePort()];
-  const cotal = (...args: string[]) => run("npx", "--no", "--", "cotal", ...args, "--state", state);
-  const loginOf = (actor: string) => ({ servers: [`127.0.0.1:${port}`], credentials: signedIn({ actor, state }) });
-  const connections: { drain: () => Promise<void> }[] = [];
+/** Does what compose.yaml does. `cotal.yaml` has the agents, the actors and their permissions. */
+export async function startApp(): Promise<App> {
+  if (!existsSync(join(HERE, "policy/node_modules"))) await run("npm", ["install"], { cwd: join(HERE, "policy") });
+  const folder = mkdtempSync(join(tmpdir(), "triage-"));
+  const env = {
+    ...process.env,
+    COTAL_STATE: join(folder, "state"),
+    POLICY_URL: `http://127.0.0.1:${await freePort()}`,
+  };
+  const cotal = async (...args: string[]): Promise<string> =>
+    (await run("npx", ["--no", "--", "cotal", ...args], { cwd: HERE, env })).stdout.trim();
+  const programs: ChildProcess[] = [];
+  const start = (file: string, variables = {}): ChildProcess => {
+    const child = spawn(process.execPath, [file], { cwd: HERE, env: { ...env, ...variables }, stdio: "inherit" });
+    programs.push(child);
+    return child;
+  };
+  let session: Session | undefined;
   const stop = async (): Promise<void> => {
-    await Promise.all(connections.map((connection) => connection.drain()));
+    await session?.drain();
+    const running = programs.filter((child) => child.kill());
+    await Promise.all(running.map((child) => once(child, "exit")));
     await cotal("down");
-    rmSync(state, { recursive: true });
+    rmSync(folder, { recursive: true });
   };
 
-  await cotal("up", "--detach", "--port", String(port), "--personas", personas);
+  await cotal("up", "--detach", "--port", String(await freePort()));
   try {
-    await cotal("endpoint", "assign", ORDERS.endpoint, "--owner", "me");
-    await cotal("actor", "grant", "orders", "--capability", "serve");
-    await cotal("actor", "grant", "support", "--capability", `run,approve,${ORDERS.endpoint}`);
-    connections.push(await hostEndpoint(loginOf("orders"), ORDERS));
-    await Promise.all([cotal("spawn", "classifier"), cotal("spawn", "writer")]);
-    const session = await connect(loginOf("support"));
-    connections.push(session);
-    return { session, stop, handle: (ticket, approve) => handleTicket(session, ticket, approve) };
+    await cotal("team", "up", "--actors-only");
+    start("policy/server.mjs");
+    const secret = await cotal("team", "secret", "orders", "--path");
+    const orders = start("orders/main.mts", { COTAL_SECRET_FILE: secret, TMPDIR: folder });
+    while (!existsSync(join(folder, "ready"))) {
+      if (orders.exitCode !== null) throw new Error("the order service has exited");
+      await sleep(100);
+    }
+    await cotal("team", "up");
+    const staff = (session = await connect(fromSecret(await cotal("team", "secret", "staff", "--path"))));
+    return { session: staff, stop, handle: (ticket, approve) => handleTicket(staff, ticket, approve) };
   } catch (error) {
     await stop();
     throw error;
@@ -70,14 +84,6 @@ async function handleTicket(session: Session, ticket: string, approve: Approver)
   const { state, output, error } = await runs.result(runId);
   if (state !== "completed") throw new Error(error?.message ?? `the run is ${state}`);
   return String(output);
-}
-
-async function installPythonLibrary(): Promise<void> {
-  const python = join(HERE, ".venv/bin/python");
-  await run(python, "-c", "import acp").catch(async () => {
-    await run("python3", "-m", "venv", ".venv");
-    await run(python, "-m", "pip", "install", "--quiet", "--requirement", "requirements.txt");
-  });
 }
 
 async function freePort(): Promise<number> {

@@ -12,9 +12,7 @@ void test("an order is refunded only after an approval", async () => {
   assert.match(await app.handle("Refund order 19", () => true), /is refunded/);
 });
 
-void test("the writer has a conversation for each thread", async () => {
-  const write = async (thread: string) => (await app.session.request({ role: "writer" }, "Hi.", { thread })).result();
-  assert.equal((await write("a")).text, "Thank you for writing. Hi.");
-  assert.equal((await write("b")).text, "Thank you for writing. Hi.");
-  assert.equal((await write("a")).text, "One more thing: Hi.");
+void test("the lead combines the answers of its peers", async () => {
+  const request = await app.session.request({ role: "lead" }, "Where is order 17?");
+  assert.equal((await request.result()).text, "Order 17 is on its way. Deliveries take three days.");
 });

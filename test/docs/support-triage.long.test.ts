@@ -1,4 +1,4 @@
-/** Follows docs/guides/support-triage.md with the installed package. It needs the npm and Python registries. */
+/** Follows docs/guides/support-triage.md with the installed package. It needs the npm registry. */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -15,6 +15,6 @@ test("the support application runs with one command, and its tests pass", { time
 
   const printed = await shell(demo);
   for (const ticket of output.split(/\n(?=>)/)) expect(printed).toContain(ticket);
-  expect(await shell(simulation)).toMatch(/needs-inp.*\n.*request:write[^]*Completed after 2 steps/);
+  expect(await shell(simulation)).toMatch(/request:lead[^]*Completed after 1 step/);
   expect(await shell(tests)).toMatch(/pass 2\n.*fail 0/);
 });

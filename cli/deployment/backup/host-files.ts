@@ -26,11 +26,13 @@ const OWN_FILES = [
 ];
 const OVERLAYS = [
   "alerts",
+  "application",
   "broker-tls",
   "cluster",
   "forge",
   "images",
   "observability",
+  "program",
   "public",
   "second-space",
   "space-daemons",

@@ -55,7 +55,9 @@ function unitsOn(checkout: Checkout, machine: string): Selectable[] {
   const { name: project, services } = readProject(checkout, `${machine}.json`);
   const containers = parseContainers(readFact(checkout, `${machine}.containers`));
   const generated = containers.filter(({ Config }) => Label.InstanceOf in Config.Labels).map(serviceOf);
-  return [...new Set([...Object.keys(services), ...generated])].map((name) => {
+  // A team file is applied when the daemons run, and only when the operator asks for it.
+  const names = Object.keys(services).filter((name) => !(Label.ApplicationStep in (services[name]?.labels ?? {})));
+  return [...new Set([...names, ...generated])].map((name) => {
     const service = services[name];
     const own = containers.filter((container) => serviceOf(container) === name);
     const labels = service?.labels ?? own[0]?.Config.Labels ?? {};

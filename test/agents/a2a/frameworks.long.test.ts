@@ -1,9 +1,9 @@
-/** Agents of A2A's SDKs and of two frameworks serve both roles of `examples/support-triage`. Needs Python and its registry. */
+/** Agents of A2A's SDKs and of two frameworks serve both roles of a support workflow. Needs Python and its registry. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { execa } from "execa";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { ORDERS } from "../../../examples/support-triage/orders.mts";
+import { ORDERS } from "../../../examples/support-triage/orders/service.mts";
 import { signedIn } from "../../../shared/local/signed-in.ts";
 import { hostEndpoint } from "../../../shared/sdk/endpoint/index.ts";
 import type { Session } from "../../../shared/sdk/index.ts";
@@ -13,7 +13,7 @@ import { codeBlocks, commandsOf } from "../../support/programs/documented.ts";
 import { type ManagedSpace, personaText, startManagedSpace } from "../../support/spaces/managed-space.ts";
 import { startA2aServer } from "./server.ts";
 
-const WORKFLOW = readFileSync(join(import.meta.dirname, "../../../examples/support-triage/ticket.js"), "utf8");
+const WORKFLOW = readFileSync(join(import.meta.dirname, "ticket.workflow.js"), "utf8");
 let space: ManagedSpace;
 let support: Session;
 let server: Awaited<ReturnType<typeof startA2aServer>>;

@@ -1,6 +1,11 @@
 """An agent in Python, on the official ACP library. A template stands in for a language model.
 
-Cotal opens a session for each thread, so the agent only has to keep its sessions apart.
+Cotal opens a session for each thread, so the agent only has to keep its sessions apart. To run it, in this directory:
+
+    python3 -m venv .venv && .venv/bin/pip install --requirement requirements.txt
+    cotal up --detach --personas .
+    cotal spawn writer
+    cotal ask writer "Your order is on its way." --thread ticket-1 --wait
 """
 
 import asyncio

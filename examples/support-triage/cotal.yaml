@@ -1,0 +1,47 @@
+# The support team. `cotal team up` applies this file, on a laptop and under Compose.
+apiVersion: cotal/v1
+kind: Mesh
+name: support
+
+agents:
+  lead:
+    agent: program
+    command: [node, lead.mts]
+    cwd: agents
+    role: lead
+    permissions: allow
+    capabilities: [com.example.orders]
+  classifier:
+    agent: program
+    command: [node, classifier.mts]
+    cwd: agents
+    role: triage
+    permissions: allow
+  policy:
+    agent: a2a
+    url: ${POLICY_URL:-http://127.0.0.1:9000}
+    role: policy
+    maxTurnsPerHour: 10000
+
+roles:
+  # A new version of the lead replaces the old one only if it answers this.
+  lead: { holders: 1, testRequest: "Where is order 17?" }
+  triage: { holders: 1 }
+  policy: { holders: 1 }
+
+actors:
+  orders:
+  # The web shop, which sends tickets over A2A.
+  shop: { kind: caller, capabilities: [run, com.example.orders] }
+  # The support staff's program, which also decides on refunds. See app.mts.
+  staff: { capabilities: [run, approve, com.example.orders] }
+
+services:
+  com.example.orders: orders
+
+publications:
+  support:
+    workflow: ticket.js
+    description: Answers a customer's ticket about an order
+    callers: [shop]
+    rate: 1000
