@@ -177,8 +177,7 @@ test("a restore ends the secrets, and applying renews them, except that of a rev
   onTestFinished(() => void (space = original));
   space = restored;
   await space.json("restore", backup, "--port", String(space.port));
-  for (const kept of ["spaces/main/teams", "spaces/main/managed/instance"])
-    cpSync(join(original.state, kept), join(space.state, kept), { recursive: true });
+  cpSync(join(original.state, "spaces/main/teams"), join(space.state, "spaces/main/teams"), { recursive: true });
   await space.up([DAEMONS]);
   expect((await space.run("doctor")).out).toMatch(/a restore has ended the secret of .*\.shop\b/);
 

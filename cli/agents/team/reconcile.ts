@@ -3,6 +3,7 @@ import type { Team } from "../../../shared/agents/files/team-file.ts";
 import type { SessionCredentials } from "../../../shared/identity/client/identity.ts";
 import { type Agents, agentsOf } from "../../../shared/sdk/agents/agents.ts";
 import type { AgentInfo } from "../../../shared/agents/contract/manager-shapes.ts";
+import { retry } from "../../../shared/core/async/retry.ts";
 import { withSession } from "../../core/connection/session.ts";
 import type { CommonOptions, Target } from "../../core/connection/target.ts";
 import type { Output } from "../../core/output/output.ts";
@@ -32,6 +33,9 @@ export type Reconciliation = {
   readonly isDown: boolean;
 };
 
+/** An application is also applied while its managers start, or take over the agents of a restored space. */
+const MANAGER_WAIT_MS = 120_000;
+
 /** For a team that the operator applies. */
 type AsTeamActor = {
   /** Absent in a dry run, if the team's actor has yet to get its secret. */
@@ -60,7 +64,7 @@ export async function reconcileAgents(reconciliation: Reconciliation, asTeamActo
   await withSession(connection, async (session) => {
     const agents = agentsOf(session);
     const context = { ...connection, session, agents };
-    const running = await listAll(agents);
+    const running = await listAll(agents, asTeamActor === undefined ? 0 : MANAGER_WAIT_MS);
     const ended = team.roles.size === 0 ? [] : (await agents.list({ ended: true })).agents.map(({ name }) => name);
     const changes = planTeam({ ...wanted, usedNames: [...wanted.usedNames, ...ended] }, running);
     await checkChanges(context, changes);
@@ -83,8 +87,11 @@ export async function reconcileAgents(reconciliation: Reconciliation, asTeamActo
   });
 }
 
-async function listAll(agents: Agents): Promise<readonly AgentInfo[]> {
-  const { agents: running, unreachable } = await agents.list();
+async function listAll(agents: Agents, timeoutMs: number): Promise<readonly AgentInfo[]> {
+  const { agents: running, unreachable } = await retry(
+    { until: (listing) => listing.unreachable.length === 0, delay: 1000, timeoutMs },
+    () => agents.list(),
+  );
   if (unreachable.length > 0) throw unreachableError(unreachable);
   return running;
 }
