@@ -6,7 +6,7 @@ import { DEFAULT_OPEN_CALLS } from "../../services/a2a/http/limits.ts";
 import { type CotalError, ErrorCode, notExecuted, toCotalError } from "../../shared/core/contract/errors.ts";
 import { ID_TOKEN, ROLE_TOKEN } from "../../shared/core/contract/grammar.ts";
 import { dotForm } from "../../shared/core/contract/principals.ts";
-import { signedInOwner } from "../../shared/local/sign-in/sign-in.ts";
+import { isUserSpace, signedInOwner } from "../../shared/local/sign-in/sign-in.ts";
 import { parseAddress } from "../../shared/messaging/client/publish/recipient.ts";
 import type { LanguageOption } from "../../shared/workflows/contract/language.ts";
 import type { Target } from "../core/connection/target.ts";
@@ -189,7 +189,8 @@ async function list({ out, target: getTarget }: Invocation<object>): Promise<voi
   out.lines(...tableWithHeader(["name", "publishes", "callers", "at"], rows));
   if (serverFailure !== undefined && !hasListener(target)) out.note(oneLine(`Warning: ${withAdvice(serverFailure)}.`));
   if (failure !== undefined) out.note(oneLine(`The space's own publications are not listed: ${failure.message}.`));
-  else if (!hasOperatorCredentials(target)) out.note("Only the operator can list the space's own publications.");
+  else if (isUserSpace(target) && !hasOperatorCredentials(target))
+    out.note("Only the operator can list the space's own publications.");
   else if (rows.length === 0) out.note("Nothing is published. See: cotal agent publish --help");
 }
 

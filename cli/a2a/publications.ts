@@ -4,6 +4,7 @@
  */
 import { deletePublication, readPublications, storePublication } from "../../shared/a2a/client.ts";
 import type { Publication } from "../../shared/a2a/contract/publications.ts";
+import { waitAtMost } from "../../shared/core/async/wait.ts";
 import { type CotalError, ErrorCode, toCotalError } from "../../shared/core/contract/errors.ts";
 import type { Call } from "../../shared/endpoints/client/caller.ts";
 import { operatorCredentials, withClient } from "../core/connection/operator.ts";
@@ -12,6 +13,8 @@ import { hasOperatorCredentials } from "./operator-calls.ts";
 import { readPublicationFiles, removePublicationFile, writePublicationFile } from "./publication-files.ts";
 import { asOperator } from "./publication-store.ts";
 import { askServer } from "./server-status.ts";
+
+const LISTING_MS = 3000;
 
 export type Location = "space" | "state-directory";
 export type Located = { readonly publication: Publication; readonly storedIn: Location };
@@ -87,10 +90,14 @@ export async function listAllPublications(target: Target): Promise<Listing> {
   return value ?? { located: await readAllPublications(target), failure };
 }
 
-/** What the triggers' listener serves. It does not wait for a space that cannot be asked. */
+/** What the triggers' listener serves. The space's names are left out if it does not answer soon. */
 export async function publishedNames(target: Target): Promise<string[]> {
   const inBothPlaces = async (): Promise<Located[]> =>
     withClient(target, operatorCredentials(target), ({ call }) => readAllPublications(target, call));
-  const located = await inBothPlaces().catch(() => readAllPublications(target));
+  const complete = await waitAtMost(
+    inBothPlaces().catch(() => undefined),
+    LISTING_MS,
+  );
+  const located = complete ?? (await readAllPublications(target));
   return [...new Set(located.map(({ publication }) => publication.name))];
 }

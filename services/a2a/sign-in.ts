@@ -1,9 +1,11 @@
 /** Opens a caller's session through the exchange's route for secrets, which needs no access secret. */
 import { brokersAt } from "../../shared/core/broker/connection/addresses.ts";
+import { markDelegated } from "../../shared/core/broker/permission-violations.ts";
 import { type CotalError, ErrorCode } from "../../shared/core/contract/errors.ts";
 import { RESTART_MS } from "../../shared/endpoints/client/restart-wait.ts";
 import type { ExchangeAt } from "../../shared/identity/client/exchange.ts";
 import type { SessionEvent } from "../../shared/messaging/client/events.ts";
+import { connectionOf } from "../../shared/sdk/session/connection-of.ts";
 import { connect } from "../../shared/sdk/session/session.ts";
 import type { SignIn } from "./sessions.ts";
 
@@ -31,6 +33,7 @@ export function signInAt({ space, servers, exchange }: Place): SignIn {
         onEvent,
       });
       isOpen = true;
+      markDelegated(connectionOf(session));
       return session;
     } catch (thrown) {
       throw giveUp.signal.aborted ? (lastError ?? thrown) : thrown;

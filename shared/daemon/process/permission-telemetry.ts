@@ -13,7 +13,7 @@ const NEXT = "if all daemons run the same version of Cotal, report this as a bug
 export function countPermissionViolations(metrics: Metrics, log: Log): () => void {
   const violations = metrics.counter({
     name: `${metrics.prefix}permission_violations_total`,
-    help: "Publishes and subscriptions that the broker denied. `own` means that the daemon lacks a permission, and the log names the subject. `delegated` means that a workflow run does.",
+    help: "Publishes and subscriptions that the broker denied. `own` means that the daemon lacks a permission, and the log names the subject. `delegated` means that a workflow run or an A2A caller does.",
     labels: ["class"],
   });
   // Prometheus does not see an increase in a series that starts at 1.
