@@ -1,4 +1,6 @@
 /** Makes the running agents match a team file. */
+import { formatPersona } from "../../../shared/agents/files/persona-file.ts";
+import type { Persona } from "../../../shared/agents/files/persona.ts";
 import type { Team } from "../../../shared/agents/files/team-file.ts";
 import type { SessionCredentials } from "../../../shared/identity/client/identity.ts";
 import { type Agents, agentsOf } from "../../../shared/sdk/agents/agents.ts";
@@ -10,8 +12,8 @@ import type { Output } from "../../core/output/output.ts";
 import { agentSessionOptions } from "../connect.ts";
 import { applyAgents, drainRemoved, reportChange } from "./apply-agents.ts";
 import { applyChannelSettings } from "./channels.ts";
-import { checkChanges } from "./checks.ts";
-import { unreachableError } from "./personas.ts";
+import { type TeamContext, checkChanges } from "./checks.ts";
+import { installedPersona, personaFolder, storePersona, unreachableError } from "./personas.ts";
 import { type WantedAgents, planTeam, teamLabels } from "./plan.ts";
 import { placePersonas, removeUnusedCopies } from "./programs.ts";
 
@@ -33,7 +35,6 @@ export type Reconciliation = {
   readonly isDown: boolean;
 };
 
-/** An application is also applied while its managers start, or take over the agents of a restored space. */
 const MANAGER_WAIT_MS = 120_000;
 
 /** For a team that the operator applies. */
@@ -64,7 +65,8 @@ export async function reconcileAgents(reconciliation: Reconciliation, asTeamActo
   await withSession(connection, async (session) => {
     const agents = agentsOf(session);
     const context = { ...connection, session, agents };
-    const running = await listAll(agents, asTeamActor === undefined ? 0 : MANAGER_WAIT_MS);
+    if (asTeamActor !== undefined && options.dryRun !== true) await waitForManagers(context, wanted.personas);
+    const running = await listAll(agents);
     const ended = team.roles.size === 0 ? [] : (await agents.list({ ended: true })).agents.map(({ name }) => name);
     const changes = planTeam({ ...wanted, usedNames: [...wanted.usedNames, ...ended] }, running);
     await checkChanges(context, changes);
@@ -87,11 +89,21 @@ export async function reconcileAgents(reconciliation: Reconciliation, asTeamActo
   });
 }
 
-async function listAll(agents: Agents, timeoutMs: number): Promise<readonly AgentInfo[]> {
-  const { agents: running, unreachable } = await retry(
-    { until: (listing) => listing.unreachable.length === 0, delay: 1000, timeoutMs },
-    () => agents.list(),
-  );
+async function listAll(agents: Agents): Promise<readonly AgentInfo[]> {
+  const { agents: running, unreachable } = await agents.list();
   if (unreachable.length > 0) throw unreachableError(unreachable);
   return running;
+}
+
+/**
+ * An application is also applied while its managers start, and after a restore. If the restore lacks a manager's files,
+ * another manager takes over its agents, but only once it has their personas.
+ */
+async function waitForManagers({ agents, target }: TeamContext, personas: readonly Persona[]): Promise<void> {
+  const allAnswer = async (): Promise<boolean> => (await agents.list()).unreachable.length === 0;
+  if (await allAnswer()) return;
+  const lacksFile = ({ name }: Persona): boolean => installedPersona(target, name) === undefined;
+  for (const persona of personaFolder(target) === undefined ? [] : personas.filter(lacksFile))
+    await storePersona(agents, target, persona.name, formatPersona(persona));
+  await retry({ until: Boolean, delay: 1000, timeoutMs: MANAGER_WAIT_MS }, allAnswer);
 }
