@@ -1,4 +1,4 @@
-/** The full-size fault test, and the same workload without faults. */
+/** The full-size fault test. `calm.solo.long.test.ts` runs the same workload without faults. */
 import { describe, expect, test } from "vitest";
 import { randomFor } from "../support/random/seeded.ts";
 import { randomFaults } from "./support/faults.ts";
@@ -8,11 +8,6 @@ import { runTrial } from "./support/trial.ts";
 const MINUTE_MS = 60_000;
 
 describe.runIf(canCreateNetwork())("three machines", () => {
-  test("ten minutes without faults have no takeover and no failure", { timeout: 30 * MINUTE_MS }, async () => {
-    const { violations } = await runTrial({ calmMs: 10 * MINUTE_MS });
-    expect(violations).toEqual([]);
-  });
-
   test("A.06 work continues and nothing is lost in 60 seeded faults", { timeout: 180 * MINUTE_MS }, async () => {
     const { violations } = await runTrial({ faults: randomFaults(randomFor("faults"), 60) });
     expect(violations).toEqual([]);
