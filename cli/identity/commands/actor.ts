@@ -2,7 +2,7 @@
 import { type Command, Option } from "commander";
 import { eachPage } from "../../../shared/core/async/each-page.ts";
 import { DERIVED_OWNER_TOKEN } from "../../../shared/core/contract/grammar.ts";
-import { dotForm, principal, checkName } from "../../../shared/core/contract/principals.ts";
+import { dotForm, checkName } from "../../../shared/core/contract/principals.ts";
 import { grantedCapabilities, parseCapability } from "../../../shared/endpoints/contract/wire/capabilities.ts";
 import {
   ActorAnswer,
