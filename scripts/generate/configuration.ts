@@ -116,6 +116,17 @@ const CLI_ENVIRONMENT: readonly (readonly [string, string, string])[] = [
     "provided by the space's token exchange",
     "That client's secret, if its provider requires one.",
   ],
+  ["COTAL_SECRET_FILE", "unset", "For an SDK program: the file that [`fromSecret`](sdk.md#fromsecret) reads."],
+  [
+    "COTAL_TEAM_SECRETS",
+    "`spaces/SPACE/teams/NAME` in the state directory",
+    "Where `cotal team up` stores the secrets of a [team's actors](team-files.md#applications).",
+  ],
+  [
+    "COTAL_TEAM_FILES",
+    "unset",
+    "A volume that the manager mounts at the same path, to which `cotal team up` copies personas and programs. An [application under Compose](../operations/application.md) sets it.",
+  ],
   ["COTAL_WITHOUT", "unset", "Optional services that `cotal up` does not start. Overridden by `--without`."],
   ["COTAL_SLEEP", "unset", "With `off` for `cotal up`, no [space sleeps](local-spaces.md#sleeping-spaces)."],
   ["COTAL_BROKER_WEBSOCKET", "unset", "For `cotal up`: the [WebSocket](../operations/websocket.md) port, or `off`."],

@@ -14,7 +14,10 @@ const AFFECTED: readonly (readonly [source: RegExp, folders: readonly string[]])
   [/^services\/a2a\/|^services\/delivery\/publications\//, ["a2a"]],
   [/^(?:launcher|shared\/local)\//, ["launcher", "spaces"]],
   [/^(?:cli\/)?console\//, ["console", "browser"]],
-  [/^(?:deploy|cli\/deployment|launcher\/container)\/|^(?:Dockerfile|docker-compose\.yml)$/, ["deploy", "container"]],
+  [
+    /^(?:deploy|cli\/deployment|launcher\/container)\/|^(?:Dockerfile|docker-compose\.yml|include\.yml)$/,
+    ["deploy", "container"],
+  ],
   [/^scripts\/build\/(?:loaders\/)?image\.ts$/, ["container"]],
   [/^shared\/(?:core|daemon|sdk)\//, ["cluster"]],
   [/^shared\/(?:sdk|endpoints)\//, ["conformance"]],
