@@ -30,7 +30,7 @@ const GROUPS: Readonly<Record<string, string>> = {
   persona: "add list remove show",
   space: "add inboxes list recreate-streams remove show",
   task: "cancel status",
-  team: "check down up",
+  team: "check down secret up",
 };
 const OTHERS =
   "attach console despawn logs ps spawn " +
