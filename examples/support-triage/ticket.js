@@ -1,6 +1,6 @@
 // The workflow of one ticket. Its input is the customer's text, and its output is the reply.
 async function refund({ order, policy }) {
-  const decision = await checkpoint("approval", `Refund order ${order}?`, { schema: { approved: "boolean" } });
+  const decision = await checkpoint("approval", `Refund order ${order}?`);
   if (!decision.value.approved) return `We cannot refund order ${order}.`;
   const { status } = await cotal.call("com.example.orders", "refund", { order }, { name: "refund" });
   return `Order ${order} is ${status}. ${policy}`;
