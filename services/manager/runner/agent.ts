@@ -24,7 +24,7 @@ import { admit, readInbox } from "./turns/intake.ts";
 import { hasRequestEnded } from "./turns/message-work.ts";
 import { watchParents } from "./turns/parent-checks.ts";
 import { Parents } from "./turns/parents.ts";
-import { createPermissions } from "./turns/permissions.ts";
+import { type Permissions, createPermissions } from "./turns/permissions.ts";
 import { Heading } from "./turns/prompts.ts";
 import { InputQueue } from "./turns/queue.ts";
 import { declineUnreadMessages } from "./turns/retire.ts";
@@ -58,7 +58,10 @@ export async function driveAgent(runner: RunnerContext, child: Child | undefined
       isOwnTool(call, tools.names()) ? { allow: true } : permissions.request(call, thread),
     onThreadClosed: tools.disconnect,
   };
-  const [connected, driver] = await Promise.all([openSession(runner, store), openDriver(runner, child, store, hooks)]);
+  const [connected, driver] = await Promise.all([
+    openSession(runner, store),
+    openDriver(runner, child, store, hooks, permissions.request),
+  ]);
   stopping.throwIfAborted();
 
   const session = rememberChannels(connected, store);
@@ -109,9 +112,10 @@ async function openDriver(
   child: Child | undefined,
   store: Store,
   hooks: AcpHooks,
+  permit: Permissions["request"],
 ): Promise<Driver> {
   const { a2a } = runner.command;
-  if (a2a !== undefined) return (await import("./drivers/a2a/driver.ts")).openA2a(runner, a2a, store);
+  if (a2a !== undefined) return (await import("./drivers/a2a/driver.ts")).openA2a(runner, a2a, store, permit);
   if (child === undefined) return openTerminal(runner);
   return (await import("./drivers/acp.ts")).openAcp(runner, child, store, hooks);
 }

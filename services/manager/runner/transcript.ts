@@ -9,12 +9,15 @@ import { type Redactor, createRedactor } from "./secrets/redact.ts";
 
 export const MAX_FILE_BYTES = 1024 * 1024;
 const MAX_ENTRY_LENGTH = 8192;
+const MAX_ADDED_SECRETS = 32;
 const CONTROL_CHARACTERS = /[^\P{Cc}\n]/gu;
 
 export type Transcript = Redactor & {
   /** The entry is written on the next turn of the event loop. */
   readonly add: (kind: TranscriptEntry["kind"], text: string, tokens?: number) => void;
   readonly flush: () => void;
+  /** Also hides a secret that was obtained later, such as a renewed token. Only the latest ones are remembered. */
+  readonly addSecret: (secret: string) => void;
   /** Removes secrets and control characters from an agent's text, and marks where it cuts a longer one. */
   readonly clean: (text: string, maxLength?: number) => string;
   readonly watch: (listener: (entry: TranscriptEntry) => void, signal: AbortSignal) => void;
@@ -28,7 +31,8 @@ export function openTranscript(dir: string, secrets: readonly string[]): Transcr
   let seq = readTranscript(dir, { limit: 1 })[0]?.seq ?? 0;
   let bytes = statSync(path, { throwIfNoEntry: false })?.size ?? 0;
 
-  const redactor = createRedactor(secrets);
+  const known = [...secrets];
+  const redactor = createRedactor(known);
   const clean: Transcript["clean"] = (text, maxLength = MAX_ENTRY_LENGTH) => {
     const plain = stripVTControlCharacters(text).replaceAll("\t", "  ").replace(CONTROL_CHARACTERS, "");
     // Redact first, because a part of a secret might not be recognised.
@@ -54,6 +58,10 @@ export function openTranscript(dir: string, secrets: readonly string[]): Transcr
       if (pending.push({ seq: (seq += 1), at: Date.now(), kind, text, tokens }) === 1) setImmediate(flush);
     },
     flush,
+    addSecret: (secret) => {
+      if (known.includes(secret)) return;
+      if (known.push(secret) > secrets.length + MAX_ADDED_SECRETS) known.splice(secrets.length, 1);
+    },
     clean,
     ...redactor,
     watch: (listener, signal) => {

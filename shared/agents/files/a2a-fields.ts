@@ -11,15 +11,36 @@ export function httpUrl(text: string, base?: URL): URL | undefined {
   return isHttp && url.username === "" && url.password === "" ? url : undefined;
 }
 
+const Text = z.string().min(1).max(MAX_LENGTH);
+const Url = z
+  .string(URL_HINT)
+  .max(MAX_LENGTH)
+  .refine((text) => httpUrl(text) !== undefined, URL_HINT);
+
+/** `clientId` and `clientSecret` can name the manager's environment variables. */
+const OAuthClientFields = z.strictObject({
+  tokenUrl: Url,
+  clientId: Text,
+  clientSecret: Text,
+  sendSecretIn: z.enum(["header", "body"]).optional(),
+  /** Further parameters of the token request, such as `scope` or `audience`. */
+  parameters: z.record(z.string(), Text).optional(),
+});
+
 export const A2aFields = z
   .object({
     /** The server's address, or that of its agent card. */
-    url: z
-      .string(URL_HINT)
-      .max(MAX_LENGTH)
-      .refine((text) => httpUrl(text) !== undefined, URL_HINT),
+    url: Url,
     /** Their values can name the manager's environment variables, as in `Bearer ${TOKEN}`. */
     headers: z.record(z.string().regex(/^[\w-]{1,128}$/, "expected the name of a header"), z.string().max(MAX_LENGTH)),
+    /** A file with a bearer token, which is read again for each call. */
+    bearerTokenFile: Text.startsWith("/", "expected an absolute path"),
+    /** Gets bearer tokens with OAuth's client credentials grant. */
+    oauthClient: OAuthClientFields,
+    /** Who decides on a tool call for which the server asks for confirmation. Default: `owner`. */
+    confirmations: z.enum(["owner", "sender"]),
+    /** Where the data parts of a request's answer go. Default: `text`. */
+    dataParts: z.enum(["text", "value"]),
   })
   .partial();
 export type A2aFields = z.infer<typeof A2aFields>;

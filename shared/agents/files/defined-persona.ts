@@ -6,6 +6,8 @@ const FILE_ONLY_FIELDS = [
   "command",
   "env",
   "headers",
+  "bearerTokenFile",
+  "oauthClient",
   "launchOptions",
   "mcpServers",
   "capabilities",
@@ -36,6 +38,7 @@ function withoutFileOnlyFields(parsed: ParsedPersona, file: string): ParsedPerso
   const { persona } = parsed;
   const forbidden: string[] = FILE_ONLY_FIELDS.filter((field) => persona[field] !== undefined);
   if (persona.permissions === "allow") forbidden.push("permissions: allow");
+  if (persona.confirmations === "sender") forbidden.push("confirmations: sender");
   if (persona.permissionRules?.some(({ decision }) => decision === "allow") === true) {
     forbidden.push("permissionRules that allow");
   }

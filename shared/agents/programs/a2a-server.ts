@@ -1,16 +1,18 @@
 /** Which A2A server a persona names, and which addresses its agent may call. */
 import { ErrorCode, notExecuted } from "../../core/contract/errors.ts";
-import { httpUrl } from "../files/a2a-fields.ts";
+import { type A2aFields, httpUrl } from "../files/a2a-fields.ts";
 import { expandVariables } from "../files/mcp-servers.ts";
 import type { Persona } from "../files/persona.ts";
 
 export const ORIGINS_VARIABLE = "COTAL_MANAGER_A2A_ORIGINS";
 
-export type A2aServer = {
+export type OAuthClient = NonNullable<A2aFields["oauthClient"]>;
+
+export type A2aServer = Pick<A2aFields, "bearerTokenFile" | "oauthClient" | "confirmations" | "dataParts"> & {
   readonly url: string;
   /** Sent only to the origin of `url`. */
   readonly headers: Readonly<Record<string, string>>;
-  /** The values of the variables in `headers`. */
+  /** The values of the variables in `headers`, and the OAuth client's secret. */
   readonly secrets: readonly string[];
   /** The only origins that a card, a redirect or a file part can lead to. */
   readonly origins: readonly string[];
@@ -43,14 +45,40 @@ export function a2aServerOf(persona: Persona, env: NodeJS.ProcessEnv): A2aServer
     const value = env[variable]?.trim() || fallback;
     if (value === undefined)
       throw refusal(`${variable} is not set in the manager's environment`, "set it and restart the space");
+    return value;
+  };
+  const secretOf = (variable: string, fallback?: string): string => {
+    const value = valueOf(variable, fallback);
     secrets.push(value);
     return value;
   };
   const headers = Object.entries(persona.headers ?? {}).map(([name, template]) => {
-    const value = expandVariables(template, valueOf);
+    const value = expandVariables(template, secretOf);
     // The error of `fetch` would quote the value.
     if (!HEADER_VALUE.test(value)) throw refusal(`the header ${name} has an invalid character`, "use printable ASCII");
     return [name, value] as const;
   });
-  return { url: url.href, headers: Object.fromEntries(headers), secrets, origins: [url.origin, ...allowed] };
+
+  const { bearerTokenFile, confirmations, dataParts } = persona;
+  const authorization = headers.find(([name]) => name.toLowerCase() === "authorization");
+  if ([authorization, bearerTokenFile, persona.oauthClient].filter(Boolean).length > 1) {
+    const next = "keep one of bearerTokenFile, oauthClient and the header Authorization";
+    throw refusal("it has more than one credential", next);
+  }
+  const oauthClient = persona.oauthClient && {
+    ...persona.oauthClient,
+    clientId: expandVariables(persona.oauthClient.clientId, valueOf),
+    clientSecret: expandVariables(persona.oauthClient.clientSecret, valueOf),
+  };
+  if (oauthClient !== undefined) secrets.push(oauthClient.clientSecret);
+  return {
+    url: url.href,
+    headers: Object.fromEntries(headers),
+    secrets,
+    origins: [url.origin, ...allowed],
+    bearerTokenFile,
+    oauthClient,
+    confirmations,
+    dataParts,
+  };
 }

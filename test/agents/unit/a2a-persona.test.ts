@@ -25,6 +25,21 @@ test("only a file can have headers, whose variables must be set", () => {
   expect(() => parseDefinedPersona(textOf(...A2A, HEADERS), "a.md")).toThrow("may set headers");
 });
 
+test("only a file can name a source of tokens, and only one", () => {
+  const file = "bearerTokenFile: /run/token";
+  const client = 'oauthClient: {tokenUrl: "https://login/token", clientId: cotal, clientSecret: "${TOKEN}"}';
+  const launch = (...fields: string[]) =>
+    checkLaunch(parsePersona(textOf(...A2A, ...fields), "a.md").persona, ".", { TOKEN: "abc" }).a2a;
+  expect(launch(file).bearerTokenFile).toBe("/run/token");
+  expect(launch(client)).toMatchObject({ oauthClient: { clientSecret: "abc" }, secrets: ["abc"] });
+  expect(() => launch(file, client)).toThrow("more than one credential");
+  expect(() => launch(file, HEADERS)).toThrow("more than one credential");
+  expect(() => launch("bearerTokenFile: token")).toThrow("absolute path");
+  for (const field of [file, client, "confirmations: sender"])
+    for (const parse of [parseDefinedPersona, parseStoredPersona])
+      expect(() => parse(textOf(...A2A, field), "a.md")).toThrow(`may set ${field.split(":")[0]}`);
+});
+
 test.each([
   [["agent: a2a"], "needs a url"],
   [["agent: a2a", "url: localhost:9000"], "expected an address"],

@@ -1,6 +1,7 @@
 /** What the turn scheduler needs from an ACP, A2A or terminal agent. */
 import type { AgentActivity } from "../../../../shared/agents/contract/activity.ts";
 import type { AgentQuestion } from "../../../../shared/agents/contract/questions.ts";
+import type { Json } from "../../../../shared/core/contract/canonical.ts";
 import type { FileToSend } from "../../../../shared/messaging/client/requests/types.ts";
 import type { ReceivedMessage } from "../../../../shared/messaging/client/requests/work.ts";
 import type { PresenceCondition, RosterSkill } from "../../../../shared/messaging/contract/presence.ts";
@@ -66,6 +67,8 @@ export type OutputListener = {
   readonly endPassage: () => void;
   /** Absent if the answer cannot have files. */
   readonly file?: ((file: FileToSend) => void) | undefined;
+  /** Absent if the answer cannot have data beside its text. */
+  readonly value?: ((value: Json) => void) | undefined;
 };
 
 /** What a turn is for, without the runner's headings and instructions. */
@@ -76,7 +79,8 @@ export type PlainMessage = {
   /** Set for a tracked request. */
   readonly request?: ReceivedMessage | undefined;
   readonly text: string;
-  readonly files: readonly AttachedFile[];
+  /** `mediaType` is what the sender has declared. */
+  readonly files: readonly (AttachedFile & { readonly mediaType?: string | undefined })[];
   readonly schema?: Readonly<Record<string, string>> | undefined;
   /** Why the previous answer did not match the schema. */
   readonly lastAttempt?: string | undefined;

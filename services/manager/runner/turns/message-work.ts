@@ -8,7 +8,7 @@ import { isOpenState } from "../../../../shared/messaging/contract/requests.ts";
 import type { Session } from "../../../../shared/sdk/session/types.ts";
 import type { RunnerContext } from "../context.ts";
 import type { AttachedFile } from "../control/protocol.ts";
-import type { OutputListener } from "../drivers/driver.ts";
+import type { OutputListener, PlainMessage } from "../drivers/driver.ts";
 import { withFields } from "./prompts.ts";
 import { downloadFiles } from "./received-files.ts";
 import type { Input } from "./store.ts";
@@ -82,6 +82,10 @@ export class MessageWork {
     return this.#work?.signal.aborted === true ? toCotalError(this.#work.signal.reason).message : undefined;
   }
 
+  get filesWithTypes(): PlainMessage["files"] {
+    return this.files.map((file, index) => ({ ...file, mediaType: this.#input.files?.[index]?.mediaType }));
+  }
+
   /** The message's lines for the prompt. */
   lines(): string[] {
     const attachedFiles = this.files.length === 0 ? undefined : this.files;
@@ -100,6 +104,7 @@ export class MessageWork {
       },
       endPassage: () => void (this.#isInPassage = false),
       file: this.answer?.files.add,
+      value: this.answer?.setValue,
     };
   }
 

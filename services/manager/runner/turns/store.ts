@@ -112,8 +112,19 @@ export type Usage = [expiresAt: number, amount: number][];
 /** A message for an A2A server, and the task that it has started. `key` is its input's. */
 export type SentMessage = {
   readonly key: string;
-  readonly messageId: string;
+  messageId: string;
   sends: number;
+  /** Set if the message is for a task that waited for input. It describes that task as it was before. */
+  continues?:
+    | {
+        readonly taskId: string;
+        readonly questionId: string;
+        /** The digests of its artifacts. */
+        readonly artifacts: readonly string[];
+        /** Set if the message is the decision on a tool call, which the input's own task asked for. */
+        readonly isDecision?: boolean;
+      }
+    | undefined;
   taskId?: string | undefined;
   isNewConversation?: boolean;
   /** Set for a tracked request. */

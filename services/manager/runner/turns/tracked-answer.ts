@@ -37,6 +37,7 @@ export class TrackedAnswer {
   readonly #tracked: TrackedRequest;
   /** Set if a later turn continues the request, and will send the files. */
   #continues = false;
+  #value: Json | undefined;
 
   constructor(context: Context, request: Request, tracked: TrackedRequest) {
     this.#context = context;
@@ -44,6 +45,11 @@ export class TrackedAnswer {
     this.#tracked = tracked;
     this.files = new AnswerFiles(context, request);
   }
+
+  /** Adds data to an answer that has no schema. */
+  readonly setValue = (value: Json): void => {
+    this.#value = value;
+  };
 
   promptFields(): object {
     const { schema, mismatches } = this.#tracked;
@@ -82,7 +88,8 @@ export class TrackedAnswer {
     }
     if (isTruncated) return TOO_LONG;
     const { schema } = this.#tracked;
-    if (schema === undefined) return { state: "answered", text };
+    if (schema === undefined)
+      return { state: "answered", text, ...(this.#value !== undefined && { value: this.#value }) };
 
     const found = answerInText(text, schema);
     if (found.status === "answered") return { state: "answered", text: "", value: found.value };

@@ -325,7 +325,7 @@ export class Turn {
     const allLines = this.inputs.flatMap(({ key, lines }) =>
       key === this.key ? (this.#message?.lines() ?? lines) : lines,
     );
-    const files = this.#message?.files ?? workflows.filesOf(this.key);
+    const files = this.#message?.filesWithTypes ?? workflows.filesOf(this.key);
     const request = this.request?.tracked && { id: this.request.id, from: { id: this.request.from } };
     const message = { ...plainMessageOf(allLines), key: this.key, files, request };
     const result = this.#driver.prompt(text, message, this.#message?.listener);

@@ -32,7 +32,7 @@ export async function cancelTask(
   { context, store, connection, describe }: Dependencies,
   sent: SentMessage,
 ): Promise<void> {
-  const { taskId: id } = sent;
+  const id = sent.taskId ?? sent.continues?.taskId;
   const client = connection.connected?.client;
   if (id === undefined || client === undefined) return;
   const isRetry = sent.task === "unneeded";

@@ -1,29 +1,18 @@
 /** Reads an A2A server's card at intervals, to learn how to call the server and whether it is up. */
-import { AGENT_CARD_PATH, type AgentCard } from "@a2a-js/sdk";
-import {
-  type Client,
-  ClientFactory,
-  DefaultAgentCardResolver,
-  JsonRpcTransportFactory,
-  RestTransportFactory,
-} from "@a2a-js/sdk/client";
+import { AGENT_CARD_PATH } from "@a2a-js/sdk";
+import { DefaultAgentCardResolver } from "@a2a-js/sdk/client";
 import { z } from "zod";
-import { httpUrl } from "../../../../../shared/agents/files/a2a-fields.ts";
 import type { A2aServer } from "../../../../../shared/agents/programs/a2a-server.ts";
 import { pollInterval } from "../../../../../shared/core/async/timings.ts";
 import { keepStart } from "../../../../../shared/core/contract/shorten.ts";
 import type { RemoteHealth } from "../driver.ts";
-import { isAllowed, notAllowed, restrictedFetch } from "./http.ts";
-
-export type Connected = { readonly client: Client; readonly canStream: boolean };
+import { type TokenSource, restrictedFetch } from "./http.ts";
+import { type Connected, connectTo, legacyCompat } from "./interfaces.ts";
 
 const CARD_TIMEOUT_MS = 10_000;
 const CHECK_MS = { whileUp: pollInterval(30_000), whileDown: pollInterval(2000) };
 /** The skills are part of every presence heartbeat. */
 const SKILL_LIMITS = { count: 16, name: 80, description: 200 };
-const legacyCompat = { enabled: true };
-/** A server often calls itself by such a name, which is wrong from another container or behind a proxy. */
-const OWN_HOSTS = new Set(["localhost", "127.0.0.1", "0.0.0.0", "[::1]", "[::]"]);
 
 /** The SDK does not validate a card. */
 const UsedFields = z.object({
@@ -40,13 +29,15 @@ export class ServerConnection {
   onChange: () => void = () => undefined;
 
   readonly #describe: (error: unknown) => string;
+  /** The card that `connected` was made from, as JSON. */
+  #card: string | undefined;
   #timer: NodeJS.Timeout | undefined;
   #checking: Promise<void> | undefined;
 
   /** `describe` makes an error safe to show. */
-  constructor(server: A2aServer, describe: (error: unknown) => string) {
+  constructor(server: A2aServer, describe: (error: unknown) => string, tokens: TokenSource | undefined) {
     this.server = server;
-    this.fetch = restrictedFetch(server);
+    this.fetch = restrictedFetch(server, tokens);
     this.#describe = describe;
   }
 
@@ -79,12 +70,11 @@ export class ServerConnection {
     const used = UsedFields.safeParse(card).data;
     if (used === undefined) throw new Error("its agent card is invalid");
 
-    const options = { fetchImpl: this.fetch, legacyCompat };
-    const factory = new ClientFactory({
-      transports: [new JsonRpcTransportFactory(options), new RestTransportFactory(options)],
-    });
-    const client = await factory.createFromAgentCard({ ...card, supportedInterfaces: this.#usableInterfaces(card) });
-    this.connected = { client, canStream: card.capabilities?.streaming === true };
+    // Connecting can send probes, so it is repeated only if the server may have changed.
+    const cardText = JSON.stringify(card);
+    if (cardText !== this.#card || this.health.outage !== undefined)
+      this.connected = await connectTo(this.server, card, this.fetch);
+    this.#card = cardText;
     return used.skills.slice(0, SKILL_LIMITS.count).map(({ id, name, description }) => ({
       id: keepStart(id.toWellFormed(), SKILL_LIMITS.name),
       name: keepStart(name.toWellFormed(), SKILL_LIMITS.name, "…"),
@@ -96,18 +86,5 @@ export class ServerConnection {
     const url = new URL(this.server.url);
     if (!url.pathname.endsWith(".json")) url.pathname = `${url.pathname.replace(/\/$/, "")}/${AGENT_CARD_PATH}`;
     return url.href;
-  }
-
-  #usableInterfaces({ supportedInterfaces }: AgentCard): AgentCard["supportedInterfaces"] {
-    const own = new URL(this.server.url);
-    const usable = supportedInterfaces.flatMap((offered) => {
-      const named = httpUrl(offered.url, own);
-      const meansOwn =
-        named !== undefined && OWN_HOSTS.has(named.hostname) && !this.server.origins.includes(named.origin);
-      const url = meansOwn ? new URL(own.origin + named.pathname + named.search) : named;
-      return isAllowed(this.server, url) ? { ...offered, url: url.href } : [];
-    });
-    if (usable.length === 0) throw notAllowed(httpUrl(supportedInterfaces[0]?.url ?? ""));
-    return usable;
   }
 }

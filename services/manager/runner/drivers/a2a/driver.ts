@@ -1,26 +1,27 @@
 /** Drives an agent that is an A2A server. Each of its conversations is one of that server's contexts. */
-import { TaskState } from "@a2a-js/sdk";
-import { type AgentQuestion, QUESTION_LIMITS } from "../../../../../shared/agents/contract/questions.ts";
+import type { AgentQuestion } from "../../../../../shared/agents/contract/questions.ts";
 import type { A2aServer } from "../../../../../shared/agents/programs/a2a-server.ts";
 import { pause } from "../../../../../shared/core/async/wait.ts";
-import { keepEnd } from "../../../../../shared/core/contract/shorten.ts";
 import type { RunnerContext } from "../../context.ts";
 import { fitAnswer, isTooLong } from "../../long-text.ts";
+import type { Permissions } from "../../turns/permissions.ts";
 import type { ConversationState, SentMessage, Store } from "../../turns/store.ts";
 import { recallThread } from "../../turns/threads.ts";
 import type { Driver, OutputListener, PlainMessage, PromptResult } from "../driver.ts";
 import { cancelAbandonedTasks, cancelTask } from "./cancellations.ts";
+import { type Confirmation, toolCallOf } from "./confirmations.ts";
 import { ServerConnection } from "./connection.ts";
 import { ServerOutage } from "./http.ts";
-import { answerText, deliverFiles } from "./parts.ts";
-import { textIn } from "./task-view.ts";
+import { assertNotFailed, resultOf } from "./result.ts";
 import { RemoteTask } from "./task.ts";
+import { tokenSourceOf } from "./tokens.ts";
 
 type Shared = {
   readonly context: RunnerContext;
   readonly store: Store;
   readonly connection: ServerConnection;
   readonly describe: (error: unknown) => string;
+  readonly permit: Permissions["request"];
   /** The messages whose tasks have ended in this runner. They stay stored, in case it dies before it has replied. */
   readonly ended: WeakSet<SentMessage>;
   readonly followed: WeakSet<SentMessage>;
@@ -28,20 +29,18 @@ type Shared = {
 
 const MAX_ERROR_LENGTH = 400;
 const START_POLL_MS = 200;
-const FAILURES: Partial<Record<TaskState, string>> = {
-  [TaskState.TASK_STATE_FAILED]: "its task failed",
-  [TaskState.TASK_STATE_REJECTED]: "it rejected the task",
-  [TaskState.TASK_STATE_CANCELED]: "its task was cancelled",
-  [TaskState.TASK_STATE_AUTH_REQUIRED]: "its task needs an authorisation, which Cotal cannot give",
-  [TaskState.UNRECOGNIZED]: "its task has an unknown state",
-};
 
 /** Waits only for a server that the runner has started. Any other may be down for long, and requests then wait. */
-export async function openA2a(context: RunnerContext, server: A2aServer, store: Store): Promise<Driver> {
+export async function openA2a(
+  context: RunnerContext,
+  server: A2aServer,
+  store: Store,
+  permit: Permissions["request"],
+): Promise<Driver> {
   const { launch, stopping, transcript } = context;
   const describe = (error: unknown): string =>
     transcript.clean(error instanceof Error ? error.message : String(error), MAX_ERROR_LENGTH).replace(/\s+/g, " ");
-  const connection = new ServerConnection(server, describe);
+  const connection = new ServerConnection(server, describe, tokenSourceOf(server, transcript.addSecret));
   await connection.check();
   while (launch.persona.command !== undefined && connection.connected === undefined && !stopping.aborted) {
     await pause(START_POLL_MS, stopping);
@@ -49,13 +48,21 @@ export async function openA2a(context: RunnerContext, server: A2aServer, store: 
   }
   if (launch.fresh === true) store.state.remote = store.state.threads = undefined;
 
-  const shared: Shared = { context, store, connection, describe, ended: new WeakSet(), followed: new WeakSet() };
+  const shared: Shared = {
+    context,
+    store,
+    connection,
+    describe,
+    permit,
+    ended: new WeakSet(),
+    followed: new WeakSet(),
+  };
   return {
     ...driveConversation(shared, store.state),
     // A server that the runner has started would lose its conversations.
     canReopen: () => launch.persona.command === undefined,
     forThread: (thread) => ({
-      driver: driveConversation(shared, recallThread(store, thread)),
+      driver: driveConversation(shared, recallThread(store, thread), thread),
       release: () => undefined,
     }),
     watchRequests: (hasEnded) => cancelAbandonedTasks(shared, hasEnded),
@@ -66,36 +73,45 @@ export async function openA2a(context: RunnerContext, server: A2aServer, store: 
   };
 }
 
-function driveConversation(shared: Shared, memory: ConversationState): Driver {
-  const { context, store, connection, describe, ended, followed } = shared;
+function driveConversation(shared: Shared, memory: ConversationState, thread?: string): Driver {
+  const { context, store, connection, describe, permit, ended, followed } = shared;
   const { transcript } = context;
   let running = new AbortController();
   let updates = 0;
   let takeQuestions: (questions: readonly AgentQuestion[]) => boolean = () => false;
 
-  const resultOf = async (
-    { view, sent }: RemoteTask,
+  const askOwner = async (confirmation: Confirmation): Promise<boolean> =>
+    (await permit(toolCallOf(confirmation), thread)).allow === true;
+  const conclude = async (
+    task: RemoteTask,
     message: PlainMessage,
     listener?: OutputListener,
   ): Promise<PromptResult> => {
-    const failure = FAILURES[view.state];
-    const remark = textIn(view.statusMessage?.parts);
-    if (failure !== undefined) throw new Error(remark === "" ? failure : `${failure}: ${remark}`);
-    memory.remote = { contextId: view.contextId, taskId: sent.taskId };
-
-    const omissions = await deliverFiles(connection, view.answer.flat(), listener?.file, running.signal);
-    let text = [answerText(view.answer, message.schema !== undefined), ...omissions].join("\n").trim();
-    if (view.state === TaskState.TASK_STATE_INPUT_REQUIRED) {
-      text = (text.includes(remark.trim()) ? text : `${text}\n\n${remark}`) || "The agent needs more input.";
-      takeQuestions([{ text: keepEnd(text, QUESTION_LIMITS.text - 1, "…"), choices: [] }]);
-    }
+    assertNotFailed(task, connection);
+    memory.remote = { contextId: task.view.contextId, taskId: task.sent.taskId };
+    const { text, question } = await resultOf(task, connection, { message, listener, signal: running.signal });
+    if (question !== undefined) takeQuestions([question]);
     transcript.add("text", fitAnswer(text));
     return {
       ended: "normally",
       text: fitAnswer(text),
       isTruncated: isTooLong(text),
-      isNewConversation: sent.isNewConversation === true,
+      isNewConversation: task.sent.isNewConversation === true,
     };
+  };
+  /** For a turn that has failed or was cancelled. A task whose continuation was refused can still be answered. */
+  const abandon = async ({ view, sent }: RemoteTask, isCancelled: boolean): Promise<void> => {
+    const mayBeRunning = (view.isOpen || view.needsInput) && (isCancelled || sent.taskId !== undefined);
+    if (mayBeRunning && sent.task !== undefined) await cancelTask(shared, sent);
+    else sent.task = undefined;
+  };
+  const cancelOnceKnown = async (task: RemoteTask, work: Promise<void>): Promise<void> => {
+    transcript.add("runner", "Its task will be cancelled as soon as the server names it");
+    await work.catch(() => undefined);
+    if (task.view.isOpen && task.sent.taskId === undefined)
+      transcript.add("runner", "Its task may still be running: the server never named it");
+    await abandon(task, true);
+    followed.delete(task.sent);
   };
   const send = async (message: PlainMessage, listener?: OutputListener): Promise<PromptResult> => {
     const { connected } = connection;
@@ -110,16 +126,30 @@ function driveConversation(shared: Shared, memory: ConversationState): Driver {
       store,
       memory,
       message,
-      listener,
+      listener: {
+        text: (text) => void (signal.aborted || listener?.text(text)),
+        endPassage: () => listener?.endPassage(),
+      },
       signal,
       onUpdate: () => (updates += 1),
+      confirm: connection.server.confirmations === "sender" ? undefined : askOwner,
     });
     followed.add(task.sent);
+    const work = task.run();
+    // A cancelled turn does not wait for a server that has yet to name its task.
+    const isUnnamed = new Promise<true>((resolve) => {
+      signal.addEventListener("abort", () => void (task.awaitsId && resolve(true)));
+    });
+    let isLeftRunning = false;
     try {
-      await task.run();
-      task.sent.task = undefined;
+      isLeftRunning = await Promise.race([work.then(() => false), isUnnamed]);
       ended.add(task.sent);
-      return await resultOf(task, message, listener);
+      if (isLeftRunning) {
+        void cancelOnceKnown(task, work);
+        return { ended: "with-error", message: "the turn was cancelled before the A2A server replied" };
+      }
+      task.sent.task = undefined;
+      return await conclude(task, message, listener);
     } catch (error) {
       const failure = { ended: "with-error", message: `the A2A server gave no answer: ${describe(error)}` } as const;
       if (error instanceof ServerOutage && !signal.aborted) {
@@ -127,12 +157,10 @@ function driveConversation(shared: Shared, memory: ConversationState): Driver {
         return { ...failure, outage: error.condition };
       }
       ended.add(task.sent);
-      if (task.view.isOpen) await cancelTask(shared, task.sent);
+      await abandon(task, signal.aborted);
       return failure;
     } finally {
-      followed.delete(task.sent);
-      // Closes a stream that the server has left open.
-      running.abort();
+      if (!isLeftRunning) followed.delete(task.sent);
     }
   };
   return {

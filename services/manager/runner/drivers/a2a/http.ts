@@ -3,7 +3,7 @@
  *
  * Invariants
  * 1. Every address is checked against the allowed origins, also after a redirect.
- * 2. The persona's headers go only to the origin of its `url`.
+ * 2. The persona's headers and its token go only to the origin of its `url`.
  * 3. No reply is read beyond `MAX_REPLY_BYTES`.
  */
 import { httpUrl } from "../../../../../shared/agents/files/a2a-fields.ts";
@@ -27,6 +27,9 @@ export class ServerOutage extends Error {
   }
 }
 
+/** Returns the current token. `refused` is one that the server has just answered with 401. */
+export type TokenSource = (refused?: string) => Promise<string>;
+
 /** The server has exceeded a limit. Reading the same reply in another way would not help. */
 export class LimitExceeded extends Error {}
 
@@ -37,6 +40,8 @@ const OUTAGES: Readonly<Record<number, ConditionCode>> = {
   503: "server",
   504: "server",
 };
+/** A proxy gives these also if it has passed the request on. */
+const GATEWAY_ERRORS = new Set([502, 504]);
 /** Errors that occur only after the connection was made. */
 const BROKEN_CONNECTION = new Set(["ECONNRESET", "EPIPE", "UND_ERR_SOCKET"]);
 
@@ -48,16 +53,31 @@ export const notAllowed = (url: URL | undefined): Error =>
     url === undefined ? "it names an invalid address" : `it names ${url.origin}, which is not in ${ORIGINS_VARIABLE}`,
   );
 
-export function restrictedFetch(server: A2aServer): typeof fetch {
+/** Whether the connection broke while a reply was being read. */
+export const isBrokenReply = (error: unknown): boolean => error instanceof TypeError && error.message === "terminated";
+
+export function restrictedFetch(server: A2aServer, tokens: TokenSource | undefined): typeof fetch {
   const ownOrigin = new URL(server.url).origin;
+  const sendOnce = (url: URL, init: RequestInit, token?: string): Promise<Response> => {
+    const headers = new Headers(init.headers);
+    if (url.origin === ownOrigin) for (const [name, value] of Object.entries(server.headers)) headers.set(name, value);
+    if (token !== undefined) headers.set("authorization", `Bearer ${token}`);
+    return fetch(url, { ...init, headers, redirect: "manual" }).catch(throwNetworkError);
+  };
+  const send = async (url: URL, init: RequestInit): Promise<Response> => {
+    if (tokens === undefined || url.origin !== ownOrigin) return sendOnce(url, init);
+    const token = await tokens();
+    const response = await sendOnce(url, init, token);
+    if (response.status !== 401) return response;
+    await response.body?.cancel();
+    const renewed = await tokens(token);
+    return renewed === token ? response : sendOnce(url, init, renewed);
+  };
   return async (input, init = {}) => {
     let url = httpUrl(input instanceof Request ? input.url : input.toString());
     for (let redirects = 0; redirects <= MAX_REDIRECTS; redirects += 1) {
       if (!isAllowed(server, url)) throw notAllowed(url);
-      const headers = new Headers(init.headers);
-      if (url.origin === ownOrigin)
-        for (const [name, value] of Object.entries(server.headers)) headers.set(name, value);
-      const response: Response = await fetch(url, { ...init, headers, redirect: "manual" }).catch(throwNetworkError);
+      const response: Response = await send(url, init);
 
       const { status } = response;
       const [outage, location] = [
@@ -66,7 +86,8 @@ export function restrictedFetch(server: A2aServer): typeof fetch {
       ];
       if (outage === undefined && location === null) return withSizeLimit(response);
       await response.body?.cancel();
-      if (outage !== undefined) throw new ServerOutage(`it answers with HTTP ${status}`, outage, status === 504);
+      if (outage !== undefined)
+        throw new ServerOutage(`it answers with HTTP ${status}`, outage, GATEWAY_ERRORS.has(status));
       url = httpUrl(location ?? "", url);
     }
     throw new Error(`it redirects more than ${MAX_REDIRECTS} times`);
@@ -79,7 +100,9 @@ function throwNetworkError(error: unknown): never {
   const code = systemCode(error.cause) ?? error.cause.message;
   if (code === "UND_ERR_HEADERS_TIMEOUT") throw new Error("it sent no reply for five minutes");
   if (error.cause.name === "HTTPParserError") throw new Error("its reply is not HTTP");
-  throw new ServerOutage(`the connection failed (${code})`, "server", BROKEN_CONNECTION.has(code));
+  const { syscall } = error.cause as NodeJS.ErrnoException;
+  const wasConnected = BROKEN_CONNECTION.has(code) || syscall === "read" || syscall === "write";
+  throw new ServerOutage(`the connection failed (${code})`, "server", wasConnected);
 }
 
 function withSizeLimit(response: Response): Response {

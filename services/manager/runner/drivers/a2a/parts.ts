@@ -7,17 +7,11 @@ import { mediaTypeOf } from "../../../../../shared/messaging/client/files/names.
 import type { OutputListener, PlainMessage } from "../driver.ts";
 import type { ServerConnection } from "./connection.ts";
 import { LimitExceeded, MAX_REPLY_BYTES, isAllowed } from "./http.ts";
-import { textIn } from "./task-view.ts";
+import { partOf, textIn } from "./task-view.ts";
 
 /** Files are sent inside the JSON of the request. */
 const MAX_SENT_BYTES = 20 * 2 ** 20;
-
-const partOf = (content: Part["content"], filename = "", mediaType = ""): Part => ({
-  content,
-  filename,
-  mediaType,
-  metadata: undefined,
-});
+const UNKNOWN_TYPE = "application/octet-stream";
 
 export async function partsOf({ text, schema, lastAttempt, files }: PlainMessage): Promise<Part[]> {
   // A2A has no field for a schema, and an unchanged agent passes only text to its model.
@@ -30,12 +24,12 @@ export async function partsOf({ text, schema, lastAttempt, files }: PlainMessage
   ];
   const parts = [partOf({ $case: "text", value: paragraphs.join("\n\n") })];
   let bytes = 0;
-  for (const { name, path } of files) {
+  for (const { name, path, mediaType, imageType } of files) {
     bytes += (await stat(path)).size;
     if (bytes > MAX_SENT_BYTES) throw new LimitExceeded(`the files for it are over ${MAX_SENT_BYTES / 2 ** 20} MiB`);
-    parts.push(
-      partOf({ $case: "raw", value: await readFile(path) }, name, mediaTypeOf(name) ?? "application/octet-stream"),
-    );
+    const declared = mediaType === UNKNOWN_TYPE ? undefined : mediaType;
+    const type = declared || (mediaTypeOf(name) ?? imageType ?? UNKNOWN_TYPE);
+    parts.push(partOf({ $case: "raw", value: await readFile(path) }, name, type));
   }
   return parts;
 }
@@ -56,13 +50,14 @@ export async function deliverFiles(
 ): Promise<string[]> {
   const remarks: string[] = [];
   let bytes = 0;
-  const download = async (url: string): Promise<Buffer> => {
+  const download = async (url: string): Promise<{ file: Buffer; servedAs?: string | undefined }> => {
     // The file's host may be another than the agent's server, so its failure is no outage of that server.
     const response = await fetch(url, { signal }).catch((error: Error) => {
       throw new Error(`its file cannot be fetched: ${error.message}`);
     });
     if (!response.ok) throw new Error(`its file cannot be fetched: HTTP ${response.status}`);
-    return Buffer.from(await response.arrayBuffer());
+    const servedAs = response.headers.get("content-type")?.split(";")[0];
+    return { file: Buffer.from(await response.arrayBuffer()), servedAs };
   };
   for (const { content, filename, mediaType } of parts) {
     if (content?.$case !== "raw" && content?.$case !== "url") continue;
@@ -73,10 +68,11 @@ export async function deliverFiles(
     } else if (addFile === undefined) {
       remarks.push(`[The file ${name} is left out, because only a request can return files.]`);
     } else {
-      const file = content.$case === "raw" ? content.value : await download(content.value);
+      const { file, servedAs } =
+        content.$case === "raw" ? { file: content.value, servedAs: undefined } : await download(content.value);
       bytes += file.length;
       if (bytes > MAX_REPLY_BYTES) throw new LimitExceeded(`its files are over ${MAX_REPLY_BYTES / 2 ** 20} MiB`);
-      addFile({ name, content: file, mediaType: mediaType || undefined });
+      addFile({ name, content: file, mediaType: mediaType || (mediaTypeOf(name) ?? servedAs) });
     }
   }
   return remarks;

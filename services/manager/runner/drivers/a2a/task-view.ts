@@ -1,9 +1,16 @@
-/** Builds the current state of a remote task from its events, and streams its text. */
+/**
+ * Builds the current state of a remote task from its events, and streams its text.
+ *
+ * Invariant: thoughts and tool traffic are removed as they arrive. Only `statusMessage` still has them.
+ */
 import { type Message, type Part, Role, type StreamResponse, type TaskStatus, TaskState } from "@a2a-js/sdk";
 import type { OutputListener } from "../driver.ts";
+import { artifactDigest } from "./artifact-digest.ts";
 import { LimitExceeded } from "./http.ts";
+import { isToolTraffic, publicParts, publicPartsOf } from "./private-parts.ts";
 
 export type TaskEvent = NonNullable<StreamResponse["payload"]>;
+export type TextListener = Pick<OutputListener, "text" | "endPassage">;
 
 const MAX_EVENTS = 100_000;
 const MAX_ARTIFACTS = 256;
@@ -12,10 +19,19 @@ const OPEN_STATES = new Set([
   TaskState.TASK_STATE_SUBMITTED,
   TaskState.TASK_STATE_WORKING,
 ]);
+const SENTENCE_END = /[.!?…]$/;
+const SENTENCE_START = /^\p{Lu}\S* /u;
 
 /** A streamed text is split into parts at any point, so nothing is put between them. */
 export const textIn = (parts: readonly Part[] = []): string =>
   parts.map(({ content }) => (content?.$case === "text" ? content.value : "")).join("");
+
+export const partOf = (content: Part["content"], filename = "", mediaType = ""): Part => ({
+  content,
+  filename,
+  mediaType,
+  metadata: undefined,
+});
 
 export class TaskView {
   taskId = "";
@@ -23,27 +39,41 @@ export class TaskView {
   state = TaskState.TASK_STATE_UNSPECIFIED;
   /** The message of the latest status, such as a question or the reason for a failure. */
   statusMessage: Message | undefined;
+  /** The agent's latest message that belongs to no status. */
+  lastMessage: Part[] = [];
 
-  readonly #listener: OutputListener | undefined;
+  readonly #listener: TextListener;
+  readonly #earlierArtifacts: ReadonlySet<string>;
   readonly #artifacts = new Map<string, Part[]>();
-  #lastMessage: Message | undefined;
+  /** The messages of `working` statuses since the last tool call. */
+  #progress: Part[] = [];
+  #lastMessageId: string | undefined;
   #events = 0;
   #shown = "";
 
-  constructor(listener: OutputListener | undefined) {
+  /** `earlierArtifacts` has the digests of those that the task had before it was continued. They are left out. */
+  constructor(listener: TextListener, earlierArtifacts: readonly string[] = []) {
     this.#listener = listener;
+    this.#earlierArtifacts = new Set(earlierArtifacts);
   }
 
   get isOpen(): boolean {
     return OPEN_STATES.has(this.state);
   }
 
+  get needsInput(): boolean {
+    return this.state === TaskState.TASK_STATE_INPUT_REQUIRED;
+  }
+
   /** The parts of each artifact, and of the final message unless the artifacts have text or data. */
   get answer(): readonly (readonly Part[])[] {
     const artifacts = [...this.#artifacts.values()];
     const isReadable = ({ content }: Part): boolean => content?.$case === "text" || content?.$case === "data";
-    const message = this.statusMessage ?? this.#lastMessage;
-    return message === undefined || artifacts.flat().some(isReadable) ? artifacts : [message.parts, ...artifacts];
+    if (artifacts.flat().some(isReadable)) return artifacts;
+    // Microsoft's executor puts the answer only in `working` statuses.
+    const progress = this.#hasArtifacts() ? [] : this.#progress;
+    const messages = [publicPartsOf(this.statusMessage), this.lastMessage, progress];
+    return [messages.find((parts) => parts.length > 0) ?? [], ...artifacts];
   }
 
   apply(event: TaskEvent): void {
@@ -52,7 +82,7 @@ export class TaskView {
     this.contextId ||= event.value.contextId;
     switch (event.$case) {
       case "message":
-        this.#lastMessage = event.value;
+        this.#addMessage(event.value);
         // A message without a task is the complete answer.
         if (this.taskId === "") this.state = TaskState.TASK_STATE_COMPLETED;
         return;
@@ -60,15 +90,19 @@ export class TaskView {
         const { id, status, artifacts, history } = event.value;
         this.taskId ||= id;
         this.#setStatus(status);
-        if (history.at(-1)?.role === Role.ROLE_AGENT) this.#lastMessage = history.at(-1);
-        for (const { artifactId, parts } of artifacts) this.#setArtifact(artifactId, parts);
+        const last = history.at(-1);
+        const hasQuestion = this.needsInput && this.statusMessage !== undefined;
+        if (last?.role === Role.ROLE_AGENT && !hasQuestion) this.lastMessage = publicPartsOf(last);
+        for (const artifact of artifacts) {
+          const isEarlier = this.#earlierArtifacts.size > 0 && this.#earlierArtifacts.has(artifactDigest(artifact));
+          if (!isEarlier) this.#setArtifact(artifact.artifactId, artifact.parts);
+        }
         return this.#showArtifacts();
       }
       case "statusUpdate":
         this.taskId ||= event.value.taskId;
         this.#setStatus(event.value.status);
-        // Some frameworks stream their text as status messages.
-        if (this.isOpen && this.#artifacts.size === 0) this.#showMore(textIn(this.statusMessage?.parts));
+        if (this.isOpen && this.statusMessage !== undefined) this.#addProgress(this.statusMessage);
         return;
       case "artifactUpdate": {
         this.taskId ||= event.value.taskId;
@@ -78,9 +112,43 @@ export class TaskView {
           this.#setArtifact(artifactId, parts);
           return this.#showArtifacts();
         }
-        for (const part of parts) earlier.push(part);
-        return this.#showMore(textIn(parts));
+        const wasEmpty = earlier.length === 0;
+        const added = publicParts(parts);
+        for (const part of added) earlier.push(part);
+        return wasEmpty ? this.#showArtifacts() : this.#showMore(textIn(added));
       }
+    }
+  }
+
+  /** Agno streams its answer as messages that have the same id. */
+  #addMessage(message: Message): void {
+    const parts = publicPartsOf(message);
+    if (parts.length === 0) return;
+    const isShown = this.taskId !== "" && !this.#hasArtifacts();
+    if (message.messageId !== this.#lastMessageId) {
+      this.lastMessage = [];
+      if (isShown) this.#endPassage();
+    }
+    this.#lastMessageId = message.messageId;
+    for (const part of parts) this.lastMessage.push(part);
+    if (isShown) this.#showMore(textIn(parts));
+  }
+
+  /** Some frameworks stream their text as status messages, in pieces or in whole sentences. */
+  #addProgress(message: Message): void {
+    if (message.role === Role.ROLE_USER) return;
+    const parts = publicPartsOf(message);
+    // ADK repeats a text in one piece after it has streamed it.
+    const isRepetition = this.#progress.length > 1 && textIn(parts) === this.#shown;
+    if (isRepetition) this.#progress = [];
+    if (SENTENCE_END.test(textIn(this.#progress.slice(-1))) && SENTENCE_START.test(textIn(parts)))
+      parts.unshift(partOf({ $case: "text", value: "\n\n" }));
+    for (const part of parts) this.#progress.push(part);
+    if (this.#hasArtifacts()) return;
+    if (!isRepetition) this.#showMore(textIn(parts));
+    if (message.parts.some(isToolTraffic)) {
+      this.#progress = [];
+      this.#endPassage();
     }
   }
 
@@ -90,23 +158,29 @@ export class TaskView {
     this.statusMessage = status.message;
   }
 
-  #setArtifact(id: string, parts: Part[]): void {
-    if (this.#artifacts.set(id, parts).size > MAX_ARTIFACTS)
+  #hasArtifacts(): boolean {
+    return [...this.#artifacts.values()].some((parts) => parts.length > 0);
+  }
+
+  #setArtifact(id: string, parts: readonly Part[]): void {
+    if (this.#artifacts.set(id, publicParts(parts)).size > MAX_ARTIFACTS)
       throw new LimitExceeded(`it sent more than ${MAX_ARTIFACTS} artifacts`);
   }
 
   #showArtifacts(): void {
     const text = [...this.#artifacts.values()].map(textIn).filter(Boolean).join("\n\n");
     if (text === "") return;
-    if (!text.startsWith(this.#shown)) {
-      this.#listener?.endPassage();
-      this.#shown = "";
-    }
+    if (!text.startsWith(this.#shown)) this.#endPassage();
     this.#showMore(text.slice(this.#shown.length));
+  }
+
+  #endPassage(): void {
+    this.#listener.endPassage();
+    this.#shown = "";
   }
 
   #showMore(text: string): void {
     this.#shown += text;
-    if (text !== "") this.#listener?.text(text);
+    if (text !== "") this.#listener.text(text);
   }
 }
