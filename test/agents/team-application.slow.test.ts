@@ -203,3 +203,17 @@ test("team down stops the agents, and with --prune removes the rest", async () =
   expect(await space.json("agent", "published")).toEqual([]);
   expect(await actors()).toMatchObject({ shop: { state: "revoked" } });
 });
+
+test("while nobody is signed in, a new team belongs to the deployment", async () => {
+  const { principal } = (await actors())["cli"];
+  await space.json("logout");
+  const publications = { help: { role: "help", callers: ["web"] } };
+  write({ name: "other", actors: { web: { kind: "caller" } }, services: {}, publications, schedules: {} });
+  const { url } = (await team("up")).find(({ type }) => type === "publication") ?? {};
+  const { token } = await secretOf("web");
+  expect(token.split(".")[0]).not.toBe(String(principal).split(".")[0]);
+  expect(await clientOf(String(url), token).send(messageOf("Hello"))).toMatchObject({
+    status: { state: "TASK_STATE_COMPLETED" },
+  });
+  expect(await changes("up")).toEqual([]);
+});

@@ -42,7 +42,10 @@ export function placePersonas(
   return team.personas.map((persona) => {
     const directory = resolve(realpathSync(dirname(file)), persona.cwd ?? ".");
     const programs = programFiles(persona, directory);
-    if (copies !== undefined) return programs.length > 0 ? { ...persona, cwd: copyOnce(directory, copies) } : persona;
+    if (copies !== undefined) {
+      const runsFromRepository = programs.length > 0 || hasOwnDirectory(persona, directory);
+      return runsFromRepository ? { ...persona, cwd: copyOnce(directory, copies) } : persona;
+    }
     if (!isLocal(target)) return persona;
     const placed = { ...persona, cwd: directory };
     // Replacing any other agent would lose its inbox, so only an edit of its persona does that.
@@ -63,7 +66,10 @@ export function removeUnusedCopies(target: Target, name: string | undefined, per
 
 function copiesFolder(target: Target, team = "unnamed"): string | undefined {
   const shared = sharedFolder(target);
-  return shared && join(shared, "programs", team);
+  if (shared === undefined) return undefined;
+  // Created before the folder of the personas, which would otherwise keep the agents out of it.
+  mkdirSync(shared, { recursive: true, mode: 0o755 });
+  return join(shared, "programs", team);
 }
 
 /** The words of the persona's `command` that name files in its directory. */
@@ -71,6 +77,10 @@ function programFiles({ command = [] }: Persona, directory: string): string[] {
   const isFile = (word: string): boolean => unlessFailing(() => statSync(join(directory, word)).isFile()) === true;
   return command.filter((word) => !isAbsolute(word) && isFile(word));
 }
+
+/** For a command such as `npm start`, which names none of its files. */
+const hasOwnDirectory = ({ command, cwd }: Persona, directory: string): boolean =>
+  command !== undefined && cwd !== undefined && !isAbsolute(cwd) && existsSync(directory);
 
 function versionOf(directory: string, files: readonly string[]): string {
   const hash = createHash("sha256");
@@ -120,6 +130,7 @@ function copyOnce(directory: string, copies: string): string {
   const copy = join(copies, versionOf(directory, files));
   if (existsSync(copy)) return copy;
   const staged = join(copies, `partial-${randomUUID()}`);
+  mkdirSync(staged, { recursive: true, mode: 0o755 });
   for (const file of files) copyForAgents(join(directory, file), join(staged, file));
   renameSync(staged, copy);
   return copy;

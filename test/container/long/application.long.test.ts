@@ -178,6 +178,15 @@ test("after a restore, the application serves with new secrets, and a revoked ac
   expect(await project.compose("logs", "team-secrets")).toContain("Skipped actor staff");
 });
 
+test("deploy/upgrade replaces the containers, and the application still serves", async () => {
+  const [before] = await project.of("delivery");
+  writeFileSync(join(root, "cotal/workflows/added.txt"), "Makes the image differ.\n");
+  await project.shell("cotal/deploy/upgrade");
+  expect((await project.of("delivery"))[0].Image).not.toBe(before.Image);
+  await project.shell(UP);
+  expect(await follow("curl")).toContain(ANSWER);
+});
+
 test("after deploy/scale, Compose refuses to start without the generated overlay", async () => {
   await project.shell("cotal/deploy/scale --shared a2a=2");
   expect(await project.shell(`${UP} 2>&1`, 15)).toContain("run docker compose in the directory cotal");
