@@ -7,6 +7,7 @@ import type { Output } from "../../core/output/output.ts";
 import type { Checkout } from "../checkout.ts";
 import { readDescription, saveDescription } from "../description.ts";
 import {
+  Label,
   formatRows,
   parseContainers,
   parseRows,
@@ -62,9 +63,13 @@ function readDeployment(checkout: Checkout): Deployment {
   const { cluster, release } = readDescription(checkout);
   const images = Images.parse(readList(checkout, "images.json"));
   const named = parseRows(readFact(checkout, "image-ids")).map(([name = "", id = ""]) => [name, id] as const);
+  // The next `docker compose up` replaces the containers that apply a team file, and no rollout does.
+  const containers = parseContainers(readFact(checkout, "containers.json")).filter(
+    ({ Config }) => !(Label.ApplicationStep in Config.Labels),
+  );
   return {
     project: readProject(checkout, "project.json"),
-    containers: parseContainers(readFact(checkout, "containers.json")).map((container) => ({
+    containers: containers.map((container) => ({
       service: serviceOf(container),
       imageName: container.Config.Image,
       imageId: container.Image,
