@@ -246,5 +246,7 @@ restore_backup() {
   clients=$(services 'triggers|notifier')
   [ -z "$clients" ] || docker compose up --detach --wait --no-deps $clients >&2
   [ -z "$(other_machines)" ] || roll_out
+  # Names the actors of an application that have got their access back.
+  [ -z "$(services team-secrets)" ] || docker compose logs --no-log-prefix team-secrets
   echo "Everyone must sign in again. Repeat any revocation that you made after the backup."
 }

@@ -172,10 +172,11 @@ test("after a restore, the application serves with new secrets, and a revoked ac
   const before = await shop();
   await project.shell(`${CLI} actor revoke staff`);
   await follow("deploy/backup");
-  await follow("deploy/restore");
+  const restored = await follow("deploy/restore");
+  expect(restored).toContain("Issued a new secret to actor shop");
+  expect(restored).toContain("Skipped actor staff");
   expect(await before.httpStatus()).toBe(401);
   expect(await follow("curl")).toContain(ANSWER);
-  expect(await project.compose("logs", "team-secrets")).toContain("Skipped actor staff");
 });
 
 test("deploy/upgrade replaces the containers, and the application still serves", async () => {
