@@ -131,6 +131,8 @@ test("what the team did not create is neither taken over nor removed, and the re
   expect(await failure("up")).toContain("an actor named mine exists outside this team");
   write({ publications: { own: SECTIONS.publications.sort } });
   expect(await failure("up")).toContain("own is already published outside this team");
+  write({ publications: { sort: { role: "srot", callers: ["shop"] } } });
+  expect(await failure("up")).toContain("nobody has the role srot");
   write({ schedules: { own: SECTIONS.schedules.report } });
   expect(await failure("up")).toContain("a schedule named own exists outside this team");
 
@@ -170,6 +172,7 @@ test("a restore ends the secrets, and applying renews them, except that of a rev
   await space.json("backup", "main", backup);
   await space.json("actor", "revoke", "sorter");
   expect(await changes("up")).toEqual(["skip actor orders", "skip actor sorter"]);
+  expect(await failure("secret", "sorter")).toContain("--renew sorter");
 
   const original = space;
   const restored = await createLocalSpace();

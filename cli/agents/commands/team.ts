@@ -157,9 +157,13 @@ async function printSecret(
 ): Promise<void> {
   const { name, space } = loadTeam(out, options.file ?? findTeamFile());
   const secrets = name === undefined ? undefined : new SecretFolder(targetOf(options, space), name);
-  const stored = PRINCIPAL_TOKEN.test(actor) ? secrets?.read(actor) : undefined;
+  const isName = PRINCIPAL_TOKEN.test(actor);
+  const stored = isName ? secrets?.read(actor) : undefined;
   if (secrets === undefined || stored === undefined) {
-    const next = "list it in the section actors, and run cotal team up";
+    const next =
+      isName && secrets?.endingOf(actor)?.reason === "revoked"
+        ? `it was revoked; to bring it back, run cotal team up --renew ${actor}`
+        : "list it in the section actors, and run cotal team up";
     throw notExecuted(ErrorCode.NotFound, `the team has no secret for ${oneLine(actor)} here`, next);
   }
   const [file, token] = [secrets.fileOf(actor), bearerToken(stored)];

@@ -5,6 +5,7 @@ import { dirname, join } from "node:path";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { placePersonas, removeUnusedCopies } from "../../../cli/agents/team/programs.ts";
 import { readTeamFile } from "../../../shared/agents/files/team-file.ts";
+import { writePrivate } from "../../../shared/identity/keys/folder.ts";
 
 const target = { state: "/none", space: "main" };
 let root: string;
@@ -51,6 +52,12 @@ test("a change to any file gives a new copy, and the earlier one stays until it 
   expect([first, second].map(({ cwd }) => readFileSync(join(cwd, "lib/words.js"), "utf8"))).toEqual(["1", "2"]);
   removeUnusedCopies(target, "shop", [second]);
   expect(readdirSync(dirname(second.cwd)).map((name) => join(dirname(second.cwd), name))).toEqual([second.cwd]);
+});
+
+test("a team that starts without a program leaves room for one that agents can reach", () => {
+  place({ agent: "scripted" });
+  writePrivate(join(root, "volume/main/personas/one.md"), "");
+  expect(statSync(join(root, "volume/main")).mode & 0o777).toBe(0o755);
 });
 
 test("any other agent works in the manager's workspace", () => {

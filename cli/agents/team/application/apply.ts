@@ -9,7 +9,7 @@ import { operatorCredentials, withClient } from "../../../core/connection/operat
 import { type Reconciliation, reconcileAgents } from "../reconcile.ts";
 import { narrowTeamActor, planActorRemovals, planActors } from "./actors.ts";
 import { type ApplicationContext, readContext, storedCredentials, workingCredentials } from "./context.ts";
-import { planPublications } from "./publications.ts";
+import { assertRolesAreHeld, planPublications } from "./publications.ts";
 import { planSchedules } from "./schedules.ts";
 import { SecretFolder } from "./secrets.ts";
 import { planServices, warnOfMissingServices } from "./services.ts";
@@ -38,9 +38,10 @@ async function apply(reconciliation: Reconciliation, context: ApplicationContext
   const actorSteps = planActors(context, team);
   const firstSteps = [...actorSteps, ...planServices(context, application.services)];
   if (options.actorsOnly === true) return runSteps(out, firstSteps, applied);
+  await assertRolesAreHeld(context, team);
   const revoked = actorSteps.filter(({ action }) => action === "skip").map((step) => step.name);
   const laterSteps: Step[] = [
-    ...(await planPublications(context, application.publications, workflows)),
+    ...(await planPublications(context, application.publications, workflows, revoked)),
     ...(await planSchedules(context, application.schedules, workflows, revoked)),
   ];
   const removals = planActorRemovals(context, team);

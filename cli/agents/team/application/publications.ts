@@ -1,6 +1,7 @@
 /** Plans a team's A2A publications. Each is labelled with its team. */
 import { defaultAgentName } from "../../../../shared/agents/files/persona.ts";
 import type { TeamPublication } from "../../../../shared/agents/files/team-application.ts";
+import type { Team } from "../../../../shared/agents/files/team-file.ts";
 import { canonicalJson } from "../../../../shared/core/contract/canonical.ts";
 import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
 import { dotForm } from "../../../../shared/core/contract/principals.ts";
@@ -12,15 +13,18 @@ import {
   waitUntilServed,
 } from "../../../a2a/publication-store.ts";
 import { DEFAULT_CALLS_PER_MINUTE } from "../../../a2a/commands.ts";
+import { listActors } from "../../../identity/list-actors.ts";
 import { nameLabel } from "../plan.ts";
 import type { ApplicationContext } from "./context.ts";
 import { type Step, removal } from "./steps.ts";
 import type { Workflows } from "./workflows.ts";
 
+/** `skipped` names the actors that stay revoked. */
 export async function planPublications(
   context: ApplicationContext,
   wanted: readonly TeamPublication[],
   workflows: Workflows,
+  skipped: readonly string[],
 ): Promise<Step[]> {
   const { target, prune } = context;
   const team = nameLabel(context.team);
@@ -38,12 +42,33 @@ export async function planPublications(
       if (!isSame) await setPublication(target, publication);
       return { url: await waitUntilServed(target, name) };
     };
-    return { type: "publication", name, action: isSame ? "keep" : found === undefined ? "create" : "update", apply };
+    const change = found === undefined ? "create" : "update";
+    const hasNoCaller = entry.callers.every((caller) => skipped.includes(caller));
+    const detail = hasNoCaller ? "nobody can call it, because its callers are revoked" : undefined;
+    return { type: "publication", name, action: isSame ? "keep" : change, detail, apply };
   });
   const surplus = existing
     .filter((each) => each.team === team && wanted.every(({ name }) => name !== each.name))
     .map(({ name }) => removal("publication", name, prune, async () => void (await removePublication(target, name))));
   return [...steps, ...surplus];
+}
+
+/** A misspelt role would replace a working publication with one whose tasks wait for a day. */
+export async function assertRolesAreHeld(
+  { client }: ApplicationContext,
+  { personas, application }: Pick<Team, "personas" | "application">,
+): Promise<void> {
+  const declared = new Set([...personas, ...application.actors].map(({ role }) => role));
+  const others = application.publications.filter(({ role }) => role !== undefined && !declared.has(role));
+  if (others.length === 0) return;
+  const actors = (await listActors(client)).filter(({ state }) => state === "active");
+  const unheld = others.find(({ role }) => actors.every((actor) => actor.role !== role));
+  if (unheld === undefined) return;
+  throw notExecuted(
+    ErrorCode.FailedPrecondition,
+    `nobody has the role ${unheld.role} of the publication ${unheld.name}`,
+    "correct the role, or give it to an agent or an actor",
+  );
 }
 
 /** Leaves out the time, and fields without a value. */
