@@ -24,7 +24,7 @@ test.each([
   [["resto"], "restore"],
   [["help", "resto"], "restore"],
   [["help", "--al"], "--all"],
-  [["team", ""], "check up down help"],
+  [["team", ""], "check up down secret help"],
   [["run", "schedule", "d"], "delete"],
   [["mint", "--s"], "--subscribe --state --space --server"],
   [["mint", "--profile", ""], "agent observer admin"],
