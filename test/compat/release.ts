@@ -130,7 +130,11 @@ export function cliAt(version: Version, home: string, project = join(home, "proj
   // Each process would otherwise parse the machine's certificates.
   const env = { HOME: home, XDG_STATE_HOME: "", XDG_DATA_HOME: "", NODE_EXTRA_CA_CERTS: "", ...settings };
   const options = { cwd: project, env, stdin: "ignore", reject: false } as const;
-  const run = async (...args: string[]) => {
+  // Releases up to 0.7.0 have no daemon `a2a`, and refuse its name.
+  const knownDaemons = (arg: string) =>
+    version !== CHECKOUT && arg.startsWith("--without=") ? arg.replace(/,?a2a\b/, "") : arg;
+  const run = async (...given: string[]) => {
+    const args = given.map(knownDaemons);
     const result = await execa(process.execPath, [version.program, ...args], { ...options, timeout: 120_000 });
     printed("cli", result.stdout + result.stderr);
     return result;
