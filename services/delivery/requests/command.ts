@@ -134,13 +134,23 @@ async function checkAsRecipient(
   const [agent, agentUid] = [dotForm(caller.principal), context.isOpen ? undefined : caller.uid];
   const stored = await readRequestByRef(context, ref);
   if (stored === undefined || !(await mayAnswer(context, stored, agent))) throw unknownRequest();
-  if (usage !== undefined) await annotateRequest(context, stored, (current) => withUsage(current, agent, usage));
+  if (usage !== undefined) {
+    const { row } = await annotateRequest(context, stored, (current) => withUsage(current, agent, usage));
+    if (row.end !== undefined) context.telemetry.onLateUsage(stored, row);
+  }
   // The recipient has the message, even if the row does not show yet that it was sent. After a move, it may have the old one.
   const asReceived = (row: RequestRow): Partial<RequestRow> => (row.moves === undefined ? markSent(row) : {});
   const request = await advance(context, { ...stored, ...asReceived(stored) });
   const hasBegun = request.agent === agent && request.agentUid === agentUid;
   if (op === "check" || request.end !== undefined || hasBegun) return request;
-  const { row } = await changeRequest(context, request, (current) => ({ agent, agentUid, ...asReceived(current) }));
+  const now = Date.now();
+  const { row, isChanged } = await changeRequest(context, request, (current) => ({
+    agent,
+    agentUid,
+    startedAt: current.startedAt ?? now,
+    ...asReceived(current),
+  }));
+  if (isChanged && row.startedAt === now) context.telemetry.onStarted(row);
   // The agent gets the state in this reply.
   await announceChange(context, { ...row, agent: undefined });
   return row;

@@ -3,7 +3,7 @@ import type { NatsConnection } from "@nats-io/transport-node";
 import { type Row, bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { retryOnConflict } from "../../../shared/core/broker/errors.ts";
 import { type Principal, parseDotForm } from "../../../shared/core/contract/principals.ts";
-import { type RequestRef, type RequestState, requestIdOf } from "../../../shared/messaging/contract/requests.ts";
+import { type RequestRef, requestIdOf } from "../../../shared/messaging/contract/requests.ts";
 import { RequestRow, requestKey, requestTtlSeconds } from "../../../shared/messaging/server/request-rows.ts";
 import type { Anycast } from "../anycast/anycast.ts";
 import type { ReplyIndex } from "./reply-index.ts";
@@ -11,7 +11,12 @@ import type { ReplyIndex } from "./reply-index.ts";
 export type TreeLimit = "depth" | "children" | "descendants";
 
 export type RequestTelemetry = {
-  readonly onEnded: (state: RequestState) => void;
+  /** Called by the process that has stored `startedAt`. */
+  readonly onStarted: (request: RequestRow) => void;
+  /** Called by the process that has stored the end. */
+  readonly onEnded: (request: RequestRow) => void;
+  /** Called if an agent reports usage for a request that has already ended. */
+  readonly onLateUsage: (before: RequestRow, after: RequestRow) => void;
   readonly onLimit: (limit: TreeLimit) => void;
   readonly onSwept: (open: number, oldestAgeMs: number) => void;
   readonly onError: (error: unknown) => void;

@@ -100,7 +100,7 @@ export async function endRequest(
     content: undefined,
   }));
   if (!isChanged) return row;
-  context.telemetry.onEnded(end.state);
+  context.telemetry.onEnded(row);
   await announceChange(context, row);
   if (reply === undefined) await removeFromRoleQueue(context, row);
   if (isGivenUp(row)) await settleDescendants(context, row);

@@ -27,7 +27,17 @@ type OpenRequest = Pick<RequestRow, "id" | "sender" | "createdAt"> & { readonly 
 
 export type FindWaiting = (minAgeMs: number) => Promise<WaitingRequests>;
 
-export function sweepRequests(context: RequestContext, signal: AbortSignal): FindWaiting {
+export type RowObserver = {
+  /**
+   * Gets the newest value of each row that any process has changed, or undefined if an open request's row is gone. After
+   * a start, it first gets at least the open requests and those that ended in the last hour. Repeats are harmless.
+   */
+  readonly onRow: (key: string, row: RequestRow | undefined) => void;
+  /** Called in each round of the sweep, once `onRow` has had all changes. */
+  readonly onCaughtUp: () => Promise<void>;
+};
+
+export function sweepRequests(context: RequestContext, signal: AbortSignal, observer?: RowObserver): FindWaiting {
   const { onError, onSwept } = context.telemetry;
   /** By key. The one that was checked longest ago comes first. */
   const open = new Map<string, OpenRequest>();
@@ -40,6 +50,7 @@ export function sweepRequests(context: RequestContext, signal: AbortSignal): Fin
     const page = { filter: recordFilter("request"), cursor, limit: PAGE_ROWS };
     for await (const { key, value, revision } of bucketOf(context, "records").scan(RequestRow, page)) {
       if (signal.aborted) return;
+      observer?.onRow(key, value);
       const { id, sender, createdAt, agent, route, end } = value;
       if (end === undefined)
         open.set(key, { id, sender, createdAt, waitsFor: agent === undefined ? route : undefined });
@@ -53,11 +64,13 @@ export function sweepRequests(context: RequestContext, signal: AbortSignal): Fin
     open.delete(key);
     open.set(key, request);
     const stored = await readRequest(context, request.sender, request.id);
+    if (stored === undefined) observer?.onRow(key, undefined);
     if (stored === undefined || (await advance(context, stored.value)).end !== undefined) open.delete(key);
   };
 
   void repeat({ delay: INTERVAL_MS, signal, onError }, async () => {
     await oneAtATime(readChanges);
+    await observer?.onCaughtUp().catch(onError);
     await mapConcurrent([...open.keys()].slice(0, MAX_CHECKS), CONCURRENCY, check);
     const now = Date.now();
     const oldest = [...open.values()].reduce((earliest, { createdAt }) => Math.min(earliest, createdAt), now);

@@ -27,7 +27,9 @@ export function requestTelemetry({
     labels: ["space"],
   });
   return (space) => ({
-    onEnded: (state) => ended.inc({ space, state }),
+    onStarted: () => undefined,
+    onEnded: ({ end }) => end && ended.inc({ space, state: end.state }),
+    onLateUsage: () => undefined,
     onLimit: (limit) => limited.inc({ space, reason: limit }),
     onSwept: (count, oldestAgeMs) => {
       open.set({ space }, count);

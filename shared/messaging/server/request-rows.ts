@@ -60,6 +60,8 @@ export const RequestRow = z.looseObject({
   seq: z.int().optional(),
   agent: z.string().optional(),
   agentUid: z.string().optional(),
+  /** When an agent first started on it. Unset if the agent has replied without `begin`. */
+  startedAt: z.number().optional(),
   end: RequestEnd.optional(),
   /** The requests for which this one was made, from the tree's root to the parent. */
   ancestors: z.array(RequestRef).optional(),
