@@ -7,7 +7,7 @@ import { type CotalError, ErrorCode, badRequest, notExecuted } from "../../../sh
 import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { type Caller, dotForm } from "../../../shared/core/contract/principals.ts";
 import { type Part, checkParts } from "../../../shared/messaging/contract/parts.ts";
-import { isControlPart } from "../../../shared/messaging/contract/request-status.ts";
+import { filesIn, isControlPart } from "../../../shared/messaging/contract/request-status.ts";
 import {
   REQUEST_LIMITS,
   type RequestArgs,
@@ -99,6 +99,7 @@ function create(context: RequestContext, args: SendRequestArgs, caller: Caller):
       expiresAt: createdAt + timeoutMs,
       after,
       unsent: { name, parts },
+      files: filesIn(parts as Part[]).map((file) => file.digest),
       traceparent,
     };
     if (parent !== undefined) request = await addChild(context, await readParent(context, parent), request);

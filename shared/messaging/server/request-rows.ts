@@ -48,6 +48,10 @@ export const RequestRow = z.looseObject({
   unsent: Content.optional(),
   /** The content of a role's request, from then until it ends, so that it can move to another holder. */
   content: Content.optional(),
+  /** The digests of its files, so that they can be erased after its message has left a role's queue. Absent in 0.7.0. */
+  files: z.array(z.string()).optional(),
+  /** Set once the row is a tombstone, which has no text of the sender or an agent. */
+  erasedAt: z.number().optional(),
   /** How often it has been returned to its role's queue. */
   moves: z.int().optional(),
   /** Where the message goes. It is stored before the message is sent, so that a repeat goes to the same subject. */
