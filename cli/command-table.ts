@@ -84,7 +84,7 @@ export const COMMAND_GROUPS: Readonly<Record<string, readonly CommandEntry[]>> =
     command("ask", "Ask a role or an agent, and wait for the answer", () => import("./messaging/commands/ask.ts")),
     command(
       "task",
-      "Check or cancel a request sent with ask (not a task of do)",
+      "Find, check or cancel requests sent with ask (not tasks of do)",
       () => import("./messaging/commands/task.ts"),
     ),
     command("tail", "Print messages as they arrive", () => import("./messaging/commands/tail.ts")),

@@ -58,15 +58,16 @@ async function printStream(request: SentRequest, out: Output): Promise<string> {
   return printed;
 }
 
+/** The operator has no session, and so cannot save files. */
 export async function printRequest(
-  session: Session,
+  session: Session | undefined,
   status: RequestStatus,
   out: Output,
   { save }: SaveOption,
   streamed = "",
 ): Promise<Exit> {
-  const { state, text, value, files } = status;
-  const saved = await saveFiles(session, files, save);
+  const { state, text, value, files, retriedAs } = status;
+  const saved = session === undefined ? [] : await saveFiles(session, files, save);
   const hasNewText = (state === "answered" || state === "needs-input") && text.trim() !== streamed.trim();
   const lines = value !== undefined && state === "answered" ? [JSON.stringify(value)] : hasNewText ? [text] : [];
   out.item(
@@ -78,13 +79,14 @@ export async function printRequest(
     ...(status.conversationLost ? ["Warning: the agent did not have this thread's earlier conversation."] : []),
     ...(status.hasSharedPeer === true ? [SHARED_PEER] : []),
     ...(save === undefined ? describeUnsaved(status) : saved.map(describeSaved)),
-    ...describeState(status, session.me.principal.owner),
+    ...describeState(status, session?.me.principal.owner),
+    ...(retriedAs === undefined ? [] : [`The operator has sent it again. See: cotal task status ${retriedAs}`]),
   ];
   if (notes.length > 0) out.note(...notes);
   return saved.some(isUnsaved) ? Exit.Refused : EXIT_CODES[state];
 }
 
-function describeState({ id, state, agent, text, thread }: RequestStatus, owner: string): string[] {
+function describeState({ id, state, agent, text, thread }: RequestStatus, owner: string | undefined): string[] {
   const name = agent === undefined ? "The agent" : oneLine(peerLabel({ id: agent }, owner));
   switch (state) {
     case "answered":
@@ -98,7 +100,7 @@ function describeState({ id, state, agent, text, thread }: RequestStatus, owner:
     case "failed":
       return [`Request ${id} failed: ${indented(text, 2)}`];
     case "cancelled":
-      return [`Request ${id} is cancelled.`];
+      return [text === "" ? `Request ${id} is cancelled.` : `Request ${id} is cancelled: ${indented(text, 2)}`];
     case "expired":
       return [`Request ${id} expired without an answer. See who could take it with: cotal who`];
   }
@@ -108,6 +110,13 @@ function describeUnsaved({ id, files }: RequestStatus): string[] {
   if (files.length === 0) return [];
   const names = files.map(({ name, size }) => `${oneLine(name)} (${formatBytes(size)})`);
   return [`Files: ${names.join(", ")}`, `Save them with: cotal task status ${id} --save .`];
+}
+
+export function printCancellation(status: RequestStatus, out: Output): Exit {
+  const isCancelled = status.state === "cancelled";
+  const outcome = isCancelled ? "is cancelled" : `had already ended as ${status.state}`;
+  out.item({ kind: "request", ...status }, `Request ${status.id} ${outcome}.`);
+  return isCancelled ? Exit.Done : Exit.Refused;
 }
 
 const describeSaved = (file: SavedFile): string =>

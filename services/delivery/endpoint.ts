@@ -13,6 +13,7 @@ import type { SpaceScope } from "../../shared/daemon/scope.ts";
 import { READS_CLUSTER } from "../../shared/spaces/contract/reads.ts";
 import type { DeliveryCommand, ReadCommand } from "../../shared/endpoints/client/builtin-digests.ts";
 import { FILES_CLUSTER, MAX_CHUNK_TEXT } from "../../shared/messaging/contract/files.ts";
+import { REQUEST_ADMIN_CLUSTER } from "../../shared/messaging/contract/request-admin.ts";
 import { REQUEST_LIMITS } from "../../shared/messaging/contract/requests.ts";
 
 const commandSet = (...names: (DeliveryCommand | ReadCommand)[]): ReadonlySet<string> => new Set(names);
@@ -20,6 +21,7 @@ const commandSet = (...names: (DeliveryCommand | ReadCommand)[]): ReadonlySet<st
 const READS: ReadonlySet<string> = new Set(READS_CLUSTER.commands.map(({ name }) => name));
 const FILES: ReadonlySet<string> = new Set(FILES_CLUSTER.commands.map(({ name }) => name));
 const PUBLICATIONS: ReadonlySet<string> = new Set(PUBLICATIONS_CLUSTER.commands.map(({ name }) => name));
+const REQUEST_ADMIN: ReadonlySet<string> = new Set(REQUEST_ADMIN_CLUSTER.commands.map(({ name }) => name));
 /** Delivery status queries, which are expensive and never urgent. */
 const STATUS_QUERIES = commandSet("pending", "proof");
 const DAEMON_ONLY = commandSet("evict-principals", "principal-liveness", "reload-creds", "acl-swept");
@@ -42,6 +44,8 @@ const LANES = [
   ["reads", READS],
   ["pages", commandSet("durable-page")],
   ["requests", commandSet("request")],
+  // The operator must get through while callers fill the lane of requests.
+  ["request-admin", REQUEST_ADMIN],
   ["files", FILES],
   ["publications", PUBLICATIONS],
   ["proofs", STATUS_QUERIES],

@@ -149,6 +149,7 @@ export async function openSpace(
   const onPublicationChange = await maintainNamesFile(scope, records, publishedFile);
   await serveDelivery(scope, instance, readFront, disconnect, {
     ...deliveryHandlers({ checker, anycast, requests, groups, store: store.nc, space, reload, setting: wantedGroups }),
+    ...requests.operatorHandlers,
     ...readHandlers(mediator, scope),
     ...serveFiles(scope, store.nc, mediator, files),
     ...publicationHandlers(records, onPublicationChange),

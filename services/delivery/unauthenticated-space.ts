@@ -36,6 +36,7 @@ export async function openUnauthenticatedSpace(
     ...Object.fromEntries(commands.map(({ name }) => [name, () => Promise.reject(unsupported(name))])),
     request: (args, { caller }) => requests.handle(RequestArgs.parse(args), caller),
     "requests-waiting": (args) => requests.findWaiting(WaitingRequestsArgs.parse(args).minAgeMs),
+    ...requests.operatorHandlers,
     ...readHandlers(mediator, scope),
     ...serveFiles(scope, nc, mediator, files),
   });

@@ -29,6 +29,7 @@ import { type BuiltinCluster } from "../endpoints/contract/builtin.ts";
 import { PUBLICATIONS_CLUSTER } from "../a2a/contract/publications.ts";
 import { A2A_CLUSTER } from "../a2a/contract/server.ts";
 import { FILES_CLUSTER } from "../messaging/contract/files.ts";
+import { REQUEST_ADMIN_CLUSTER } from "../messaging/contract/request-admin.ts";
 
 export const BUILTIN_CLUSTERS: readonly BuiltinCluster[] = [
   PROVISIONER_CLUSTER,
@@ -49,6 +50,7 @@ export const BUILTIN_CLUSTERS: readonly BuiltinCluster[] = [
   READS_CLUSTER,
   FILES_CLUSTER,
   PUBLICATIONS_CLUSTER,
+  REQUEST_ADMIN_CLUSTER,
   MANAGER_CLUSTER,
   ATTACH_CLUSTER,
   REMOTE_CLUSTER,

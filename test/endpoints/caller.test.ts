@@ -31,6 +31,7 @@ import { AUTHORITY_CLUSTER } from "../../shared/identity/contract/authorities.ts
 import { POOLS_CLUSTER } from "../../shared/pools/contract/commands.ts";
 import { SERVICE_AUTHORITY_CLUSTER, SERVICE_CLUSTER } from "../../shared/user-services/contract.ts";
 import { TRANSFER_BUCKET_CLUSTER } from "../../shared/agents/contract/transfer.ts";
+import { REQUEST_ADMIN_CLUSTER } from "../../shared/messaging/contract/request-admin.ts";
 import { PUBLICATIONS_CLUSTER } from "../../shared/a2a/contract/publications.ts";
 import { IDENTITY_RETENTION_CLUSTER, RETENTION_CLUSTER } from "../../shared/spaces/contract/retention.ts";
 import { connectToBroker } from "../support/endpoints/desk.ts";
@@ -156,7 +157,7 @@ describe("requests", () => {
       AUTHORITY_CLUSTER,
       IDENTITY_RETENTION_CLUSTER,
     );
-    addBuiltinEndpoint("delivery", PUBLICATIONS_CLUSTER);
+    addBuiltinEndpoint("delivery", PUBLICATIONS_CLUSTER, REQUEST_ADMIN_CLUSTER);
     for (const endpoint of ["provisioner", "auth", "delivery"] as const) {
       for (const [name, { document, declaration }] of builtinContract(endpoint).commands) {
         const { inputDigest, outputDigest } = document;

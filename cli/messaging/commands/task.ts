@@ -1,28 +1,36 @@
-/** `cotal task`: shows or cancels one of the caller's own requests, by its id or its number in the role queue (§8.1). */
+/** `cotal task`: shows or cancels a request, by its id or its number in the role queue (§8.1). The operator can do more. */
 import type { Command } from "commander";
 import type { AnycastStatus } from "../../../shared/messaging/contract/anycast.ts";
 import type { AskedRequest, Session } from "../../../shared/sdk/session/types.ts";
 import { Exit, UsageError, wholeNumber } from "../../core/exit.ts";
-import { memberCredentials } from "../../identity/identity.ts";
+import { isOperator, memberCredentials } from "../../identity/identity.ts";
 import type { Output } from "../../core/output/output.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { withSession } from "../../core/connection/session.ts";
 import { oneLine } from "../../core/output/text.ts";
 import { peerLabel } from "../../../shared/messaging/client/publish/peer-label.ts";
 import { REQUEST_ID } from "../../../shared/messaging/contract/requests.ts";
-import { type ResultOptions, printRequest, waitAndPrint } from "../request-result.ts";
+import { type ResultOptions, printCancellation, printRequest, waitAndPrint } from "../request-result.ts";
 import { examples } from "../../core/output/help.ts";
+import { isCode } from "../../../shared/core/broker/errors.ts";
+import { ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { isUserSpace } from "../../../shared/local/sign-in/sign-in.ts";
+import { addOperatorCommands, cancelAsOperator, statusAsOperator } from "../requests/commands.ts";
+import { canActAsOperator } from "../requests/operator.ts";
 
 type Options = ResultOptions & { readonly id?: string };
 type Action = (session: Session, request: AskedRequest) => Promise<AnycastStatus>;
+
+/** The user has no such request, or is not signed in. */
+const NOT_OWN_REQUEST = [ErrorCode.NotFound, ErrorCode.Unauthenticated, ErrorCode.PermissionDenied];
 
 export function registerTask(program: Command): void {
   const task = program
     .command("task")
     .description(
-      "Check or cancel your requests. <seq> is the request number, or the id with req_, that cotal ask printed.",
+      "Check or cancel your requests. The operator can list, show, cancel and retry everyone's. <seq> is the request number, or the id with req_, that cotal ask printed.",
     )
-    .addHelpText("after", examples("task status 7 --as alice", "task cancel 7 --as alice"));
+    .addHelpText("after", examples("task status 7 --as alice", "task cancel 7 --as alice", "task list --state failed"));
   addSubcommand(task, "status", "Show a request's status.", (session, request) => session.asked.status(request))
     .option("--wait", "for an id: wait for the result")
     .option("--stream", "for an id: wait, and print the text as it is written")
@@ -33,6 +41,7 @@ export function registerTask(program: Command): void {
     "Cancel a request. By its number, that works only until it is taken.",
     (session, request) => session.asked.cancel(request),
   );
+  addOperatorCommands(task);
 }
 
 function addSubcommand(task: Command, name: "status" | "cancel", description: string, action: Action): Command {
@@ -46,10 +55,26 @@ function addSubcommand(task: Command, name: "status" | "cancel", description: st
   return command;
 }
 
-async function runById(
+/** Without `--as`, a request that is not the signed-in user's own is read as the operator, if that is possible. */
+async function runById(invocation: Invocation<Options>, name: "status" | "cancel", id = ""): Promise<Exit> {
+  const { options } = invocation;
+  const target = invocation.target();
+  const runAsOperator = (): Promise<Exit> => (name === "status" ? statusAsOperator : cancelAsOperator)(invocation, id);
+  if (options.creds !== undefined && isOperator({ kind: "static", file: options.creds })) return runAsOperator();
+  const mayBeOperator = (options.as ?? options.creds) === undefined && canActAsOperator(target);
+  if (mayBeOperator && !isUserSpace(target)) return runAsOperator();
+  try {
+    return await runAsSender(invocation, name, id);
+  } catch (thrown) {
+    if (mayBeOperator && NOT_OWN_REQUEST.some((code) => isCode(thrown, code))) return runAsOperator();
+    throw thrown;
+  }
+}
+
+async function runAsSender(
   { options, out, target: getTarget }: Invocation<Options>,
   name: "status" | "cancel",
-  id = "",
+  id: string,
 ): Promise<Exit> {
   const target = getTarget();
   const credentials = await memberCredentials(target, options, out);
@@ -57,11 +82,7 @@ async function runById(
     const request = session.requests.get(id);
     if (options.wait === true || options.stream === true) return waitAndPrint(session, request, out, options);
     if (name === "status") return printRequest(session, await request.status(), out, options);
-    const status = await request.cancel();
-    const isCancelled = status.state === "cancelled";
-    const outcome = isCancelled ? "is cancelled" : `had already ended as ${status.state}`;
-    out.item({ kind: "request", ...status }, `Request ${id} ${outcome}.`);
-    return isCancelled ? Exit.Done : Exit.Refused;
+    return printCancellation(await request.cancel(), out);
   });
 }
 

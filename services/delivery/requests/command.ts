@@ -163,7 +163,7 @@ async function handBack(context: RequestContext, request: RequestRow, caller: Ca
   return moved === undefined ? reportOf(request) : { ...reportOf(await advance(context, moved)), isHandedBack: true };
 }
 
-function reportOf({ id, to, thread = id, expiresAt, schema, agent, end }: RequestRow): RequestReport {
+function reportOf({ id, to, thread = id, expiresAt, schema, agent, end, retriedAs }: RequestRow): RequestReport {
   return {
     id,
     state: end?.state ?? (agent === undefined ? "waiting" : "working"),
@@ -174,6 +174,7 @@ function reportOf({ id, to, thread = id, expiresAt, schema, agent, end }: Reques
     ...(agent !== undefined && { agent }),
     ...(end !== undefined && { endedAt: end.at, conversationLost: end.conversationLost === true }),
     ...(end?.reason !== undefined && { reason: end.reason }),
+    ...(retriedAs !== undefined && { retriedAs }),
   };
 }
 

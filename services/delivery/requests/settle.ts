@@ -97,7 +97,8 @@ export async function endRequest(
     ...(reply && withUsage(current, reply.message.from.id, usageIn(reply))),
     end,
     unsent: undefined,
-    content: undefined,
+    // The operator may retry it.
+    content: isGivenUp({ ...current, end }) ? (current.unsent ?? current.content) : undefined,
   }));
   if (!isChanged) return row;
   context.telemetry.onEnded(row);

@@ -31,6 +31,8 @@ export type RequestStatus = {
   readonly usage?: RequestUsage;
   /** True if the agent asked a peer that has one conversation for all senders, so the answer can reveal their text. */
   readonly hasSharedPeer?: boolean;
+  /** Set if the operator has sent the request again. Pass this id to `session.requests.get` for the new result. */
+  readonly retriedAs?: string;
 };
 
 /** Whether a part is for Cotal itself, and not for the message's reader. */
@@ -48,7 +50,7 @@ export const structuredAnswerIn = (parts: readonly Part[]): Json | undefined =>
   dataIn(parts) ?? (parseJson(textOfParts(parts)) as Json | undefined);
 
 export function statusOfReport(report: RequestReport): RequestStatus {
-  const { id, state, to, thread, agent, reply, expiresAt, endedAt, usage, hasSharedPeer } = report;
+  const { id, state, to, thread, agent, reply, expiresAt, endedAt, usage, hasSharedPeer, retriedAs } = report;
   // The service has validated the message.
   const parts = (reply?.parts ?? []) as Part[];
   const value = report.hasSchema && state === "answered" ? structuredAnswerIn(parts) : dataIn(parts);
@@ -67,5 +69,6 @@ export function statusOfReport(report: RequestReport): RequestStatus {
     ...(endedAt !== undefined && { endedAt }),
     ...(usage !== undefined && { usage }),
     ...(hasSharedPeer === true && { hasSharedPeer }),
+    ...(retriedAs !== undefined && { retriedAs }),
   };
 }

@@ -126,6 +126,7 @@ export const RequestReport = z.object({
   /** Set for the sender, once the request has ended. */
   usage: unlisted(RequestUsage),
   hasSharedPeer: unlisted(z.boolean()),
+  retriedAs: unlisted(RequestId),
   /** The answer to `handBack`, if the request is left to another holder. */
   isHandedBack: unlisted(z.boolean()),
 });

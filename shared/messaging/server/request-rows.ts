@@ -46,7 +46,7 @@ export const RequestRow = z.looseObject({
   after: z.object({ dm: z.int(), task: z.int() }),
   /** The content, until its message is stored. */
   unsent: Content.optional(),
-  /** The content of a role's request, from then until it ends, so that it can move to another holder. */
+  /** The content of a role's request, from then on, so that it can move to another holder or be retried. An answer removes it. */
   content: Content.optional(),
   /** The digests of its files, so that they can be erased after its message has left a role's queue. Absent in 0.7.0. */
   files: z.array(z.string()).optional(),
@@ -74,6 +74,9 @@ export const RequestRow = z.looseObject({
   /** For the root of a tree: how many other requests the tree has. */
   descendants: z.int().optional(),
   traceparent: z.string().optional(),
+  /** The ids of the request that this one repeats for the operator, and of the one that repeats this one. */
+  retryOf: z.string().optional(),
+  retriedAs: z.string().optional(),
   /** What each agent that has worked on the request has reported, by its address. */
   usage: z.record(z.string(), Usage).optional(),
 });
@@ -98,6 +101,9 @@ const shortDigest = (value: unknown): string => digestHex(canonicalDigest(value)
 
 export const requestIdFor = ({ owner, actor }: Principal, key: string): string =>
   `req_${shortDigest([owner, actor, key])}`;
+
+/** No idempotency key leads to this id. */
+export const retryIdFor = ({ messageId }: RequestRow): string => `req_${shortDigest({ retryOf: messageId })}`;
 
 export const requestKey = ({ owner, actor }: Principal, id: string): string =>
   recordKey("request", { owner, actor, id });

@@ -36,7 +36,10 @@ const IN_CLI_TESTS: readonly Difference[] = [
     edits: [
       ['"frontier",', '"file-read", "file-usage", "file-write", "frontier",'],
       ['"proof",', '"proof", "publication-changes", "publication-key", "publication-remove", "publication-set",'],
-      ['"roster",\n          "watch",', '"request", "requests-waiting", "roster", "unread", "watch",'],
+      [
+        '"roster",\n          "watch",',
+        '"request", "request-cancel", "request-list", "request-of-task", "request-retry", "request-show", "request-status", "requests-waiting", "roster", "unread", "watch",',
+      ],
     ],
   },
   {

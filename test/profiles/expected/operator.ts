@@ -69,6 +69,8 @@ export function operator(who: Who): Expected[] {
         ),
         ...callsOf("delivery", who, "pending", "groups-show", "file-usage", "requests-waiting"),
         ...callsOf("delivery", who, "publication-set", "publication-remove", "publication-changes", "publication-key"),
+        ...callsOf("delivery", who, "request-list", "request-show", "request-status", "request-of-task"),
+        ...callsOf("delivery", who, "request-cancel", "request-retry"),
         ...callsOf("a2a", who, "status"),
         ...sub(`cotal.${s}.live.manager.${dot(who)}.>`, `cotal.${s}.live.delivery.${dot(who)}.>`),
         ...pub(`cotal.${s}.live.manager.${dot(who)}`, `cotal.${s}.live.delivery.${dot(who)}`),

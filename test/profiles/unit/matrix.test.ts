@@ -413,6 +413,9 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
         ...["set", "remove", "changes", "key"].map(
           (verb) => `pub cotal.main.ep.one.delivery.publication-${verb}.<me>.*`,
         ),
+        ...["list", "show", "status", "of-task", "cancel", "retry"].map(
+          (verb) => `pub cotal.main.ep.one.delivery.request-${verb}.<me>.*`,
+        ),
         "pub cotal.main.ep.one.a2a.status.<me>.*",
         "pub cotal.main.ep.one.*.describe.<me>.*",
         ...["manager", "delivery"].flatMap((service) => [

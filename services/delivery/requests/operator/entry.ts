@@ -1,0 +1,56 @@
+/** Describes a request for the operator. */
+import { dotForm } from "../../../../shared/core/contract/principals.ts";
+import { type Part, textOfParts } from "../../../../shared/messaging/contract/parts.ts";
+import { REQUEST_ADMIN_LIMITS, type RequestEntry } from "../../../../shared/messaging/contract/request-admin.ts";
+import { isControlPart } from "../../../../shared/messaging/contract/request-status.ts";
+import { type RequestState, requestIdOf } from "../../../../shared/messaging/contract/requests.ts";
+import type { RequestRow } from "../../../../shared/messaging/server/request-rows.ts";
+import type { RequestContext } from "../context.ts";
+import { readReply } from "../replies.ts";
+
+export const stateOf = ({ end, agent }: RequestRow): RequestState =>
+  end?.state ?? (agent === undefined ? "waiting" : "working");
+
+export const shortened = (text: string, length: number): string =>
+  text.length > length ? `${text.slice(0, length - 1).toWellFormed()}…` : text;
+
+export async function entryOf(context: RequestContext, request: RequestRow): Promise<RequestEntry> {
+  const { id, to, agent, createdAt, startedAt, expiresAt, end, ancestors, retryOf, retriedAs, erasedAt } = request;
+  const reason = end?.state === "failed" ? await readReplyText(context, request) : end?.reason;
+  return {
+    id,
+    state: stateOf(request),
+    sender: dotForm(request.sender),
+    to,
+    agent,
+    thread: erasedAt === undefined ? request.thread : undefined,
+    createdAt,
+    startedAt,
+    endedAt: end?.at,
+    expiresAt,
+    reason: reason && shortened(reason, REQUEST_ADMIN_LIMITS.reasonLength),
+    parent: requestIdOf(ancestors?.at(-1)?.messageId),
+    retryOf,
+    retriedAs,
+    erasedAt,
+  };
+}
+
+/** The text that the sender gets as the result. */
+export async function readReplyText(context: RequestContext, request: RequestRow): Promise<string | undefined> {
+  const { reason, replySeq } = request.end ?? {};
+  if (reason !== undefined || replySeq === undefined) return reason;
+  const reply = await readReply(context, request, replySeq);
+  return reply && describeParts(reply.message.parts);
+}
+
+/** The text, and a line for each other part. */
+export function describeParts(parts: readonly Part[]): string {
+  const others = parts.filter((part) => part.kind !== "text" && !isControlPart(part)).map(describePart);
+  return [textOfParts(parts.filter(({ kind }) => kind === "text")), ...others].filter((line) => line !== "").join("\n");
+}
+
+function describePart(part: Part): string {
+  if (part.kind === "artifact") return `[file ${String(part.name)}]`;
+  return JSON.stringify(part.kind === "data" ? part.data : part);
+}

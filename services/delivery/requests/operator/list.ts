@@ -1,0 +1,92 @@
+/**
+ * Lists requests, the most recently changed first.
+ *
+ * The broker reads only forwards, so this reads ranges of revisions, from the newest range to the oldest. It needs no
+ * index, and any instance can continue a listing. A request that changes meanwhile moves before the first page.
+ */
+import { bucketOf, parseStored } from "../../../../shared/core/broker/storage/bucket.ts";
+import { type StoredEntry, leaderRead } from "../../../../shared/core/broker/storage/leader.ts";
+import { directPage } from "../../../../shared/core/broker/storage/pages.ts";
+import { isKvTombstone, isPruned } from "../../../../shared/core/broker/storage/stored-headers.ts";
+import { parseJson } from "../../../../shared/core/contract/json.ts";
+import { dotForm, parseDotForm } from "../../../../shared/core/contract/principals.ts";
+import type {
+  RequestEntry,
+  RequestFilter,
+  RequestListArgs,
+  RequestPage,
+} from "../../../../shared/messaging/contract/request-admin.ts";
+import { RequestRow } from "../../../../shared/messaging/server/request-rows.ts";
+import type { RequestContext } from "../context.ts";
+import { settle } from "../settle.ts";
+import { entryOf, stateOf } from "./entry.ts";
+
+/** After this long, a call returns what it has found, with a cursor. */
+const SEARCH_MS = 2000;
+const RANGE_ROWS = 256;
+/** The clock that dates a request is not the one that dates its row. */
+const CLOCK_SKEW_MS = 60_000;
+
+export async function listRequests(context: RequestContext, args: RequestListArgs): Promise<RequestPage> {
+  const { limit, cursor, states, createdAfter = -Infinity } = args;
+  const stopAt = performance.now() + SEARCH_MS;
+  const requests: RequestEntry[] = [];
+  for await (const { subject, seq, timeMs, headers, data } of newestFirst(context, keyFilterOf(args), cursor)) {
+    // All further rows were written, and so created, even earlier.
+    if (timeMs + CLOCK_SKEW_MS < createdAfter) break;
+    if (isKvTombstone(headers) || isPruned(headers)) continue;
+    const stored = parseStored(subject, RequestRow, parseJson(data));
+    // The row of an open request may not show yet that it has been answered or has expired.
+    const request = isMatchBesidesState(stored, args) ? await settle(context, stored) : undefined;
+    if (request !== undefined && (states?.includes(stateOf(request)) ?? true)) {
+      if (requests.length === limit) return { requests, cursor: seq + 1 };
+      requests.push(await entryOf(context, request));
+    }
+    if (performance.now() > stopAt) return { requests, cursor: seq };
+  }
+  return { requests };
+}
+
+function keyFilterOf({ sender = "*" }: RequestFilter): string {
+  return parseDotForm(sender) === undefined ? `request.*.${sender}.*` : `request.${sender}.*`;
+}
+
+function isMatchBesidesState(request: RequestRow, filter: RequestFilter): boolean {
+  const { role, agent, thread, createdAfter = -Infinity, createdBefore = Infinity } = filter;
+  const { id, to, createdAt } = request;
+  const agents = [request.agent, "agent" in to ? to.agent : undefined];
+  return (
+    (role === undefined || ("role" in to && to.role === role)) &&
+    (agent === undefined || agents.some((address) => isActor(address, agent))) &&
+    (thread === undefined || (request.thread ?? id) === thread) &&
+    createdAt > createdAfter &&
+    createdAt < createdBefore
+  );
+}
+
+function isActor(address: string | undefined, pattern: string): boolean {
+  const principal = parseDotForm(address ?? "");
+  return principal !== undefined && (principal.actor === pattern || dotForm(principal) === pattern);
+}
+
+/** Yields the rows with a revision below `before`. */
+async function* newestFirst(context: RequestContext, keys: string, before?: number): AsyncGenerator<StoredEntry> {
+  const records = bucketOf(context, "records");
+  const [stream, filter] = [records.stream, records.subject(keys)];
+  const lastRevision = async (): Promise<number> =>
+    (await leaderRead(context.store, stream, { last_by_subj: filter }))?.seq ?? 0;
+  let upToSeq = before === undefined ? await lastRevision() : before - 1;
+  let length = RANGE_ROWS;
+  while (upToSeq > 0) {
+    const fromSeq = Math.max(1, upToSeq - length + 1);
+    const page = await directPage(context.store, stream, { filter, fromSeq, upToSeq, batch: RANGE_ROWS });
+    const isWholeRange = page.nextSeq === undefined || page.nextSeq > upToSeq;
+    if (!isWholeRange) {
+      length = Math.ceil(length / 2);
+      continue;
+    }
+    yield* page.messages.toReversed();
+    upToSeq = fromSeq - 1;
+    if (page.messages.length < RANGE_ROWS / 4) length *= 2;
+  }
+}

@@ -1,0 +1,49 @@
+/** Describes one request with its descendants, and the approvals that their agents have asked for. */
+import { mapConcurrent } from "../../../../shared/core/async/map-concurrent.ts";
+import { REQUEST_ADMIN_LIMITS, type RequestDetails } from "../../../../shared/messaging/contract/request-admin.ts";
+import { requestIdOf } from "../../../../shared/messaging/contract/requests.ts";
+import type { RequestRow } from "../../../../shared/messaging/server/request-rows.ts";
+import type { RequestContext } from "../context.ts";
+import { settle } from "../settle.ts";
+import { readChildren } from "../tree.ts";
+import { sumUsage } from "../usage.ts";
+import { readApprovals } from "./approvals.ts";
+import { readContent } from "./content.ts";
+import { describeParts, entryOf, readReplyText, shortened } from "./entry.ts";
+import { findRefusal } from "./retry.ts";
+
+const CONCURRENCY = 8;
+
+export async function showRequest(context: RequestContext, stored: RequestRow): Promise<RequestDetails> {
+  const { shownDescendants, shownApprovals, textLength } = REQUEST_ADMIN_LIMITS;
+  const request = await settle(context, stored);
+  const descendants = await readDescendants(context, request);
+  const shown = descendants.slice(0, shownDescendants);
+  const [content, reply, approvals] = await Promise.all([
+    readContent(context, request),
+    readReplyText(context, request),
+    readApprovals(context, [request, ...shown]),
+  ]);
+  return {
+    request: await entryOf(context, request),
+    root: requestIdOf(request.ancestors?.[0]?.messageId),
+    text: content && shortened(describeParts(content.parts), textLength),
+    reply: reply && shortened(reply, textLength),
+    usage: sumUsage([request, ...descendants]),
+    whyNoRetry: (await findRefusal(context, request, content))?.message,
+    descendants: await mapConcurrent(shown, CONCURRENCY, (each) => entryOf(context, each)),
+    approvals: approvals.slice(0, shownApprovals),
+    omitted: descendants.length - shown.length + Math.max(0, approvals.length - shownApprovals),
+  };
+}
+
+/** Level by level. */
+async function readDescendants(context: RequestContext, request: RequestRow): Promise<RequestRow[]> {
+  const descendants: RequestRow[] = [];
+  for (let level = [request]; level.length > 0;) {
+    const children = await mapConcurrent(level, CONCURRENCY, (parent) => readChildren(context, parent));
+    level = await mapConcurrent(children.flat(), CONCURRENCY, (child) => settle(context, child));
+    descendants.push(...level);
+  }
+  return descendants;
+}

@@ -1,0 +1,134 @@
+/** The operator's commands for every sender's requests. See docs/operations/requests.md. Times are epoch milliseconds. */
+import { z } from "zod";
+import { PRINCIPAL_TOKEN, ROLE_TOKEN } from "../../core/contract/grammar.ts";
+import { parseDotForm } from "../../core/contract/principals.ts";
+import { defineBuiltinCluster, read, write } from "../../endpoints/contract/builtin.ts";
+import { EndpointName } from "../../endpoints/contract/wire/names.ts";
+import { A2A_TASK_ID } from "./a2a-tasks.ts";
+import { REQUEST_ID, REQUEST_LIMITS, RequestReport, RequestState, RequestTarget } from "./requests.ts";
+import { RequestUsage } from "./usage.ts";
+
+export const REQUEST_ADMIN_LIMITS = {
+  pageRequests: 100,
+  /** Of one `request-show`. */
+  shownDescendants: 200,
+  shownApprovals: 100,
+  /** In characters. A longer text ends with an ellipsis. */
+  textLength: 8000,
+  reasonLength: 200,
+} as const;
+
+const RequestId = z.string().regex(REQUEST_ID, "not a request id");
+
+/** `owner.actor`, or a name that matches the actors of all owners. */
+export const isActorPattern = (text: string): boolean => PRINCIPAL_TOKEN.test(text) || parseDotForm(text) !== undefined;
+const ActorPattern = z.string().refine(isActorPattern, "not an actor's name or owner.actor");
+
+export const RequestEntry = z.object({
+  id: RequestId,
+  state: RequestState,
+  /** As `owner.actor`, like `agent`. */
+  sender: z.string(),
+  to: RequestTarget,
+  agent: z.string().optional(),
+  /** Unset if the request has no thread, or has been erased. */
+  thread: z.string().optional(),
+  createdAt: z.number(),
+  startedAt: z.number().optional(),
+  endedAt: z.number().optional(),
+  expiresAt: z.number(),
+  /** The start of the reason why it failed or was cancelled. */
+  reason: z.string().optional(),
+  parent: RequestId.optional(),
+  retryOf: RequestId.optional(),
+  retriedAs: RequestId.optional(),
+  erasedAt: z.number().optional(),
+});
+export type RequestEntry = z.infer<typeof RequestEntry>;
+
+/** A request must match every field. */
+export const RequestFilter = z.strictObject({
+  states: z.array(RequestState).min(1).max(RequestState.options.length).optional(),
+  role: z.string().regex(ROLE_TOKEN).optional(),
+  /** The agent that the request was sent to, or that has worked on it. */
+  agent: ActorPattern.optional(),
+  sender: ActorPattern.optional(),
+  /** A request without a thread has its id as its thread. */
+  thread: z.string().min(1).max(REQUEST_LIMITS.nameLength).optional(),
+  createdAfter: z.number().optional(),
+  createdBefore: z.number().optional(),
+});
+export type RequestFilter = z.infer<typeof RequestFilter>;
+
+export const RequestListArgs = RequestFilter.extend({
+  limit: z.int().min(1).max(REQUEST_ADMIN_LIMITS.pageRequests),
+  cursor: z.int().min(1).optional(),
+});
+export type RequestListArgs = z.infer<typeof RequestListArgs>;
+
+/** The most recently changed come first. A page can be short or empty, and only the last has no `cursor`. */
+export const RequestPage = z.object({ requests: z.array(RequestEntry), cursor: z.int().optional() });
+export type RequestPage = z.infer<typeof RequestPage>;
+
+/** A question for a person, which an agent or a run has waited for. */
+export const ApprovalEntry = z.object({
+  title: z.string(),
+  state: z.enum(["waiting", "approved", "denied", "answered", "expired", "cancelled"]),
+  createdAt: z.number(),
+  endedAt: z.number().optional(),
+  /** Who answered, as `owner.actor`. */
+  by: z.string().optional(),
+});
+export type ApprovalEntry = z.infer<typeof ApprovalEntry>;
+
+export const RequestDetails = z.object({
+  request: RequestEntry,
+  /** The first request of its tree, if that is another one. */
+  root: RequestId.optional(),
+  /** What was asked. Unset if that is no longer stored. */
+  text: z.string().optional(),
+  /** The agent's answer or question, or the reason for a failure. Unset if there is none, or it is no longer stored. */
+  reply: z.string().optional(),
+  usage: RequestUsage,
+  /** Why `request-retry` would refuse it. */
+  whyNoRetry: z.string().optional(),
+  /** Each comes after its parent. */
+  descendants: z.array(RequestEntry),
+  approvals: z.array(ApprovalEntry.extend({ request: RequestId })),
+  /** How many descendants and approvals are beyond the limits. */
+  omitted: z.int(),
+});
+export type RequestDetails = z.infer<typeof RequestDetails>;
+
+export const RetryArgs = z.strictObject({
+  id: RequestId,
+  /** Default: as long as the original had. */
+  timeoutMs: z.int().min(1).max(REQUEST_LIMITS.maxTimeoutMs).optional(),
+});
+export type RetryArgs = z.infer<typeof RetryArgs>;
+
+/** `request` is the retry. `isNew` is false if an earlier call has sent it. */
+export const Retried = z.object({ request: RequestEntry, isNew: z.boolean() });
+export type Retried = z.infer<typeof Retried>;
+
+/** The latest request of an A2A task, or its run. */
+export const TaskWork = z.union([z.object({ requestId: z.string() }), z.object({ runId: z.string() })]);
+export type TaskWork = z.infer<typeof TaskWork>;
+
+const ById = z.strictObject({ id: RequestId });
+const OPERATOR = { callers: ["operator"] } as const;
+
+export const REQUEST_ADMIN_CLUSTER = defineBuiltinCluster({
+  endpoint: EndpointName.Delivery,
+  urn: "ai.cotal.request-admin.v1",
+  revision: 1,
+  commands: [
+    read("request-list", RequestListArgs, RequestPage, OPERATOR),
+    read("request-show", ById, RequestDetails, OPERATOR),
+    // Returns what the sender would get.
+    read("request-status", ById, RequestReport, OPERATOR),
+    read("request-of-task", z.strictObject({ id: z.string().regex(A2A_TASK_ID) }), TaskWork, OPERATOR),
+    write("request-cancel", ById, RequestReport, OPERATOR),
+    write("request-retry", RetryArgs, Retried, OPERATOR),
+  ],
+});
