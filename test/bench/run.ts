@@ -42,6 +42,7 @@ import { runList } from "./workflow/run-list.ts";
 import { isFull, repeated, sized } from "./support/rounds.ts";
 import { a2a } from "./manager/a2a.ts";
 import { requests } from "./manager/requests.ts";
+import { requestRate } from "./requests/rate.ts";
 import { serviceCall } from "./call/service-call.ts";
 import { serving } from "./serving/serving.ts";
 import { files } from "./space/files.ts";
@@ -63,6 +64,7 @@ const INSTALLED: Benches = {
   "client-import": clientImport,
   live,
   requests,
+  "request-rate": requestRate,
   a2a,
   "service-call": serviceCall,
   callout,
