@@ -48,6 +48,7 @@ import { digestFile, writeLines } from "../../shared/backup/lines.ts";
 import { lineOf, retryWhileLeaderless, storedMessages } from "../../shared/backup/messages.ts";
 import { endpointStateRows } from "./endpoint-state.ts";
 import { currentRows } from "../../shared/backup/stored-rows.ts";
+import { ROLE_LIMITS_FILE, roleLimitLines } from "./role-limits.ts";
 import { PUBLICATIONS_FILE, publicationLines } from "./publications.ts";
 import { REQUESTS_FILE, requestLines } from "./requests.ts";
 import { SERVING_FILE, servingLines } from "./serving.ts";
@@ -91,6 +92,7 @@ export async function backUp(options: BackupOptions): Promise<Manifest> {
   // A request refers to its messages by sequence, so it is saved before them too.
   await write(REQUESTS_FILE, requestLines(nc, space));
   await write(PUBLICATIONS_FILE, publicationLines(nc, space));
+  await write(ROLE_LIMITS_FILE, roleLimitLines(nc, space));
   await write(CONSUMERS, consumerLines(nc, space));
   const [members, ...rows] = ROWS;
   await write(partFile(members), rowLines(nc, space, members));

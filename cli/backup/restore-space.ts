@@ -52,6 +52,7 @@ import { type StreamDigest, digestMessages } from "./stream-digest.ts";
 import { type Plan, planRestore, rowOf, successor } from "../../shared/backup/plan.ts";
 import { verifyRestore } from "./verify.ts";
 import { restoreFiles } from "./files.ts";
+import { restoreRoleLimits } from "./role-limits.ts";
 import { restorePublications } from "./publications.ts";
 import { restoreRequests } from "./requests.ts";
 import { restoreServing } from "./serving.ts";
@@ -114,6 +115,7 @@ export async function restoreSpace(options: RestoreOptions): Promise<RestoreRepo
   await restoreWorkflows(nc, folder, manifest, plan);
   await restoreRequests(nc, folder, manifest, plan);
   await restorePublications(nc, folder, manifest);
+  await restoreRoleLimits(nc, folder, manifest);
   await restoreFiles(nc, folder, manifest, plan);
   const writer = createWriter({ nc });
   const channels = await writeChannels(writer, options);

@@ -24,10 +24,14 @@ agents:
     maxTurnsPerHour: 10000
 
 roles:
-  # A new version of the lead replaces the old one only if it answers this.
-  lead: { holders: 1, testRequest: "Where is order 17?" }
-  triage: { holders: 1 }
-  policy: { holders: 1 }
+  lead:
+    holders: 1
+    # A new version of the lead replaces the old one only if it answers this.
+    testRequest: "Where is order 17?"
+    # The role serves its callers in turn, so the shop's tickets cannot keep the staff waiting.
+    perCaller: { maxOpenRequests: 1000, maxRequestsPerHour: 5000 }
+  triage: { holders: 1, perCaller: { maxOpenRequests: 1000, maxRequestsPerHour: 5000 } }
+  policy: { holders: 1, perCaller: { maxOpenRequests: 1000, maxRequestsPerHour: 5000 } }
 
 actors:
   orders:

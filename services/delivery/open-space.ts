@@ -151,7 +151,8 @@ export async function openSpace(
     ...deliveryHandlers({ checker, anycast, requests, groups, store: store.nc, space, reload, setting: wantedGroups }),
     ...requests.operatorHandlers,
     ...readHandlers(mediator, scope),
-    ...serveFiles(scope, store.nc, mediator, files),
+    ...serveFiles(scope, store.nc, mediator, files, requests.roleLimits.read),
+    ...requests.roleLimits.handlers,
     ...publicationHandlers(records, onPublicationChange),
   });
   await anycast.start();

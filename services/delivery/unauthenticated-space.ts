@@ -38,7 +38,8 @@ export async function openUnauthenticatedSpace(
     "requests-waiting": (args) => requests.findWaiting(WaitingRequestsArgs.parse(args).minAgeMs),
     ...requests.operatorHandlers,
     ...readHandlers(mediator, scope),
-    ...serveFiles(scope, nc, mediator, files),
+    ...serveFiles(scope, nc, mediator, files, requests.roleLimits.read),
+    ...requests.roleLimits.handlers,
   });
   return { summary: summarise(instance) };
 }

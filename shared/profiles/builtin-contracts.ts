@@ -28,6 +28,7 @@ import { IDENTITY_RETENTION_CLUSTER, RETENTION_CLUSTER } from "../spaces/contrac
 import { type BuiltinCluster } from "../endpoints/contract/builtin.ts";
 import { PUBLICATIONS_CLUSTER } from "../a2a/contract/publications.ts";
 import { A2A_CLUSTER } from "../a2a/contract/server.ts";
+import { ROLE_LIMITS_CLUSTER } from "../messaging/contract/caller-limits.ts";
 import { FILES_CLUSTER } from "../messaging/contract/files.ts";
 import { REQUEST_ADMIN_CLUSTER } from "../messaging/contract/request-admin.ts";
 
@@ -49,6 +50,7 @@ export const BUILTIN_CLUSTERS: readonly BuiltinCluster[] = [
   DELIVERY_CLUSTER,
   READS_CLUSTER,
   FILES_CLUSTER,
+  ROLE_LIMITS_CLUSTER,
   PUBLICATIONS_CLUSTER,
   REQUEST_ADMIN_CLUSTER,
   MANAGER_CLUSTER,

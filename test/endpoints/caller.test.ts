@@ -28,6 +28,7 @@ import { ANCHOR_CLUSTER } from "../../shared/delegation/contract/anchor-commands
 import { TRAIT_CLUSTER } from "../../shared/delegation/contract/traits.ts";
 import { DELEGATION_CLUSTER, HANDLE_CHECK_CLUSTER } from "../../shared/delegation/contract/commands.ts";
 import { AUTHORITY_CLUSTER } from "../../shared/identity/contract/authorities.ts";
+import { ROLE_LIMITS_CLUSTER } from "../../shared/messaging/contract/caller-limits.ts";
 import { POOLS_CLUSTER } from "../../shared/pools/contract/commands.ts";
 import { SERVICE_AUTHORITY_CLUSTER, SERVICE_CLUSTER } from "../../shared/user-services/contract.ts";
 import { TRANSFER_BUCKET_CLUSTER } from "../../shared/agents/contract/transfer.ts";
@@ -157,7 +158,7 @@ describe("requests", () => {
       AUTHORITY_CLUSTER,
       IDENTITY_RETENTION_CLUSTER,
     );
-    addBuiltinEndpoint("delivery", PUBLICATIONS_CLUSTER, REQUEST_ADMIN_CLUSTER);
+    addBuiltinEndpoint("delivery", PUBLICATIONS_CLUSTER, REQUEST_ADMIN_CLUSTER, ROLE_LIMITS_CLUSTER);
     for (const endpoint of ["provisioner", "auth", "delivery"] as const) {
       for (const [name, { document, declaration }] of builtinContract(endpoint).commands) {
         const { inputDigest, outputDigest } = document;

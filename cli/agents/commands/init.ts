@@ -24,6 +24,10 @@ kind: Mesh
 agents:
   coder: ${PERSONA_FOLDER}/coder.md
   reviewer: ${PERSONA_FOLDER}/reviewer.md
+roles:
+  # Each role serves its callers in turn, and no caller can use all of its agent's turns.
+  code: { perCaller: { maxOpenRequests: 100, maxRequestsPerHour: 100 } }
+  review: { perCaller: { maxOpenRequests: 100, maxRequestsPerHour: 100 } }
 channels:
   general:
     subscribe: [coder, reviewer]

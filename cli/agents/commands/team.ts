@@ -107,7 +107,14 @@ function up(invocation: Invocation<TeamOptions>, file = invocation.options.file 
 function down(invocation: Invocation<TeamOptions>, file = invocation.options.file ?? findTeamFile()): Promise<void> {
   const { options, out } = invocation;
   const { name, space } = options.space === undefined ? loadTeam(out, file) : { ...options, name: readableName(file) };
-  const team = { name, personas: [], channels: [], roles: new Map(), application: NO_APPLICATION };
+  const team = {
+    name,
+    personas: [],
+    channels: [],
+    roles: new Map(),
+    callerLimits: new Map(),
+    application: NO_APPLICATION,
+  };
   return reconcile({ target: targetOf(options, space), options, out, file, team, isDown: true });
 }
 

@@ -11,6 +11,7 @@ import type { CommonOptions, Target } from "../../core/connection/target.ts";
 import type { Output } from "../../core/output/output.ts";
 import { agentSessionOptions } from "../connect.ts";
 import { applyAgents, drainRemoved, reportChange } from "./apply-agents.ts";
+import { applyCallerLimits } from "./caller-limits.ts";
 import { applyChannelSettings } from "./channels.ts";
 import { type TeamContext, checkChanges } from "./checks.ts";
 import { installedPersona, personaFolder, storePersona, unreachableError } from "./personas.ts";
@@ -30,7 +31,7 @@ export type Reconciliation = {
   readonly options: CommonOptions & TeamOptions;
   readonly out: Output;
   readonly file: string;
-  readonly team: Pick<Team, "name" | "personas" | "channels" | "roles" | "application">;
+  readonly team: Pick<Team, "name" | "personas" | "channels" | "roles" | "callerLimits" | "application">;
   /** True for `cotal team down`, whose `team` is empty. */
   readonly isDown: boolean;
 };
@@ -72,6 +73,7 @@ export async function reconcileAgents(reconciliation: Reconciliation, asTeamActo
     await checkChanges(context, changes);
     // Before any agent starts, because an agent reads a channel's settings when it joins.
     await applyChannelSettings(target, options, out, team.channels);
+    await applyCallerLimits(target, options, out, wanted.labels, team.callerLimits);
     if (changes.length === 0) out.lines("The team has no running agents.");
     if (options.dryRun === true) {
       for (const change of changes) reportChange(out, change, false);

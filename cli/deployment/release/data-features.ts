@@ -26,7 +26,7 @@ import {
   isIdle,
 } from "../../../shared/identity/rows/inboxes.ts";
 import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
-import { A2aTaskRow, RequestRow } from "../../../shared/messaging/server/request-rows.ts";
+import { A2aTaskRow, RequestRow, RoleLimitsRow } from "../../../shared/messaging/server/request-rows.ts";
 import { CallerPolicyRow, isPassedOn } from "../../../shared/user-services/rows.ts";
 import { ProgramRow, RunRow, ScheduleRow, workflowKey } from "../../../shared/workflows/rows/runs.ts";
 import { mentionsRequest } from "../../core/output/rollback-note.ts";
@@ -109,6 +109,13 @@ async function* storedPublications({ read }: SpaceData): AsyncGenerator<string> 
   }
 }
 
+async function* roleLimits({ read }: SpaceData): AsyncGenerator<string> {
+  for await (const { role, perCaller } of read("records", recordFilter("rolelimits"), RoleLimitsRow)) {
+    if (perCaller === undefined) continue;
+    yield `The role ${role} has limits for each caller, which that release would ignore. Remove them with cotal task limits ${role} --remove.`;
+  }
+}
+
 async function* substituteActors({ read }: SpaceData): AsyncGenerator<string> {
   for await (const row of read("records", recordFilter("epname"), NameRow)) {
     const actor = substituteActor(row);
@@ -179,6 +186,7 @@ export const DATA_FEATURES: Readonly<Record<string, (data: SpaceData) => AsyncIt
   "no-pass-on": keptServiceAccess,
   "one-replica": inboxesWithOneReplica,
   requests,
+  "role-limits": roleLimits,
   "stored-publications": storedPublications,
   "substitute-actors": substituteActors,
 };

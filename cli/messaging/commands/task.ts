@@ -11,6 +11,7 @@ import { oneLine } from "../../core/output/text.ts";
 import { peerLabel } from "../../../shared/messaging/client/publish/peer-label.ts";
 import { REQUEST_ID } from "../../../shared/messaging/contract/requests.ts";
 import { type ResultOptions, printCancellation, printRequest, waitAndPrint } from "../request-result.ts";
+import { addLimitsCommand } from "../role-limits.ts";
 import { examples } from "../../core/output/help.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
@@ -42,6 +43,7 @@ export function registerTask(program: Command): void {
     (session, request) => session.asked.cancel(request),
   );
   addOperatorCommands(task);
+  addLimitsCommand(task);
 }
 
 function addSubcommand(task: Command, name: "status" | "cancel", description: string, action: Action): Command {

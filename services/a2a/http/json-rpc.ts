@@ -16,6 +16,8 @@ import { z } from "zod";
 import { ErrorCode, isUnreachable, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { LEGACY_VERSION, VERSION } from "./card.ts";
+import { CALLER_LIMIT } from "../../../shared/messaging/contract/caller-limits.ts";
+import { FILE_LIMIT } from "../../../shared/messaging/contract/files.ts";
 import type { CallContext } from "../tasks/context.ts";
 import { operationsOf } from "../tasks/operations.ts";
 
@@ -52,7 +54,9 @@ export function sendJson(
 /** Returns `undefined` if the fault is not the caller's. */
 function refusalOf(thrown: unknown): Error | undefined {
   if (thrown instanceof A2AError) return thrown;
-  const { code, message } = toCotalError(thrown);
+  const { code, message, next, details } = toCotalError(thrown);
+  if (details.some(({ kind }) => kind === CALLER_LIMIT || kind === FILE_LIMIT))
+    return new UnsupportedOperationError(`${message}; ${next}`);
   if (code === ErrorCode.BadRequest || code === ErrorCode.Conflict) return new RequestMalformedError(message);
   if (code === ErrorCode.PermissionDenied) return new UnsupportedOperationError(message);
   return undefined;

@@ -4,7 +4,7 @@
  *
  * Invariants
  * 1. A notice is removed from its row only after it is published. After a crash in between, the next publisher finds
- *    the notice in the stream, even much later, and does not repeat it (`publishOnce` in `store.ts`).
+ *    the notice in the stream, even much later, and does not repeat it (`notice-writer.ts`).
  * 2. Queued work on one row never overlaps in a process. The sweep (which calls `settle` directly) or another process
  *    may publish the same notice concurrently, with identical id and bytes.
  * 3. Failures are retried with backoff. Rows that do not fit in the in-memory queue are left to `sweep.ts`.
@@ -17,8 +17,9 @@ import { type Principal, dotForm, parseDotForm } from "../../../shared/core/cont
 import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import { parseAnycastKey } from "../../../shared/messaging/contract/anycast.ts";
 import type { CotalMessage } from "../../../shared/messaging/contract/message.ts";
+import type { Notice } from "./notice-writer.ts";
 import type { AnycastRow, PendingNotice } from "./row.ts";
-import type { AnycastStore, Notice } from "./store.ts";
+import type { AnycastStore, FoundRow } from "./store.ts";
 
 export type NoticesDeps = {
   readonly store: Pick<AnycastStore, "row" | "cas" | "publish">;
@@ -30,8 +31,8 @@ export type NoticesDeps = {
 };
 
 export type Notices = {
-  /** Queues a row that may have pending notices. */
-  readonly enqueue: (key: string) => void;
+  /** Queues a row that may have pending notices. `written` is that row, if the caller has just stored it. */
+  readonly enqueue: (key: string, written?: FoundRow) => void;
   /** Publishes the row's pending notices immediately. */
   readonly settle: (key: string) => Promise<void>;
   /** Discards the queue and waits for running work. */
@@ -45,13 +46,12 @@ const BACKOFF = { baseMs: 250, capMs: 4000 };
 
 export function createNotices(deps: NoticesDeps): Notices {
   const { store, onFailed, onPublished } = deps;
-  const waiting = new Set<string>();
+  const waiting = new Map<string, FoundRow | undefined>();
   const running = new Map<string, Promise<void>>();
   const stopping = new AbortController();
 
-  const settle = async (key: string): Promise<void> => {
-    for (;;) {
-      const found = await store.row(key);
+  const settle = async (key: string, written?: FoundRow): Promise<void> => {
+    for (let found = written ?? (await store.row(key)); ; found = await store.row(key)) {
       const row = found?.row;
       const [first] = row?.owed ?? [];
       if (found === undefined || row === undefined || first === undefined) return;
@@ -64,10 +64,10 @@ export function createNotices(deps: NoticesDeps): Notices {
     }
   };
 
-  const publishWithRetries = async (key: string): Promise<void> => {
+  const publishWithRetries = async (key: string, written: FoundRow | undefined): Promise<void> => {
     for (let attempt = 0; attempt < MAX_ATTEMPTS && !stopping.signal.aborted; attempt += 1) {
       try {
-        return await settle(key);
+        return await settle(key, attempt === 0 ? written : undefined);
       } catch (cause) {
         onFailed(cause);
         await pause(backoffDelay(BACKOFF, attempt), stopping.signal);
@@ -76,11 +76,11 @@ export function createNotices(deps: NoticesDeps): Notices {
   };
 
   const startWaiting = (): void => {
-    for (const key of waiting) {
+    for (const [key, written] of waiting) {
       if (running.size >= CONCURRENCY) return;
       if (running.has(key)) continue;
       waiting.delete(key);
-      const task = publishWithRetries(key).finally(() => {
+      const task = publishWithRetries(key, written).finally(() => {
         running.delete(key);
         startWaiting();
       });
@@ -90,9 +90,9 @@ export function createNotices(deps: NoticesDeps): Notices {
 
   return {
     settle,
-    enqueue: (key) => {
+    enqueue: (key, written) => {
       if (stopping.signal.aborted || waiting.size >= MAX_WAITING) return;
-      waiting.add(key);
+      waiting.set(key, written);
       startWaiting();
     },
     stop: async () => {

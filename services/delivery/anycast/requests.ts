@@ -39,8 +39,8 @@ export type RequestsDeps = {
   /** Epoch milliseconds. */
   readonly now: () => number;
   /** Called when a row has unsent notices (`owed`): direct messages that tell the sender who took its request. */
-  readonly onPendingNotices: (key: string) => void;
-  /** The last sequence on the sender's notice subject, or 0. The check for a duplicate notice starts there. */
+  readonly onPendingNotices: (key: string, written?: FoundRow) => void;
+  /** A recent sequence on the sender's notice subject, or 0. The check for a duplicate notice starts there. */
   readonly lastNotice: (sender: string) => Promise<number>;
 };
 
@@ -88,12 +88,16 @@ type Snapshot = {
 };
 
 export function createRequests({ store, now, onPendingNotices, lastNotice }: RequestsDeps): Requests {
+  /** Any earlier read of the creation time can be the first of the two in invariant 1. */
+  let lastCreated: string | undefined;
+
   const readSnapshot = async (seq: number): Promise<Snapshot> => {
     for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt += 1) {
-      const created = await store.created();
+      const created = lastCreated ?? (await store.created());
       const stored = await store.request(seq);
       const key = anycastKey(created, seq);
       const [after, found] = await Promise.all([store.created(), store.row(key)]);
+      lastCreated = after;
       if (after !== created) continue;
       if (stored === undefined || found?.row === undefined || isRowOf(found.row, stored))
         return { created, key, stored, found };
@@ -102,13 +106,13 @@ export function createRequests({ store, now, onPendingNotices, lastNotice }: Req
     throw contentionError();
   };
 
-  /** Creates or updates the row. Returns false on a conflict or unknown outcome; the caller must then read again. */
-  const tryWriteRow = async (key: string, row: AnycastRow, previous: FoundRow | undefined): Promise<boolean> => {
+  /** Creates or updates the row. Returns undefined on a conflict or unknown outcome; the caller must then read again. */
+  const tryWriteRow = async (key: string, row: AnycastRow, previous?: FoundRow): Promise<FoundRow | undefined> => {
     try {
-      await (previous === undefined ? store.create(key, row) : store.cas(key, row, previous.revision));
-      return true;
+      const revision = await (previous === undefined ? store.create(key, row) : store.cas(key, row, previous.revision));
+      return { key, revision, row };
     } catch (error) {
-      if (isCode(error, ErrorCode.Conflict) || isUnknownOutcome(error)) return false;
+      if (isCode(error, ErrorCode.Conflict) || isUnknownOutcome(error)) return undefined;
       throw error;
     }
   };
@@ -123,13 +127,13 @@ export function createRequests({ store, now, onPendingNotices, lastNotice }: Req
       const claim = { holder: { id: holder, name: body.from.name }, count: body.count };
       const decision = decideTake(found?.row, { ...stored, id }, claim, now(), lostRev + 1);
       if (decision.kind === "refused") return rejectedTake(decision.code);
-      const written =
-        decision.kind === "write"
-          ? withNoticeSearchStart(decision.row, found?.row, await lastNotice(stored.sender))
-          : undefined;
-      if (written !== undefined && !(await tryWriteRow(key, written, found))) continue;
-      const row = written ?? found?.row;
-      if (row !== undefined && row.owed.length > 0) onPendingNotices(key);
+      let current = found;
+      if (decision.kind === "write") {
+        const row = withNoticeSearchStart(decision.row, found?.row, await lastNotice(stored.sender));
+        current = await tryWriteRow(key, row, found);
+        if (current === undefined) continue;
+      }
+      if (current?.row !== undefined && current.row.owed.length > 0) onPendingNotices(key, current);
       return { ok: true };
     }
     return rejectedTake("busy");

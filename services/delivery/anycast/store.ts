@@ -15,7 +15,6 @@ import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { deleteMessage } from "../../../shared/core/broker/storage/delete.ts";
 import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
-import { isCode } from "../../../shared/core/broker/errors.ts";
 import { isLeaderless } from "../../../shared/core/broker/leader-answer.ts";
 import { type StoredEntry, leaderGet, leaderLast } from "../../../shared/core/broker/storage/leader.ts";
 import type { BucketRow } from "../../../shared/core/broker/storage/rows.ts";
@@ -23,10 +22,10 @@ import { isKvTombstone } from "../../../shared/core/broker/storage/stored-header
 import { type Writer, createWriter } from "../../../shared/core/broker/storage/write.ts";
 import { kvKeyOf } from "../../../shared/core/contract/broker-subjects.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
-import { Header } from "../../../shared/core/contract/headers.ts";
 import { roleDurable, spaceNames } from "../../../shared/core/contract/names.ts";
 import { parseSubject } from "../../../shared/core/contract/subjects.ts";
 import { readDelivery } from "../../../shared/messaging/contract/message.ts";
+import { type NoticeWriter, createNoticeWriter } from "./notice-writer.ts";
 import { AnycastRow, type StoredRequest } from "./row.ts";
 
 export type FoundRow = {
@@ -42,16 +41,7 @@ export type ScannedRequestRow = {
   readonly row: AnycastRow | "unreadable";
 };
 
-/** A direct message that tells a request's sender who took the request. */
-export type Notice = {
-  readonly subject: string;
-  readonly id: string;
-  readonly data: Uint8Array;
-  /** Any stored copy of this notice has a higher sequence. */
-  readonly after: number;
-};
-
-export type AnycastStore = {
+export type AnycastStore = NoticeWriter & {
   /** Creation time of the queue, exactly as the broker reports it. This is the queue's epoch. */
   readonly created: () => Promise<string>;
   readonly queue: () => Promise<{ readonly created: string; readonly firstSeq: number }>;
@@ -67,10 +57,6 @@ export type AnycastStore = {
   readonly rows: () => AsyncIterable<ScannedRequestRow>;
   /** Number of unacknowledged deliveries for each role. */
   readonly unackedByRole: () => Promise<ReadonlyMap<string, number>>;
-  /** The last sequence on a notice subject, or 0. */
-  readonly lastNotice: (subject: string) => Promise<number>;
-  /** Stores a notice exactly once, even if it is retried after the duplicate window. */
-  readonly publish: (notice: Notice) => Promise<void>;
 };
 
 const MAX_EPOCHS = 16;
@@ -116,42 +102,8 @@ export function brokerAnycastStore(
       for await (const row of bucket.rows({ filter: "r.>", limit: PAGE })) yield* parseScanned(row);
     },
     unackedByRole: () => unackedByRole(nc, task),
-    lastNotice: async (to) => (await leaderLast(nc, dm, to))?.seq ?? 0,
-    publish: (notice) => publishOnce(nc, writer, dm, notice),
+    ...createNoticeWriter(nc, writer, dm),
   };
-}
-
-const MAX_ROUNDS = 16;
-
-/**
- * Only the delivery service publishes on the notice's subject. Search it from `notice.after` for identical bytes, then
- * publish with the expected last sequence, so that a repeated or concurrent call stores nothing.
- *
- * Any client can use up the notice's `Nats-Msg-Id` by sending itself a message with that id. A `duplicate` ack
- * therefore does not prove that the notice is stored: search again, then publish without the id header (§8.1).
- */
-async function publishOnce(nc: NatsConnection, writer: Writer, dm: string, notice: Notice): Promise<void> {
-  const { subject, id, data } = notice;
-  let searchedToSeq = notice.after;
-  let isIdTaken = false;
-  for (let round = 1; ; round += 1) {
-    for await (const entry of entriesAfter(nc, { stream: dm, filter: subject, after: searchedToSeq })) {
-      if (Buffer.compare(entry.data, data) === 0) return;
-      searchedToSeq = entry.seq;
-    }
-    // The expected sequence must be the last one still stored, which differs if the last one searched was removed.
-    const last = (await leaderLast(nc, dm, subject))?.seq ?? 0;
-    if (last > searchedToSeq) continue;
-    const expected = { [Header.ExpectedLastSubjectSequence]: String(last) };
-    try {
-      const options = isIdTaken ? { headers: expected } : { headers: expected, msgId: id };
-      if (!(await writer.append(dm, subject, data, options)).duplicate) return;
-      isIdTaken = true;
-    } catch (error) {
-      if (!isCode(error, ErrorCode.Conflict)) throw error;
-    }
-    if (round >= MAX_ROUNDS) throw new CotalError(ErrorCode.Unavailable, "the notice subject kept changing");
-  }
 }
 
 /** Every consumer on the queue is named after its role (`roleDurable`). */

@@ -5,6 +5,7 @@ import { type SpaceScope, stopSignal } from "../../../shared/daemon/scope.ts";
 import { type HandlerTable, handlersOf } from "../../../shared/endpoints/server/serve.ts";
 import { FILES_CLUSTER } from "../../../shared/messaging/contract/files.ts";
 import type { Mediator } from "../mediator/dependencies.ts";
+import type { ReadCallerLimits } from "../requests/role-limits.ts";
 import type { FileTelemetry } from "../telemetry/files.ts";
 import { readFile } from "./read.ts";
 import { type FileLimits, FileStore } from "./store.ts";
@@ -19,9 +20,10 @@ export function serveFiles(
   store: NatsConnection,
   mediator: Mediator,
   { limits, telemetry }: FileOptions,
+  readCallerLimits: ReadCallerLimits,
 ): HandlerTable {
   const { space, acl, isOpen } = mediator;
-  const writeDeps = { store: new FileStore(store, space), limits, isOpen, telemetry };
+  const writeDeps = { store: new FileStore(store, space), limits, isOpen, telemetry, readCallerLimits };
   const readDeps = { store: new FileStore(mediator.store, space), acl, isOpen, telemetry };
   void sweepUntilStopped(
     {

@@ -10,6 +10,7 @@ import type { NatsConnection } from "@nats-io/transport-node";
 import { apiRequest } from "../../../shared/core/broker/api.ts";
 import { type StoredEntry, entriesAfter, leaderLast } from "../../../shared/core/broker/storage/reads.ts";
 import { type Writer, createWriter, putMessage, unlessConflict } from "../../../shared/core/broker/storage/write.ts";
+import { subjectCounts } from "../../../shared/core/broker/streams/subject-counts.ts";
 import { jsApi } from "../../../shared/core/contract/broker-subjects.ts";
 import { Header } from "../../../shared/core/contract/headers.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
@@ -69,6 +70,16 @@ export class FileStore {
     for await (const { subject } of this.entries(this.subjects.indexOfDigest(digest, reader))) {
       const record = await this.record(fileIdOfIndex(subject));
       if (record?.file?.digest === digest) yield { file: record.file, seq: record.seq };
+    }
+  }
+
+  /** Uses the broker's index, and so reads no chunk from its disk. It can miss a subject while others are removed. */
+  async *listSubjects(filter: string): AsyncGenerator<readonly [subject: string, messages: number]> {
+    for (let offset = 0; ;) {
+      const { bySubject, isComplete } = await subjectCounts(this.nc, this.stream, filter, offset);
+      yield* bySubject;
+      if (isComplete || bySubject.length === 0) return;
+      offset += bySubject.length;
     }
   }
 

@@ -1,9 +1,8 @@
 /** Removes expired files and abandoned uploads, and measures what remains. Every instance may sweep at the same time. */
 import { leaderLast } from "../../../shared/core/broker/storage/reads.ts";
-import { subjectCounts } from "../../../shared/core/broker/streams/subject-counts.ts";
 import { decodeFileRecord, fileOfChunks } from "../../../shared/messaging/contract/file-store.ts";
 import { FILE_CHUNK_BYTES, type FileUsage } from "../../../shared/messaging/contract/files.ts";
-import type { FileLimits, FileStore } from "./store.ts";
+import type { FileLimits } from "./store.ts";
 import type { WriteDeps } from "./write.ts";
 
 const MAX_IDLE_SECONDS = 3600;
@@ -32,8 +31,8 @@ async function removeAbandoned({ store, limits, telemetry }: WriteDeps): Promise
   const { nc, stream, subjects } = store;
   const cutoff = Date.now() - uploadIdleSeconds(limits) * 1000;
   const records = new Set<string>();
-  for await (const [subject] of listSubjects(store, subjects.allRecords)) records.add(subject);
-  for await (const [subject] of listSubjects(store, subjects.allChunks)) {
+  for await (const [subject] of store.listSubjects(subjects.allRecords)) records.add(subject);
+  for await (const [subject] of store.listSubjects(subjects.allChunks)) {
     const ref = fileOfChunks(subject);
     if (records.has(subjects.record(ref.id))) continue;
     const lastChunk = await leaderLast(nc, stream, subject);
@@ -46,7 +45,7 @@ async function removeAbandoned({ store, limits, telemetry }: WriteDeps): Promise
 export async function fileUsage({ store, limits }: WriteDeps): Promise<FileUsage> {
   const byOwner = new Map<string, number>();
   let files = 0;
-  for await (const [subject, chunks] of listSubjects(store, store.subjects.allChunks)) {
+  for await (const [subject, chunks] of store.listSubjects(store.subjects.allChunks)) {
     const { owner } = fileOfChunks(subject);
     byOwner.set(owner, (byOwner.get(owner) ?? 0) + chunks * FILE_CHUNK_BYTES);
     files += 1;
@@ -60,14 +59,4 @@ export async function fileUsage({ store, limits }: WriteDeps): Promise<FileUsage
     spaceBytes: limits.spaceBytes,
     owners: owners.slice(0, MAX_LISTED_OWNERS),
   };
-}
-
-/** Uses the broker's index, and so reads no chunk from its disk. It can miss a subject while others are removed. */
-async function* listSubjects({ nc, stream }: FileStore, filter: string): AsyncGenerator<readonly [string, number]> {
-  for (let offset = 0; ;) {
-    const { bySubject, isComplete } = await subjectCounts(nc, stream, filter, offset);
-    yield* bySubject;
-    if (isComplete || bySubject.length === 0) return;
-    offset += bySubject.length;
-  }
 }

@@ -7,6 +7,7 @@
  * 3. A file becomes readable only after its stored chunks were hashed. Nothing is shared between files with the same
  *    digest, so a caller must have the bytes to gain access to them.
  * 4. The quota counts the owner's stored chunks before each write. Writes that run at once can exceed it by a chunk each.
+ *    A role's limit for each caller is checked when an upload finishes, so those can exceed it by a file each.
  */
 import { createHash } from "node:crypto";
 import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
@@ -16,7 +17,12 @@ import { canonicalDigest, digestHex } from "../../../shared/core/contract/canoni
 import { CotalError, ErrorCode, Outcome, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { type Caller, dotForm, parseDotForm } from "../../../shared/core/contract/principals.ts";
 import { HeadRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
-import { type FileRef, type StoredFile, encodeFileRecord } from "../../../shared/messaging/contract/file-store.ts";
+import {
+  type FileRef,
+  type StoredFile,
+  chunksOfIndex,
+  encodeFileRecord,
+} from "../../../shared/messaging/contract/file-store.ts";
 import {
   FILE_CHUNK_BYTES,
   FILE_LIMIT,
@@ -24,6 +30,7 @@ import {
   type FileWriteAnswer,
   type FileWriteArgs,
 } from "../../../shared/messaging/contract/files.ts";
+import type { ReadCallerLimits } from "../requests/role-limits.ts";
 import type { FileTelemetry } from "../telemetry/files.ts";
 import type { FileLimits, FileStore } from "./store.ts";
 
@@ -32,6 +39,7 @@ export type WriteDeps = {
   readonly limits: FileLimits;
   readonly isOpen: boolean;
   readonly telemetry: FileTelemetry;
+  readonly readCallerLimits: ReadCallerLimits;
 };
 
 export async function writeFile(
@@ -94,6 +102,7 @@ async function finish(deps: WriteDeps, caller: Caller, args: FileStep<"finish">,
     const toUid = to.kind === "dm" && !deps.isOpen ? await currentLifecycle(store, to.to) : undefined;
     const content = await verifyChunks(deps, ref, digest, signal);
     const file = { ...ref, ...content, digest, from: dotForm(caller.principal), fromUid: caller.uid, to, toUid };
+    await assertWithinCallerLimit(deps, file);
     await unlessConflict(writer.create(stream, subjects.record(ref.id), encodeFileRecord(space, file)));
   }
   const record = await store.record(ref.id);
@@ -162,6 +171,25 @@ async function assertSpaceHasRoom({ store, limits, telemetry }: WriteDeps): Prom
   throw overLimit(
     `this space's files have reached their limit of ${mebibytes(limits.spaceBytes)}`,
     "wait until older files expire, or ask the operator to raise COTAL_DELIVERY_FILE_SPACE_MIB",
+  );
+}
+
+/** A refused upload is removed, so that it does not use the owner's quota until the sweep finds it. */
+async function assertWithinCallerLimit(deps: WriteDeps, file: StoredFile): Promise<void> {
+  const { store, telemetry, readCallerLimits } = deps;
+  if (file.to.kind !== "ask") return;
+  const { role } = file.to;
+  const limits = await readCallerLimits(role);
+  if (limits === undefined) return;
+  let { chunks } = file;
+  for await (const [subject] of store.listSubjects(store.subjects.indexOfSent(role, file.from)))
+    chunks += chunksOfIndex(subject);
+  if (chunks * FILE_CHUNK_BYTES <= limits.maxFileMiB * 2 ** 20) return;
+  telemetry.onRefused("quota");
+  await abort(deps, file);
+  throw overLimit(
+    `your files for the role ${role} would exceed its limit of ${limits.maxFileMiB} MiB for each caller`,
+    "wait until your older files expire, or ask the operator to raise the role's maxFileMiB",
   );
 }
 

@@ -6,7 +6,11 @@ import { type Principal, parseDotForm } from "../../../shared/core/contract/prin
 import { type RequestRef, requestIdOf } from "../../../shared/messaging/contract/requests.ts";
 import { RequestRow, requestKey, requestTtlSeconds } from "../../../shared/messaging/server/request-rows.ts";
 import type { Anycast } from "../anycast/anycast.ts";
+import type { KeyedQueue } from "../keyed-queue.ts";
+import type { Fairness } from "./fairness.ts";
+import type { OpenRequests } from "./open-requests.ts";
 import type { ReplyIndex } from "./reply-index.ts";
+import type { RowMemory } from "./row-memory.ts";
 
 export type TreeLimit = "depth" | "children" | "descendants";
 
@@ -18,6 +22,8 @@ export type RequestTelemetry = {
   /** Called if an agent reports usage for a request that has already ended. */
   readonly onLateUsage: (before: RequestRow, after: RequestRow) => void;
   readonly onLimit: (limit: TreeLimit) => void;
+  /** Called if a role refuses a request because its caller has too many open. */
+  readonly onCallerLimit: (role: string) => void;
   readonly onSwept: (open: number, oldestAgeMs: number) => void;
   readonly onError: (error: unknown) => void;
 };
@@ -32,17 +38,32 @@ export type RequestContext = {
   readonly isOpen: boolean;
   readonly takeStatus?: Anycast["status"];
   readonly replies: ReplyIndex;
+  /** Sequences that are lower than those of all messages that are stored from now on. */
+  readonly recentSequences: () => Promise<RequestRow["after"]>;
+  readonly rows: RowMemory;
+  /** Orders this process's changes of each row. */
+  readonly changeInOrder: KeyedQueue;
+  readonly open: OpenRequests;
+  readonly fairness: Fairness;
   readonly telemetry: RequestTelemetry;
 };
 
 export const MAX_WRITE_ATTEMPTS = 32;
 
-export function readRequest(
+export async function readRequest(
   context: RequestContext,
   sender: Principal,
   id: string,
 ): Promise<Row<RequestRow> | undefined> {
-  return bucketOf(context, "records").read(requestKey(sender, id), RequestRow);
+  const key = requestKey(sender, id);
+  const row = await bucketOf(context, "records").read(key, RequestRow);
+  remember(context, key, row);
+  return row;
+}
+
+function remember({ rows, open }: RequestContext, key: string, row: Row<RequestRow> | undefined): void {
+  rows.set(key, row);
+  if (row !== undefined) open.record(key, row);
 }
 
 /** Throws `conflict` if the row has changed. */
@@ -52,7 +73,10 @@ export async function writeRequest(
   ifRevision: number | undefined,
 ): Promise<void> {
   const ttlSeconds = requestTtlSeconds(row, Date.now());
-  await bucketOf(context, "records").put(requestKey(row.sender, row.id), row, { ifRevision, ttlSeconds });
+  const key = requestKey(row.sender, row.id);
+  context.rows.set(key, undefined);
+  const revision = await bucketOf(context, "records").put(key, row, { ifRevision, ttlSeconds });
+  remember(context, key, { value: row, revision });
 }
 
 /** Returns undefined if a later actor of the sender's name has replaced the row. */
@@ -62,8 +86,15 @@ export async function readRequestByRef(context: RequestContext, ref: RequestRef)
   return stored?.value.messageId === ref.messageId ? stored.value : undefined;
 }
 
+/** Returns the open request as this process last saw it. Act on it only by a change that checks the row again. */
+export function recallRequest({ rows }: RequestContext, ref: RequestRef): RequestRow | undefined {
+  const [sender, id] = [parseDotForm(ref.sender), requestIdOf(ref.messageId)];
+  const row = sender === undefined || id === undefined ? undefined : rows.get(requestKey(sender, id))?.value;
+  return row?.messageId === ref.messageId ? row : undefined;
+}
+
 type Change = (current: RequestRow) => Partial<RequestRow> | undefined;
-type Changed = { readonly row: RequestRow; readonly isChanged: boolean };
+export type Changed = { readonly row: RequestRow; readonly isChanged: boolean };
 
 /** Applies `change` unless the request has ended, or `change` returns undefined. Returns the row as it is then. */
 export function changeRequest(context: RequestContext, request: RequestRow, change: Change): Promise<Changed> {
@@ -72,8 +103,8 @@ export function changeRequest(context: RequestContext, request: RequestRow, chan
 
 /** Like `changeRequest`, but also after the request has ended. Use it only for counts, which do not affect the result. */
 export function annotateRequest(context: RequestContext, request: RequestRow, change: Change): Promise<Changed> {
-  return retryOnConflict(MAX_WRITE_ATTEMPTS, async () => {
-    const stored = await readRequest(context, request.sender, request.id);
+  const key = requestKey(request.sender, request.id);
+  const apply = async (stored: Row<RequestRow> | undefined): Promise<Changed> => {
     // A later actor of the same name can have replaced the row.
     if (stored?.value.messageId !== request.messageId) return { row: request, isChanged: false };
     const fields = change(stored.value);
@@ -81,5 +112,12 @@ export function annotateRequest(context: RequestContext, request: RequestRow, ch
     const row = { ...stored.value, ...fields };
     await writeRequest(context, row, stored.revision);
     return { row, isChanged: true };
-  });
+  };
+  const attempt = async (): Promise<Changed> => {
+    const remembered = context.rows.get(key);
+    const changed = remembered && (await apply(remembered));
+    // Only a write proves that the remembered row was current.
+    return changed?.isChanged === true ? changed : apply(await readRequest(context, request.sender, request.id));
+  };
+  return context.changeInOrder(key, () => retryOnConflict(MAX_WRITE_ATTEMPTS, attempt));
 }

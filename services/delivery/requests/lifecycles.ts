@@ -1,5 +1,6 @@
 /** Looks up a request's parties in the ledger. An open space has no ledger, so there everyone exists and has every role. */
 import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
+import type { Caller } from "../../../shared/core/contract/principals.ts";
 import { AclRow } from "../../../shared/identity/rows/ledger.ts";
 import type { RequestContext } from "./context.ts";
 
@@ -52,3 +53,6 @@ export async function currentLifecycle(context: RequestContext, address: string)
   const active = context.isOpen ? [] : await activeLifecycles(context, address);
   return active.length === 1 ? active[0]?.uid : undefined;
 }
+
+/** In an open space, an actor has no lasting lifecycle. */
+export const lifecycleOf = ({ isOpen }: RequestContext, { uid }: Caller): string => (isOpen ? "" : uid);

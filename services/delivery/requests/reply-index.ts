@@ -29,14 +29,9 @@ type SearchedRange = {
 const CACHE = { max: 1000, ttl: 5 * 60_000, ttlAutopurge: true } as const;
 const MAX_IDS_PER_SENDER = 50_000;
 
-export function createReplyIndex(store: NatsConnection, space: string): ReplyIndex {
+export function createReplyIndex(store: NatsConnection, space: string, connectionChanges: () => number): ReplyIndex {
   const stream = spaceNames(space).dm;
   const ranges = new LRUCache<string, SearchedRange>(CACHE);
-  let reconnects = 0;
-  const countReconnects = async (): Promise<void> => {
-    for await (const { type } of store.status()) if (type === "reconnect") reconnects += 1;
-  };
-  void countReconnects();
 
   const search = async ({ byMessageId }: SearchedRange, filter: string, after: number, upTo: number): Promise<void> => {
     if (after >= upTo) return;
@@ -49,8 +44,7 @@ export function createReplyIndex(store: NatsConnection, space: string): ReplyInd
     }
   };
   const rangeOf = (filter: string, after: number): SearchedRange => {
-    // A restarted broker may have lost its newest messages, and then uses their sequences again.
-    const key = `${reconnects} ${filter}`;
+    const key = `${connectionChanges()} ${filter}`;
     const known = ranges.get(key);
     if (known !== undefined && known.byMessageId.size <= MAX_IDS_PER_SENDER) return known;
     const range = { after, upTo: after, byMessageId: new Map(), oneAtATime: pLimit(1) };

@@ -11,10 +11,13 @@ import type { CotalMessage } from "../../../shared/messaging/contract/message.ts
 import type { Part } from "../../../shared/messaging/contract/parts.ts";
 import { REQUEST_PART, type RequestPart, type RequestTarget } from "../../../shared/messaging/contract/requests.ts";
 import type { RequestRow, ThreadRow } from "../../../shared/messaging/server/request-rows.ts";
-import { type RequestContext, changeRequest } from "./context.ts";
+import { type Changed, type RequestContext, changeRequest } from "./context.ts";
+import { isSameTarget } from "./fairness.ts";
 import { exists, holdsRole } from "./lifecycles.ts";
 import { findMessage, positionOf, storedIdOf } from "./position.ts";
 import { SENDER_RETIRED, endRequest, removeFromRoleQueue } from "./settle.ts";
+
+type ChosenRoute = Partial<RequestRow> & { readonly route: RequestTarget };
 
 /** Does nothing if the message has been sent. */
 export async function sendRequest(
@@ -27,18 +30,44 @@ export async function sendRequest(
   if (!(await exists(context, dotForm(request.sender), request.sender.uid))) {
     return endRequest(context, request, { state: "cancelled", at: Date.now(), reason: SENDER_RETIRED });
   }
-  const chosen = await chooseRoute(context, request, thread);
-  const routed = await changeRequest(context, request, ({ route }) => (route === undefined ? chosen : undefined));
-  const { route, unsent, moves } = routed.row;
-  if (route === undefined || unsent === undefined) return routed.row;
+  const routed = await storeRoute(context, request, await chooseRoute(context, request, thread));
+  return sendRouted(context, routed, thread);
+}
 
-  const position = positionOf(context, routed.row, route);
-  const msgId = storedIdOf(routed.row);
-  let seq = routed.isChanged ? undefined : await findMessage(context, position, msgId);
-  if (seq === undefined) {
-    const payload = encodeJson(
-      messageOf(context, routed.row, route, unsent, thread?.conversation ?? routed.row.conversation),
+/** Holds the request instead, if it has to wait for its caller's turn. */
+async function storeRoute(context: RequestContext, request: RequestRow, chosen: ChosenRoute): Promise<Changed> {
+  const { fairness } = context;
+  const store = (fields: Partial<RequestRow>): Promise<Changed> =>
+    changeRequest(context, request, ({ route }) => (route === undefined ? { ...chosen, ...fields } : undefined));
+  const hold = (): Promise<Changed> =>
+    changeRequest(context, request, ({ route, heldFor }) =>
+      route === undefined && !isSameTarget(heldFor, chosen.route) ? { heldFor: chosen.route } : undefined,
     );
+  const limits = request.route === undefined ? await fairness.limitsOf(request.to) : undefined;
+  if (limits === undefined) return store({ heldFor: undefined });
+  const decided = await fairness.decideTurn(request, chosen.route, limits, (isDue) =>
+    isDue ? store({ heldFor: undefined, releasedAt: Date.now() }) : hold(),
+  );
+  // Another process may have made room before it could see that this request waits.
+  if (decided.isChanged && decided.row.route === undefined) fairness.releaseAfter(decided.row);
+  return decided;
+}
+
+/** `isChanged` says that the caller has just stored the route, so that nobody can have sent the message before. */
+export async function sendRouted(
+  context: RequestContext,
+  { row: request, isChanged }: Changed,
+  thread?: ThreadRow,
+): Promise<RequestRow> {
+  const { route, unsent, moves } = request;
+  if (route === undefined || unsent === undefined) return request;
+
+  const position = positionOf(context, request, route);
+  const msgId = storedIdOf(request);
+  let seq = isChanged ? undefined : await findMessage(context, position, msgId);
+  if (seq === undefined) {
+    const conversation = thread?.conversation ?? request.conversation;
+    const payload = encodeJson(messageOf(context, request, route, unsent, conversation));
     const writer = createWriter({ nc: await context.front() });
     ({ seq } = await writer.append(position.stream, position.filter, payload, { msgId }));
   }
@@ -55,11 +84,7 @@ export const markSent = ({ to, unsent, content = unsent }: RequestRow): Partial<
 });
 
 /** A follow-up to a role goes directly to the holder that has the conversation. */
-async function chooseRoute(
-  context: RequestContext,
-  { to }: RequestRow,
-  thread?: ThreadRow,
-): Promise<Partial<RequestRow>> {
+async function chooseRoute(context: RequestContext, { to }: RequestRow, thread?: ThreadRow): Promise<ChosenRoute> {
   const { agent, agentUid, conversation } = thread ?? {};
   const chosen = { route: to, conversation, previousAgent: agent };
   if (agent === undefined) return chosen;

@@ -9,7 +9,7 @@ import { deleteMessage } from "../../../shared/core/broker/storage/delete.ts";
 import { leaderGet } from "../../../shared/core/broker/storage/leader.ts";
 import { encodeJson } from "../../../shared/core/contract/json.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
-import { dotForm, parseDotForm } from "../../../shared/core/contract/principals.ts";
+import { type Principal, dotForm, parseDotForm } from "../../../shared/core/contract/principals.ts";
 import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import { readDelivery } from "../../../shared/messaging/contract/message.ts";
 import type { RequestUpdate } from "../../../shared/messaging/contract/requests.ts";
@@ -19,12 +19,15 @@ import { currentLifecycle, exists } from "./lifecycles.ts";
 import { holderOf, moveRequest } from "./move.ts";
 import { isInRoleQueue } from "./position.ts";
 import { type Reply, endOf, mayAnswer, readReply, usageIn } from "./replies.ts";
+import { resultOf } from "./report.ts";
 import { readChildren } from "./tree.ts";
 import { withUsage } from "./usage.ts";
 
 /** A search over this many sequences is recorded, so that another process need not repeat it. */
 const LONG_SEARCH = 10_000;
 const CONCURRENT_CHILDREN = 8;
+/** Every session of the sender receives an announcement, so a larger result is left for the one that waits to read. */
+const MAX_ANNOUNCED_BYTES = 16 * 1024;
 const NO_RECIPIENT = "the agent that it was sent to has been retired, or does not exist";
 const AGENT_RETIRED = "the agent that worked on it has been retired";
 export const SENDER_RETIRED = "its sender was retired";
@@ -41,7 +44,8 @@ export async function settle(context: RequestContext, request: RequestRow): Prom
     whyUnneeded(context, request),
   ]);
   const hasExpired = Date.now() >= request.expiresAt;
-  const { seqs, searchedTo } = await context.replies(request);
+  const isUnsent = request.route === undefined;
+  const { seqs, searchedTo } = isUnsent ? { seqs: [], searchedTo: 0 } : await context.replies(request);
   for (const seq of seqs) {
     const reply = await readReply(context, request, seq);
     if (reply === undefined || reply.entry.timeMs > request.expiresAt) continue;
@@ -72,13 +76,16 @@ async function whyUnanswerable(context: RequestContext, request: RequestRow): Pr
 }
 
 /** A request reads its ancestors itself, so that no agent can start on it once one of them has been given up. */
-async function whyUnneeded(context: RequestContext, { ancestors, sender }: RequestRow): Promise<string | undefined> {
-  if (ancestors === undefined) return undefined;
+export async function whyUnneeded(
+  context: RequestContext,
+  { ancestors = [], sender }: RequestRow,
+): Promise<string | undefined> {
   const rows = await Promise.all(ancestors.map((ancestor) => readRequestByRef(context, ancestor)));
   const givenUp = rows.find((row) => row !== undefined && isGivenUp(row));
   if (givenUp !== undefined) return `the request that it was made for has ended as ${givenUp.end?.state}`;
-  const isParentOpen = rows.at(-1)?.end === undefined;
-  return isParentOpen && !(await exists(context, dotForm(sender), sender.uid)) ? SENDER_RETIRED : undefined;
+  // An agent that has answered a request may leave its children running, even if it is retired afterwards.
+  const hasParentEnded = rows.at(-1)?.end !== undefined;
+  return !hasParentEnded && !(await exists(context, dotForm(sender), sender.uid)) ? SENDER_RETIRED : undefined;
 }
 
 const isGivenUp = ({ end }: RequestRow): boolean =>
@@ -92,6 +99,7 @@ export async function endRequest(
   reply?: Reply,
 ): Promise<RequestRow> {
   const agent = reply && (await agentOf(context, request, reply));
+  const mayCarryResult = reply !== undefined && canAnnounceResult(context, request, reply);
   const { row, isChanged } = await changeRequest(context, request, (current) => ({
     ...agent,
     ...(reply && withUsage(current, reply.message.from.id, usageIn(reply))),
@@ -102,7 +110,10 @@ export async function endRequest(
   }));
   if (!isChanged) return row;
   context.telemetry.onEnded(row);
-  await announceChange(context, row);
+  context.fairness.releaseAfter(row);
+  const hasResult = (await mayCarryResult) && row.children === undefined && end.replySeq !== undefined;
+  await announce(context, row.sender, { id: row.id, ...(hasResult && { result: resultOf(row, [row], reply) }) });
+  await announce(context, parseDotForm(row.agent ?? ""), { id: row.id });
   if (reply === undefined) await removeFromRoleQueue(context, row);
   if (isGivenUp(row)) await settleDescendants(context, row);
   return row;
@@ -124,16 +135,24 @@ async function settleDescendants(context: RequestContext, request: RequestRow): 
   });
 }
 
-/** Prompts the sender and the agent to read the state. They also poll, in case this is lost. */
-export async function announceChange(
+/** Announcements go to a name, so a later actor of a retired sender's name would get the result. Never rejects. */
+async function canAnnounceResult(context: RequestContext, { sender }: RequestRow, { entry }: Reply): Promise<boolean> {
+  if (entry.data.length > MAX_ANNOUNCED_BYTES) return false;
+  return exists(context, dotForm(sender), sender.uid).catch(() => false);
+}
+
+export const announceStart = (context: RequestContext, { id, sender, agent }: RequestRow): Promise<void> =>
+  announce(context, sender, { id, startedBy: agent });
+
+/** Tells a party that the state has changed. It also polls, in case this is lost. */
+async function announce(
   { front, space, me }: RequestContext,
-  { id, sender, agent }: RequestRow,
+  party: Principal | undefined,
+  change: Omit<Extract<RequestUpdate, { kind: "changed" }>, "kind">,
 ): Promise<void> {
-  const nc = await front();
-  const update = encodeJson({ kind: "changed", id } satisfies RequestUpdate);
-  for (const party of [sender, parseDotForm(agent ?? "")]) {
-    if (party !== undefined) nc.publish(spaceSubjects(space).requestUpdate(party, me), update);
-  }
+  if (party === undefined) return;
+  const update: RequestUpdate = { kind: "changed", ...change };
+  (await front()).publish(spaceSubjects(space).requestUpdate(party, me), encodeJson(update));
 }
 
 /** If a crash prevents this, the holder that gets the message finds that its request has ended. */

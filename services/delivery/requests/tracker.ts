@@ -1,22 +1,34 @@
 /** Starts the tracking of one space's requests. */
 import type { NatsConnection } from "@nats-io/transport-node";
+import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
+import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
 import { type SpaceScope, stopSignal } from "../../../shared/daemon/scope.ts";
 import type { HandlerTable } from "../../../shared/endpoints/server/serve.ts";
 import type { RequestCommandArgs, RequestCommandAnswer } from "../../../shared/messaging/contract/requests.ts";
+import type { RequestRow } from "../../../shared/messaging/server/request-rows.ts";
+import { countConnectionChanges } from "../connection-count.ts";
+import { createKeyedQueue } from "../keyed-queue.ts";
 import { handleRequest } from "./command.ts";
 import type { RequestContext } from "./context.ts";
 import { operatorHandlers } from "./operator/commands.ts";
+import { Fairness } from "./fairness.ts";
+import { OpenRequests } from "./open-requests.ts";
+import { createRecentReads } from "./recent.ts";
 import { createReplyIndex } from "./reply-index.ts";
-import { type FindWaiting, sweepRequests } from "./sweep.ts";
+import { type RoleLimitsStore, createRoleLimitsStore } from "./role-limits.ts";
+import { createRowMemory } from "./row-memory.ts";
+import { type FindWaiting, advanceOpen, sweepRequests } from "./sweep.ts";
 
 export type RequestTracker = {
   readonly handle: (args: RequestCommandArgs, caller: Caller) => Promise<RequestCommandAnswer>;
   readonly findWaiting: FindWaiting;
   readonly operatorHandlers: HandlerTable;
+  readonly roleLimits: RoleLimitsStore;
 };
 
-type TrackerOptions = Omit<RequestContext, "space" | "replies" | "front"> & {
+type TrackerOptions = Pick<RequestContext, "me" | "store" | "isOpen" | "takeStatus" | "telemetry"> & {
   readonly openFront: () => Promise<NatsConnection>;
 };
 
@@ -28,11 +40,40 @@ export function trackRequests(scope: SpaceScope, { openFront, ...options }: Trac
       opening = undefined;
       throw error;
     }));
-  const context = { ...options, space, front, replies: createReplyIndex(options.store, space) };
+  const { store, telemetry } = options;
+  const records = bucketOf({ store, space }, "records");
+  const connectionChanges = countConnectionChanges(store);
+  const sequences = createRecentReads(() => lastSequences(store, space));
+  const open = new OpenRequests(records, connectionChanges, stopSignal(scope));
+  const roleLimits = createRoleLimitsStore(records, () => context.fairness.releaseAll());
+  const context: RequestContext = {
+    ...options,
+    space,
+    front,
+    replies: createReplyIndex(store, space, connectionChanges),
+    recentSequences: () => sequences.get(String(connectionChanges())),
+    rows: createRowMemory(connectionChanges),
+    changeInOrder: createKeyedQueue(),
+    open,
+    fairness: new Fairness({
+      open,
+      readLimits: roleLimits.read,
+      advance: (request) => advanceOpen(context, request),
+      onRefused: telemetry.onCallerLimit,
+      onError: telemetry.onError,
+    }),
+  };
   const findWaiting = sweepRequests(context, stopSignal(scope));
   return {
     handle: (args, caller) => handleRequest(context, args, caller),
     operatorHandlers: operatorHandlers(context),
     findWaiting,
+    roleLimits,
   };
+}
+
+async function lastSequences(store: NatsConnection, space: string): Promise<RequestRow["after"]> {
+  const names = spaceNames(space);
+  const [dm, task] = await Promise.all([streamState(store, names.dm), streamState(store, names.task)]);
+  return { dm: dm.lastSeq, task: task.lastSeq };
 }

@@ -13,7 +13,7 @@ export function requestTelemetry({
   });
   const limited = metrics.counter({
     name: `${metrics.prefix}agent_requests_limited_total`,
-    help: "Requests that an agent made for another request, and that a limit on their tree refused: depth, children or descendants. Growth suggests that agents ask each other in a loop.",
+    help: "Requests that a limit refused. The reasons depth, children and descendants are limits on a tree, and suggest that agents ask each other in a loop. The reason open-requests is a role's limit for one caller.",
     labels: ["space", "reason"],
   });
   const open = metrics.gauge({
@@ -31,6 +31,7 @@ export function requestTelemetry({
     onEnded: ({ end }) => end && ended.inc({ space, state: end.state }),
     onLateUsage: () => undefined,
     onLimit: (limit) => limited.inc({ space, reason: limit }),
+    onCallerLimit: () => limited.inc({ space, reason: "open-requests" }),
     onSwept: (count, oldestAgeMs) => {
       open.set({ space }, count);
       oldest.set({ space }, oldestAgeMs / 1000);

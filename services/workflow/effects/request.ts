@@ -7,6 +7,7 @@ import { readRoster } from "../../../shared/messaging/client/presence/roster.ts"
 import { resolveName } from "../../../shared/messaging/client/publish/recipient.ts";
 import { createReads } from "../../../shared/messaging/client/reads.ts";
 import { callRequestCommand } from "../../../shared/messaging/client/requests/link.ts";
+import { isCallerLimit } from "../../../shared/messaging/contract/caller-limits.ts";
 import { text } from "../../../shared/messaging/contract/parts.ts";
 import { statusOfReport } from "../../../shared/messaging/contract/request-status.ts";
 import {
@@ -114,7 +115,14 @@ async function send(run: EffectContext, { input, requestId: key }: Step, timeout
     ...stepTrace(run.row, key),
   };
   const limitedMs = Math.min(timeoutMs, REQUEST_LIMITS.maxTimeoutMs);
-  return command(run, { op: "send", key, to, parts, name: `run-${run.row.runId}`, timeoutMs: limitedMs, ...options });
+  const args = { op: "send", key, to, parts, name: `run-${run.row.runId}`, timeoutMs: limitedMs, ...options } as const;
+  try {
+    return await command(run, args);
+  } catch (thrown) {
+    const error = toCotalError(thrown);
+    // With this code, the host tries again until the step's deadline.
+    throw isCallerLimit(error) ? notExecuted(ErrorCode.ResourceExhausted, error.message, error.next) : error;
+  }
 }
 
 async function resolveTarget({ host, admission, client }: EffectContext, to: RequestTarget): Promise<RequestTarget> {

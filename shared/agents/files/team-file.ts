@@ -26,7 +26,8 @@ import {
   rightsBeyondTeamFile,
   rightsIn,
 } from "./team-rights.ts";
-import { type TeamRole, parseRoles } from "./team-roles.ts";
+import type { CallerLimits } from "../../messaging/contract/caller-limits.ts";
+import { type TeamRole, parseCallerLimits, parseRoles } from "./team-roles.ts";
 import {
   type FieldPath,
   Fields,
@@ -48,6 +49,8 @@ export type Team = {
   readonly channels: readonly ChannelSettings[];
   /** By the name of the persona that holds the role. */
   readonly roles: ReadonlyMap<string, TeamRole>;
+  /** By role. */
+  readonly callerLimits: ReadonlyMap<string, CallerLimits>;
   readonly application: Application;
   readonly warnings: readonly string[];
   /** About agents whose rights differ from what the file's author may expect. */
@@ -139,11 +142,13 @@ export function readTeamFile(file: string): Team {
   const personas = agents.map(({ persona }) => persona);
   const roles = parseRoles(yaml, personas);
   const application = parseApplication({ yaml, file, personas, roles });
+  const heldRoles = [...personas, ...application.actors].map(({ role }) => role);
   return {
     name: team.name,
     space: team.space,
     personas,
     roles,
+    callerLimits: parseCallerLimits(yaml, heldRoles),
     application,
     rights: new Map(agents.map(({ persona, rights }) => [persona.name, rights])),
     channels: settings,

@@ -1,5 +1,7 @@
-/** The section `roles` of a team file: how many agents hold a role. See docs/reference/team-files.md. */
+/** The section `roles` of a team file: how many agents hold a role, and its limits for each caller. See docs/reference/team-files.md. */
 import { z } from "zod";
+import { isObject } from "../../core/contract/json.ts";
+import { type CallerLimits, DEFAULT_CALLER_LIMITS, MAX_OPEN_REQUESTS } from "../../messaging/contract/caller-limits.ts";
 import { Duration, MAX_TEXT_LENGTH, type Persona, wholeNumber } from "./persona.ts";
 import { Fields, type YamlFile, parseKnownFields } from "./yaml-file.ts";
 
@@ -16,17 +18,51 @@ const MAX_HOLDERS = 64;
 /** Leaves room for a holder's number. */
 const MAX_NAME_LENGTH = 56;
 
+const PerCallerFields = z.object({
+  maxOpenRequests: wholeNumber(1)
+    .refine((count) => count <= MAX_OPEN_REQUESTS, `expected at most ${MAX_OPEN_REQUESTS}`)
+    .default(DEFAULT_CALLER_LIMITS.maxOpenRequests),
+  maxRequestsPerHour: wholeNumber(1).default(DEFAULT_CALLER_LIMITS.maxRequestsPerHour),
+  maxFileMiB: wholeNumber(0).default(DEFAULT_CALLER_LIMITS.maxFileMiB),
+});
+
 const RoleFields = z.object({
   holders: wholeNumber(0)
     .refine((count) => count <= MAX_HOLDERS, `expected at most ${MAX_HOLDERS}`)
     .default(1),
   drainTimeout: Duration.default(DEFAULT_DRAIN_MS),
   testRequest: z.string("expected the text of a request").min(1).max(MAX_TEXT_LENGTH).optional(),
+  perCaller: z.unknown().optional(),
 });
+
+const roleEntries = (yaml: YamlFile): [string, unknown][] =>
+  Object.entries(yaml.parse(Fields, yaml.fields["roles"] ?? {}, ["roles"]));
+
+const hasLimits = (entry: unknown): entry is Record<string, unknown> => isObject(entry) && "perCaller" in entry;
+
+/** An entry with nothing but `perCaller` leaves the agents as they are. */
+const setsHolders = (entry: unknown): boolean =>
+  !hasLimits(entry) || Object.keys(entry).some((field) => field !== "perCaller" && !field.startsWith("x-"));
+
+/** `heldRoles` are those of the file's agents and actors. */
+export function parseCallerLimits(
+  yaml: YamlFile,
+  heldRoles: readonly (string | undefined)[],
+): Map<string, CallerLimits> {
+  const limits = new Map<string, CallerLimits>();
+  for (const [role, entry] of roleEntries(yaml)) {
+    if (!hasLimits(entry)) continue;
+    if (!heldRoles.includes(role))
+      throw yaml.error(["roles", role], "no agent or actor has this role", `set role: ${role} in a persona`);
+    const given = entry["perCaller"] || {};
+    limits.set(role, parseKnownFields(yaml, PerCallerFields, given, ["roles", role, "perCaller"]));
+  }
+  return limits;
+}
 
 /** Returns each role by the name of the persona that holds it. */
 export function parseRoles(yaml: YamlFile, personas: readonly Persona[]): Map<string, TeamRole> {
-  const entries = Object.entries(yaml.parse(Fields, yaml.fields["roles"] ?? {}, ["roles"]));
+  const entries = roleEntries(yaml).filter(([, entry]) => setsHolders(entry));
   return new Map(
     entries.map(([role, entry]) => {
       const path = ["roles", role];

@@ -50,11 +50,13 @@ export function fileSubjects(space: string) {
     chunks: ({ owner, id }: FileRef) => objectChunks(bucket, `${owner}.${id}`),
     chunksOfOwner: (owner: string) => objectChunks(bucket, `${owner}.*`),
     record: (id: string) => objectMeta(bucket, paddedBase64Url(Buffer.from(id))),
-    /** A file is indexed for its uploader and for its destination. */
-    indexEntries: ({ digest, id, from, to }: StoredFile): string[] =>
-      [...new Set([readerTokens({ kind: "dm", to: from }), readerTokens(to)])].map((reader) =>
-        objectIndex(bucket, `${digestHex(digest)}.${id}.${reader}`),
-      ),
+    /** A file is indexed for its uploader and for its destination. A role's file also has an entry that counts its chunks. */
+    indexEntries: ({ digest, id, from, to, chunks }: StoredFile): string[] => {
+      const keys = new Set([readerTokens({ kind: "dm", to: from }), readerTokens(to)]);
+      if (to.kind === "ask") keys.add(`sent.${to.role}.${from}.${chunks}`);
+      return [...keys].map((key) => objectIndex(bucket, `${digestHex(digest)}.${id}.${key}`));
+    },
+    indexOfSent: (role: string, from: string) => objectIndex(bucket, `*.*.sent.${role}.${from}.*`),
     indexOfFile: (id: string) => objectIndex(bucket, `*.${id}.>`),
     /** A reader's channel may be a pattern. Without a reader, it matches every file with the digest. */
     indexOfDigest: (digest: string, reader?: Destination) =>
@@ -68,6 +70,9 @@ export function fileOfChunks(subject: string): FileRef {
 }
 
 export const fileIdOfIndex = (subject: string): string => subject.split(".")[4] ?? "";
+
+/** Of an entry that `indexOfSent` matches. */
+export const chunksOfIndex = (subject: string): number => Number(subject.split(".").at(-1));
 
 const objectInfo = (space: string, { owner, id }: FileRef) => ({
   name: id,

@@ -106,6 +106,10 @@ export const RequestArgs = z.union([
     usage: unlisted(ReportedUsage),
     /** With `check`: the recipient is leaving, so another holder of the request's role should get it. */
     handBack: unlisted(z.boolean()),
+    /** With `begin`: the broker has delivered the message to nobody before, so it cannot have a reply yet. */
+    isFirstDelivery: unlisted(z.boolean()),
+    /** With `check`, after such a delivery: the sequence of the recipient's only reply. It saves the search for that. */
+    replySeq: unlisted(z.int().min(1)),
   }),
 ]);
 export type RequestArgs = z.infer<typeof RequestArgs>;
@@ -120,7 +124,7 @@ export const RequestReport = z.object({
   agent: z.string().optional(),
   endedAt: z.number().optional(),
   reply: z.object({ id: z.string(), parts: z.array(z.unknown()) }).optional(),
-  /** Why the service itself failed or cancelled the request. */
+  /** Why the service itself failed, cancelled or holds the request. */
   reason: z.string().optional(),
   conversationLost: z.boolean().optional(),
   /** Set for the sender, once the request has ended. */
@@ -129,6 +133,8 @@ export const RequestReport = z.object({
   retriedAs: unlisted(RequestId),
   /** The answer to `handBack`, if the request is left to another holder. */
   isHandedBack: unlisted(z.boolean()),
+  /** For the sender of an open request: the delivery service's address. Only updates from there may be believed. */
+  reporter: unlisted(z.string()),
 });
 export type RequestReport = z.infer<typeof RequestReport>;
 
@@ -168,8 +174,16 @@ export const MAX_DRAFT_LENGTH = 256 * 1024;
 
 /** What the parties of a request send each other while it is open. Updates are not stored, and can be lost. */
 export const RequestUpdate = z.union([
-  /** The state may have changed. It only prompts a read, so anyone may send it. */
-  z.object({ kind: z.literal("changed"), id: RequestId }),
+  /**
+   * The state may have changed. Anyone may send it, to prompt a read. If it comes from the report's `reporter` and has the
+   * agent that has started or the result, no read is needed.
+   */
+  z.object({
+    kind: z.literal("changed"),
+    id: RequestId,
+    startedBy: z.string().optional(),
+    result: RequestReport.optional(),
+  }),
   /** The text at `offset` of an unfinished answer. Each attempt at the answer has its own random `draft`. */
   z.object({ kind: z.literal("text"), id: RequestId, draft: z.string(), offset: z.int().min(0), text: z.string() }),
   /** Asks the agent for all of its unfinished answer. */

@@ -1,10 +1,11 @@
-/** The rows of requests, threads and A2A tasks, in the records bucket. The broker removes each when its TTL ends. */
+/** The rows of requests, threads, A2A tasks and roles' limits, in the records bucket. All but the last have a TTL. */
 import { z } from "zod";
-import { canonicalDigest, digestHex } from "../../core/contract/canonical.ts";
 import type { Principal } from "../../core/contract/principals.ts";
 import { recordKey } from "../../endpoints/rows/record-kinds.ts";
 import { A2aTask } from "../contract/a2a-tasks.ts";
 import { AnswerSchema } from "../contract/answer-schema.ts";
+import { RoleLimits } from "../contract/caller-limits.ts";
+import { shortDigest } from "../contract/request-id.ts";
 import { END_STATES, REQUEST_LIMITS, RequestRef, RequestTarget } from "../contract/requests.ts";
 import { Usage } from "../contract/usage.ts";
 
@@ -56,6 +57,10 @@ export const RequestRow = z.looseObject({
   moves: z.int().optional(),
   /** Where the message goes. It is stored before the message is sent, so that a repeat goes to the same subject. */
   route: RequestTarget.optional(),
+  /** While it waits for its caller's turn at a role with limits for each caller: the route that it would have. */
+  heldFor: RequestTarget.optional(),
+  /** When it got its caller's turn. */
+  releasedAt: z.number().optional(),
   /** The agent that had the thread's conversation when the route was chosen. */
   previousAgent: z.string().optional(),
   /** Set if that agent had been retired by then, so that an agent of its name is another one. */
@@ -97,10 +102,7 @@ export const ThreadRow = z.looseObject({
 });
 export type ThreadRow = z.infer<typeof ThreadRow>;
 
-const shortDigest = (value: unknown): string => digestHex(canonicalDigest(value)).slice(0, 24);
-
-export const requestIdFor = ({ owner, actor }: Principal, key: string): string =>
-  `req_${shortDigest([owner, actor, key])}`;
+export { requestIdFor } from "../contract/request-id.ts";
 
 /** No idempotency key leads to this id. */
 export const retryIdFor = ({ messageId }: RequestRow): string => `req_${shortDigest({ retryOf: messageId })}`;
@@ -121,6 +123,12 @@ export function requestTtlSeconds({ end, expiresAt }: RequestRow, now: number): 
   const openMs = end === undefined ? Math.max(0, expiresAt - now) : 0;
   return Math.ceil((openMs + REQUEST_LIMITS.resultRetentionMs) / 1000);
 }
+
+/** A role whose limits have been removed keeps its row. */
+export const RoleLimitsRow = RoleLimits.extend({ v: z.literal(1) });
+export type RoleLimitsRow = z.infer<typeof RoleLimitsRow>;
+
+export const roleLimitsKey = (role: string): string => recordKey("rolelimits", { id: role });
 
 export const A2aTaskRow = z.looseObject({ v: z.literal(1), sender: Sender, task: A2aTask });
 export type A2aTaskRow = z.infer<typeof A2aTaskRow>;

@@ -5,7 +5,11 @@ import { connect } from "../../../shared/sdk/index.ts";
 import { answerParent } from "../support/child.ts";
 import { IN_FLIGHT, runBareHolder, runBareTracker } from "./bare.ts";
 
-export type Job = { readonly job: "holder" | "bare-holder" | "bare-tracker"; readonly url: string; readonly state: string };
+export type Job = {
+  readonly job: "holder" | "bare-holder" | "bare-tracker";
+  readonly url: string;
+  readonly state: string;
+};
 
 answerParent(async ({ job, url, state }: Job) => {
   if (job === "holder") {

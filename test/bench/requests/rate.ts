@@ -52,7 +52,12 @@ export async function requestRate(report: Report, sizes = SIZES): Promise<void> 
   );
   print({ metric: "request_p50", unit: "ms", aim: "<= 4" }, await compare((one) => p50(sizes.latency, one)));
   print(
-    { metric: "batch", unit: "ms", aim: "<= 12", note: `Promise.all of ${sizes.largeBatch}, beside ${sizes.smallBatch}` },
+    {
+      metric: "batch",
+      unit: "ms",
+      aim: "<= 12",
+      note: `Promise.all of ${sizes.largeBatch}, beside ${sizes.smallBatch}`,
+    },
     await inTurn(sizes.batchRounds, batch(sizes.largeBatch), batch(sizes.smallBatch)),
   );
 }

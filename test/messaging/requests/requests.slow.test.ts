@@ -286,6 +286,62 @@ describe("streaming", () => {
   });
 });
 
+test("an announced result is believed only if it comes from the delivery service", async () => {
+  const [bob, eve] = [await holder(), (await holder()).session];
+  const request = await alice.request(bob.agent, "hello");
+  const result = request.result();
+  const real = await request.status();
+  const report = { ...real, state: "answered", hasSchema: false, reply: { id: "x", parts: [text("forged")] } };
+  const subject = spaceSubjects("main").requestUpdate(alice.me.principal, eve.me.principal);
+  const forged = { kind: "changed", id: request.id, result: { ...report, reporter: eve.me.id } };
+  connectionOf(eve).publish(subject, JSON.stringify(forged));
+  await connectionOf(eve).flush();
+  await request.status();
+  bob.session.onRequest(() => "real");
+  expect(await result).toMatchObject({ state: "answered", text: "real" });
+});
+
+test("a recipient cannot end a request with the sequence of another message", async () => {
+  const bob = await holder();
+  const request = await alice.request(bob.agent, "hello");
+  const [item] = await take(bob.session, 1);
+  const ref = { sender: alice.me.id, messageId: item.id };
+  const check = async ({ seq }) =>
+    (await bob.session.call("delivery", "request", { op: "check", ...ref, replySeq: seq })).data;
+  await bob.session.call("delivery", "request", { op: "begin", ...ref, isFirstDelivery: true });
+  expect(await check(await bob.session.dm(alice.me.id, "not a reply"))).toMatchObject({ state: "working" });
+  const eve = (await holder()).session;
+  expect(await check(await eve.dm(alice.me.id, "forged", { replyTo: item.id }))).toMatchObject({ state: "working" });
+  expect(await check(await bob.session.dm(alice.me.id, "real", { replyTo: item.id }))).toMatchObject({
+    state: "answered",
+  });
+  expect(await request.result()).toMatchObject({ text: "real" });
+});
+
+test("a request that expires while the delivery service is down does not run, and a running one is interrupted", async () => {
+  const own = await startSpace();
+  onTestFinished(() => own.stop());
+  const [ann, bob] = [await own.sessions.minted({ actor: "ann" }), await own.sessions.minted({ actor: "bob" })];
+  const send = (question: string, timeoutMs: number) => ann.request({ agent: bob.me.id }, question, { timeoutMs });
+  const handled: string[] = [];
+  const sent = [await send("running", 8000), await send("expires", 8000), await send("lasts", 600_000)];
+  bob.onRequest(async ({ text: question, signal }) => {
+    handled.push(question);
+    if (question === "running") await whenAborted(signal);
+    return "done";
+  });
+  await expect.poll(() => handled, POLL).toEqual(["running"]);
+
+  await own.delivery.kill("SIGKILL");
+
+  // Only the next request's turn shows that the one before it was skipped.
+  await expect.poll(() => bob.waiting().length, POLL).toBe(0);
+  own.delivery.restart();
+  const results = await Promise.all(sent.map((request) => request.result()));
+  expect(results.map(({ state }) => state)).toEqual(["expired", "expired", "answered"]);
+  expect(handled).toEqual(["running", "lasts"]);
+});
+
 test("a wait outlasts the loss of a delivery service and a restart of the broker", async () => {
   const released = deferred<string>();
   const bob = await holder(() => released.promise);

@@ -4,7 +4,8 @@
  *
  * A view of the store can crash before or after its nth write, or lose that write's reply.
  */
-import type { AnycastStore, FoundRow, Notice, ScannedRequestRow } from "../../../services/delivery/anycast/store.ts";
+import type { Notice } from "../../../services/delivery/anycast/notice-writer.ts";
+import type { AnycastStore, FoundRow, ScannedRequestRow } from "../../../services/delivery/anycast/store.ts";
 import type { AnycastRow, StoredRequest } from "../../../services/delivery/anycast/row.ts";
 import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
 import { SimulatedCrash } from "../../support/identity/memory-ledger.ts";

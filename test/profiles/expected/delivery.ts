@@ -37,6 +37,8 @@ const COMMANDS = [
   "request",
   "requests-waiting",
   "file-usage",
+  "role-limits-set",
+  "role-limits",
   "publication-set",
   "publication-remove",
   "publication-changes",
@@ -231,7 +233,7 @@ export function delivery(who: Who): Expected[] {
           ),
         ),
         ...pub(`$KV.cotal_records_${s}.request.*.*.*`, `$KV.cotal_records_${s}.thread.*.*.*`),
-        ...pub(`$KV.cotal_records_${s}.a2atask.*.*.*`),
+        ...pub(`$KV.cotal_records_${s}.a2atask.*.*.*`, `$KV.cotal_records_${s}.rolelimits.*`),
         ...pub(`$KV.cotal_records_${s}.publication.*`, `$KV.cotal_records_${s}.a2akey.callers`),
         ...pub(`$JS.API.DIRECT.GET.KV_cotal_records_${s}`),
         // For the status of a sleeping inbox.

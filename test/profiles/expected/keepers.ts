@@ -107,6 +107,7 @@ export function spaceRestorer(who: Who): Expected[] {
             "thread",
             "a2atask",
             "publication",
+            "rolelimits",
           ].map((family) => kv("records", `${family}.>`)),
         ),
       ],

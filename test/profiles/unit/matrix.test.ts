@@ -409,6 +409,8 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
         "pub cotal.main.ep.one.delivery.pending.<me>.*",
         "pub cotal.main.ep.one.delivery.groups-show.<me>.*",
         "pub cotal.main.ep.one.delivery.file-usage.<me>.*",
+        "pub cotal.main.ep.one.delivery.role-limits.<me>.*",
+        "pub cotal.main.ep.one.delivery.role-limits-set.<me>.*",
         "pub cotal.main.ep.one.delivery.requests-waiting.<me>.*",
         ...["set", "remove", "changes", "key"].map(
           (verb) => `pub cotal.main.ep.one.delivery.publication-${verb}.<me>.*`,

@@ -56,7 +56,11 @@ export class MessageWork {
     const { session, timings } = this.#context;
     const { request } = this.#input;
     if (request?.tracked !== undefined) {
-      this.#work = await session.requests.begin({ id: request.id, from: { id: request.from } });
+      this.#work = await session.requests.begin({
+        id: request.id,
+        from: { id: request.from },
+        expiresAt: request.tracked.expiresAt,
+      });
       if (this.#work.signal.aborted) {
         onUnneeded();
         return undefined;

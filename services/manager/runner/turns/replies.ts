@@ -48,7 +48,12 @@ export function requestOf(item: InboxItem, me: Session["me"], exchange?: Exchang
   // An agent that asks its own role can get that request itself.
   const isEcho = item.from.id === me.id && terms === undefined;
   if (isNotice || isReply || isAutomatic || isEcho || !isAddressed(item, me.name)) return undefined;
-  const tracked = terms && { schema: terms.schema, isFollowUp: terms.isFollowUp, traceparent: terms.traceparent };
+  const tracked = terms && {
+    expiresAt: terms.expiresAt,
+    schema: terms.schema,
+    isFollowUp: terms.isFollowUp,
+    traceparent: terms.traceparent,
+  };
   return {
     id: item.id.slice(0, MAX_ID_LENGTH),
     from: item.from.id,

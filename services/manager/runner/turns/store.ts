@@ -23,6 +23,8 @@ export type Request = {
 };
 
 export type TrackedRequest = Pick<RequestPart, "schema" | "isFollowUp" | "traceparent"> & {
+  /** Absent if an earlier release has received the request. */
+  readonly expiresAt?: number;
   /** What its turns have used so far. */
   usage?: ReportedUsage;
   /** Whether its first turn lacked the thread's earlier conversation. */

@@ -6,6 +6,7 @@ import { RESTART_MS } from "../../../endpoints/client/restart-wait.ts";
 import { retryTransient } from "../../../endpoints/client/transient.ts";
 import type { Session } from "../../../sdk/session/types.ts";
 import { type Part, checkParts, text } from "../../contract/parts.ts";
+import { requestIdFor } from "../../contract/request-id.ts";
 import { type RequestStatus, statusOfReport } from "../../contract/request-status.ts";
 import {
   REQUEST_ID,
@@ -19,6 +20,7 @@ import type { Content } from "../publish/compose.ts";
 import { resolveRecipient } from "../publish/recipient.ts";
 import { uploadAll } from "./files.ts";
 import type { Follow } from "./follow.ts";
+import { type TakeKnownState, collectUpdates } from "./head-start.ts";
 import type { RequestLink } from "./link.ts";
 import type { RequestOptions, SentRequest } from "./types.ts";
 import type { ReceivedMessage } from "./work.ts";
@@ -37,15 +39,16 @@ export function createRequestSender({ session, link, follow, random }: SenderOpt
   /** The latest unfinished send of each thread. */
   const sending = new Map<string, Promise<unknown>>();
 
-  const get = (id: string): SentRequest => {
+  const open = (id: string, takeKnown?: TakeKnownState): SentRequest => {
     if (!REQUEST_ID.test(id)) throw badRequest("this is not a request id", "use the id that starts with req_");
     return {
       id,
       status: async () => statusOfReport(await link.command({ op: "status", id })),
       cancel: async () => statusOfReport(await link.command({ op: "cancel", id })),
-      stream: ({ signal } = {}) => follow(id, true, signal),
+      stream: ({ signal } = {}) => follow(id, { wantsText: true, signal, takeKnown }),
       // Without text, the first value is the result.
-      result: async ({ signal } = {}) => (await follow(id, false, signal).next()).value as RequestStatus,
+      result: async ({ signal } = {}) =>
+        (await follow(id, { wantsText: false, signal, takeKnown }).next()).value as RequestStatus,
     };
   };
   const sendNow = async (target: RequestTarget, content: Content, options: RequestOptions): Promise<SentRequest> => {
@@ -55,7 +58,14 @@ export function createRequestSender({ session, link, follow, random }: SenderOpt
     const [{ name }, parent] = [session().me, refOf(options.parent)];
     const args = parseArgs({ op: "send", key, to, parts, name, thread, schema, timeoutMs, parent, traceparent });
     const uploaded = await uploadAll(session(), files, to);
-    return get((await link.command({ ...args, parts: [...parts, ...uploaded] })).id);
+    const headStart = collectUpdates(link, requestIdFor(session().me.principal, key));
+    try {
+      const report = await link.command({ ...args, parts: [...parts, ...uploaded] });
+      return open(report.id, headStart.sent(report));
+    } catch (error) {
+      headStart.stop();
+      throw error;
+    }
   };
   /** Calls in one thread keep their order, even if the caller does not await each. */
   const send: Session["request"] = (target, content, options = {}) => {
@@ -68,7 +78,7 @@ export function createRequestSender({ session, link, follow, random }: SenderOpt
       if (sending.get(thread) === sent) sending.delete(thread);
     });
   };
-  return { send, get };
+  return { send, get: (id) => open(id) };
 }
 
 function refOf(parent: ReceivedMessage | undefined): RequestRef | undefined {

@@ -18,12 +18,13 @@ import { type CountWaiting, askFor } from "./ask-for.ts";
 import { uploadAll } from "./files.ts";
 import { handBack } from "./hand-back.ts";
 import type { IncomingRequest, RequestAnswer, RequestHandler, ServeOptions } from "./types.ts";
-import { termsOf } from "./work.ts";
+import { type OwnWork, termsOf } from "./work.ts";
 
 type Server = {
   readonly session: Session;
   readonly closing: AbortSignal;
   readonly acceptFrom: readonly string[];
+  readonly begin: (item: InboxItem) => Promise<OwnWork>;
   /** Returns a promise once the session is being drained. It resolves when no further role request can arrive. */
   readonly leavingRole: () => Promise<void> | undefined;
 };
@@ -50,7 +51,7 @@ export function serveRequests(server: Server, handler: RequestHandler, options: 
     }
     if (accepts(item.from.id)) return answer(server, item, handler, countWaiting);
     if (item.kind === "ask" && item.deliveries < ROLE_OFFERS) return item.nak(0);
-    return reply(server, item, { state: "failed", text: `you are not in the acceptFrom list of ${session.me.name}` });
+    await reply(server, item, { state: "failed", text: `you are not in the acceptFrom list of ${session.me.name}` });
   };
   const handling = session.onItem(receive, { concurrency, durable: otherwise !== undefined });
   return handling;
@@ -68,7 +69,7 @@ async function answer(
   handler: RequestHandler,
   countWaiting: CountWaiting,
 ): Promise<void> {
-  const { end, ...work } = await server.session.requests.begin(item);
+  const { end, ...work } = await server.begin(item);
   const terms = termsOf(item);
   const request: IncomingRequest = {
     ...work,
@@ -85,16 +86,17 @@ async function answer(
     traceparent: terms?.traceparent,
     ask: askFor(server.session, item, countWaiting),
   };
+  let replySeq: number | undefined;
   try {
     if (work.signal.aborted) return;
     const result = await runHandler(handler, request).catch(failureOf);
-    if (!work.signal.aborted) await reply(server, item, result);
+    if (!work.signal.aborted) replySeq = await reply(server, item, result);
   } catch (error) {
     // After a temporary failure, the request is delivered again.
     if (isUnreachable(error)) throw error;
     await reply(server, item, { state: "failed", text: `the answer could not be sent: ${failureOf(error).text}` });
   } finally {
-    end();
+    end(replySeq);
   }
 }
 
@@ -111,7 +113,8 @@ const failureOf = (thrown: unknown): RequestAnswer => ({
   text: keepStart(thrown instanceof Error ? thrown.message : String(thrown), MAX_ERROR_LENGTH, "…"),
 });
 
-async function reply({ session, closing }: Server, item: InboxItem, result: RequestAnswer): Promise<void> {
+/** Returns the reply's stream sequence. */
+async function reply({ session, closing }: Server, item: InboxItem, result: RequestAnswer): Promise<number> {
   const { state = "answered", value, files = [], conversationLost, usage } = result;
   const ending: ReplyPart = {
     kind: REPLY_PART,
@@ -127,7 +130,8 @@ async function reply({ session, closing }: Server, item: InboxItem, result: Requ
   ];
   const options = { replyTo: item.id, ...(item.contextId !== undefined && { contextId: item.contextId }) };
   // Waiting for the broker is cheaper than doing the work again.
-  await retry({ retryIf: isUnreachable, delay: RETRY_MS, signal: closing }, () =>
+  const { seq } = await retry({ retryIf: isUnreachable, delay: RETRY_MS, signal: closing }, () =>
     session.dm(item.from.id, parts, options),
   );
+  return seq;
 }

@@ -9,7 +9,7 @@ import { createRequestLink } from "./link.ts";
 import { warnOfUnsetRole } from "./role-warning.ts";
 import { createRequestSender } from "./sent.ts";
 import { serveRequests } from "./serve.ts";
-import { beginWork } from "./work.ts";
+import { type OwnWork, type ReceivedMessage, beginWork } from "./work.ts";
 
 type Dependencies = {
   readonly nc: NatsConnection;
@@ -39,13 +39,14 @@ export function createSessionRequests(dependencies: Dependencies): SessionReques
   setMaxListeners(0, closing);
   const link = createRequestLink({ ...dependencies, closing });
   const sender = createRequestSender({ session, link, random, follow: createFollower(link, call) });
+  const begin = (message: ReceivedMessage): Promise<OwnWork> => beginWork(link, message);
   return {
     api: {
       request: sender.send,
-      requests: { get: sender.get, begin: (message) => beginWork(link, message) },
+      requests: { get: sender.get, begin },
       onRequest: (handler, options) => {
         if (unsetRole !== undefined) warnOfUnsetRole(me.actor, unsetRole);
-        return serveRequests({ session: session(), closing, acceptFrom, leavingRole }, handler, options);
+        return serveRequests({ session: session(), closing, acceptFrom, leavingRole, begin }, handler, options);
       },
     },
     reconnected: () => link.recheck(),

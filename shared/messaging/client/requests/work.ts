@@ -3,6 +3,7 @@ import { deferred } from "../../../core/async/deferred.ts";
 import { waitAtMost } from "../../../core/async/wait.ts";
 import { isCode } from "../../../core/broker/errors.ts";
 import { ErrorCode, notExecuted } from "../../../core/contract/errors.ts";
+import { RESTART_MS } from "../../../endpoints/client/restart-wait.ts";
 import type { Part } from "../../contract/parts.ts";
 import { REQUEST_PART, RequestPart, type RequestState, isOpenState, requestIdOf } from "../../contract/requests.ts";
 import { DraftWriter } from "./drafts.ts";
@@ -21,7 +22,18 @@ export type RequestWork = {
 };
 
 /** Identifies a received message. An item of the inbox will do. */
-export type ReceivedMessage = { readonly id: string; readonly from: { readonly id: string } };
+export type ReceivedMessage = {
+  readonly id: string;
+  readonly from: { readonly id: string };
+  /** They give the request's deadline, which then also holds while the delivery service is down. */
+  readonly parts?: readonly Part[];
+  /** The deadline in epoch milliseconds, if you have not kept the parts. */
+  readonly expiresAt?: number | undefined;
+  readonly deliveries?: number;
+};
+
+/** `end` also takes the stream sequence of the reply, from a caller that knows that it has sent no other. */
+export type OwnWork = Omit<RequestWork, "end"> & { readonly end: (onlyReplySeq?: number) => void };
 
 /** The state is read at least this often, in case an update was lost. */
 const POLL_MS = 5000;
@@ -38,26 +50,36 @@ export function termsOf({
   return RequestPart.safeParse(parts.find(({ kind }) => kind === REQUEST_PART)).data;
 }
 
-/** Never rejects. If the state cannot be read, the work goes ahead, because a reply needs only the broker. */
-export async function beginWork(link: RequestLink, { id: messageId, from }: ReceivedMessage): Promise<RequestWork> {
+/** Never rejects. If the state cannot be read, the work goes ahead until its deadline, because a reply needs only the broker. */
+export async function beginWork(link: RequestLink, message: ReceivedMessage): Promise<OwnWork> {
+  const { id: messageId, from, parts = [], deliveries } = message;
+  const { expiresAt = termsOf({ id: messageId, parts })?.expiresAt ?? Infinity } = message;
+  const isFirstDelivery = deliveries === 1;
   const unneeded = new AbortController();
-  const untracked: RequestWork = { signal: unneeded.signal, write: ignore, restart: ignore, end: ignore };
+  const untracked: OwnWork = { signal: unneeded.signal, write: ignore, restart: ignore, end: ignore };
   const id = requestIdOf(messageId);
   if (id === undefined) return untracked;
 
   let op: "begin" | "check" = "begin";
-  const readState = async (): Promise<RequestState | "untracked" | "unknown"> => {
+  const endAs = (state: RequestState): void =>
+    unneeded.abort(notExecuted(ErrorCode.Cancelled, `the request has ended as ${state}`));
+  const readState = async (hints?: { isFirstDelivery: true }): Promise<RequestState | "untracked" | "unknown"> => {
+    // While the service is unavailable, it is not waited for beyond the deadline.
+    const patience = { signal: link.closing, limitMs: Math.min(RESTART_MS, Math.max(0, expiresAt - Date.now())) };
     try {
-      const { state } = await link.command({ op, sender: from.id, messageId });
+      const { state } = await link.command({ op, sender: from.id, messageId, ...hints }, patience);
       op = "check";
-      if (!isOpenState(state)) unneeded.abort(notExecuted(ErrorCode.Cancelled, `the request has ended as ${state}`));
+      if (!isOpenState(state)) endAs(state);
       return state;
     } catch (error) {
+      // Only now does this machine's clock decide, because it may differ from the service's.
+      if (Date.now() >= expiresAt) endAs("expired");
       // A credential from an earlier version allows neither this command nor updates.
       return isCode(error, ErrorCode.PermissionDenied) || isCode(error, ErrorCode.NotFound) ? "untracked" : "unknown";
     }
   };
-  if ((await readState()) === "untracked" || unneeded.signal.aborted) return untracked;
+  const state = await readState(isFirstDelivery ? { isFirstDelivery } : undefined);
+  if (state === "untracked" || unneeded.signal.aborted) return untracked;
 
   let hasEnded = false;
   let woken = deferred<void>();
@@ -79,13 +101,14 @@ export async function beginWork(link: RequestLink, { id: messageId, from }: Rece
     signal: unneeded.signal,
     write: (text) => (hasEnded || unneeded.signal.aborted ? undefined : draft.write(text)),
     restart: () => draft.restart(),
-    end: () => {
+    end: (onlyReplySeq) => {
       if (hasEnded) return;
       hasEnded = true;
       stopListening();
       woken.resolve();
       // This makes the service read the reply now. Otherwise the sender's next read or the service's sweep does.
-      link.command({ op: "check", sender: from.id, messageId }).catch(ignore);
+      const hints = isFirstDelivery && typeof onlyReplySeq === "number" ? { replySeq: onlyReplySeq } : {};
+      link.command({ op: "check", sender: from.id, messageId, ...hints }).catch(ignore);
     },
   };
 }

@@ -1,0 +1,64 @@
+/** Applies the limits that a team file's roles have for each caller, as `cotal task limits` would. */
+import { isDeepStrictEqual } from "node:util";
+import { isCode } from "../../../shared/core/broker/errors.ts";
+import { ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { watchRestarts } from "../../../shared/endpoints/client/restart-wait.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
+import type { CallerLimits, RoleLimits } from "../../../shared/messaging/contract/caller-limits.ts";
+import { hasOperatorCredentials } from "../../a2a/operator-calls.ts";
+import { operatorCredentials, withClient } from "../../core/connection/operator.ts";
+import type { Target } from "../../core/connection/target.ts";
+import type { Output } from "../../core/output/output.ts";
+import { describeLimits, listRoleLimits, storeRoleLimits } from "../../messaging/role-limits.ts";
+import type { WantedAgents } from "./plan.ts";
+
+/** Also removes the limits that the team has set earlier, and no longer has. Anyone but the operator gets a warning. */
+export async function applyCallerLimits(
+  target: Target,
+  { dryRun = false }: { readonly dryRun?: boolean },
+  out: Output,
+  labels: WantedAgents["labels"],
+  wanted: ReadonlyMap<string, CallerLimits>,
+): Promise<void> {
+  if (target.auth !== "open" && !hasOperatorCredentials(target)) {
+    if (wanted.size > 0) warn(out);
+    return;
+  }
+  await withClient(target, operatorCredentials(target), async (client) => {
+    const call = watchRestarts(client.call, [EndpointName.Delivery]).waiting();
+    // A space of an earlier release has no limits, and a file without any must still work there.
+    const stored = await listRoleLimits(call).catch((error: unknown) => {
+      if (wanted.size === 0 && isUnknownCommand(error)) return [];
+      throw error;
+    });
+    for (const change of planLimits(stored, labels, wanted)) {
+      if (!dryRun) await storeRoleLimits(call, change);
+      out.item({ kind: "team-role-limits", ...change, applied: !dryRun }, describeChange(change, dryRun));
+    }
+  });
+}
+
+const isUnknownCommand = (error: unknown): boolean =>
+  isCode(error, ErrorCode.PermissionDenied) || isCode(error, ErrorCode.Unimplemented);
+
+function planLimits(
+  stored: readonly RoleLimits[],
+  labels: WantedAgents["labels"],
+  wanted: ReadonlyMap<string, CallerLimits>,
+): RoleLimits[] {
+  const current = Array.from(wanted, ([role, perCaller]) => ({ role, perCaller, team: labels[0] }));
+  const changed = current.filter((limits) => !stored.some((each) => isDeepStrictEqual(each, limits)));
+  const removed = stored.filter(({ role, team }) => team !== undefined && labels.includes(team) && !wanted.has(role));
+  return [...changed, ...removed.map(({ role }) => ({ role }))];
+}
+
+function describeChange({ role, perCaller }: RoleLimits, dryRun: boolean): string {
+  if (perCaller === undefined) return `${dryRun ? "Would remove" : "Removed"} the limits of the role ${role}`;
+  return `${dryRun ? "Would limit" : "Limited"} each caller of the role ${role} to ${describeLimits(perCaller)}`;
+}
+
+function warn(out: Output): void {
+  const message = "the team file's limits for each caller are not applied, because only the operator can set them";
+  const next = "ask the space's operator to run cotal task limits";
+  out.notice({ kind: "warning", message, next }, `Warning: ${message}\n  next: ${next}`);
+}

@@ -1,0 +1,115 @@
+/** Stores a new request, and sends it if nothing has to come before it. */
+import { randomBytes } from "node:crypto";
+import { retry } from "../../../shared/core/async/retry.ts";
+import { isCode } from "../../../shared/core/broker/errors.ts";
+import { canonicalDigest } from "../../../shared/core/contract/canonical.ts";
+import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
+import type { Caller } from "../../../shared/core/contract/principals.ts";
+import { type Part, checkParts } from "../../../shared/messaging/contract/parts.ts";
+import { requestIdFor } from "../../../shared/messaging/contract/request-id.ts";
+import { filesIn, isControlPart } from "../../../shared/messaging/contract/request-status.ts";
+import {
+  REQUEST_LIMITS,
+  type RequestRef,
+  type SendRequestArgs,
+  checkRequestSize,
+} from "../../../shared/messaging/contract/requests.ts";
+import type { RequestRow } from "../../../shared/messaging/server/request-rows.ts";
+import {
+  type Changed,
+  MAX_WRITE_ATTEMPTS,
+  type RequestContext,
+  readRequest,
+  readRequestByRef,
+  writeRequest,
+} from "./context.ts";
+import { currentLifecycle, lifecycleOf } from "./lifecycles.ts";
+import { sendRouted } from "./send.ts";
+import { settle } from "./settle.ts";
+import { advance } from "./threads.ts";
+import { addChild } from "./tree.ts";
+
+/** A repeat with the same idempotency key returns the stored request. */
+export async function createRequest(
+  context: RequestContext,
+  args: SendRequestArgs,
+  caller: Caller,
+): Promise<RequestRow> {
+  const { parts } = args;
+  checkRequestSize(parts);
+  checkParts(parts);
+  if (parts.some(isControlPart)) throw badRequest("a request cannot have one of Cotal's own parts");
+  const policy = { retryIf: (error: unknown) => isCode(error, ErrorCode.Conflict), attempts: MAX_WRITE_ATTEMPTS };
+  const stored = await retry(policy, (conflicts) => store(context, args, caller, conflicts === 0));
+  return stored.isChanged && stored.row.route !== undefined
+    ? sendRouted(context, stored)
+    : advance(context, stored.row);
+}
+
+async function store(
+  context: RequestContext,
+  args: SendRequestArgs,
+  caller: Caller,
+  isFirstAttempt: boolean,
+): Promise<Changed> {
+  const { to, parent, thread } = args;
+  const [draft, limits] = await Promise.all([newRequest(context, args, caller), context.fairness.limitsOf(to)]);
+  // If nothing else precedes the write, its conflict is the cheapest way to find a repeat.
+  const isWrittenAtOnce = parent === undefined && limits === undefined;
+  const existing = isFirstAttempt && isWrittenAtOnce ? undefined : await readRequest(context, draft.sender, draft.id);
+  if (existing?.value.sender.uid === draft.sender.uid) {
+    if (existing.value.digest === draft.digest) return { row: existing.value, isChanged: false };
+    throw badRequest(`the idempotency key belongs to ${draft.id}, which is a different request`, "use a new key");
+  }
+
+  let request = draft;
+  if (parent !== undefined) request = await addChild(context, await readParent(context, parent), draft);
+  const hasRecipient = "role" in to || draft.recipientUid !== undefined;
+  if (isWrittenAtOnce && thread === undefined && hasRecipient) request = { ...draft, route: to };
+  const write = (): Promise<void> => writeRequest(context, request, existing?.revision);
+  await (limits === undefined ? write() : context.fairness.admit(request, limits, write));
+  return { row: request, isChanged: true };
+}
+
+async function newRequest(context: RequestContext, args: SendRequestArgs, caller: Caller): Promise<RequestRow> {
+  const { to, name, thread, schema, parent, traceparent } = args;
+  const parts = args.parts as Part[];
+  // A child has as long as its parent, unless its sender allows less.
+  const { timeoutMs = parent === undefined ? REQUEST_LIMITS.defaultTimeoutMs : REQUEST_LIMITS.maxTimeoutMs } = args;
+  const [after, recipientUid] = await Promise.all([
+    context.recentSequences(),
+    "agent" in to ? currentLifecycle(context, to.agent) : undefined,
+  ]);
+  const id = requestIdFor(caller.principal, args.key);
+  const createdAt = Date.now();
+  return {
+    v: 1,
+    id,
+    messageId: `${id}-${randomBytes(8).toString("hex")}`,
+    sender: { ...caller.principal, uid: lifecycleOf(context, caller) },
+    to,
+    recipientUid,
+    thread,
+    schema,
+    digest: canonicalDigest([to, thread ?? null, schema ?? null, parts.map(contentOf)]),
+    createdAt,
+    expiresAt: createdAt + timeoutMs,
+    after,
+    unsent: { name, parts },
+    files: filesIn(parts).map((file) => file.digest),
+    traceparent,
+  };
+}
+
+async function readParent(context: RequestContext, ref: RequestRef): Promise<RequestRow> {
+  const parent = await readRequestByRef(context, ref);
+  if (parent !== undefined) return settle(context, parent);
+  throw notExecuted(
+    ErrorCode.NotFound,
+    "the parent is not a stored request",
+    "name the request that you have received",
+  );
+}
+
+/** A sender that repeats a request may have uploaded its files again. */
+const contentOf = (part: Part): unknown => (part.kind === "artifact" ? [part.name, part.digest] : part);

@@ -1,0 +1,164 @@
+/**
+ * Serves a role's callers in turn, if the role has limits for each caller.
+ *
+ * A role's queue is first in, first out. So a request is **held** in its row, unsent, while two of its caller's requests
+ * wait in that queue. It is **released** when an agent starts on one of those, or one ends, and then queues behind the
+ * other callers. A holder's inbox, to which follow-ups go, counts as a queue of its own.
+ *
+ * Invariants
+ * 1. The requests' rows are the only state. After a crash, the next sweep releases whatever is due.
+ * 2. A process decides for one caller at a time, from its list of open requests. Processes that decide at the same moment
+ *    can each exceed a limit by one request.
+ */
+import { waitSettled } from "../../../shared/core/async/wait.ts";
+import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
+import { CALLER_LIMIT, type CallerLimits } from "../../../shared/messaging/contract/caller-limits.ts";
+import type { RequestTarget } from "../../../shared/messaging/contract/requests.ts";
+import { type RequestRow, requestKey } from "../../../shared/messaging/server/request-rows.ts";
+import { createKeyedQueue } from "../keyed-queue.ts";
+import { type CallerShare, HOUR_MS, type OpenRequest, type OpenRequests, shareKeyOf } from "./open-requests.ts";
+import type { ReadCallerLimits } from "./role-limits.ts";
+
+export type FairnessOptions = {
+  readonly open: OpenRequests;
+  readonly readLimits: ReadCallerLimits;
+  /** Reads the request, and takes its next step. */
+  readonly advance: (request: OpenRequest) => Promise<void>;
+  readonly onRefused: (role: string) => void;
+  readonly onError: (error: unknown) => void;
+};
+
+/** With two, a holder finds a caller's next request in the queue while the one after it is being sent. */
+const MAX_QUEUED = 2;
+/** A process that has just started reads all rows first. After this time, it decides with what it has read. */
+const CATCH_UP_MS = 2000;
+
+export class Fairness {
+  readonly #options: FairnessOptions;
+  readonly #inOrder = createKeyedQueue();
+  /** The shares whose requests are being released. The value is true if something has changed meanwhile. */
+  readonly #releasing = new Map<string, boolean>();
+
+  constructor(options: FairnessOptions) {
+    this.#options = options;
+  }
+
+  async limitsOf(to: RequestTarget): Promise<CallerLimits | undefined> {
+    return "role" in to ? this.#options.readLimits(to.role) : undefined;
+  }
+
+  /** Calls `store`, unless the caller has too many open requests. Those that agents make for it are not counted. */
+  admit(request: RequestRow, { maxOpenRequests }: CallerLimits, store: () => Promise<void>): Promise<void> {
+    return this.#decide(request, async ({ role, caller, open }) => {
+      const own = [...open.values()].filter(({ sender }) => dotForm(sender) === caller);
+      if (dotForm(request.sender) !== caller || own.length < maxOpenRequests) return store();
+      this.#options.onRefused(role);
+      const message = `you have ${own.length} open requests to the role ${role}, which allows each caller ${maxOpenRequests}`;
+      throw new CotalError(ErrorCode.FailedPrecondition, message, {
+        outcome: Outcome.NotExecuted,
+        next: "send it again when one of them has ended",
+        details: [{ kind: CALLER_LIMIT }],
+      });
+    });
+  }
+
+  /** Tells `store` whether the request may be sent on this route now. `store` must release or hold it. */
+  decideTurn<T>(
+    request: RequestRow,
+    route: RequestTarget,
+    limits: CallerLimits,
+    store: (isDue: boolean) => Promise<T>,
+  ): Promise<T> {
+    const key = requestKey(request.sender, request.id);
+    const isBefore = (other: OpenRequest): boolean =>
+      other.key !== key && isSameTarget(other.heldFor, route) && other.createdAt < request.createdAt;
+    return this.#decide(request, (share) => {
+      const isNext = ![...share.open.values()].some(isBefore);
+      return store(isNext && hasHourlyRoom(share, limits) && countQueued(share, route) < MAX_QUEUED);
+    });
+  }
+
+  /** Call it when a request has been held, has started or has ended. It releases the next ones in the background. */
+  releaseAfter(request: RequestRow): void {
+    if (request.heldFor === undefined && request.releasedAt === undefined) return;
+    const share = this.#options.open.shareOf(request);
+    if (share !== undefined) this.#startReleasing(share);
+  }
+
+  releaseAll(): void {
+    for (const share of this.#options.open.shares.values()) {
+      if ([...share.open.values()].some(({ heldFor }) => heldFor !== undefined)) this.#startReleasing(share);
+    }
+  }
+
+  #decide<T>(request: RequestRow, decide: (share: CallerShare) => Promise<T>): Promise<T> {
+    const { open } = this.#options;
+    const decideBy = performance.now() + CATCH_UP_MS;
+    return this.#inOrder(shareKeyOf(request), async () => {
+      await waitSettled(open.catchUp(), Math.max(0, decideBy - performance.now()));
+      const share = open.shareOf(request);
+      if (share === undefined) throw new TypeError("only a role has limits for each caller");
+      return decide(share);
+    });
+  }
+
+  #startReleasing({ key, role }: CallerShare): void {
+    const isRunning = this.#releasing.has(key);
+    this.#releasing.set(key, true);
+    if (isRunning) return;
+    const run = async (): Promise<void> => {
+      try {
+        while (this.#releasing.get(key) === true) {
+          this.#releasing.set(key, false);
+          await this.#releaseDue(key, role);
+        }
+      } finally {
+        this.#releasing.delete(key);
+      }
+    };
+    run().catch(this.#options.onError);
+  }
+
+  async #releaseDue(shareKey: string, role: string): Promise<void> {
+    const { open, readLimits, advance } = this.#options;
+    const [limits] = await Promise.all([readLimits(role), waitSettled(open.catchUp(), CATCH_UP_MS)]);
+    const tried = new Set<string>();
+    for (;;) {
+      const share = open.shares.get(shareKey);
+      const next = share && oldestDue(share, limits);
+      if (next === undefined || tried.has(next.key)) return;
+      tried.add(next.key);
+      await advance(next);
+    }
+  }
+}
+
+/** Without limits, as after they have been removed, every held request is due. */
+function oldestDue(share: CallerShare, limits: CallerLimits | undefined): OpenRequest | undefined {
+  if (limits !== undefined && !hasHourlyRoom(share, limits)) return undefined;
+  const oldestByRoute = new Map<string, { readonly route: RequestTarget; readonly request: OpenRequest }>();
+  for (const request of share.open.values()) {
+    const { heldFor: route, createdAt } = request;
+    if (route === undefined) continue;
+    const oldest = oldestByRoute.get(nameOf(route))?.request;
+    if (oldest === undefined || createdAt < oldest.createdAt) oldestByRoute.set(nameOf(route), { route, request });
+  }
+  const due = [...oldestByRoute.values()].filter(({ route }) => !limits || countQueued(share, route) < MAX_QUEUED);
+  return due.map(({ request }) => request).toSorted((a, b) => a.createdAt - b.createdAt)[0];
+}
+
+function hasHourlyRoom({ releases }: CallerShare, { maxRequestsPerHour }: CallerLimits): boolean {
+  if (releases.size < maxRequestsPerHour) return true;
+  const cutoff = Date.now() - HOUR_MS;
+  return [...releases.values()].filter((at) => at > cutoff).length < maxRequestsPerHour;
+}
+
+const countQueued = ({ open }: CallerShare, route: RequestTarget): number =>
+  [...open.values()].filter(({ waitsFor }) => isSameTarget(waitsFor, route)).length;
+
+/** An address has a dot, and a role has none. */
+const nameOf = (target: RequestTarget): string => ("role" in target ? target.role : target.agent);
+
+export const isSameTarget = (one: RequestTarget | undefined, other: RequestTarget): boolean =>
+  one !== undefined && nameOf(one) === nameOf(other);

@@ -1,0 +1,139 @@
+/**
+ * Lists the space's open requests, without their content. Every process has its own list, which it updates from its own
+ * reads and writes, and by reading the rows that have changed since it last looked.
+ */
+import { LRUCache } from "lru-cache";
+import { batchCalls } from "../../../shared/core/async/batch-calls.ts";
+import type { Bucket, Row } from "../../../shared/core/broker/storage/bucket.ts";
+import { upToEntries } from "../../../shared/core/cache-limit.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
+import { recordFilter } from "../../../shared/endpoints/rows/record-kinds.ts";
+import type { RequestTarget } from "../../../shared/messaging/contract/requests.ts";
+import { RequestRow } from "../../../shared/messaging/server/request-rows.ts";
+
+export type OpenRequest = Pick<RequestRow, "id" | "sender" | "createdAt" | "heldFor"> & {
+  readonly key: string;
+  readonly revision: number;
+  /** Set from when the request is sent until an agent starts on it. */
+  readonly waitsFor: RequestTarget | undefined;
+  readonly share: CallerShare | undefined;
+};
+
+/** One caller's requests to one role. The caller of a child is the sender of its tree's root. */
+export type CallerShare = {
+  readonly key: string;
+  readonly role: string;
+  readonly caller: string;
+  readonly open: Map<string, OpenRequest>;
+  /** The `releasedAt` of open and ended requests, by key. `prune` removes those from over an hour ago. */
+  readonly releases: Map<string, number>;
+};
+
+export type RowListener = (key: string, row: RequestRow | undefined) => void;
+
+export const HOUR_MS = 3_600_000;
+const PAGE_ROWS = 256;
+const MAX_RECENTLY_ENDED = 4096;
+
+const callerOf = ({ sender, ancestors }: RequestRow): string => ancestors?.[0]?.sender ?? dotForm(sender);
+
+export const shareKeyOf = (request: RequestRow): string => `${callerOf(request)} ${JSON.stringify(request.to)}`;
+
+export class OpenRequests {
+  /** By key. The sweep moves a request that it has checked to the end. */
+  readonly byKey = new Map<string, OpenRequest>();
+  readonly shares = new Map<string, CallerShare>();
+  /** Gets every changed row that `catchUp` reads. */
+  onRow: RowListener | undefined;
+
+  readonly #records: Bucket;
+  readonly #connectionChanges: () => number;
+  readonly #stopping: AbortSignal;
+  /** A scan can return an older value than this process has just written. */
+  readonly #endedRevisions = new LRUCache<string, number>(upToEntries(MAX_RECENTLY_ENDED));
+  #cursor = 1;
+  #connection: number;
+
+  constructor(records: Bucket, connectionChanges: () => number, stopping: AbortSignal) {
+    this.#records = records;
+    this.#connectionChanges = connectionChanges;
+    this.#stopping = stopping;
+    this.#connection = connectionChanges();
+  }
+
+  /** Reads the rows that any process has changed before this call. After a start or a reconnect, it reads all rows. */
+  readonly catchUp = batchCalls<void, void>(async (calls) => {
+    await this.#readChanges();
+    return calls;
+  });
+
+  async #readChanges(): Promise<void> {
+    if (this.#connection !== this.#connectionChanges()) this.#startAgain();
+    const page = { filter: recordFilter("request"), cursor: this.#cursor, limit: PAGE_ROWS };
+    for await (const row of this.#records.scan(RequestRow, page)) {
+      if (this.#stopping.aborted) return;
+      this.onRow?.(row.key, row.value);
+      this.record(row.key, row);
+      this.#cursor = row.revision + 1;
+    }
+  }
+
+  /** A broker that has lost its newest rows uses their revisions again. */
+  #startAgain(): void {
+    this.#connection = this.#connectionChanges();
+    this.#cursor = 1;
+    this.#endedRevisions.clear();
+    for (const request of this.byKey.values()) this.#put({ ...request, revision: 0 });
+  }
+
+  record(key: string, { value, revision }: Row<RequestRow>): void {
+    if (revision <= (this.byKey.get(key)?.revision ?? this.#endedRevisions.get(key) ?? 0)) return;
+    const { id, sender, createdAt, heldFor, releasedAt = 0, agent, route, end } = value;
+    if (releasedAt > Date.now() - HOUR_MS) this.shareOf(value)?.releases.set(key, releasedAt);
+    if (end !== undefined) {
+      this.#endedRevisions.set(key, revision);
+      return this.#remove(key);
+    }
+    const share = this.shareOf(value);
+    // A later actor of the sender's name can have used the key for another role.
+    if (this.byKey.get(key)?.share !== share) this.#remove(key);
+    const waitsFor = agent === undefined ? route : undefined;
+    // A process of an earlier release sends a held request without clearing `heldFor`.
+    this.#put({ key, revision, id, sender, createdAt, waitsFor, share, heldFor: route ? undefined : heldFor });
+  }
+
+  /** Returns undefined for a request to an agent by name. */
+  shareOf(request: RequestRow): CallerShare | undefined {
+    const { to } = request;
+    if ("agent" in to) return undefined;
+    const [key, caller] = [shareKeyOf(request), callerOf(request)];
+    const share = this.shares.get(key) ?? { key, role: to.role, caller, open: new Map(), releases: new Map() };
+    this.shares.set(key, share);
+    return share;
+  }
+
+  /** Forgets the callers that have no open request, and have had none released in the last hour. */
+  prune(): void {
+    const cutoff = Date.now() - HOUR_MS;
+    for (const { key, open, releases } of this.shares.values()) {
+      for (const [request, at] of releases) if (at <= cutoff) releases.delete(request);
+      if (open.size + releases.size === 0) this.shares.delete(key);
+    }
+  }
+
+  /** Call it if an open request's row no longer exists. */
+  forget(key: string): void {
+    this.onRow?.(key, undefined);
+    this.#remove(key);
+  }
+
+  #put(request: OpenRequest): void {
+    this.byKey.set(request.key, request);
+    request.share?.open.set(request.key, request);
+  }
+
+  #remove(key: string): void {
+    this.byKey.get(key)?.share?.open.delete(key);
+    this.byKey.delete(key);
+  }
+}

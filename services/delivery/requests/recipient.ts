@@ -1,0 +1,118 @@
+/**
+ * The operations of a request's recipient: `begin` and `check`.
+ *
+ * Each has a short form for the usual case, in which one agent gets the message once and replies once. The short form
+ * counts only if its compare-and-set succeeds on the row that it has judged. Otherwise the general form runs.
+ */
+import { type Caller, dotForm } from "../../../shared/core/contract/principals.ts";
+import type { RequestArgs, RequestReport } from "../../../shared/messaging/contract/requests.ts";
+import type { RequestRow } from "../../../shared/messaging/server/request-rows.ts";
+import {
+  type Changed,
+  type RequestContext,
+  annotateRequest,
+  changeRequest,
+  readRequestByRef,
+  recallRequest,
+} from "./context.ts";
+import { exists, holdsRole } from "./lifecycles.ts";
+import { moveRequest } from "./move.ts";
+import { endOf, mayAnswer, readReply } from "./replies.ts";
+import { reportOf, unknownRequest } from "./report.ts";
+import { markSent } from "./send.ts";
+import { announceStart, endRequest, whyUnneeded } from "./settle.ts";
+import { advance } from "./threads.ts";
+import { withUsage } from "./usage.ts";
+
+type RecipientArgs = Extract<RequestArgs, { messageId: string }>;
+type Agent = { readonly agent: string; readonly agentUid: string | undefined };
+
+export async function handleAsRecipient(
+  context: RequestContext,
+  args: RecipientArgs,
+  caller: Caller,
+): Promise<RequestReport> {
+  const me = { agent: dotForm(caller.principal), agentUid: context.isOpen ? undefined : caller.uid };
+  const request = (await tryShortForm(context, args, me)) ?? (await checkOrBegin(context, args, me));
+  return args.op === "check" && args.handBack === true ? handBack(context, request, caller) : reportOf(request);
+}
+
+async function tryShortForm(context: RequestContext, args: RecipientArgs, me: Agent): Promise<RequestRow | undefined> {
+  const { op, isFirstDelivery, replySeq, usage } = args;
+  const isUsual = op === "begin" ? isFirstDelivery === true : replySeq !== undefined;
+  if (!isUsual || usage !== undefined) return undefined;
+  const request = recallRequest(context, args) ?? (await readRequestByRef(context, args));
+  if (request === undefined || request.end !== undefined || request.moves !== undefined) return undefined;
+  return op === "check" && replySeq !== undefined
+    ? endWithOwnReply(context, request, replySeq, me)
+    : beginFirst(context, request, me);
+}
+
+async function beginFirst(context: RequestContext, request: RequestRow, me: Agent): Promise<RequestRow | undefined> {
+  const { route, recipientUid, expiresAt } = request;
+  if (route === undefined || Date.now() >= expiresAt) return undefined;
+  const [isRecipient, unneeded] = await Promise.all([
+    "role" in route
+      ? holdsRole(context, me.agent, route.role, me.agentUid)
+      : route.agent === me.agent && recipientUid === me.agentUid && exists(context, me.agent, me.agentUid),
+    whyUnneeded(context, request),
+  ]);
+  if (!isRecipient || unneeded !== undefined) return undefined;
+  const isUntouched = ({ agent, moves }: RequestRow): boolean => agent === undefined && moves === undefined;
+  const { row, isChanged } = await begin(context, request, me, isUntouched);
+  return isChanged ? row : undefined;
+}
+
+async function endWithOwnReply(
+  context: RequestContext,
+  request: RequestRow,
+  replySeq: number,
+  me: Agent,
+): Promise<RequestRow | undefined> {
+  if (request.agent !== me.agent || request.agentUid !== me.agentUid) return undefined;
+  const reply = await readReply(context, request, replySeq);
+  if (reply?.message.from.id !== me.agent || reply.entry.timeMs > request.expiresAt) return undefined;
+  const end = endOf(request, reply);
+  return end && advance(context, await endRequest(context, request, end, reply));
+}
+
+async function checkOrBegin(context: RequestContext, args: RecipientArgs, me: Agent): Promise<RequestRow> {
+  const { op, usage } = args;
+  const stored = await readRequestByRef(context, args);
+  if (stored === undefined || !(await mayAnswer(context, stored, me.agent))) throw unknownRequest();
+  if (usage !== undefined) {
+    const { row } = await annotateRequest(context, stored, (current) => withUsage(current, me.agent, usage));
+    if (row.end !== undefined) context.telemetry.onLateUsage(stored, row);
+  }
+  const request = await advance(context, { ...stored, ...asReceived(stored) });
+  const hasBegun = request.agent === me.agent && request.agentUid === me.agentUid;
+  if (op === "check" || request.end !== undefined || hasBegun) return request;
+  return (await begin(context, request, me, () => true)).row;
+}
+
+/** The recipient has the message, even if the row does not show yet that it was sent. After a move, it may have the old one. */
+const asReceived = (row: RequestRow): Partial<RequestRow> => (row.moves === undefined ? markSent(row) : {});
+
+async function begin(
+  context: RequestContext,
+  request: RequestRow,
+  me: Agent,
+  mayBegin: (current: RequestRow) => boolean,
+): Promise<Changed> {
+  const now = Date.now();
+  const changed = await changeRequest(context, request, (current) =>
+    mayBegin(current) ? { ...me, startedAt: current.startedAt ?? now, ...asReceived(current) } : undefined,
+  );
+  const { row, isChanged } = changed;
+  if (!isChanged) return changed;
+  if (row.startedAt === now) context.telemetry.onStarted(row);
+  context.fairness.releaseAfter(row);
+  await announceStart(context, row);
+  return changed;
+}
+
+async function handBack(context: RequestContext, request: RequestRow, caller: Caller): Promise<RequestReport> {
+  const holder = { address: dotForm(caller.principal), uid: caller.uid };
+  const moved = request.end === undefined ? await moveRequest(context, request, holder) : undefined;
+  return moved === undefined ? reportOf(request) : { ...reportOf(await advance(context, moved)), isHandedBack: true };
+}
