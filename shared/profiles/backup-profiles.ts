@@ -42,6 +42,7 @@ const RECORD_FAMILIES = [
   "thread",
   "a2atask",
   "publication",
+  "rolelimits",
 ] as const;
 
 const inbox = (scope: HolderScope): Row =>

@@ -24,6 +24,7 @@ import {
   writeRequest,
 } from "./context.ts";
 import { currentLifecycle, lifecycleOf } from "./lifecycles.ts";
+import { assertCallerIsKnown, starterOf } from "./run-starter.ts";
 import { sendRouted } from "./send.ts";
 import { settle } from "./settle.ts";
 import { advance } from "./threads.ts";
@@ -62,6 +63,7 @@ async function store(
     throw badRequest(`the idempotency key belongs to ${draft.id}, which is a different request`, "use a new key");
   }
 
+  if (limits !== undefined) assertCallerIsKnown(draft.sender, draft.caller);
   let request = draft;
   if (parent !== undefined) request = await addChild(context, await readParent(context, parent), draft);
   const hasRecipient = "role" in to || draft.recipientUid !== undefined;
@@ -76,8 +78,10 @@ async function newRequest(context: RequestContext, args: SendRequestArgs, caller
   const parts = args.parts as Part[];
   // A child has as long as its parent, unless its sender allows less.
   const { timeoutMs = parent === undefined ? REQUEST_LIMITS.defaultTimeoutMs : REQUEST_LIMITS.maxTimeoutMs } = args;
-  const [after, recipientUid] = await Promise.all([
+  const sender = { ...caller.principal, uid: lifecycleOf(context, caller) };
+  const [after, starter, recipientUid] = await Promise.all([
     context.recentSequences(),
+    starterOf(context, sender, name),
     "agent" in to ? currentLifecycle(context, to.agent) : undefined,
   ]);
   const id = requestIdFor(caller.principal, args.key);
@@ -86,7 +90,8 @@ async function newRequest(context: RequestContext, args: SendRequestArgs, caller
     v: 1,
     id,
     messageId: `${id}-${randomBytes(8).toString("hex")}`,
-    sender: { ...caller.principal, uid: lifecycleOf(context, caller) },
+    sender,
+    caller: starter,
     to,
     recipientUid,
     thread,

@@ -12,12 +12,11 @@
  */
 import { waitSettled } from "../../../shared/core/async/wait.ts";
 import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
-import { dotForm } from "../../../shared/core/contract/principals.ts";
 import { CALLER_LIMIT, type CallerLimits } from "../../../shared/messaging/contract/caller-limits.ts";
 import type { RequestTarget } from "../../../shared/messaging/contract/requests.ts";
 import { type RequestRow, requestKey } from "../../../shared/messaging/server/request-rows.ts";
 import { createKeyedQueue } from "../keyed-queue.ts";
-import { type CallerShare, HOUR_MS, type OpenRequest, type OpenRequests, shareKeyOf } from "./open-requests.ts";
+import { type CallerShare, HOUR_MS, type OpenRequest, type OpenRequests, isCallersOwn, shareKeyOf } from "./open-requests.ts";
 import type { ReadCallerLimits } from "./role-limits.ts";
 
 export type FairnessOptions = {
@@ -50,9 +49,9 @@ export class Fairness {
 
   /** Calls `store`, unless the caller has too many open requests. Those that agents make for it are not counted. */
   admit(request: RequestRow, { maxOpenRequests }: CallerLimits, store: () => Promise<void>): Promise<void> {
-    return this.#decide(request, async ({ role, caller, open }) => {
-      const own = [...open.values()].filter(({ sender }) => dotForm(sender) === caller);
-      if (dotForm(request.sender) !== caller || own.length < maxOpenRequests) return store();
+    return this.#decide(request, async ({ role, open }) => {
+      const own = [...open.values()].filter((each) => each.isCallersOwn);
+      if (!isCallersOwn(request) || own.length < maxOpenRequests) return store();
       this.#options.onRefused(role);
       const message = `you have ${own.length} open requests to the role ${role}, which allows each caller ${maxOpenRequests}`;
       throw new CotalError(ErrorCode.FailedPrecondition, message, {

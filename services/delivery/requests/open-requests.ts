@@ -14,16 +14,16 @@ import { RequestRow } from "../../../shared/messaging/server/request-rows.ts";
 export type OpenRequest = Pick<RequestRow, "id" | "sender" | "createdAt" | "heldFor"> & {
   readonly key: string;
   readonly revision: number;
+  readonly isCallersOwn: boolean;
   /** Set from when the request is sent until an agent starts on it. */
   readonly waitsFor: RequestTarget | undefined;
   readonly share: CallerShare | undefined;
 };
 
-/** One caller's requests to one role. The caller of a child is the sender of its tree's root. */
+/** One caller's requests to one role. The caller of a child is that of its tree's root. */
 export type CallerShare = {
   readonly key: string;
   readonly role: string;
-  readonly caller: string;
   readonly open: Map<string, OpenRequest>;
   /** The `releasedAt` of open and ended requests, by key. `prune` removes those from over an hour ago. */
   readonly releases: Map<string, number>;
@@ -35,7 +35,12 @@ export const HOUR_MS = 3_600_000;
 const PAGE_ROWS = 256;
 const MAX_RECENTLY_ENDED = 4096;
 
-const callerOf = ({ sender, ancestors }: RequestRow): string => ancestors?.[0]?.sender ?? dotForm(sender);
+const callerOf = ({ caller, sender, ancestors }: RequestRow): string =>
+  caller === undefined ? (ancestors?.[0]?.sender ?? dotForm(sender)) : dotForm(caller);
+
+/** False if an agent has made the request while it worked for the caller. */
+export const isCallersOwn = ({ sender, ancestors }: RequestRow): boolean =>
+  ancestors === undefined || ancestors[0]?.sender === dotForm(sender);
 
 export const shareKeyOf = (request: RequestRow): string => `${callerOf(request)} ${JSON.stringify(request.to)}`;
 
@@ -99,15 +104,16 @@ export class OpenRequests {
     if (this.byKey.get(key)?.share !== share) this.#remove(key);
     const waitsFor = agent === undefined ? route : undefined;
     // A process of an earlier release sends a held request without clearing `heldFor`.
-    this.#put({ key, revision, id, sender, createdAt, waitsFor, share, heldFor: route ? undefined : heldFor });
+    const waiting = { waitsFor, heldFor: route === undefined ? heldFor : undefined };
+    this.#put({ key, revision, id, sender, createdAt, share, isCallersOwn: isCallersOwn(value), ...waiting });
   }
 
   /** Returns undefined for a request to an agent by name. */
   shareOf(request: RequestRow): CallerShare | undefined {
     const { to } = request;
     if ("agent" in to) return undefined;
-    const [key, caller] = [shareKeyOf(request), callerOf(request)];
-    const share = this.shares.get(key) ?? { key, role: to.role, caller, open: new Map(), releases: new Map() };
+    const key = shareKeyOf(request);
+    const share = this.shares.get(key) ?? { key, role: to.role, open: new Map(), releases: new Map() };
     this.shares.set(key, share);
     return share;
   }

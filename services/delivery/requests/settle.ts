@@ -78,14 +78,18 @@ async function whyUnanswerable(context: RequestContext, request: RequestRow): Pr
 /** A request reads its ancestors itself, so that no agent can start on it once one of them has been given up. */
 export async function whyUnneeded(
   context: RequestContext,
-  { ancestors = [], sender }: RequestRow,
+  { ancestors = [], sender, caller }: RequestRow,
 ): Promise<string | undefined> {
   const rows = await Promise.all(ancestors.map((ancestor) => readRequestByRef(context, ancestor)));
   const givenUp = rows.find((row) => row !== undefined && isGivenUp(row));
   if (givenUp !== undefined) return `the request that it was made for has ended as ${givenUp.end?.state}`;
   // An agent that has answered a request may leave its children running, even if it is retired afterwards.
   const hasParentEnded = rows.at(-1)?.end !== undefined;
-  return !hasParentEnded && !(await exists(context, dotForm(sender), sender.uid)) ? SENDER_RETIRED : undefined;
+  if (hasParentEnded) return undefined;
+  // The workflow host takes some seconds to notice that a run's starter has been revoked.
+  const parties = caller === undefined ? [sender] : [sender, caller];
+  const existing = await Promise.all(parties.map((party) => exists(context, dotForm(party), party.uid)));
+  return existing.includes(false) ? SENDER_RETIRED : undefined;
 }
 
 const isGivenUp = ({ end }: RequestRow): boolean =>

@@ -49,6 +49,7 @@ export async function addChild(context: RequestContext, parent: RequestRow, chil
   return {
     ...child,
     ancestors,
+    caller: parent.caller,
     expiresAt: Math.min(child.expiresAt, parent.expiresAt),
     traceparent: child.traceparent ?? parent.traceparent,
     ...(child.thread === undefined && { thread: inheritedThread(parent), isThreadInherited: true }),

@@ -63,13 +63,14 @@ export function deliveryReaderRows(scope: ServeScope): Row[] {
 
 /** Allows recording the state of requests and threads. */
 function requestRows({ space }: ServeScope): Row[] {
-  const { records } = spaceNames(space).bucket;
+  const { records, admission } = spaceNames(space).bucket;
   return [
     pub(store, kvKey(records, recordFilter("request")), "the state of requests"),
     pub(store, kvKey(records, recordFilter("thread")), "the order of requests in threads"),
     pub(store, kvKey(records, recordFilter("rolelimits")), "the limits of roles for each caller"),
     pub(store, kvKey(records, recordFilter("a2atask")), "the tasks of A2A callers"),
     pub(store, jsApi.directGet(bucketStream(records)), "find open requests"),
+    pub(store, jsApi.messageGet(bucketStream(admission)), "find the caller for which a run sends a request"),
   ];
 }
 

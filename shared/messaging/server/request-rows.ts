@@ -30,6 +30,8 @@ export const RequestRow = z.looseObject({
   id: z.string(),
   messageId: z.string(),
   sender: Sender,
+  /** Set if a workflow run has sent the request, or its tree's root: the actor that started the run. */
+  caller: Sender.optional(),
   to: RequestTarget,
   /** The lifecycle of the agent in `to` or `route`. A later actor of that name does not get the request. */
   recipientUid: z.string().optional(),

@@ -3,6 +3,7 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { signedIn } from "../../../shared/local/signed-in.ts";
+import { runsOf } from "../../../shared/workflows/client/runs.ts";
 import { clientOf, issueToken, messageOf } from "../../a2a/support.ts";
 import { THREAD_AGENT, promptsIn } from "../../support/agents/thread-agent.ts";
 import { withDaemons } from "../../support/programs/cli.ts";
@@ -89,6 +90,29 @@ cotal.output([a.text, b.text, c.text].join());`;
   (await signIn("clerk", "desk")).onRequest(({ text }) => `re ${text}`);
 
   expect(await run).toMatchObject({ code: 0, out: expect.stringContaining("re a,re b,re c") });
+});
+
+test("the runs of one caller share its turn, and their requests are cancelled when it is revoked", async () => {
+  await space.json("task", "limits", "tickets", "--max-open-requests", "100");
+  await space.json("actor", "grant", "worker", "--role", "tickets");
+  for (const actor of ["busy", "calm"]) await space.json("actor", "grant", actor, "--capability", "run");
+  const [busy, calm] = [runsOf(await signIn("busy")), runsOf(await signIn("calm"))];
+  const source = (text: string) => `await cotal.request({ role: "tickets" }, "${text}", { name: "ask" });`;
+  const waiting = async () => (await space.json("task", "list", "--role", "tickets", "--state", "waiting")).length;
+  for (let n = 0; n < 8; n += 1) await busy.start({ source: source("busy"), name: "busy" });
+  await expect.poll(waiting, POLL).toBe(8);
+  await calm.start({ source: source("calm"), name: "calm" });
+  await expect.poll(waiting, POLL).toBe(9);
+
+  const started: string[] = [];
+  (await signIn("worker", "tickets")).onRequest(async ({ text }) => {
+    started.push(text);
+    if (text === "calm") await space.json("actor", "revoke", "busy");
+    return "done";
+  });
+
+  await expect.poll(waiting, POLL).toBe(0);
+  expect(started).toEqual(["busy", "busy", "calm"]);
 });
 
 test("a backup keeps the limits", async () => {

@@ -235,7 +235,7 @@ export function delivery(who: Who): Expected[] {
         ...pub(`$KV.cotal_records_${s}.request.*.*.*`, `$KV.cotal_records_${s}.thread.*.*.*`),
         ...pub(`$KV.cotal_records_${s}.a2atask.*.*.*`, `$KV.cotal_records_${s}.rolelimits.*`),
         ...pub(`$KV.cotal_records_${s}.publication.*`, `$KV.cotal_records_${s}.a2akey.callers`),
-        ...pub(`$JS.API.DIRECT.GET.KV_cotal_records_${s}`),
+        ...pub(`$JS.API.DIRECT.GET.KV_cotal_records_${s}`, `$JS.API.STREAM.MSG.GET.KV_cotal_admission_${s}`),
         // For the status of a sleeping inbox.
         ...pub(`$JS.API.STREAM.MSG.GET.KV_cotal_records_${s}`, `$JS.API.CONSUMER.CREATE.DM_${s}.*.cotal.${s}.inst.>`),
         ...pub(`$JS.API.DIRECT.GET.DLV_${s}`, `$JS.API.CONSUMER.RESET.DLV_${s}.*`),
