@@ -33,7 +33,7 @@ need /usr/bin/python3-config python3-dev
 /usr/bin/python3 -c 'import setuptools, pip, pytest, venv, wheel' 2>/dev/null ||
   packages+=(python3-{pip,pytest,setuptools,venv,wheel})
 if runs "$CHROMIUM_TESTS"; then need "${CHROMIUM_BIN:-chromium}" chromium fonts-dejavu-core; fi
-if runs '^test/(browser|container/long)/websocket\.'; then need /usr/sbin/nginx nginx; fi
+if runs '^test/((browser|container/long)/websocket|agents/a2a/behaviours)\.'; then need /usr/sbin/nginx nginx; fi
 if runs '^test/deploy/shellcheck\.'; then need shellcheck shellcheck; fi
 if runs "$NETWORK_TESTS"; then need ip iproute2; fi
 if runs "$LANGUAGE_TESTS"; then

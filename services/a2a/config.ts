@@ -29,7 +29,7 @@ const SETTINGS = {
   url: setting({
     env: "COTAL_A2A_URL",
     schema: urlOf("https", "http").optional(),
-    doc: "The address at which callers reach the servers, which `cotal agent publish` prints. Defaults to the loopback address.",
+    doc: "The address at which callers reach the servers, which `cotal agent publish` prints. A card that is fetched from that host also has its path. Defaults to the loopback address.",
     example: "https://agents.example.com",
   }),
   exchange: setting({

@@ -106,6 +106,7 @@ export type {
 export type { ReceivedMessage, RequestWork } from "../messaging/client/requests/work.ts";
 export type { TextChange } from "../messaging/client/requests/drafts.ts";
 export type { RequestUsage } from "../messaging/contract/usage.ts";
+export type { AnswerPart, PartDetails } from "../messaging/contract/answer-parts.ts";
 export type { AnswerSchema } from "../messaging/contract/answer-schema.ts";
 export type { RequestStatus } from "../messaging/contract/request-status.ts";
 export type { RequestState, RequestTarget } from "../messaging/contract/requests.ts";

@@ -17,10 +17,13 @@ def request(text, **fields):
 
 
 async def read(events, release=None):
-    """Returns the pieces of the answer, and the last state."""
+    """Returns the answer's text after each change, and the last state."""
     pieces = []
     async for event in events:
-        pieces += [part.text for part in event.artifact_update.artifact.parts if part.text]
+        update = event.artifact_update
+        text = (pieces[-1] if update.append else "") + "".join(part.text for part in update.artifact.parts)
+        if text and [text] != pieces[-1:]:
+            pieces.append(text)
         if pieces and release:
             print("release", release)
     return pieces, TaskState.Name(event.status_update.status.state)

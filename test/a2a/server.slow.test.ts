@@ -131,7 +131,11 @@ test.each(["SIGKILL", "SIGTERM"] as const)("after %s, another listener streams t
     events.push(event);
     if (event.artifact !== undefined) agent.release(`hold-${signal}`);
   }
-  expect(events.flatMap(({ artifact }) => artifact?.parts[0].content.value ?? [])).toEqual(["first ", "second", ""]);
+  expect(events.flatMap(({ artifact }) => artifact?.parts[0].content.value ?? [])).toEqual([
+    "first ",
+    "second",
+    "first second",
+  ]);
   expect(events.at(-1).status.state).toBe(TaskState.TASK_STATE_COMPLETED);
   expect(agent.count(`hold-${signal}`)).toBe(1);
 });

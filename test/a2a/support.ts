@@ -74,8 +74,13 @@ export const messageOf = (text: string, fields = {}) => ({
 });
 
 /** `call` returns the JSON of the result or of the error. `stream` uses the official client. */
-export function clientOf(url: string, token: string) {
-  const headers = { authorization: `Bearer ${token}`, "content-type": "application/json", "a2a-version": "1.0" };
+export function clientOf(url: string, token: string, otherHeaders: Record<string, string> = {}) {
+  const headers = {
+    authorization: `Bearer ${token}`,
+    "content-type": "application/json",
+    "a2a-version": "1.0",
+    ...otherHeaders,
+  };
   const post = (method: string, params: object) =>
     fetch(url, { method: "POST", headers, body: JSON.stringify({ jsonrpc: "2.0", id: 1, method, params }) });
   const call = async (method: string, params: object) => {
@@ -88,10 +93,10 @@ export function clientOf(url: string, token: string) {
     call,
     httpStatus: async () => (await post("GetTask", { id: "none" })).status,
     send: (message: object, configuration = {}) => call("SendMessage", { message, configuration }),
-    async *stream(message: object) {
+    async *stream(message: object, configuration?: object) {
       const transport = new JsonRpcTransportFactory({ fetchImpl: (input, init) => fetch(input, { ...init, headers }) });
       const client = await new ClientFactory({ transports: [transport] }).createFromUrl(`${url}/`);
-      for await (const { payload } of client.sendMessageStream(SendMessageRequest.fromJSON({ message })))
+      for await (const { payload } of client.sendMessageStream(SendMessageRequest.fromJSON({ message, configuration })))
         yield payload.value;
     },
   };
@@ -117,12 +122,12 @@ export async function expectPythonClientWorks({ python, url, token, agent, crash
     else results.push(line);
   }
   expect(results).toEqual([
-    "streamed: ['first ', 'second'] TASK_STATE_COMPLETED",
+    "streamed: ['first ', 'first second'] TASK_STATE_COMPLETED",
     "asked: Which order? TASK_STATE_INPUT_REQUIRED",
     "answered: ['ask;17;'] TASK_STATE_COMPLETED",
     "cancelled: TASK_STATE_CANCELED TASK_STATE_CANCELED",
     "the stream broke",
-    "resumed: ['first ', 'second'] TASK_STATE_COMPLETED",
+    "resumed: ['first ', 'first second'] TASK_STATE_COMPLETED",
     "stored: first second",
     "repeated: ['first second'] TASK_STATE_COMPLETED",
   ]);

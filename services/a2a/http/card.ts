@@ -6,8 +6,15 @@ export const LEGACY_VERSION = "0.3";
 
 const BEARER = { scheme: "Bearer", description: "OWNER.ACTOR.SECRET, from the file that cotal actor secret writes" };
 
-export function cardOf({ name, description, to, publishedAt }: Publication, url: string): object {
-  const modes = ["text/plain", "application/json", ...("start" in to ? [] : ["*/*"])];
+export const modesOf = ({ to }: Publication): string[] => [
+  "text/plain",
+  "application/json",
+  ...("start" in to ? [] : ["*/*"]),
+];
+
+export function cardOf(publication: Publication, url: string): object {
+  const { name, description, publishedAt } = publication;
+  const modes = modesOf(publication);
   return {
     name,
     description,

@@ -92,7 +92,8 @@ export async function answerCall(
     if (version !== VERSION && version !== LEGACY_VERSION)
       throw new VersionNotSupportedError(`A2A-Version must be ${VERSION} or ${LEGACY_VERSION}`);
     const Handler = version === VERSION ? JsonRpcTransportHandler : LegacyJsonRpcTransportHandler;
-    const reply = await new Handler(operationsOf(context, translate)).handle(call, new ServerCallContext());
+    const operations = operationsOf(context, translate, version === LEGACY_VERSION);
+    const reply = await new Handler(operations).handle(call, new ServerCallContext());
     return Symbol.asyncIterator in reply
       ? await sendEvents(response, reply, context.signal)
       : sendJson(response, 200, reply);

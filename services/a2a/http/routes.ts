@@ -3,10 +3,11 @@
  *
  * Invariant: a body is parsed only after the space has accepted its caller's secret.
  */
-import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from "node:http";
+import type { IncomingHttpHeaders, IncomingMessage, OutgoingHttpHeaders, ServerResponse } from "node:http";
 import { pipeline } from "node:stream/promises";
 import type { Publication } from "../../../shared/a2a/contract/publications.ts";
 import { MAX_BODY_BYTES, RelayHeader } from "../../../shared/a2a/contract/server.ts";
+import { traceHeadersOf } from "../../../shared/a2a/contract/trace.ts";
 import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
 import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { ID_TOKEN } from "../../../shared/core/contract/grammar.ts";
@@ -38,12 +39,14 @@ export type HttpCall = {
   readonly response: ServerResponse;
   /** The start of the request's path, up to the publication's name. */
   readonly basePath: string;
+  /** The address at which the operator says that callers reach this server. */
+  readonly publicUrl?: string | undefined;
   /** Ends the call with an error that tells its caller to repeat it. */
   readonly stopping: AbortSignal;
 };
 
 const ROUTE =
-  /^(?<name>[^/]+)(?:\/?|(?<legacy>\/v0\.3)?(?<card>\/\.well-known\/agent-card\.json)|\/files\/(?<task>\w+)\/(?<file>\w+))$/;
+  /^(?<name>[^/]+)(?:(?<legacy>\/v0\.3)?(?:\/?|(?<card>\/\.well-known\/agent-card\.json))|\/files\/(?<task>\w+)\/(?<file>\w+))$/;
 
 /** Never rejects. */
 export async function serveSite(site: Site, call: HttpCall): Promise<void> {
@@ -66,7 +69,7 @@ export async function serveSite(site: Site, call: HttpCall): Promise<void> {
 
 async function route(
   site: Site,
-  { request, response, basePath, stopping }: HttpCall,
+  { request, response, basePath, publicUrl, stopping }: HttpCall,
   body: Buffer,
 ): Promise<CallResult> {
   const { limits } = site;
@@ -75,10 +78,12 @@ async function route(
   const { name = "", card, legacy, task = "", file } = ROUTE.exec(path)?.groups ?? {};
   const publication = ID_TOKEN.test(name) ? await site.find(name) : undefined;
   if (publication === undefined) return refuse(response, "not-found", "nothing is published here");
-  const allow = card === undefined && file === undefined ? "POST" : "GET";
-  if (request.method !== allow) return refuse(response, "wrong-method", `use ${allow}`, { allow });
-  const url = `${headers["x-forwarded-proto"] === "https" ? "https" : "http"}://${headers.host}${basePath}${name}`;
-  if (card !== undefined)
+  const methods = card === undefined && file === undefined ? ["POST", "GET"] : ["GET"];
+  if (!methods.includes(request.method ?? ""))
+    return refuse(response, "wrong-method", `use ${methods.join(" or ")}`, { allow: methods.join(", ") });
+  const url = `${rootUrlOf(headers, publicUrl)}${basePath}${name}`;
+  // Go's resolver takes an address with a path for that of the card.
+  if (request.method === "GET" && file === undefined)
     return sendCard(request, response, publication, (legacy === undefined ? cardOf : legacyCardOf)(publication, url));
 
   const bearer = parseBearer(headers.authorization);
@@ -95,7 +100,7 @@ async function route(
     };
     try {
       const isResumed = headers[RelayHeader.Resumes] !== undefined;
-      const context = { session, publication, url, signal, admitMessage, isResumed };
+      const context = { session, publication, url, signal, admitMessage, isResumed, trace: traceHeadersOf(headers) };
       if (file !== undefined) return await sendFile(context, response, task, file);
       let result: CallResult = "served";
       await answerCall(context, { headers, body, response }, (thrown) => {
@@ -108,6 +113,19 @@ async function route(
       limits.release(dotForm(bearer));
     }
   });
+}
+
+/** The server's address as the caller reaches it, with the path that a proxy has removed. */
+function rootUrlOf(headers: IncomingHttpHeaders, publicUrl: string | undefined): string {
+  const origin = `${headers["x-forwarded-proto"] === "https" ? "https" : "http"}://${headers.host}`;
+  const configured = publicUrl === undefined ? undefined : new URL(publicUrl);
+  const forwarded = headers["x-forwarded-prefix"];
+  const prefix = forwarded ?? (configured?.host === headers.host ? configured?.pathname : "");
+  // Each of several proxies can add its own prefix to the list.
+  const segments = String(prefix ?? "")
+    .split(/[\s,/]+/)
+    .filter(Boolean);
+  return origin + segments.map((segment) => `/${segment.replace(/[^\w.~%-]/g, encodeURIComponent)}`).join("");
 }
 
 export function refuse(

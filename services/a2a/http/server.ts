@@ -69,7 +69,13 @@ export async function startServer(settings: A2aSettings, options: ServerOptions)
       response.setHeader(RelayHeader.NotReady, "true");
       return void refuse(response, "failed", INTERRUPTED, { "retry-after": "5" });
     }
-    await serveSite(site, { request, response, basePath: match[0], stopping: interrupted.signal });
+    await serveSite(site, {
+      request,
+      response,
+      basePath: match[0],
+      publicUrl: settings.url,
+      stopping: interrupted.signal,
+    });
   };
   const handle = (request: IncomingMessage, response: ServerResponse): void => {
     // A call may take longer than the server lets a connection be idle.

@@ -2,6 +2,7 @@
 import { RESTART_MS } from "../../../shared/endpoints/client/restart-wait.ts";
 import { retryTransient } from "../../../shared/endpoints/client/transient.ts";
 import type { Session } from "../../../shared/sdk/session/types.ts";
+import type { TraceHeaders } from "../../../shared/a2a/contract/trace.ts";
 import type { Publication } from "../../../shared/a2a/contract/publications.ts";
 
 export type CallContext = {
@@ -10,6 +11,8 @@ export type CallContext = {
   readonly publication: Publication;
   /** The publication's address, as the caller reaches it. */
   readonly url: string;
+  /** The caller's trace, which its requests and runs continue. */
+  readonly trace: TraceHeaders;
   /** Aborted when the caller disconnects or the server stops. It ends waits, but never a write. */
   readonly signal: AbortSignal;
   /** Whether the caller has the start of this stream from another instance, and so gets only updates. */

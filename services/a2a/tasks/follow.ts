@@ -31,10 +31,14 @@ export async function waitForResult(context: CallContext, first: Snapshot): Prom
 }
 
 /** Yields what happens to a task that has not ended. */
-export async function* updatesAfter(context: CallContext, first: Snapshot): AsyncGenerator<StreamResponse, void> {
+export async function* updatesAfter(
+  context: CallContext,
+  first: Snapshot,
+  sendsDrafts = true,
+): AsyncGenerator<StreamResponse, void> {
   let current = first;
   do {
-    const draft = yield* streamDraft(context, current);
+    const draft = sendsDrafts ? yield* streamDraft(context, current) : "";
     current = await nextStatus(context, current);
     yield* concludingUpdates(context, current, draft);
   } while (isInProgress(current.progress.state));
@@ -58,18 +62,18 @@ async function* streamDraft(context: CallContext, snapshot: Snapshot): AsyncGene
   return draft ?? "";
 }
 
-/** Completes the draft, or empties it if it was no answer. Then gives the status. */
+/**
+ * Replaces the draft with the whole answer, because ADK keeps only the last chunk. Empties a draft that was no answer.
+ * Then gives the status.
+ */
 export async function* concludingUpdates(
   context: CallContext,
   snapshot: Snapshot,
   draft: string,
 ): AsyncGenerator<StreamResponse, void> {
-  const { state, text } = snapshot.progress;
-  if (state === "completed") {
-    const parts = await partsOf(context, snapshot);
-    const append = Boolean(text) && (text === draft || text === draft.trim());
-    yield artifactUpdate(snapshot, append ? parts.slice(1) : parts, { append, lastChunk: true });
-  } else if (draft !== "") yield artifactUpdate(snapshot, [], { append: false, lastChunk: true });
+  if (snapshot.progress.state === "completed")
+    yield artifactUpdate(snapshot, await partsOf(context, snapshot), { append: false, lastChunk: true });
+  else if (draft !== "") yield artifactUpdate(snapshot, [], { append: false, lastChunk: false });
   yield await statusUpdate(context, snapshot);
 }
 

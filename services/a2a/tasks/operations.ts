@@ -1,4 +1,5 @@
 /** A2A's operations, for the SDK's JSON-RPC handlers. */
+import { isDeepStrictEqual } from "node:util";
 import { AgentCard, type SendMessageRequest } from "@a2a-js/sdk";
 import {
   PushNotificationNotSupportedError,
@@ -6,13 +7,13 @@ import {
   UnsupportedOperationError,
 } from "@a2a-js/sdk/errors";
 import type { A2ARequestHandler } from "@a2a-js/sdk/server";
-import { cardOf } from "../http/card.ts";
+import { cardOf, modesOf } from "../http/card.ts";
 import type { CallContext } from "./context.ts";
 import { concludingUpdates, updatesAfter, waitForResult } from "./follow.ts";
 import { listTasks } from "./list.ts";
 import { messageWithParent } from "./parent.ts";
 import { type Snapshot, hasEnded, isInProgress } from "./progress.ts";
-import { taskOf } from "./render.ts";
+import { taskOf, withReplyInHistory } from "./render.ts";
 import { acceptMessage } from "./send.ts";
 import { cancelTask, readSnapshot } from "./tasks.ts";
 
@@ -22,8 +23,19 @@ function checkHistoryLength(length = 0): void {
   if (!Number.isInteger(length) || length < 0) throw new RequestMalformedError("historyLength must be 0 or more");
 }
 
+/**
+ * AG2's client joins all updates of an artifact, even one that replaces the text, so it must get only the final answer.
+ * It does not name itself, but it repeats the card's output modes.
+ */
+const joinsAllUpdates = ({ publication }: CallContext, { configuration }: SendMessageRequest): boolean =>
+  isDeepStrictEqual(configuration?.acceptedOutputModes, modesOf(publication));
+
 /** `translate` gets the errors that the SDK would put in its reply. Those of streams reach their reader instead. */
-export function operationsOf(context: CallContext, translate: (thrown: unknown) => Error): A2ARequestHandler {
+export function operationsOf(
+  context: CallContext,
+  translate: (thrown: unknown) => Error,
+  isLegacy: boolean,
+): A2ARequestHandler {
   const unary =
     <A, R>(operation: (args: A) => Promise<R>) =>
     (args: A): Promise<R> =>
@@ -45,7 +57,8 @@ export function operationsOf(context: CallContext, translate: (thrown: unknown) 
       const { configuration } = request;
       const accepted = await accept(request);
       const snapshot = configuration?.returnImmediately === true ? accepted : await waitForResult(context, accepted);
-      return taskOf(context, snapshot, configuration);
+      const task = await taskOf(context, snapshot, configuration);
+      return isLegacy && configuration?.historyLength === undefined ? withReplyInHistory(task, snapshot) : task;
     }),
     async *sendMessageStream(request) {
       const snapshot = await accept(request);
@@ -54,7 +67,8 @@ export function operationsOf(context: CallContext, translate: (thrown: unknown) 
       const first: Snapshot = isInProgress(state) ? snapshot : { ...snapshot, progress: { state: "working", at } };
       if (!context.isResumed)
         yield { payload: { $case: "task", value: await taskOf(context, first, request.configuration) } };
-      yield* isInProgress(state) ? updatesAfter(context, snapshot) : concludingUpdates(context, snapshot, "");
+      if (isInProgress(state)) yield* updatesAfter(context, snapshot, !joinsAllUpdates(context, request));
+      else yield* concludingUpdates(context, snapshot, "");
     },
     async *resubscribe({ id }) {
       const snapshot = await readSnapshot(context, id);

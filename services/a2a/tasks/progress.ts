@@ -1,5 +1,6 @@
 /** The state of a task, in one form for requests and runs. */
 import type { StoredA2aTask } from "../../../shared/messaging/contract/a2a-tasks.ts";
+import type { AnswerPart } from "../../../shared/messaging/contract/answer-parts.ts";
 import type { ArtifactPart } from "../../../shared/messaging/contract/parts.ts";
 import type { RunStep } from "../../../shared/workflows/contract/shapes.ts";
 
@@ -16,6 +17,8 @@ export type Progress = {
   readonly text?: string | undefined;
   readonly value?: unknown;
   readonly files?: readonly ArtifactPart[];
+  /** If set, they are the content, in place of the three fields above. */
+  readonly parts?: readonly AnswerPart[] | undefined;
   readonly conversationLost?: boolean;
   /** The checkpoint that waits for the caller. */
   readonly checkpoint?: Checkpoint;

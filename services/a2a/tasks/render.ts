@@ -1,8 +1,11 @@
 /** Turns a task's snapshot into A2A's objects. */
 import { Artifact, Message, Part, Role, type Task, TaskState, type TaskStatus } from "@a2a-js/sdk";
-import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
+import { detailsOf } from "../../../shared/a2a/contract/part-details.ts";
+import { type Json, digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
+import type { AnswerPart } from "../../../shared/messaging/contract/answer-parts.ts";
+import type { ArtifactPart } from "../../../shared/messaging/contract/parts.ts";
 import type { CallContext } from "./context.ts";
-import type { Snapshot, State } from "./progress.ts";
+import { type Progress, type Snapshot, type State, isInProgress } from "./progress.ts";
 import { ignoreNotFound } from "./task-store.ts";
 
 export const TASK_STATES: Readonly<Record<State, TaskState>> = {
@@ -27,23 +30,41 @@ export const answerArtifact = (parts: Part[]): Artifact => ({
   parts: parts.length > 0 ? parts : [textPart("")],
 });
 
+function contentOf({ parts, text = "", value = null, files = [] }: Progress): readonly AnswerPart[] {
+  if (parts !== undefined) return parts;
+  const texts: AnswerPart[] = text === "" ? [] : [{ kind: "text", text }];
+  const data: AnswerPart[] = value === null ? [] : [{ kind: "data", data: value as Json }];
+  return [...texts, ...data, ...files];
+}
+
 export async function partsOf({ session, url }: CallContext, { task, progress }: Snapshot): Promise<Part[]> {
-  const { text = "", value = null, files = [] } = progress;
-  const parts = text === "" ? [] : [textPart(text)];
-  if (value !== null) parts.push(Part.fromJSON({ data: value }));
   let inlineBytes = 0;
-  for (const file of files) {
+  const fileContent = async (file: ArtifactPart): Promise<Part["content"]> => {
     const fits = inlineBytes + file.size <= MAX_INLINE_BYTES;
     // A removed file must not hide the rest of the answer. Its URL reports that it is gone.
     const bytes = fits ? await session.files.read(file).catch(ignoreNotFound) : undefined;
     inlineBytes += bytes?.length ?? 0;
-    const content: Part["content"] =
-      bytes === undefined
-        ? { $case: "url", value: `${url}/files/${task.id}/${digestHex(file.digest)}` }
-        : { $case: "raw", value: Buffer.from(bytes) };
-    parts.push({ content, filename: file.name, mediaType: file.mediaType, metadata: undefined });
+    return bytes === undefined
+      ? { $case: "url", value: `${url}/files/${task.id}/${digestHex(file.digest)}` }
+      : { $case: "raw", value: Buffer.from(bytes) };
+  };
+  const parts: Part[] = [];
+  for (const part of contentOf(progress)) {
+    const fields = { filename: "", mediaType: "", metadata: undefined, ...detailsOf(part) };
+    if (part.kind === "text") parts.push({ ...fields, content: { $case: "text", value: part.text } });
+    else if (part.kind === "data") parts.push({ ...fields, content: { $case: "data", value: part.data } });
+    else parts.push({ ...fields, content: await fileContent(part), filename: part.name });
   }
   return parts;
+}
+
+/** Agno's client reads an answer, a question or a failure only from the history. */
+export function withReplyInHistory(task: Task, snapshot: Snapshot): Task {
+  const { state, text = "" } = snapshot.progress;
+  if (isInProgress(state) || text === "") return task;
+  const ids = { messageId: statusIdOf(snapshot), taskId: task.id, contextId: task.contextId };
+  const reply = { ...Message.fromJSON(ids), role: Role.ROLE_AGENT, parts: [textPart(text)] };
+  return { ...task, history: [...task.history, reply] };
 }
 
 /** It changes whenever the task's status does. */

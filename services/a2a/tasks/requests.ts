@@ -1,13 +1,15 @@
 /** The tasks of an agent or a role. Each message is a request, and each context a thread. */
-import type { Message } from "@a2a-js/sdk";
+import type { Part as A2aPart, Message } from "@a2a-js/sdk";
 import { ContentTypeNotSupportedError } from "@a2a-js/sdk/errors";
+import { detailsOf } from "../../../shared/a2a/contract/part-details.ts";
 import { A2A_PARENT_KEY } from "../../../shared/agents/contract/a2a-parent.ts";
 import { type Json, canonicalDigest } from "../../../shared/core/contract/canonical.ts";
-import type { FileToSend } from "../../../shared/messaging/client/requests/types.ts";
+import { uploadAll } from "../../../shared/messaging/client/requests/files.ts";
 import { A2A_MESSAGE_PART, type A2aTask } from "../../../shared/messaging/contract/a2a-tasks.ts";
 import { type Part, text } from "../../../shared/messaging/contract/parts.ts";
 import type { RequestStatus } from "../../../shared/messaging/contract/request-status.ts";
 import type { RequestState, RequestTarget } from "../../../shared/messaging/contract/requests.ts";
+import type { Session } from "../../../shared/sdk/session/types.ts";
 import type { CallContext } from "./context.ts";
 import { childRefusal, parentOf } from "./parent.ts";
 import type { Progress, State } from "./progress.ts";
@@ -24,7 +26,7 @@ const STATES: Readonly<Record<RequestState, State>> = {
 
 /** Returns the request's id. A repeat with the same `key` sends nothing. */
 export async function sendRequest(
-  { session, publication }: CallContext,
+  { session, publication, trace }: CallContext,
   to: RequestTarget,
   message: Message,
   key: string,
@@ -32,28 +34,34 @@ export async function sendRequest(
   const { contextId, referenceTaskIds } = message;
   // Whoever knows the parent can add children to it, so the recipient must not get it.
   const { [A2A_PARENT_KEY]: _parent, ...metadata } = message.metadata ?? {};
+  if (message.parts.some(({ content }) => content?.$case === "url"))
+    throw new ContentTypeNotSupportedError("this server fetches no URLs; send the file's bytes");
   const parts: Part[] = [];
-  const files: FileToSend[] = [];
-  for (const { content, filename, mediaType } of message.parts) {
-    if (content?.$case === "text") parts.push(text(content.value));
-    else if (content?.$case === "data") parts.push({ kind: "data", data: content.value as Json });
-    else if (content?.$case === "raw")
-      files.push({ name: filename || "file", mediaType: mediaType || undefined, content: content.value });
-    else throw new ContentTypeNotSupportedError("this server fetches no URLs; send the file's bytes");
-  }
+  for (const part of message.parts) parts.push(...(await convertPart(session, to, part)));
   if (Object.keys(metadata).length + referenceTaskIds.length > 0)
     parts.push({ kind: A2A_MESSAGE_PART, metadata, referenceTaskIds });
   const thread = `a2a/${canonicalDigest([publication.name, contextId])}`;
   const parent = parentOf(message);
   try {
-    return (await session.request(to, parts, { thread, files, parent, idempotencyKey: `a2a/${key}` })).id;
+    return (await session.request(to, parts, { thread, parent, idempotencyKey: `a2a/${key}`, ...trace })).id;
   } catch (thrown) {
     throw parent === undefined ? thrown : childRefusal(thrown);
   }
 }
 
+/** Uploads a file. Every part keeps its media type and metadata. */
+async function convertPart(session: Session, to: RequestTarget, part: A2aPart): Promise<Part[]> {
+  const { content, filename } = part;
+  const details = detailsOf(part);
+  if (content?.$case === "text") return [{ ...text(content.value), ...details }];
+  if (content?.$case === "data") return [{ kind: "data", data: content.value as Json, ...details }];
+  if (content?.$case !== "raw") return [];
+  const file = { name: filename || "file", mediaType: details.mediaType, content: content.value };
+  return (await uploadAll(session, [file], to)).map((uploaded) => ({ ...details, ...uploaded }));
+}
+
 export function progressOfRequest(task: A2aTask, status: RequestStatus): Progress {
-  const { state, value, files, conversationLost, endedAt: at = task.lastMessageAt } = status;
+  const { state, value, files, parts, conversationLost, endedAt: at = task.lastMessageAt } = status;
   if (state === "expired") return { state: "failed", at, text: "No agent answered in time." };
-  return { state: STATES[state], at, text: status.text, value, files, conversationLost };
+  return { state: STATES[state], at, text: status.text, value, files, parts, conversationLost };
 }

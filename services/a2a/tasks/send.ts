@@ -90,7 +90,11 @@ async function startTask(context: CallContext, incoming: Incoming): Promise<void
 async function startWork(context: CallContext, { message, entry: { key } }: Incoming): Promise<A2aTask["work"]> {
   const { to } = context.publication;
   if (!("start" in to)) return { requestId: await sendRequest(context, to, message, key) };
-  const { runId } = await runsOf(context.session).start({ ...to.start, input: inputOf(message), key: `a2a/${key}` });
+  const { session, trace } = context;
+  const runs = runsOf({
+    call: (endpoint, command, args, options) => session.call(endpoint, command, args, { ...options, ...trace }),
+  });
+  const { runId } = await runs.start({ ...to.start, input: inputOf(message), key: `a2a/${key}` });
   return { runId, checkpoints: to.checkpoints };
 }
 

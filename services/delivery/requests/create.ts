@@ -74,7 +74,7 @@ async function store(
 }
 
 async function newRequest(context: RequestContext, args: SendRequestArgs, caller: Caller): Promise<RequestRow> {
-  const { to, name, thread, schema, parent, traceparent } = args;
+  const { to, name, thread, schema, parent, traceparent, tracestate } = args;
   const parts = args.parts as Part[];
   // A child has as long as its parent, unless its sender allows less.
   const { timeoutMs = parent === undefined ? REQUEST_LIMITS.defaultTimeoutMs : REQUEST_LIMITS.maxTimeoutMs } = args;
@@ -103,6 +103,7 @@ async function newRequest(context: RequestContext, args: SendRequestArgs, caller
     unsent: { name, parts },
     files: filesIn(parts).map((file) => file.digest),
     traceparent,
+    tracestate,
   };
 }
 

@@ -96,7 +96,7 @@ async function chooseRoute(context: RequestContext, { to }: RequestRow, thread?:
 
 function messageOf(
   { space }: RequestContext,
-  { id, messageId, createdAt, sender, thread, expiresAt, schema, previousAgent, traceparent }: RequestRow,
+  { id, messageId, createdAt, sender, thread, expiresAt, schema, previousAgent, traceparent, tracestate }: RequestRow,
   route: RequestTarget,
   { name, parts }: NonNullable<RequestRow["unsent"]>,
   conversation = messageId,
@@ -108,6 +108,7 @@ function messageOf(
     conversation,
     isFollowUp: previousAgent !== undefined,
     traceparent,
+    tracestate,
   };
   return {
     id: messageId,

@@ -51,7 +51,7 @@ export async function addChild(context: RequestContext, parent: RequestRow, chil
     ancestors,
     caller: parent.caller,
     expiresAt: Math.min(child.expiresAt, parent.expiresAt),
-    traceparent: child.traceparent ?? parent.traceparent,
+    ...(child.traceparent === undefined && { traceparent: parent.traceparent, tracestate: parent.tracestate }),
     ...(child.thread === undefined && { thread: inheritedThread(parent), isThreadInherited: true }),
   };
 }

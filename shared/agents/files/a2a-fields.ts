@@ -38,9 +38,9 @@ export const A2aFields = z
     /** Gets bearer tokens with OAuth's client credentials grant. */
     oauthClient: OAuthClientFields,
     /** Who decides on a tool call for which the server asks for confirmation. Default: `owner`. */
-    confirmations: z.enum(["owner", "sender"]),
-    /** Where the data parts of a request's answer go. Default: `text`. */
-    dataParts: z.enum(["text", "value"]),
+    confirmations: z.enum(["owner", "permissions", "sender"]),
+    /** Whether data parts are written into the text of messages and answers. Default: `text`. */
+    messageParts: z.enum(["text", "intact"]),
   })
   .partial();
 export type A2aFields = z.infer<typeof A2aFields>;

@@ -8,7 +8,7 @@ export const ORIGINS_VARIABLE = "COTAL_MANAGER_A2A_ORIGINS";
 
 export type OAuthClient = NonNullable<A2aFields["oauthClient"]>;
 
-export type A2aServer = Pick<A2aFields, "bearerTokenFile" | "oauthClient" | "confirmations" | "dataParts"> & {
+export type A2aServer = Pick<A2aFields, "bearerTokenFile" | "oauthClient" | "confirmations" | "messageParts"> & {
   readonly url: string;
   /** Sent only to the origin of `url`. */
   readonly headers: Readonly<Record<string, string>>;
@@ -59,7 +59,7 @@ export function a2aServerOf(persona: Persona, env: NodeJS.ProcessEnv): A2aServer
     return [name, value] as const;
   });
 
-  const { bearerTokenFile, confirmations, dataParts } = persona;
+  const { bearerTokenFile, confirmations, messageParts } = persona;
   const authorization = headers.find(([name]) => name.toLowerCase() === "authorization");
   if ([authorization, bearerTokenFile, persona.oauthClient].filter(Boolean).length > 1) {
     const next = "keep one of bearerTokenFile, oauthClient and the header Authorization";
@@ -79,6 +79,6 @@ export function a2aServerOf(persona: Persona, env: NodeJS.ProcessEnv): A2aServer
     bearerTokenFile,
     oauthClient,
     confirmations,
-    dataParts,
+    messageParts,
   };
 }

@@ -1,6 +1,7 @@
 /** A request's status as programs get it, from the delivery service's report. */
 import type { Json } from "../../core/contract/canonical.ts";
 import { parseJson } from "../../core/contract/json.ts";
+import { type AnswerPart, answerPartsIn } from "./answer-parts.ts";
 import { AUTOMATIC_PART, type ArtifactPart, type DataPart, EXCHANGE_PART, type Part, textOfParts } from "./parts.ts";
 import { REPLY_PART, REQUEST_PART, type RequestReport, type RequestState, type RequestTarget } from "./requests.ts";
 import type { RequestUsage } from "./usage.ts";
@@ -20,6 +21,8 @@ export type RequestStatus = {
   readonly value?: Json;
   /** Fetch them with `session.files`. */
   readonly files: readonly ArtifactPart[];
+  /** An A2A agent's answer as its parts. Set if it has data, or a part has metadata or a text has a media type. */
+  readonly parts?: readonly AnswerPart[];
   /** The id of the direct message that ended the request. */
   readonly replyId?: string;
   /** True if the agent answered a follow-up without the thread's earlier conversation. */
@@ -54,6 +57,8 @@ export function statusOfReport(report: RequestReport): RequestStatus {
   // The service has validated the message.
   const parts = (reply?.parts ?? []) as Part[];
   const value = report.hasSchema && state === "answered" ? structuredAnswerIn(parts) : dataIn(parts);
+  const files = filesIn(parts);
+  const listed = answerPartsIn(parts, files);
   return {
     id,
     state,
@@ -62,7 +67,8 @@ export function statusOfReport(report: RequestReport): RequestStatus {
     ...(agent !== undefined && { agent }),
     text: report.reason ?? textOfParts(parts),
     ...(value !== undefined && { value }),
-    files: filesIn(parts),
+    files,
+    ...(listed !== undefined && { parts: listed }),
     ...(reply !== undefined && { replyId: reply.id }),
     conversationLost: report.conversationLost === true,
     expiresAt,

@@ -70,6 +70,7 @@ export const isOpenState = (state: RequestState): boolean => state === "waiting"
 
 const MessageId = z.string().regex(MESSAGE_ID);
 const Traceparent = z.string().max(128);
+const Tracestate = z.string().max(512);
 
 /** Names a request by its message. Only the request's parties, and those whom they tell, know that message's id. */
 export const RequestRef = z.object({ sender: Address, messageId: MessageId });
@@ -91,6 +92,7 @@ export const SendRequestArgs = z.object({
   /** The request for which this one is made. */
   parent: unlisted(RequestRef),
   traceparent: unlisted(Traceparent),
+  tracestate: unlisted(Tracestate),
 });
 export type SendRequestArgs = z.infer<typeof SendRequestArgs>;
 
@@ -155,6 +157,7 @@ export const RequestPart = z.object({
   /** Set if an earlier request of the thread has been answered. */
   isFollowUp: z.boolean().optional(),
   traceparent: Traceparent.optional(),
+  tracestate: Tracestate.optional(),
 });
 export type RequestPart = z.infer<typeof RequestPart>;
 

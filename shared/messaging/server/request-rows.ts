@@ -81,6 +81,7 @@ export const RequestRow = z.looseObject({
   /** For the root of a tree: how many other requests the tree has. */
   descendants: z.int().optional(),
   traceparent: z.string().optional(),
+  tracestate: z.string().optional(),
   /** The ids of the request that this one repeats for the operator, and of the one that repeats this one. */
   retryOf: z.string().optional(),
   retriedAs: z.string().optional(),

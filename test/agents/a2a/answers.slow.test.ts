@@ -25,6 +25,11 @@ test("ADK's thoughts and tool traffic are in neither the answer nor its stream",
       artifactUpdate("t", "answer", [THOUGHT]),
       artifactUpdate("t", "answer", [THOUGHT, { text: "Your order " }], true),
     ],
+    remark: [
+      artifactUpdate("t", "call", [{ text: "Let me check." }, CALL]),
+      artifactUpdate("t", "answer", [{ text: ANSWER }]),
+      statusUpdate("t", "COMPLETED"),
+    ],
     unmarked: [artifactUpdate("t", "answer", [{ text: THOUGHT.text }]), statusUpdate("t", "COMPLETED")],
     failing: [statusUpdate("t", "FAILED", [THOUGHT, { text: "out of paper" }])],
     asking: [statusUpdate("t", "INPUT_REQUIRED", [THOUGHT, { text: "Which order?" }])],
@@ -45,6 +50,7 @@ test("ADK's thoughts and tool traffic are in neither the answer nor its stream",
     const { state, text, value } = await request.result();
     expect([state, text, value]).toEqual(["answered", ANSWER, undefined]);
   }
+  expect((await ask("remark")).text).toBe(ANSWER);
   expect((await ask("unmarked")).text).toBe(THOUGHT.text);
   expect((await ask("failing")).text).toMatch(/its task failed: out of paper/);
   expect(await ask("asking")).toMatchObject({ state: "needs-input", text: "Which order?" });
@@ -98,21 +104,31 @@ test("Agno's stream gives the whole answer, and takes follow-ups and cancellatio
     parts: [{ kind: "text", text }],
     metadata: { agno_content_category: category },
   });
-  const task = (state: string, text: string) => ({
+  const task = (state: string, text: string, metadata?: object) => ({
     kind: "task",
     id: "run",
     contextId: "session",
     status: { state },
-    history: [message(text)],
+    history: [{ ...message(text), metadata }],
   });
+  /** What reading the run gives, for streams that end as `completed` without metrics. */
+  const storedRuns = {
+    crash: { result: task("failed", "out of paper") },
+    pause: { result: task("working", "") },
+    unstored: { detail: "Task not found" },
+    remote: { detail: "Task polling is not supported for remote agents" },
+  };
+  let storedRun: object | undefined;
   const handle = ({ path: route, method, text, emit, reply, response }: Call) => {
     if (route === `${path}/v1/tasks:cancel`) return reply(task("canceled", ""));
+    if (route === `${path}/v1/tasks:get`) return response.end(JSON.stringify(storedRun));
+    storedRun = storedRuns[text];
     if (method !== "message/stream") return response.writeHead(400).end('{"detail":"Invalid A2A request"}');
     emit(status("working"), message(THOUGHT.text, "reasoning"));
     emit(...["Your order ", "is under review", "."].map((chunk) => message(chunk, "content")));
     if (text === "hold") return;
     if (text === "fail") emit(status("failed"), task("failed", "Error: out of paper"));
-    else if (text !== "cut") emit(status("completed"), task("completed", ANSWER));
+    else if (text !== "cut") emit(status("completed"), task("completed", ANSWER, storedRun ? {} : { metrics: {} }));
     response.end();
   };
   const { server, ask, send } = await start(card, handle, (url) => ({ url: url + path }));
@@ -120,6 +136,13 @@ test("Agno's stream gives the whole answer, and takes follow-ups and cancellatio
     expect(await ask(text, { thread: "a" })).toMatchObject({ text: ANSWER, conversationLost: false });
   expect(server.calls.at(-1).params.message.contextId).toBe("session");
   expect(await ask("fail")).toMatchObject({ state: "failed", text: matching(/out of paper/) });
+  for (const [text, reason] of Object.entries({
+    crash: /out of paper/,
+    pause: /is paused/,
+    unstored: /did not complete/,
+  }))
+    expect(await ask(text)).toMatchObject({ state: "failed", text: matching(reason) });
+  expect(await ask("remote")).toMatchObject({ state: "answered", text: ANSWER });
   expect(await ask("cut")).toMatchObject({ state: "failed", text: matching(/stream ended before its task/) });
 
   const held = await send("hold");
@@ -178,75 +201,11 @@ test("an answer's data stays in its text, and files keep their media types in bo
   expect(result.files).toMatchObject([{ mediaType: "image/png" }]);
 });
 
-test("with dataParts: value, an answer's data is separate from its text", async () => {
-  const { ask } = await start(cardOf(false), echoParts, () => ({ dataParts: "value" }));
+test("with messageParts: intact, an answer's data is separate from its text", async () => {
+  const { ask } = await start(cardOf(false), echoParts, () => ({ messageParts: "intact" }));
   expect(await ask(JSON.stringify([{ text: "Found" }, DATA, RESULT]))).toMatchObject({
     text: "Found",
     value: DATA.data,
   });
   expect(await ask(JSON.stringify([DATA, DATA]))).toMatchObject({ state: "answered", value: [DATA.data, DATA.data] });
-});
-
-const CONFIRMATION = {
-  data: {
-    id: "adk-2",
-    name: "adk_request_confirmation",
-    args: {
-      originalFunctionCall: { id: "adk-1", name: "refund", args: { order: 17 } },
-      toolConfirmation: {
-        hint: "Please approve or reject the tool call refund() by responding with a FunctionResponse.",
-        confirmed: false,
-      },
-    },
-  },
-  metadata: { adk_type: "function_call", adk_is_long_running: true },
-};
-
-function confirmingAgent() {
-  const waiting = taskOf("t", "INPUT_REQUIRED", [CONFIRMATION]);
-  return ({ method, params, reply }: Call) => {
-    if (method !== "SendMessage") return reply(waiting);
-    const [{ data, metadata }] = params.message.parts;
-    const isDecision =
-      params.message.taskId === "t" && metadata?.adk_type === "function_response" && data.id === "adk-2";
-    if (!isDecision) return reply({ task: waiting });
-    reply({
-      task: taskOf("t", "COMPLETED", [{ text: data.response.confirmed ? "Refunded" : "Nothing was refunded" }]),
-    });
-  };
-}
-
-test("the agent's owner decides on ADK's confirmation, and the sender can only cancel", async () => {
-  const { agent, server, send } = await start(cardOf(false), confirmingAgent());
-  const untilAsked = async (text: string) => {
-    const request = await send(text, { thread: "a" });
-    await expect.poll(() => agent.runner.status().permissions, POLL).toHaveLength(1);
-    return { request, approval: agent.runner.status().permissions[0] };
-  };
-  for (const allow of [false, true]) {
-    const { request, approval } = await untilAsked("approve");
-    expect(approval).toMatchObject({ title: "Call the tool refund", detail: matching(/"order":17/) });
-    expect(await request.status()).toMatchObject({ state: "working" });
-    await agent.runner.call("decide", { id: approval.id, allow });
-    expect(await request.result()).toMatchObject({
-      state: "answered",
-      text: allow ? "Refunded" : "Nothing was refunded",
-    });
-    await expect.poll(() => agent.runner.status().permissions, POLL).toEqual([]);
-  }
-  await (await untilAsked("refund")).request.cancel();
-  await expect.poll(server.cancelled, POLL).toEqual(["t"]);
-  expect(server.calls.filter(({ params }) => params.message?.parts[0].data)).toHaveLength(2);
-});
-
-test("with confirmations: sender, only a clear reply approves", async () => {
-  const { ask } = await start(cardOf(false), confirmingAgent(), () => ({ confirmations: "sender" }));
-  for (const [thread, text] of [
-    ["approve", "Refunded"],
-    ["yes-but-only-half", "Nothing was refunded"],
-  ]) {
-    const question = await ask("refund", { thread });
-    expect(question).toMatchObject({ state: "needs-input", text: matching(/refund with \{"order":17\}\?.*approve/s) });
-    expect(await ask(thread, { thread })).toMatchObject({ state: "answered", text });
-  }
 });

@@ -1,7 +1,6 @@
 /** Agents of A2A's SDKs and of two frameworks serve both roles of a support workflow. Needs Python and its registry. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { execa } from "execa";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { ORDERS } from "../../../examples/support-triage/orders/service.mts";
 import { signedIn } from "../../../shared/local/signed-in.ts";
@@ -11,6 +10,7 @@ import { runsOf } from "../../../shared/workflows/client/index.ts";
 import { freePort } from "../../support/broker/nats-server.ts";
 import { codeBlocks, commandsOf } from "../../support/programs/documented.ts";
 import { type ManagedSpace, personaText, startManagedSpace } from "../../support/spaces/managed-space.ts";
+import { installFramework } from "./python.ts";
 import { startA2aServer } from "./server.ts";
 
 const WORKFLOW = readFileSync(join(import.meta.dirname, "ticket.workflow.js"), "utf8");
@@ -63,15 +63,12 @@ test("the JavaScript SDK", async () => {
 });
 
 test.each([
-  ["official.py", "a2a-sdk[http-server]==1.4.1 uvicorn==0.58.0"],
-  ["with_strands.py", "strands-agents[a2a]==1.70.0"],
-  ["with_pydantic_ai.py", "pydantic-ai-slim==2.85.0 fasta2a==2.1.1 uvicorn==0.58.0"],
-])("%s, which the manager starts", { timeout: 600_000 }, async (file, requirements) => {
-  const [environment, port] = [join(space.root, `${file}.venv`), await freePort()];
-  await execa("uv", ["venv", "--quiet", environment]);
-  await execa("uv", ["pip", "install", "--quiet", "--python", environment, ...requirements.split(" ")]);
-  const python = [join(environment, "bin/python"), "-B", join(import.meta.dirname, "python", file), String(port)];
-  const command = JSON.stringify(["env", "-i", `HOME=${environment}`, ...python]);
+  ["official.py", "official"],
+  ["with_strands.py", "strands"],
+  ["with_pydantic_ai.py", "pydantic_ai"],
+] as const)("%s, which the manager starts", { timeout: 600_000 }, async (file, framework) => {
+  const [commandOf, port] = await Promise.all([installFramework(space.root, framework), freePort()]);
+  const command = JSON.stringify(commandOf(file, [String(port)]));
   expect(await serveExample(`http://127.0.0.1:${port}`, `command: ${command}`)).toEqual([
     ...REPLIES,
     "question;answer;",

@@ -11,8 +11,12 @@ type SentPart = {
 
 export type Call = {
   readonly path: string;
+  readonly headers: IncomingMessage["headers"];
   readonly method: string;
-  readonly params: { id?: string; message?: { taskId?: string; contextId?: string; parts: SentPart[] } };
+  readonly params: {
+    id?: string;
+    message?: { taskId?: string; contextId?: string; metadata?: Record<string, string>; parts: SentPart[] };
+  };
   /** The text of the message's first part. */
   readonly text: string | undefined;
   readonly response: ServerResponse;
@@ -58,6 +62,7 @@ export async function startScriptedServer(card: object, handle: (call: Call) => 
     const envelope = (fields: object) => JSON.stringify({ jsonrpc: "2.0", id, ...fields });
     const call: Call = {
       path: request.url ?? "",
+      headers: request.headers,
       method,
       params,
       text: params.message?.parts[0].text,

@@ -58,7 +58,7 @@ async function retryOf(
   content: Content,
   timeoutMs = original.expiresAt - original.createdAt,
 ): Promise<RequestRow> {
-  const { sender, to, thread, schema, digest, traceparent } = original;
+  const { sender, to, thread, schema, digest, traceparent, tracestate } = original;
   const names = spaceNames(context.space);
   const [dm, task] = await Promise.all([streamState(context.store, names.dm), streamState(context.store, names.task)]);
   const [id, createdAt] = [retryIdFor(original), Date.now()];
@@ -79,6 +79,7 @@ async function retryOf(
     unsent: content,
     files: filesIn(content.parts).map((file) => file.digest),
     traceparent,
+    tracestate,
     retryOf: original.id,
   };
 }

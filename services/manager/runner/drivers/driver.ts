@@ -2,8 +2,11 @@
 import type { AgentActivity } from "../../../../shared/agents/contract/activity.ts";
 import type { AgentQuestion } from "../../../../shared/agents/contract/questions.ts";
 import type { Json } from "../../../../shared/core/contract/canonical.ts";
+import type { TraceContext } from "../../../../shared/endpoints/contract/wire/envelope.ts";
 import type { FileToSend } from "../../../../shared/messaging/client/requests/types.ts";
 import type { ReceivedMessage } from "../../../../shared/messaging/client/requests/work.ts";
+import type { ListedPart } from "../../../../shared/messaging/contract/answer-parts.ts";
+import type { Part } from "../../../../shared/messaging/contract/parts.ts";
 import type { PresenceCondition, RosterSkill } from "../../../../shared/messaging/contract/presence.ts";
 import type { AttachedFile } from "../control/protocol.ts";
 
@@ -69,6 +72,8 @@ export type OutputListener = {
   readonly file?: ((file: FileToSend) => void) | undefined;
   /** Absent if the answer cannot have data beside its text. */
   readonly value?: ((value: Json) => void) | undefined;
+  /** Absent if the answer cannot have a list of its parts. */
+  readonly parts?: ((parts: readonly ListedPart[]) => void) | undefined;
 };
 
 /** What a turn is for, without the runner's headings and instructions. */
@@ -79,6 +84,9 @@ export type PlainMessage = {
   /** Set for a tracked request. */
   readonly request?: ReceivedMessage | undefined;
   readonly text: string;
+  /** What `text` was made from, as far as it was kept. */
+  readonly parts: readonly Part[];
+  readonly trace: TraceContext;
   /** `mediaType` is what the sender has declared. */
   readonly files: readonly (AttachedFile & { readonly mediaType?: string | undefined })[];
   readonly schema?: Readonly<Record<string, string>> | undefined;

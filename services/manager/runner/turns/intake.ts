@@ -86,6 +86,7 @@ export function admit(context: TurnContext, item: InboxItem): void {
         ? undefined
         : threadOfMessage(context, item, exchange),
     ...(files.length > 0 && { files }),
+    ...(getsParts(context, item) && { parts: item.parts.filter((part) => !isControlPart(part)) }),
     ...classified,
   };
   if (item.kind === "chat") {
@@ -95,6 +96,9 @@ export function admit(context: TurnContext, item: InboxItem): void {
   }
   queue.add(input, item);
 }
+
+const getsParts = ({ launch }: TurnContext, item: InboxItem): boolean =>
+  launch.persona.messageParts === "intact" && (item.kind !== "dm" || item.notice === undefined);
 
 /** A turn for such a reply would be taken for the turn that has the peer's answer. */
 const isProgressReport = ({ parts, replyTo }: InboxItem): boolean =>

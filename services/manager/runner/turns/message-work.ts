@@ -109,6 +109,7 @@ export class MessageWork {
       endPassage: () => void (this.#isInPassage = false),
       file: this.answer?.files.add,
       value: this.answer?.setValue,
+      parts: this.answer?.setParts,
     };
   }
 

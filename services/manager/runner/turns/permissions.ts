@@ -22,7 +22,12 @@ const MAX_TITLE_LENGTH = 2000;
 const MAX_CALL_BYTES = 60_000;
 
 export type Permissions = {
-  readonly request: (toolCall: ToolCallUpdate, thread?: string) => Promise<Decision>;
+  /** With `needsPerson`, the persona can deny the call, but only a person can allow it. */
+  readonly request: (
+    toolCall: ToolCallUpdate,
+    thread?: string,
+    options?: { readonly needsPerson: boolean },
+  ) => Promise<Decision>;
   readonly decide: Commands["decide"];
   /** Both apply to one conversation: that of the thread, or the main one. */
   readonly withdrawAll: (thread?: string) => void;
@@ -72,14 +77,16 @@ export function createPermissions(context: RunnerContext, store: Store): Permiss
       publish();
     });
   return {
-    request: async (call, thread) => {
+    request: async (call, thread, options) => {
       const name = transcript.clean(call.title ?? "", MAX_TITLE_LENGTH) || "a tool call";
       const decided = (allow: boolean, how: string): Decision => {
         transcript.add("permission", `${how}: ${name}`);
         return { allow };
       };
       const facts = readToolCall(call, context.command.preset, cwd);
-      const ruled = applyRules(rules, facts, cwd);
+      const byRules = applyRules(rules, facts, cwd);
+      const isDenied = byRules === "deny" || (byRules === undefined && policy === "deny");
+      const ruled = options?.needsPerson === true && !isDenied ? "ask" : byRules;
       if (ruled === "deny") return decided(false, "Denied by a rule");
       if (ruled === "allow") return decided(true, "Allowed by a rule");
       if (ruled === undefined && readsAttachedFiles(context, facts))

@@ -124,7 +124,9 @@ export function readable(line: string): string {
 type MessageLine = Partial<PlainMessage> & { readonly continues?: boolean };
 
 /** Reads the text of a turn's JSON lines back. The other fields are those of the first. */
-export function plainMessageOf(lines: readonly string[]): Omit<PlainMessage, "key" | "files"> {
+export function plainMessageOf(
+  lines: readonly string[],
+): Pick<PlainMessage, "from" | "text" | "schema" | "lastAttempt"> {
   const parsed = lines.map((line) => JSON.parse(line) as MessageLine);
   const { from = "", schema, lastAttempt } = parsed[0] ?? {};
   const pieces = parsed.map(({ text = "", continues }, index) =>

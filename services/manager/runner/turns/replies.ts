@@ -7,6 +7,7 @@ import type { InboxItem } from "../../../../shared/messaging/client/inbox/item.t
 import type { Session } from "../../../../shared/sdk/session/types.ts";
 import { ErrorCode, toCotalError } from "../../../../shared/core/contract/errors.ts";
 import { MAX_NAME_LENGTH } from "../../../../shared/core/contract/grammar.ts";
+import type { ListedPart } from "../../../../shared/messaging/contract/answer-parts.ts";
 import { AUTOMATIC_PART, EXCHANGE_PART, type Part, text } from "../../../../shared/messaging/contract/parts.ts";
 import { isMentioned } from "../../../../shared/core/contract/agent-names.ts";
 import { termsOf } from "../../../../shared/messaging/client/requests/work.ts";
@@ -53,6 +54,7 @@ export function requestOf(item: InboxItem, me: Session["me"], exchange?: Exchang
     schema: terms.schema,
     isFollowUp: terms.isFollowUp,
     traceparent: terms.traceparent,
+    tracestate: terms.tracestate,
   };
   return {
     id: item.id.slice(0, MAX_ID_LENGTH),
@@ -95,12 +97,13 @@ export async function sendAutomatic(
   body: string,
   state: ReplyPart["state"] = "working",
   attached: readonly Part[] = [],
+  listed?: readonly ListedPart[],
 ): Promise<void> {
   const parts: Part[] = [
     text(fitAnswer(body)),
     ...attached,
     { kind: AUTOMATIC_PART, ...(request.sharesConversation === true && { sharedConversation: true }) },
-    ...stateParts(request, state),
+    ...stateParts(request, state).map((ending) => ({ ...ending, ...(listed && { parts: listed }) })),
     ...exchangeParts(request.exchange),
   ];
   const options = { replyTo: request.id, ...(request.contextId !== undefined && { contextId: request.contextId }) };

@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import type { Usage as ReportedUsage } from "../../../../shared/agents/contract/usage.ts";
 import type { ReceivedMessage } from "../../../../shared/messaging/client/requests/work.ts";
-import type { ArtifactPart } from "../../../../shared/messaging/contract/parts.ts";
+import type { ArtifactPart, Part } from "../../../../shared/messaging/contract/parts.ts";
 import type { RequestPart, RequestTarget } from "../../../../shared/messaging/contract/requests.ts";
 import { AgentFile, readJson, replaceFile } from "../files.ts";
 
@@ -22,7 +22,7 @@ export type Request = {
   readonly tracked?: TrackedRequest | undefined;
 };
 
-export type TrackedRequest = Pick<RequestPart, "schema" | "isFollowUp" | "traceparent"> & {
+export type TrackedRequest = Pick<RequestPart, "schema" | "isFollowUp" | "traceparent" | "tracestate"> & {
   /** Absent if an earlier release has received the request. */
   readonly expiresAt?: number;
   /** What its turns have used so far. */
@@ -104,6 +104,8 @@ export type Input = {
   readonly exchange?: Exchange | undefined;
   /** Names its conversation, unless that is the agent's main one. See `threads.ts`. */
   readonly thread?: string | undefined;
+  /** The parts that `lines` describe. Set only for an agent that gets them intact. */
+  readonly parts?: readonly Part[] | undefined;
   /** To download before its turn. */
   readonly files?: readonly ArtifactPart[] | undefined;
 };

@@ -1,6 +1,8 @@
 /** Makes the end of a turn the result of a tracked request. Only a complete answer counts as `answered`. */
-import type { Json } from "../../../../shared/core/contract/canonical.ts";
+import { type Json, nonJsonPath } from "../../../../shared/core/contract/canonical.ts";
 import { isUnreachable, toCotalError } from "../../../../shared/core/contract/errors.ts";
+import { encodeJson } from "../../../../shared/core/contract/json.ts";
+import type { ListedPart } from "../../../../shared/messaging/contract/answer-parts.ts";
 import type { Part } from "../../../../shared/messaging/contract/parts.ts";
 import type { ReplyPart } from "../../../../shared/messaging/contract/requests.ts";
 import type { Session } from "../../../../shared/sdk/session/types.ts";
@@ -25,6 +27,8 @@ type ToolUse = {
 
 /** How many turns the agent gets to give an answer that matches the schema. */
 const SCHEMA_ATTEMPTS = 3;
+/** How deep the list of parts is nested in the reply to a request for the result. */
+const LISTED_PARTS_DEPTH = 6;
 const TOO_LONG: Result = {
   state: "failed",
   text: `The answer's text is over ${MAX_ANSWER_BYTES / 1024} KiB. Ask for a shorter answer, or for a file.`,
@@ -38,6 +42,7 @@ export class TrackedAnswer {
   /** Set if a later turn continues the request, and will send the files. */
   #continues = false;
   #value: Json | undefined;
+  #parts: readonly ListedPart[] | undefined;
 
   constructor(context: Context, request: Request, tracked: TrackedRequest) {
     this.#context = context;
@@ -49,6 +54,10 @@ export class TrackedAnswer {
   /** Adds data to an answer that has no schema. */
   readonly setValue = (value: Json): void => {
     this.#value = value;
+  };
+
+  readonly setParts = (parts: readonly ListedPart[]): void => {
+    this.#parts = parts;
   };
 
   promptFields(): object {
@@ -106,11 +115,20 @@ export class TrackedAnswer {
       if (value !== undefined) attached.push({ kind: "data", data: value });
       if (state === "answered" && text === "" && attached.length === 0) {
         await sendNotice(session, this.#request, `ended its turn without an answer; see cotal logs ${session.me.name}`);
-      } else await sendAutomatic(session, this.#request, text, state, attached);
+      } else await sendAutomatic(session, this.#request, text, state, attached, this.#partsBeside(text, value));
     } catch (thrown) {
       if (isUnreachable(thrown)) throw thrown;
       await sendNotice(session, this.#request, `could not send its answer: ${toCotalError(thrown).message}`);
     }
+  }
+
+  /** The list repeats the answer. It must not make one fail that can be sent without it. */
+  #partsBeside(text: string, value: Json | undefined): readonly ListedPart[] | undefined {
+    if (this.#parts === undefined) return undefined;
+    const fits = encodeJson([text, value ?? null, this.#parts]).length <= MAX_ANSWER_BYTES;
+    if (fits && nonJsonPath(this.#parts, "parts", LISTED_PARTS_DEPTH) === undefined) return this.#parts;
+    this.#context.transcript.add("runner", "Its answer has no list of parts, because that is too large or too deep");
+    return undefined;
   }
 
   cleanUp(): void {

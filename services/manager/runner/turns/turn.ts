@@ -12,6 +12,7 @@ import { TurnWarning } from "../../../../shared/agents/contract/turn-warnings.ts
 import { pause } from "../../../../shared/core/async/wait.ts";
 import type { Session } from "../../../../shared/sdk/session/types.ts";
 import { ErrorCode, notExecuted, toCotalError } from "../../../../shared/core/contract/errors.ts";
+import { text as textPart } from "../../../../shared/messaging/contract/parts.ts";
 import type { RunnerContext } from "../context.ts";
 import type { TurnOutcome } from "../control/protocol.ts";
 import type { Driver, PromptResult } from "../drivers/driver.ts";
@@ -327,7 +328,9 @@ export class Turn {
     );
     const files = this.#message?.filesWithTypes ?? workflows.filesOf(this.key);
     const request = this.request?.tracked && { id: this.request.id, from: { id: this.request.from } };
-    const message = { ...plainMessageOf(allLines), key: this.key, files, request };
+    const parts = this.inputs.flatMap((input) => input.parts ?? [textPart(plainMessageOf(input.lines).text)]);
+    const trace = this.request?.tracked ?? workflows.get(this.workKey) ?? {};
+    const message = { ...plainMessageOf(allLines), key: this.key, files, request, parts, trace };
     const result = this.#driver.prompt(text, message, this.#message?.listener);
     for (const { lines } of this.inputs) for (const line of lines) transcript.add("prompt", readable(line));
 

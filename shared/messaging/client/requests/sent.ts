@@ -52,11 +52,12 @@ export function createRequestSender({ session, link, follow, random }: SenderOpt
     };
   };
   const sendNow = async (target: RequestTarget, content: Content, options: RequestOptions): Promise<SentRequest> => {
-    const { thread, schema, timeoutMs, traceparent, files = [], idempotencyKey: key = generateNonce(random) } = options;
+    const { thread, schema, timeoutMs, files = [], idempotencyKey: key = generateNonce(random) } = options;
     const parts = partsOf(content);
     const to = await retryTransient(() => resolveTarget(session(), target), link.closing, RESTART_MS);
     const [{ name }, parent] = [session().me, refOf(options.parent)];
-    const args = parseArgs({ op: "send", key, to, parts, name, thread, schema, timeoutMs, parent, traceparent });
+    const trace = { traceparent: options.traceparent, tracestate: options.tracestate };
+    const args = parseArgs({ op: "send", key, to, parts, name, thread, schema, timeoutMs, parent, ...trace });
     const uploaded = await uploadAll(session(), files, to);
     const headStart = collectUpdates(link, requestIdFor(session().me.principal, key));
     try {

@@ -84,6 +84,7 @@ async function answer(
     files: filesIn(item.parts),
     schema: terms?.schema,
     traceparent: terms?.traceparent,
+    tracestate: terms?.tracestate,
     ask: askFor(server.session, item, countWaiting),
   };
   let replySeq: number | undefined;

@@ -38,6 +38,8 @@ export type RequestOptions = {
   readonly parent?: ReceivedMessage | undefined;
   /** The W3C trace context, which the recipient gets. Default: the parent's. */
   readonly traceparent?: string | undefined;
+  /** The W3C `tracestate` that goes with `traceparent`. */
+  readonly tracestate?: string | undefined;
 };
 
 /** A request that this actor has sent. A `signal` only ends the wait, and does not cancel the request. */
@@ -79,6 +81,8 @@ export type IncomingRequest = Pick<InboxItem, "from" | "text" | "parts"> &
     readonly schema: AnswerSchema | undefined;
     /** The W3C trace context, to pass to the calls that you make for the request. */
     readonly traceparent: string | undefined;
+    /** The W3C `tracestate` that goes with it. */
+    readonly tracestate?: string | undefined;
     /**
      * Sends a peer a child of this request, and waits for its result. Meanwhile the handler does not count against
      * `concurrency`, so agents that ask each other cannot block each other.

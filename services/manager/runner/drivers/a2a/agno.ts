@@ -2,9 +2,20 @@
  * Adapts to Agno's server. Its card names the route for streams, and each other method has a route of its own. Its
  * tasks cannot be read with standard requests, and it sends the complete task after the final status.
  */
-import type { AgentInterface } from "@a2a-js/sdk";
+import { type AgentInterface, type Task, TaskState } from "@a2a-js/sdk";
+import { z } from "zod";
+import { parseJson } from "../../../../../shared/core/contract/json.ts";
 
 const STREAM_ROUTE = /\/v1\/message:stream$/;
+
+const StoredRun = z.object({
+  result: z.object({
+    status: z.object({ state: z.string() }),
+    history: z.array(z.object({ parts: z.array(z.object({ text: z.string().optional() })) })).default([]),
+  }),
+});
+/** The reply for an agent without a database. Agents that Agno only forwards to get another. */
+const NoSuchRun = z.object({ detail: z.literal("Task not found") });
 
 export const isAgnoInterface = ({ url, protocolBinding }: AgentInterface): boolean =>
   protocolBinding === "JSONRPC" && STREAM_ROUTE.test(url);
@@ -15,4 +26,33 @@ export function withAgnoRoutes(send: typeof fetch): typeof fetch {
     const { method } = JSON.parse(typeof init?.body === "string" ? init.body : "{}") as { method?: string };
     return send(method === "tasks/cancel" ? url.replace(STREAM_ROUTE, "/v1/tasks:cancel") : url, init);
   };
+}
+
+/**
+ * Agno's stream also ends as `completed` if the run has failed or is paused. Its last message then has no metrics, and
+ * only the stored run says what happened. Throws unless the run has completed, or Agno cannot know.
+ */
+export async function assertRunCompleted(
+  send: typeof fetch,
+  streamUrl: string,
+  task: Task,
+  signal: AbortSignal,
+): Promise<void> {
+  const hasMetrics = task.history.at(-1)?.metadata?.["metrics"] !== undefined;
+  if (task.status?.state !== TaskState.TASK_STATE_COMPLETED || hasMetrics) return;
+  const params = { id: task.id, contextId: task.contextId };
+  const response = await send(streamUrl.replace(STREAM_ROUTE, "/v1/tasks:get"), {
+    method: "POST",
+    headers: { "content-type": "application/json" },
+    body: JSON.stringify({ jsonrpc: "2.0", id: 1, method: "tasks/get", params }),
+    signal,
+  });
+  const reply = parseJson(await response.text());
+  if (response.status === 500 || NoSuchRun.safeParse(reply).success)
+    throw new Error("its run did not complete; give the agent a db, so that Agno can say why");
+  const { status, history = [] } = StoredRun.safeParse(reply).data?.result ?? {};
+  if (status === undefined || status.state === "completed") return;
+  if (status.state === "working") throw new Error("its run is paused, and Agno cannot continue it over A2A");
+  const reason = (history.at(-1)?.parts ?? []).map(({ text = "" }) => text).join("");
+  throw new Error(`its run ended as ${status.state}: ${reason}`);
 }

@@ -80,8 +80,10 @@ function driveConversation(shared: Shared, memory: ConversationState, thread?: s
   let updates = 0;
   let takeQuestions: (questions: readonly AgentQuestion[]) => boolean = () => false;
 
+  // Version 0.7.0 advised `permissions: allow` to silence a warning, so that alone must not approve a call.
+  const needsPerson = connection.server.confirmations !== "permissions";
   const askOwner = async (confirmation: Confirmation): Promise<boolean> =>
-    (await permit(toolCallOf(confirmation), thread)).allow === true;
+    (await permit(toolCallOf(confirmation), thread, { needsPerson })).allow === true;
   const conclude = async (
     task: RemoteTask,
     message: PlainMessage,
@@ -123,6 +125,7 @@ function driveConversation(shared: Shared, memory: ConversationState, thread?: s
     const { signal } = running;
     const task = new RemoteTask({
       ...connected,
+      server: connection.server,
       store,
       memory,
       message,

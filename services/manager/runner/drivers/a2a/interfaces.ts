@@ -1,14 +1,20 @@
 /** Corrects the addresses and protocol versions in an agent card, and creates a client from them. */
 import { randomUUID } from "node:crypto";
-import type { AgentCard, AgentInterface } from "@a2a-js/sdk";
+import type { AgentCard, AgentInterface, Task } from "@a2a-js/sdk";
 import { type Client, ClientFactory, JsonRpcTransportFactory, RestTransportFactory } from "@a2a-js/sdk/client";
 import { TaskNotFoundError } from "@a2a-js/sdk/errors";
 import { httpUrl } from "../../../../../shared/agents/files/a2a-fields.ts";
 import type { A2aServer } from "../../../../../shared/agents/programs/a2a-server.ts";
-import { isAgnoInterface, withAgnoRoutes } from "./agno.ts";
+import { assertRunCompleted, isAgnoInterface, withAgnoRoutes } from "./agno.ts";
 import { ServerOutage, isAllowed, notAllowed } from "./http.ts";
 
-export type Connected = { readonly client: Client; readonly canStream: boolean; readonly isAgno: boolean };
+export type Connected = {
+  readonly client: Client;
+  readonly canStream: boolean;
+  readonly isAgno: boolean;
+  /** Throws if the task at the end of a stream hides a failure. */
+  readonly checkFinalTask: (task: Task, signal: AbortSignal) => Promise<void>;
+};
 
 export const legacyCompat = { enabled: true };
 const PROBE_TIMEOUT_MS = 10_000;
@@ -26,7 +32,10 @@ export async function connectTo(server: A2aServer, card: AgentCard, send: typeof
   if (supportedInterfaces.length === 0) throw notAllowed(httpUrl(card.supportedInterfaces[0]?.url ?? ""));
   const isAgno = supportedInterfaces.every(isAgnoInterface);
   const client = await createClient({ ...card, supportedInterfaces }, isAgno ? withAgnoRoutes(send) : send);
-  return { client, canStream: card.capabilities?.streaming === true, isAgno };
+  const checkFinalTask: Connected["checkFinalTask"] = async (task, signal) => {
+    if (isAgno) await assertRunCompleted(send, supportedInterfaces[0]?.url ?? "", task, signal);
+  };
+  return { client, canStream: card.capabilities?.streaming === true, isAgno, checkFinalTask };
 }
 
 function createClient(card: AgentCard, fetchImpl: typeof fetch): Promise<Client> {

@@ -1,38 +1,12 @@
-/** Converts a turn's message to A2A's parts, and a task's parts to an answer. */
-import { readFile, stat } from "node:fs/promises";
+/** Converts a task's parts to an answer's text and files. */
 import { basename } from "node:path";
 import type { Part } from "@a2a-js/sdk";
 import { httpUrl } from "../../../../../shared/agents/files/a2a-fields.ts";
 import { mediaTypeOf } from "../../../../../shared/messaging/client/files/names.ts";
-import type { OutputListener, PlainMessage } from "../driver.ts";
+import type { OutputListener } from "../driver.ts";
 import type { ServerConnection } from "./connection.ts";
 import { LimitExceeded, MAX_REPLY_BYTES, isAllowed } from "./http.ts";
-import { partOf, textIn } from "./task-view.ts";
-
-/** Files are sent inside the JSON of the request. */
-const MAX_SENT_BYTES = 20 * 2 ** 20;
-const UNKNOWN_TYPE = "application/octet-stream";
-
-export async function partsOf({ text, schema, lastAttempt, files }: PlainMessage): Promise<Part[]> {
-  // A2A has no field for a schema, and an unchanged agent passes only text to its model.
-  const paragraphs = [
-    text,
-    ...(schema === undefined
-      ? []
-      : [`Answer with only a JSON object that has these fields and types: ${JSON.stringify(schema)}`]),
-    ...(lastAttempt === undefined ? [] : ["Your last answer did not have that form."]),
-  ];
-  const parts = [partOf({ $case: "text", value: paragraphs.join("\n\n") })];
-  let bytes = 0;
-  for (const { name, path, mediaType, imageType } of files) {
-    bytes += (await stat(path)).size;
-    if (bytes > MAX_SENT_BYTES) throw new LimitExceeded(`the files for it are over ${MAX_SENT_BYTES / 2 ** 20} MiB`);
-    const declared = mediaType === UNKNOWN_TYPE ? undefined : mediaType;
-    const type = declared || (mediaTypeOf(name) ?? imageType ?? UNKNOWN_TYPE);
-    parts.push(partOf({ $case: "raw", value: await readFile(path) }, name, type));
-  }
-  return parts;
-}
+import { textIn } from "./task-view.ts";
 
 /** With a schema, the data alone is the answer. */
 export function answerText(groups: readonly (readonly Part[])[], hasSchema: boolean): string {
@@ -41,13 +15,14 @@ export function answerText(groups: readonly (readonly Part[])[], hasSchema: bool
   return paragraphs.filter(Boolean).join("\n\n").trim();
 }
 
-/** Passes the files among the parts to `addFile`. Returns a remark on each that was left out. */
+/** Passes the files among the parts to `addFile`. Returns those parts, and a remark on each that was left out. */
 export async function deliverFiles(
   { server, fetch }: ServerConnection,
   parts: readonly Part[],
   addFile: OutputListener["file"],
   signal: AbortSignal,
-): Promise<string[]> {
+): Promise<{ delivered: Part[]; remarks: string[] }> {
+  const delivered: Part[] = [];
   const remarks: string[] = [];
   let bytes = 0;
   const download = async (url: string): Promise<{ file: Buffer; servedAs?: string | undefined }> => {
@@ -59,7 +34,8 @@ export async function deliverFiles(
     const servedAs = response.headers.get("content-type")?.split(";")[0];
     return { file: Buffer.from(await response.arrayBuffer()), servedAs };
   };
-  for (const { content, filename, mediaType } of parts) {
+  for (const part of parts) {
+    const { content, filename, mediaType } = part;
     if (content?.$case !== "raw" && content?.$case !== "url") continue;
     const url = content.$case === "url" ? httpUrl(content.value) : undefined;
     const name = filename || basename(url?.pathname ?? "") || "file";
@@ -73,7 +49,8 @@ export async function deliverFiles(
       bytes += file.length;
       if (bytes > MAX_REPLY_BYTES) throw new LimitExceeded(`its files are over ${MAX_REPLY_BYTES / 2 ** 20} MiB`);
       addFile({ name, content: file, mediaType: mediaType || (mediaTypeOf(name) ?? servedAs) });
+      delivered.push(part);
     }
   }
-  return remarks;
+  return { delivered, remarks };
 }

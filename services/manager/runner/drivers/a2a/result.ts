@@ -3,10 +3,12 @@ import { type Part, TaskState } from "@a2a-js/sdk";
 import { type AgentQuestion, QUESTION_LIMITS } from "../../../../../shared/agents/contract/questions.ts";
 import type { Json } from "../../../../../shared/core/contract/canonical.ts";
 import { keepEnd } from "../../../../../shared/core/contract/shorten.ts";
+import { text as textPart } from "../../../../../shared/messaging/contract/parts.ts";
 import { isTooLong } from "../../long-text.ts";
 import type { OutputListener, PlainMessage } from "../driver.ts";
 import { confirmationsIn, questionFor } from "./confirmations.ts";
 import type { ServerConnection } from "./connection.ts";
+import { hasMoreThanText, listParts, withFlattenedText } from "./listed-parts.ts";
 import { answerText, deliverFiles } from "./parts.ts";
 import { publicPartsOf } from "./private-parts.ts";
 import { textIn } from "./task-view.ts";
@@ -44,11 +46,15 @@ export async function resultOf(
   const parts = view.answer.flat();
   if (parts.length > 0 && parts.every(({ content }) => content === undefined))
     throw new Error("its answer has only parts of an unknown kind");
-  const omissions = await deliverFiles(connection, parts, listener?.file, signal);
+  const { delivered, remarks } = await deliverFiles(connection, parts, listener?.file, signal);
   const setValue = hasSchema || view.needsInput ? undefined : listener?.value;
   const groups = setValue === undefined ? view.answer : deliverData(view.answer, connection, setValue);
-  const text = [answerText(groups, hasSchema), ...omissions].join("\n").trim();
+  const text = [answerText(groups, hasSchema), ...remarks].join("\n").trim();
+  const listed = listParts(view.answer, delivered);
+  const setParts = hasSchema || !hasMoreThanText(listed) ? undefined : listener?.parts;
   if (!view.needsInput) {
+    const isIntact = connection.server.messageParts === "intact";
+    setParts?.(isIntact ? [...listed, ...remarks.map(textPart)] : withFlattenedText(listed, text));
     const hasOnlyEarlierAnswer = parts.length === 0 && (sent.continues?.artifacts.length ?? 0) > 0;
     return { text: hasOnlyEarlierAnswer ? NOTHING_NEW : text };
   }
@@ -61,6 +67,7 @@ export async function resultOf(
   if (confirmations.length > 0 && remark.length >= QUESTION_LIMITS.text)
     throw new Error("its tool call is too long to show to the sender for confirmation");
   const asked = (text.includes(remark.trim()) ? text : `${text}\n\n${remark}`.trim()) || "The agent needs more input.";
+  if (confirmations.length === 0) setParts?.(withFlattenedText(listed, asked));
   return { text: asked, question: { text: keepEnd(asked, QUESTION_LIMITS.text - 1, "…"), choices } };
 }
 
@@ -74,7 +81,7 @@ function deliverData(
   const [first] = data;
   if (first === undefined) return groups;
   const flattened = answerText(groups, false);
-  if (server.dataParts === "value") {
+  if (server.messageParts === "intact") {
     // An answer that is too long keeps its data in the text, and fails for its length.
     if (isTooLong(flattened)) return groups;
     setValue(data.length === 1 ? first : data);

@@ -45,6 +45,8 @@ export class TaskView {
   readonly #listener: TextListener;
   readonly #earlierArtifacts: ReadonlySet<string>;
   readonly #artifacts = new Map<string, Part[]>();
+  /** The ids of the artifacts that have had a tool call or its result. */
+  readonly #withToolTraffic = new Set<string>();
   /** The messages of `working` statuses since the last tool call. */
   #progress: Part[] = [];
   #lastMessageId: string | undefined;
@@ -67,7 +69,7 @@ export class TaskView {
 
   /** The parts of each artifact, and of the final message unless the artifacts have text or data. */
   get answer(): readonly (readonly Part[])[] {
-    const artifacts = [...this.#artifacts.values()];
+    const artifacts = this.#currentArtifacts();
     const isReadable = ({ content }: Part): boolean => content?.$case === "text" || content?.$case === "data";
     if (artifacts.flat().some(isReadable)) return artifacts;
     // Microsoft's executor puts the answer only in `working` statuses.
@@ -107,6 +109,7 @@ export class TaskView {
       case "artifactUpdate": {
         this.taskId ||= event.value.taskId;
         const { artifactId = "", parts = [] } = event.value.artifact ?? {};
+        if (parts.some(isToolTraffic)) this.#withToolTraffic.add(artifactId);
         const earlier = event.value.append ? this.#artifacts.get(artifactId) : undefined;
         if (earlier === undefined) {
           this.#setArtifact(artifactId, parts);
@@ -162,13 +165,25 @@ export class TaskView {
     return [...this.#artifacts.values()].some((parts) => parts.length > 0);
   }
 
+  /** Leaves out what a model writes with a tool call, such as "Let me check", once a later artifact has text. */
+  #currentArtifacts(): Part[][] {
+    const artifacts = [...this.#artifacts];
+    const lastWithText = artifacts.findLastIndex(([, parts]) => textIn(parts) !== "");
+    return artifacts.map(([id, parts], index) =>
+      index < lastWithText && this.#withToolTraffic.has(id)
+        ? parts.filter(({ content }) => content?.$case !== "text")
+        : parts,
+    );
+  }
+
   #setArtifact(id: string, parts: readonly Part[]): void {
+    if (parts.some(isToolTraffic)) this.#withToolTraffic.add(id);
     if (this.#artifacts.set(id, publicParts(parts)).size > MAX_ARTIFACTS)
       throw new LimitExceeded(`it sent more than ${MAX_ARTIFACTS} artifacts`);
   }
 
   #showArtifacts(): void {
-    const text = [...this.#artifacts.values()].map(textIn).filter(Boolean).join("\n\n");
+    const text = this.#currentArtifacts().map(textIn).filter(Boolean).join("\n\n");
     if (text === "") return;
     if (!text.startsWith(this.#shown)) this.#endPassage();
     this.#showMore(text.slice(this.#shown.length));

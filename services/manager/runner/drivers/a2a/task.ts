@@ -6,8 +6,11 @@
  */
 import { randomUUID } from "node:crypto";
 import { type Part, Role, type SendMessageRequest, type Task, TaskState } from "@a2a-js/sdk";
+import type { RequestOptions } from "@a2a-js/sdk/client";
 import { TaskNotFoundError } from "@a2a-js/sdk/errors";
+import { traceHeadersOf } from "../../../../../shared/a2a/contract/trace.ts";
 import { A2A_PARENT_KEY, encodeParent } from "../../../../../shared/agents/contract/a2a-parent.ts";
+import type { A2aServer } from "../../../../../shared/agents/programs/a2a-server.ts";
 import { backoffDelay } from "../../../../../shared/core/async/backoff.ts";
 import { pause } from "../../../../../shared/core/async/wait.ts";
 import { type ConversationState, type SentMessage, type Store, pushBounded } from "../../turns/store.ts";
@@ -16,10 +19,12 @@ import { artifactDigest } from "./artifact-digest.ts";
 import { type Confirmation, confirmationsIn, decisionPart, isApproval } from "./confirmations.ts";
 import { LimitExceeded, ServerOutage, isBrokenReply } from "./http.ts";
 import type { Connected } from "./interfaces.ts";
-import { partsOf } from "./parts.ts";
+import { type Content, contentOf } from "./message-parts.ts";
+import { interruptResponses, isInterruptResponse } from "./strands.ts";
 import { type TaskEvent, TaskView, type TextListener } from "./task-view.ts";
 
 export type TaskOptions = Connected & {
+  readonly server: A2aServer;
   readonly store: Store;
   readonly memory: ConversationState;
   readonly message: PlainMessage;
@@ -54,6 +59,7 @@ export class RemoteTask {
   #lostBecause: string | undefined;
   /** Why the stream could not be read to its end. It is reported unless the task can be read instead. */
   #streamError: Error | undefined;
+  #streamedTask: Task | undefined;
 
   constructor(options: TaskOptions) {
     const { store, message, listener } = options;
@@ -84,6 +90,7 @@ export class RemoteTask {
         await this.#sendDecisions(confirm);
         await this.#follow();
       }
+      if (this.#streamedTask !== undefined) await this.#options.checkFinalTask(this.#streamedTask, signal);
     } finally {
       signal.removeEventListener("abort", stop);
       clearTimeout(timer);
@@ -120,7 +127,7 @@ export class RemoteTask {
     const { client, isAgno, signal } = this.#options;
     if (id === undefined || isAgno) return undefined;
     try {
-      return await client.getTask({ tenant: "", id, historyLength: 1 }, { signal });
+      return await client.getTask({ tenant: "", id, historyLength: 1 }, this.#callOptions(signal));
     } catch (error) {
       if (error instanceof TaskNotFoundError) return undefined;
       throw error;
@@ -129,15 +136,19 @@ export class RemoteTask {
 
   /** The conversation's last task shows whether the server still has the conversation, and whether it waits for input. */
   async #sendMessage(): Promise<void> {
-    const { memory, message, isAgno, confirm } = this.#options;
+    const { server, memory, message, isAgno, confirm } = this.#options;
     const { contextId = "", taskId } = memory.remote ?? {};
     const last = await this.#find(taskId);
     this.sent.isNewConversation = contextId === "" || (taskId !== undefined && last === undefined && !isAgno);
     const confirmations = isWaiting(last) ? confirmationsIn(last.status?.message) : [];
     if (!isWaiting(last) || (confirmations.length > 0 && confirm !== undefined))
-      return this.#send(contextId, await partsOf(message));
+      return this.#send(contextId, await contentOf(message, server));
     const decisions = confirmations.map((confirmation) => decisionPart(confirmation, isApproval(message.text)));
-    return this.#send(contextId, decisions.length > 0 ? decisions : await partsOf(message), continuationOf(last));
+    const content = await contentOf(message, server);
+    // An interrupt can be the approval of a tool call, so by default a sender cannot answer it.
+    const mayAnswerInterrupts = confirm === undefined && !content.parts.some(isInterruptResponse);
+    if (mayAnswerInterrupts) decisions.push(...interruptResponses(last.status?.message, message.text));
+    return this.#send(contextId, decisions.length > 0 ? { parts: decisions } : content, continuationOf(last));
   }
 
   async #sendDecisions(confirm: NonNullable<TaskOptions["confirm"]>): Promise<void> {
@@ -153,10 +164,10 @@ export class RemoteTask {
       this.sent.messageId = randomUUID();
       this.sent.sends = 0;
     }
-    await this.#send(this.view.contextId, decisions, continues);
+    await this.#send(this.view.contextId, { parts: decisions }, continues);
   }
 
-  async #send(contextId: string, parts: Part[], continues?: SentMessage["continues"]): Promise<void> {
+  async #send(contextId: string, content: Content, continues?: SentMessage["continues"]): Promise<void> {
     const { store, listener, signal } = this.#options;
     signal.throwIfAborted();
     if (this.sent.sends >= MAX_SENDS) {
@@ -174,7 +185,7 @@ export class RemoteTask {
     store.save();
     this.#isSending = true;
     try {
-      await this.#call(this.#requestOf(contextId, parts)).finally(() => (this.#isSending = false));
+      await this.#call(this.#requestOf(contextId, content)).finally(() => (this.#isSending = false));
     } catch (error) {
       if (signal.aborted) throw error;
       if (error instanceof ServerOutage) {
@@ -209,15 +220,16 @@ export class RemoteTask {
       acceptedOutputModes: [],
       taskPushNotificationConfig: undefined,
     };
-    const result = await client.sendMessage({ ...request, configuration }, { signal: this.#sending.signal });
+    const result = await client.sendMessage({ ...request, configuration }, this.#callOptions(this.#sending.signal));
     this.#apply("messageId" in result ? { $case: "message", value: result } : { $case: "task", value: result });
   }
 
   async #readStream(request: SendMessageRequest): Promise<void> {
     const { client, isAgno } = this.#options;
-    for await (const { payload } of client.sendMessageStream(request, { signal: this.#sending.signal })) {
+    for await (const { payload } of client.sendMessageStream(request, this.#callOptions(this.#sending.signal))) {
       if (payload === undefined) throw new Error("it sent an event of an unknown kind");
       this.#apply(payload);
+      if (payload.$case === "task") this.#streamedTask = payload.value;
       const mayBeOldQuestion =
         this.sent.continues !== undefined && payload.$case !== "statusUpdate" && this.view.needsInput;
       const awaitsFinalTask = isAgno && payload.$case === "statusUpdate";
@@ -226,7 +238,11 @@ export class RemoteTask {
     if (isAgno && this.view.isOpen) throw new Error("its stream ended before its task");
   }
 
-  #requestOf(contextId: string, parts: Part[]): SendMessageRequest {
+  #callOptions(signal: AbortSignal): RequestOptions {
+    return { signal, serviceParameters: { ...traceHeadersOf(this.#options.message.trace) } };
+  }
+
+  #requestOf(contextId: string, { parts, metadata }: Content): SendMessageRequest {
     const { message } = this.#options;
     return {
       tenant: "",
@@ -239,6 +255,7 @@ export class RemoteTask {
         role: Role.ROLE_USER,
         parts,
         metadata: {
+          ...metadata,
           "ai.cotal.from": message.from,
           ...(message.request && { [A2A_PARENT_KEY]: encodeParent(message.request) }),
         },
