@@ -33,22 +33,24 @@ type Services = {
   /** Only for the operator. */
   readonly report: (() => Promise<OperatorReport>) | undefined;
   readonly project: ((request: ProjectRequest) => Promise<unknown>) | undefined;
+  readonly operator?: ((request: ProjectRequest) => Promise<unknown>) | undefined;
 };
 
 export async function logIn(
   url: string,
   target: Target,
   credentials: Credentials,
-  { report, project }: Services,
+  { report, project, operator }: Services,
 ): Promise<ConsoleLogin> {
   const request: LoginRequest = {
     credentials: await credentialsForServer(target, credentials),
     isOperator: report !== undefined,
     hasProject: project !== undefined,
+    actsAsOperator: operator !== undefined,
   };
   const { key } = WithLoginKey.parse(await post(url, CliPath.Login, request));
   const valueFor = async (asked: ServerRequest): Promise<unknown> => {
-    if (typeof asked !== "string") return project?.(asked);
+    if (typeof asked !== "string") return (asked.asOperator === true ? operator : project)?.(asked);
     if (asked === "report") return report?.();
     return credentials.kind === "user" ? exchangeOnce(target, credentials.actor) : undefined;
   };

@@ -29,6 +29,8 @@ export const LoginRequest = z.object({
   isOperator: z.boolean(),
   /** Whether the command answers a `ProjectRequest`. Earlier releases do not, and fail if they receive one. */
   hasProject: z.boolean().optional(),
+  /** Whether the command answers a request with `asOperator`. */
+  actsAsOperator: z.boolean().optional(),
 });
 export type LoginRequest = z.infer<typeof LoginRequest>;
 
@@ -36,8 +38,13 @@ export type LoginRequest = z.infer<typeof LoginRequest>;
 export const Topic = z.enum(["bearer", "report"]);
 export type Topic = z.infer<typeof Topic>;
 
-/** A request of `PROJECT_REQUESTS`. Its answer has `id` as its topic. */
-export const ProjectRequest = z.object({ id: z.string(), name: z.string(), args: z.unknown() });
+/** A request of `PROJECT_REQUESTS` or, with `asOperator`, of `OPERATOR_REQUESTS`. Its answer has `id` as its topic. */
+export const ProjectRequest = z.object({
+  id: z.string(),
+  name: z.string(),
+  args: z.unknown(),
+  asOperator: z.boolean().optional(),
+});
 export type ProjectRequest = z.infer<typeof ProjectRequest>;
 
 /** What a poll returns a list of. */

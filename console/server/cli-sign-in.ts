@@ -79,13 +79,19 @@ export function addCliSignIn(app: FastifyInstance, logins: Logins, space: string
     return client;
   };
   app.post(CliPath.Login, async ({ body, ip }) => {
-    const { credentials, isOperator, hasProject } = LoginRequest.parse(body);
+    const { credentials, isOperator, hasProject, actsAsOperator } = LoginRequest.parse(body);
     const [key, requests] = [newSecret(), new Requests()];
     const renew = (): Promise<unknown> =>
       clients.has(key) ? requests.ask("bearer") : Promise.reject(signedOutError());
     const operatorReport = async (): Promise<OperatorReport> => OperatorReport.parse(await requests.ask("report"));
     const project = (name: string, args: unknown): Promise<unknown> => requests.ask({ id: newSecret(), name, args });
-    const hooks = { ...(isOperator && { operatorReport }), ...(hasProject === true && { project }) };
+    const operator = (name: string, args: unknown): Promise<unknown> =>
+      requests.ask({ id: newSecret(), name, args, asOperator: true });
+    const hooks = {
+      ...(isOperator && { operatorReport }),
+      ...(hasProject === true && { project }),
+      ...(actsAsOperator === true && { operator }),
+    };
     const login = await logins.open(ip, renewable(credentials, space, renew), hooks);
     const expiry = setTimeout(() => void login.session.close(), SILENCE_MS);
     clients.set(key, { login, requests, expiry });

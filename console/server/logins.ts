@@ -36,6 +36,8 @@ export type Login = {
   readonly operatorReport?: () => Promise<OperatorReport>;
   /** Sends a request to the CLI that signed in, if that has a project. Use `askProject`. */
   readonly project?: (name: string, args: unknown) => Promise<unknown>;
+  /** The same for a CLI that has the operator's credential. See `api/request-admin.ts`. */
+  readonly operator?: (name: string, args: unknown) => Promise<unknown>;
   readonly onSignOut?: () => void;
 };
 
@@ -68,7 +70,7 @@ export class Logins {
   async open(
     source: string,
     credentials: SessionCredentials,
-    hooks: Pick<Login, "operatorReport" | "project" | "onSignOut">,
+    hooks: Pick<Login, "operatorReport" | "project" | "operator" | "onSignOut">,
   ): Promise<Login> {
     const connection = await this.#queue(source, () => {
       if (this.#open.size < MAX_LOGINS) return openSession(this.#settings, credentials);

@@ -14,13 +14,15 @@ import { Health } from "./health/health.tsx";
 import { AttentionProvider, SectionCount, Title } from "./inbox/attention.tsx";
 import { Inbox } from "./inbox/inbox.tsx";
 import logo from "./logo.svg";
+import { RequestList } from "./request-admin/list.tsx";
+import { RequestView } from "./request-admin/request.tsx";
 import { RunList } from "./runs/list.tsx";
 import { RunView } from "./runs/run.tsx";
 import { Empty } from "./ui/elements.tsx";
 import { shortId, capitalise } from "./ui/format.ts";
 import { Icon } from "./ui/icon.tsx";
 
-const SECTIONS = ["inbox", "conversations", "agents", "approvals", "runs", "health"] as const;
+const SECTIONS = ["inbox", "conversations", "agents", "approvals", "requests", "runs", "health"] as const;
 
 export function Shell({ me }: { me: Me }): VNode {
   const { pathname } = currentUrl.use();
@@ -39,7 +41,7 @@ export function Shell({ me }: { me: Me }): VNode {
           <span class="muted clip">{me.space}</span>
         </div>
         <nav aria-label="Sections">
-          {SECTIONS.map((name) => (
+          {SECTIONS.filter((name) => name !== "requests" || me.actsAsOperator).map((name) => (
             <a key={name} href={name === "inbox" ? "/" : `/${name}`} aria-current={name === section && "page"}>
               <Icon name={name} />
               {capitalise(name)}
@@ -91,6 +93,14 @@ function View({ section, rest: [id, name], me, approvals }: ViewProps): VNode {
       </Empty>
     );
   }
+  if (section === "requests" && !me.actsAsOperator) {
+    return (
+      <Empty icon={section} title="Only the operator can see everyone's requests">
+        Run <code>cotal console</code> without <code>--as</code> or <code>--creds</code>, where the space's state
+        directory is.
+      </Empty>
+    );
+  }
   const waiting = approvals.data ?? [];
   switch (section) {
     case "inbox":
@@ -108,6 +118,8 @@ function View({ section, rest: [id, name], me, approvals }: ViewProps): VNode {
       return id === undefined ? <AgentList me={me} /> : <AgentView key={id} name={id} me={me} />;
     case "approvals":
       return id === undefined ? <Approvals live={approvals} /> : <ApprovalView key={id} id={id} live={approvals} />;
+    case "requests":
+      return id === undefined ? <RequestList me={me} /> : <RequestView id={id} me={me} />;
     case "runs":
       return id === undefined ? <RunList me={me} /> : <RunView key={id} runId={id} me={me} approvals={waiting} />;
     case "health":

@@ -12,6 +12,7 @@ import { withSession } from "../../core/connection/session.ts";
 import type { Target } from "../../core/connection/target.ts";
 import { type ConsoleLogin, logIn } from "../login.ts";
 import type { OperatorReport } from "../messages.ts";
+import { answerAsOperator } from "../operator.ts";
 import { openProject } from "../project.ts";
 import { startServerProcess } from "../server-process.ts";
 import { asFinding, diagnose } from "../../spaces/doctor/diagnosis.ts";
@@ -55,16 +56,20 @@ async function openConsole({ options, out, target: getTarget }: Invocation<Optio
   const isOperator =
     (options.as ?? options.creds) === undefined && existsSync(trustPaths(target.state).operatorCreds(target.space));
   const server = url === undefined ? await startServerProcess(target, options.port ?? 0) : { url, stop: undefined };
+  const stopping = new AbortController();
   try {
     if (url === undefined && credentials.kind === "user") recordConsole(target, server.url);
+    // A console elsewhere, which has an https address, gets neither this machine's files nor the operator's commands.
+    const isLocal = new URL(server.url).protocol === "http:";
     const login = await logIn(server.url, target, credentials, {
       report: isOperator ? () => operatorReport(target) : undefined,
-      // A console elsewhere, which has an https address, gets no access to this machine's files.
-      project: new URL(server.url).protocol === "http:" ? openProject(target, credentials) : undefined,
+      project: isLocal ? openProject(target, credentials) : undefined,
+      operator: isOperator && isLocal ? answerAsOperator(target, stopping.signal) : undefined,
     });
     if (options.browser && process.stdout.isTTY) openPrivately(await login.newLink());
     await serveUntilStopped(login, out);
   } finally {
+    stopping.abort();
     server.stop?.();
   }
 }

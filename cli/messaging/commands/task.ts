@@ -31,7 +31,10 @@ export function registerTask(program: Command): void {
     .description(
       "Check or cancel your requests. The operator can list, show, cancel and retry everyone's. <seq> is the request number, or the id with req_, that cotal ask printed.",
     )
-    .addHelpText("after", examples("task status 7 --as alice", "task cancel 7 --as alice", "task list --state failed"));
+    .addHelpText(
+      "after",
+      examples("task status 7 --as alice", "task cancel 7 --as alice", "task list --status failed"),
+    );
   addSubcommand(task, "status", "Show a request's status.", (session, request) => session.asked.status(request))
     .option("--wait", "for an id: wait for the result")
     .option("--stream", "for an id: wait, and print the text as it is written")

@@ -8,6 +8,7 @@ import { type Invocation, handle } from "../../program.ts";
 import { type ResultOptions, printCancellation, printRequest } from "../request-result.ts";
 import { addListCommand } from "./list.ts";
 import { cancelRequest, readStatus, retryRequest, withOperator } from "./operator.ts";
+import { addShowCommand } from "./show.ts";
 
 type RetryOptions = { readonly timeout?: number };
 
@@ -16,6 +17,7 @@ const POLL_MS = 500;
 
 export function addOperatorCommands(task: Command): void {
   addListCommand(task);
+  addShowCommand(task);
   const retryCommand = task
     .command("retry <id>")
     .description("Send a failed, expired or cancelled request again, in its sender's name. For the operator.")

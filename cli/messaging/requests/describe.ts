@@ -1,5 +1,7 @@
 /** The words for a request in lists and trees. The web console uses it too, so it imports only types. */
 import type { RequestEntry } from "../../../shared/messaging/contract/request-admin.ts";
+import type { RequestUsage } from "../../../shared/messaging/contract/usage.ts";
+import type { TreeNode } from "./tree-shape.ts";
 
 export type NameOf = (address: string) => string;
 
@@ -19,6 +21,28 @@ export function noteOf({ erasedAt, retriedAs, retryOf, parent, reason }: Request
   if (erasedAt !== undefined) return "[erased]";
   const tags = [parent && "[child]", retryOf && "[retry]", retriedAs && "[retried]"];
   return [...tags, reason].filter(Boolean).join(" ");
+}
+
+export function titleOf({ name = "", request, agent }: TreeNode, nameOf: NameOf): string {
+  if (request !== undefined) return recipientOf(request, nameOf);
+  return agent === undefined ? name : `${name} (${agent})`;
+}
+
+export function remarkOf({ type, request, by, reason, forkedAs }: TreeNode, nameOf: NameOf): string {
+  if (type === "approval") return by === undefined ? "" : `by ${nameOf(by)}`;
+  if (request?.erasedAt !== undefined) return "[erased]";
+  return [forkedAs && `[forked as ${forkedAs}]`, reason].filter(Boolean).join(" ");
+}
+
+/** Returns undefined if no agent has reported anything. */
+export function describeUsage({ tokens, costs, unreported }: RequestUsage): string | undefined {
+  const atLeast = (missing: number): string => (missing > 0 ? "at least " : "");
+  const amounts = costs.map(({ amount, currency }) => `${Number(amount.toFixed(4))} ${currency}`);
+  const figures = [
+    tokens > 0 && `${atLeast(unreported.tokens)}${tokens.toLocaleString("en-US")} tokens`,
+    amounts.length > 0 && `${atLeast(unreported.cost)}${amounts.join(" and ")}`,
+  ];
+  return figures.filter(Boolean).join(", ") || undefined;
 }
 
 const UNITS = [

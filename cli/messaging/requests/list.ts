@@ -18,7 +18,7 @@ import { addressesIn, formatSpan, noteOf, recipientOf } from "./describe.ts";
 import { listRequests, withOperator } from "./operator.ts";
 
 type Options = Pick<RequestFilter, "role" | "agent" | "sender" | "thread"> & {
-  readonly state?: readonly string[];
+  readonly status?: readonly string[];
   readonly since?: number;
   readonly olderThan?: number;
   readonly limit: number;
@@ -33,8 +33,8 @@ export function addListCommand(task: Command): void {
   const command = task
     .command("list")
     .description("List every sender's requests, the most recently changed first. For the operator.")
-    .addHelpText("after", examples("task list --state failed,expired --since 1h", "task list --role triage"))
-    .option("--state <states>", `any of: open, ${RequestState.options.join(", ")}`, collectList)
+    .addHelpText("after", examples("task list --status failed,expired --since 1h", "task list --role triage"))
+    .option("--status <states>", `in any of these states: open, ${RequestState.options.join(", ")}`, collectList)
     .option("--role <role>", "sent to this role", parseRole)
     .option("--agent <actor>", "sent to this agent, or worked on by it", actorOption("--agent"))
     .option("--sender <actor>", "sent by this actor", actorOption("--sender"))
@@ -73,16 +73,16 @@ function parseStates(names: readonly string[]): RequestState[] {
       next: `use open, ${RequestState.options.join(", ")}`,
     });
   });
-  if (states.length === 0) throw new UsageError("--state needs a state, such as failed");
+  if (states.length === 0) throw new UsageError("--status needs a state, such as failed");
   return [...new Set(states)];
 }
 
 async function list(invocation: Invocation<Options>): Promise<void> {
   const { options, out } = invocation;
-  const { state, role, agent, sender, thread, since, olderThan } = options;
+  const { status, role, agent, sender, thread, since, olderThan } = options;
   const now = Date.now();
   const filter: RequestFilter = {
-    states: state && parseStates(state),
+    states: status && parseStates(status),
     role,
     agent,
     sender,

@@ -32,13 +32,14 @@ const OWN_CHECKS: readonly OwnCheck[] = [
 ];
 
 export const HEALTH = {
-  me: procedure(z.object({}), async ({ session, isConnected, auth }) => ({
+  me: procedure(z.object({}), async ({ session, isConnected, auth, operator }) => ({
     ...session.me.principal,
     id: session.me.id,
     space: session.me.space,
     names: auth === "user" && isConnected() ? await loadNames(session) : knownNames(session),
     auth,
     isConnected: isConnected(),
+    actsAsOperator: operator !== undefined,
   })),
   daemons: procedure(z.object({}), async ({ session }) => {
     const registered = await session.endpoints.endpoints();

@@ -13,6 +13,7 @@ import { AGENTS } from "../api/agents.ts";
 import { CONVERSATIONS } from "../api/conversations.ts";
 import { HEALTH } from "../api/health.ts";
 import { PROGRESS } from "../api/progress.ts";
+import { REQUEST_ADMIN } from "../api/request-admin.ts";
 import type { SourceContext } from "./context.ts";
 import { directSource } from "./direct.ts";
 import { channelSource, postsSource } from "./posts.ts";
@@ -42,6 +43,10 @@ const SOURCES: Readonly<Record<KindOf<Topic>, SourceFactory>> = {
   direct: directSource,
   delivery: deliverySource,
   request: requestSource,
+  // A request that changes becomes the first of the list.
+  "all-requests": ({ login }) =>
+    polled(2000, async () => (await REQUEST_ADMIN.requestList(login, { limit: 1 })).requests),
+  "request-tree": requestTreeSource,
   runs: runsSource,
   run: runSource,
   progress: progressSource,
@@ -94,6 +99,18 @@ function deliverySource({ login }: SourceContext, argument: string): Source {
   return polled(
     () => (performance.now() - startedAt < 60_000 ? 1500 : 15_000),
     () => CONVERSATIONS.delivery(login, message),
+  );
+}
+
+function requestTreeSource({ login }: SourceContext, id: string): Source {
+  let hasEnded = false;
+  return polled(
+    () => (hasEnded ? 10_000 : 1000),
+    async () => {
+      const tree = await REQUEST_ADMIN.requestTree(login, { id });
+      hasEnded = tree.nodes.every(({ endedAt }) => endedAt !== undefined);
+      return tree;
+    },
   );
 }
 

@@ -3,6 +3,7 @@
 /** `sources.ts` says what each topic covers. */
 export type Topic =
   | "agents"
+  | "all-requests"
   | "approvals"
   | "channels"
   | "connection"
@@ -20,6 +21,7 @@ export type Topic =
   | `log:${string}`
   | `progress:${string}`
   | `request:${string}`
+  | `request-tree:${string}`
   | `run:${string}`;
 
 /** Says that a topic may have changed. A `payload` only saves the page a request, so it can be left out at any time. */

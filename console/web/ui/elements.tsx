@@ -9,10 +9,10 @@ import { Icon, type IconName } from "./icon.tsx";
 export type Parent = { children?: ComponentChildren };
 
 const TONES = {
-  good: ["idle", "ok", "completed", "up", "active", "answered"],
+  good: ["idle", "ok", "completed", "up", "active", "answered", "approved"],
   busy: ["starting", "working", "running"],
   warn: ["waiting", "pending", "paused", "restarting", "warning", "skipped", "needs input"],
-  bad: ["failed", "escalated", "refused", "down", "error", "failing", "overdue", "not landed"],
+  bad: ["failed", "escalated", "refused", "down", "error", "failing", "overdue", "not landed", "expired", "denied"],
 };
 
 export const toneOf = (state: string): string =>

@@ -45,7 +45,8 @@ async function findMatching(
   const summaries = (await readSummaries(context)).filter((task) => contextId === "" || task.contextId === contextId);
   const listed = await mapConcurrent(summaries, CONCURRENCY, async ({ id, end }): Promise<Listed[]> => {
     context.signal.throwIfAborted();
-    const progress = end ?? (await findSnapshot(context, id))?.progress;
+    // The operator may have retried a task that has ended in another way.
+    const progress = end?.state === "completed" ? end : (await findSnapshot(context, id))?.progress;
     if (progress === undefined || progress.at < since) return [];
     if (status !== TaskState.TASK_STATE_UNSPECIFIED && status !== TASK_STATES[progress.state]) return [];
     return [{ id, position: `${progress.at.toFixed(0).padStart(15, "0")}-${id}` }];

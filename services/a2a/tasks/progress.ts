@@ -21,6 +21,8 @@ export type Progress = {
   readonly parts?: readonly AnswerPart[] | undefined;
   readonly conversationLost?: boolean;
   /** The checkpoint that waits for the caller. */
+  /** The request or the run in which the operator has continued the work. */
+  readonly successor?: string | undefined;
   readonly checkpoint?: Checkpoint;
 };
 

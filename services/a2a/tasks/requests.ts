@@ -61,7 +61,15 @@ async function convertPart(session: Session, to: RequestTarget, part: A2aPart): 
 }
 
 export function progressOfRequest(task: A2aTask, status: RequestStatus): Progress {
-  const { state, value, files, parts, conversationLost, endedAt: at = task.lastMessageAt } = status;
-  if (state === "expired") return { state: "failed", at, text: "No agent answered in time." };
-  return { state: STATES[state], at, text: status.text, value, files, parts, conversationLost };
+  const {
+    state,
+    value,
+    files,
+    parts,
+    conversationLost,
+    retriedAs: successor,
+    endedAt: at = task.lastMessageAt,
+  } = status;
+  if (state === "expired") return { state: "failed", at, text: "No agent answered in time.", successor };
+  return { state: STATES[state], at, text: status.text, value, files, parts, conversationLost, successor };
 }

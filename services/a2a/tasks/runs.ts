@@ -54,10 +54,11 @@ export async function latestRun({ session }: CallContext, runId: string): Promis
 }
 
 export async function progressOfRun(context: CallContext, task: A2aTask, work: RunWork): Promise<Progress> {
-  const { runId, state, output, error, endedAt: at = task.lastMessageAt } = await latestRun(context, work.runId);
+  const run = await latestRun(context, work.runId);
+  const { runId, state, output, error, forkedAs, endedAt: at = task.lastMessageAt } = run;
   if (state === "completed")
     return typeof output === "string" ? { state, at, text: output } : { state, at, value: output };
-  if (state === "failed" || state === "cancelled") return { state, at, text: error?.message };
+  if (state === "failed" || state === "cancelled") return { state, at, text: error?.message, successor: forkedAs };
   if (state === "paused") return { state: "working", at, text: "The run is paused until its owner resumes it." };
 
   const questions = await openQuestions(context, task, runId);

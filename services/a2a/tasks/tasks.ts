@@ -14,15 +14,18 @@ import { type CallContext, withRetries } from "./context.ts";
 import { type Progress, type Snapshot, hasEnded } from "./progress.ts";
 import { progressOfRequest } from "./requests.ts";
 import { latestRun, progressOfRun } from "./runs.ts";
+import { moveToSuccessor } from "./successor.ts";
 import { findTask, ignoreNotFound, putTask } from "./task-store.ts";
 
 export const WRITE_ATTEMPTS = 8;
 
 async function progressOf(context: CallContext, task: A2aTask): Promise<Progress> {
   const { work, end } = task;
-  if (end?.state === "cancelled") return end;
-  if ("runId" in work) return withRetries(() => progressOfRun(context, task, work));
-  return progressOfRequest(task, await context.session.requests.get(work.requestId).status());
+  const isCancelled = end?.state === "cancelled";
+  if ("runId" in work) return isCancelled ? end : withRetries(() => progressOfRun(context, task, work));
+  const reading = context.session.requests.get(work.requestId).status();
+  if (isCancelled) return { ...end, successor: (await reading.catch(ignoreNotFound))?.retriedAs };
+  return progressOfRequest(task, await reading);
 }
 
 /** Returns `undefined` also if the space no longer has the task's request or run. */
@@ -30,7 +33,8 @@ export async function findSnapshot(context: CallContext, id: string): Promise<Sn
   const stored = await findTask(context, id);
   const progress = stored && (await progressOf(context, stored.task).catch(ignoreNotFound));
   if (stored === undefined || progress === undefined) return undefined;
-  const { state, at } = progress;
+  const { state, at, successor } = progress;
+  if (successor !== undefined && (await moveToSuccessor(context, stored, successor))) return findSnapshot(context, id);
   // With the end stored, a listing need not read the request or the run.
   if (hasEnded(state) && stored.task.end === undefined)
     await unlessConflict(putTask(context, { ...stored.task, end: { state, at } }, stored.revision));

@@ -20,7 +20,8 @@ export function relayPermissionRequests(agent: Agent, runner: Runner): void {
   };
 
   const relay = async (request: PermissionRequest, withdrawn: AbortSignal): Promise<void> => {
-    const { id, title, detail, details, expiresAt } = request;
+    const { id, title, detail, forRequest, expiresAt } = request;
+    const details = forRequest === undefined ? request.details : { ...request.details, request: forRequest };
     const token = tokenOf(agent, request);
     const approval = {
       owner: record.owner,

@@ -18,6 +18,7 @@ import { AgentFile } from "./files.ts";
 import { standbyControl } from "./standby.ts";
 import { openToolSocket } from "./tools/socket.ts";
 import { notAcceptedError, senderFilter } from "../../../shared/messaging/contract/accept-from.ts";
+import { requestIdOf } from "../../../shared/messaging/contract/requests.ts";
 import { drainControl } from "./turns/drain.ts";
 import { createExchanges } from "./turns/exchanges.ts";
 import { admit, readInbox } from "./turns/intake.ts";
@@ -31,7 +32,7 @@ import { declineUnreadMessages } from "./turns/retire.ts";
 import { Scheduler } from "./turns/scheduler.ts";
 import { type Store, openStore } from "./turns/store.ts";
 import { maxConcurrentTurns, threadOf } from "./turns/threads.ts";
-import type { TurnContext } from "./turns/turn.ts";
+import type { Turn, TurnContext } from "./turns/turn.ts";
 import { createWorkflowTurns, workflowKey } from "./turns/workflow.ts";
 
 const MAX_PROMPT_LENGTH = 64 * 1024;
@@ -50,7 +51,8 @@ export async function driveAgent(runner: RunnerContext, child: Child | undefined
     );
   }
   const store = openStore(dir);
-  const permissions = createPermissions(runner, store);
+  let turnOf: (thread: string | undefined) => Turn | undefined = () => undefined;
+  const permissions = createPermissions(runner, store, (thread) => requestIdOf(turnOf(thread)?.request?.id));
   const tools = await openToolSocket(runner);
   stopping.throwIfAborted();
   const hooks: AcpHooks = {
@@ -88,6 +90,7 @@ export async function driveAgent(runner: RunnerContext, child: Child | undefined
   driver.watchRequests?.((request) => hasRequestEnded(session, request));
   const scheduler = new Scheduler(context, driver);
   const { running } = scheduler;
+  turnOf = (thread) => running.all().find((turn) => turn.thread === thread);
   tools.start((thread) => ({
     ...context,
     thread,

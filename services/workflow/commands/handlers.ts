@@ -11,6 +11,7 @@ import { answerRun, cancelRun, resumeRun, signalRun } from "./control.ts";
 import { listSteps, showRun } from "./inspect.ts";
 import { listRuns } from "./list.ts";
 import { migrateRun } from "./migrate.ts";
+import { outlineRun } from "./outline.ts";
 import { pruneRuns } from "./prune.ts";
 import { deleteSchedule, listSchedules, setSchedule } from "./schedules.ts";
 import { forkRun, startRun } from "./start.ts";
@@ -35,6 +36,7 @@ export function workflowHandlers(host: HostContext): HandlerTable {
     },
     "run-show": (args, { caller }) => showRun(host, caller, args),
     "run-steps": (args, { caller }) => reading(listSteps, host, caller, args),
+    "run-outline": (args) => reading(outlineRun, host, args),
     "run-answer": (args, { caller }) => changing(answerRun, host, caller, args),
     "run-cancel": async ({ runId, reason }, { caller }) =>
       shownTo(caller, await cancelRun(host, caller, runId, reason)),

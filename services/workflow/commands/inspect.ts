@@ -17,6 +17,7 @@ import { readProgram, readRunState } from "../store/programs.ts";
 import { runNotFound, waitForRow } from "../store/run-table.ts";
 import { readRunUsage, readStepUsage } from "../store/usage.ts";
 import { requireRun } from "./access.ts";
+import { readSuccessor } from "./task-forks.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
 
 const DEFAULT_PAGE = 50;
@@ -54,6 +55,7 @@ export async function showRun(host: HostContext, caller: Caller, args: shape.Sho
     program,
     usage,
     budget,
+    forkedAs: latest.end?.state === "failed" ? await readSuccessor(host, runId) : undefined,
   };
 }
 
@@ -104,6 +106,10 @@ export async function listSteps(host: HostContext, caller: Caller, args: shape.S
     if (cost?.amount === 0) step.usage = { ...step.usage, cost };
   });
   return page;
+}
+
+export async function readStepsWithoutInputs(host: HostContext, row: RunRow): Promise<shape.RunStep[]> {
+  return (await readSteps(host, row, 0)).views.map((view) => stepOf(view, row));
 }
 
 /**

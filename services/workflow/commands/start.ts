@@ -21,7 +21,7 @@ import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contrac
 import { dotForm, encodeToken, type Caller } from "../../../shared/core/contract/principals.ts";
 import { derivedId } from "../../../shared/checkpoints/rows.ts";
 import type { Budget } from "../../../shared/workflows/contract/budget.ts";
-import { keyTtlSeconds } from "../../../shared/workflows/contract/start-key.ts";
+import { a2aTaskOfKey, keyTtlSeconds } from "../../../shared/workflows/contract/start-key.ts";
 import type { RunSpec } from "../../../shared/workflows/rows/records.ts";
 import {
   type PostsRow,
@@ -41,6 +41,7 @@ import { beginRunSpan } from "../tracing.ts";
 import { requireRun } from "./access.ts";
 import { assertSafeFork } from "./fork-check.ts";
 import { readMarks } from "./source-marks.ts";
+import { failedTaskOf, handOverTask } from "./task-forks.ts";
 
 export const DEFAULT_NAME = "workflow";
 
@@ -50,6 +51,7 @@ export type NewRun = StartRequest & {
   readonly traceparent?: string | undefined;
   readonly fork?: {
     readonly from: NonNullable<RunSpec["forkedFrom"]>;
+    readonly a2aTask: string | undefined;
     readonly pins: Pins;
     readonly budget: Budget | undefined;
     readonly posts: PostsRow;
@@ -94,6 +96,7 @@ export async function startRun(host: HostContext, request: NewRun): Promise<Star
     schedule,
     forkedFrom: fork?.from,
     postsAfter: fork?.postsAfter,
+    a2aTask: fork === undefined ? a2aTaskOfKey(key) : fork.a2aTask,
     trace: beginRunSpan(request.traceparent),
   };
   const limits = budgetFields(budget && { id: runId, amounts: budget });
@@ -152,7 +155,10 @@ async function bindKey({ store }: HostContext, startId: string, row: StartRow): 
   );
 }
 
-/** The fork is admitted for its own caller, not for the parent's starter. It has spent none of its budget. */
+/**
+ * The fork is admitted for its own caller, not for the parent's starter, unless it takes over a failed A2A task. It has
+ * spent none of its budget.
+ */
 export async function forkRun(host: HostContext, caller: Caller, args: ForkArgs): Promise<Started> {
   const row = await requireRun(host, caller, args.runId);
   const parent = await readRunState(host.store, row);
@@ -172,14 +178,17 @@ export async function forkRun(host: HostContext, caller: Caller, args: ForkArgs)
   };
   const inherited = await inheritedPosts(host.store, row);
   const posts = { ...inherited, chains: [...inherited.chains, chainOf(row.runId)] };
-  return startRun(host, {
+  const task = await failedTaskOf(host, row);
+  const started = await startRun(host, {
     source,
-    key,
+    // The keys of everyone who forks the task's runs are then bound for the same starter.
+    key: task === undefined ? key : key && `${key}/${dotForm(caller.principal)}`,
     name: row.name,
     input: parent.input,
-    starter: { ...caller.principal, uid: caller.uid },
+    starter: task?.caller ?? { ...caller.principal, uid: caller.uid },
     fork: {
       from: { run: row.runId, step },
+      a2aTask: task?.a2aTask,
       pins: parent.pins,
       budget: row.budget?.amounts,
       journal,
@@ -187,4 +196,6 @@ export async function forkRun(host: HostContext, caller: Caller, args: ForkArgs)
       postsAfter: row.postsAfter,
     },
   });
+  if (task !== undefined) await handOverTask(host, row.runId, started.runId);
+  return started;
 }

@@ -90,7 +90,7 @@ export const RequestDetails = z.object({
   /** The agent's answer or question, or the reason for a failure. Unset if there is none, or it is no longer stored. */
   reply: z.string().optional(),
   usage: RequestUsage,
-  /** Why `request-retry` would refuse it. */
+  /** Why `request-retry` would not send it. */
   whyNoRetry: z.string().optional(),
   /** Each comes after its parent. */
   descendants: z.array(RequestEntry),

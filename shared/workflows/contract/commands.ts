@@ -1,10 +1,11 @@
 /**
  * Contract of the `workflow` endpoint. Its handlers limit a member to its owner's runs. The operator manages every
- * owner's runs, but cannot read their programs, steps or results.
+ * owner's runs, but cannot read their programs, or the inputs and results of runs and steps.
  */
 import { z } from "zod";
 import { defineBuiltinCluster, read, write } from "../../endpoints/contract/builtin.ts";
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
+import { OutlineArgs, RunOutline } from "./outline.ts";
 import * as shape from "./shapes.ts";
 
 export const WORKFLOW_CLUSTER = defineBuiltinCluster({
@@ -17,6 +18,7 @@ export const WORKFLOW_CLUSTER = defineBuiltinCluster({
     read("run-list", shape.ListArgs, shape.RunPage, { callers: ["cap:run", "cap:review", "operator"] }),
     read("run-show", shape.ShowArgs, shape.Run, { callers: ["cap:run", "cap:review"] }),
     read("run-steps", shape.StepsArgs, shape.StepPage, { callers: ["cap:run", "cap:review"] }),
+    read("run-outline", OutlineArgs, RunOutline, { callers: ["operator"] }),
     write("run-answer", shape.AnswerArgs, shape.Answered, { callers: ["cap:run", "cap:review"] }),
     write("run-cancel", shape.CancelArgs, shape.RunSummary, { callers: ["cap:run", "operator"] }),
     write("run-resume", shape.RunArgs, shape.RunSummary, { callers: ["cap:run", "operator"] }),

@@ -93,6 +93,8 @@ export const Run = RunSummary.extend({
   usage: unlisted(RunUsage),
   /** Present if the run has a budget. */
   budget: unlisted(BudgetStatus),
+  /** For the failed run of an A2A task: the fork in which the task goes on. */
+  forkedAs: unlisted(runId),
 });
 export type Run = z.infer<typeof Run>;
 

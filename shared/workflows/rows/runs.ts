@@ -26,6 +26,7 @@ export const workflowKey = {
   posts: (runId: string) => `data.${idToken(runId)}.posts`,
   child: (runId: string, childId: string) => `data.${idToken(runId)}.child.${idToken(childId)}`,
   signal: (runId: string, topic: string, index: number) => `data.${idToken(runId)}.signal.${idToken(topic)}.${index}`,
+  fork: (runId: string) => `data.${idToken(runId)}.fork`,
   descendants: (runId: string) => `data.${idToken(runId)}.descendants`,
   chunks: (runId: string) => `chunk.${idToken(runId)}.*`,
   chunk: (runId: string, firstOrdinal: number) => `chunk.${idToken(runId)}.${firstOrdinal}`,
@@ -92,6 +93,8 @@ export const RunRow = z.looseObject({
   failedCleanUps: z.array(z.string()).optional(),
   /** Identifies the `StartRow`, if the run was started with a key. */
   startId: z.string().optional(),
+  /** The id of the A2A task that the run was started or forked for. */
+  a2aTask: z.string().optional(),
   /** The W3C trace contexts of the run's span and of the request that started it. Absent if tracing was off. */
   trace: z.object({ traceparent: z.string(), parent: z.string().optional() }).optional(),
   /** Increases each time a host claims the run. */
@@ -193,6 +196,9 @@ export const ChildRow = z.object({
   output: z.unknown().optional(),
   failedCleanUps: RunRow.shape.failedCleanUps,
 });
+/** Stored with the first run of a failed chain: the fork in which its A2A task goes on. Create-only. */
+export const ForkRow = z.object({ runId: z.string() });
+export type ForkRow = z.infer<typeof ForkRow>;
 /** Every run that has been started below a run, at any depth. */
 export const DescendantsRow = z.object({ runs: z.array(z.string()) });
 

@@ -15,7 +15,9 @@ import {
 } from "./kit.ts";
 
 const COMMANDS = [
-  ..."start fork list show steps answer cancel resume migrate signal prune".split(" ").map((verb) => `run-${verb}`),
+  ..."start fork list show steps outline answer cancel resume migrate signal prune"
+    .split(" ")
+    .map((verb) => `run-${verb}`),
   ..."set list delete".split(" ").map((verb) => `schedule-${verb}`),
   "describe",
 ];

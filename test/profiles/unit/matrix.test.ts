@@ -372,7 +372,7 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
         ...["platform-assign", "platform-register", "environment-admit", "authority-revoke"].map(
           (command) => `pub cotal.main.ep.one.auth.${command}.<me>.*`,
         ),
-        ...["run-list", "run-cancel", "run-resume", "run-prune", "schedule-list"].map(
+        ...["run-list", "run-outline", "run-cancel", "run-resume", "run-prune", "schedule-list"].map(
           (command) => `pub cotal.main.ep.one.workflow.${command}.<me>.*`,
         ),
         rail,

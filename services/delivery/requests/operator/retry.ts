@@ -10,9 +10,7 @@
  */
 import { randomBytes } from "node:crypto";
 import { unlessConflict } from "../../../../shared/core/broker/storage/write.ts";
-import { streamState } from "../../../../shared/core/broker/streams/ensure.ts";
 import { type CotalError, ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
-import { spaceNames } from "../../../../shared/core/contract/names.ts";
 import { dotForm } from "../../../../shared/core/contract/principals.ts";
 import { isRunActor } from "../../../../shared/identity/rows/runs.ts";
 import type { Retried } from "../../../../shared/messaging/contract/request-admin.ts";
@@ -32,10 +30,8 @@ const SEND_AGAIN = "ask its sender to send it again";
 
 export async function retryRequest(context: RequestContext, stored: RequestRow, timeoutMs?: number): Promise<Retried> {
   const original = await settle(context, stored);
-  const id = retryIdFor(original);
-  const hasRetry = (await readRequest(context, original.sender, id)) !== undefined;
-  const isNew = !hasRetry && (await createRetry(context, original, timeoutMs));
-  const retry = await advance(context, await findRequest(context, id));
+  const isNew = !(await hasRetry(context, original)) && (await createRetry(context, original, timeoutMs));
+  const retry = await advance(context, await findRequest(context, retryIdFor(original)));
   return { request: await entryOf(context, retry), isNew };
 }
 
@@ -59,8 +55,6 @@ async function retryOf(
   timeoutMs = original.expiresAt - original.createdAt,
 ): Promise<RequestRow> {
   const { sender, to, thread, schema, digest, traceparent, tracestate } = original;
-  const names = spaceNames(context.space);
-  const [dm, task] = await Promise.all([streamState(context.store, names.dm), streamState(context.store, names.task)]);
   const [id, createdAt] = [retryIdFor(original), Date.now()];
   return {
     v: 1,
@@ -75,7 +69,7 @@ async function retryOf(
     digest,
     createdAt,
     expiresAt: createdAt + timeoutMs,
-    after: { dm: dm.lastSeq, task: task.lastSeq },
+    after: await context.recentSequences(),
     unsent: content,
     files: filesIn(content.parts).map((file) => file.digest),
     traceparent,
@@ -84,8 +78,20 @@ async function retryOf(
   };
 }
 
-/** Returns why the request cannot be retried, if it cannot. */
-export async function findRefusal(
+/** Returns undefined if a retry would send the request. */
+export async function whyNoRetry(
+  context: RequestContext,
+  request: RequestRow,
+  content: Content | undefined,
+): Promise<string | undefined> {
+  if (await hasRetry(context, request)) return `${request.id} has already been sent again`;
+  return (await findRefusal(context, request, content))?.message;
+}
+
+const hasRetry = async (context: RequestContext, original: RequestRow): Promise<boolean> =>
+  (await readRequest(context, original.sender, retryIdFor(original))) !== undefined;
+
+async function findRefusal(
   context: RequestContext,
   request: RequestRow,
   content: Content | undefined,

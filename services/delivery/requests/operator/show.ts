@@ -10,7 +10,7 @@ import { sumUsage } from "../usage.ts";
 import { readApprovals } from "./approvals.ts";
 import { readContent } from "./content.ts";
 import { describeParts, entryOf, readReplyText, shortened } from "./entry.ts";
-import { findRefusal } from "./retry.ts";
+import { whyNoRetry } from "./retry.ts";
 
 const CONCURRENCY = 8;
 
@@ -30,7 +30,7 @@ export async function showRequest(context: RequestContext, stored: RequestRow): 
     text: content && shortened(describeParts(content.parts), textLength),
     reply: reply && shortened(reply, textLength),
     usage: sumUsage([request, ...descendants]),
-    whyNoRetry: (await findRefusal(context, request, content))?.message,
+    whyNoRetry: await whyNoRetry(context, request, content),
     descendants: await mapConcurrent(shown, CONCURRENCY, (each) => entryOf(context, each)),
     approvals: approvals.slice(0, shownApprovals),
     omitted: descendants.length - shown.length + Math.max(0, approvals.length - shownApprovals),

@@ -112,6 +112,8 @@ export type PermissionRequest = {
   readonly detail: string;
   /** Set for a command, which is redacted. With `once`, an approval cannot be remembered. */
   readonly details?: { readonly command: string; readonly once?: boolean } | undefined;
+  /** The id of the request that the agent works on, if any. */
+  readonly forRequest?: string | undefined;
   readonly expiresAt: number;
 };
 

@@ -49,7 +49,10 @@ type OpenRequest = Question & {
 
 const fits = (shown: Shown): boolean => Buffer.byteLength(JSON.stringify(shown)) <= MAX_CALL_BYTES;
 
-export function createPermissions(context: RunnerContext, store: Store): Permissions {
+/** Returns the id of the request that a conversation's turn is for. */
+type RequestOf = (thread: string | undefined) => string | undefined;
+
+export function createPermissions(context: RunnerContext, store: Store, requestOf?: RequestOf): Permissions {
   const { launch, status, transcript, timings } = context;
   const { permissions: policy, permissionRules: rules = [] } = launch.persona;
   const cwd = realPath("/", launch.cwd) ?? launch.cwd;
@@ -63,7 +66,8 @@ export function createPermissions(context: RunnerContext, store: Store): Permiss
   };
   const ask = (question: Question): Promise<Decision> =>
     new Promise((resolve) => {
-      const request = { id: randomUUID(), ...question.shown, expiresAt: Date.now() + timings.approvalMs };
+      const [forRequest, expiresAt] = [requestOf?.(question.thread), Date.now() + timings.approvalMs];
+      const request = { id: randomUUID(), ...question.shown, ...(forRequest && { forRequest }), expiresAt };
       const timer = setTimeout(() => settle({ allow: false }, "Denied because nobody answered"), timings.approvalMs);
       const settle: OpenRequest["settle"] = (decision, how) => {
         clearTimeout(timer);

@@ -1,0 +1,17 @@
+/** What the console server can ask `cotal console` to do as the operator. The server never gets that credential. */
+import { z } from "zod";
+import { RequestListArgs, RequestPage, Retried, RetryArgs } from "../../shared/messaging/contract/request-admin.ts";
+import { RequestState } from "../../shared/messaging/contract/requests.ts";
+import { RequestTree } from "../messaging/requests/tree-shape.ts";
+
+export const OPERATOR_REQUESTS = {
+  list: { args: RequestListArgs, result: RequestPage },
+  tree: { args: z.strictObject({ id: z.string().max(200) }), result: RequestTree },
+  /** The state is `cancelled` unless the request had already ended. */
+  cancel: { args: RetryArgs.pick({ id: true }), result: z.object({ state: RequestState }) },
+  retry: { args: RetryArgs, result: Retried },
+};
+
+export type OperatorRequestName = keyof typeof OPERATOR_REQUESTS;
+export type OperatorArgs<Name extends OperatorRequestName> = z.infer<(typeof OPERATOR_REQUESTS)[Name]["args"]>;
+export type OperatorResult<Name extends OperatorRequestName> = z.infer<(typeof OPERATOR_REQUESTS)[Name]["result"]>;

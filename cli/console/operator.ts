@@ -1,0 +1,39 @@
+/** Answers the console server's requests about everyone's requests, with the operator's credential. */
+import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
+import type { Call } from "../../shared/endpoints/client/caller.ts";
+import { operatorCalls } from "../a2a/operator-calls.ts";
+import type { Target } from "../core/connection/target.ts";
+import { cancelRequest, listRequests, retryRequest } from "../messaging/requests/operator.ts";
+import { readTree } from "../messaging/requests/tree.ts";
+import type { ProjectRequest } from "./messages.ts";
+import {
+  OPERATOR_REQUESTS,
+  type OperatorArgs,
+  type OperatorRequestName,
+  type OperatorResult,
+} from "./operator-messages.ts";
+
+type Handler<Name extends OperatorRequestName> = (
+  call: Call,
+  args: OperatorArgs<Name>,
+) => Promise<OperatorResult<Name>>;
+
+/** After this long, the page offers to search further. */
+const SEARCH_MS = 4000;
+
+const HANDLERS: { readonly [Name in OperatorRequestName]: Handler<Name> } = {
+  list: (call, { limit, cursor, ...filter }) => listRequests(call, filter, { limit, cursor }, SEARCH_MS),
+  tree: (call, { id }) => readTree(call, id),
+  cancel: async (call, { id }) => ({ state: (await cancelRequest(call, id)).state }),
+  retry: retryRequest,
+};
+
+export function answerAsOperator(target: Target, stopping: AbortSignal): (request: ProjectRequest) => Promise<unknown> {
+  const call = operatorCalls(target, stopping);
+  return async ({ name, args }) => {
+    if (!Object.hasOwn(HANDLERS, name))
+      throw notExecuted(ErrorCode.NotFound, "this cotal console is older than the console's server", "upgrade it");
+    const known = name as OperatorRequestName;
+    return HANDLERS[known](call, OPERATOR_REQUESTS[known].args.parse(args) as never);
+  };
+}

@@ -1,0 +1,89 @@
+/** The operator's view of everyone's requests in the console. */
+import { beforeAll, expect, test } from "vitest";
+import { signedIn } from "../../shared/local/signed-in.ts";
+import { approvalsOf } from "../../shared/sdk/index.ts";
+import { click, expectText } from "./browser.ts";
+import {
+  MARKUP,
+  alice,
+  expectAccessible,
+  expectMarkupAsText,
+  headersOf,
+  page,
+  shareSpace,
+  space,
+  statusOf,
+} from "./cases/shared.ts";
+
+const received: string[] = [];
+
+shareSpace();
+beforeAll(async () => {
+  await space.json("actor", "grant", "lead", "--role", "triage");
+  space.writePersona("careful", "agent: scripted", "permissions: ask", "conversations: per-thread");
+  await space.agents.spawn({ persona: "careful", name: "billing" });
+  const lead = await space.sessions.own({
+    credentials: signedIn({ actor: "lead", state: space.state }),
+    role: "triage",
+  });
+  lead.onRequest(async ({ text, ask }) => {
+    const isFirst = !received.includes(text);
+    received.push(text);
+    if (text === "refund") return (await ask({ agent: "billing" }, "run refund 17")).text;
+    if (isFirst) throw new Error(text);
+    return "repaired";
+  });
+});
+
+test("the operator finds a failed request and retries it once, and a caller's markup stays text", async () => {
+  await page.getByRole("link", { name: "Requests" }).click();
+  await expectText(page, "h2", "No requests match");
+  await alice.request({ role: "nobody" }, "hello");
+  await (await alice.request({ role: "triage" }, MARKUP, { thread: MARKUP })).result();
+  await expectText(page, "tr", "nobody");
+  await click(page, "Failed or expired");
+  await page.locator("tr", { hasText: "nobody" }).waitFor({ state: "detached" });
+  await expectMarkupAsText("td");
+  await expectAccessible();
+
+  await page.getByRole("link", { name: "triage (lead)" }).click();
+  await expectMarkupAsText("dd", ".request-texts p", ".request-tree small");
+  await click(page, "Retry");
+  await page.getByRole("button", { name: "Send it again" }).dblclick();
+  await expectText(page, ".request-texts", "repaired");
+  await expectText(page, "dt", "Retry of");
+  expect(received).toEqual([MARKUP, MARKUP]);
+});
+
+test("a request's tree shows its child and that agent's approval as they change", async () => {
+  const request = await alice.request({ role: "triage" }, "refund");
+  await page.goto(`/requests/${request.id}`);
+  await expectText(page, "li[aria-level='2']", /@billing.*working/);
+  await expectText(page, "li[aria-level='3']", /approval.*waiting/);
+  const approvals = approvalsOf(space.session);
+  await approvals.approve((await approvals.list())[0]);
+  await expectText(page, "li[aria-level='3']", /by cli.*approved/);
+  await expectText(page, "li[aria-level='1']", /triage \(lead\).*answered/);
+  const bars = await page.locator("li .track > :first-child").all();
+  const starts = await Promise.all(bars.map(async (bar) => (await bar.boundingBox()).x));
+  expect(starts[0]).toBeLessThan(starts[2]);
+  await expectAccessible();
+});
+
+test("only the operator's console can cancel another sender's request", async () => {
+  const request = await alice.request({ role: "nobody" }, "hello");
+  await space.json("actor", "grant", "root", "--capability", "admin,approve");
+  const { page: admin } = await space.signInAs("root");
+  await admin.goto(`/requests/${request.id}`);
+  await expectText(admin, "h2", "Only the operator");
+  for (const name of ["requestTree", "cancelAnyRequest", "retryRequest"])
+    expect(await statusOf(`/api/${name}`, await headersOf(admin), { id: request.id })).toBe(403);
+  expect(await statusOf("/api/requestList", await headersOf(admin), { limit: 1 })).toBe(403);
+  expect(await request.status()).toMatchObject({ state: "waiting" });
+
+  await page.goto(`/requests/${request.id}`);
+  await click(page, "Cancel request");
+  await click(page, "Cancel it");
+  await expectText(page, ".header .badge", "cancelled");
+  expect(await request.result()).toMatchObject({ state: "cancelled" });
+});
