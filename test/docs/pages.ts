@@ -14,6 +14,7 @@ const SHARED_SPACES = [
   ["docs/guides/approvals.md", "docs/guides/endpoints.md", "docs/guides/handles.md"],
   ["docs/guides/notifications.md", "docs/guides/guards.md", "docs/guides/records.md"],
   ["docs/guides/actions.md", "docs/guides/receipts.md", "docs/guides/sessions.md"],
+  ["docs/operations/requests.md"],
   ["docs/guides/triggers.md", "docs/operations/storage.md"],
   ["docs/operations/local.md", "docs/operations/doctor.md", "docs/guides/messaging.md", "docs/operations/anchors.md"],
 ];
