@@ -158,6 +158,29 @@ describe("W81.06 a request is taken only when about to be shown", () => {
     expect(one.asked).toMatchObject([{ seq: 1, id: "a", count: 1, epoch: "T1" }]);
   });
 
+  test("W81.06 a reader with room for two takes two requests at once, and gets them in order", async () => {
+    const one = await ready();
+    const first = one.mailbox.next(() => 2);
+    for (const [seq, id] of ["a", "b", "c"].entries()) one.arrives(id, seq + 1);
+    expect(one.asked.map(({ id }) => id)).toEqual(["a", "b"]);
+    one.asked[1]?.answer(said("ok"));
+    one.asked[0]?.answer(said("ok"));
+    expect([await first, await one.mailbox.next()]).toEqual(["a", "b"]);
+    expect(one.asked).toHaveLength(2);
+  });
+
+  test("W81.06 a request that was taken ahead, but not read soon, is taken again", async () => {
+    const one = await ready();
+    one.state.answers.push("ok", "ok", "taken");
+    one.arrives("a", 1);
+    one.arrives("b", 2);
+    expect(await one.mailbox.next(() => 2)).toBe("a");
+    await vi.advanceTimersByTimeAsync(5000);
+    const got = reading(one.mailbox);
+    await settle();
+    expect([one.asked.map(({ id }) => id), got]).toEqual([["a", "b", "b"], []]);
+  });
+
   test("W81.06 a count and a preview take nothing; only a read does, and of one request at a time", async () => {
     const one = await ready();
     one.arrives("a", 1);

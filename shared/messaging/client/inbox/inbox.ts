@@ -128,7 +128,7 @@ export function createReaders(mailbox: Mailbox<InboxItem>, events: Events): Read
           if (stopping) return undefined;
           let item: InboxItem | undefined;
           try {
-            item = await mailbox.next();
+            item = await mailbox.next(() => concurrency - running);
           } catch (thrown) {
             // The error is also emitted as an event. Keep reading, because the inbox may recover.
             failure = toCotalError(thrown);

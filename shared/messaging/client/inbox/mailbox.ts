@@ -10,6 +10,7 @@
  * 4. A role request must be claimed before the reader gets it, by its `EntryClaim`. Claiming
  *    ends the sender's chance to cancel (§8.1), so it starts only when the entry is next and a reader is waiting. If
  *    the claim cannot be made yet, the entry is deferred: it keeps its place but does not block later ones.
+ * 5. A reader that has room for several entries counts as several readers. Their claims overlap, but the order holds.
  */
 import type { CotalError } from "../../../core/contract/errors.ts";
 import { createFifo } from "./fifo.ts";
@@ -35,8 +36,11 @@ export type Mailbox<Entry> = {
   readonly retry: () => void;
   /** Lists the entries in order, without removing any or claiming it. */
   readonly peek: () => Entry[];
-  /** Resolves with the next entry, or `undefined` once closed. Rejects with an error passed to `fail`. */
-  readonly next: () => Promise<Entry | undefined>;
+  /**
+   * Resolves with the next entry, or `undefined` once closed. Rejects with an error passed to `fail`. `room` is how many
+   * entries the reader would take right away.
+   */
+  readonly next: (room?: () => number) => Promise<Entry | undefined>;
   /** Returns the next entry if it is available now and needs no claim. */
   readonly poll: () => Entry | undefined;
   /** Resolves a pending `next` with `undefined`. */
@@ -59,7 +63,29 @@ export type MailboxOptions<Entry> = {
 };
 
 type Slot<Entry> = { readonly order: number; readonly entry: Entry; readonly bytes: number };
-type Unclaimed<Entry> = Slot<Entry> & { readonly claim: EntryClaim; isDeferred: boolean };
+type Unclaimed<Entry> = Slot<Entry> & { readonly claim: EntryClaim; isDeferred: boolean; early?: EarlyClaim | undefined };
+/** A claim that was started before the entry was next. */
+type EarlyClaim = { readonly decision: Promise<ClaimDecision>; readonly startedAt: number };
+type Reader<Entry> = {
+  readonly resolve: (entry: Entry | undefined) => void;
+  readonly reject: (error: CotalError) => void;
+  readonly room: () => number;
+};
+
+/** Stays below the number of takes that the delivery service accepts from one holder at once. */
+const MAX_CLAIMS = 32;
+/** An older claim is repeated, because another holder may have got the request since. */
+const EARLY_CLAIM_MS = 1000;
+
+async function openClaim(slot: Unclaimed<unknown>): Promise<ClaimDecision> {
+  const { early, claim } = slot;
+  if (early === undefined) return claim.open();
+  slot.early = undefined;
+  const decision = await early.decision;
+  const isRecent = performance.now() - early.startedAt < EARLY_CLAIM_MS;
+  // The retry that `later` waits for may already have been announced.
+  return decision !== "later" && isRecent && !claim.isGone() ? decision : claim.open();
+}
 
 export function createMailbox<Entry>(options: MailboxOptions<Entry>): Mailbox<Entry> {
   const lanes = [createFifo<Slot<Entry>>(), createFifo<Slot<Entry>>(), createFifo<Slot<Entry>>()] as const;
@@ -70,9 +96,7 @@ export function createMailbox<Entry>(options: MailboxOptions<Entry>): Mailbox<En
   let order = 0;
   let failure: CotalError | undefined;
   let closed = false;
-  let reader:
-    | { readonly resolve: (entry: Entry | undefined) => void; readonly reject: (error: CotalError) => void }
-    | undefined;
+  let reader: Reader<Entry> | undefined;
 
   const liveLimits = { count: options.liveCapacity, bytes: options.liveBytes ?? Infinity };
   const onDropped = ({ entry }: Slot<Entry>): void => options.onDropped(entry);
@@ -95,9 +119,18 @@ export function createMailbox<Entry>(options: MailboxOptions<Entry>): Mailbox<En
     unclaimed = unclaimed.filter((other) => other !== slot);
   };
   const pruneUnclaimed = (): Unclaimed<Entry>[] => (unclaimed = unclaimed.filter(({ claim }) => !claim.isGone()));
+  /** Entries of the lanes could use up the reader's room, so nothing is claimed ahead while there are any. */
+  const claimAhead = (): void => {
+    if (reader === undefined || closed || oldestLane() !== undefined) return;
+    const eligible = unclaimed.filter((slot) => !slot.isDeferred && slot !== beingClaimed);
+    for (const slot of eligible.slice(0, Math.max(0, Math.min(reader.room(), MAX_CLAIMS) - 1)))
+      slot.early ??= { decision: slot.claim.open(), startedAt: performance.now() };
+  };
   const claimAndDeliver = async (slot: Unclaimed<Entry>): Promise<void> => {
     beingClaimed = slot;
-    const decision = await slot.claim.open();
+    const claiming = openClaim(slot);
+    claimAhead();
+    const decision = await claiming;
     beingClaimed = undefined;
     if (decision === "later") slot.isDeferred = true;
     // If the reader stopped waiting, the entry stays queued and its claim is tried again later.
@@ -116,7 +149,8 @@ export function createMailbox<Entry>(options: MailboxOptions<Entry>): Mailbox<En
       : undefined;
   };
   const serveReader = (): void => {
-    if (reader === undefined || beingClaimed !== undefined) return;
+    if (reader === undefined) return;
+    if (beingClaimed !== undefined) return claimAhead();
     const waiting = reader;
     const lane = oldestLane();
     const candidate = unclaimedBefore(lane);
@@ -151,10 +185,10 @@ export function createMailbox<Entry>(options: MailboxOptions<Entry>): Mailbox<En
       [...lanes.flatMap((lane) => lane.all()), ...pruneUnclaimed()]
         .toSorted((a, b) => a.order - b.order)
         .map(({ entry }) => entry),
-    next: () =>
+    next: (room = () => 1) =>
       new Promise((resolve, reject) => {
         reader?.resolve(undefined);
-        reader = { resolve, reject };
+        reader = { resolve, reject, room };
         serveReader();
       }),
     poll: () => {
