@@ -107,6 +107,6 @@ export type { ReceivedMessage, RequestWork } from "../messaging/client/requests/
 export type { TextChange } from "../messaging/client/requests/drafts.ts";
 export type { RequestUsage } from "../messaging/contract/usage.ts";
 export type { AnswerPart, PartDetails } from "../messaging/contract/answer-parts.ts";
-export type { AnswerSchema } from "../messaging/contract/answer-schema.ts";
+export type { AnswerJsonSchema, AnswerSchema } from "../messaging/contract/answer-schema.ts";
 export type { RequestStatus } from "../messaging/contract/request-status.ts";
 export type { RequestState, RequestTarget } from "../messaging/contract/requests.ts";

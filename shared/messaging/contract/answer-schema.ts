@@ -2,13 +2,27 @@
 import { z } from "zod";
 import { fieldType, isObject } from "../../core/contract/json.ts";
 
-const MAX_FIELDS = 64;
+export const MAX_FIELDS = 64;
+export const MAX_FIELD_NAME_LENGTH = 128;
 
 export const AnswerSchema = z
-  .record(z.string().max(128), z.enum(["string", "number", "boolean", "array", "record", "null"]))
+  .record(z.string().max(MAX_FIELD_NAME_LENGTH), z.enum(["string", "number", "boolean", "array", "record", "null"]))
   .refine((fields) => Object.keys(fields).length <= MAX_FIELDS, `at most ${MAX_FIELDS} fields are allowed`);
 /** The type of each field that an answer must have, as in `{ category: "string", urgent: "boolean" }`. */
 export type AnswerSchema = Readonly<z.infer<typeof AnswerSchema>>;
+
+export const AnswerJsonSchema = z.record(z.string(), z.unknown());
+/** A JSON Schema (2020-12) of an object, such as the result of Zod's `toJSONSchema` or Pydantic's `model_json_schema`. */
+export type AnswerJsonSchema = { readonly [keyword: string]: unknown };
+
+/**
+ * What an answer must look like. If there is a `jsonSchema`, only that decides. `schema` then has its required fields,
+ * as far as they have one type, for agents that know no JSON Schema.
+ */
+export type AnswerForm = {
+  readonly schema?: Readonly<Record<string, string>> | undefined;
+  readonly jsonSchema?: AnswerJsonSchema | undefined;
+};
 
 /** Names each field that is missing or has the wrong type. Returns undefined for a valid answer. */
 export function schemaMismatch(answer: unknown, schema: Readonly<Record<string, string>>): string | undefined {

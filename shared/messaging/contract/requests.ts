@@ -10,7 +10,7 @@ import { ROLE_TOKEN } from "../../core/contract/grammar.ts";
 import { parseDotForm } from "../../core/contract/principals.ts";
 import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
 import { A2aTaskArgs, A2aTaskPage, StoredA2aTask } from "./a2a-tasks.ts";
-import { AnswerSchema } from "./answer-schema.ts";
+import { AnswerJsonSchema, AnswerSchema } from "./answer-schema.ts";
 import { ReportedUsage, RequestUsage } from "./usage.ts";
 
 const DAY_MS = 86_400_000;
@@ -152,6 +152,7 @@ export const RequestPart = z.object({
   kind: z.literal(REQUEST_PART),
   expiresAt: z.number(),
   schema: AnswerSchema.optional(),
+  jsonSchema: AnswerJsonSchema.optional(),
   /** The same for all requests of a thread, but not for a later actor that has the same name and thread. */
   conversation: z.string().max(REQUEST_LIMITS.nameLength),
   /** Set if an earlier request of the thread has been answered. */

@@ -83,6 +83,7 @@ async function answer(
     value: dataIn(item.parts),
     files: filesIn(item.parts),
     schema: terms?.schema,
+    jsonSchema: terms?.jsonSchema,
     traceparent: terms?.traceparent,
     tracestate: terms?.tracestate,
     ask: askFor(server.session, item, countWaiting),

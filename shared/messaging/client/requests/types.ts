@@ -1,6 +1,6 @@
 /** The public types of sending and answering requests. */
 import type { Json } from "../../../core/contract/canonical.ts";
-import type { AnswerSchema } from "../../contract/answer-schema.ts";
+import type { AnswerJsonSchema, AnswerSchema } from "../../contract/answer-schema.ts";
 import type { ArtifactPart } from "../../contract/parts.ts";
 import type { RequestStatus } from "../../contract/request-status.ts";
 import type { RequestTarget } from "../../contract/requests.ts";
@@ -79,6 +79,8 @@ export type IncomingRequest = Pick<InboxItem, "from" | "text" | "parts"> &
     readonly files: readonly ArtifactPart[];
     /** The fields that the answer's `value` must have. */
     readonly schema: AnswerSchema | undefined;
+    /** The JSON Schema that `value` must match, if the sender gave one. `schema` then lists only some of its fields. */
+    readonly jsonSchema?: AnswerJsonSchema | undefined;
     /** The W3C trace context, to pass to the calls that you make for the request. */
     readonly traceparent: string | undefined;
     /** The W3C `tracestate` that goes with it. */
