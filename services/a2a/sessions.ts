@@ -34,7 +34,10 @@ export function shareSessions(signIn: SignIn, callerKey: () => Promise<string | 
     const key = await callerKey();
     if (key === undefined)
       throw notExecuted(ErrorCode.Unauthenticated, "this listener cannot check the secret", "call the A2A server");
-    return signIn({ ...bearer, secret: actorSecretFor(key, bearer.secret) });
+    const session = await signIn({ ...bearer, secret: actorSecretFor(key, bearer.secret) });
+    // Such a caller cannot read its inbox. An acknowledged answer stays stored, and is read as its task's result.
+    session.onItem(() => undefined, { role: false });
+    return session;
   };
   const closeIfUnused = (key: string, shared: Shared): void => {
     if (shared.users > 0 || latest.get(key) === shared) return;

@@ -15,6 +15,7 @@ import type { DeliveryCommand, ReadCommand } from "../../shared/endpoints/client
 import { FILES_CLUSTER, MAX_CHUNK_TEXT } from "../../shared/messaging/contract/files.ts";
 import { REQUEST_ADMIN_CLUSTER } from "../../shared/messaging/contract/request-admin.ts";
 import { REQUEST_LIMITS } from "../../shared/messaging/contract/requests.ts";
+import { REQUEST_ERASURE_CLUSTER } from "../../shared/spaces/contract/erasure.ts";
 
 const commandSet = (...names: (DeliveryCommand | ReadCommand)[]): ReadonlySet<string> => new Set(names);
 
@@ -22,6 +23,7 @@ const READS: ReadonlySet<string> = new Set(READS_CLUSTER.commands.map(({ name })
 const FILES: ReadonlySet<string> = new Set(FILES_CLUSTER.commands.map(({ name }) => name));
 const PUBLICATIONS: ReadonlySet<string> = new Set(PUBLICATIONS_CLUSTER.commands.map(({ name }) => name));
 const REQUEST_ADMIN: ReadonlySet<string> = new Set(REQUEST_ADMIN_CLUSTER.commands.map(({ name }) => name));
+const ERASURES: ReadonlySet<string> = new Set(REQUEST_ERASURE_CLUSTER.commands.map(({ name }) => name));
 /** Delivery status queries, which are expensive and never urgent. */
 const STATUS_QUERIES = commandSet("pending", "proof");
 const DAEMON_ONLY = commandSet("evict-principals", "principal-liveness", "reload-creds", "acl-swept");
@@ -30,7 +32,7 @@ const DAEMON_ONLY = commandSet("evict-principals", "principal-liveness", "reload
 const MAX_MEMBER_REQUEST_BYTES = 16 * 1024;
 
 function maxRequestBytes(command: string): number {
-  if (DAEMON_ONLY.has(command) || command === "publication-set") return Infinity;
+  if (DAEMON_ONLY.has(command) || ERASURES.has(command) || command === "publication-set") return Infinity;
   if (command === "request") return MAX_MEMBER_REQUEST_BYTES + REQUEST_LIMITS.contentBytes;
   return MAX_MEMBER_REQUEST_BYTES + (command === "file-write" ? MAX_CHUNK_TEXT : 0);
 }
@@ -46,6 +48,8 @@ const LANES = [
   ["requests", commandSet("request")],
   // The operator must get through while callers fill the lane of requests.
   ["request-admin", REQUEST_ADMIN],
+  // An erasure holds its slot for minutes.
+  ["erasures", ERASURES],
   ["files", FILES],
   ["publications", PUBLICATIONS],
   ["proofs", STATUS_QUERIES],

@@ -21,6 +21,8 @@ import { MAX_TRANSCRIPT_BYTES, TransferRef } from "../../shared/agents/contract/
 import { AGENT_COMMANDS, type AgentCommand } from "../../shared/agents/contract/manager.ts";
 import { CommitStatusArgs, PullRequestArgs } from "../../shared/changes/contract/review-run.ts";
 import { UploadArgs } from "../../shared/agents/contract/uploads.ts";
+import { AgentEraseAnswer } from "../../shared/spaces/contract/erasure.ts";
+import { EraseSelection } from "./runner/erase/selection.ts";
 
 export const WAIT_MS = 5000;
 
@@ -158,6 +160,7 @@ const OPERATIONS = {
     }),
     z.boolean(),
   ],
+  erase: [EraseSelection, AgentEraseAnswer, WAITS],
   cancelTurn: [Turn, z.null()],
   "turn-yield": [Agent.extend(shape.TurnYieldArgs.shape), shape.TurnYieldAnswer, WAITS],
   personas: [z.object({ owner: text, name: text.optional() }), z.array(shape.PersonaInfo)],

@@ -21,6 +21,7 @@ export function operationsWithoutExecution(instanceId: string): HostApi {
     ...(refusals as Record<Operation, () => never>),
     find: () => null,
     list: () => [],
+    erase: () => ({ agents: [], approvals: [], removed: { transcriptEntries: 0, agentFiles: 0 }, remaining: [] }),
     personas: () => [],
     repositories: () => [],
     status: () => ({ instanceId, execution: "none", capacity: 0, agents: 0, states: {}, brokenPersonas: 0 }),
@@ -37,6 +38,7 @@ const ANSWERED_WITHOUT_FORWARDING: ReadonlySet<string> = new Set([
   "relay",
   "remote-list",
   "remote-remove",
+  "agent-erase",
 ]);
 
 /** For `execution: none` in strict mode: refuses launches and other work on agents, instead of forwarding them. */

@@ -31,6 +31,7 @@ import { A2A_CLUSTER } from "../a2a/contract/server.ts";
 import { ROLE_LIMITS_CLUSTER } from "../messaging/contract/caller-limits.ts";
 import { FILES_CLUSTER } from "../messaging/contract/files.ts";
 import { REQUEST_ADMIN_CLUSTER } from "../messaging/contract/request-admin.ts";
+import { AGENT_ERASURE_CLUSTER, APPROVAL_ERASURE_CLUSTER, REQUEST_ERASURE_CLUSTER, RUN_ERASURE_CLUSTER } from "../spaces/contract/erasure.ts";
 
 export const BUILTIN_CLUSTERS: readonly BuiltinCluster[] = [
   PROVISIONER_CLUSTER,
@@ -42,6 +43,7 @@ export const BUILTIN_CLUSTERS: readonly BuiltinCluster[] = [
   POOLS_CLUSTER,
   TRANSFER_BUCKET_CLUSTER,
   RETENTION_CLUSTER,
+  APPROVAL_ERASURE_CLUSTER,
   AUTH_CLUSTER,
   SERVICE_AUTHORITY_CLUSTER,
   DELEGATION_CLUSTER,
@@ -53,13 +55,16 @@ export const BUILTIN_CLUSTERS: readonly BuiltinCluster[] = [
   ROLE_LIMITS_CLUSTER,
   PUBLICATIONS_CLUSTER,
   REQUEST_ADMIN_CLUSTER,
+  REQUEST_ERASURE_CLUSTER,
   MANAGER_CLUSTER,
   ATTACH_CLUSTER,
   REMOTE_CLUSTER,
   TRANSFER_CLUSTER,
   WORKSPACE_CLUSTER,
   CUSTOM_SPAWN_CLUSTER,
+  AGENT_ERASURE_CLUSTER,
   WORKFLOW_CLUSTER,
+  RUN_ERASURE_CLUSTER,
   SERVING_CLUSTER,
   A2A_CLUSTER,
 ];

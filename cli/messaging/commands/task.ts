@@ -18,6 +18,7 @@ import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { isUserSpace } from "../../../shared/local/sign-in/sign-in.ts";
 import { addOperatorCommands, cancelAsOperator, statusAsOperator } from "../requests/commands.ts";
 import { canActAsOperator } from "../requests/operator.ts";
+import { registerTaskErase } from "./task-erase.ts";
 
 type Options = ResultOptions & { readonly id?: string };
 type Action = (session: Session, request: AskedRequest) => Promise<AnycastStatus>;
@@ -46,6 +47,7 @@ export function registerTask(program: Command): void {
     (session, request) => session.asked.cancel(request),
   );
   addOperatorCommands(task);
+  registerTaskErase(task);
   addLimitsCommand(task);
 }
 

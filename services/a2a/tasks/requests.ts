@@ -3,9 +3,9 @@ import type { Part as A2aPart, Message } from "@a2a-js/sdk";
 import { ContentTypeNotSupportedError } from "@a2a-js/sdk/errors";
 import { detailsOf } from "../../../shared/a2a/contract/part-details.ts";
 import { A2A_PARENT_KEY } from "../../../shared/agents/contract/a2a-parent.ts";
-import { type Json, canonicalDigest } from "../../../shared/core/contract/canonical.ts";
+import type { Json } from "../../../shared/core/contract/canonical.ts";
 import { uploadAll } from "../../../shared/messaging/client/requests/files.ts";
-import { A2A_MESSAGE_PART, type A2aTask } from "../../../shared/messaging/contract/a2a-tasks.ts";
+import { A2A_MESSAGE_PART, type A2aTask, a2aRequestKey, a2aThread } from "../../../shared/messaging/contract/a2a-tasks.ts";
 import { type Part, text } from "../../../shared/messaging/contract/parts.ts";
 import type { RequestStatus } from "../../../shared/messaging/contract/request-status.ts";
 import type { RequestState, RequestTarget } from "../../../shared/messaging/contract/requests.ts";
@@ -40,10 +40,10 @@ export async function sendRequest(
   for (const part of message.parts) parts.push(...(await convertPart(session, to, part)));
   if (Object.keys(metadata).length + referenceTaskIds.length > 0)
     parts.push({ kind: A2A_MESSAGE_PART, metadata, referenceTaskIds });
-  const thread = `a2a/${canonicalDigest([publication.name, contextId])}`;
+  const thread = a2aThread(publication.name, contextId);
   const parent = parentOf(message);
   try {
-    return (await session.request(to, parts, { thread, parent, idempotencyKey: `a2a/${key}`, ...trace })).id;
+    return (await session.request(to, parts, { thread, parent, idempotencyKey: a2aRequestKey(key), ...trace })).id;
   } catch (thrown) {
     throw parent === undefined ? thrown : childRefusal(thrown);
   }

@@ -63,6 +63,7 @@ function assertValid(message: Message | undefined): asserts message is Message {
 
 /** Returns the entry of an earlier copy of the message. Throws if the message contradicts the task. */
 function findRepeated(task: A2aTask, { message, entry }: Incoming): TaskMessage | undefined {
+  if (task.erasedAt !== undefined) throw new UnsupportedOperationError("the task has been erased; start a new one");
   const earlier = task.messages.find(({ key }) => key === entry.key);
   if (earlier !== undefined && earlier.digest !== entry.digest)
     throw new RequestMalformedError("this messageId belongs to a different message; use a new one");

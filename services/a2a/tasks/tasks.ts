@@ -21,6 +21,7 @@ export const WRITE_ATTEMPTS = 8;
 
 async function progressOf(context: CallContext, task: A2aTask): Promise<Progress> {
   const { work, end } = task;
+  if (task.erasedAt !== undefined) return { state: "cancelled", at: task.erasedAt, text: "The task has been erased." };
   const isCancelled = end?.state === "cancelled";
   if ("runId" in work) return isCancelled ? end : withRetries(() => progressOfRun(context, task, work));
   const reading = context.session.requests.get(work.requestId).status();
@@ -43,7 +44,7 @@ export async function findSnapshot(context: CallContext, id: string): Promise<Sn
 
 export async function readSnapshot(context: CallContext, id: string): Promise<Snapshot> {
   const snapshot = await findSnapshot(context, id);
-  if (snapshot === undefined) throw new TaskNotFoundError("you have no such task here, or it is no longer stored");
+  if (snapshot === undefined) throw new TaskNotFoundError("you have no such task here, or its result is gone");
   return snapshot;
 }
 

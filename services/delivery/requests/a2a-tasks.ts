@@ -38,6 +38,7 @@ export async function handleA2aTask(
 
   const { task } = args;
   if (encodeJson(task).length > A2A_TASK_LIMITS.bytes) throw badRequest("the task is too large", "start a new one");
+  if (own?.value.task.erasedAt !== undefined) throw badRequest("the task has been erased", "start a new one");
   if (own?.revision !== args.revision) throw notExecuted(ErrorCode.Conflict, "the task has changed", "read it again");
   const row: A2aTaskRow = { v: 1, sender, task };
   const revision = await records.put(key, row, { ifRevision: stored?.revision, ttlSeconds: a2aTaskTtlSeconds(row) });

@@ -20,6 +20,7 @@ import { createReplyIndex } from "./reply-index.ts";
 import { type RoleLimitsStore, createRoleLimitsStore } from "./role-limits.ts";
 import { createRowMemory } from "./row-memory.ts";
 import { type FindWaiting, advanceOpen, sweepRequests } from "./sweep.ts";
+import { startErasure } from "./erase/start.ts";
 
 export type RequestTracker = {
   readonly handle: (args: RequestCommandArgs, caller: Caller) => Promise<RequestCommandAnswer>;
@@ -66,7 +67,7 @@ export function trackRequests(scope: SpaceScope, { openFront, ...options }: Trac
   const findWaiting = sweepRequests(context, stopSignal(scope));
   return {
     handle: (args, caller) => handleRequest(context, args, caller),
-    operatorHandlers: operatorHandlers(context),
+    operatorHandlers: { ...operatorHandlers(context), ...startErasure(context, stopSignal(scope)) },
     findWaiting,
     roleLimits,
   };

@@ -113,7 +113,12 @@ export type AgentRecord = z.infer<typeof AgentRecord>;
 const EndedAgent = AgentRecord.pick({ agentId: true, uids: true, goal: true }).extend({
   end: End,
   info: AgentInfo,
-  log: z.array(LogEntry),
+  log: z.array(
+    LogEntry.extend({
+      tags: z.array(z.string()).readonly().optional(),
+      approval: z.object({ id: z.string(), expiresAt: z.number() }).optional(),
+    }),
+  ),
 });
 export type EndedAgent = z.infer<typeof EndedAgent>;
 
@@ -126,6 +131,7 @@ export type AgentFiles = {
   readonly remove: (agentId: string) => void;
   readonly ended: () => readonly EndedAgent[];
   readonly addEnded: (agent: EndedAgent) => void;
+  readonly replaceEnded: (agent: EndedAgent) => void;
 };
 
 export function agentFiles(data: string, log: Log): AgentFiles {
@@ -153,6 +159,10 @@ export function agentFiles(data: string, log: Log): AgentFiles {
     ended: () => ended,
     addEnded: (agent) => {
       ended = [...ended.filter(({ agentId }) => agentId !== agent.agentId), agent].slice(-MAX_ENDED);
+      writePrivateInSharedFolder(endedFile, JSON.stringify(ended));
+    },
+    replaceEnded: (agent) => {
+      ended = ended.map((each) => (each.agentId === agent.agentId ? agent : each));
       writePrivateInSharedFolder(endedFile, JSON.stringify(ended));
     },
   };

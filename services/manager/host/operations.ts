@@ -8,7 +8,7 @@ import type { SpawnGoal } from "../../../shared/agents/rows.ts";
 import { agentDownError, agentError } from "../errors.ts";
 import { type Found, type HostApi, type HostArgs, type HostResult, WAIT_MS } from "../host-api.ts";
 import type { Runner } from "../runner/control/handle.ts";
-import { type TranscriptRange, readTranscript } from "../runner/transcript.ts";
+import { type TranscriptRange, readTranscript, withoutTags } from "../runner/transcript.ts";
 import { rootProblems } from "../changes/worktrees/checkouts.ts";
 import { hasUndecidedTeardown } from "../changes/worktrees/resources/teardown-policy.ts";
 import { MAX_PROBLEMS } from "../changes/processes/commands.ts";
@@ -29,6 +29,7 @@ import { cancelTurn, runTurn } from "./turns.ts";
 import { type SandboxLimits, sandboxOf, strictest } from "../../../shared/agents/sandbox/settings.ts";
 import { realPath } from "../../../shared/agents/sandbox/mounts.ts";
 import { isWithin } from "../../../shared/core/paths.ts";
+import { eraseWork } from "./erase.ts";
 
 const MAX_LOG_REPLY_BYTES = 200_000;
 const HOUR_MS = 3_600_000;
@@ -87,6 +88,7 @@ export function hostOperations(
     },
     list: ({ owner, run, ended }) =>
       infos(ended).filter((info) => info.owner === (owner ?? info.owner) && info.run === (run ?? info.run)),
+    erase: (selection) => eraseWork(context, agents, selection),
     logs: (args) => readLog(agents, args),
     activity: ({ agentId }) => agents.get(agentId)?.readyRunner?.call("activity", {}) ?? { calls: [], text: "" },
     steer: ({ agentId, ...message }) =>
@@ -255,8 +257,8 @@ function readLog(agents: HostedAgents, { agentId, after, limit }: HostArgs<"logs
   const agent = agents.get(agentId);
   const all: readonly LogEntry[] =
     agent === undefined
-      ? logPage(agents.ended(agentId)?.log ?? [], { after, limit })
-      : readTranscript(agent.directory, { after, limit });
+      ? logPage(agents.ended(agentId)?.log.map(withoutTags) ?? [], { after, limit })
+      : readTranscript(agent.directory, { after, limit }).map(withoutTags);
   let bytes = 0;
   const entries = all.filter(
     (entry, index) => (bytes += Buffer.byteLength(JSON.stringify(entry))) <= MAX_LOG_REPLY_BYTES || index === 0,

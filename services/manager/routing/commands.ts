@@ -45,6 +45,8 @@ import { assertKeepsSandbox } from "../sandbox/spawn-check.ts";
 import { awaitSlot } from "./await-slot.ts";
 import { markAsLost } from "../assignments/replace-agents.ts";
 import { strandedProblems } from "../assignments/watch.ts";
+import { AGENT_ERASURE_CLUSTER } from "../../../shared/spaces/contract/erasure.ts";
+import { eraseOnManagers } from "./erase.ts";
 
 export const managerHandlers = (context: RoutingContext): HandlerTable => ({
   ...agentHandlers(context),
@@ -53,6 +55,7 @@ export const managerHandlers = (context: RoutingContext): HandlerTable => ({
     "await-slot": (args, action) => action.waitFor(awaitSlot(context, args, action)),
   }),
   ...workspaceHandlers(context),
+  ...handlersOf(AGENT_ERASURE_CLUSTER, { "agent-erase": (args) => eraseOnManagers(context, args) }),
 });
 
 function agentHandlers(context: RoutingContext): HandlerTable {

@@ -34,6 +34,7 @@ import { type Store, openStore } from "./turns/store.ts";
 import { maxConcurrentTurns, threadOf } from "./turns/threads.ts";
 import type { Turn, TurnContext } from "./turns/turn.ts";
 import { createWorkflowTurns, workflowKey } from "./turns/workflow.ts";
+import { eraseControl } from "./erase/control.ts";
 
 const MAX_PROMPT_LENGTH = 64 * 1024;
 const MAX_QUEUED_PROMPTS = 1000;
@@ -103,6 +104,7 @@ export async function driveAgent(runner: RunnerContext, child: Child | undefined
   return {
     ...turnControls(context, scheduler),
     prepareStandby: standbyControl(context, scheduler, driver),
+    erase: eraseControl(context, running, driver),
     drain: drainControl(context, scheduler),
     activity: () => scheduler.running.recentWork() ?? { calls: [], text: "" },
     ...("write" in driver ? terminalControls(context, scheduler, driver as TerminalDriver) : {}),

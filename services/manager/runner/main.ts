@@ -19,6 +19,7 @@ import { openStatus } from "./status.ts";
 import { openTranscript } from "./transcript.ts";
 import { serveServerSettings, serverSecrets } from "./mcp-server/servers.ts";
 import { superviseSandbox } from "../sandbox/supervise.ts";
+import { eraseOwnFiles } from "./erase/control.ts";
 
 const SECRET_NAME = /KEY|TOKEN|SECRET|PASSW/i;
 const MIN_SECRET_LENGTH = 8;
@@ -93,7 +94,8 @@ async function startProgram(context: RunnerContext): Promise<Controls> {
   context.stopping.throwIfAborted();
   await startChild(context);
   context.status.set({ state: "idle" });
-  return { ...programControls(context), drain };
+  const erase: Controls["erase"] = ({ selection, agent }) => eraseOwnFiles(context, selection, agent);
+  return { ...programControls(context), drain, erase };
 }
 
 function programControls(context: RunnerContext): Controls {

@@ -12,6 +12,7 @@ import { parseAnswer } from "./turns/answers.ts";
 import { InputQueue } from "./turns/queue.ts";
 import { openStore } from "./turns/store.ts";
 import { createWorkflowTurns, workflowKey } from "./turns/workflow.ts";
+import { tagOf } from "./erase/selection.ts";
 
 export type ProgramTurns = Pick<Commands, "turn" | "cancelTurn" | "turn-yield">;
 
@@ -34,6 +35,7 @@ export function programTurns(
     added = deferred<void>();
   });
   let hasAsked = false;
+  let endTagging: (() => void) | undefined;
   /** The turn that the program was last given, until it ends. */
   let current: string | undefined;
   /** The program learns of a cancellation by asking for its turn again, so that request must not wait. */
@@ -44,7 +46,11 @@ export function programTurns(
     const turn = workflows.get(id);
     if (turn === undefined) return undefined;
     const { from, run, prompt = "", schema } = turn;
-    if (current !== id) transcript.add("prompt", prompt);
+    if (current !== id) {
+      endTagging?.();
+      endTagging = transcript.beginTurn(undefined, () => [tagOf(from)]);
+      transcript.ofThread(undefined).add("prompt", prompt);
+    }
     current = id;
     status.set({ state: "working" });
     return { id, from, run, prompt, schema, files: workflows.filesOf(id).map(({ name, path }) => ({ name, path })) };
@@ -55,6 +61,7 @@ export function programTurns(
       isCancellationUnseen = outcome.status === "cancelled";
       const turns = status.get().turns + 1;
       transcript.add("turn", `Turn ${turns} ended: ${outcome.status}`);
+      endTagging?.();
       status.save({ state: "idle", turns });
     }
     workflows.settle(id, outcome);

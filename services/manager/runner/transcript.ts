@@ -6,15 +6,23 @@ import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import type { TranscriptEntry } from "./control/protocol.ts";
 import { AgentFile, parseOwn, readOptional } from "./files.ts";
 import { type Redactor, createRedactor } from "./secrets/redact.ts";
+import { LRUCache } from "lru-cache";
 
 export const MAX_FILE_BYTES = 1024 * 1024;
 const MAX_ENTRY_LENGTH = 8192;
 const MAX_ADDED_SECRETS = 32;
+const MAX_TAGGED_THREADS = 1000;
 const CONTROL_CHARACTERS = /[^\P{Cc}\n]/gu;
+
+type AddEntry = (kind: TranscriptEntry["kind"], text: string, fields?: Pick<TranscriptEntry, "tokens" | "approval">) => void;
 
 export type Transcript = Redactor & {
   /** The entry is written on the next turn of the event loop. */
-  readonly add: (kind: TranscriptEntry["kind"], text: string, tokens?: number) => void;
+  readonly add: AddEntry;
+  /** Returns a transcript whose entries get the tags of that conversation's latest turn. Undefined is the main one. */
+  readonly ofThread: (thread: string | undefined) => Transcript;
+  /** Call when a turn starts. Until the returned function is called, entries that name no conversation get its tags too. */
+  readonly beginTurn: (thread: string | undefined, tags: () => readonly string[]) => () => void;
   readonly flush: () => void;
   /** Also hides a secret that was obtained later, such as a renewed token. Only the latest ones are remembered. */
   readonly addSecret: (secret: string) => void;
@@ -52,10 +60,28 @@ export function openTranscript(dir: string, secrets: readonly string[]): Transcr
   const flush = (): void => {
     for (const entry of pending.splice(0)) write({ ...entry, text: clean(entry.text) });
   };
-  return {
-    add: (kind, text, tokens) => {
+  const latestTurns = new LRUCache<string, () => readonly string[]>({ max: MAX_TAGGED_THREADS });
+  const runningTurns = new Set<() => readonly string[]>();
+  const addWith =
+    (currentTags: () => readonly string[]): AddEntry =>
+    (kind, text, fields) => {
       if (text.trim() === "") return;
-      if (pending.push({ seq: (seq += 1), at: Date.now(), kind, text, tokens }) === 1) setImmediate(flush);
+      const tags = [...new Set(currentTags())];
+      const entry = { seq: (seq += 1), at: Date.now(), kind, text, ...fields, ...(tags.length > 0 && { tags }) };
+      if (pending.push(entry) === 1) setImmediate(flush);
+    };
+  const transcript: Transcript = {
+    add: addWith(() => [...runningTurns].flatMap((tags) => tags())),
+    ofThread: (thread = "") => ({ ...transcript, add: addWith(() => latestTurns.get(thread)?.() ?? []) }),
+    beginTurn: (thread = "", tags) => {
+      latestTurns.set(thread, tags);
+      runningTurns.add(tags);
+      return () => {
+        runningTurns.delete(tags);
+        // The function would keep the turn's messages in memory.
+        const final = tags();
+        latestTurns.set(thread, () => final);
+      };
     },
     flush,
     addSecret: (secret) => {
@@ -69,6 +95,13 @@ export function openTranscript(dir: string, secrets: readonly string[]): Transcr
       signal.addEventListener("abort", () => listeners.delete(listener), { once: true });
     },
   };
+  return transcript;
+}
+
+/** Leaves out the fields that only an erasure needs. */
+export function withoutTags<E extends Pick<TranscriptEntry, "tags" | "approval">>(entry: E): Omit<E, "tags" | "approval"> {
+  const { tags: _tags, approval: _approval, ...shown } = entry;
+  return shown;
 }
 
 export function shorten(text: string, maxLength: number): string {

@@ -36,6 +36,8 @@ import { inboxReplicas } from "../messaging/inbox-replicas.ts";
 import { pruneCheckpoint } from "./checkpoints.ts";
 import { type Pass, hasFrontier, pruneDecision, pruneLaunch } from "./goals.ts";
 import { refillUntilStopped, releaseReserve, withReserve } from "./reserve.ts";
+import { APPROVAL_ERASURE_CLUSTER } from "../../../shared/spaces/contract/erasure.ts";
+import { eraseApprovals } from "./approvals.ts";
 
 const CONCURRENCY = 16;
 const PAGE = 256;
@@ -65,7 +67,8 @@ export function startRetention(
     if (samePrincipal(principal, context.daemon(EndpointName.Workflow))) return;
     throw notExecuted(ErrorCode.PermissionDenied, "only the workflow host may send this", "use cotal run prune");
   };
-  return handlersOf(RETENTION_CLUSTER, {
+  const erasure = handlersOf(APPROVAL_ERASURE_CLUSTER, { "approval-erase": ({ tokens }) => eraseApprovals(state, tokens) });
+  const retention = handlersOf(RETENTION_CLUSTER, {
     "work-limits": (change) => withReserve(context, () => changeLimits(state, change)),
     "inbox-replicas": (args) => inboxReplicas(context, state, args),
     "run-data-prune": async ({ runs }, { caller }) => {
@@ -79,6 +82,7 @@ export function startRetention(
       return {};
     },
   });
+  return { ...retention, ...erasure };
 }
 
 async function changeLimits(state: CheckpointStore, change: WorkLimitsChange): Promise<WorkLimits> {

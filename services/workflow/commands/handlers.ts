@@ -17,11 +17,18 @@ import { deleteSchedule, listSchedules, setSchedule } from "./schedules.ts";
 import { forkRun, startRun } from "./start.ts";
 import { pause } from "../../../shared/core/async/wait.ts";
 import { REMOVAL_MS } from "../../../shared/core/broker/storage/remove.ts";
+import { RUN_ERASURE_CLUSTER } from "../../../shared/spaces/contract/erasure.ts";
+import { eraseRuns } from "./erase.ts";
 
 /** Bounds the memory of commands that load a whole journal. Those that change a run are counted separately. */
 const CONCURRENT_JOURNALS = 4;
 
-export function workflowHandlers(host: HostContext): HandlerTable {
+export const workflowHandlers = (host: HostContext): HandlerTable => ({
+  ...runHandlers(host),
+  ...handlersOf(RUN_ERASURE_CLUSTER, { "run-erase": (args, { caller }) => eraseRuns(host, caller, args) }),
+});
+
+function runHandlers(host: HostContext): HandlerTable {
   const [reading, changing] = [pLimit(CONCURRENT_JOURNALS), pLimit(CONCURRENT_JOURNALS)];
   // The operator may not read inputs. It does get the `subject`, which a deployment's notifications name.
   const shownTo = (caller: Caller, run: RunSummary): RunSummary =>

@@ -88,7 +88,7 @@ async function findOldRuns({ table }: HostContext, cutoff: number, limit: number
   return [...old, ...chainStarts.filter(({ runId }) => !needed.has(runId))];
 }
 
-async function deleteRuns(host: HostContext, runs: readonly FinishedRun[]): Promise<void> {
+export async function deleteRuns(host: HostContext, runs: readonly FinishedRun[]): Promise<void> {
   const withIdentities = await mapConcurrent(runs, CONCURRENCY, (run) => pruneIdentities(host, run));
   await host.callProvisioner("run-data-prune", { runs: withIdentities });
   await purgeJournals(host, runs);
@@ -97,18 +97,23 @@ async function deleteRuns(host: HostContext, runs: readonly FinishedRun[]): Prom
 
 /** Has the auth service delete the run's identities and agents. Returns them, so that their data can be deleted too. */
 async function pruneIdentities(
-  { store, identities: auth }: HostContext,
+  host: HostContext,
   { runId, endedAt }: FinishedRun,
 ): Promise<PrunedRun> {
-  // A run that was restored from a backup has a second identity.
-  const admissions = await Promise.all(admissionKeys(runId).map((key) => store.admission.read(key, Admission)));
-  const identities = admissions.flatMap((admission) => admission?.value.identity ?? []);
+  const { store, identities: auth } = host;
+  const identities = await identitiesOf(host, runId);
   const launches = await Promise.all(identities.map((each) => store.records.list(launchFilter(each), LaunchRow)));
   const uids = launches
     .flat()
     .flatMap(({ value }) => (value.phase === "claimed" ? [] : (value.addr?.lifecycleUid ?? [])));
   const { agents } = await auth.prune({ runId, agents: uids });
   return { runId, endedAt, identities, agents };
+}
+
+/** A run that was restored from a backup has a second identity. */
+export async function identitiesOf({ store }: HostContext, runId: string): Promise<PrunedRun["identities"]> {
+  const admissions = await Promise.all(admissionKeys(runId).map((key) => store.admission.read(key, Admission)));
+  return admissions.flatMap((admission) => admission?.value.identity ?? []);
 }
 
 const admissionKeys = (runId: string): string[] => [admissionKey("admission", runId), admissionKey("restored", runId)];

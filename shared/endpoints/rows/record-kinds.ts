@@ -73,6 +73,8 @@ export const RECORD_KINDS = Object.freeze({
   rolelimits: { tokens: ["id"], ...permanent, writer: "delivery", reader: "daemon" },
   /** The requests or the run of an actor's A2A task. The row has a TTL. */
   a2atask: { tokens: ["owner", "actor", "id"], ...permanent, writer: "delivery", reader: "daemon" },
+  /** An erased request, whose late replies are to be removed. The row has a TTL. */
+  erased: { tokens: ["owner", "actor", "id"], ...permanent, writer: "delivery", reader: "daemon" },
   /** An agent, a role or a workflow that the space publishes over A2A. `id` is its name. */
   publication: { tokens: ["id"], ...permanent, writer: "delivery", reader: "daemon" },
   /** The key of A2A callers' restricted secrets. */

@@ -3,12 +3,21 @@
  * Only the actor that stored a task can read it. See docs/guides/publish-a2a.md.
  */
 import { z } from "zod";
+import { canonicalDigest } from "../../core/contract/canonical.ts";
+import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
 
 export const A2A_TASK_ID = /^[0-9a-f]{32}$/;
 export const A2A_TASK_LIMITS = { messages: 100, historyBytes: 32 * 1024, bytes: 192 * 1024, idLength: 256 } as const;
 
 /** A part of a request, with the `metadata` and `referenceTaskIds` of an A2A message that has any. */
 export const A2A_MESSAGE_PART = "ai.cotal.a2a.message";
+
+/** The thread of a context's requests. */
+export const a2aThread = (publication: string, contextId: string): string =>
+  `a2a/${canonicalDigest([publication, contextId])}`;
+
+/** The idempotency key of the request for the task's message with this `key`. */
+export const a2aRequestKey = (key: string): string => `a2a/${key}`;
 
 const TaskId = z.string().regex(A2A_TASK_ID);
 const Name = z.string().max(A2A_TASK_LIMITS.idLength);
@@ -39,6 +48,8 @@ export const A2aTask = A2aTaskSummary.extend({
   /** The latest messages of both sides, as A2A's JSON. */
   history: z.array(z.unknown()),
   lastMessageAt: z.number(),
+  /** Set once the task is a tombstone, without its history and its context's id. */
+  erasedAt: unlisted(z.number()),
 });
 export type A2aTask = z.infer<typeof A2aTask>;
 

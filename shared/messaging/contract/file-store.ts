@@ -57,6 +57,7 @@ export function fileSubjects(space: string) {
       return [...keys].map((key) => objectIndex(bucket, `${digestHex(digest)}.${id}.${key}`));
     },
     indexOfSent: (role: string, from: string) => objectIndex(bucket, `*.*.sent.${role}.${from}.*`),
+    indexOfActor: (address: string) => objectIndex(bucket, `*.*.${readerTokens({ kind: "dm", to: address })}`),
     indexOfFile: (id: string) => objectIndex(bucket, `*.${id}.>`),
     /** A reader's channel may be a pattern. Without a reader, it matches every file with the digest. */
     indexOfDigest: (digest: string, reader?: Destination) =>

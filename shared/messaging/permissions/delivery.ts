@@ -69,6 +69,8 @@ function requestRows({ space }: ServeScope): Row[] {
     pub(store, kvKey(records, recordFilter("thread")), "the order of requests in threads"),
     pub(store, kvKey(records, recordFilter("rolelimits")), "the limits of roles for each caller"),
     pub(store, kvKey(records, recordFilter("a2atask")), "the tasks of A2A callers"),
+    pub(store, kvKey(records, recordFilter("erased")), "watch for late replies to erased requests"),
+    pub(store, jsApi.messageDelete(spaceNames(space).dm), "erase the messages of requests"),
     pub(store, jsApi.directGet(bucketStream(records)), "find open requests"),
     pub(store, jsApi.messageGet(bucketStream(admission)), "find the caller for which a run sends a request"),
   ];

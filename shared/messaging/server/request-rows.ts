@@ -55,6 +55,8 @@ export const RequestRow = z.looseObject({
   files: z.array(z.string()).optional(),
   /** Set once the row is a tombstone, which has no text of the sender or an agent. */
   erasedAt: z.number().optional(),
+  /** Set for a tombstone that was made from the request's messages, because its row had expired. */
+  hadExpired: z.boolean().optional(),
   /** How often it has been returned to its role's queue. */
   moves: z.int().optional(),
   /** Where the message goes. It is stored before the message is sent, so that a repeat goes to the same subject. */
@@ -112,6 +114,8 @@ export const retryIdFor = ({ messageId }: RequestRow): string => `req_${shortDig
 
 export const requestKey = ({ owner, actor }: Principal, id: string): string =>
   recordKey("request", { owner, actor, id });
+
+export const requestsOf = ({ owner, actor }: Principal): string => `request.${owner}.${actor}.*`;
 
 /** The thread of the requests that are made for `parent`, and for the other requests of its conversation. */
 export const inheritedThread = ({ conversation, messageId }: RequestRow): string =>

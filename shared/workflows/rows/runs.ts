@@ -30,6 +30,8 @@ export const workflowKey = {
   descendants: (runId: string) => `data.${idToken(runId)}.descendants`,
   chunks: (runId: string) => `chunk.${idToken(runId)}.*`,
   chunk: (runId: string, firstOrdinal: number) => `chunk.${idToken(runId)}.${firstOrdinal}`,
+  erasedRuns: "erased.*",
+  erased: (runId: string) => `erased.${idToken(runId)}`,
   start: (id: string) => `start.${id}`,
   schedulesOf: (owner: string) => `schedule.${owner}.*`,
   schedule: (owner: string, name: string) => `schedule.${owner}.${idToken(name)}`,

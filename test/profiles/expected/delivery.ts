@@ -36,6 +36,7 @@ const COMMANDS = [
   "file-write",
   "request",
   "requests-waiting",
+  "request-erase",
   "file-usage",
   "role-limits-set",
   "role-limits",

@@ -411,6 +411,9 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
         "pub cotal.main.ep.one.delivery.file-usage.<me>.*",
         "pub cotal.main.ep.one.delivery.role-limits.<me>.*",
         "pub cotal.main.ep.one.delivery.role-limits-set.<me>.*",
+        ...["delivery.request", "workflow.run", "manager.agent", "provisioner.approval"].map(
+          (what) => `pub cotal.main.ep.one.${what}-erase.<me>.*`,
+        ),
         "pub cotal.main.ep.one.delivery.requests-waiting.<me>.*",
         ...["set", "remove", "changes", "key"].map(
           (verb) => `pub cotal.main.ep.one.delivery.publication-${verb}.<me>.*`,
@@ -637,6 +640,7 @@ describe("the daemons' profiles", () => {
       "canonicalizer pub $JS.API.STREAM.MSG.DELETE.EPJ_main",
       "canonicalizer pub $JS.API.STREAM.MSG.DELETE.EPW_main",
       "delivery pub $JS.API.STREAM.MSG.DELETE.DLV_main",
+      "delivery pub $JS.API.STREAM.MSG.DELETE.DM_main",
       "delivery pub $JS.API.STREAM.MSG.DELETE.KV_cotal_anycast_main",
       "delivery pub $JS.API.STREAM.MSG.DELETE.TASK_main",
       "delivery pub $JS.API.STREAM.PURGE.OBJ_cotal_files_main",

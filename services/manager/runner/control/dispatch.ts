@@ -1,7 +1,7 @@
 /** Routes requests on a runner's control socket. `status` and `stop` work at once; the rest await the agent's start. */
 import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
 import type { Controls, RunnerContext, StopReason } from "../context.ts";
-import { readTranscript } from "../transcript.ts";
+import { readTranscript, withoutTags } from "../transcript.ts";
 import type { AttachFrame, Commands, ControlRequest, TranscriptEntry } from "./protocol.ts";
 import type { ReplyStream } from "./socket.ts";
 
@@ -38,7 +38,7 @@ function streamTranscript({ dir, transcript }: RunnerContext, frames: ReplyStrea
   const send = (entry: TranscriptEntry): void => {
     if (frames.isBehind() || entry.seq <= (after ?? 0)) return;
     after = entry.seq;
-    frames.send({ kind: "entry", entry });
+    frames.send({ kind: "entry", entry: withoutTags(entry) });
   };
   const catchUp = (): void => readTranscript(dir, { limit: REPLAYED_ENTRIES }).forEach(send);
   catchUp();

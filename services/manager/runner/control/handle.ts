@@ -131,7 +131,7 @@ export async function adoptRunner(dir: string): Promise<Runner | undefined> {
   return undefined;
 }
 
-function liveRunner(dir: string): ProcessIdentity | undefined {
+export function liveRunner(dir: string): ProcessIdentity | undefined {
   const identity = readJson<ProcessIdentity>(dir, AgentFile.Runner);
   return identity !== undefined && isAlive(identity) ? identity : undefined;
 }

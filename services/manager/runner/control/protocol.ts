@@ -17,6 +17,7 @@ import type { McpServer } from "../../../../shared/agents/files/mcp-servers.ts";
 import type { ProjectInstructions } from "../../../../shared/agents/programs/presets/preset.ts";
 import type { A2aServer } from "../../../../shared/agents/programs/a2a-server.ts";
 import type { Sandbox } from "../../sandbox/place.ts";
+import type { EraseSelection, ErasedWork } from "../erase/selection.ts";
 
 export type OsUser = { readonly uid: number; readonly gid: number; readonly home: string };
 
@@ -211,6 +212,10 @@ export type TranscriptEntry = {
   /** May contain line breaks, but no other control characters. */
   readonly text: string;
   readonly tokens?: number | undefined;
+  /** Whom the entry is for. See `../erase/selection.ts`. */
+  readonly tags?: readonly string[] | undefined;
+  /** The permission request that the entry announces. */
+  readonly approval?: Pick<PermissionRequest, "id" | "expiresAt"> | undefined;
 };
 
 /** A `screen` frame redraws a whole terminal. It comes first, and again after a slow viewer has missed output. */
@@ -264,6 +269,8 @@ export type Commands = {
     readonly mayEndProcesses: boolean;
     readonly suspension?: string | undefined;
   }): Promise<{ readonly quietPosts: number } | null>;
+  /** Erases work from the agent's transcript, files and queue. `agent` is its own address. Safe to repeat. */
+  erase(args: { readonly selection: EraseSelection; readonly agent: string }): ErasedWork;
   /** Stops taking role requests for good. Replies when the agent has finished its work. Safe to repeat. */
   drain(args: object): Promise<void>;
   /** With `retire`, unread requests go to another holder of their role, or their senders are told that no answer will come. */

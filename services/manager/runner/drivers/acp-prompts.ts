@@ -59,7 +59,8 @@ export function driveConversation(
   program: AcpProgram,
   { thread, memory, first, open }: ConversationSource,
 ): AcpConversation {
-  const { context, store, agent, conversations, usage, instructions, readable, explain } = program;
+  const { store, agent, conversations, usage, instructions, readable, explain } = program;
+  const context = { ...program.context, transcript: program.context.transcript.ofThread(thread) };
   const { transcript, preset } = context;
   const { close, canSteer, takesImages, isModel } = conversations;
   /** The conversation that was prompted last. Undefined while one is being opened, when updates only replay it. */

@@ -43,6 +43,11 @@ export class ThreadConversations {
     return { driver: entry.conversation.driver, release: () => this.#release(entry) };
   }
 
+  closeIfIdle(thread: string): void {
+    const entry = this.#open.get(thread);
+    if (entry?.isInUse === false) this.#close(entry);
+  }
+
   #create(memory: ThreadState): OpenThread {
     const { conversations, context, usage } = this.#program;
     const { thread } = memory;

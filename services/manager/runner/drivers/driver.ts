@@ -109,6 +109,8 @@ export type Driver = {
   readonly watchRequests?: (hasEnded: (request: ReceivedMessage) => Promise<boolean>) => void;
   /** Returns a thread's own conversation. Absent if the program can have only one. */
   readonly forThread?: (thread: string) => HeldConversation;
+  /** Closes a thread's conversation, unless a turn is using it. Absent if none is kept open between turns. */
+  readonly closeThread?: (thread: string) => void;
   /** A running total of this conversation's cost. Absent if the agent has no other conversation. */
   readonly spent?: () => number;
   /** Runs one turn, whose `text` is the complete prompt for a model. Never rejects. */

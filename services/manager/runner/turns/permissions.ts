@@ -72,19 +72,21 @@ export function createPermissions(context: RunnerContext, store: Store, requestO
       const settle: OpenRequest["settle"] = (decision, how) => {
         clearTimeout(timer);
         open.delete(request.id);
-        transcript.add("permission", `${how}: ${question.name}`);
+        transcript.ofThread(question.thread).add("permission", `${how}: ${question.name}`);
         publish();
         resolve(decision);
       };
       open.set(request.id, { ...question, request, settle });
-      transcript.add("permission", `Waiting for approval (see cotal approvals): ${question.name}`);
+      const approval = { id: request.id, expiresAt: request.expiresAt };
+      const text = `Waiting for approval (see cotal approvals): ${question.name}`;
+      transcript.ofThread(question.thread).add("permission", text, { approval });
       publish();
     });
   return {
     request: async (call, thread, options) => {
       const name = transcript.clean(call.title ?? "", MAX_TITLE_LENGTH) || "a tool call";
       const decided = (allow: boolean, how: string): Decision => {
-        transcript.add("permission", `${how}: ${name}`);
+        transcript.ofThread(thread).add("permission", `${how}: ${name}`);
         return { allow };
       };
       const facts = readToolCall(call, context.command.preset, cwd);

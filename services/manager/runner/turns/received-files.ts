@@ -11,6 +11,8 @@ import type { AttachedFile } from "../control/protocol.ts";
 import { readableDirectory, restrict } from "../files.ts";
 import { attachedName, describeFile } from "./attached-files.ts";
 import type { Input } from "./store.ts";
+import { tagsOfInput } from "../erase/selection.ts";
+import { RECEIVED_PREFIX, receivedPrefix } from "./received-names.ts";
 
 export const MAX_FILES_PER_MESSAGE = 32;
 const MAX_NAME_LENGTH = 256;
@@ -18,20 +20,20 @@ const MAX_NAME_LENGTH = 256;
 const MAX_SHOWN_BYTES = 4 * 2 ** 20;
 /** A follow-up may still refer to a file. */
 const RETENTION_MS = 86_400_000;
-const PREFIX = attachedName("received", "");
 
 export async function downloadFiles(
   { dir, launch, session }: RunnerContext & { readonly session: Session },
-  { key, files: parts = [] }: Input,
+  input: Input,
   signal: AbortSignal,
 ): Promise<AttachedFile[]> {
+  const { key, files: parts = [] } = input;
   if (parts.length === 0) return [];
   if (parts.length > MAX_FILES_PER_MESSAGE) throw badRequest(`an agent takes at most ${MAX_FILES_PER_MESSAGE} files`);
   const directory = readableDirectory(dir, launch);
   removeOldFiles(directory);
   const files: AttachedFile[] = [];
   for (const [index, part] of parts.entries()) {
-    const fileName = safeFileName(PREFIX + attachedName(`${index}-${key}`, part.name));
+    const fileName = safeFileName(receivedPrefix(tagsOfInput(input)) + attachedName(`${index}-${key}`, part.name));
     // The file of an earlier attempt may belong to the agent's own user by now.
     rmSync(join(directory, fileName), { force: true });
     const path = await saveFile(session, { ...part, name: fileName }, directory, { signal });
@@ -43,7 +45,7 @@ export async function downloadFiles(
 }
 
 function removeOldFiles(directory: string): void {
-  for (const name of readdirSync(directory).filter((each) => each.startsWith(PREFIX))) {
+  for (const name of readdirSync(directory).filter((each) => each.startsWith(RECEIVED_PREFIX))) {
     const path = join(directory, name);
     const savedAt = lstatSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0;
     if (savedAt < Date.now() - RETENTION_MS) rmSync(path, { force: true });

@@ -86,11 +86,20 @@ export class RunningTurns {
     const thread = inputs[0]?.thread;
     const own = thread === undefined ? undefined : this.#main.forThread?.(thread);
     const { driver, release } = own ?? { driver: this.#main, release: () => undefined };
-    const turn = new Turn(this.#context, driver, inputs);
+    const { transcript } = this.#context;
+    const turn = new Turn({ ...this.#context, transcript: transcript.ofThread(thread) }, driver, inputs);
+    const endTagging = transcript.beginTurn(thread, () => turn.tags);
     if (inputs.some(({ kind, request }) => kind === "workflow" || request)) this.#lastRequested.set(driver, turn);
     driver.onQuestions?.((questions) => turn.ask(questions));
     this.watchBackground(driver, thread);
-    const running = { turn, driver, release };
+    const running = {
+      turn,
+      driver,
+      release: () => {
+        endTagging();
+        release();
+      },
+    };
     this.#turns.set(thread, running);
     return running;
   }

@@ -38,7 +38,10 @@ export const takesRoleRequests = ({ launch, session }: RunnerInput & { readonly 
   session.me.role !== undefined && !(hasThreads(launch.persona) && launch.belongsToRun === true);
 
 export function threadOf(persona: Persona, sender: string, contextId = ""): string | undefined {
-  if (!hasThreads(persona)) return undefined;
+  return hasThreads(persona) ? threadKeyOf(sender, contextId) : undefined;
+}
+
+export function threadKeyOf(sender: string, contextId: string): string {
   return createHash("sha256")
     .update(JSON.stringify([sender, contextId]))
     .digest("hex")

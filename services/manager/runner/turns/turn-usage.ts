@@ -32,7 +32,7 @@ export function startCounting(
     if (result.ended === "normally" && totalCost && cost === undefined && (store.state.switches ?? 0) > 0) {
       status.warn("cost", "its cost leaves out turns for which its present program reported none");
     }
-    transcript.add("turn", `Turn ${turns + 1} ${how}`, tokens);
+    transcript.add("turn", `Turn ${turns + 1} ${how}`, { tokens });
     status.save({ turns: turns + 1, tokens: tokens === undefined ? total : (total ?? 0) + tokens });
   };
 }

@@ -34,6 +34,7 @@ import { withTextBlock } from "./text-block.ts";
 import { textOf } from "./tracked-answer.ts";
 import { startCounting } from "./turn-usage.ts";
 import type { WorkflowTurns } from "./workflow.ts";
+import { tagOf, tagsOfInput, tagsOfRequest } from "../erase/selection.ts";
 
 export type TurnContext = RunnerContext & {
   readonly session: Session;
@@ -82,6 +83,7 @@ export class Turn {
 
   readonly #context: TurnContext;
   readonly #driver: Driver;
+  readonly #workTags: readonly string[];
   readonly #steering: Steering;
   readonly #added: AddedMessages;
   readonly #message: MessageWork | undefined;
@@ -105,12 +107,18 @@ export class Turn {
     const request = parent?.request ?? first?.request;
     this.request = request;
     this.thread = first?.thread;
+    this.#workTags = [...tagsOfRequest(request), ...(parent === undefined ? [] : [tagOf(parent.from)])];
     this.#message = first && MessageWork.isNeeded(first) ? new MessageWork(context, { ...first, request }) : undefined;
     this.#context = context;
     this.#driver = driver;
     this.#earlierFailures = first && context.queue.failures(first);
     this.#steering = createSteering(context, driver, first, () => this.#isOpen());
     this.#added = createAddedMessages(context, driver);
+  }
+
+  /** Whom the turn is for. See `../erase/selection.ts`. */
+  get tags(): string[] {
+    return [...this.#workTags, ...this.inputs.flatMap(tagsOfInput)];
   }
 
   /** Whether a message can still change the turn's result. */

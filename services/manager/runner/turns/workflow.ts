@@ -17,6 +17,7 @@ import { type Store, pushBounded } from "./store.ts";
 import type { RunnerContext } from "../context.ts";
 import { threadOf } from "./threads.ts";
 import { attachFiles } from "./attached-files.ts";
+import { tagOf } from "../erase/selection.ts";
 
 const MAX_STORED_RESULTS = 256;
 /** A terminal agent's turn ends whenever it is quiet, so it gets this note unless it calls `cotal_yield`. */
@@ -93,7 +94,7 @@ export function createWorkflowTurns(
       ...(Object.keys(usage).length > 0 && { usage }),
     };
     mkdirSync(results, { recursive: true, mode: 0o700 });
-    replaceFile(join(results, key), JSON.stringify(result));
+    replaceFile(join(results, key), JSON.stringify({ ...result, tags: [tagOf(waiting.turn.from)] }));
     for (const old of pushBounded(store.state.results, key, MAX_STORED_RESULTS))
       rmSync(join(results, old), { force: true });
     open.delete(key);
@@ -104,7 +105,7 @@ export function createWorkflowTurns(
   return {
     submit: async (turn) => {
       const key = workflowKey(turn.id);
-      const known = open.get(key)?.promise ?? readJson<TurnResult>(results, key);
+      const known = open.get(key)?.promise ?? readResult(results, key);
       if (known !== undefined) return known;
       const waiting = { turn, files: attachFiles(context, turn), attempts: 0, ...deferred<TurnResult>() };
       open.set(key, waiting);
@@ -146,6 +147,12 @@ export function createWorkflowTurns(
     },
     settle,
   };
+}
+
+function readResult(results: string, key: string): TurnResult | undefined {
+  const stored = readJson<TurnResult & { tags?: string[] }>(results, key);
+  delete stored?.tags;
+  return stored;
 }
 
 /** Only an ask has a `schema`. Its answer is the JSON object in the text. */

@@ -75,7 +75,7 @@ export async function openA2a(
 
 function driveConversation(shared: Shared, memory: ConversationState, thread?: string): Driver {
   const { context, store, connection, describe, permit, ended, followed } = shared;
-  const { transcript } = context;
+  const transcript = context.transcript.ofThread(thread);
   let running = new AbortController();
   let updates = 0;
   let takeQuestions: (questions: readonly AgentQuestion[]) => boolean = () => false;

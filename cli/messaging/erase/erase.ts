@@ -1,0 +1,77 @@
+/**
+ * Erases a request, a thread or a caller. `cotal task erase` and the console use this, with the operator's credential.
+ *
+ * Invariant: the report is finished only if a whole pass has found nothing more to remove, and nothing unfinished.
+ */
+import { pause } from "../../../shared/core/async/wait.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import type { EraseTarget, Remainder } from "../../../shared/spaces/contract/erasure.ts";
+import { NOTHING_REMOVED, Pass, type PassOptions, type Removed, addRemoved } from "./pass.ts";
+
+export type ErasureReport = {
+  /** `erased`: no copy is known. `copies-remain`: Cotal has erased what it can. `unfinished`: erase again. */
+  readonly state: "erased" | "copies-remain" | "unfinished";
+  /** As `owner.actor`. */
+  readonly caller: string | undefined;
+  readonly removed: Removed;
+  readonly remaining: readonly Remainder[];
+  /** What no erasure reaches, whatever its state. */
+  readonly neverReached: readonly string[];
+};
+
+export type EraseOptions = PassOptions & {
+  /** How long to wait for agents and runs to stop. Default: 30 seconds. */
+  readonly waitMs?: number;
+};
+
+const DEFAULT_WAIT_MS = 30_000;
+const PAUSE_MS = 500;
+/** These end by themselves within seconds, unlike an offline manager. */
+const WORTH_WAITING: readonly string[] = ["agent", "run", "actions", "approvals"];
+const NEVER_REACHED = ["earlier backups", "logs and exported traces", "the data of services that were called"];
+
+const NEW_DATA: Remainder = {
+  kind: "new-data",
+  where: "space",
+  isUnfinished: true,
+  message: "New data has kept arriving",
+  next: "stop or revoke its sender",
+};
+
+/** Safe to repeat, also after a crash. Throws `not-found` if nothing matches the target. */
+export async function erase(target: EraseTarget, options: EraseOptions): Promise<ErasureReport> {
+  let removed = NOTHING_REMOVED;
+  let deadline: number | undefined;
+  const outOfReach = new Map<string, Remainder>();
+  for (;;) {
+    const pass = new Pass(options);
+    await pass.run(target);
+    if (!pass.isKnown && deadline === undefined) throw nothingMatches(target);
+    removed = addRemoved(removed, pass.removed);
+    for (const [key, each] of pass.remaining) if (!each.isUnfinished) outOfReach.set(key, each);
+    const unfinished = [...pass.remaining.values()].filter(({ isUnfinished }) => isUnfinished);
+    const hasRemoved = Object.values(pass.removed).some((count) => count > 0);
+    const isWaiting = unfinished.some(({ kind }) => WORTH_WAITING.includes(kind));
+    const isLate = deadline !== undefined && Date.now() >= deadline;
+    deadline ??= Date.now() + (options.waitMs ?? DEFAULT_WAIT_MS);
+    if (isLate || !(hasRemoved || isWaiting)) {
+      const remaining = [...unfinished, ...(hasRemoved ? [NEW_DATA] : []), ...outOfReach.values()];
+      return { state: stateOf(remaining), caller: pass.caller, removed, remaining, neverReached: NEVER_REACHED };
+    }
+    if (isWaiting) await pause(PAUSE_MS, undefined);
+  }
+}
+
+function stateOf(remaining: readonly Remainder[]): ErasureReport["state"] {
+  if (remaining.some(({ isUnfinished }) => isUnfinished)) return "unfinished";
+  return remaining.length > 0 ? "copies-remain" : "erased";
+}
+
+function nothingMatches(target: EraseTarget): Error {
+  if ("id" in target) {
+    const next = "an id is known for seven days after its end; after that, erase its thread or its caller";
+    return notExecuted(ErrorCode.NotFound, `no request or A2A task has the id ${target.id}`, next);
+  }
+  const next = "check the name; the runs of an A2A context are known for only seven days, so prune older ones";
+  return notExecuted(ErrorCode.NotFound, `${target.caller} has no such thread or A2A context`, next);
+}

@@ -1,0 +1,169 @@
+/** One pass of an erasure over the delivery service, the workflow host, the managers and the provisioner. */
+import type { z } from "zod";
+import { toCotalError } from "../../../shared/core/contract/errors.ts";
+import { addBuiltinEndpoint } from "../../../shared/endpoints/client/builtin-digests.ts";
+import type { Call } from "../../../shared/endpoints/client/caller.ts";
+import { MAX_DEADLINE_MS } from "../../../shared/endpoints/contract/wire/envelope.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
+import * as contract from "../../../shared/spaces/contract/erasure.ts";
+
+export const NOTHING_REMOVED = {
+  requests: 0,
+  tasks: 0,
+  messages: 0,
+  files: 0,
+  runs: 0,
+  approvals: 0,
+  transcriptEntries: 0,
+  agentFiles: 0,
+};
+export type Removed = Readonly<typeof NOTHING_REMOVED>;
+
+export function addRemoved(total: Removed, more: Partial<Removed>): Removed {
+  const sum = { ...total };
+  for (const field of Object.keys(sum) as (keyof Removed)[]) sum[field] += more[field] ?? 0;
+  return sum;
+}
+
+export type PassOptions = {
+  /** Calls a command with the operator's credential. */
+  readonly call: Call;
+  /** An open space has neither runs nor managers. */
+  readonly isOpenSpace?: boolean;
+};
+
+/** So many requests fit in a call to a manager. */
+const BATCH = 200;
+/** The delivery service reads whole inboxes. The other daemons' calls are short. */
+const DEADLINE_MS = 60_000;
+
+const CLUSTERS = [
+  contract.REQUEST_ERASURE_CLUSTER,
+  contract.RUN_ERASURE_CLUSTER,
+  contract.AGENT_ERASURE_CLUSTER,
+  contract.APPROVAL_ERASURE_CLUSTER,
+];
+
+export class Pass {
+  caller: string | undefined;
+  isKnown = false;
+  removed: Removed = NOTHING_REMOVED;
+  /** By place and message. */
+  readonly remaining = new Map<string, contract.Remainder>();
+  readonly #options: PassOptions;
+  readonly #recipients = new Set<string>();
+  readonly #managedAgents = new Set<string>();
+
+  constructor(options: PassOptions) {
+    this.#options = options;
+    for (const cluster of CLUSTERS) addBuiltinEndpoint(cluster.endpoint as EndpointName, cluster);
+  }
+
+  async run(target: contract.EraseTarget): Promise<void> {
+    const runs = await this.#eraseRequests(target);
+    const { caller } = this;
+    if (caller === undefined || !this.isKnown) return;
+    const isWholeCaller = "caller" in target && target.thread === undefined;
+    if (isWholeCaller) await this.#eraseOnManagers({ requests: [], senders: [caller] });
+    if (isWholeCaller || runs.length > 0 || "caller" in target)
+      await this.#eraseRuns(caller, isWholeCaller ? undefined : runs, "caller" in target);
+    // Without an answer from every manager, it is not known which agents are managed.
+    if ([...this.remaining.values()].some(({ kind }) => kind === "manager")) return;
+    for (const where of this.#recipients) {
+      if (this.#managedAgents.has(where)) continue;
+      const message = `${where.split(".")[1]} has received the text, and no manager has that agent's data`;
+      this.#add({ kind: "program", where, isUnfinished: false, message, next: "check what its program stores" });
+    }
+  }
+
+  /** Returns the runs of the erased A2A tasks. */
+  async #eraseRequests(target: contract.RequestEraseArgs["target"]): Promise<string[]> {
+    const runs: string[] = [];
+    let cursor: contract.RequestEraseArgs["cursor"];
+    do {
+      const args = { target, ...(cursor && { cursor }) };
+      const options = { deadlineMs: MAX_DEADLINE_MS };
+      const { data } = await this.#options.call(EndpointName.Delivery, "request-erase", args, options);
+      const page = contract.RequestEraseAnswer.parse(data);
+      this.caller ??= page.caller;
+      this.isKnown ||= page.isKnown;
+      this.#record(page.removed, page.remaining);
+      runs.push(...page.runs);
+      for (const agent of page.requests.flatMap(({ agents }) => agents)) this.#recipients.add(agent);
+      for (let start = 0; start < page.requests.length; start += BATCH)
+        await this.#eraseOnManagers({ requests: page.requests.slice(start, start + BATCH), senders: [] });
+      ({ cursor } = page);
+    } while (cursor !== undefined);
+    return runs;
+  }
+
+  /** Without `runs`, erases all of the caller's. */
+  async #eraseRuns(caller: string, runs: string[] | undefined, mayHaveOlderRuns: boolean): Promise<void> {
+    const ask = (args: contract.RunEraseArgs) =>
+      this.#askOptional(EndpointName.Workflow, "run-erase", args, contract.RunEraseAnswer);
+    let after: string | undefined;
+    do {
+      const stopped = await ask({ step: "stop", caller, ...(runs && { runs }), ...(after && { after }) });
+      if (stopped === undefined) return;
+      this.#record({}, stopped.remaining);
+      if (mayHaveOlderRuns && stopped.oldRuns > 0) this.#add(oldRuns(caller));
+      const { senders } = stopped;
+      if (senders.length > 0) {
+        await this.#eraseRequests({ senders });
+        const ofRuns = senders.flatMap(({ address, uid }) => (uid === undefined ? address : []));
+        await this.#eraseOnManagers({ requests: [], senders: ofRuns });
+      }
+      const deleted = stopped.runs.length === 0 ? undefined : await ask({ step: "delete", runs: stopped.runs });
+      if (deleted !== undefined) this.#record({ runs: deleted.removed }, deleted.remaining);
+      ({ after } = stopped);
+    } while (after !== undefined);
+  }
+
+  async #eraseOnManagers(args: contract.AgentEraseArgs): Promise<void> {
+    const answer = await this.#askOptional(EndpointName.Manager, "agent-erase", args, contract.AgentEraseAnswer);
+    if (answer === undefined) return;
+    this.#record(answer.removed, answer.remaining);
+    for (const agent of answer.agents) this.#managedAgents.add(agent);
+    if (answer.approvals.length === 0) return;
+    const tokens = { tokens: answer.approvals };
+    const approvals = await this.#askOptional(EndpointName.Provisioner, "approval-erase", tokens, contract.ApprovalEraseAnswer);
+    this.#record({ approvals: approvals?.removed ?? 0 }, (approvals?.open ?? 0) > 0 ? [OPEN_APPROVALS] : []);
+  }
+
+  /** If the daemon fails, its part is recorded as unfinished, and the pass goes on with the others. */
+  async #askOptional<T>(endpoint: EndpointName, command: string, args: object, answer: z.ZodType<T>) {
+    if (this.#options.isOpenSpace === true) return undefined;
+    try {
+      return answer.parse((await this.#options.call(endpoint, command, args, { deadlineMs: DEADLINE_MS })).data);
+    } catch (thrown) {
+      const message = `The ${endpoint} service has erased nothing, or not all: ${toCotalError(thrown).message}`;
+      this.#add({ kind: endpoint, where: endpoint, isUnfinished: true, message, next: "start it, or run cotal doctor" });
+      return undefined;
+    }
+  }
+
+  #record(removed: Partial<Removed>, remaining: readonly contract.Remainder[]): void {
+    this.removed = addRemoved(this.removed, removed);
+    for (const each of remaining) this.#add(each);
+  }
+
+  #add(remainder: contract.Remainder): void {
+    this.remaining.set(`${remainder.where} ${remainder.message}`, remainder);
+  }
+}
+
+const OPEN_APPROVALS: contract.Remainder = {
+  kind: "approvals",
+  where: EndpointName.Provisioner,
+  isUnfinished: true,
+  message: "An agent's approval is still open",
+  next: "deny it",
+};
+
+const oldRuns = (caller: string): contract.Remainder => ({
+  kind: "old-runs",
+  where: caller,
+  isUnfinished: false,
+  message: "The caller has runs that ended over seven days ago, and it is no longer known which context they are for",
+  next: "erase the whole caller, or delete the runs with cotal run prune --older-than 7d",
+});

@@ -1,0 +1,177 @@
+/**
+ * The `request-erase` command. Each call erases one page of requests, with the requests that were made for them.
+ *
+ * Invariants
+ * 1. A request has ended before its children are read. It can get no further ones then.
+ * 2. A tombstone is treated like any other row, so a repeat removes whatever an interrupted call has left.
+ */
+import { mapConcurrent } from "../../../../shared/core/async/map-concurrent.ts";
+import { bucketOf } from "../../../../shared/core/broker/storage/bucket.ts";
+import { type Principal, dotForm } from "../../../../shared/core/contract/principals.ts";
+import { RequestRow, requestsOf } from "../../../../shared/messaging/server/request-rows.ts";
+import type {
+  ErasedRequest,
+  RequestEraseAnswer,
+  RequestEraseArgs,
+} from "../../../../shared/spaces/contract/erasure.ts";
+import { type RequestContext, readRequest } from "../context.ts";
+import { endRequest } from "../settle.ts";
+import { advance } from "../threads.ts";
+import { readChildren } from "../tree.ts";
+import { buryExpiredRequests } from "./expired-rows.ts";
+import { lastDirectMessage, watchForLateReplies } from "./late-replies.ts";
+import { type MessageFilter, ownMessageId, removeAllFiles, removeMessages } from "./messages.ts";
+import { relatedWork, remaindersOf, sharedFile } from "./remainders.ts";
+import { type Selection, select } from "./select.ts";
+import { ERASED, buryRequest, buryTask, restartConversation } from "./tombstones.ts";
+import type { Delivery } from "../../../../shared/messaging/contract/message.ts";
+import { requestIdOf } from "../../../../shared/messaging/contract/requests.ts";
+
+/** A page ends with the tree that reaches this size. */
+const PAGE_REQUESTS = 500;
+const PAGE_ROWS = 256;
+const CONCURRENCY = 8;
+
+/** `nextRevision` is set if the sender has further rows. */
+type Page = { readonly roots: RequestRow[]; readonly nextRevision?: number };
+
+export async function eraseRequests(
+  context: RequestContext,
+  { target, cursor = { sender: 0, revision: 0 } }: RequestEraseArgs,
+): Promise<RequestEraseAnswer> {
+  const selections = await select(context, target);
+  const answer: RequestEraseAnswer = {
+    caller: "senders" in target ? undefined : selections[0] && dotForm(selections[0].sender),
+    isKnown: selections.some(({ isEverything, tasks }) => isEverything || tasks.length > 0),
+    requests: [],
+    runs: [],
+    removed: { requests: 0, tasks: 0, messages: 0, files: 0 },
+    remaining: [],
+  };
+  const rootsOf = new Map<Selection, RequestRow[]>();
+  const requests: RequestRow[] = [];
+  for (const [index, selection] of [...selections.entries()].slice(cursor.sender)) {
+    const revision = index === cursor.sender ? cursor.revision : 0;
+    if (revision === 0) await begin(context, selection, answer);
+    const { roots, nextRevision } = await readPage(context, selection, revision, PAGE_REQUESTS - requests.length);
+    rootsOf.set(selection, roots);
+    requests.push(...(await cancelTrees(context, roots)));
+    if (nextRevision === undefined) continue;
+    answer.cursor = { sender: index, revision: nextRevision };
+    break;
+  }
+
+  answer.removed.requests += await bury(context, requests);
+  await removeContent(context, [...rootsOf.keys()], requests, answer);
+  for (const [selection, roots] of rootsOf) {
+    answer.remaining.push(...(await remaindersOf(context, selection, roots)));
+    if ("id" in target) answer.remaining.push(...(await relatedWork(context, await readAgain(context, roots))));
+  }
+  answer.isKnown ||= requests.length + answer.removed.messages > 0;
+  return { ...answer, requests: requests.map(describe) };
+}
+
+/** The steps that are taken once for each sender, before its first page. */
+async function begin(context: RequestContext, selection: Selection, answer: RequestEraseAnswer): Promise<void> {
+  const { sender, tasks, hasThread, isEverything } = selection;
+  const buried = await mapConcurrent(tasks, CONCURRENCY, (task) => buryTask(context, task));
+  answer.removed.tasks += buried.filter(Boolean).length;
+  if (!isEverything) answer.runs.push(...tasks.flatMap(({ task: { work } }) => ("runId" in work ? work.runId : [])));
+  if (hasThread !== undefined) answer.removed.requests += await buryExpiredRequests(context, sender, hasThread);
+}
+
+async function readPage(context: RequestContext, selection: Selection, from: number, limit: number): Promise<Page> {
+  const roots: RequestRow[] = [];
+  let size = 0;
+  const filter = requestsOf(selection.sender);
+  const page = { filter, cursor: Math.max(1, from), limit: PAGE_ROWS, via: "leader" } as const;
+  for await (const { value, revision } of bucketOf(context, "records").scan(RequestRow, page)) {
+    if (!selection.hasRequest(value)) continue;
+    if (size >= limit) return { roots, nextRevision: revision };
+    roots.push(value);
+    size += 1 + (value.descendants ?? 0);
+  }
+  return { roots };
+}
+
+/** Returns the requests and all their descendants, which have ended by then. */
+async function cancelTrees(context: RequestContext, requests: readonly RequestRow[]): Promise<RequestRow[]> {
+  const ended: RequestRow[] = [];
+  // The newest comes first, so that the end of a request does not start the next one of its thread.
+  for (const request of requests.toSorted((a, b) => b.createdAt - a.createdAt)) {
+    const end = { state: "cancelled", at: Date.now(), reason: ERASED } as const;
+    const row = request.end === undefined ? await endRequest(context, request, end) : request;
+    ended.push(row, ...(await cancelTrees(context, await readChildren(context, row))));
+  }
+  return ended;
+}
+
+/** Returns how many of the requests were not tombstones yet. */
+async function bury(context: RequestContext, requests: readonly RequestRow[]): Promise<number> {
+  const lastSeq = await lastDirectMessage(context);
+  const buried = await mapConcurrent(requests, CONCURRENCY, async (request) => {
+    if (request.erasedAt !== undefined) return false;
+    await watchForLateReplies(context, request, lastSeq);
+    // A tombstone no longer names its thread, so the request leaves that first.
+    await restartConversation(context, request);
+    await advance(context, request);
+    return buryRequest(context, request);
+  });
+  return buried.filter(Boolean).length;
+}
+
+async function removeContent(
+  context: RequestContext,
+  selections: readonly Selection[],
+  requests: readonly RequestRow[],
+  { removed, remaining }: RequestEraseAnswer,
+): Promise<void> {
+  const senders = new Map([...selections, ...requests].map(({ sender }) => [dotForm(sender), sender]));
+  const messageIds = new Set(requests.map(({ messageId }) => messageId));
+  const shared: Principal[] = [];
+  const removeOf = async (sender: Principal): Promise<void> => {
+    const isOwn = (each: { readonly sender: Principal }): boolean => dotForm(each.sender) === dotForm(sender);
+    const { isEverything = false, hasThread } = selections.find(isOwn) ?? {};
+    const own = requests.filter(isOwn);
+    if (own.length === 0 && hasThread === undefined) return;
+    const isErased: MessageFilter = (delivery) => {
+      if (isEverything || delivery === undefined) return isEverything;
+      if (messageIds.has(ownMessageId(sender, delivery) ?? "")) return true;
+      return isInThread(sender, delivery, hasThread);
+    };
+    if (isEverything) removed.files += await removeAllFiles(context, sender);
+    const removal = await removeMessages(context, sender, isErased, own.flatMap(({ files = [] }) => files));
+    removed.messages += removal.messages;
+    removed.files += removal.files;
+    if (removal.sharedFiles > 0) shared.push(sender);
+  };
+  for (const sender of senders.values()) await removeOf(sender);
+  // A file that an agent has passed on is still named by a message of the next sender at first.
+  for (const sender of shared.splice(0)) await removeOf(sender);
+  remaining.push(...shared.map(sharedFile));
+}
+
+/** Another sender's request to this one can have a thread of the same name. */
+function isInThread(sender: Principal, delivery: Delivery, hasThread: Selection["hasThread"]): boolean {
+  const { from, message } = delivery;
+  const isOthersRequest = requestIdOf(from === dotForm(sender) ? message.replyTo : message.id) !== undefined;
+  return !isOthersRequest && hasThread?.(message.contextId) === true;
+}
+
+async function readAgain(context: RequestContext, requests: readonly RequestRow[]): Promise<RequestRow[]> {
+  const rows = await mapConcurrent(requests, CONCURRENCY, ({ sender, id }) => readRequest(context, sender, id));
+  return rows.flatMap((row) => row?.value ?? []);
+}
+
+function describe(request: RequestRow): ErasedRequest {
+  const { sender, messageId, conversation = messageId, route, agent, usage = {}, createdAt, startedAt, end } = request;
+  const recipient = route !== undefined && "agent" in route ? route.agent : undefined;
+  return {
+    sender: dotForm(sender),
+    messageId,
+    conversation,
+    agents: [...new Set([recipient, agent, ...Object.keys(usage)])].filter((each) => each !== undefined),
+    startedAt: startedAt ?? createdAt,
+    endedAt: end?.at ?? createdAt,
+  };
+}

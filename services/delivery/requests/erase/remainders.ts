@@ -1,0 +1,99 @@
+/** Names what the delivery service cannot erase, or has kept on purpose. */
+import { bucketOf } from "../../../../shared/core/broker/storage/bucket.ts";
+import { leaderLast } from "../../../../shared/core/broker/storage/leader.ts";
+import { spaceNames } from "../../../../shared/core/contract/names.ts";
+import { type Principal, dotForm } from "../../../../shared/core/contract/principals.ts";
+import { spaceSubjects } from "../../../../shared/core/contract/subjects.ts";
+import { isRunActor } from "../../../../shared/identity/rows/runs.ts";
+import { RequestRow, requestsOf } from "../../../../shared/messaging/server/request-rows.ts";
+import type { Remainder } from "../../../../shared/spaces/contract/erasure.ts";
+import type { RequestContext } from "../context.ts";
+import { filesOf } from "./messages.ts";
+import type { Selection } from "./select.ts";
+import { erasedName } from "./tombstones.ts";
+
+/** A request's files are uploaded just before it is sent. */
+const UPLOAD_MS = 3_600_000;
+const PAGE_ROWS = 256;
+
+const kept = (kind: string, where: Principal, message: string, next: string): Remainder => ({
+  kind,
+  where: dotForm(where),
+  isUnfinished: false,
+  message,
+  next,
+});
+
+export const sharedFile = (sender: Principal): Remainder =>
+  kept(
+    "shared-file",
+    sender,
+    `A file stays, because another request or message of ${sender.actor} has the same content`,
+    "erase that one too",
+  );
+
+/** `roots` are the selected requests, without those that were made for them. */
+export async function remaindersOf(
+  context: RequestContext,
+  { sender, isEverything }: Selection,
+  roots: readonly RequestRow[],
+): Promise<Remainder[]> {
+  const remainders: Remainder[] = [];
+  if (roots.some(({ hadExpired }) => hadExpired === true)) {
+    const message = `Some requests of ${sender.actor} ended over seven days ago, so their children were found only by their threads`;
+    remainders.push(kept("expired-requests", sender, message, "erase the threads that your agents have named themselves"));
+  }
+  if (isEverything && (await hasPosts(context, sender))) {
+    const message = `${sender.actor} has posted in channels`;
+    remainders.push(kept("posts", sender, message, "delete those channels' history with cotal channel purge"));
+  }
+  if (!isEverything && (await mayHaveUnlinkedFiles(context, sender, roots))) {
+    const message = `Files that ${sender.actor} uploaded may belong to requests that no longer record their files`;
+    remainders.push(kept("unlinked-files", sender, message, "wait until they expire, or erase the whole caller"));
+  }
+  return remainders;
+}
+
+/** For the tombstones of requests that were selected by an id. The work around them can repeat their text. */
+export async function relatedWork(context: RequestContext, roots: readonly RequestRow[]): Promise<Remainder[]> {
+  const remainders: Remainder[] = [];
+  for (const request of roots) {
+    const { id, sender, ancestors } = request;
+    if (ancestors !== undefined || isRunActor(sender.actor)) {
+      const message = `${id} was sent for another request or a run, which can have the same text`;
+      remainders.push(kept("parent", sender, message, "erase that request, or the A2A task or caller of that run"));
+    } else if (await hasKeptSibling(context, request)) {
+      const message = `${id} is part of a thread, whose other requests can repeat its text`;
+      remainders.push(kept("thread", sender, message, "erase the thread with --caller and --thread"));
+    }
+  }
+  return remainders;
+}
+
+async function hasKeptSibling(context: RequestContext, { id, sender, thread }: RequestRow): Promise<boolean> {
+  // A tombstone has only the replacement of its thread's name.
+  const erasedThread = thread ?? erasedName(sender, id);
+  const page = { filter: requestsOf(sender), cursor: 1, limit: PAGE_ROWS, via: "leader" } as const;
+  for await (const { value: other } of bucketOf(context, "records").scan(RequestRow, page))
+    if (other.erasedAt === undefined && erasedName(sender, other.thread ?? other.id) === erasedThread) return true;
+  return false;
+}
+
+async function hasPosts({ store, space }: RequestContext, sender: Principal): Promise<boolean> {
+  return (await leaderLast(store, spaceNames(space).chat, spaceSubjects(space).chatGrant(sender, ">"))) !== undefined;
+}
+
+/** The row of a request that version 0.7.0 has stored, or that had expired, does not list its files. */
+async function mayHaveUnlinkedFiles(
+  context: RequestContext,
+  sender: Principal,
+  roots: readonly RequestRow[],
+): Promise<boolean> {
+  const times = roots.flatMap(({ files, createdAt }) => (files === undefined ? createdAt : []));
+  if (times.length === 0) return false;
+  for await (const { file, storedAt } of filesOf(context, sender)) {
+    const isForRole = file.to.kind === "ask";
+    if (isForRole && times.some((at) => storedAt <= at && at - storedAt < UPLOAD_MS)) return true;
+  }
+  return false;
+}

@@ -1,0 +1,39 @@
+/** The control `erase` of a running agent. */
+import type { RunnerContext } from "../context.ts";
+import type { Commands } from "../control/protocol.ts";
+import type { Driver } from "../drivers/driver.ts";
+import type { RunningTurns } from "../turns/running-turns.ts";
+import type { TurnContext } from "../turns/turn.ts";
+import { type EraseSelection, type ErasedWork, isSelected, tagOf, tagsOfInput, tagsOfRequest } from "./selection.ts";
+import { eraseFiles, eraseState } from "./stored.ts";
+
+/** The subjects of the warnings that can quote an error or a tool call. */
+const QUOTING_WARNINGS = ["turn", "unasked"];
+
+/** This is all that an SDK program's runner stores. */
+export function eraseOwnFiles({ dir, transcript, status }: RunnerContext, selection: EraseSelection, agent: string) {
+  transcript.flush();
+  const work = eraseFiles(dir, selection, agent);
+  if (work.entries > 0) for (const subject of QUOTING_WARNINGS) status.warn(subject, undefined);
+  if (work.isInvolved) status.save({});
+  return work;
+}
+
+export function eraseControl(context: TurnContext, running: RunningTurns, driver: Driver): Commands["erase"] {
+  const { queue, parents, store } = context;
+  return ({ selection, agent }): ErasedWork => {
+    // The end of its request or run has interrupted such a turn, but the program may take a while to stop.
+    const isBusy = running.all().some(({ tags }) => isSelected(selection, tags));
+    if (!isBusy) {
+      for (const { key, from, request } of store.state.parents)
+        if (isSelected(selection, [tagOf(from), ...tagsOfRequest(request)])) parents.close(key, "given-up");
+      // A workflow's turn is cancelled by its run.
+      queue.finish(queue.all().filter((input) => input.kind !== "workflow" && isSelected(selection, tagsOfInput(input))));
+      for (const thread of selection.threads) driver.closeThread?.(thread);
+      eraseState(store.state, selection);
+      store.save();
+    }
+    const work = eraseOwnFiles(context, selection, agent);
+    return { ...work, isBusy, isInvolved: work.isInvolved || isBusy };
+  };
+}

@@ -1,0 +1,47 @@
+/**
+ * Says which of an agent's data is to be erased.
+ *
+ * Transcript entries and files have tags, which are digests of the sender and the request that they are for. A selection
+ * has only digests too, because it also goes to the remote managers of other owners.
+ */
+import { createHash } from "node:crypto";
+import { z } from "zod";
+import { requestIdOf } from "../../../../shared/messaging/contract/requests.ts";
+import type { Input, Request } from "../turns/store.ts";
+
+export const EraseSelection = z.object({
+  tags: z.array(z.string()),
+  /** The conversations to forget. See `../turns/threads.ts`. */
+  threads: z.array(z.string()),
+  /** The keys of the requests' inputs. Runners of version 0.7.0 named received files after them. */
+  keys: z.array(z.string()),
+  /** When the agent with this tag worked on one of the requests. Its entries without tags from then are erased. */
+  periods: z.array(z.object({ agent: z.string(), from: z.number(), until: z.number() })),
+});
+export type EraseSelection = z.infer<typeof EraseSelection>;
+
+export const ErasedWork = z.object({
+  /** Whether the agent has had any of the work, even if that was erased earlier. */
+  isInvolved: z.boolean(),
+  /** Whether a turn for it is still running, and can write more. */
+  isBusy: z.boolean(),
+  entries: z.int(),
+  files: z.int(),
+  approvals: z.array(z.object({ id: z.string(), expiresAt: z.number() })),
+});
+export type ErasedWork = z.infer<typeof ErasedWork>;
+
+/** `name` is a sender's address or a request's id. */
+export const tagOf = (name: string): string => createHash("sha256").update(name).digest("hex").slice(0, 16);
+
+export function tagsOfRequest(request: Pick<Request, "id" | "from"> | undefined): string[] {
+  return [request?.from, requestIdOf(request?.id)].flatMap((name) => (name === undefined ? [] : tagOf(name)));
+}
+
+export function tagsOfInput({ from, request, replyFor }: Input): string[] {
+  const child = replyFor === undefined ? [] : [tagOf(replyFor.child)];
+  return [...new Set([tagOf(from), ...tagsOfRequest(request), ...child])];
+}
+
+export const isSelected = (selection: EraseSelection, tags: readonly string[]): boolean =>
+  tags.some((tag) => selection.tags.includes(tag));

@@ -1,0 +1,85 @@
+/**
+ * Erases work from an agent's directory. The agent's runner does this, or its manager while it has no runner.
+ *
+ * Invariant: an erased transcript entry keeps its place and its tags. A repeated erasure thus finds the same approvals.
+ */
+import { existsSync, readdirSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import type { TranscriptEntry } from "../control/protocol.ts";
+import { AgentFile, parseOwn, readJson, readOptional, replaceFile } from "../files.ts";
+import type { StoredState } from "../turns/store.ts";
+import { isReceivedFor } from "../turns/received-names.ts";
+import { type EraseSelection, type ErasedWork, isSelected, tagOf, tagsOfInput, tagsOfRequest } from "./selection.ts";
+
+const ERASED_TEXT = "[erased]";
+
+type Entry = Pick<TranscriptEntry, "at" | "text" | "tags" | "approval">;
+
+/** `agent` is the agent's address. */
+export function eraseEntries<E extends Entry>(entries: readonly E[], selection: EraseSelection, agent: string) {
+  const ownTag = tagOf(agent);
+  const periods = selection.periods.filter((period) => period.agent === ownTag);
+  const matches = ({ at, tags }: Entry): boolean =>
+    tags === undefined ? periods.some(({ from, until }) => from <= at && at <= until) : isSelected(selection, tags);
+  const matching = new Set(entries.filter(matches));
+  const work: ErasedWork = {
+    isInvolved: periods.length + matching.size > 0,
+    isBusy: false,
+    entries: [...matching].filter(({ text }) => text !== ERASED_TEXT).length,
+    files: 0,
+    approvals: [...matching].flatMap(({ approval }) => approval ?? []),
+  };
+  return { work, rewritten: entries.map((entry) => (matching.has(entry) ? { ...entry, text: ERASED_TEXT } : entry)) };
+}
+
+/** Erases the transcript's entries, received files, and the results of workflow turns. */
+export function eraseFiles(dir: string, selection: EraseSelection, agent: string): ErasedWork {
+  const older = eraseTranscript(join(dir, AgentFile.OlderTranscript), selection, agent);
+  const newer = eraseTranscript(join(dir, AgentFile.Transcript), selection, agent);
+  const received = [dir, join(dir, AgentFile.Readable)].flatMap((folder) =>
+    pathsIn(folder, (name) => isReceivedFor(selection, name)),
+  );
+  const folder = join(dir, AgentFile.Results);
+  const results = pathsIn(folder, (name) => isSelected(selection, readJson<Entry>(folder, name)?.tags ?? []));
+  const paths = [...received, ...results];
+  for (const path of paths) rmSync(path, { force: true });
+  return {
+    isInvolved: older.isInvolved || newer.isInvolved || paths.length > 0,
+    isBusy: false,
+    entries: older.entries + newer.entries,
+    files: paths.length,
+    approvals: [...older.approvals, ...newer.approvals],
+  };
+}
+
+function eraseTranscript(path: string, selection: EraseSelection, agent: string): ErasedWork {
+  // A line that a crash has cut short cannot be read, and is left out.
+  const entries = readOptional(path)
+    .split("\n")
+    .flatMap((line) => parseOwn<TranscriptEntry>(line) ?? []);
+  const { work, rewritten } = eraseEntries(entries, selection, agent);
+  if (work.entries === 0) return work;
+  // This is a copy of the transcript's end.
+  rmSync(join(path, "..", AgentFile.History), { force: true });
+  replaceFile(path, rewritten.map((entry) => `\n${JSON.stringify(entry)}`).join(""));
+  return work;
+}
+
+const pathsIn = (folder: string, matches: (name: string) => boolean): string[] =>
+  (existsSync(folder) ? readdirSync(folder) : []).filter(matches).map((name) => join(folder, name));
+
+/** Removes the work's messages and conversations from the state of the agent's turns. The caller saves it. */
+export function eraseState(state: StoredState, selection: EraseSelection): void {
+  const parents = state.parents.filter(({ from, request }) =>
+    isSelected(selection, [tagOf(from), ...tagsOfRequest(request)]),
+  );
+  const unread = state.unread.filter(
+    (input) => isSelected(selection, tagsOfInput(input)) || parents.some(({ key }) => key === input.replyFor?.parent),
+  );
+  state.parents = state.parents.filter((parent) => !parents.includes(parent));
+  state.unread = state.unread.filter((input) => !unread.includes(input));
+  state.delegations = state.delegations.filter(({ request }) => !isSelected(selection, tagsOfRequest(request)));
+  state.threads = state.threads?.filter(({ thread }) => !selection.threads.includes(thread));
+  // Its title is that of a tool call, and it only improves the prompt of a retry.
+  state.hungCall = undefined;
+}

@@ -1,0 +1,190 @@
+/**
+ * Erases runs, in two steps. Between them, the managers end the agents of failed runs, whose approvals go with the run.
+ *
+ * Invariant: a run has a mark before it is cancelled or deleted. The mark outlives the run and has its links, so that
+ * a repeated erasure still finds the run's relatives, requests and agents.
+ */
+import { z } from "zod";
+import { factFilter } from "../../../shared/actions/contract/subjects.ts";
+import { DecisionFact } from "../../../shared/actions/contract/facts.ts";
+import { LaunchRow, launchFilter } from "../../../shared/agents/rows.ts";
+import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
+import { leaderEntries } from "../../../shared/core/broker/storage/leader.ts";
+import { ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import { type Caller, dotForm } from "../../../shared/core/contract/principals.ts";
+import { LifecycleRef } from "../../../shared/identity/rows/runs.ts";
+import { REQUEST_LIMITS } from "../../../shared/messaging/contract/requests.ts";
+import {
+  type Remainder,
+  type RunEraseAnswer,
+  type RunEraseArgs,
+  RunSender,
+} from "../../../shared/spaces/contract/erasure.ts";
+import { type RunRow, ScheduleRow, workflowKey } from "../../../shared/workflows/rows/runs.ts";
+import type { HostContext } from "../context.ts";
+import { cancelChain } from "../driver/cancel.ts";
+import { chainOf } from "../store/chains.ts";
+import { waitForRow } from "../store/run-table.ts";
+import { deleteRuns, identitiesOf } from "./prune.ts";
+import { UidRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
+
+const PAGE_RUNS = 100;
+const CONCURRENCY = 8;
+const CLEAN_UP_MS = 5000;
+const MARK_TTL_SECONDS = 30 * 86_400;
+
+/** `links` are the runs that this one continues, forks or was started by. */
+const Links = z.object({ runId: z.string(), startedBy: z.string(), links: z.array(z.string()) });
+type Links = z.infer<typeof Links>;
+
+const Mark = Links.extend({ identities: z.array(LifecycleRef), agents: z.array(RunSender) });
+type Mark = z.infer<typeof Mark>;
+
+const NOTHING: RunEraseAnswer = { runs: [], senders: [], removed: 0, oldRuns: 0, remaining: [] };
+
+export function eraseRuns(host: HostContext, operator: Caller, args: RunEraseArgs): Promise<RunEraseAnswer> {
+  return args.step === "stop" ? stop(host, operator, args) : remove(host, args.runs);
+}
+
+async function stop(
+  host: HostContext,
+  operator: Caller,
+  { caller, runs, after = "" }: Extract<RunEraseArgs, { step: "stop" }>,
+): Promise<RunEraseAnswer> {
+  const known: Links[] = (await host.store.workflow.list(workflowKey.erasedRuns, Mark)).map(({ value }) => value);
+  const old: string[] = [];
+  for await (const row of host.table.stored()) {
+    known.push(linksOf(row));
+    const isOld = row.end !== undefined && row.end.at < host.now() - REQUEST_LIMITS.resultRetentionMs;
+    if (isOld && row.startedBy === caller) old.push(row.runId);
+  }
+  const first = runs ?? known.filter(({ startedBy }) => startedBy === caller).map(({ runId }) => runId);
+  const selected = withRelatives(first, known);
+  const rest = [...selected].filter((runId) => runId > after).toSorted();
+  const page = rest.slice(0, PAGE_RUNS);
+  const marks = await mapConcurrent(page, CONCURRENCY, (runId) => stopRun(host, operator, runId));
+  return {
+    ...NOTHING,
+    runs: page,
+    senders: marks.flatMap((mark) => (mark === undefined ? [] : sendersOf(mark))),
+    oldRuns: old.filter((runId) => !selected.has(runId)).length,
+    remaining: runs === undefined ? await schedulesOf(host, caller) : [],
+    after: rest.length > page.length ? page.at(-1) : undefined,
+  };
+}
+
+const linksOf = ({ runId, startedBy, parent, tree, forkedFrom }: RunRow): Links => ({
+  runId,
+  startedBy,
+  links: [chainOf(runId), parent?.run, tree?.root, forkedFrom?.run].filter((id) => id !== undefined),
+});
+
+function withRelatives(first: readonly string[], known: readonly Links[]): Set<string> {
+  const dependants = new Map<string, string[]>();
+  for (const { runId, links } of known) {
+    for (const link of links) {
+      const others = dependants.get(link);
+      if (others === undefined) dependants.set(link, [runId]);
+      else others.push(runId);
+    }
+  }
+  const selected = new Set(first);
+  // The loop also visits the runs that it adds.
+  for (const runId of selected) for (const dependant of dependants.get(runId) ?? []) selected.add(dependant);
+  return selected;
+}
+
+const sendersOf = ({ identities, agents }: Mark): RunSender[] => [
+  ...identities.map((identity) => ({ address: dotForm(identity) })),
+  ...agents,
+];
+
+/** Returns undefined for a run that was pruned before it was erased. */
+async function stopRun(host: HostContext, operator: Caller, runId: string): Promise<Mark | undefined> {
+  const row = await host.table.read(runId);
+  if (row === undefined) return (await host.store.workflow.read(workflowKey.erased(runId), Mark))?.value;
+  const mark = await writeMark(host, row);
+  if (row.cleanedUp === true) return mark;
+  const error = { code: ErrorCode.Cancelled, message: "it is being erased" };
+  if (row.end === undefined) await cancelChain(host, runId, { by: dotForm(operator.principal), error });
+  const wait = { timeoutMs: CLEAN_UP_MS, signal: host.stopping };
+  await waitForRow(host.table, runId, ({ cleanedUp }) => cleanedUp === true, wait);
+  // It can have spawned an agent meanwhile.
+  return writeMark(host, row);
+}
+
+/** Only adds to an earlier mark, because an interrupted deletion can have removed the rows that it was made from. */
+async function writeMark(host: HostContext, row: RunRow): Promise<Mark> {
+  const { workflow, records } = host.store;
+  const key = workflowKey.erased(row.runId);
+  const [stored, identities] = await Promise.all([workflow.read(key, Mark), identitiesOf(host, row.runId)]);
+  const launches = await Promise.all(identities.map((identity) => records.list(launchFilter(identity), LaunchRow)));
+  const uids = launches.flat().flatMap(({ value }) => (value.phase === "claimed" ? [] : (value.addr?.lifecycleUid ?? [])));
+  const actors = await mapConcurrent(uids, CONCURRENCY, (uid) => records.readIfValid(ledgerKey.uid(uid), UidRow));
+  const agents = actors.flatMap((actor) => (actor ? { address: dotForm(actor.value), uid: actor.value.lifecycleUid } : []));
+  const mark: Mark = {
+    ...linksOf(row),
+    identities: distinctByUid([...(stored?.value.identities ?? []), ...identities]),
+    agents: distinctByUid([...(stored?.value.agents ?? []), ...agents]),
+  };
+  await workflow.put(key, mark, { ifRevision: stored?.revision, ttlSeconds: MARK_TTL_SECONDS });
+  return mark;
+}
+
+const distinctByUid = <T extends { readonly uid?: string | undefined }>(items: readonly T[]): T[] => [
+  ...new Map(items.map((item) => [item.uid, item])).values(),
+];
+
+async function remove(host: HostContext, runIds: readonly string[]): Promise<RunEraseAnswer> {
+  const runs = await mapConcurrent(runIds, CONCURRENCY, async (runId) => ({
+    runId,
+    row: await host.table.read(runId),
+    mark: (await host.store.workflow.read(workflowKey.erased(runId), Mark))?.value,
+  }));
+  await host.table.catchUp();
+  const needed = new Set(host.table.open().flatMap((row) => [...linksOf(row).links, row.budget?.id]));
+  const finished = runs.flatMap(({ runId, row, mark }) =>
+    mark !== undefined && row?.cleanedUp === true && row.end !== undefined && !needed.has(runId)
+      ? { runId, row, endedAt: host.now() }
+      : [],
+  );
+  if (finished.length > 0) await deleteRuns(host, finished);
+  host.telemetry.pruned(finished.length);
+
+  const remaining: Remainder[] = [];
+  for (const { runId, row, mark } of runs) {
+    if (row !== undefined && !finished.some((run) => run.runId === runId)) {
+      const message = `Run ${runId} is still being stopped`;
+      remaining.push({ kind: "run", where: runId, isUnfinished: true, message, next: "wait for its clean-ups" });
+    } else if (mark !== undefined && (await keepsActions(host, mark))) {
+      const message = `Actions of run ${runId} are unfinished, or have receipts, which are kept for 90 days`;
+      remaining.push({ kind: "actions", where: runId, isUnfinished: true, message, next: "wait until they have ended" });
+    }
+  }
+  return { ...NOTHING, removed: finished.length, remaining };
+}
+
+/** Pruning leaves the actions that it may not remove yet. This tries again, and returns whether any is left. */
+async function keepsActions(host: HostContext, { runId, identities }: Mark): Promise<boolean> {
+  if (!(await hasActions(host, identities))) return false;
+  await host.callProvisioner("run-data-prune", { runs: [{ runId, endedAt: host.now(), identities, agents: [] }] });
+  return hasActions(host, identities);
+}
+
+async function hasActions({ store: { nc, space } }: HostContext, identities: Mark["identities"]): Promise<boolean> {
+  for (const submitter of identities) {
+    for await (const { data } of leaderEntries(nc, spaceNames(space).epf, factFilter(space, "dec", { submitter })))
+      if (DecisionFact.safeParse(parseJson(data)).data?.decision === "accepted") return true;
+  }
+  return false;
+}
+
+async function schedulesOf({ store }: HostContext, caller: string): Promise<Remainder[]> {
+  const [owner = ""] = caller.split(".");
+  const rows = await store.workflow.list(workflowKey.schedulesOf(owner), ScheduleRow);
+  if (!rows.some(({ value }) => value.createdBy === caller)) return [];
+  const message = "The caller has schedules, which store their input";
+  return [{ kind: "schedules", where: caller, isUnfinished: false, message, next: "see cotal run schedule list" }];
+}
