@@ -36,6 +36,7 @@ import { REQUEST_ADMIN_CLUSTER } from "../../shared/messaging/contract/request-a
 import { PUBLICATIONS_CLUSTER } from "../../shared/a2a/contract/publications.ts";
 import { IDENTITY_RETENTION_CLUSTER, RETENTION_CLUSTER } from "../../shared/spaces/contract/retention.ts";
 import { connectToBroker } from "../support/endpoints/desk.ts";
+import { APPROVAL_ERASURE_CLUSTER, REQUEST_ERASURE_CLUSTER } from "../../shared/spaces/contract/erasure.ts";
 
 let broker: TestBroker;
 let requester: Connection;
@@ -158,7 +159,8 @@ describe("requests", () => {
       AUTHORITY_CLUSTER,
       IDENTITY_RETENTION_CLUSTER,
     );
-    addBuiltinEndpoint("delivery", PUBLICATIONS_CLUSTER, REQUEST_ADMIN_CLUSTER, ROLE_LIMITS_CLUSTER);
+    addBuiltinEndpoint("delivery", PUBLICATIONS_CLUSTER, REQUEST_ADMIN_CLUSTER, ROLE_LIMITS_CLUSTER, REQUEST_ERASURE_CLUSTER);
+    addBuiltinEndpoint("provisioner", APPROVAL_ERASURE_CLUSTER);
     for (const endpoint of ["provisioner", "auth", "delivery"] as const) {
       for (const [name, { document, declaration }] of builtinContract(endpoint).commands) {
         const { inputDigest, outputDigest } = document;

@@ -60,6 +60,7 @@ describe("cotal up", () => {
           "reload-creds",
           "request",
           "request-cancel",
+          "request-erase",
           "request-list",
           "request-of-task",
           "request-retry",

@@ -2,13 +2,13 @@
 import type { Command } from "commander";
 import { REQUEST_LIMITS } from "../../../shared/messaging/contract/requests.ts";
 import { CALLER_NAME, type EraseTarget, isErasableId } from "../../../shared/spaces/contract/erasure.ts";
-import { operatorCredentials, withClient } from "../../core/connection/operator.ts";
 import { Exit, UsageError } from "../../core/exit.ts";
 import { examples } from "../../core/output/help.ts";
 import { oneLine, plural } from "../../core/output/text.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { type ErasureReport, erase } from "../erase/erase.ts";
 import type { Removed } from "../erase/pass.ts";
+import { withOperator } from "../requests/operator.ts";
 
 type Options = { readonly caller?: string; readonly thread?: string; readonly yes?: boolean };
 
@@ -30,15 +30,13 @@ export function registerTaskErase(task: Command): void {
   handle<Options>(command, run);
 }
 
-async function run({ options, out, target: getTarget }: Invocation<Options>, id?: string): Promise<Exit> {
+async function run(invocation: Invocation<Options>, id?: string): Promise<Exit> {
+  const { options, out } = invocation;
   const what = parseTarget(id, options);
   if (options.yes !== true) {
     throw new UsageError(`this would cancel and permanently delete ${describe(what)}`, { next: "add --yes to confirm" });
   }
-  const target = getTarget();
-  const report = await withClient(target, operatorCredentials(target), ({ call }) =>
-    erase(what, { call, isOpenSpace: target.auth === "open" }),
-  );
+  const report = await withOperator(invocation, (call) => erase(call, what));
   out.item({ kind: "erasure", ...report }, ...linesOf(report));
   return EXIT_CODES[report.state];
 }

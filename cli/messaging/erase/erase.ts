@@ -6,7 +6,8 @@
 import { pause } from "../../../shared/core/async/wait.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import type { EraseTarget, Remainder } from "../../../shared/spaces/contract/erasure.ts";
-import { NOTHING_REMOVED, Pass, type PassOptions, type Removed, addRemoved } from "./pass.ts";
+import { NOTHING_REMOVED, Pass, type Removed, addRemoved } from "./pass.ts";
+import type { Call } from "../../../shared/endpoints/client/caller.ts";
 
 export type ErasureReport = {
   /** `erased`: no copy is known. `copies-remain`: Cotal has erased what it can. `unfinished`: erase again. */
@@ -19,12 +20,8 @@ export type ErasureReport = {
   readonly neverReached: readonly string[];
 };
 
-export type EraseOptions = PassOptions & {
-  /** How long to wait for agents and runs to stop. Default: 30 seconds. */
-  readonly waitMs?: number;
-};
-
-const DEFAULT_WAIT_MS = 30_000;
+/** How long agents and runs get to stop. */
+const WAIT_MS = 30_000;
 const PAUSE_MS = 500;
 /** These end by themselves within seconds, unlike an offline manager. */
 const WORTH_WAITING: readonly string[] = ["agent", "run", "actions", "approvals"];
@@ -39,12 +36,12 @@ const NEW_DATA: Remainder = {
 };
 
 /** Safe to repeat, also after a crash. Throws `not-found` if nothing matches the target. */
-export async function erase(target: EraseTarget, options: EraseOptions): Promise<ErasureReport> {
+export async function erase(call: Call, target: EraseTarget): Promise<ErasureReport> {
   let removed = NOTHING_REMOVED;
   let deadline: number | undefined;
   const outOfReach = new Map<string, Remainder>();
   for (;;) {
-    const pass = new Pass(options);
+    const pass = new Pass(call);
     await pass.run(target);
     if (!pass.isKnown && deadline === undefined) throw nothingMatches(target);
     removed = addRemoved(removed, pass.removed);
@@ -53,7 +50,7 @@ export async function erase(target: EraseTarget, options: EraseOptions): Promise
     const hasRemoved = Object.values(pass.removed).some((count) => count > 0);
     const isWaiting = unfinished.some(({ kind }) => WORTH_WAITING.includes(kind));
     const isLate = deadline !== undefined && Date.now() >= deadline;
-    deadline ??= Date.now() + (options.waitMs ?? DEFAULT_WAIT_MS);
+    deadline ??= Date.now() + WAIT_MS;
     if (isLate || !(hasRemoved || isWaiting)) {
       const remaining = [...unfinished, ...(hasRemoved ? [NEW_DATA] : []), ...outOfReach.values()];
       return { state: stateOf(remaining), caller: pass.caller, removed, remaining, neverReached: NEVER_REACHED };

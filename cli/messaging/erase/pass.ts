@@ -25,17 +25,10 @@ export function addRemoved(total: Removed, more: Partial<Removed>): Removed {
   return sum;
 }
 
-export type PassOptions = {
-  /** Calls a command with the operator's credential. */
-  readonly call: Call;
-  /** An open space has neither runs nor managers. */
-  readonly isOpenSpace?: boolean;
-};
-
 /** So many requests fit in a call to a manager. */
 const BATCH = 200;
-/** The delivery service reads whole inboxes. The other daemons' calls are short. */
-const DEADLINE_MS = 60_000;
+/** The delivery service reads whole inboxes, and the workflow host all runs. A manager has only its own files. */
+const deadlineOf = (endpoint: EndpointName): number => (endpoint === EndpointName.Manager ? 60_000 : MAX_DEADLINE_MS);
 
 const CLUSTERS = [
   contract.REQUEST_ERASURE_CLUSTER,
@@ -50,12 +43,16 @@ export class Pass {
   removed: Removed = NOTHING_REMOVED;
   /** By place and message. */
   readonly remaining = new Map<string, contract.Remainder>();
-  readonly #options: PassOptions;
+  readonly #call: Call;
   readonly #recipients = new Set<string>();
   readonly #managedAgents = new Set<string>();
+  readonly #runs = new Set<string>();
+  #unusedEndpoints: readonly string[] = [];
+  #hasOldRuns = false;
+  #hasPrunedRuns = false;
 
-  constructor(options: PassOptions) {
-    this.#options = options;
+  constructor(call: Call) {
+    this.#call = call;
     for (const cluster of CLUSTERS) addBuiltinEndpoint(cluster.endpoint as EndpointName, cluster);
   }
 
@@ -64,9 +61,16 @@ export class Pass {
     const { caller } = this;
     if (caller === undefined || !this.isKnown) return;
     const isWholeCaller = "caller" in target && target.thread === undefined;
-    if (isWholeCaller) await this.#eraseOnManagers({ requests: [], senders: [caller] });
-    if (isWholeCaller || runs.length > 0 || "caller" in target)
-      await this.#eraseRuns(caller, isWholeCaller ? undefined : runs, "caller" in target);
+    if (isWholeCaller) {
+      await this.#eraseOnManagers({ requests: [], senders: [caller] });
+      await this.#eraseRuns(caller, undefined);
+    }
+    // The tasks also name runs that have been pruned.
+    const others = runs.filter((runId) => !this.#runs.has(runId));
+    const needsCall = others.length > 0 || ("caller" in target && !isWholeCaller);
+    if (needsCall) await this.#eraseRuns(caller, others);
+    if ("caller" in target && this.#hasPrunedRuns) this.#add(prunedRuns(caller));
+    if ("caller" in target && !isWholeCaller && this.#hasOldRuns) this.#add(oldRuns(caller));
     // Without an answer from every manager, it is not known which agents are managed.
     if ([...this.remaining.values()].some(({ kind }) => kind === "manager")) return;
     for (const where of this.#recipients) {
@@ -82,11 +86,12 @@ export class Pass {
     let cursor: contract.RequestEraseArgs["cursor"];
     do {
       const args = { target, ...(cursor && { cursor }) };
-      const options = { deadlineMs: MAX_DEADLINE_MS };
-      const { data } = await this.#options.call(EndpointName.Delivery, "request-erase", args, options);
+      const options = { deadlineMs: deadlineOf(EndpointName.Delivery) };
+      const { data } = await this.#call(EndpointName.Delivery, "request-erase", args, options);
       const page = contract.RequestEraseAnswer.parse(data);
       this.caller ??= page.caller;
       this.isKnown ||= page.isKnown;
+      this.#unusedEndpoints = page.unusedEndpoints;
       this.#record(page.removed, page.remaining);
       runs.push(...page.runs);
       for (const agent of page.requests.flatMap(({ agents }) => agents)) this.#recipients.add(agent);
@@ -98,7 +103,7 @@ export class Pass {
   }
 
   /** Without `runs`, erases all of the caller's. */
-  async #eraseRuns(caller: string, runs: string[] | undefined, mayHaveOlderRuns: boolean): Promise<void> {
+  async #eraseRuns(caller: string, runs: string[] | undefined): Promise<void> {
     const ask = (args: contract.RunEraseArgs) =>
       this.#askOptional(EndpointName.Workflow, "run-erase", args, contract.RunEraseAnswer);
     let after: string | undefined;
@@ -106,7 +111,8 @@ export class Pass {
       const stopped = await ask({ step: "stop", caller, ...(runs && { runs }), ...(after && { after }) });
       if (stopped === undefined) return;
       this.#record({}, stopped.remaining);
-      if (mayHaveOlderRuns && stopped.oldRuns > 0) this.#add(oldRuns(caller));
+      if (after === undefined) [this.#hasOldRuns, this.#hasPrunedRuns] = [stopped.oldRuns > 0, stopped.hasPrunedRuns];
+      for (const runId of stopped.runs) this.#runs.add(runId);
       const { senders } = stopped;
       if (senders.length > 0) {
         await this.#eraseRequests({ senders });
@@ -132,9 +138,9 @@ export class Pass {
 
   /** If the daemon fails, its part is recorded as unfinished, and the pass goes on with the others. */
   async #askOptional<T>(endpoint: EndpointName, command: string, args: object, answer: z.ZodType<T>) {
-    if (this.#options.isOpenSpace === true) return undefined;
+    if (this.#unusedEndpoints.includes(endpoint)) return undefined;
     try {
-      return answer.parse((await this.#options.call(endpoint, command, args, { deadlineMs: DEADLINE_MS })).data);
+      return answer.parse((await this.#call(endpoint, command, args, { deadlineMs: deadlineOf(endpoint) })).data);
     } catch (thrown) {
       const message = `The ${endpoint} service has erased nothing, or not all: ${toCotalError(thrown).message}`;
       this.#add({ kind: endpoint, where: endpoint, isUnfinished: true, message, next: "start it, or run cotal doctor" });
@@ -159,6 +165,14 @@ const OPEN_APPROVALS: contract.Remainder = {
   message: "An agent's approval is still open",
   next: "deny it",
 };
+
+const prunedRuns = (caller: string): contract.Remainder => ({
+  kind: "pruned-runs",
+  where: caller,
+  isUnfinished: false,
+  message: "Pruned runs can have left messages and transcripts, and it is no longer known whom they were for",
+  next: "limit the age of messages with cotal limits set dm --age, and erase before you prune",
+});
 
 const oldRuns = (caller: string): contract.Remainder => ({
   kind: "old-runs",

@@ -14,7 +14,7 @@ import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { type Caller, dotForm } from "../../../shared/core/contract/principals.ts";
-import { LifecycleRef } from "../../../shared/identity/rows/runs.ts";
+import { LifecycleRef, isRunActor, runActor } from "../../../shared/identity/rows/runs.ts";
 import { REQUEST_LIMITS } from "../../../shared/messaging/contract/requests.ts";
 import {
   type Remainder,
@@ -29,6 +29,7 @@ import { chainOf } from "../store/chains.ts";
 import { waitForRow } from "../store/run-table.ts";
 import { deleteRuns, identitiesOf } from "./prune.ts";
 import { UidRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
+import { parseRecordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 
 const PAGE_RUNS = 100;
 const CONCURRENCY = 8;
@@ -42,7 +43,7 @@ type Links = z.infer<typeof Links>;
 const Mark = Links.extend({ identities: z.array(LifecycleRef), agents: z.array(RunSender) });
 type Mark = z.infer<typeof Mark>;
 
-const NOTHING: RunEraseAnswer = { runs: [], senders: [], removed: 0, oldRuns: 0, remaining: [] };
+const NOTHING: RunEraseAnswer = { runs: [], senders: [], removed: 0, oldRuns: 0, hasPrunedRuns: false, remaining: [] };
 
 export function eraseRuns(host: HostContext, operator: Caller, args: RunEraseArgs): Promise<RunEraseAnswer> {
   return args.step === "stop" ? stop(host, operator, args) : remove(host, args.runs);
@@ -64,15 +65,35 @@ async function stop(
   const selected = withRelatives(first, known);
   const rest = [...selected].filter((runId) => runId > after).toSorted();
   const page = rest.slice(0, PAGE_RUNS);
-  const marks = await mapConcurrent(page, CONCURRENCY, (runId) => stopRun(host, operator, runId));
+  const [owner = ""] = caller.split(".");
+  const senders = await mapConcurrent(page, CONCURRENCY, async (runId) => {
+    const mark = await stopRun(host, operator, runId);
+    // Pruning has left the run's requests.
+    return mark === undefined ? [{ address: `${owner}.${runActor(runId)}` }] : sendersOf(mark);
+  });
+  const knownIds = [...selected, ...known.map(({ runId }) => runId)];
   return {
     ...NOTHING,
     runs: page,
-    senders: marks.flatMap((mark) => (mark === undefined ? [] : sendersOf(mark))),
+    senders: senders.flat(),
+    hasPrunedRuns: after === "" && (await hasOtherRuns(host, owner, knownIds)),
     oldRuns: old.filter((runId) => !selected.has(runId)).length,
     remaining: runs === undefined ? await schedulesOf(host, caller) : [],
     after: rest.length > page.length ? page.at(-1) : undefined,
   };
+}
+
+/** A run's actor stays in the ledger for good. */
+async function hasOtherRuns({ store, table }: HostContext, owner: string, runIds: readonly string[]): Promise<boolean> {
+  const known = new Set(runIds.map(runActor));
+  const heads = { filter: `lifecycle.${owner}.*`, limit: PAGE_RUNS, via: "leader" } as const;
+  for await (const { key } of store.records.rows(heads)) {
+    const actor = parseRecordKey(key)?.values.actor ?? "";
+    if (!isRunActor(actor) || known.has(actor)) continue;
+    // It may have been started since the runs were listed.
+    if (!table.open().some(({ runId }) => runActor(runId) === actor)) return true;
+  }
+  return false;
 }
 
 const linksOf = ({ runId, startedBy, parent, tree, forkedFrom }: RunRow): Links => ({

@@ -70,8 +70,10 @@ export const RequestEraseAnswer = z.object({
   caller: Address.optional(),
   /** Whether anything matches the target, even if it was erased earlier. */
   isKnown: z.boolean(),
+  /** The optional daemons of which the space has no trace. They have no data, so they need not be running. */
+  unusedEndpoints: z.array(z.string()),
   requests: z.array(ErasedRequest),
-  /** The runs of the erased A2A tasks, unless the target is a whole caller. */
+  /** The runs of the erased A2A tasks. */
   runs: z.array(RunId),
   /** What this call has removed. */
   removed: z.object({ requests: count, tasks: count, messages: count, files: count }),
@@ -94,6 +96,8 @@ export const RunEraseAnswer = z.object({
   removed: count,
   /** The caller's other runs that ended so long ago that their A2A tasks have expired. */
   oldRuns: count,
+  /** Whether the caller's owner has had other runs, which have been pruned. */
+  hasPrunedRuns: z.boolean(),
   remaining: z.array(Remainder),
   after: RunId.optional(),
 });

@@ -38,7 +38,7 @@ const IN_CLI_TESTS: readonly Difference[] = [
       ['"proof",', '"proof", "publication-changes", "publication-key", "publication-remove", "publication-set",'],
       [
         '"roster",\n          "watch",',
-        '"request", "request-cancel", "request-list", "request-of-task", "request-retry", "request-show", "request-status", "requests-waiting", "roster", "unread", "watch",',
+        '"request", "request-cancel", "request-erase", "request-list", "request-of-task", "request-retry", "request-show", "request-status", "requests-waiting", "roster", "unread", "watch",',
       ],
     ],
   },

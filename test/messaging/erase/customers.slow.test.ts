@@ -5,8 +5,10 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { launcherPaths } from "../../../shared/local/state-folder.ts";
 import { clientOf, issueToken, messageOf, startListener } from "../../a2a/support.ts";
 import { type ManagedSpace, startManagedSpace } from "../../support/spaces/managed-space.ts";
-import { newBackup, searchFolder, searchStreams } from "./markers.ts";
+import { newBackup, runErase, searchFolder, searchStreams } from "./markers.ts";
 import { until } from "../../support/until.ts";
+import { approvalsOf } from "../../../shared/sdk/index.ts";
+import { blocksOf, readPage } from "../../docs/pages.ts";
 
 const POLL = { timeout: 60_000, interval: 200 };
 const [ANN, BOB] = ["annx", "bobx"];
@@ -43,16 +45,16 @@ const ticket = (customer: string, name: string) =>
     parts: [{ text: `${customer}-ticket` }, { data: { thread: `${customer}-thread`, address: `${customer}-address` } }],
   });
 
-async function approvalsOf(text: string) {
-  return (await space.json("approvals")).filter((item) => JSON.stringify(item).includes(text));
+async function waitingWith(text: string) {
+  return (await approvalsOf(space.session).list()).filter((item) => JSON.stringify(item).includes(text));
 }
 
-const untilAsked = (text: string) => until(`an approval has ${text}`, async () => (await approvalsOf(text)).length === 1, 90_000);
+const untilAsked = (text: string) => until(`an approval has ${text}`, async () => (await waitingWith(text)).length === 1, 90_000);
 
 async function approve(text: string): Promise<void> {
   await untilAsked(text);
-  const [{ token }] = await approvalsOf(text);
-  await space.json("approve", String(token));
+  const [{ id }] = await waitingWith(text);
+  await approvalsOf(space.session).approve(id);
 }
 
 /** Leaves a finished question, a finished ticket and one that waits for its approval. Returns the question's task. */
@@ -77,10 +79,7 @@ async function search(customer: string, backup: string) {
   };
 }
 
-const erase = async (...args: string[]) => {
-  const { code, items } = await space.run("task", "erase", ...args, "--yes", "--json");
-  return { code, ...items()[0] };
-};
+const erase = (...args: string[]) => runErase(space, ...args);
 
 let tasks: { id: string }[];
 
@@ -121,8 +120,8 @@ test("erasing a context leaves none of its customer's markers, and all of the ot
   expect(words(ann.backup)).toEqual(inBackup.split(" "));
   expect(words(ann.manager)).toEqual(expect.arrayContaining(["address", "content", "name", "text", "ticket"]));
 
-  const report = await erase("--caller", "shop", "--thread", `${ANN}-context`);
-  console.log(JSON.stringify(report, null, 1), bob);
+  const [{ text: example }] = blocksOf(readPage("docs/operations/erase.md"));
+  const report = await erase(...example.trim().replace("customer-17", `${ANN}-context`).split(" ").slice(3));
   expect(report).toMatchObject({ code: 5, state: "copies-remain", removed: { tasks: 3, runs: 2, files: 2, approvals: 1 } });
   expect(report["remaining"]).toEqual(
     expect.arrayContaining([
@@ -133,8 +132,7 @@ test("erasing a context leaves none of its customer's markers, and all of the ot
   const backup = await newBackup(space);
   expect(await search(ANN, backup)).toEqual({ backup: [], manager: [], streams: [] });
   expect(await search(BOB, backup)).toEqual(bob);
-  expect(await approvalsOf(ANN)).toEqual([]);
-  console.log(searchFolder(space.state, ANN));
+  expect(await waitingWith(ANN)).toEqual([]);
 });
 
 test("a repeated message does not run erased work again, and a repeated erasure removes nothing", async () => {
@@ -150,20 +148,15 @@ test("a repeated message does not run erased work again, and a repeated erasure 
   expect(await searchStreams(space, ANN)).toEqual([]);
 });
 
-test("pruning says what it leaves, and an erasure that misses a manager is unfinished until it is repeated", async () => {
+test("pruning says that it leaves a customer's text, which erasing the caller then removes", async () => {
   const pruned = await space.run("run", "prune", "--older-than", "0s");
-  expect(pruned.out).toContain("Deleted 1 finished run");
-  expect(pruned.err).toContain("cotal task erase");
-  expect(await searchStreams(space, BOB)).not.toEqual([]);
+  expect(pruned.out).toContain("Deleted 1 finished run.");
+  expect(pruned.err).toContain("To erase a customer, use cotal task erase.");
+  expect(await searchStreams(space, BOB)).toContainEqual(expect.stringContaining(".inst."));
 
-  return;
-  const manager = space.pid("manager");
-  process.kill(manager, "SIGSTOP");
-  const unfinished = await erase("--caller", "shop").finally(() => process.kill(manager, "SIGCONT"));
-  console.log(JSON.stringify(unfinished, null, 1));
-  expect(unfinished).toMatchObject({ code: 3, state: "unfinished" });
-
-  console.log((await space.run("task", "erase", "--caller", "shop", "--yes")).out);
-  expect(await erase("--caller", "shop")).toMatchObject({ code: 5, state: "copies-remain" });
+  const { code, out } = await space.run("task", "erase", "--caller", "shop", "--yes");
+  expect(code).toBe(5);
+  expect(out).toContain("The program of desk has its own session files");
+  expect(out).not.toContain("Erased");
   expect(await search(BOB, await newBackup(space))).toEqual({ backup: [], manager: [], streams: [] });
 });

@@ -67,3 +67,10 @@ export async function searchStreams({ openStore }: Pick<LocalSpace, "openStore">
   }
   return distinct(found);
 }
+
+/** Returns the exit code, the report, and the kinds of what remains. */
+export async function runErase({ run }: Pick<LocalSpace, "run">, ...args: string[]) {
+  const { code, items } = await run("task", "erase", ...args, "--yes", "--json");
+  const [report] = items();
+  return { code, ...report, kinds: report["remaining"]?.map(({ kind }) => kind) };
+}

@@ -1,23 +1,20 @@
-/** Erasing the requests of SDK programs. */
+/** Erasing the requests of SDK programs, in a space without a manager or a workflow host. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { deferred } from "../../../shared/core/async/deferred.ts";
 import { whenAborted } from "../../../shared/core/async/wait.ts";
 import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
-import { addBuiltinEndpoint } from "../../../shared/endpoints/client/builtin-digests.ts";
-import { signedIn } from "../../../shared/local/signed-in.ts";
 import { RequestRow, requestKey } from "../../../shared/messaging/server/request-rows.ts";
 import type { RequestHandler, Session } from "../../../shared/sdk/index.ts";
-import * as contract from "../../../shared/spaces/contract/erasure.ts";
-import { type ManagedSpace, startManagedSpace } from "../../support/spaces/managed-space.ts";
+import { type LocalSpace, startLocalSpace } from "../../support/spaces/local-space.ts";
 import { take } from "../../support/spaces/sessions.ts";
-import { searchStreams } from "./markers.ts";
+import { runErase, searchStreams } from "./markers.ts";
 
 const POLL = { timeout: 60_000, interval: 500 };
-let space: ManagedSpace;
+let space: LocalSpace;
 let count = 0;
 
 beforeAll(async () => {
-  space = await startManagedSpace({}, undefined, ["workflow"]);
+  space = await startLocalSpace("--auth", "static");
 });
 afterAll(() => space.stop());
 
@@ -29,11 +26,7 @@ async function member(handler?: RequestHandler) {
   return { session, actor, role: { role }, agent: { agent: session.me.id } };
 }
 
-async function erase(...args: string[]) {
-  const { code, items } = await space.run("task", "erase", ...args, "--yes", "--json");
-  const [report] = items();
-  return { code, ...report, kinds: report["remaining"]?.map(({ kind }) => kind) };
-}
+const erase = (...args: string[]) => runErase(space, ...args);
 
 async function openRecords() {
   const { nc, close } = await space.openStore("main");
@@ -157,19 +150,10 @@ test("a misspelt name or a missing confirmation erases nothing", async () => {
   expect((await request.status()).state).toBe("waiting");
 });
 
-test("no capability allows a member to erase", async () => {
-  await space.json("actor", "grant", "boss", "--capability", "admin,run,spawn,approve");
-  const boss = await space.openSession(signedIn({ actor: "boss", state: space.state }));
-  const calls = [
-    [contract.REQUEST_ERASURE_CLUSTER, { target: { caller: "boss" } }],
-    [contract.RUN_ERASURE_CLUSTER, { step: "stop", caller: boss.me.id }],
-    [contract.AGENT_ERASURE_CLUSTER, { requests: [], senders: [] }],
-    [contract.APPROVAL_ERASURE_CLUSTER, { tokens: [] }],
-  ] as const;
-  for (const [cluster, args] of calls) {
-    const { endpoint, commands } = cluster;
-    addBuiltinEndpoint(endpoint, cluster);
-    await expect(boss.call(endpoint, commands[0].name, args)).rejects.toMatchObject({ code: "permission-denied" });
-    await expect(space.call(commands[0].name, args, { endpoint })).resolves.toBeDefined();
-  }
+test("a request is erased together with the operator's retry of it", async () => {
+  const agent = await member(() => Promise.reject(new Error("retryx-reason")));
+  const { id } = await answerOf((await member()).session, agent.role, "retryx-text");
+  await space.json("task", "retry", id);
+  expect(await erase(id)).toMatchObject({ removed: { requests: 2 } });
+  await expect.poll(() => searchStreams(space, "retryx"), POLL).toEqual([]);
 });

@@ -21,7 +21,7 @@ import { readChildren } from "../tree.ts";
 import { buryExpiredRequests } from "./expired-rows.ts";
 import { lastDirectMessage, watchForLateReplies } from "./late-replies.ts";
 import { type MessageFilter, ownMessageId, removeAllFiles, removeMessages } from "./messages.ts";
-import { relatedWork, remaindersOf, sharedFile } from "./remainders.ts";
+import { relatedWork, remaindersOf, sharedFile, unusedEndpoints } from "./remainders.ts";
 import { type Selection, select } from "./select.ts";
 import { ERASED, buryRequest, buryTask, restartConversation } from "./tombstones.ts";
 import type { Delivery } from "../../../../shared/messaging/contract/message.ts";
@@ -43,6 +43,7 @@ export async function eraseRequests(
   const answer: RequestEraseAnswer = {
     caller: "senders" in target ? undefined : selections[0] && dotForm(selections[0].sender),
     isKnown: selections.some(({ isEverything, tasks }) => isEverything || tasks.length > 0),
+    unusedEndpoints: await unusedEndpoints(context),
     requests: [],
     runs: [],
     removed: { requests: 0, tasks: 0, messages: 0, files: 0 },
@@ -73,10 +74,10 @@ export async function eraseRequests(
 
 /** The steps that are taken once for each sender, before its first page. */
 async function begin(context: RequestContext, selection: Selection, answer: RequestEraseAnswer): Promise<void> {
-  const { sender, tasks, hasThread, isEverything } = selection;
+  const { sender, tasks, hasThread } = selection;
   const buried = await mapConcurrent(tasks, CONCURRENCY, (task) => buryTask(context, task));
   answer.removed.tasks += buried.filter(Boolean).length;
-  if (!isEverything) answer.runs.push(...tasks.flatMap(({ task: { work } }) => ("runId" in work ? work.runId : [])));
+  answer.runs = tasks.flatMap(({ task: { work } }) => ("runId" in work ? work.runId : []));
   if (hasThread !== undefined) answer.removed.requests += await buryExpiredRequests(context, sender, hasThread);
 }
 

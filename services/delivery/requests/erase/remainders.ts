@@ -1,6 +1,6 @@
 /** Names what the delivery service cannot erase, or has kept on purpose. */
 import { bucketOf } from "../../../../shared/core/broker/storage/bucket.ts";
-import { leaderLast } from "../../../../shared/core/broker/storage/leader.ts";
+import { entriesAfter } from "../../../../shared/core/broker/storage/leader.ts";
 import { spaceNames } from "../../../../shared/core/contract/names.ts";
 import { type Principal, dotForm } from "../../../../shared/core/contract/principals.ts";
 import { spaceSubjects } from "../../../../shared/core/contract/subjects.ts";
@@ -11,6 +11,7 @@ import type { RequestContext } from "../context.ts";
 import { filesOf } from "./messages.ts";
 import type { Selection } from "./select.ts";
 import { erasedName } from "./tombstones.ts";
+import { EndpointName } from "../../../../shared/endpoints/contract/wire/names.ts";
 
 /** A request's files are uploaded just before it is sent. */
 const UPLOAD_MS = 3_600_000;
@@ -70,6 +71,22 @@ export async function relatedWork(context: RequestContext, roots: readonly Reque
   return remainders;
 }
 
+/** The records that show that a daemon has worked in the space. */
+const TRACES = {
+  [EndpointName.Manager]: ["svc.manager.>", "epname.manager.>"],
+  [EndpointName.Workflow]: ["svc.workflow.>", "run.workflow.>"],
+};
+
+export async function unusedEndpoints(context: RequestContext): Promise<string[]> {
+  const records = bucketOf(context, "records");
+  const hasRow = async (filter: string): Promise<boolean> =>
+    (await records.rows({ filter, limit: 1, via: "leader" }).next()).done !== true;
+  const unused: string[] = [];
+  for (const [endpoint, filters] of Object.entries(TRACES))
+    if (!(await Promise.all(filters.map(hasRow))).includes(true)) unused.push(endpoint);
+  return unused;
+}
+
 async function hasKeptSibling(context: RequestContext, { id, sender, thread }: RequestRow): Promise<boolean> {
   // A tombstone has only the replacement of its thread's name.
   const erasedThread = thread ?? erasedName(sender, id);
@@ -80,7 +97,8 @@ async function hasKeptSibling(context: RequestContext, { id, sender, thread }: R
 }
 
 async function hasPosts({ store, space }: RequestContext, sender: Principal): Promise<boolean> {
-  return (await leaderLast(store, spaceNames(space).chat, spaceSubjects(space).chatGrant(sender, ">"))) !== undefined;
+  const posts = { stream: spaceNames(space).chat, filter: spaceSubjects(space).chatGrant(sender, ">"), after: 0 };
+  return (await entriesAfter(store, posts).next()).done !== true;
 }
 
 /** The row of a request that version 0.7.0 has stored, or that had expired, does not list its files. */

@@ -12,7 +12,7 @@ import {
   requestIdFor,
 } from "../../../../shared/messaging/server/request-rows.ts";
 import type { RequestEraseArgs, RunSender } from "../../../../shared/spaces/contract/erasure.ts";
-import type { RequestContext } from "../context.ts";
+import { type RequestContext, readRequest } from "../context.ts";
 import { erasedName } from "./tombstones.ts";
 
 const PAGE_ROWS = 256;
@@ -57,8 +57,10 @@ async function selectById(context: RequestContext, id: string): Promise<Selectio
   const kind = REQUEST_ID.test(id) ? "request" : "a2atask";
   const selections: Selection[] = [];
   for (const sender of await principalsIn(context, `${kind}.*.*.${id}`)) {
-    const tasks = (await readTasks(context, sender)).filter((row) => [row.task.id, ...requestIdsOf(row)].includes(id));
-    const ids = new Set([id, ...tasks.flatMap(requestIdsOf)]);
+    const own = await withRetries(context, sender, [id]);
+    const isOwn = (row: A2aTaskRow): boolean => [row.task.id, ...requestIdsOf(row)].some((each) => own.has(each));
+    const tasks = (await readTasks(context, sender)).filter(isOwn);
+    const ids = await withRetries(context, sender, [...own, ...tasks.flatMap(requestIdsOf)]);
     selections.push({ sender, isEverything: false, tasks, hasRequest: (request) => ids.has(request.id) });
   }
   return selections;
@@ -74,7 +76,19 @@ async function selectThread(context: RequestContext, sender: Principal, name: st
   const threads = new Set(names.flatMap((each) => [each, erasedName(sender, each)]));
   const hasThread = (thread = ""): boolean => threads.has(thread);
   // The follow-ups of a request without a thread have its id as their thread.
-  return { sender, isEverything: false, tasks, hasThread, hasRequest: ({ id, thread }) => id === name || hasThread(thread) };
+  const first = await withRetries(context, sender, [name]);
+  return { sender, isEverything: false, tasks, hasThread, hasRequest: ({ id, thread }) => first.has(id) || hasThread(thread) };
+}
+
+/** Adds the requests that the operator has sent again with the same content, and their originals. */
+async function withRetries(context: RequestContext, sender: Principal, first: readonly string[]): Promise<Set<string>> {
+  const ids = new Set(first);
+  // The loop also visits the ids that it adds.
+  for (const id of ids) {
+    const request = REQUEST_ID.test(id) ? (await readRequest(context, sender, id))?.value : undefined;
+    for (const other of [request?.retryOf, request?.retriedAs]) if (other !== undefined) ids.add(other);
+  }
+  return ids;
 }
 
 const requestIdsOf = ({ sender, task }: A2aTaskRow): string[] =>

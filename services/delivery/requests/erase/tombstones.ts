@@ -26,6 +26,7 @@ const KEPT_FIELDS: ReadonlySet<string> = new Set([
   "id",
   "messageId",
   "sender",
+  "caller",
   "to",
   "route",
   "recipientUid",
@@ -42,6 +43,8 @@ const KEPT_FIELDS: ReadonlySet<string> = new Set([
   "children",
   "descendants",
   "usage",
+  "retryOf",
+  "retriedAs",
 ] satisfies (keyof RequestRow)[]);
 
 /** Stands for a thread's name or an A2A context's id, which can be a customer's address. */
