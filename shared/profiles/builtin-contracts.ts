@@ -31,7 +31,12 @@ import { A2A_CLUSTER } from "../a2a/contract/server.ts";
 import { ROLE_LIMITS_CLUSTER } from "../messaging/contract/caller-limits.ts";
 import { FILES_CLUSTER } from "../messaging/contract/files.ts";
 import { REQUEST_ADMIN_CLUSTER } from "../messaging/contract/request-admin.ts";
-import { AGENT_ERASURE_CLUSTER, APPROVAL_ERASURE_CLUSTER, REQUEST_ERASURE_CLUSTER, RUN_ERASURE_CLUSTER } from "../spaces/contract/erasure.ts";
+import {
+  AGENT_ERASURE_CLUSTER,
+  APPROVAL_ERASURE_CLUSTER,
+  REQUEST_ERASURE_CLUSTER,
+  RUN_ERASURE_CLUSTER,
+} from "../spaces/contract/erasure.ts";
 
 export const BUILTIN_CLUSTERS: readonly BuiltinCluster[] = [
   PROVISIONER_CLUSTER,

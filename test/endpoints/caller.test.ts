@@ -159,7 +159,13 @@ describe("requests", () => {
       AUTHORITY_CLUSTER,
       IDENTITY_RETENTION_CLUSTER,
     );
-    addBuiltinEndpoint("delivery", PUBLICATIONS_CLUSTER, REQUEST_ADMIN_CLUSTER, ROLE_LIMITS_CLUSTER, REQUEST_ERASURE_CLUSTER);
+    addBuiltinEndpoint(
+      "delivery",
+      PUBLICATIONS_CLUSTER,
+      REQUEST_ADMIN_CLUSTER,
+      ROLE_LIMITS_CLUSTER,
+      REQUEST_ERASURE_CLUSTER,
+    );
     addBuiltinEndpoint("provisioner", APPROVAL_ERASURE_CLUSTER);
     for (const endpoint of ["provisioner", "auth", "delivery"] as const) {
       for (const [name, { document, declaration }] of builtinContract(endpoint).commands) {

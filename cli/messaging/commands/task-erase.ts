@@ -34,7 +34,9 @@ async function run(invocation: Invocation<Options>, id?: string): Promise<Exit> 
   const { options, out } = invocation;
   const what = parseTarget(id, options);
   if (options.yes !== true) {
-    throw new UsageError(`this would cancel and permanently delete ${describe(what)}`, { next: "add --yes to confirm" });
+    throw new UsageError(`this would cancel and permanently delete ${describe(what)}`, {
+      next: "add --yes to confirm",
+    });
   }
   const report = await withOperator(invocation, (call) => erase(call, what));
   out.item({ kind: "erasure", ...report }, ...linesOf(report));
@@ -58,7 +60,9 @@ function parseTarget(id: string | undefined, { caller, thread }: Options): Erase
 
 function describe(target: EraseTarget): string {
   if ("id" in target) return target.id;
-  return target.thread === undefined ? `all messages, files and runs of ${target.caller}` : `a thread of ${target.caller}`;
+  return target.thread === undefined
+    ? `all messages, files and runs of ${target.caller}`
+    : `a thread of ${target.caller}`;
 }
 
 function linesOf({ state, removed, remaining, neverReached }: ErasureReport): string[] {

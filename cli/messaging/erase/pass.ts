@@ -132,7 +132,12 @@ export class Pass {
     for (const agent of answer.agents) this.#managedAgents.add(agent);
     if (answer.approvals.length === 0) return;
     const tokens = { tokens: answer.approvals };
-    const approvals = await this.#askOptional(EndpointName.Provisioner, "approval-erase", tokens, contract.ApprovalEraseAnswer);
+    const approvals = await this.#askOptional(
+      EndpointName.Provisioner,
+      "approval-erase",
+      tokens,
+      contract.ApprovalEraseAnswer,
+    );
     this.#record({ approvals: approvals?.removed ?? 0 }, (approvals?.open ?? 0) > 0 ? [OPEN_APPROVALS] : []);
   }
 
@@ -143,7 +148,13 @@ export class Pass {
       return answer.parse((await this.#call(endpoint, command, args, { deadlineMs: deadlineOf(endpoint) })).data);
     } catch (thrown) {
       const message = `The ${endpoint} service has erased nothing, or not all: ${toCotalError(thrown).message}`;
-      this.#add({ kind: endpoint, where: endpoint, isUnfinished: true, message, next: "start it, or run cotal doctor" });
+      this.#add({
+        kind: endpoint,
+        where: endpoint,
+        isUnfinished: true,
+        message,
+        next: "start it, or run cotal doctor",
+      });
       return undefined;
     }
   }

@@ -51,7 +51,9 @@ export function registerControl(run: Command): void {
   handle(migrateCommand, migrate);
   const pruneCommand = run
     .command("prune")
-    .description("Delete the finished runs of every owner, but not their messages or transcripts. Needs the operator's credential.")
+    .description(
+      "Delete the finished runs of every owner, but not their messages or transcripts. Needs the operator's credential.",
+    )
     .requiredOption("--older-than <age>", "time since a run ended, such as 30d or 12h");
   handle(pruneCommand, prune);
 }
@@ -150,5 +152,7 @@ async function prune(invocation: Invocation<{ olderThan: string }>): Promise<voi
     runs.prune(ageMs),
   );
   out.item({ kind: "pruned", pruned }, `Deleted ${plural(pruned, "finished run")}.`);
-  out.note("Their requests, messages, A2A tasks and transcripts stay stored. To erase a customer, use cotal task erase.");
+  out.note(
+    "Their requests, messages, A2A tasks and transcripts stay stored. To erase a customer, use cotal task erase.",
+  );
 }

@@ -36,8 +36,12 @@ export async function eraseWork(
   selection: EraseSelection,
 ): Promise<AgentEraseAnswer> {
   const present = await Promise.all(agents.all().map((agent) => erasePresent(agent, selection)));
-  const outcomes = [...present.flat(), ...context.files.ended().flatMap((ended) => eraseEnded(context, ended, selection))];
-  const total = (field: "entries" | "files"): number => outcomes.reduce((sum, { work }) => sum + (work?.[field] ?? 0), 0);
+  const outcomes = [
+    ...present.flat(),
+    ...context.files.ended().flatMap((ended) => eraseEnded(context, ended, selection)),
+  ];
+  const total = (field: "entries" | "files"): number =>
+    outcomes.reduce((sum, { work }) => sum + (work?.[field] ?? 0), 0);
   return {
     agents: outcomes.map(({ agent }) => agent),
     approvals: outcomes.flatMap(({ agentId, work }) =>
@@ -74,7 +78,11 @@ async function erasePresent(agent: Agent, selection: EraseSelection): Promise<Ou
     if (!work.isInvolved) return [];
     const busy = work.isBusy ? [unfinished("has not ended its turn", `run cotal agent interrupt ${name}`)] : [];
     const persona = currentPersona(agent.record);
-    const remaining = [...busy, ...sharedConversation(address, name, persona), programData(address, name, persona.agent)];
+    const remaining = [
+      ...busy,
+      ...sharedConversation(address, name, persona),
+      programData(address, name, persona.agent),
+    ];
     return [{ agent: address, agentId, work, remaining }];
   } catch (thrown) {
     if (isCode(thrown, ErrorCode.FailedPrecondition))
@@ -141,7 +149,12 @@ function programData(address: string, name: string, preset: string | undefined):
   if (preset === "a2a")
     return outside("remote-server", address, `The A2A server of ${name} has its own tasks`, "ask its operator");
   if (preset === "program")
-    return outside("program", address, `The program of ${name} may have stored or logged the text`, "check that program");
+    return outside(
+      "program",
+      address,
+      `The program of ${name} may have stored or logged the text`,
+      "check that program",
+    );
   const message = `The program of ${name} has its own session files, and may have written other files`;
   return outside("session-files", address, message, "delete them on the agent's machine");
 }

@@ -13,7 +13,10 @@ import { ALL_OWNERS } from "./fleet.ts";
 /** A program's output reaches its transcript a moment after its answer. */
 const OUTPUT_DELAY_MS = 1000;
 
-export async function eraseOnManagers({ fleet, state }: RoutingContext, args: AgentEraseArgs): Promise<AgentEraseAnswer> {
+export async function eraseOnManagers(
+  { fleet, state }: RoutingContext,
+  args: AgentEraseArgs,
+): Promise<AgentEraseAnswer> {
   const [registered, names, remotes] = await Promise.all([
     state.managers("with-stopped"),
     state.heldNames(),

@@ -14,7 +14,11 @@ const MAX_ADDED_SECRETS = 32;
 const MAX_TAGGED_THREADS = 1000;
 const CONTROL_CHARACTERS = /[^\P{Cc}\n]/gu;
 
-type AddEntry = (kind: TranscriptEntry["kind"], text: string, fields?: Pick<TranscriptEntry, "tokens" | "approval">) => void;
+type AddEntry = (
+  kind: TranscriptEntry["kind"],
+  text: string,
+  fields?: Pick<TranscriptEntry, "tokens" | "approval">,
+) => void;
 
 export type Transcript = Redactor & {
   /** The entry is written on the next turn of the event loop. */
@@ -99,7 +103,9 @@ export function openTranscript(dir: string, secrets: readonly string[]): Transcr
 }
 
 /** Leaves out the fields that only an erasure needs. */
-export function withoutTags<E extends Pick<TranscriptEntry, "tags" | "approval">>(entry: E): Omit<E, "tags" | "approval"> {
+export function withoutTags<E extends Pick<TranscriptEntry, "tags" | "approval">>(
+  entry: E,
+): Omit<E, "tags" | "approval"> {
   const { tags: _tags, approval: _approval, ...shown } = entry;
   return shown;
 }

@@ -67,7 +67,9 @@ export function startRetention(
     if (samePrincipal(principal, context.daemon(EndpointName.Workflow))) return;
     throw notExecuted(ErrorCode.PermissionDenied, "only the workflow host may send this", "use cotal run prune");
   };
-  const erasure = handlersOf(APPROVAL_ERASURE_CLUSTER, { "approval-erase": ({ tokens }) => eraseApprovals(state, tokens) });
+  const erasure = handlersOf(APPROVAL_ERASURE_CLUSTER, {
+    "approval-erase": ({ tokens }) => eraseApprovals(state, tokens),
+  });
   const retention = handlersOf(RETENTION_CLUSTER, {
     "work-limits": (change) => withReserve(context, () => changeLimits(state, change)),
     "inbox-replicas": (args) => inboxReplicas(context, state, args),

@@ -142,9 +142,13 @@ async function writeMark(host: HostContext, row: RunRow): Promise<Mark> {
   const key = workflowKey.erased(row.runId);
   const [stored, identities] = await Promise.all([workflow.read(key, Mark), identitiesOf(host, row.runId)]);
   const launches = await Promise.all(identities.map((identity) => records.list(launchFilter(identity), LaunchRow)));
-  const uids = launches.flat().flatMap(({ value }) => (value.phase === "claimed" ? [] : (value.addr?.lifecycleUid ?? [])));
+  const uids = launches
+    .flat()
+    .flatMap(({ value }) => (value.phase === "claimed" ? [] : (value.addr?.lifecycleUid ?? [])));
   const actors = await mapConcurrent(uids, CONCURRENCY, (uid) => records.readIfValid(ledgerKey.uid(uid), UidRow));
-  const agents = actors.flatMap((actor) => (actor ? { address: dotForm(actor.value), uid: actor.value.lifecycleUid } : []));
+  const agents = actors.flatMap((actor) =>
+    actor ? { address: dotForm(actor.value), uid: actor.value.lifecycleUid } : [],
+  );
   const mark: Mark = {
     ...linksOf(row),
     identities: distinctByUid([...(stored?.value.identities ?? []), ...identities]),
@@ -181,7 +185,13 @@ async function remove(host: HostContext, runIds: readonly string[]): Promise<Run
       remaining.push({ kind: "run", where: runId, isUnfinished: true, message, next: "wait for its clean-ups" });
     } else if (mark !== undefined && (await keepsActions(host, mark))) {
       const message = `Actions of run ${runId} are unfinished, or have receipts, which are kept for 90 days`;
-      remaining.push({ kind: "actions", where: runId, isUnfinished: true, message, next: "wait until they have ended" });
+      remaining.push({
+        kind: "actions",
+        where: runId,
+        isUnfinished: true,
+        message,
+        next: "wait until they have ended",
+      });
     }
   }
   return { ...NOTHING, removed: finished.length, remaining };

@@ -96,10 +96,7 @@ export async function deleteRuns(host: HostContext, runs: readonly FinishedRun[]
 }
 
 /** Has the auth service delete the run's identities and agents. Returns them, so that their data can be deleted too. */
-async function pruneIdentities(
-  host: HostContext,
-  { runId, endedAt }: FinishedRun,
-): Promise<PrunedRun> {
+async function pruneIdentities(host: HostContext, { runId, endedAt }: FinishedRun): Promise<PrunedRun> {
   const { store, identities: auth } = host;
   const identities = await identitiesOf(host, runId);
   const launches = await Promise.all(identities.map((each) => store.records.list(launchFilter(each), LaunchRow)));

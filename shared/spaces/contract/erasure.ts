@@ -84,7 +84,12 @@ export type RequestEraseAnswer = z.infer<typeof RequestEraseAnswer>;
 
 export const RunEraseArgs = z.union([
   /** Cancels the runs, with their children, continuations and forks. Without `runs`, those are all of the caller's. */
-  z.strictObject({ step: z.literal("stop"), caller: Address, runs: z.array(RunId).optional(), after: RunId.optional() }),
+  z.strictObject({
+    step: z.literal("stop"),
+    caller: Address,
+    runs: z.array(RunId).optional(),
+    after: RunId.optional(),
+  }),
   /** Deletes runs that `stop` has returned. */
   z.strictObject({ step: z.literal("delete"), runs: z.array(RunId) }),
 ]);
@@ -149,5 +154,7 @@ export const APPROVAL_ERASURE_CLUSTER = defineBuiltinCluster({
   endpoint: EndpointName.Provisioner,
   urn: "ai.cotal.approval-erasure.v1",
   revision: 1,
-  commands: [write("approval-erase", ApprovalEraseArgs, ApprovalEraseAnswer, { callers, servedBy: "provisioner-desk" })],
+  commands: [
+    write("approval-erase", ApprovalEraseArgs, ApprovalEraseAnswer, { callers, servedBy: "provisioner-desk" }),
+  ],
 });

@@ -49,7 +49,8 @@ async function waitingWith(text: string) {
   return (await approvalsOf(space.session).list()).filter((item) => JSON.stringify(item).includes(text));
 }
 
-const untilAsked = (text: string) => until(`an approval has ${text}`, async () => (await waitingWith(text)).length === 1, 90_000);
+const untilAsked = (text: string) =>
+  until(`an approval has ${text}`, async () => (await waitingWith(text)).length === 1, 90_000);
 
 async function approve(text: string): Promise<void> {
   await untilAsked(text);
@@ -88,7 +89,14 @@ beforeAll(async () => {
   managerData = launcherPaths(space.state).managed("main");
   const command = [process.execPath, join(import.meta.dirname, "../../support/agents/desk-agent.mjs")];
   const threads = ["conversations: per-thread", "maxConcurrentTurns: 4", 'acceptFrom: ["*"]'];
-  space.writePersona("desk", "agent: acp", `command: ${JSON.stringify(command)}`, "role: desk", "permissions: ask", ...threads);
+  space.writePersona(
+    "desk",
+    "agent: acp",
+    `command: ${JSON.stringify(command)}`,
+    "role: desk",
+    "permissions: ask",
+    ...threads,
+  );
   space.writePersona("peer", "agent: scripted", "role: peer");
   const program = join(space.root, "ticket.js");
   writeFileSync(program, TICKET);
@@ -107,7 +115,8 @@ beforeAll(async () => {
 afterAll(() => space.stop());
 
 test("an A2A caller's answers do not stay pending in its inbox, and can still be fetched", async () => {
-  const pendingOfShop = async () => (await space.json("pending")).filter((item) => JSON.stringify(item).includes("shop"));
+  const pendingOfShop = async () =>
+    (await space.json("pending")).filter((item) => JSON.stringify(item).includes("shop"));
   await expect.poll(pendingOfShop, POLL).toEqual([]);
   expect(JSON.stringify(await desk.call("GetTask", { id: tasks[0].id }))).toContain("The peer says");
 });
@@ -122,7 +131,11 @@ test("erasing a context leaves none of its customer's markers, and all of the ot
 
   const [{ text: example }] = blocksOf(readPage("docs/operations/erase.md"));
   const report = await erase(...example.trim().replace("customer-17", `${ANN}-context`).split(" ").slice(3));
-  expect(report).toMatchObject({ code: 5, state: "copies-remain", removed: { tasks: 3, runs: 2, files: 2, approvals: 1 } });
+  expect(report).toMatchObject({
+    code: 5,
+    state: "copies-remain",
+    removed: { tasks: 3, runs: 2, files: 2, approvals: 1 },
+  });
   expect(report["remaining"]).toEqual(
     expect.arrayContaining([
       expect.objectContaining({ kind: "session-files", where: expect.stringMatching(/\.desk$/) }),

@@ -14,7 +14,8 @@ function* decoded(bytes: Buffer, depth = 0): Generator<string> {
   const text = bytes.toString("latin1");
   yield text;
   if (depth === MAX_NESTING) return;
-  for (const [encoded] of text.matchAll(/[\w+/-]{12,}={0,2}/g)) yield* decoded(Buffer.from(encoded, "base64"), depth + 1);
+  for (const [encoded] of text.matchAll(/[\w+/-]{12,}={0,2}/g))
+    yield* decoded(Buffer.from(encoded, "base64"), depth + 1);
   for (const decompress of depth < 2 && bytes.length > 40 ? [unzipSync, inflateRawSync, brotliDecompressSync] : []) {
     try {
       yield* decoded(decompress(bytes), depth + 1);

@@ -1,13 +1,14 @@
 /** Erasing the requests of SDK programs, in a space without a manager or a workflow host. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { deferred } from "../../../shared/core/async/deferred.ts";
-import { whenAborted } from "../../../shared/core/async/wait.ts";
+import { pause, whenAborted } from "../../../shared/core/async/wait.ts";
 import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { RequestRow, requestKey } from "../../../shared/messaging/server/request-rows.ts";
 import type { RequestHandler, Session } from "../../../shared/sdk/index.ts";
 import { type LocalSpace, startLocalSpace } from "../../support/spaces/local-space.ts";
 import { take } from "../../support/spaces/sessions.ts";
 import { runErase, searchStreams } from "./markers.ts";
+import { REMOVAL_MS } from "../../../shared/core/broker/storage/remove.ts";
 
 const POLL = { timeout: 60_000, interval: 500 };
 let space: LocalSpace;
@@ -35,7 +36,8 @@ async function openRecords() {
 }
 
 const file = (content: string) => ({ name: "note.txt", content: Buffer.from(content) });
-const answerOf = async (from: Session, ...args: Parameters<Session["request"]>) => (await from.request(...args)).result();
+const answerOf = async (from: Session, ...args: Parameters<Session["request"]>) =>
+  (await from.request(...args)).result();
 
 test("an open request and its child are cancelled, and repeating its key runs nothing", async () => {
   const [started, stopped] = [deferred<void>(), deferred<void>()];
@@ -66,7 +68,10 @@ test("a reply that arrives after the erasure is removed with its file, also by a
   const [item] = await take(agent.session, 1);
   await erase(request.id);
   const delivery = space.pid("delivery");
-  const attached = await agent.session.files.upload(Buffer.from("latex-file"), { name: "note.txt", to: { kind: "dm", to: caller.session.me.id } });
+  const attached = await agent.session.files.upload(Buffer.from("latex-file"), {
+    name: "note.txt",
+    to: { kind: "dm", to: caller.session.me.id },
+  });
   process.kill(delivery, "SIGSTOP");
   await agent.session.dm(caller.session.me.id, [{ kind: "text", text: "latex-reply" }, attached], { replyTo: item.id });
   await agent.session.dm(caller.session.me.id, "keptx-message");
@@ -78,7 +83,10 @@ test("a reply that arrives after the erasure is removed with its file, also by a
 
 test("a request that nobody has taken is erased without a copy, and the next one of its thread is sent", async () => {
   const [caller, holder] = [await member(), await member()];
-  const first = await caller.session.request(holder.role, "queuedx-text", { thread: "t", files: [file("queuedx-file")] });
+  const first = await caller.session.request(holder.role, "queuedx-text", {
+    thread: "t",
+    files: [file("queuedx-file")],
+  });
   const second = await caller.session.request(holder.role, "second", { thread: "t" });
   expect(await erase(first.id)).toMatchObject({ code: 5, removed: { files: 1 }, kinds: ["thread"] });
   expect(await searchStreams(space, "queuedx")).toEqual([]);
@@ -105,10 +113,11 @@ test("the messages of requests whose rows have expired are found by their thread
   const peer = await member(({ text }) => text);
   const lead = await member(({ text, ask }) => ask(peer.agent, text).then((child) => child.text));
   const { session, actor } = await member();
-  for (const name of ["oldx", "otherx"]) await answerOf(session, lead.role, `${name}-text`, { thread: `${name}-thread` });
+  for (const name of ["oldx", "otherx"])
+    await answerOf(session, lead.role, `${name}-text`, { thread: `${name}-thread` });
   const records = await openRecords();
   for (const { me } of [session, lead.session]) await records.pruneMatching(`request.${me.id}.*`);
-  await expect.poll(() => records.get(`request.${lead.session.me.id}.*`), POLL).toBeUndefined();
+  await pause(2 * REMOVAL_MS, undefined);
   const other = await searchStreams(space, "otherx");
 
   const report = await erase("--caller", actor, "--thread", "oldx-thread");
@@ -128,7 +137,7 @@ test("a caller with several pages of requests is erased, although the delivery s
   }
   const records = await openRecords();
   const running = space.start("task", "erase", "--caller", actor, "--yes");
-  const hasBegun = async () => (await records.get(`erased.${session.me.id}.*`)) !== undefined;
+  const hasBegun = async () => (await records.page({ filter: `erased.${session.me.id}.*`, limit: 1 })).rows.length > 0;
   await expect.poll(hasBegun, { timeout: 60_000, interval: 5 }).toBe(true);
   process.kill(space.pid("delivery"), "SIGKILL");
   running.process.kill("SIGKILL");

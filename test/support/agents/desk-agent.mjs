@@ -24,7 +24,12 @@ async function respond(sessionId, { text, replyTo, attachedFiles = [], saveFiles
     const [, awaited] = /hold (\S+)/.exec(text) ?? [];
     while (awaited !== undefined && !existsSync(awaited)) await sleep(20);
     if (text.includes("approve")) {
-      const toolCall = { toolCallId: randomUUID(), title: `Look up ${text}`, kind: "execute", rawInput: { command: text } };
+      const toolCall = {
+        toolCallId: randomUUID(),
+        title: `Look up ${text}`,
+        kind: "execute",
+        rawInput: { command: text },
+      };
       const options = [
         { optionId: "yes", name: "Allow", kind: "allow_once" },
         { optionId: "no", name: "Deny", kind: "reject_once" },

@@ -20,7 +20,7 @@ import { advance } from "../threads.ts";
 import { readChildren } from "../tree.ts";
 import { buryExpiredRequests } from "./expired-rows.ts";
 import { lastDirectMessage, watchForLateReplies } from "./late-replies.ts";
-import { type MessageFilter, ownMessageId, removeAllFiles, removeMessages } from "./messages.ts";
+import { type MessageFilter, removeAllFiles, removeMessages } from "./messages.ts";
 import { relatedWork, remaindersOf, sharedFile, unusedEndpoints } from "./remainders.ts";
 import { type Selection, select } from "./select.ts";
 import { ERASED, buryRequest, buryTask, restartConversation } from "./tombstones.ts";
@@ -129,27 +129,27 @@ async function removeContent(
 ): Promise<void> {
   const senders = new Map([...selections, ...requests].map(({ sender }) => [dotForm(sender), sender]));
   const messageIds = new Set(requests.map(({ messageId }) => messageId));
-  const shared: Principal[] = [];
-  const removeOf = async (sender: Principal): Promise<void> => {
+  for (const sender of senders.values()) {
     const isOwn = (each: { readonly sender: Principal }): boolean => dotForm(each.sender) === dotForm(sender);
     const { isEverything = false, hasThread } = selections.find(isOwn) ?? {};
     const own = requests.filter(isOwn);
-    if (own.length === 0 && hasThread === undefined) return;
+    if (own.length === 0 && hasThread === undefined) continue;
     const isErased: MessageFilter = (delivery) => {
       if (isEverything || delivery === undefined) return isEverything;
-      if (messageIds.has(ownMessageId(sender, delivery) ?? "")) return true;
-      return isInThread(sender, delivery, hasThread);
+      const { id, replyTo = id } = delivery.message;
+      return messageIds.has(id) || messageIds.has(replyTo) || isInThread(sender, delivery, hasThread);
     };
     if (isEverything) removed.files += await removeAllFiles(context, sender);
-    const removal = await removeMessages(context, sender, isErased, own.flatMap(({ files = [] }) => files));
+    const removal = await removeMessages(
+      context,
+      sender,
+      isErased,
+      own.flatMap(({ files = [] }) => files),
+    );
     removed.messages += removal.messages;
     removed.files += removal.files;
-    if (removal.sharedFiles > 0) shared.push(sender);
-  };
-  for (const sender of senders.values()) await removeOf(sender);
-  // A file that an agent has passed on is still named by a message of the next sender at first.
-  for (const sender of shared.splice(0)) await removeOf(sender);
-  remaining.push(...shared.map(sharedFile));
+    if (removal.sharedFiles > 0) remaining.push(sharedFile(sender));
+  }
 }
 
 /** Another sender's request to this one can have a thread of the same name. */

@@ -80,7 +80,8 @@ export function removeLateReplies(context: RequestContext, signal: AbortSignal):
 }
 
 async function check(context: RequestContext, { sender, until, after }: WatchedSender): Promise<void> {
-  const isErased: MessageFilter = (delivery) => delivery !== undefined && until.has(ownMessageId(sender, delivery) ?? "");
+  const isErased: MessageFilter = (delivery) =>
+    delivery !== undefined && until.has(ownMessageId(sender, delivery) ?? "");
   for await (const { delivery } of messagesOf(context, sender, after))
     if (isErased(delivery)) return void (await removeMessages(context, sender, isErased));
 }

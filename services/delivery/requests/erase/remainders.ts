@@ -42,7 +42,9 @@ export async function remaindersOf(
   const remainders: Remainder[] = [];
   if (roots.some(({ hadExpired }) => hadExpired === true)) {
     const message = `Some requests of ${sender.actor} ended over seven days ago, so their children were found only by their threads`;
-    remainders.push(kept("expired-requests", sender, message, "erase the threads that your agents have named themselves"));
+    remainders.push(
+      kept("expired-requests", sender, message, "erase the threads that your agents have named themselves"),
+    );
   }
   if (isEverything && (await hasPosts(context, sender))) {
     const message = `${sender.actor} has posted in channels`;

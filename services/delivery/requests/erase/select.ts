@@ -77,7 +77,13 @@ async function selectThread(context: RequestContext, sender: Principal, name: st
   const hasThread = (thread = ""): boolean => threads.has(thread);
   // The follow-ups of a request without a thread have its id as their thread.
   const first = await withRetries(context, sender, [name]);
-  return { sender, isEverything: false, tasks, hasThread, hasRequest: ({ id, thread }) => first.has(id) || hasThread(thread) };
+  return {
+    sender,
+    isEverything: false,
+    tasks,
+    hasThread,
+    hasRequest: ({ id, thread }) => first.has(id) || hasThread(thread),
+  };
 }
 
 /** Adds the requests that the operator has sent again with the same content, and their originals. */

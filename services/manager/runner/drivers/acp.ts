@@ -111,7 +111,11 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
   const main = driveConversation(program, { memory: store.state, first: async () => first, open });
   const threads = new ThreadConversations(program, first, hooks.onThreadClosed);
   conversationOf = (sessionId) => threads.withSession(sessionId) ?? main;
-  return { ...main.driver, forThread: (thread) => threads.use(thread), closeThread: (thread) => threads.closeIfIdle(thread) };
+  return {
+    ...main.driver,
+    forThread: (thread) => threads.use(thread),
+    closeThread: (thread) => threads.closeIfIdle(thread),
+  };
 }
 
 /** Never selects an "always" option, which the agent might save in the user's settings. */

@@ -28,7 +28,9 @@ export function eraseControl(context: TurnContext, running: RunningTurns, driver
       for (const { key, from, request } of store.state.parents)
         if (isSelected(selection, [tagOf(from), ...tagsOfRequest(request)])) parents.close(key, "given-up");
       // A workflow's turn is cancelled by its run.
-      queue.finish(queue.all().filter((input) => input.kind !== "workflow" && isSelected(selection, tagsOfInput(input))));
+      queue.finish(
+        queue.all().filter((input) => input.kind !== "workflow" && isSelected(selection, tagsOfInput(input))),
+      );
       for (const thread of selection.threads) driver.closeThread?.(thread);
       eraseState(store.state, selection);
       store.save();
