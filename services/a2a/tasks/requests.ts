@@ -5,7 +5,12 @@ import { detailsOf } from "../../../shared/a2a/contract/part-details.ts";
 import { A2A_PARENT_KEY } from "../../../shared/agents/contract/a2a-parent.ts";
 import type { Json } from "../../../shared/core/contract/canonical.ts";
 import { uploadAll } from "../../../shared/messaging/client/requests/files.ts";
-import { A2A_MESSAGE_PART, type A2aTask, a2aRequestKey, a2aThread } from "../../../shared/messaging/contract/a2a-tasks.ts";
+import {
+  A2A_MESSAGE_PART,
+  type A2aTask,
+  a2aRequestKey,
+  a2aThread,
+} from "../../../shared/messaging/contract/a2a-tasks.ts";
 import { type Part, text } from "../../../shared/messaging/contract/parts.ts";
 import type { RequestStatus } from "../../../shared/messaging/contract/request-status.ts";
 import type { RequestState, RequestTarget } from "../../../shared/messaging/contract/requests.ts";

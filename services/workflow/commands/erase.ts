@@ -61,7 +61,9 @@ async function stop(
     const isOld = row.end !== undefined && row.end.at < host.now() - REQUEST_LIMITS.resultRetentionMs;
     if (isOld && row.startedBy === caller) old.push(row.runId);
   }
-  const first = runs ?? known.filter(({ startedBy }) => startedBy === caller).map(({ runId }) => runId);
+  const first = runs
+    ? originsOf(runs, caller, known)
+    : known.filter(({ startedBy }) => startedBy === caller).map(({ runId }) => runId);
   const selected = withRelatives(first, known);
   const rest = [...selected].filter((runId) => runId > after).toSorted();
   const page = rest.slice(0, PAGE_RUNS);
@@ -101,6 +103,21 @@ const linksOf = ({ runId, startedBy, parent, tree, forkedFrom }: RunRow): Links 
   startedBy,
   links: [chainOf(runId), parent?.run, tree?.root, forkedFrom?.run].filter((id) => id !== undefined),
 });
+
+/**
+ * A task names the latest fork of its run, so this adds the runs that those came from. A caller can store any id in its
+ * task, so a run counts only if the caller has started it or one of its origins.
+ */
+function originsOf(runIds: readonly string[], caller: string, known: readonly Links[]): string[] {
+  const byId = new Map(known.map((run) => [run.runId, run]));
+  return runIds.flatMap((runId) => {
+    const origins = new Set([runId]);
+    for (const origin of origins) for (const link of byId.get(origin)?.links ?? []) origins.add(link);
+    const starters = [...origins].map((origin) => byId.get(origin)?.startedBy);
+    // Nothing shows who started a run that has been pruned.
+    return starters.includes(caller) || starters.includes(undefined) ? [...origins] : [];
+  });
+}
 
 function withRelatives(first: readonly string[], known: readonly Links[]): Set<string> {
   const dependants = new Map<string, string[]>();
