@@ -14,7 +14,7 @@ import { streamState } from "../../shared/core/broker/streams/ensure.ts";
 import * as transfer from "../../shared/agents/client/transfer.ts";
 import type { Session } from "../../shared/sdk/index.ts";
 import { addBuiltinEndpoint } from "../../shared/endpoints/client/builtin-digests.ts";
-import { objectStream, transferBucket } from "../../shared/core/contract/names.ts";
+import { filesBucket, objectStream, transferBucket } from "../../shared/core/contract/names.ts";
 import { CHUNK_BYTES, ReceiveAnswer, TRANSFER_CLUSTER } from "../../shared/agents/contract/transfer.ts";
 import { type ManagedSpace, collect, startManagedSpace } from "../support/spaces/managed-space.ts";
 import { runnerProgram } from "../../shared/agents/programs/manager-programs.ts";
@@ -146,6 +146,16 @@ test("W8.22 a malformed transcript is refused, and whatever is unused for ten mi
   await removeIdleUploads(access, Date.now() + TRANSFER_IDLE_MS + 1000);
   openStaging(stagingDirectory()).removeIdle(Date.now() + TRANSFER_IDLE_MS + 1000);
   expect([(await bucketState()).messages, readdirSync(stagingDirectory())]).toEqual([0, []]);
+});
+
+test("a stored file is not taken for a manager's upload", async () => {
+  const files = [{ name: "ticket.txt", content: "hello" }];
+  await admin.request({ role: "nobody" }, "see the file", { files });
+  const stored = async () => (await streamState(store.nc, objectStream(filesBucket("main")))).messages;
+  const before = await stored();
+  expect(before).toBeGreaterThan(0);
+  await removeIdleUploads({ space: "main", store: store.nc, connectReader: connectStore }, Infinity);
+  expect(await stored()).toBe(before);
 });
 
 test("W8.20 W9.10 a standard client can read an upload, and it survives a kill of its manager", async () => {

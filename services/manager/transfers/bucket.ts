@@ -4,6 +4,7 @@ import { administer } from "../../../shared/core/broker/admin.ts";
 import { type StoredEntry, leaderLast, leaderNext } from "../../../shared/core/broker/storage/leader.ts";
 import { subjectCounts } from "../../../shared/core/broker/streams/subject-counts.ts";
 import { objectChunks, objectMeta } from "../../../shared/core/contract/broker-subjects.ts";
+import { LIFECYCLE_UID } from "../../../shared/core/contract/grammar.ts";
 import { Header } from "../../../shared/core/contract/headers.ts";
 import { objectStream, transferBucket, transferObject } from "../../../shared/core/contract/names.ts";
 import { MAX_TRANSCRIPT_BYTES, UploadPosition } from "../../../shared/agents/contract/transfer.ts";
@@ -69,11 +70,14 @@ function positionAfter(chunk: StoredEntry | undefined): UploadPosition | undefin
 }
 
 /** The instance ids of the managers whose buckets are not empty, including managers that no longer exist. */
-export function managersWithUploads(nc: NatsConnection): Promise<string[]> {
+export function managersWithUploads(nc: NatsConnection, space: string): Promise<string[]> {
   return administer(nc, "list transfer buckets", async ({ streams }) => {
     const ids: string[] = [];
     for await (const { config, state } of streams.list(objectChunks("*", "*"))) {
-      if (state.messages > 0) ids.push(config.name.split("_").at(-1) ?? "");
+      // The space's files are in an object store too.
+      const id = config.name.split("_").at(-1) ?? "";
+      const isTransferBucket = LIFECYCLE_UID.test(id) && config.name === objectStream(transferBucket(space, id));
+      if (isTransferBucket && state.messages > 0) ids.push(id);
     }
     return ids;
   });

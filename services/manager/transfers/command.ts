@@ -69,7 +69,7 @@ export function transferHandlers(context: RoutingContext, access: BucketAccess, 
 }
 
 export async function removeIdleUploads(access: BucketAccess, now = Date.now()): Promise<void> {
-  for (const instanceId of await managersWithUploads(access.store)) {
+  for (const instanceId of await managersWithUploads(access.store, access.space)) {
     await withBucket(access, instanceId, (bucket) => bucket.removeIdleSince(now - TRANSFER_IDLE_MS));
   }
 }
