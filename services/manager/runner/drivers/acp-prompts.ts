@@ -16,7 +16,16 @@ import { type Prompted, steerPrompt } from "./acp-steering.ts";
 import { type Collected, collectUpdates } from "./acp-updates.ts";
 import { type UsageMeter, countCost } from "./acp-usage.ts";
 import type { BackgroundListener, Decision, Driver, OutputListener } from "./driver.ts";
-import { type Explained, earlyStopIn, endingOf, refusesImages, tokensOf, uncountedThoughts } from "./vendors.ts";
+import type { SuppliedText } from "./supplied-text.ts";
+import {
+  type Explained,
+  earlyStopIn,
+  endingOf,
+  newSuppliedText,
+  refusesImages,
+  tokensOf,
+  uncountedThoughts,
+} from "./vendors.ts";
 
 /** What the conversations of one agent program share. */
 export type AcpProgram = {
@@ -29,7 +38,7 @@ export type AcpProgram = {
   readonly instructions: string;
   readonly permit: (toolCall: ToolCallUpdate, thread?: string) => Promise<Decision>;
   readonly readable: (error: Explained) => Explained;
-  readonly explain: (error: unknown) => Promise<Explained>;
+  readonly explain: (error: unknown, supplied?: SuppliedText) => Promise<Explained>;
 };
 
 export type ConversationSource = {
@@ -65,6 +74,8 @@ export function driveConversation(
   const { close, canSteer, takesImages, isModel } = conversations;
   /** The conversation that was prompted last. Undefined while one is being opened, when updates only replay it. */
   let current: Prompted | undefined;
+  /** The text that senders and tools have supplied for the latest prompt. */
+  let supplied = newSuppliedText();
   let isCancelled = false;
   let hasWorked = false;
   /** The files of the running turn, and the conversation that has seen them. */
@@ -94,6 +105,8 @@ export function driveConversation(
       conversations.keepAsking(sessionId, update.currentModeId).catch(context.fail);
     }
     current.updates.add(update);
+    if (update.sessionUpdate === "tool_call" || update.sessionUpdate === "tool_call_update")
+      supplied.add(JSON.stringify(update));
     if (current.isPrompted || !ACTIVITY.includes(update.sessionUpdate)) return;
     // ACP does not say when work between turns ends, so a pause in it is taken as its end.
     clearTimeout(quietTimer);
@@ -122,6 +135,8 @@ export function driveConversation(
       isPrompted: true,
     };
     current = turn;
+    supplied = newSuppliedText();
+    supplied.add(body);
     usage.startPrompt(sessionId);
     // Prompts start with the instructions until a turn completes. Storing this digest records that one has.
     const instructed = createHash("sha256")
@@ -144,7 +159,7 @@ export function driveConversation(
         sessionId,
         reported && reported + uncountedThoughts(context.command.preset, response),
       );
-      const ending = endingOf(response, collected);
+      const ending = endingOf(response, collected, supplied);
       if ("message" in ending) return failed(readable(ending), { ...collected, tokens });
       turn.isComplete = ending.stoppedEarly === undefined;
       if (turn.isComplete) memory.instructed = instructed;
@@ -152,7 +167,8 @@ export function driveConversation(
       memory.answeredIn = sessionId;
       return { ended: "normally", ...collected, tokens, isNewConversation, ...ending };
     } catch (error) {
-      const [explained, collected] = [await explain(error), turn.updates.finish()];
+      await nextTurn();
+      const [explained, collected] = [await explain(error, supplied), turn.updates.finish()];
       return failed(explained, { ...collected, tokens: usage.endPrompt(sessionId, collected.tokens) });
     } finally {
       turn.isPrompted = false;
@@ -187,6 +203,7 @@ export function driveConversation(
   const steer: Driver["steer"] = async (text) => {
     const turn = current;
     if (turn?.isPrompted !== true) return "refused";
+    supplied.add(text);
     const cancel = (): void => (current === turn ? cancelPrompt() : undefined);
     return steerPrompt(agent, turn, withoutMentions(text, preset.expands), { transcript, cancel });
   };

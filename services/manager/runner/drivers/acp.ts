@@ -27,6 +27,7 @@ import { openUsageMeter } from "./acp-usage.ts";
 import type { Child } from "./child.ts";
 import type { Driver } from "./driver.ts";
 import { claudeResetTime, resetTimeOf } from "./reset-time.ts";
+import type { SuppliedText } from "./supplied-text.ts";
 import { type Explained, explainError, isQuotaEnd } from "./vendors.ts";
 
 export type AcpHooks = Pick<AcpProgram, "permit"> & { readonly onThreadClosed: (thread: string) => void };
@@ -80,9 +81,9 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
     resetsAt: isQuotaEnd(error) ? resetTimeOf(error.message, Date.now(), claudeReset.get()) : undefined,
     message: transcript.clean(error.message.replace(/\s+/g, " "), MAX_ERROR_LENGTH),
   });
-  const explain = async (error: unknown): Promise<Explained> => {
+  const explain = async (error: unknown, supplied?: SuppliedText): Promise<Explained> => {
     if (connection.signal.aborted) await closed;
-    return readable(explainError(error, context.command.preset));
+    return readable(explainError(error, context.command.preset, supplied));
   };
   const cannotStart = async (error: unknown): Promise<never> => {
     const { message, outage } = await explain(error);

@@ -32,6 +32,8 @@ export type PromptResult = { readonly tokens?: number | undefined } & (
       readonly message: string;
       /** Set if the model's provider is at fault, not the prompt. */
       readonly outage?: ConditionCode | undefined;
+      /** Set if the error could also be about this prompt alone, as other turns will show. */
+      readonly isUncertain?: boolean | undefined;
       /** When the provider's usage limit resets, if that is the cause. In epoch milliseconds. */
       readonly resetsAt?: number | undefined;
     }

@@ -2,11 +2,20 @@
 import type { PromptResponse } from "@agentclientprotocol/sdk";
 import type { PresetName } from "../../../../shared/agents/files/persona.ts";
 import type { ConditionCode } from "./driver.ts";
+import { SuppliedText } from "./supplied-text.ts";
 import { at } from "../../../../shared/agents/programs/presets/preset.ts";
 import { OTHER_SERVER_NAME } from "../../../../shared/agents/programs/presets/gemini.ts";
 
 /** ACP's JSON-RPC error code for a missing sign-in. */
 const AUTH_REQUIRED = -32000;
+
+/** The word alone, as in "the mailbox quota must be positive", does not say that a quota has ended. */
+const QUOTA_USED_UP =
+  /(?<!disk )\bquota(?: has been| has| is| was| limit)?[ _-]?(?:exceeded|exhausted|reached|used up|will reset)|(?:exceeded|exhausted|reached|out of|no remaining) (?:\w+ ){0,3}(?<!disk )quota/i;
+const RATE_LIMIT = new RegExp(
+  `rate[ _-]?limit|usage limit|you.ve (?:hit|reached) your|resource[ _]exhausted|${QUOTA_USED_UP.source}`,
+  "i",
+);
 
 /** Each row matches the HTTP status or error text that an agent passes on from its model API. The first match wins. */
 const OUTAGES: readonly (readonly [ConditionCode, RegExp, RegExp])[] = [
@@ -16,11 +25,7 @@ const OUTAGES: readonly (readonly [ConditionCode, RegExp, RegExp])[] = [
     /^402$/,
     /insufficient[ _](?:quota|balance|credits)|credit balance|billing_error|out of (?:extra )?usage/i,
   ],
-  [
-    "rate_limit",
-    /^429$/,
-    /rate[ _-]?limit|usage limit|you.ve (?:hit|reached) your|quota|too many requests|resource[ _]exhausted/i,
-  ],
+  ["rate_limit", /^429$/, new RegExp(`too many requests|${RATE_LIMIT.source}`, "i")],
   ["overloaded", /^(?:503|529)$/, /overloaded|service (?:is |temporarily )?unavailable|high demand|at capacity/i],
   ["model", /^404$/, /model[ _]not[ _]found/i],
   [
@@ -36,18 +41,26 @@ const OUTAGES: readonly (readonly [ConditionCode, RegExp, RegExp])[] = [
 const OUTAGES_OF_ANY_PROGRAM: readonly (readonly [ConditionCode, RegExp])[] = [
   ["auth", /\bapi[ -]key\b|invalid_api_key|authentication_error/i],
   ["billing", /insufficient[ _](?:quota|credits)|credit balance|billing_error|out of (?:extra )?usage/i],
-  ["rate_limit", /rate[ _-]?limit|usage limit|you.ve (?:hit|reached) your|(?<!disk )\bquota\b|resource[ _]exhausted/i],
+  ["rate_limit", RATE_LIMIT],
   // Whichever server says this, the request can succeed later.
   ["rate_limit", /too many requests|\b(?:status|code|error|http)\W{0,3}429\b/i],
   ["overloaded", /overloaded|high demand/i],
   ["model", /model[ _]not[ _]found/i],
 ];
+/** The providers' own sentences and error codes. Any other server can use the more general words above too. */
+const PROVIDERS_WORDING =
+  /you.ve (?:hit|reached) your (?:\w+ )?limit|API usage limits|out of extra usage|credit balance is too low|exceeded your current quota|your quota will reset|individual quota reached|\bQuota exhausted: |insufficient_quota|invalid_api_key|(?:billing|authentication|rate_limit|overloaded)_error/i;
 const URLS = /https?:\/\/[^\s"]+/g;
 const QUOTA_END = /quota|usage limit|you.ve (?:hit|reached) your/i;
 /** Qwen Code: "Quota exhausted: … or switch to another API key", which would otherwise count as a rejected key. */
 const QUOTA_EXHAUSTED = /\bQuota exhausted: /;
 const PER_MINUTE = /per[ _-]?min/i;
 const HTTP_STATUS = /(?:status|code|error|http|details)\W{1,6}([45]\d\d)\b/i;
+/** Everything from which an outage is recognised. It must have no capturing group. */
+const OUTAGE_PHRASES = new RegExp(
+  [...OUTAGES.map(([, , words]) => words), PROVIDERS_WORDING, /\b[45]\d\d\b/].map(({ source }) => source).join("|"),
+  "gi",
+);
 
 const CONTEXT_FULL =
   /prompt is too long|input is too long|context[ _](?:window|length)|maximum context|token count.{0,40}exceeds|request[ _](?:is )?too[ _]large/i;
@@ -71,33 +84,51 @@ export type Explained = {
   readonly message: string;
   /** Set if the model's provider is at fault. */
   readonly outage?: ConditionCode | undefined;
+  /** Set if the error could also be about this prompt alone. */
+  readonly isUncertain?: boolean | undefined;
   /** When the provider's usage limit resets. */
   readonly resetsAt?: number | undefined;
   /** Set if the conversation can take no more prompts. */
   readonly conversation?: "full" | "ended" | undefined;
 };
 
-export function explainError(error: unknown, preset?: PresetName): Explained {
+export const newSuppliedText = (): SuppliedText => new SuppliedText(OUTAGE_PHRASES);
+
+/** `supplied` has the text of the turn's prompt and tools, which does not count as evidence of an outage. */
+export function explainError(error: unknown, preset?: PresetName, supplied = newSuppliedText()): Explained {
   const code = at(error, "code");
   const data = at(error, "data", "details") ?? (code === AUTH_REQUIRED ? "" : at(error, "data")) ?? "";
   const message = [at(error, "message"), typeof data === "string" ? data : JSON.stringify(data)]
     .filter(Boolean)
     .join(": ");
   if (CONVERSATION_ENDED.test(message)) return { message, conversation: "ended" };
-  const status = typeof code === "number" && code > 0 ? String(code) : (HTTP_STATUS.exec(message)?.[1] ?? "");
   // A limit of tokens per minute can have the same wording.
-  if (CONTEXT_FULL.test(message) && status !== "429") return { message, conversation: "full" };
-  if (QUOTA_EXHAUSTED.test(message)) return { message, outage: "rate_limit" };
+  if (CONTEXT_FULL.test(message) && statusIn(message, code) !== "429") return { message, conversation: "full" };
+  const outage = outageIn(supplied.withoutQuotations(message), code, preset);
+  if (outage === undefined) return { message };
+  const unsupplied = supplied.withoutPhrases(message);
+  const isCertain =
+    preset === "acp" ? PROVIDERS_WORDING.test(unsupplied) : outageIn(unsupplied, code, preset) !== undefined;
+  return isCertain ? { message, outage } : { message, outage, isUncertain: true };
+}
+
+const statusIn = (text: string, code: unknown): string =>
+  typeof code === "number" && code > 0 ? String(code) : (HTTP_STATUS.exec(text)?.[1] ?? "");
+
+function outageIn(text: string, code: unknown, preset: PresetName | undefined): ConditionCode | undefined {
+  if (QUOTA_EXHAUSTED.test(text)) return "rate_limit";
+  const status = statusIn(text, code);
   const row =
     preset === "acp"
-      ? OUTAGES_OF_ANY_PROGRAM.find(([, words]) => words.test(message.replaceAll(URLS, "")))
-      : OUTAGES.find(([, statuses, words]) => statuses.test(status) || words.test(message));
-  return { message, outage: row?.[0] ?? (code === AUTH_REQUIRED ? "auth" : undefined) };
+      ? OUTAGES_OF_ANY_PROGRAM.find(([, words]) => words.test(text.replaceAll(URLS, "")))
+      : OUTAGES.find(([, statuses, words]) => statuses.test(status) || words.test(text));
+  return row?.[0] ?? (code === AUTH_REQUIRED ? "auth" : undefined);
 }
 
 /** Whether an error says that the provider will refuse requests for long, unlike a limit on their rate. */
-export const isQuotaEnd = ({ outage, message }: Explained): boolean =>
-  outage === "billing" || (outage === "rate_limit" && QUOTA_END.test(message) && !PER_MINUTE.test(message));
+export const isQuotaEnd = ({ outage, message, isUncertain }: Explained): boolean =>
+  isUncertain !== true &&
+  (outage === "billing" || (outage === "rate_limit" && QUOTA_END.test(message) && !PER_MINUTE.test(message)));
 
 export const refusesImages = ({ message }: Explained): boolean => NO_IMAGES.test(message);
 
@@ -105,9 +136,10 @@ export const refusesImages = ({ message }: Explained): boolean => NO_IMAGES.test
 export function endingOf(
   response: PromptResponse,
   output: { readonly text: string; readonly usedTools: boolean },
+  supplied?: SuppliedText,
 ): Explained | { readonly stoppedEarly: string | undefined } {
   const failure = at(response, "_meta", "jetbrains", "air", "sessionFailure");
-  if (at(failure, "severity") === "error") return explainFailure(failure);
+  if (at(failure, "severity") === "error") return explainFailure(failure, supplied);
   const { stopReason } = response;
   // Gemini CLI stops like this when the prompt does not fit in the conversation.
   if (stopReason === "max_tokens" && output.text === "" && !output.usedTools) {
@@ -124,8 +156,8 @@ export function earlyStopIn(message: string): string | undefined {
 }
 
 /** Reads Codex's report of a failed turn. Its category decides only if its text does not. */
-function explainFailure(failure: unknown): Explained {
-  const explained = explainError({ message: at(failure, "title"), data: at(failure, "details") });
+function explainFailure(failure: unknown, supplied: SuppliedText | undefined): Explained {
+  const explained = explainError({ message: at(failure, "title"), data: at(failure, "details") }, "codex", supplied);
   if (explained.outage !== undefined || explained.conversation !== undefined) return explained;
   const category = at(failure, "category");
   const actions = at(failure, "actions");

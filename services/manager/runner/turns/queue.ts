@@ -9,6 +9,7 @@
  */
 import { EventEmitter } from "node:events";
 import type { InboxItem } from "../../../../shared/messaging/client/inbox/item.ts";
+import { OutageSuspects } from "./outage-suspects.ts";
 import { isPerson } from "./replies.ts";
 import { type Input, type Store, pushBounded } from "./store.ts";
 
@@ -37,6 +38,7 @@ export function fitting(inputs: readonly Input[], maxLength: number): Input[] {
 }
 
 export class InputQueue extends EventEmitter<{ added: [] }> {
+  readonly suspects = new OutageSuspects();
   readonly #store: Store;
   readonly #entries = new Map<string, { input: Input; acknowledger: Acknowledger | undefined; at: number }>();
 
@@ -71,6 +73,7 @@ export class InputQueue extends EventEmitter<{ added: [] }> {
     for (const input of inputs) {
       this.#entries.delete(input.key);
       this.setFailures(input, undefined);
+      this.suspects.remove(input.key);
       if (input.kind !== "workflow" && !isPost(input)) pushBounded(this.#store.state.handled, input.key, MAX_HANDLED);
       if (input.kind === "post") pushBounded(this.#store.state.handledPosts, input.key, MAX_HANDLED);
     }

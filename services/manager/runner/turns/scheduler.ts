@@ -32,12 +32,22 @@ const MAX_NAMED = 5;
 const MAX_RATE_LIMITS = 3;
 /** How long an agent whose every turn fails looks for a new role request, before it repeats a failed turn. */
 const ROLE_SEARCH_MS = 3000;
+/** After an uncertain outage, a sender's plain messages keep their order for this many turns. */
+const ORDERED_RETRIES = 3;
+
+type Retry = Delay & {
+  readonly turn: Turn;
+  /** The number of failures in a row. */
+  readonly count: number;
+  /** Set if the error may be no outage: for how many different turns in a row that has been so. */
+  readonly suspectTurns: number | undefined;
+};
 
 export class Scheduler {
   readonly #context: TurnContext;
   readonly running: RunningTurns;
-  /** The last turn, if it failed and its inputs will be tried again. `count` is the number of failures in a row. */
-  #retry: (Delay & { readonly turn: Turn; readonly count: number }) | undefined;
+  /** The last turn, if it failed and its inputs will be tried again. */
+  #retry: Retry | undefined;
   /** Why the agent's server cannot be reached. */
   #serverOutage: string | undefined;
   #rateLimits = 0;
@@ -185,7 +195,13 @@ export class Scheduler {
     if (limit !== undefined) return { ...limit, code: "budget" };
     const untilReset = this.#delayUntilReset();
     if (untilReset !== undefined) return untilReset;
+    if (this.#hasOneSuspect() && this.#untriedInput() !== undefined) return undefined;
     return this.#retry !== undefined && this.#retry.until > Date.now() ? this.#retry : undefined;
+  }
+
+  /** Whether only one message suggests an outage. Other messages then do not wait for its retry. */
+  #hasOneSuspect(): boolean {
+    return this.#retry?.suspectTurns === 1;
   }
 
   #delayUntilReset(): Delay | undefined {
@@ -234,7 +250,8 @@ export class Scheduler {
     clearTimeout(this.#timer);
     this.#reportUsageLimit();
     const delay = this.#delay();
-    const searchMs = delay === undefined ? this.#remainingSearchMs() : 0;
+    const mayTakeOthers = delay === undefined || (delay === this.#retry && this.#hasOneSuspect());
+    const searchMs = mayTakeOthers ? this.#remainingSearchMs() : 0;
     if (searchMs > 0) return this.#searchRoleQueue(searchMs);
     const next = this.#nextTurn();
     if (delay === undefined && next !== undefined && next.dueAt <= Date.now()) {
@@ -275,15 +292,32 @@ export class Scheduler {
 
   readonly #isHeld = (input: Input): boolean => this.#context.exchanges.holdOf(input) !== undefined;
 
-  /** While every turn fails, a new message goes first. Its turn shows whether the agent or the others are at fault. */
+  readonly #isFree = (input: Input): boolean =>
+    this.running.isConversationFree(input) && this.#isParentReady(input) && this.#mayMove?.(input) !== true;
+
   #nextTurn(): ReturnType<InputQueue["next"]> {
     const { queue, timings } = this.#context;
-    const isFree = (input: Input): boolean =>
-      this.running.isConversationFree(input) && this.#isParentReady(input) && this.#mayMove?.(input) !== true;
-    const untried = this.#everyTurnFails()
-      ? queue.untried((input) => this.#isHeld(input) || !isFree(input))
-      : undefined;
-    return untried === undefined ? queue.next(timings.batchMs, this.#isHeld, isFree) : { inputs: [untried], dueAt: 0 };
+    const untried = this.#untriedInput();
+    return untried === undefined
+      ? queue.next(timings.batchMs, this.#isHeld, this.#isFree)
+      : { inputs: [untried], dueAt: 0 };
+  }
+
+  /**
+   * While every turn fails, or an outage is uncertain, a new message goes first. Its turn shows whether the agent or the
+   * other messages are at fault.
+   */
+  #untriedInput(): Input | undefined {
+    const { queue } = this.#context;
+    const mustWait = (input: Input): boolean => this.#isHeld(input) || !this.#isFree(input);
+    if (this.#everyTurnFails()) return queue.untried(mustWait);
+    if (this.#retry?.suspectTurns === undefined) return undefined;
+    const keepsOrder = this.#retry.count < ORDERED_RETRIES;
+    const followsSuspect = ({ kind, request, from }: Input): boolean =>
+      keepsOrder && kind !== "role-request" && request?.tracked === undefined && queue.suspects.hasSender(from);
+    return queue.untried(
+      (input) => mustWait(input) || isPost(input) || queue.suspects.has(input.key) || followsSuspect(input),
+    );
   }
 
   /** After a restart, a reply waits until its parent's first turn has been repeated, or the manager has sent its turn again. */
@@ -296,7 +330,10 @@ export class Scheduler {
 
   #remainingSearchMs(): number {
     const { queue, session } = this.#context;
-    if (!this.#everyTurnFails() || session.me.role === undefined || queue.untried(this.#isHeld) !== undefined) return 0;
+    const needsUntried = this.#everyTurnFails()
+      ? queue.untried(this.#isHeld) === undefined
+      : this.#retry?.suspectTurns !== undefined && this.#untriedInput() === undefined;
+    if (!needsUntried || session.me.role === undefined) return 0;
     return (this.#retry?.until ?? 0) + ROLE_SEARCH_MS - Date.now();
   }
 
@@ -304,8 +341,9 @@ export class Scheduler {
   #searchRoleQueue(remainingMs: number): void {
     const { queue, status } = this.#context;
     const failed = queue.all().filter(({ kind }) => kind === "role-request");
-    queue.release(failed, remainingMs);
-    this.#timer = setTimeout(() => this.#advance(), remainingMs);
+    // In a long search, the role's other holders must still be able to take them.
+    queue.release(failed, Math.min(remainingMs, ROLE_SEARCH_MS));
+    this.#timer = setTimeout(() => this.#advance(), Math.min(remainingMs, CLOCK_CHECK_MS));
     status.set({ state: "paused", reason: this.#retry?.reason });
     this.#updateRole(true);
   }
@@ -361,14 +399,17 @@ export class Scheduler {
   #recordResult(turn: Turn, error: TurnError | undefined, startedAt: number): void {
     const count = (this.#retry?.count ?? 0) + 1;
     const backoff = { baseMs: this.#context.timings.retryMs, capMs: MAX_RETRY_MS, jitter: 0.25 };
+    const { suspectTurns = 0, turn: previous } = this.#retry ?? {};
+    const isNewSuspect = suspectTurns === 0 || previous?.key !== turn.key;
     this.#retry = error && {
       turn,
       count,
+      suspectTurns: error.isUncertain === true ? suspectTurns + Number(isNewSuspect) : undefined,
       code: error.outage ?? "retrying",
       reason: `${causeOf(error)}: ${error.message}`,
       until: Date.now() + backoffDelay(backoff, count - 1),
     };
-    this.#rateLimits = error?.outage === "rate_limit" ? this.#rateLimits + 1 : 0;
+    this.#rateLimits = error?.outage === "rate_limit" || error?.outage === "billing" ? this.#rateLimits + 1 : 0;
     if (error && (isQuotaEnd(error) || this.#rateLimits >= MAX_RATE_LIMITS)) {
       this.#usageLimit = { message: error.message, resetsAt: error.resetsAt, seenAt: Date.now() };
       this.#awaitFallback(error);
@@ -382,7 +423,13 @@ export class Scheduler {
   #awaitFallback({ message }: TurnError): void {
     if (this.#retry === undefined || this.#automaticFallbackAt() > Date.now()) return;
     const reason = `switching to a fallback, because its quota ended: ${message}`;
-    this.#retry = { ...this.#retry, code: "retrying", reason, until: Date.now() + MAX_RETRY_MS };
+    this.#retry = {
+      ...this.#retry,
+      code: "retrying",
+      reason,
+      until: Date.now() + MAX_RETRY_MS,
+      suspectTurns: undefined,
+    };
     this.#context.status.set({ needsFallback: true });
   }
 

@@ -161,7 +161,11 @@ export class Turn {
     for (const input of this.inputs) queue.setFailures(input, failures);
 
     const countUsage = startCounting(this.#context, this.#driver, this);
-    const result = await this.#prompt();
+    const blameSuspects = queue.suspects.beginTurn();
+    const isBlamed = queue.suspects.isBlamed(this.key);
+    const prompted = await this.#prompt();
+    const isOwnError = isBlamed && prompted.ended === "with-error" && prompted.isUncertain === true;
+    const result = isOwnError ? { ...prompted, outage: undefined, isUncertain: undefined } : prompted;
     // A program can end its turn while one of its questions is still being sent.
     if (this.#context.sending.size > 0) await Promise.allSettled(this.#context.sending);
     // A cancellation meanwhile has nothing left to wait for.
@@ -181,7 +185,11 @@ export class Turn {
 
     if (phase === "interrupted") return this.setAside("cancelled", "its turn was interrupted");
     if (isCutShort) return this.#postpone();
-    if (ending.ended === "normally") return this.#complete(ending, steered);
+    if (ending.ended === "normally") {
+      blameSuspects();
+      return this.#complete(ending, steered);
+    }
+    if (ending.isUncertain === true) queue.suspects.add(this.inputs);
     if (ending.outage === undefined && this.#driver.isFailureFinal === true) {
       status.warn("turn", `${TurnWarning.GaveUp}: ${ending.message}`);
       return this.setAside("failed", ending.message);
@@ -189,7 +197,8 @@ export class Turn {
     // An outage is the fault of the model's provider, not of the inputs.
     if (ending.outage !== undefined) this.excuse();
     if (ending.outage !== undefined || failures < MAX_FAILURES) return ending;
-    const mayBeAgentsFault = ending !== timedOut && store.state.failedBeforeSuccess?.includes(this.key) !== true;
+    const hasOtherSucceeded = isBlamed || store.state.failedBeforeSuccess?.includes(this.key) === true;
+    const mayBeAgentsFault = ending !== timedOut && !hasOtherSucceeded;
     const why = `its turn failed ${MAX_FAILURES} times (${ending.message})`;
     // If the previous message failed too, the agent is probably at fault. Giving up would discard its whole queue.
     if (store.state.isFailing === true && mayBeAgentsFault) {

@@ -2,7 +2,7 @@ import { appendFileSync, mkdtempSync, readdirSync, rmSync, statSync } from "node
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { explainError, isOwnTool } from "../../../../services/manager/runner/drivers/vendors.ts";
+import { explainError, isOwnTool, newSuppliedText } from "../../../../services/manager/runner/drivers/vendors.ts";
 import { AgentFile, socketPath } from "../../../../services/manager/runner/files.ts";
 import {
   MAX_FILE_BYTES,
@@ -109,4 +109,19 @@ test.each([
   ["Ticket 429 does not exist", undefined],
 ])("from any ACP program, %s is the outage %s", (message, outage) => {
   expect(explainError({ message }, "acp").outage).toBe(outage);
+});
+
+test.each([
+  ["mailbox quota must be positive", "", "none"],
+  ["EDQUOT: disk quota exceeded", "", "none"],
+  ['400 Invalid value: "my API key is lost"', String.raw`Ann asks: "Help!\nMy API key is lost."`, "none"],
+  ["Internal error: 429 too many requests for me", "429 Too Many Requests for me", "none"],
+  ["Invalid API key", "Where is my API key?", "uncertain"],
+  ["API Error: 401 Invalid API key", "Where is my API key?", "certain"],
+  ["Quota exceeded for metric: requests", "Raise my mailbox quota", "certain"],
+])("from a vendor's program, %s after the prompt %j is an outage: %s", (message, prompt, expected) => {
+  const supplied = newSuppliedText();
+  supplied.add(prompt);
+  const { outage, isUncertain } = explainError({ message }, "claude", supplied);
+  expect(outage === undefined ? "none" : isUncertain ? "uncertain" : "certain").toBe(expected);
 });
