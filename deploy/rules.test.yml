@@ -167,9 +167,9 @@ tests:
       - { series: 'cotal_delivery_check_state{job="delivery", instance="b", check="loop:space:lab"}', values: "1 1 stale" }
       - { series: 'cotal_delivery_check_state{job="delivery", instance="c", check="loop:space:main"}', values: "1x140" }
     alert_rule_test:
-      - eval_time: 45s
-        alertname: CotalInstanceLost
       - eval_time: 1m
+        alertname: CotalInstanceLost
+      - eval_time: 1m15s
         alertname: CotalInstanceLost
         exp_alerts:
           - exp_labels: { severity: warning, job: delivery, space: lab }
@@ -178,6 +178,103 @@ tests:
               runbook: docs/operations/monitoring.md#respond-to-an-alert
       - eval_time: 31m
         alertname: CotalInstanceLost
+
+  - name: CotalInstanceLost, not for the temporary instances of an upgrade, a rollback and an upgrade
+    interval: 15s
+    input_series:
+      - { series: 'up{job="proxy"}', values: "1x140" }
+      - { series: 'cotal_delivery_check_state{job="delivery", instance="old", check="loop:space:main"}', values: "1x43 stale" }
+      - { series: 'cotal_delivery_check_state{job="delivery", instance="temporary", check="loop:space:main"}', values: "_x40 1x7 stale _x7 1x7 stale _x7 1x7 stale" }
+      - { series: 'cotal_delivery_check_state{job="delivery", instance="new", check="loop:space:main"}', values: "_x45 1x14 stale" }
+      - { series: 'cotal_delivery_check_state{job="delivery", instance="rolled-back", check="loop:space:main"}', values: "_x61 1x14 stale" }
+      - { series: 'cotal_delivery_check_state{job="delivery", instance="new-again", check="loop:space:main"}', values: "_x77 1x63" }
+    alert_rule_test:
+      - eval_time: 13m30s
+        alertname: CotalInstanceLost
+      - eval_time: 17m30s
+        alertname: CotalInstanceLost
+      - eval_time: 22m
+        alertname: CotalInstanceLost
+      - eval_time: 34m
+        alertname: CotalInstanceLost
+
+  - name: CotalInstanceLost, not while two instances are replaced one by one
+    interval: 15s
+    input_series:
+      - { series: 'up{job="proxy"}', values: "1x60" }
+      - { series: 'cotal_delivery_check_state{job="delivery", instance="a", check="loop:space:main"}', values: "1x39 stale" }
+      - { series: 'cotal_delivery_check_state{job="delivery", instance="b", check="loop:space:main"}', values: "1x41 stale" }
+      - { series: 'cotal_delivery_check_state{job="delivery", instance="c", check="loop:space:main"}', values: "_x42 1x18" }
+      - { series: 'process_start_time_seconds{job="delivery", instance="c"}', values: "_x42 610x18" }
+      - { series: 'cotal_delivery_check_state{job="delivery", instance="d", check="loop:space:main"}', values: "_x45 1x15" }
+      - { series: 'process_start_time_seconds{job="delivery", instance="d"}', values: "_x45 645x15" }
+    alert_rule_test:
+      - eval_time: 10m45s
+        alertname: CotalInstanceLost
+      - eval_time: 11m
+        alertname: CotalInstanceLost
+      - eval_time: 11m15s
+        alertname: CotalInstanceLost
+      - eval_time: 13m
+        alertname: CotalInstanceLost
+
+  - name: CotalInstanceLost, for an added instance that has run five minutes
+    interval: 15s
+    input_series:
+      - { series: 'up{job="proxy"}', values: "1x80" }
+      - { series: 'cotal_delivery_check_state{job="delivery", instance="a", check="loop:space:main"}', values: "1x80" }
+      - { series: 'cotal_delivery_check_state{job="delivery", instance="b", check="loop:space:main"}', values: "_x20 1x22 stale" }
+    alert_rule_test:
+      - eval_time: 12m
+        alertname: CotalInstanceLost
+        exp_alerts:
+          - exp_labels: { severity: warning, job: delivery, space: main }
+            exp_annotations:
+              summary: "The space main has lost an instance of delivery and has 1 left"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+
+  - name: CotalRoleFailing, for series that never were 0, and through a restart
+    interval: 15s
+    input_series:
+      - { series: 'cotal_delivery_role_problems{space="main", instance="a", role="triage", reason="failing"}', values: "1x6 stale" }
+      - { series: 'cotal_delivery_role_problems{space="main", instance="b", role="triage", reason="failing"}', values: "_x9 1x4 0x10" }
+      - { series: 'cotal_delivery_role_problems{space="main", publication="support", reason="failing"}', values: "1x13 0x10" }
+      - { series: 'cotal_delivery_role_problems{space="main", role="billing", reason="failing"}', values: "0x24" }
+      - { series: 'cotal_delivery_role_problems{space="main", role="slow", reason="stuck"}', values: "1x24" }
+    alert_rule_test:
+      - eval_time: 45s
+        alertname: CotalRoleFailing
+      - eval_time: 2m
+        alertname: CotalRoleFailing
+        exp_alerts:
+          - exp_labels: { severity: critical, space: main, role: triage }
+            exp_annotations:
+              summary: "At least half of the latest requests to the role triage in main have failed or expired"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+          - exp_labels: { severity: critical, space: main, publication: support }
+            exp_annotations:
+              summary: "At least half of the latest requests to the publication support in main have failed or expired"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+      - eval_time: 5m
+        alertname: CotalRoleFailing
+
+  - name: CotalRoleStuck
+    interval: 15s
+    input_series:
+      - { series: 'cotal_delivery_role_problems{space="main", role="slow", reason="backlog"}', values: "1x2 0x8" }
+      - { series: 'cotal_delivery_role_problems{space="main", role="slow", reason="stuck"}', values: "0x2 1x8" }
+      - { series: 'cotal_delivery_role_problems{space="main", role="brief", reason="backlog"}', values: "1x2 0x8" }
+      - { series: 'cotal_delivery_role_problems{space="main", role="triage", reason="failing"}', values: "1x10" }
+    alert_rule_test:
+      - eval_time: 45s
+        alertname: CotalRoleStuck
+      - eval_time: 1m15s
+        alertname: CotalRoleStuck
+        exp_alerts:
+          - exp_labels: { severity: warning, space: main, role: slow }
+            exp_annotations:
+              summary: "Requests to the role slow in main wait too long for an agent"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
 
   - name: CotalBrokerDown, once no daemon is connected
     interval: 15s

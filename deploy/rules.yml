@@ -69,15 +69,17 @@ groups:
           summary: "No {{ $labels.job }} instance is running"
           runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalInstanceLost
-        # Compose does not say how many instances there should be, so this compares with the last half hour. The
-        # Helm chart replaces this expression.
+        # Compose does not say how many instances there should be, so this compares with the last half hour. A number
+        # counts once it has lasted five minutes, because an upgrade adds a temporary instance. While instances are
+        # replaced one by one, the last line waits for the next. The Helm chart replaces this expression.
         expr: |
           max by (job, space) (label_replace(
             count by (job, check) ({__name__=~"cotal_[a-z0-9]+_check_state", check=~"loop:space:.+"})
-              < max_over_time(count by (job, check) ({__name__=~"cotal_[a-z0-9]+_check_state", check=~"loop:space:.+"})[30m:15s]),
+              < max_over_time(min_over_time(count by (job, check) ({__name__=~"cotal_[a-z0-9]+_check_state", check=~"loop:space:.+"})[5m:15s])[30m:15s]),
             "space", "$1", "check", "loop:space:(.+)"
           )) and on () up{job="proxy"}
-        for: 30s
+          unless on (job) time() - process_start_time_seconds < 60
+        for: 45s
         labels: { severity: warning }
         annotations:
           summary: "The space {{ $labels.space }} has lost an instance of {{ $labels.job }} and has {{ $value }} left"
@@ -369,6 +371,24 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "A2A calls in {{ $labels.space }} keep failing"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
+      - alert: CotalRoleFailing
+        # The delivery service decides this from the stored requests, as for cotal doctor, so a restart hides nothing.
+        expr: max by (space, role, publication) (cotal_delivery_role_problems{reason="failing"}) > 0
+        for: 1m
+        # Until a restarted delivery service has been scraped.
+        keep_firing_for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "At least half of the latest requests to {{ with $labels.publication }}the publication {{ . }}{{ else }}the role {{ $labels.role }}{{ end }} in {{ $labels.space }} have failed or expired"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
+      - alert: CotalRoleStuck
+        expr: max by (space, role, publication) (cotal_delivery_role_problems{reason=~"stuck|backlog"}) > 0
+        for: 1m
+        keep_firing_for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Requests to {{ with $labels.publication }}the publication {{ . }}{{ else }}the role {{ $labels.role }}{{ end }} in {{ $labels.space }} wait too long for an agent"
           runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalTimersFail
         expr: sum by (space) (increase(cotal_provisioner_timer_faults_total[2m])) > 0

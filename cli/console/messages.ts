@@ -4,6 +4,7 @@
  */
 import { z } from "zod";
 import { PendingAnswer } from "../../shared/messaging/contract/delivery-status-shapes.ts";
+import { RequestHealth } from "../../shared/messaging/contract/request-health.ts";
 import { ExchangeAnswer } from "../../shared/identity/contract/exchange.ts";
 import { ErrorCode } from "../../shared/core/contract/errors.ts";
 
@@ -65,8 +66,13 @@ export const Answer = WithLoginKey.extend({
 });
 export type Answer = z.infer<typeof Answer>;
 
-/** The results of `cotal doctor` (`findings`) and `cotal pending` (`members` and `queues`). */
+/** The results of `cotal doctor` and of `cotal pending` (`members` and `queues`). */
 export const OperatorReport = PendingAnswer.pick({ members: true, queues: true }).extend({
   findings: z.array(z.object({ check: z.string(), level: z.string(), message: z.string(), next: z.string() })),
+  /** A command of version 0.7.0 does not say which checks it has run. */
+  checked: z.array(z.string()).optional(),
+  /** The checks that the user's permissions do not allow. */
+  skipped: z.array(z.string()).optional(),
+  requests: RequestHealth.optional(),
 });
 export type OperatorReport = z.infer<typeof OperatorReport>;

@@ -1,40 +1,17 @@
-/** The checks of `cotal doctor` for file quotas that are nearly used up, and for requests that nobody takes. */
+/** The check of `cotal doctor` for file quotas that are nearly used up. */
 import { isUnreachable } from "../../shared/core/contract/errors.ts";
 import { type Call, callBuiltin } from "../../shared/endpoints/client/caller.ts";
-import { DELIVERY_CLUSTER } from "../../shared/messaging/contract/delivery.ts";
 import { FILES_CLUSTER } from "../../shared/messaging/contract/files.ts";
 import type { Finding } from "../../shared/spaces/contract/provisioner-shapes.ts";
-import { plural } from "../core/output/text.ts";
-import { formatAge } from "../core/output/time.ts";
 
 export const FILES_CHECK = "files";
-export const REQUESTS_CHECK = "requests";
 const NEARLY_FULL = 0.9;
-const MAX_WAIT_MS = 10 * 60_000;
 const DEADLINE = { deadlineMs: 5000 };
 
-/** These checks are skipped if the delivery service does not answer, which its own check reports. */
+/** The check is skipped if the delivery service does not answer, which its own check reports. */
 function skipIfUnreachable(error: unknown): undefined {
   if (!isUnreachable(error)) throw error;
   return undefined;
-}
-
-export async function requestFindings(
-  { call }: { readonly call: Call },
-  minAgeMs = MAX_WAIT_MS,
-): Promise<Finding[] | undefined> {
-  const waiting = await callBuiltin(call, DELIVERY_CLUSTER, "requests-waiting", { minAgeMs }, DEADLINE).catch(
-    skipIfUnreachable,
-  );
-  return waiting?.recipients.map(({ to, count, oldestAgeMs }) => {
-    const recipient = "role" in to ? `the role ${to.role}` : to.agent;
-    return {
-      check: REQUESTS_CHECK,
-      level: "warning",
-      message: `no agent has started on ${plural(count, "request")} to ${recipient}, after up to ${formatAge(oldestAgeMs)}`,
-      next: "check with cotal who and cotal ps that an agent is there and has capacity; the senders can use cotal task cancel",
-    };
-  });
 }
 
 export async function fileFindings({ call }: { readonly call: Call }): Promise<Finding[] | undefined> {

@@ -50,6 +50,13 @@ export const deliveryConfig = defineDaemonConfig("delivery", DEFAULT_LIMITS, {
     doc: "Seconds for which a file is stored, by default 30 days. A change also applies to existing files.",
     example: "604800",
   }),
+  requestStuckSeconds: setting({
+    env: "COTAL_DELIVERY_REQUEST_STUCK_SECONDS",
+    schema: wholeNumber(1, 7 * 86_400),
+    default: 600,
+    doc: "Seconds after which the alerts and `cotal doctor` report a request that no agent has started on. Ten such requests to one recipient are reported after a fifth of that time.",
+    example: "3600",
+  }),
   publishedFile: setting({
     env: "COTAL_DELIVERY_PUBLISHED_FILE",
     schema: line.optional(),

@@ -10,7 +10,8 @@ const MIB = 2 ** 20;
 
 void runSpaceDaemon("delivery", deliveryConfig, (context) => {
   const { mode, membershipSeconds, fileMaxMib, fileQuotaMib, fileSpaceMib, fileRetentionSeconds } = context.values;
-  const { publishedFile } = context.values;
+  const { publishedFile, requestStuckSeconds } = context.values;
+  const stuckMs = requestStuckSeconds * 1000;
   const telemetry = deliveryTelemetry(context);
   const fileMetrics = fileTelemetry(context.metrics);
   const limits = {
@@ -21,7 +22,7 @@ void runSpaceDaemon("delivery", deliveryConfig, (context) => {
   };
   const files = (space: string) => ({ limits, telemetry: fileMetrics(space) });
   if (mode === "open")
-    return (scope) => openUnauthenticatedSpace(scope, files(scope.space), telemetry(scope.space).requests);
+    return (scope) => openUnauthenticatedSpace(scope, files(scope.space), telemetry(scope.space).requests, stuckMs);
   return (scope) =>
     openSpace(
       scope,
@@ -29,6 +30,7 @@ void runSpaceDaemon("delivery", deliveryConfig, (context) => {
       membershipSeconds * 1000,
       context.values,
       files(scope.space),
+      stuckMs,
       publishedFile,
     );
 });

@@ -42,6 +42,7 @@ export async function openSpace(
   feedIntervalMs: number,
   limits: PrincipalLimits,
   files: FileOptions,
+  stuckMs: number,
   publishedFile?: string,
 ): Promise<OpenedSpace> {
   const { space, connect } = scope;
@@ -125,6 +126,7 @@ export async function openSpace(
     me: me.principal,
     store: store.nc,
     isOpen: false,
+    stuckMs,
     takeStatus: anycast.status,
     telemetry: telemetry.requests,
     openFront: async () =>

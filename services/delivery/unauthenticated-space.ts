@@ -22,6 +22,7 @@ export async function openUnauthenticatedSpace(
   scope: SpaceScope,
   files: FileOptions,
   telemetry: RequestTelemetry,
+  stuckMs: number,
 ): Promise<OpenedSpace> {
   const { space } = scope;
   const instance = await joinOpenSpace(scope);
@@ -29,7 +30,7 @@ export async function openUnauthenticatedSpace(
   await waitFor(scope, { ...notSetUp(space), retryIf: isUnreachable }, () => findSettings(nc, space));
   const mediator = createMediator(space, nc, openAcl);
   const me = instance.me.principal;
-  const requests = trackRequests(scope, { me, store: nc, isOpen: true, telemetry, openFront: async () => nc });
+  const requests = trackRequests(scope, { me, store: nc, isOpen: true, telemetry, stuckMs, openFront: async () => nc });
   const commands = [...DELIVERY_CLUSTER.commands, ...PUBLICATIONS_CLUSTER.commands];
   // Reads use the same connection as other commands, and no caller is ever disconnected.
   await serveDelivery(scope, instance, instance.front, undefined, {

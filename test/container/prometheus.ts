@@ -22,6 +22,9 @@ export function scrapeOften(copy: Checkout): void {
 export function alertSooner(copy: Checkout, delay = "20s"): void {
   replaceIn(copy, "rules.yml", / for: 15s$/gm, " for: 0s");
   replaceIn(copy, "rules.yml", / for: (?:30s|45s|1m|2m)$/gm, ` for: ${delay}`);
+  // An instance then counts at once for CotalInstanceLost.
+  replaceIn(copy, "rules.yml", /\[5m:15s\](?=\)\[30m)/g, "[15s:15s]");
+  replaceIn(copy, "rules.yml", /(?<=process_start_time_seconds < )60/g, "0");
   replaceIn(copy, "alertmanager/routes.yml", /(?<= group_(?:wait|interval): )\d+s/g, "3s");
 }
 

@@ -30,8 +30,8 @@ export async function managerFindings(
 }
 
 /** The part of `managerFindings` that needs the capability `spawn`. */
-export async function agentFindings(client: Client): Promise<(Finding | Note)[]> {
-  return fleetFindings(StatusAnswer.parse(await ask(client, "status")));
+export async function agentFindings(client: Client, own: OwnAgents): Promise<(Finding | Note)[]> {
+  return [...fleetFindings(StatusAnswer.parse(await ask(client, "status")), own), ...own.findings];
 }
 
 /** The part of `managerFindings` that needs the capability `supervise`. */

@@ -21,23 +21,8 @@ export type OwnAgents = {
 export async function checkOwnAgents(options: Omit<CliSessionOptions, "isLongRunning">): Promise<OwnAgents> {
   try {
     return await withSession({ ...options, isLongRunning: false }, async (session) => {
-      const client = agentsOf(session);
-      const listed = await withDaemon(options.target, session, "manager", () =>
-        Promise.all([client.list(), client.personas(), client.worktrees()]),
-      );
-      if (listed === undefined) return { findings: [] };
-      const [{ agents, unreachable }, { personas }, { worktrees }] = listed;
-      const findings = [...unreachable.map(silentManager), ...agents.flatMap(agentFindings)];
-      const brokenFiles = personas.filter(({ source, problem }) => source === "file" && problem !== undefined).length;
-      return {
-        agents,
-        brokenFiles,
-        findings: [
-          ...findings,
-          ...personaFindings(await byRepository(client, personas)),
-          ...worktreeFindings(worktrees),
-        ],
-      };
+      const own = await withDaemon(options.target, session, "manager", () => describeOwnAgents(agentsOf(session)));
+      return own ?? { findings: [] };
     });
   } catch (thrown) {
     const { message: cause, next = "run cotal ps" } = withEdgeAdvice(options.target, thrown);
@@ -46,6 +31,24 @@ export async function checkOwnAgents(options: Omit<CliSessionOptions, "isLongRun
     const message = `agents' warnings, programs and sign-ins were not checked: ${cause}`;
     return { findings: [{ check: "agents", level: "note", message, next }] };
   }
+}
+
+export async function describeOwnAgents(client: Agents): Promise<OwnAgents> {
+  const [{ agents, unreachable }, { personas }, { worktrees }] = await Promise.all([
+    client.list(),
+    client.personas(),
+    client.worktrees(),
+  ]);
+  return {
+    agents,
+    brokenFiles: personas.filter(({ source, problem }) => source === "file" && problem !== undefined).length,
+    findings: [
+      ...unreachable.map(silentManager),
+      ...agents.flatMap(agentFindings),
+      ...personaFindings(await byRepository(client, personas)),
+      ...worktreeFindings(worktrees),
+    ],
+  };
 }
 
 export const silentManager = (id: string): Finding => ({

@@ -15,7 +15,7 @@ import type { OperatorReport } from "../messages.ts";
 import { answerAsOperator } from "../operator.ts";
 import { openProject } from "../project.ts";
 import { startServerProcess } from "../server-process.ts";
-import { asFinding, diagnose } from "../../spaces/doctor/diagnosis.ts";
+import { asFinding, diagnoseEverything } from "../../spaces/doctor/diagnosis.ts";
 import { UsageError, wholeNumber } from "../../core/exit.ts";
 import { safeAddress } from "../../../shared/local/sign-in/oidc/address.ts";
 import { openInBrowser } from "../../identity/oidc/open-browser.ts";
@@ -62,7 +62,7 @@ async function openConsole({ options, out, target: getTarget }: Invocation<Optio
     // A console elsewhere, which has an https address, gets neither this machine's files nor the operator's commands.
     const isLocal = new URL(server.url).protocol === "http:";
     const login = await logIn(server.url, target, credentials, {
-      report: isOperator ? () => operatorReport(target) : undefined,
+      report: isOperator ? () => operatorReport(target, out) : undefined,
       project: isLocal ? openProject(target, credentials) : undefined,
       operator: isOperator && isLocal ? answerAsOperator(target, stopping.signal) : undefined,
     });
@@ -96,13 +96,14 @@ function openPrivately(link: string): void {
   openInBrowser(pathToFileURL(file));
 }
 
-export async function operatorReport(target: Target): Promise<OperatorReport> {
-  const { findings, notes = [] } = await diagnose(target, !target.hasExplicitServer, { everyService: true });
+export async function operatorReport(target: Target, out: Output): Promise<OperatorReport> {
+  const { findings, notes = [], checked, requests } = await diagnoseEverything(target, out);
+  const report = { findings: [...findings, ...notes], checked: [...checked], requests };
   try {
     const { members, queues } = await readAsOperator(target, operatorCredentials(target), undefined);
     const behind = members.filter(({ tiers }) => tiers.some(isWaiting)).slice(0, MAX_BACKLOGS);
-    return { findings: [...findings, ...notes], members: behind, queues: [...queues] };
+    return { ...report, members: behind, queues: [...queues] };
   } catch (thrown) {
-    return { findings: [...findings, asFinding("backlogs", thrown)], members: [] };
+    return { ...report, findings: [...report.findings, asFinding("backlogs", thrown)], members: [] };
   }
 }

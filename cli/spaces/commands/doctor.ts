@@ -1,7 +1,7 @@
 /** `cotal doctor`: checks every part of a space and prints the findings. */
 import type { Command } from "commander";
 import manifest from "../../../package.json" with { type: "json" };
-import { type Diagnosis, asFinding, diagnose } from "../doctor/diagnosis.ts";
+import { type Diagnosis, asFinding, diagnoseEverything } from "../doctor/diagnosis.ts";
 import { wakeTarget } from "../../core/connection/connect.ts";
 import { Exit, UsageError } from "../../core/exit.ts";
 import { capacityLines } from "../doctor/capacity.ts";
@@ -16,7 +16,7 @@ export function registerDoctor(program: Command): void {
 
 async function doctor(invocation: Invocation<object>): Promise<Exit> {
   const { out } = invocation;
-  const { findings, notes = [], checked, capacity } = await runChecks(invocation);
+  const { findings, notes = [], checked, skipped = [], capacity } = await runChecks(invocation);
   for (const { check, message, next } of notes) {
     out.notice(
       { kind: "notice", about: check, message, next },
@@ -30,9 +30,10 @@ async function doctor(invocation: Invocation<object>): Promise<Exit> {
       : `${plural(findings.length, "problem")} found. Checked: ${checked.join(", ") || "nothing"}.`;
   const { version } = manifest;
   if (capacity !== undefined) for (const line of capacityLines(capacity)) out.note(line);
+  const limit = skipped.length === 0 ? "" : ` Only the operator can check: ${skipped.join(", ")}.`;
   out.item(
-    { kind: "doctor", findings: findings.length, checked, version, capacity },
-    `${summary} CLI version: ${version}.`,
+    { kind: "doctor", findings: findings.length, checked, ...(skipped.length > 0 && { skipped }), version, capacity },
+    `${summary}${limit} CLI version: ${version}.`,
   );
   return findings.length === 0 ? Exit.Done : Exit.Findings;
 }
@@ -44,8 +45,7 @@ async function runChecks({ options, out, target: getTarget }: Invocation<object>
     // Only a space that is served can be checked, and waking renews its credentials.
     await wakeTarget(target);
     const credentials = await namedCredentials(target, options, out);
-    // Also check this machine's processes, unless the user named a server.
-    return await diagnose(target, !target.hasExplicitServer, { credentials, out, everyService: true });
+    return await diagnoseEverything(target, out, credentials);
   } catch (thrown) {
     if (thrown instanceof UsageError) throw thrown;
     return { findings: [asFinding("state folder", thrown)], checked: [] };

@@ -53,7 +53,10 @@ import { notificationFindings, triggerFindings } from "../../webhooks/doctor.ts"
 import { readTriggers } from "../../webhooks/triggers/store.ts";
 import { isRenewalOverdue } from "../../../shared/core/keys/lifetimes.ts";
 import { deploymentOf } from "../../../shared/core/keys/deployment.ts";
-import { FILES_CHECK, REQUESTS_CHECK, fileFindings, requestFindings } from "../../messaging/doctor.ts";
+import { FILES_CHECK, fileFindings } from "../../messaging/doctor.ts";
+import { REQUESTS_CHECK, type RequestCheck, checkRequests } from "../../messaging/request-health.ts";
+import type { RequestHealth } from "../../../shared/messaging/contract/request-health.ts";
+import type { CheckName } from "./check-list.ts";
 import { BUILDS_CHECK, buildFindings } from "./mixed-builds.ts";
 import { ROLLOUT_CHECK, rolloutFindings } from "./unfinished-rollout.ts";
 import { WEBSOCKET_CHECK, websocketFindings } from "./websocket.ts";
@@ -63,6 +66,9 @@ export type Diagnosis = {
   readonly findings: readonly Finding[];
   readonly notes?: readonly Note[];
   readonly checked: readonly string[];
+  /** The checks that need the operator's credential, if other credentials were given. */
+  readonly skipped?: readonly CheckName[];
+  readonly requests?: RequestHealth | undefined;
   readonly capacity?: Status["capacity"];
 };
 
@@ -77,12 +83,18 @@ type Results = readonly (Finding | Note)[];
 type Need = "broker" | "launcher" | "compose" | "unlaunched" | "auth" | "sign-in" | "operator" | "user";
 /** `run` returns undefined if it finds that the check does not apply. */
 type Check = {
-  readonly name: string;
+  readonly name: CheckName;
   readonly needs: readonly Need[];
   readonly run: (target: Target) => Promise<Results | undefined>;
   /** Set if the operator credential of an earlier version lacks the permission. */
   readonly mayBeDenied?: true;
 };
+
+/** The report of both `cotal doctor` and the console. Without `credentials`, it is the operator's. */
+export function diagnoseEverything(target: Target, out: Output, credentials?: Credentials): Promise<Diagnosis> {
+  // Also check this machine's processes, unless the user named a server.
+  return diagnose(target, !target.hasExplicitServer, { credentials, out, everyService: true });
+}
 
 /**
  * Runs all applicable checks. `local` adds the checks of this machine's processes. The space is queried with the given
@@ -122,6 +134,9 @@ export async function diagnose(
   let status: Status | undefined;
   let statusAnswer: Promise<Status> | undefined;
   const readStatusOnce = async (): Promise<Status> => (status = await (statusAnswer ??= readComposeStatus(target)));
+  let requests: RequestCheck | undefined;
+  const requestResults = async (client: CommandClient): Promise<Results> =>
+    (requests = await checkRequests(client)).results;
   const all: readonly Check[] = [
     { name: "broker binary", needs: ["launcher"], run: checkBinary },
     { name: "daemons", needs: ["launcher"], run: checkProcesses },
@@ -187,7 +202,7 @@ export async function diagnose(
     {
       name: REQUESTS_CHECK,
       needs: ["broker", "operator"],
-      run: async (at) => (everyService ? withClient(at, operatorCredentials(at), requestFindings) : undefined),
+      run: async (at) => (everyService ? withClient(at, operatorCredentials(at), requestResults) : undefined),
       mayBeDenied: true,
     },
     {
@@ -212,11 +227,17 @@ export async function diagnose(
   const results = await Promise.all(checks.map((entry) => runCheck(entry, target, hasBrokerFault)));
   const unique = deduplicate([...brokerFindings, ...results.flatMap(({ found }) => found)]);
   const sawOwn = own?.agents !== undefined;
-  const ran = checks.filter(({ needs }, index) => results[index]?.ran && (!needs.includes("user") || sawOwn));
+  const isComplete = ({ name, needs }: Check): boolean =>
+    name === REQUESTS_CHECK ? requests?.health !== undefined : !needs.includes("user") || sawOwn;
+  const ran = checks.filter((check, index) => results[index]?.ran && isComplete(check));
+  const isForOperator = ({ name, needs }: Check): boolean =>
+    needs.every((need) => need === "operator" || has[need]) && !checks.some((check) => check.name === name);
   return {
     findings: unique.filter((result) => result.level !== "note"),
     notes: unique.filter((result) => result.level === "note"),
     capacity: status?.capacity,
+    requests: requests?.health,
+    skipped: all.filter(isForOperator).map(({ name }) => name),
     checked: [
       ...(broker?.ran === true ? [BROKER_CHECK] : []),
       ...ran.map(({ name }) => name),

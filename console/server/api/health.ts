@@ -2,6 +2,9 @@
 import { z } from "zod";
 import type { OperatorReport } from "../../../cli/console/messages.ts";
 import { agentFindings, remoteManagerFindings } from "../../../cli/agents/doctor/managers.ts";
+import { describeOwnAgents } from "../../../cli/agents/doctor/own-agents.ts";
+import { agentsOf } from "../../../shared/sdk/agents/agents.ts";
+import { type CheckName, checksOtherThan } from "../../../cli/spaces/doctor/check-list.ts";
 import { workflowFindings } from "../../../cli/workflows/doctor.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
 import { ErrorCode, type Session } from "../../../shared/sdk/index.ts";
@@ -19,16 +22,23 @@ const MAX_ENDPOINTS = 50;
 
 type Findings = OperatorReport["findings"];
 type OwnCheck = {
-  readonly check: string;
+  readonly check: CheckName;
+  /** The other checks that it includes. */
+  readonly includes?: readonly CheckName[];
   readonly daemon: DaemonName;
   readonly run: (session: Session) => Promise<Readonly<Findings>>;
 };
 
-/** Each needs a different capability. */
+/** The checks that a user can run. Each entry needs a different capability. */
 const OWN_CHECKS: readonly OwnCheck[] = [
   { check: "workflows", daemon: "workflow", run: workflowFindings },
-  { check: "agents", daemon: "manager", run: agentFindings },
-  { check: "remote managers", daemon: "manager", run: remoteManagerFindings },
+  {
+    check: "agents",
+    includes: ["personas"],
+    daemon: "manager",
+    run: async (session) => agentFindings(session, await describeOwnAgents(agentsOf(session))),
+  },
+  { check: "agents", daemon: "manager", run: remoteManagerFindings },
 ];
 
 export const HEALTH = {
@@ -78,18 +88,25 @@ async function ownReport(session: Session, auth: AuthMode): Promise<OperatorRepo
   const isUsed = (daemon: DaemonName): boolean =>
     DAEMONS[daemon].modes.includes(auth) &&
     (deploysDaemon(daemon) || registered.some(({ endpoint }) => endpoint === daemon));
-  const found = await Promise.all(
-    OWN_CHECKS.filter(({ daemon }) => isUsed(daemon)).map(({ check, run }) =>
-      run(session).catch((thrown: unknown) => failureFindings(check, thrown)),
+  const results = await Promise.all(
+    OWN_CHECKS.filter(({ daemon }) => isUsed(daemon)).map(({ check, includes = [], run }) =>
+      run(session).then(
+        (findings) => ({ findings, checked: [check, ...includes] }),
+        (thrown: unknown) => ({ findings: failureFindings(check, thrown), checked: [] }),
+      ),
     ),
   );
+  const found = [...protocolFindings(registered), ...results.flatMap((result) => result.findings)];
+  // Several checks report a manager that does not answer.
+  const findings = [...new Map(found.map((finding) => [finding.message, finding])).values()];
+  const checked = [...new Set(results.flatMap((result) => result.checked))];
   // Counts of the messages waiting for this user, by part of the inbox (`tier`). An open space has no such counts.
   const members = session.me.mode === "open" ? [] : [(await session.proof.pending()).member];
   const queues = members.flatMap(({ tiers }) => tiers.filter(({ tier }) => tier === "role"));
-  return { findings: [...protocolFindings(registered), ...found.flat()], members, queues };
+  return { findings, checked, skipped: checksOtherThan(checked), members, queues };
 }
 
-/** The page already says that it is limited to the user's permissions, so a denied check is left out. */
+/** A denied check is no problem. The report lists it as skipped. */
 function failureFindings(check: string, thrown: unknown): Findings {
   const { code, message } = toCotalError(thrown);
   if (code === ErrorCode.PermissionDenied) return [];

@@ -1,10 +1,11 @@
-/** Daemons, doctor findings, backlogs and role queues. */
+/** Daemons, doctor findings, the health of roles, backlogs and role queues. */
 import type { VNode } from "preact";
 import type { TierPending } from "../../../shared/messaging/contract/delivery-status-shapes.ts";
 import type { Me, Result } from "../data/api.ts";
 import { useQuery } from "../data/live.ts";
 import { Badge, Header, Loaded, Table } from "../ui/elements.tsx";
 import { capitalise, clock, shortId } from "../ui/format.ts";
+import { RequestFigures } from "./request-figures.tsx";
 
 const KINDS = { dm: "Direct messages", durable: "Channel messages", role: "Requests" };
 
@@ -55,16 +56,24 @@ function Tile({ name, state, detail }: { name: string; state: string; detail: st
 }
 
 function Report({
-  report: { findings, members, queues = [] },
+  report: { findings, checked, skipped = [], requests, members, queues = [] },
   me,
 }: Pick<Result<"doctor">, "report"> & { me: Me }): VNode {
   const backlogs = members.flatMap(({ owner, actor, tiers }) =>
     tiers.filter(({ tier }) => tier !== "role").map((queue) => ({ name: shortId(`${owner}.${actor}`, me), queue })),
   );
+  const isComplete = checked !== undefined && skipped.length === 0;
   return (
     <>
       <h2>Doctor</h2>
-      {findings.length === 0 && <p class="notice good">No problems found.</p>}
+      {findings.length === 0 && isComplete && <p class="notice good">No problems found.</p>}
+      {!isComplete && (
+        <p class="notice">
+          {checked === undefined
+            ? "The cotal console command is from an earlier version, which leaves out some checks. Run cotal doctor."
+            : `This is not a check of the whole space. Not checked: ${skipped.join(", ")}.`}
+        </p>
+      )}
       {findings.map(({ level, check, message, next }) => (
         <div class="card finding">
           <div class="row">
@@ -75,6 +84,8 @@ function Report({
           <p class="muted">Next: {next}</p>
         </div>
       ))}
+      {checked !== undefined && <p class="muted checked">Checked: {checked.join(", ") || "nothing"}.</p>}
+      {requests !== undefined && <RequestFigures health={requests} />}
       {me.auth === "open" ? (
         <p class="muted">An open space does not report backlogs or role queues.</p>
       ) : (

@@ -48,7 +48,8 @@ export async function sendRequest(
   const thread = a2aThread(publication.name, contextId);
   const parent = parentOf(message);
   try {
-    return (await session.request(to, parts, { thread, parent, idempotencyKey: a2aRequestKey(key), ...trace })).id;
+    const options = { thread, parent, idempotencyKey: a2aRequestKey(key), publication: publication.name, ...trace };
+    return (await session.request(to, parts, options)).id;
   } catch (thrown) {
     throw parent === undefined ? thrown : childRefusal(thrown);
   }

@@ -17,6 +17,7 @@ import {
   a2aTasksOf,
 } from "../../../shared/messaging/server/request-rows.ts";
 import type { RequestContext } from "./context.ts";
+import { confirmPublication } from "./health/publications.ts";
 
 const PAGE_ROWS = 64;
 
@@ -42,6 +43,9 @@ export async function handleA2aTask(
   if (own?.revision !== args.revision) throw notExecuted(ErrorCode.Conflict, "the task has changed", "read it again");
   const row: A2aTaskRow = { v: 1, sender, task };
   const revision = await records.put(key, row, { ifRevision: stored?.revision, ttlSeconds: a2aTaskTtlSeconds(row) });
+  const hasRunEnded = "runId" in task.work && task.end !== undefined && own?.value.task.end === undefined;
+  if (hasRunEnded && (await confirmPublication(context, task.publication, sender, "workflow")) !== undefined)
+    context.telemetry.onWorkflowTaskEnded(task);
   return { task, revision };
 }
 

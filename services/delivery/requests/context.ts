@@ -3,24 +3,28 @@ import type { NatsConnection } from "@nats-io/transport-node";
 import { type Row, bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { retryOnConflict } from "../../../shared/core/broker/errors.ts";
 import { type Principal, parseDotForm } from "../../../shared/core/contract/principals.ts";
+import type { A2aTask } from "../../../shared/messaging/contract/a2a-tasks.ts";
 import { type RequestRef, requestIdOf } from "../../../shared/messaging/contract/requests.ts";
 import { RequestRow, requestKey, requestTtlSeconds } from "../../../shared/messaging/server/request-rows.ts";
 import type { Anycast } from "../anycast/anycast.ts";
 import type { KeyedQueue } from "../keyed-queue.ts";
 import type { Fairness } from "./fairness.ts";
 import type { OpenRequests } from "./open-requests.ts";
+import type { HealthTelemetry } from "./health/monitor.ts";
 import type { ReplyIndex } from "./reply-index.ts";
 import type { RowMemory } from "./row-memory.ts";
 
 export type TreeLimit = "depth" | "children" | "descendants";
 
-export type RequestTelemetry = {
+export type RequestTelemetry = HealthTelemetry & {
   /** Called by the process that has stored `startedAt`. */
   readonly onStarted: (request: RequestRow) => void;
   /** Called by the process that has stored the end. */
   readonly onEnded: (request: RequestRow) => void;
   /** Called if an agent reports usage for a request that has already ended. */
   readonly onLateUsage: (before: RequestRow, after: RequestRow) => void;
+  /** Called when the task of a published workflow is first stored with an end. */
+  readonly onWorkflowTaskEnded: (task: A2aTask) => void;
   readonly onLimit: (limit: TreeLimit) => void;
   /** Called if a role refuses a request because its caller has too many open. */
   readonly onCallerLimit: (role: string) => void;

@@ -23,6 +23,7 @@ import {
   readRequestByRef,
   writeRequest,
 } from "./context.ts";
+import { confirmPublication } from "./health/publications.ts";
 import { currentLifecycle, lifecycleOf } from "./lifecycles.ts";
 import { assertCallerIsKnown, starterOf } from "./run-starter.ts";
 import { sendRouted } from "./send.ts";
@@ -79,10 +80,11 @@ async function newRequest(context: RequestContext, args: SendRequestArgs, caller
   // A child has as long as its parent, unless its sender allows less.
   const { timeoutMs = parent === undefined ? REQUEST_LIMITS.defaultTimeoutMs : REQUEST_LIMITS.maxTimeoutMs } = args;
   const sender = { ...caller.principal, uid: lifecycleOf(context, caller) };
-  const [after, starter, recipientUid] = await Promise.all([
+  const [after, starter, recipientUid, publication] = await Promise.all([
     context.recentSequences(),
     starterOf(context, sender, name),
     "agent" in to ? currentLifecycle(context, to.agent) : undefined,
+    confirmPublication(context, args.publication, sender, to),
   ]);
   const id = requestIdFor(caller.principal, args.key);
   const createdAt = Date.now();
@@ -104,6 +106,7 @@ async function newRequest(context: RequestContext, args: SendRequestArgs, caller
     files: filesIn(parts).map((file) => file.digest),
     traceparent,
     tracestate,
+    publication,
   };
 }
 

@@ -16,6 +16,7 @@ import { operatorHandlers } from "./operator/commands.ts";
 import { Fairness } from "./fairness.ts";
 import { OpenRequests } from "./open-requests.ts";
 import { createRecentReads } from "./recent.ts";
+import { monitorHealth } from "./health/monitor.ts";
 import { createReplyIndex } from "./reply-index.ts";
 import { type RoleLimitsStore, createRoleLimitsStore } from "./role-limits.ts";
 import { createRowMemory } from "./row-memory.ts";
@@ -31,9 +32,11 @@ export type RequestTracker = {
 
 type TrackerOptions = Pick<RequestContext, "me" | "store" | "isOpen" | "takeStatus" | "telemetry"> & {
   readonly openFront: () => Promise<NatsConnection>;
+  /** A request that has waited this long is reported as stuck. */
+  readonly stuckMs: number;
 };
 
-export function trackRequests(scope: SpaceScope, { openFront, ...options }: TrackerOptions): RequestTracker {
+export function trackRequests(scope: SpaceScope, { openFront, stuckMs, ...options }: TrackerOptions): RequestTracker {
   const { space } = scope;
   let opening: Promise<NatsConnection> | undefined;
   const front = (): Promise<NatsConnection> =>
@@ -64,7 +67,10 @@ export function trackRequests(scope: SpaceScope, { openFront, ...options }: Trac
       onError: telemetry.onError,
     }),
   };
-  const findWaiting = sweepRequests(context, stopSignal(scope));
+  const health = monitorHealth(context, stuckMs);
+  const sweep = sweepRequests(context, stopSignal(scope), health);
+  // The sweep first reads the latest changes, which the health report needs too.
+  const findWaiting: FindWaiting = async (minAgeMs) => ({ ...(await sweep(minAgeMs)), health: await health.report() });
   return {
     handle: (args, caller) => handleRequest(context, args, caller),
     operatorHandlers: { ...operatorHandlers(context), ...startErasure(context, stopSignal(scope)) },

@@ -1,6 +1,7 @@
 /** Metrics and logs for requests. They never include a request's content or thread. */
 import type { Context } from "../../../shared/daemon/process/lifecycle.ts";
 import type { RequestTelemetry } from "../requests/context.ts";
+import { roleTelemetry } from "./roles.ts";
 
 export function requestTelemetry({
   log,
@@ -26,16 +27,22 @@ export function requestTelemetry({
     help: "Age of the oldest request that has not ended, or 0.",
     labels: ["space"],
   });
-  return (space) => ({
-    onStarted: () => undefined,
-    onEnded: ({ end }) => end && ended.inc({ space, state: end.state }),
-    onLateUsage: () => undefined,
-    onLimit: (limit) => limited.inc({ space, reason: limit }),
-    onCallerLimit: () => limited.inc({ space, reason: "open-requests" }),
-    onSwept: (count, oldestAgeMs) => {
-      open.set({ space }, count);
-      oldest.set({ space }, oldestAgeMs / 1000);
-    },
-    onError: (error) => log.warn("Cannot check the open requests; trying again", { space, error }),
-  });
+  const rolesOf = roleTelemetry(metrics);
+  return (space) => {
+    const roles = rolesOf(space);
+    return {
+      ...roles,
+      onEnded: (request) => {
+        if (request.end !== undefined) ended.inc({ space, state: request.end.state });
+        roles.onEnded(request);
+      },
+      onLimit: (limit) => limited.inc({ space, reason: limit }),
+      onCallerLimit: () => limited.inc({ space, reason: "open-requests" }),
+      onSwept: (count, oldestAgeMs) => {
+        open.set({ space }, count);
+        oldest.set({ space }, oldestAgeMs / 1000);
+      },
+      onError: (error) => log.warn("Cannot check the open requests; trying again", { space, error }),
+    };
+  };
 }

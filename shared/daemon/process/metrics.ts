@@ -36,6 +36,9 @@ export const LABEL_NAMES = [
   "check",
   "loop",
   "repository", // One that an operator has configured.
+  "role", // One that an actor has, or that an operator has published.
+  "publication", // One that an operator has stored.
+  "currency",
 ] as const;
 export type LabelName = (typeof LABEL_NAMES)[number];
 export type Labels<L extends LabelName> = Readonly<Record<L, string>>;
@@ -177,7 +180,10 @@ function addBuildMetric(registry: Registry): void {
 }
 
 /** Keeps the first `max` distinct values of each label and maps the rest to `other`. */
-function boundValues<L extends LabelName>(names: readonly L[], max: number): (labels: Labels<L>) => Record<L, string> {
+export function boundValues<L extends LabelName>(
+  names: readonly L[],
+  max: number,
+): (labels: Labels<L>) => Record<L, string> {
   const seen = new Map(names.map((name) => [name, new Set<string>()]));
   return (labels) => {
     // Filled key by key below: every name of L is in `names`.

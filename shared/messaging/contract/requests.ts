@@ -11,6 +11,7 @@ import { parseDotForm } from "../../core/contract/principals.ts";
 import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
 import { A2aTaskArgs, A2aTaskPage, StoredA2aTask } from "./a2a-tasks.ts";
 import { AnswerJsonSchema, AnswerSchema } from "./answer-schema.ts";
+import { RequestHealth } from "./request-health.ts";
 import { ReportedUsage, RequestUsage } from "./usage.ts";
 
 const DAY_MS = 86_400_000;
@@ -93,6 +94,8 @@ export const SendRequestArgs = z.object({
   parent: unlisted(RequestRef),
   traceparent: unlisted(Traceparent),
   tracestate: unlisted(Tracestate),
+  /** The A2A publication through which the request came. */
+  publication: unlisted(Name),
 });
 export type SendRequestArgs = z.infer<typeof SendRequestArgs>;
 
@@ -199,5 +202,6 @@ export const WaitingRequestsArgs = z.strictObject({ minAgeMs: z.int().nonnegativ
 /** The sent requests that no agent has started on, for the recipients that have kept one waiting longest. */
 export const WaitingRequests = z.looseObject({
   recipients: z.array(z.looseObject({ to: RequestTarget, count: z.int(), oldestAgeMs: z.number() })),
+  health: unlisted(RequestHealth),
 });
 export type WaitingRequests = z.infer<typeof WaitingRequests>;

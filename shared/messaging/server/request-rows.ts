@@ -87,6 +87,8 @@ export const RequestRow = z.looseObject({
   /** The ids of the request that this one repeats for the operator, and of the one that repeats this one. */
   retryOf: z.string().optional(),
   retriedAs: z.string().optional(),
+  /** The A2A publication through which it came. */
+  publication: z.string().optional(),
   /** What each agent that has worked on the request has reported, by its address. */
   usage: z.record(z.string(), Usage).optional(),
 });

@@ -11,17 +11,19 @@ export function healthCases(): void {
     await alice.ask("deploy", "anyone?");
     await page.goto("/health");
     await expectText(page, ".tiles .card", /^manager.*up$/);
-    await expectText(page, ".finding", "1 persona file with errors");
+    await expectText(page, ".finding", /Personas.*broken/);
     await expectText(page, "[aria-label=Backlogs] tr", "awayDirect messages1");
     await expectText(page, "[aria-label='Role queues'] tr", "deployRequests1");
+    await expectText(page, ".checked", /Checked:.*requests.*personas/);
     await expectAccessible();
   });
 
-  test("a user's health view shows a check that fails, and leaves out one that is not permitted", async () => {
+  test("a user's health view shows a check that fails, and names those that are not permitted", async () => {
     await space.json("actor", "grant", "spawner", "--capability", "spawn");
     const { page: spawner, command } = await space.signInAs("spawner");
     await spawner.goto("/health");
-    await expectText(spawner, ".finding", "1 persona file with errors");
+    await expectText(spawner, ".finding", /Personas.*broken/);
+    await expectText(spawner, ".notice", /not a check of the whole space.*Not checked:.*requests/);
     const [launcher, manager] = [space.pid("launcher"), space.pid("manager")];
     expect(launcher).toBeGreaterThan(0);
     // The launcher would restart the manager before the page noticed.

@@ -6,7 +6,9 @@
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { createOutput } from "../../../cli/core/output/output.ts";
 import { operatorReport } from "../../../cli/console/commands/console.ts";
 import { resolveTarget } from "../../../cli/core/connection/target.ts";
 import { alertmanagerImage } from "../../../scripts/test/docker.ts";
@@ -122,7 +124,9 @@ test("the broker's use of disk and memory is measured", async () => {
   expect(ratios).toHaveLength(2);
 });
 
-test("the loss of one of two instances is reported", async () => {
+test("the loss of one of two instances is reported", { timeout: 720_000 }, async () => {
+  // An instance counts once it has served the space for five minutes.
+  if (HAS_REAL_DELAYS) await sleep(300_000);
   const [one] = await project.of("delivery");
   const { received, expectAlert } = await kill(one?.Id ?? "");
   await expectAlert("CotalInstanceLost delivery lab");
@@ -163,7 +167,10 @@ test.for([
 test("the operator's health view in the console also covers the containers", async () => {
   const ids = await idsOf("console");
   await project.shell(`docker kill ${ids}`);
-  const report = await operatorReport(resolveTarget({ state: project.state, server: project.server }));
+  const report = await operatorReport(
+    resolveTarget({ state: project.state, server: project.server }),
+    createOutput(true),
+  );
   await project.shell(`docker start ${ids}`);
   expect(report.findings).toContainEqual(expect.objectContaining({ message: "console does not answer" }));
   await expect.poll(findings, POLL).toEqual([]);

@@ -50,7 +50,7 @@ describe("A.02 names", () => {
 
 describe("A.02 labels", () => {
   test("exclude peer-chosen values: principal, channel, id and text", () => {
-    const peers = ["principal", "owner", "actor", "channel", "id", "user", "message", "subject", "name", "role", "uid"];
+    const peers = ["principal", "owner", "actor", "channel", "id", "user", "message", "subject", "name", "uid"];
     expect(peers.filter((label) => (LABEL_NAMES as readonly string[]).includes(label))).toEqual([]);
   });
 

@@ -2,7 +2,6 @@
 import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
-import { requestFindings } from "../../../cli/messaging/doctor.ts";
 import { deferred } from "../../../shared/core/async/deferred.ts";
 import { whenAborted } from "../../../shared/core/async/wait.ts";
 import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
@@ -35,26 +34,6 @@ async function holder(handler?: RequestHandler, role = `role${count + 1}`, concu
 }
 
 const ask = async (...args: Parameters<Session["request"]>) => (await alice.request(...args)).result();
-
-// This test is the first, because others leave requests open.
-test("doctor reports the requests that no agent has started on, once they have waited", async () => {
-  const call = async (endpoint, command, args) => ({ data: await space.call(command, args, { endpoint }) });
-  const messages = async (minAgeMs?: number) =>
-    (await requestFindings({ call }, minAgeMs)).map(({ message }) => message);
-  const [idle, busy] = [await holder(), await holder(({ signal }) => whenAborted(signal).then(() => "late"))];
-  const sent = [];
-  for (const to of [busy.role, { role: "misspelt" }, { role: "misspelt" }, idle.agent])
-    sent.push(await alice.request(to, "hello"));
-  await expect
-    .poll(() => messages(0), POLL)
-    .toEqual([
-      expect.stringContaining("2 requests to the role misspelt"),
-      expect.stringContaining(`1 request to ${idle.session.me.id}`),
-    ]);
-  expect(await messages()).toEqual([]);
-  for (const request of sent) await request.cancel();
-  expect(await messages(0)).toEqual([]);
-});
 
 describe.each(["role", "agent"] as const)("a request to one %s", (kind) => {
   test("gets its own answer, with files in both directions", async () => {

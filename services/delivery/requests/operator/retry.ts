@@ -74,6 +74,7 @@ async function retryOf(
     files: filesIn(content.parts).map((file) => file.digest),
     traceparent,
     tracestate,
+    publication: original.publication,
     retryOf: original.id,
   };
 }

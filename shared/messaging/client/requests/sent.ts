@@ -56,8 +56,21 @@ export function createRequestSender({ session, link, follow, random }: SenderOpt
     const parts = partsOf(content);
     const to = await retryTransient(() => resolveTarget(session(), target), link.closing, RESTART_MS);
     const [{ name }, parent] = [session().me, refOf(options.parent)];
+    const { publication } = options;
     const trace = { traceparent: options.traceparent, tracestate: options.tracestate };
-    const args = parseArgs({ op: "send", key, to, parts, name, thread, schema, timeoutMs, parent, ...trace });
+    const args = parseArgs({
+      op: "send",
+      key,
+      to,
+      parts,
+      name,
+      thread,
+      schema,
+      timeoutMs,
+      parent,
+      publication,
+      ...trace,
+    });
     const uploaded = await uploadAll(session(), files, to);
     const headStart = collectUpdates(link, requestIdFor(session().me.principal, key));
     try {

@@ -40,6 +40,11 @@ export type RequestOptions = {
   readonly traceparent?: string | undefined;
   /** The W3C `tracestate` that goes with `traceparent`. */
   readonly tracestate?: string | undefined;
+  /**
+   * The A2A publication in whose health figures the request counts. The A2A server sets it. It is ignored unless the
+   * space publishes the request's target under this name, with you as a caller.
+   */
+  readonly publication?: string | undefined;
 };
 
 /** A request that this actor has sent. A `signal` only ends the wait, and does not cancel the request. */

@@ -1,0 +1,90 @@
+/** Decides which roles, agents and publications have a problem. The alerts, `cotal doctor` and the console all show this. */
+import {
+  HEALTH_LIMITS,
+  HEALTH_PROBLEMS,
+  type HealthProblem,
+  type HealthSubject,
+  type RequestHealth,
+  type SubjectHealth,
+} from "../../../../shared/messaging/contract/request-health.ts";
+import { type OpenRequest, type RequestHistory, type Result, subjectKey, subjectsOf } from "./history.ts";
+
+const MINUTE_MS = 60_000;
+const MAX_REPORTED_SUBJECTS = 50;
+const MAX_CURRENCIES = 4;
+
+type Facts = { readonly subject: HealthSubject; readonly open: OpenRequest[]; results: readonly Result[] };
+
+/** A request is stuck once it has waited for `stuckMs`. */
+export function assess(history: RequestHistory, stuckMs: number, now: number): SubjectHealth[] {
+  const bySubject = new Map<string, Facts>();
+  const factsOf = (subject: HealthSubject): Facts => {
+    const facts = bySubject.get(subjectKey(subject)) ?? { subject, open: [], results: [] };
+    bySubject.set(subjectKey(subject), facts);
+    return facts;
+  };
+  history.removeOld(now);
+  for (const request of history.openRequests())
+    for (const subject of subjectsOf(request)) factsOf(subject).open.push(request);
+  for (const { subject, results } of history.results()) factsOf(subject).results = results;
+  return Array.from(bySubject.values(), (facts) => healthOf(facts, stuckMs, now));
+}
+
+export function reportOf(all: readonly SubjectHealth[]): RequestHealth {
+  const hasProblem = ({ problems }: SubjectHealth): boolean => problems.length > 0;
+  const load = ({ waiting, working, latest }: SubjectHealth): number => waiting + working + latest.count;
+  const sorted = all.toSorted((a, b) => Number(hasProblem(b)) - Number(hasProblem(a)) || load(b) - load(a));
+  const rest = sorted.slice(MAX_REPORTED_SUBJECTS);
+  return {
+    subjects: sorted.slice(0, MAX_REPORTED_SUBJECTS),
+    omitted: { subjects: rest.length, withProblems: rest.filter(hasProblem).length },
+  };
+}
+
+function healthOf({ subject, open, results }: Facts, stuckMs: number, now: number): SubjectHealth {
+  const waits = open.filter(({ state }) => state === "waiting").map(({ createdAt }) => now - createdAt);
+  const oldestWaitingMs = waits.reduce((longest, waitMs) => Math.max(longest, waitMs), 0);
+  const longWaits = waits.filter((waitMs) => waitMs >= stuckMs * HEALTH_LIMITS.backlogFraction).length;
+  const deciding = countResults(results.slice(0, HEALTH_LIMITS.decidingResults));
+  const isStuck = oldestWaitingMs >= stuckMs;
+  const has: Record<HealthProblem, boolean> = {
+    failing: deciding.failed >= HEALTH_LIMITS.minFailures && deciding.failed * 2 >= deciding.count,
+    stuck: isStuck,
+    backlog: !isStuck && longWaits >= HEALTH_LIMITS.backlog,
+  };
+  const spanMs = Math.max(MINUTE_MS, now - (results.at(-1)?.at ?? now));
+  const medianQueueMs = median(results.flatMap(({ queueMs }) => queueMs ?? []));
+  const medianAnswerMs = median(results.flatMap(({ answerMs }) => answerMs ?? []));
+  return {
+    ...subject,
+    problems: HEALTH_PROBLEMS.filter((problem) => has[problem]),
+    waiting: waits.length,
+    working: open.length - waits.length,
+    oldestWaitingMs,
+    deciding,
+    latest: countResults(results),
+    perMinute: (results.length * MINUTE_MS) / spanMs,
+    ...(medianQueueMs !== undefined && { medianQueueMs }),
+    ...(medianAnswerMs !== undefined && { medianAnswerMs }),
+    costs: sumCosts(results),
+  };
+}
+
+const countResults = (results: readonly Result[]): SubjectHealth["latest"] => ({
+  count: results.length,
+  failed: results.filter(({ isFailed }) => isFailed).length,
+});
+
+const median = (values: readonly number[]): number | undefined =>
+  values.toSorted((a, b) => a - b)[Math.floor(values.length / 2)];
+
+/** An agent chooses the currency's name, so those beyond the first few are added up as `other`. */
+function sumCosts(results: readonly Result[]): SubjectHealth["costs"] {
+  const sums = new Map<string, number>();
+  for (const { amount, currency } of results.flatMap(({ costs }) => costs)) {
+    const name = sums.has(currency) || sums.size < MAX_CURRENCIES ? currency : "other";
+    // JSON has no Infinity.
+    sums.set(name, Math.min(Number.MAX_VALUE, (sums.get(name) ?? 0) + amount));
+  }
+  return Array.from(sums, ([currency, amount]) => ({ amount, currency }));
+}

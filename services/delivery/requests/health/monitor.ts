@@ -1,0 +1,79 @@
+/** Follows the rows from which the health of roles, agents and publications is known, and reports it. */
+import pLimit from "p-limit";
+import type { z } from "zod";
+import type { Publication } from "../../../../shared/a2a/contract/publications.ts";
+import { ALL_PUBLICATIONS, PublicationRow } from "../../../../shared/a2a/rows.ts";
+import { type Bucket, bucketOf } from "../../../../shared/core/broker/storage/bucket.ts";
+import { recordFilter } from "../../../../shared/endpoints/rows/record-kinds.ts";
+import { AclRow } from "../../../../shared/identity/rows/ledger.ts";
+import type { RequestHealth, SubjectHealth } from "../../../../shared/messaging/contract/request-health.ts";
+import { A2aTaskRow } from "../../../../shared/messaging/server/request-rows.ts";
+import type { RequestContext } from "../context.ts";
+import type { RowObserver } from "../sweep.ts";
+import { assess, reportOf } from "./assess.ts";
+import { type OpenRequest, RequestHistory } from "./history.ts";
+import { isCallOf } from "./publications.ts";
+
+const PAGE_ROWS = 64;
+
+export type HealthTelemetry = {
+  /** Called for each role that an actor has. */
+  readonly onRole: (role: string) => void;
+  readonly onPublication: (publication: Publication) => void;
+  readonly onAssessed: (subjects: readonly SubjectHealth[], open: readonly OpenRequest[]) => void;
+};
+
+export type HealthMonitor = RowObserver & {
+  /** Call it once `onRow` has had all changes. */
+  readonly report: () => Promise<RequestHealth>;
+};
+
+export function monitorHealth(context: RequestContext, stuckMs: number): HealthMonitor {
+  const { telemetry, isOpen } = context;
+  const records = bucketOf(context, "records");
+  const history = new RequestHistory();
+  const publications = new Map<string, Publication | undefined>();
+  const oneAtATime = pLimit(1);
+
+  const readRoles = follow(bucketOf(context, "acl"), "*.*.*", AclRow, (_key, { role }) => {
+    if (role !== undefined) telemetry.onRole(role);
+  });
+  const readPublications = follow(records, ALL_PUBLICATIONS, PublicationRow, (_key, { name, publication }) => {
+    publications.set(name, publication);
+    if (publication !== undefined) telemetry.onPublication(publication);
+  });
+  const readTasks = follow(records, recordFilter("a2atask"), A2aTaskRow, (key, row) => {
+    if (isCallOf(publications.get(row.task.publication), row.sender, "workflow")) history.addTask(key, row, Date.now());
+  });
+  const assessNow = async (): Promise<SubjectHealth[]> => {
+    // An open space has neither a ledger nor publications.
+    if (!isOpen) {
+      await Promise.all([readRoles(), readPublications()]);
+      if ([...publications.values()].some((each) => each !== undefined && "start" in each.to)) await readTasks();
+    }
+    const subjects = assess(history, stuckMs, Date.now());
+    telemetry.onAssessed(subjects, history.openRequests());
+    return subjects;
+  };
+  return {
+    onRow: (key, row) => history.addRequest(key, row, Date.now()),
+    onCaughtUp: async () => void (await oneAtATime(assessNow)),
+    report: async () => reportOf(await oneAtATime(assessNow)),
+  };
+}
+
+/** Returns a function that passes on the rows that have changed since its last call. */
+function follow<T>(
+  bucket: Bucket,
+  filter: string,
+  schema: z.ZodType<T>,
+  onRow: (key: string, row: T) => void,
+): () => Promise<void> {
+  let cursor = 1;
+  return async () => {
+    for await (const { key, value, revision } of bucket.scan(schema, { filter, cursor, limit: PAGE_ROWS })) {
+      onRow(key, value);
+      cursor = revision + 1;
+    }
+  };
+}

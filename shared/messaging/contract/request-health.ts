@@ -1,0 +1,48 @@
+/** How the requests to each role, agent and publication fare. See docs/operations/monitoring.md. */
+import { z } from "zod";
+
+export const HEALTH_LIMITS = {
+  /** A result counts for this long. */
+  windowMs: 3_600_000,
+  /** The figures cover this many of the latest results. */
+  results: 100,
+  /** Whether requests are failing is decided from this many, so that earlier successes do not hide it. */
+  decidingResults: 20,
+  minFailures: 5,
+  /** This many requests are a backlog once each has waited for `backlogFraction` of the time after which one is stuck. */
+  backlog: 10,
+  backlogFraction: 0.2,
+} as const;
+
+/** `other` stands for the recipients that are too many to be counted one by one. */
+export const HealthSubject = z.object({ kind: z.enum(["role", "agent", "publication", "other"]), name: z.string() });
+export type HealthSubject = z.infer<typeof HealthSubject>;
+
+export const HEALTH_PROBLEMS = ["failing", "stuck", "backlog"] as const;
+export type HealthProblem = (typeof HEALTH_PROBLEMS)[number];
+
+/** An expired request counts as failed, and a cancelled one does not count. */
+const Results = z.object({ count: z.int(), failed: z.int() });
+
+export const SubjectHealth = HealthSubject.extend({
+  /** Of `HEALTH_PROBLEMS`. A later release may add others. */
+  problems: z.array(z.string()),
+  waiting: z.int(),
+  working: z.int(),
+  oldestWaitingMs: z.number(),
+  deciding: Results,
+  /** The remaining figures cover these results. */
+  latest: Results,
+  perMinute: z.number(),
+  medianQueueMs: z.number().optional(),
+  medianAnswerMs: z.number().optional(),
+  costs: z.array(z.object({ amount: z.number(), currency: z.string() })),
+});
+export type SubjectHealth = z.infer<typeof SubjectHealth>;
+
+export const RequestHealth = z.object({
+  /** Those with a problem come first, and then the busiest. */
+  subjects: z.array(SubjectHealth),
+  omitted: z.object({ subjects: z.int(), withProblems: z.int() }),
+});
+export type RequestHealth = z.infer<typeof RequestHealth>;

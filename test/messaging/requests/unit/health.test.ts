@@ -1,0 +1,100 @@
+/** When a role has a problem, and what callers cannot do to the figures. */
+import { expect, test } from "vitest";
+import { assess, reportOf } from "../../../../services/delivery/requests/health/assess.ts";
+import { RequestHistory } from "../../../../services/delivery/requests/health/history.ts";
+import { roleTelemetry } from "../../../../services/delivery/telemetry/roles.ts";
+import { createMetrics } from "../../../../shared/daemon/process/metrics.ts";
+
+const MINUTE = 60_000;
+const NOW = Date.now();
+let count = 0;
+
+const rows = (length: number, fields: (index: number) => object) =>
+  Array.from({ length }, (_, index) => ({
+    id: `req_${(count += 1)}`,
+    sender: { owner: "o", actor: "a", uid: "u" },
+    to: { role: "triage" },
+    createdAt: NOW,
+    expiresAt: NOW + 60 * MINUTE,
+    ...fields(index),
+  }));
+const ended = (length: number, state: string, minutesAgo: number) =>
+  rows(length, () => ({ agent: "o.b", end: { state, at: NOW - minutesAgo * MINUTE } }));
+const waiting = (length: number, minutes: number, fields = {}) =>
+  rows(length, () => ({ createdAt: NOW - minutes * MINUTE, ...fields }));
+const invented = (length: number) =>
+  rows(length, (index) => ({ to: { role: `invented${index}` }, end: { state: "expired", at: NOW } }));
+
+function assessed(all: ReturnType<typeof rows>) {
+  const history = new RequestHistory();
+  // The sweep can pass a row again.
+  for (const row of [...all, ...all]) history.addRequest(row.id, row, NOW);
+  return assess(history, 10 * MINUTE, NOW);
+}
+
+test.each([
+  ["four failures", ended(4, "failed", 1), []],
+  ["five expiries", ended(5, "expired", 1), ["failing"]],
+  ["cancellations", ended(50, "cancelled", 1), []],
+  ["failures after many successes", [...ended(10, "failed", 1), ...ended(5000, "answered", 2)], ["failing"]],
+  ["successes after many failures", [...ended(11, "answered", 1), ...ended(5000, "failed", 2)], []],
+  ["old failures", ended(50, "failed", 61), []],
+  ["a short burst", waiting(500, 1), []],
+  ["nine that wait", waiting(9, 6), []],
+  ["forty that wait", waiting(40, 6), ["backlog"]],
+  ["one that waits long", waiting(1, 10), ["stuck"]],
+  ["long work", waiting(40, 30, { agent: "o.b" }), []],
+  [
+    "follow-ups of long work",
+    [...waiting(1, 30, { agent: "o.b", thread: "t" }), ...waiting(20, 20, { thread: "t" })],
+    [],
+  ],
+])("a role with %s has the expected problems", (_name, all, expected) => {
+  expect(assessed(all).flatMap(({ problems }) => problems)).toEqual(expected);
+});
+
+test("invented roles do not hide a real one, and the report counts what it leaves out", () => {
+  const all = assessed([...invented(5000), ...ended(5, "failed", 1)]);
+  expect(all).toHaveLength(202);
+  const { subjects, omitted } = reportOf(all);
+  expect(subjects.slice(0, 2)).toMatchObject([{ kind: "other" }, { name: "triage", problems: ["failing"] }]);
+  expect(omitted).toEqual({ subjects: 152, withProblems: 0 });
+});
+
+function newTelemetry() {
+  const metrics = createMetrics({ daemon: "delivery", processMetrics: false });
+  return { text: metrics.text, telemetry: roleTelemetry(metrics)("main") };
+}
+
+test("invented roles and agents add no series, but a role that an actor has does", async () => {
+  const { text, telemetry } = newTelemetry();
+  const byName = rows(300, (index) => ({ to: { agent: `o.x${index}` }, end: { state: "failed", at: NOW } }));
+  const all = [...invented(300), ...byName];
+  telemetry.onRole("triage");
+  for (const row of all) telemetry.onEnded(row);
+  telemetry.onAssessed(assessed(all), []);
+  const roles = new Set((await text()).match(/(?<=role=")[^"]*/g));
+  expect([...roles].toSorted()).toEqual(["(by name)", "(unknown)", "triage"]);
+});
+
+test("a failing role beyond the limit of label values is still counted", async () => {
+  const { text, telemetry } = newTelemetry();
+  const healthy = rows(150, (index) => ({
+    to: { role: `r${index}` },
+    agent: "o.b",
+    end: { state: "answered", at: NOW },
+  }));
+  for (const { to } of [...healthy, { to: { role: "triage" } }]) telemetry.onRole(to.role);
+  telemetry.onAssessed(assessed([...ended(5, "failed", 1), ...healthy]), []);
+  expect(await text()).toContain('role_problems{space="main",role="other",publication="",reason="failing"} 1');
+});
+
+test("usage that is reported after the end is counted once", async () => {
+  const { text, telemetry } = newTelemetry();
+  const [row] = ended(1, "cancelled", 0);
+  const withCost = (amount: number) => ({ ...row, usage: { "o.b": { cost: { amount, currency: "EUR" } } } });
+  telemetry.onEnded(withCost(1));
+  telemetry.onLateUsage(withCost(1), withCost(3));
+  telemetry.onLateUsage(withCost(3), withCost(2));
+  expect(await text()).toContain('role_cost_total{space="main",role="triage",publication="",currency="EUR"} 3');
+});
