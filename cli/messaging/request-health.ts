@@ -15,7 +15,7 @@ const MAX_WAIT_MS = 10 * 60_000;
 /** A delivery service that has just started reads the stored requests first. */
 const DEADLINE = { deadlineMs: 8000 };
 const WAITING_ADVICE =
-  "check with cotal who and cotal ps that an agent is there and has capacity; the senders can use cotal task cancel";
+  "check with cotal who and cotal ps that an agent is there and has capacity; cotal task list --state waiting shows the requests";
 
 export type RequestCheck = {
   readonly results: readonly (Finding | Note)[];
@@ -62,10 +62,12 @@ function findingOf(subject: SubjectHealth, problem: string): Finding {
   return warning(
     `${deciding.failed} of the latest ${deciding.count} requests to ${recipient} have failed or expired`,
     subject.kind === "publication"
-      ? "check what it publishes, which cotal agent published shows"
-      : "read the log of the program that answers them, for a managed agent with cotal logs",
+      ? "find what it publishes with cotal agent published, and see why with cotal task list or cotal run list"
+      : `see why with cotal task list --state failed,expired${listFilter(subject)}`,
   );
 }
+
+const listFilter = ({ kind, name }: SubjectHealth): string => (kind === "other" ? "" : ` --${kind} ${name}`);
 
 function describeSubject({ kind, name }: SubjectHealth): string {
   if (kind === "other") return "other recipients";

@@ -64,11 +64,14 @@ async function startPrometheus(): Promise<void> {
   const exited = child.catch((error: unknown) => error);
   stopPrometheus = () => (child.kill(), exited);
   prometheus = `http://${address}`;
-  await Promise.race([child, expect.poll(() => valueOf('up{job="proxy"}'), POLL).toBe(1)]);
+  await Promise.race([child, untilValue('up{job="proxy"}', 1)]);
 }
 
 const valueOf = async (expression: string): Promise<number> =>
   Number((await query(prometheus, expression))[0]?.value[1]);
+
+const untilValue = (expression: string, value: number): Promise<unknown> =>
+  vi.waitFor(async () => expect(await valueOf(expression)).toBe(value), POLL);
 
 const alertsIn = async (expression: string): Promise<string[]> =>
   (await query(prometheus, expression))
@@ -86,13 +89,13 @@ async function startDelivery(): Promise<DeliveryService> {
   await service.ready();
   addresses.set(service, `127.0.0.1:${port}`);
   writeTargets();
-  await expect.poll(() => valueOf(INSTANCES), POLL).toBe(addresses.size);
+  await untilValue(INSTANCES, addresses.size);
   return service;
 }
 
 async function stopDelivery(service: DeliveryService, signal: NodeJS.Signals): Promise<void> {
   await service.kill(signal);
-  await expect.poll(() => valueOf(INSTANCES), POLL).toBe(addresses.size - 1);
+  await untilValue(INSTANCES, addresses.size - 1);
   addresses.delete(service);
   writeTargets();
 }
