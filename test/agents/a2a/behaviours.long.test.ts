@@ -55,7 +55,7 @@ const ROWS: Row[] = [
     // Its client returns a failure's reason as the answer, and cannot reply to a question.
     direct: { remark: WITH_REMARK, ask: matching(/I need confirmation/), fail: "out of paper" },
     asMember: { ask: FAILED, fail: FAILED },
-    asBoth: { ask: matching(/its run is paused/), fail: matching(/failed: out of paper/) },
+    asBoth: { ask: matching(/its run is paused/), fail: matching(/its run ended as failed/) },
     asCaller: { ask: "Refund?", fail: "out of paper" },
   },
   // Its server drops a request for approval. The client then returns its own message or nothing.
@@ -143,6 +143,14 @@ async function askMember(role: string, behaviour: Behaviour): Promise<string> {
   return state === "answered" ? text : FAILED;
 }
 
+/** The first start compiles the framework, which can take longer than the manager would wait. */
+async function startServer([program, ...args]: string[], url: string): Promise<void> {
+  const server = execa(program, args, { reject: false, stdio: "ignore" });
+  onTestFinished(async () => void (server.kill("SIGKILL"), await server));
+  const hasCard = async () => (await fetch(`${url}/.well-known/agent-card.json`)).ok;
+  await expect.poll(hasCard, { timeout: 300_000, interval: 500 }).toBe(true);
+}
+
 /** Puts the member below `/billing`, and the publications below `/cotal` as in the manual. */
 async function startProxy(memberUrl: string) {
   const port = await freePort();
@@ -178,9 +186,9 @@ for (const [index, row] of ROWS.entries()) {
     const serverUrl = `http://127.0.0.1:${port}${path}`;
     const proxy = isBehindNginx ? await startProxy(serverUrl) : undefined;
     const role = `member${index}`;
-    const command = JSON.stringify(commandOf(`with_${framework}.py`, [String(port), executor]));
-    const fields = [`url: ${proxy?.memberUrl ?? serverUrl}`, `command: ${command}`, "confirmations: sender"];
-    space.writePersona(role, "agent: a2a", `role: ${role}`, ...fields);
+    await startServer(commandOf(`with_${framework}.py`, [String(port), executor]), serverUrl);
+    const memberUrl = proxy?.memberUrl ?? serverUrl;
+    space.writePersona(role, "agent: a2a", `role: ${role}`, `url: ${memberUrl}`, "confirmations: sender");
     const agent = await space.agents.spawn({ persona: role });
     onTestFinished(async () => void (await space.agents.despawn(agent)));
     const callPublication = (url: string) =>

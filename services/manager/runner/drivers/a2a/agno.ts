@@ -49,10 +49,12 @@ export async function assertRunCompleted(
   });
   const reply = parseJson(await response.text());
   if (response.status === 500 || NoSuchRun.safeParse(reply).success)
-    throw new Error("its run did not complete; give the agent a db, so that Agno can say why");
+    throw new Error(
+      "its run did not complete; give the agent a db, so that Agno can say whether it has failed or is paused",
+    );
   const { status, history = [] } = StoredRun.safeParse(reply).data?.result ?? {};
   if (status === undefined || status.state === "completed") return;
   if (status.state === "working") throw new Error("its run is paused, and Agno cannot continue it over A2A");
-  const reason = (history.at(-1)?.parts ?? []).map(({ text = "" }) => text).join("");
-  throw new Error(`its run ended as ${status.state}: ${reason}`);
+  const output = (history.at(-1)?.parts ?? []).map(({ text = "" }) => text).join("");
+  throw new Error(`its run ended as ${status.state}; its last output was: ${output}`);
 }
