@@ -24,6 +24,7 @@ cotal.output(lead.text + draft.note);
 
 let space: ManagedSpace;
 let managerData: string;
+let url: string;
 let desk: ReturnType<typeof clientOf>;
 let tickets: ReturnType<typeof clientOf>;
 
@@ -108,16 +109,22 @@ beforeAll(async () => {
   await space.json("agent", "publish", "tickets", "--workflow", program, "--caller", "shop");
   const listener = await startListener(space.state);
   space.defer(async () => void (await listener.kill()));
-  [desk, tickets] = ["desk", "tickets"].map((name) => clientOf(`${listener.url}/${name}`, token));
+  ({ url } = listener);
+  [desk, tickets] = ["desk", "tickets"].map((name) => clientOf(`${url}/${name}`, token));
   // At the same time, so that their turns overlap in the agent's transcript.
   tasks = await Promise.all([ANN, BOB].map(useTeam));
 }, 240_000);
 afterAll(() => space.stop());
 
 test("an A2A caller's answers do not stay pending in its inbox, and can still be fetched", async () => {
-  const pendingOfShop = async () =>
-    (await space.json("pending")).filter((item) => JSON.stringify(item).includes("shop"));
-  await expect.poll(pendingOfShop, POLL).toEqual([]);
+  // A caller with a full credential reads its own inbox, so its answer stays there.
+  const token = await issueToken(space, "program");
+  await space.json("agent", "publish", "direct", "--role", "peer", "--caller", "program");
+  const direct = clientOf(`${url}/direct`, token);
+  await expect.poll(() => direct.send(messageOf("hello")), POLL).toHaveProperty("artifacts");
+  const pending = async () => JSON.stringify(await space.json("pending"));
+  await expect.poll(pending, POLL).not.toContain("shop");
+  expect(await pending()).toContain("program");
   expect(JSON.stringify(await desk.call("GetTask", { id: tasks[0].id }))).toContain("The peer says");
 });
 
