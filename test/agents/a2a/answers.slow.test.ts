@@ -147,7 +147,7 @@ test("Agno's stream gives the whole answer, and takes follow-ups and cancellatio
 
   const held = await send("hold");
   let streamed = "";
-  for await (const { text } of held.stream()) if ((streamed += text).endsWith(".")) break;
+  for await (const { text } of held.stream()) if ((streamed = text).endsWith(".")) break;
   expect(streamed).toBe(ANSWER);
   await held.cancel();
   await expect.poll(() => server.calls.at(-1).path, POLL).toBe(`${path}/v1/tasks:cancel`);
