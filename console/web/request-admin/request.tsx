@@ -123,10 +123,13 @@ function Texts({ details: { request, text, reply, whyNoRetry } }: { details: Det
   return (
     <>
       <div class="pair request-texts">
-        <div class="card">
-          <h2>Request</h2>
-          {textOrAbsence(text)}
-        </div>
+        {/* A role's request is not kept once it is answered. */}
+        {(text !== undefined || !hasAnswer) && (
+          <div class="card">
+            <h2>Request</h2>
+            {textOrAbsence(text)}
+          </div>
+        )}
         {(reply !== undefined || hasAnswer || state === "failed") && (
           <div class="card">
             <h2>{hasAnswer ? "Reply" : "Reason"}</h2>
