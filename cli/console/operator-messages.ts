@@ -2,7 +2,16 @@
 import { z } from "zod";
 import { RequestListArgs, RequestPage, Retried, RetryArgs } from "../../shared/messaging/contract/request-admin.ts";
 import { RequestState } from "../../shared/messaging/contract/requests.ts";
+import { Remainder } from "../../shared/spaces/contract/erasure.ts";
 import { RequestTree } from "../messaging/requests/tree-shape.ts";
+
+/** An `ErasureReport`, whose `removed` has texts such as "2 files". */
+const Erasure = z.object({
+  state: z.enum(["erased", "copies-remain", "unfinished"]),
+  removed: z.array(z.string()),
+  remaining: z.array(Remainder).readonly(),
+  neverReached: z.array(z.string()).readonly(),
+});
 
 export const OPERATOR_REQUESTS = {
   list: { args: RequestListArgs, result: RequestPage },
@@ -10,6 +19,7 @@ export const OPERATOR_REQUESTS = {
   /** The state is `cancelled` unless the request had already ended. */
   cancel: { args: RetryArgs.pick({ id: true }), result: z.object({ state: RequestState }) },
   retry: { args: RetryArgs, result: Retried },
+  erase: { args: RetryArgs.pick({ id: true }), result: Erasure },
 };
 
 export type OperatorRequestName = keyof typeof OPERATOR_REQUESTS;

@@ -2,7 +2,10 @@
 import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 import type { Call } from "../../shared/endpoints/client/caller.ts";
 import { operatorCalls } from "../a2a/operator-calls.ts";
+import { operatorCredentials, withClient } from "../core/connection/operator.ts";
 import type { Target } from "../core/connection/target.ts";
+import { countsOf } from "../messaging/commands/task-erase.ts";
+import { erase } from "../messaging/erase/erase.ts";
 import { cancelRequest, listRequests, retryRequest } from "../messaging/requests/operator.ts";
 import { readTree } from "../messaging/requests/tree.ts";
 import type { ProjectRequest } from "./messages.ts";
@@ -26,14 +29,22 @@ const HANDLERS: { readonly [Name in OperatorRequestName]: Handler<Name> } = {
   tree: (call, { id }) => readTree(call, id),
   cancel: async (call, { id }) => ({ state: (await cancelRequest(call, id)).state }),
   retry: retryRequest,
+  erase: async (call, { id }) => {
+    const report = await erase(call, { id });
+    return { ...report, removed: countsOf(report.removed) };
+  },
 };
 
 export function answerAsOperator(target: Target, stopping: AbortSignal): (request: ProjectRequest) => Promise<unknown> {
-  const call = operatorCalls(target, stopping);
+  const sharedCall = operatorCalls(target, stopping);
   return async ({ name, args }) => {
     if (!Object.hasOwn(HANDLERS, name))
       throw notExecuted(ErrorCode.NotFound, "this cotal console is older than the console's server", "upgrade it");
     const known = name as OperatorRequestName;
-    return HANDLERS[known](call, OPERATOR_REQUESTS[known].args.parse(args) as never);
+    const parsed = OPERATOR_REQUESTS[known].args.parse(args);
+    const answer = (call: Call): Promise<unknown> => HANDLERS[known](call, parsed as never);
+    // An erasure's calls can outlast the shared connection.
+    if (known === "erase") return withClient(target, operatorCredentials(target), ({ call }) => answer(call));
+    return answer(sharedCall);
   };
 }

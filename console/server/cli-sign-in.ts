@@ -22,6 +22,8 @@ import { type Login, type Logins, newSecret, signedOutError } from "./logins.ts"
 /** How long a poll stays open while there is no request for the command. */
 const POLL_MS = 10_000;
 const ANSWER_MS = 30_000;
+/** An erasure waits for agents and runs to stop. */
+const ERASURE_MS = 300_000;
 /** A login ends after this long without a call from its command. */
 const SILENCE_MS = 60_000;
 
@@ -31,7 +33,7 @@ class Requests {
   readonly #pending = new Map<string, ReturnType<typeof deferred<Answer>>>();
   #wake = deferred<void>();
 
-  async ask(request: ServerRequest): Promise<unknown> {
+  async ask(request: ServerRequest, waitMs = ANSWER_MS): Promise<unknown> {
     const topic = topicOf(request);
     let pending = this.#pending.get(topic);
     if (pending === undefined) {
@@ -39,7 +41,7 @@ class Requests {
       this.#unsent.add(request);
       this.wake();
     }
-    const answer = await waitAtMost(pending.promise, ANSWER_MS);
+    const answer = await waitAtMost(pending.promise, waitMs);
     if (this.#pending.get(topic) === pending) this.#pending.delete(topic);
     // Nobody waits for the answer any longer.
     if (typeof request !== "string") this.#unsent.delete(request);
@@ -86,7 +88,7 @@ export function addCliSignIn(app: FastifyInstance, logins: Logins, space: string
     const operatorReport = async (): Promise<OperatorReport> => OperatorReport.parse(await requests.ask("report"));
     const project = (name: string, args: unknown): Promise<unknown> => requests.ask({ id: newSecret(), name, args });
     const operator = (name: string, args: unknown): Promise<unknown> =>
-      requests.ask({ id: newSecret(), name, args, asOperator: true });
+      requests.ask({ id: newSecret(), name, args, asOperator: true }, name === "erase" ? ERASURE_MS : ANSWER_MS);
     const hooks = {
       ...(isOperator && { operatorReport }),
       ...(hasProject === true && { project }),

@@ -119,7 +119,7 @@ function View({ section, rest: [id, name], me, approvals }: ViewProps): VNode {
     case "approvals":
       return id === undefined ? <Approvals live={approvals} /> : <ApprovalView key={id} id={id} live={approvals} />;
     case "requests":
-      return id === undefined ? <RequestList me={me} /> : <RequestView id={id} me={me} />;
+      return id === undefined ? <RequestList me={me} /> : <RequestView key={id} id={id} me={me} />;
     case "runs":
       return id === undefined ? <RunList me={me} /> : <RunView key={id} runId={id} me={me} approvals={waiting} />;
     case "health":

@@ -76,7 +76,7 @@ test("only the operator's console can cancel another sender's request", async ()
   const { page: admin } = await space.signInAs("root");
   await admin.goto(`/requests/${request.id}`);
   await expectText(admin, "h2", "Only the operator");
-  for (const name of ["requestTree", "cancelAnyRequest", "retryRequest"])
+  for (const name of ["requestTree", "cancelAnyRequest", "retryRequest", "eraseRequest"])
     expect(await statusOf(`/api/${name}`, await headersOf(admin), { id: request.id })).toBe(403);
   expect(await statusOf("/api/requestList", await headersOf(admin), { limit: 1 })).toBe(403);
   expect(await request.status()).toMatchObject({ state: "waiting" });
@@ -86,4 +86,22 @@ test("only the operator's console can cancel another sender's request", async ()
   await click(page, "Cancel it");
   await expectText(page, ".header .badge", "cancelled");
   expect(await request.result()).toMatchObject({ state: "cancelled" });
+});
+
+test("erasing needs a confirmation, and names what it cannot reach", async () => {
+  const { id } = await (await alice.request({ role: "triage" }, "17 Elm Street")).result();
+  await page.goto(`/requests/${id}`);
+  await click(page, "Erase");
+  await click(page, "Close");
+  expect((await space.run("task", "show", id)).out).toContain("Elm Street");
+
+  await click(page, "Erase");
+  await click(page, "Erase permanently");
+  await expectText(page, "[role=status]", /lead has received the text.*Removed 1 request.*earlier backups/s);
+  await expectText(page, "dt", "Erased");
+  expect(await page.innerText("main")).not.toContain("Elm Street");
+  expect(await page.getByRole("button", { name: "Retry" }).count()).toBe(0);
+  const [list, retry] = [await space.run("task", "list"), await space.run("task", "retry", id)];
+  expect(list.out).toMatch(new RegExp(`^${id} .*\\[erased\\]$`, "m"));
+  expect(retry.err).toContain("it has been erased");
 });

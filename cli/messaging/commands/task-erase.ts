@@ -82,7 +82,7 @@ function linesOf({ state, removed, remaining, neverReached }: ErasureReport): st
   ];
 }
 
-function countsOf(removed: Removed): string[] {
+export function countsOf(removed: Removed): string[] {
   const counts = [
     [removed.requests, "request"],
     [removed.tasks, "A2A task"],

@@ -27,4 +27,5 @@ export const REQUEST_ADMIN = {
   requestTree: askOperator("tree"),
   cancelAnyRequest: askOperator("cancel"),
   retryRequest: askOperator("retry"),
+  eraseRequest: askOperator("erase"),
 };

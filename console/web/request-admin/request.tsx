@@ -1,5 +1,6 @@
 /** One request or run in its tree, with the operator's actions. */
 import type { VNode } from "preact";
+import { useState } from "preact/hooks";
 import { type NameOf, describeUsage, recipientOf } from "../../../cli/messaging/requests/describe.ts";
 import type { RequestTree } from "../../../cli/messaging/requests/tree-shape.ts";
 import { type Me, call } from "../data/api.ts";
@@ -8,22 +9,29 @@ import { navigate, pathOf } from "../data/router.ts";
 import { Badge, Facts, Header, Loaded } from "../ui/elements.tsx";
 import { capitalise, clock, shortId } from "../ui/format.ts";
 import { DialogButton } from "../ui/forms.tsx";
+import { EraseButton, type Erasure, ErasureReport } from "./erase.tsx";
 import { Tree, stateLabel } from "./tree.tsx";
 
 type Details = NonNullable<RequestTree["details"]>;
-type Props = { details: Details; nameOf: NameOf };
+type Props = { details: Details; nameOf: NameOf; onErased: (erasure: Erasure) => void };
 
 const RETRIABLE: readonly string[] = ["failed", "expired", "cancelled"];
 
 export function RequestView({ id, me }: { id: string; me: Me }): VNode {
   const live = useQuery("requestTree", { id }, [`request-tree:${id}`]);
+  const [erasure, setErasure] = useState<Erasure>();
   const nameOf: NameOf = (address) => shortId(address, me);
   return (
     <Loaded live={live}>
       {(tree) => (
         <>
-          {tree.details ? <RequestSummary details={tree.details} nameOf={nameOf} /> : <RunSummary tree={tree} />}
+          {tree.details ? (
+            <RequestSummary details={tree.details} nameOf={nameOf} onErased={setErasure} />
+          ) : (
+            <RunSummary tree={tree} />
+          )}
           <div class="page" role="group" aria-label="Request" tabIndex={0}>
+            {erasure && <ErasureReport erasure={erasure} />}
             {tree.gaps.map((gap) => (
               <div key={gap} class="notice warn">
                 {gap}
@@ -57,7 +65,7 @@ function RunSummary({ tree: { id, nodes } }: { tree: RequestTree }): VNode {
   );
 }
 
-function RequestSummary({ details, nameOf }: Props): VNode {
+function RequestSummary({ details, nameOf, onErased }: Props): VNode {
   const { id, state, sender, thread, createdAt, endedAt, expiresAt, retryOf, retriedAs, erasedAt } = details.request;
   const facts = {
     From: nameOf(sender),
@@ -73,7 +81,7 @@ function RequestSummary({ details, nameOf }: Props): VNode {
   return (
     <>
       <Header title={`Request to ${recipientOf(details.request, nameOf)}`} detail={<Badge state={stateLabel(state)} />}>
-        <Actions key={id} details={details} nameOf={nameOf} />
+        <Actions details={details} nameOf={nameOf} onErased={onErased} />
       </Header>
       <div class="summary">
         <Facts facts={facts} />
@@ -82,7 +90,7 @@ function RequestSummary({ details, nameOf }: Props): VNode {
   );
 }
 
-function Actions({ details: { request, whyNoRetry }, nameOf }: Props): VNode {
+function Actions({ details: { request, whyNoRetry }, nameOf, onErased }: Props): VNode {
   const { id, sender, endedAt } = request;
   const cancel = async (): Promise<void> => {
     const { state } = await call("cancelAnyRequest", { id });
@@ -107,6 +115,7 @@ function Actions({ details: { request, whyNoRetry }, nameOf }: Props): VNode {
           </p>
         </DialogButton>
       )}
+      <EraseButton request={request} onErased={onErased} />
     </>
   );
 }
