@@ -148,12 +148,13 @@ test("alerts fire while 90 of 90 tickets fail and 40 wait at a slow role, and ag
   await serve("triage", () => Promise.reject(new Error("no such order")));
   await serve("slow", ({ signal }) => whenAborted(signal).then(() => "late"));
   await send(40, "slow");
-  await send(1, "invented");
+  await send(10, "invented");
   for (const request of [...(await send(90, "triage")), ...(await send(4, "healthy"))]) await request.result();
 
-  await expect.poll(firing, POLL).toEqual(["CotalRoleFailing triage", "CotalRoleStuck slow"]);
-  expect(await valueOf('sum(cotal_delivery_role_results_total{role="triage", state="failed"})')).toBe(90);
-  expect(await valueOf('max(cotal_delivery_role_open_requests{role="slow", state="waiting"})')).toBe(39);
+  const expected = ["CotalRoleFailing triage", "CotalRoleStuck (unknown)", "CotalRoleStuck slow"];
+  await expect.poll(firing, POLL).toEqual(expected);
+  await untilValue('sum(cotal_delivery_role_results_total{role="triage", state="failed"})', 90);
+  await untilValue('max(cotal_delivery_role_open_requests{role="slow", state="waiting"})', 39);
   const { panels } = JSON.parse(readFileSync(join(DEPLOY, "grafana/dashboard.json"), "utf8"));
   const queries = panels.flatMap(({ targets }) => targets).filter(({ expr }) => expr.includes("delivery_role_"));
   expect(queries).toHaveLength(9);
@@ -167,6 +168,5 @@ test("alerts fire while 90 of 90 tickets fail and 40 wait at a slow role, and ag
   addresses.delete(delivery);
   await expect.poll(() => alertsIn('ALERTS{alertname=~"CotalRole.+"}'), POLL).toEqual([]);
   await startDelivery();
-  const expected = ["CotalRoleFailing triage", "CotalRoleStuck slow", "CotalRoleStuck (unknown)"];
   await expect.poll(firing, POLL).toEqual(expect.arrayContaining(expected));
 });
