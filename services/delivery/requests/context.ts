@@ -10,7 +10,7 @@ import type { Anycast } from "../anycast/anycast.ts";
 import type { KeyedQueue } from "../keyed-queue.ts";
 import type { Fairness } from "./fairness.ts";
 import type { OpenRequests } from "./open-requests.ts";
-import type { HealthTelemetry } from "./health/monitor.ts";
+import type { HealthTelemetry } from "./health/telemetry.ts";
 import type { ReplyIndex } from "./reply-index.ts";
 import type { RowMemory } from "./row-memory.ts";
 

@@ -120,6 +120,7 @@ beforeAll(async () => {
   await startPrometheus();
   delivery = await startDelivery();
   alice = await space.sessions.minted({ actor: "alice" });
+  await serve("healthy", () => ({ text: "solved", usage: { tokens: 10, cost: { amount: 0.5, currency: "USD" } } }));
 });
 afterAll(async () => {
   await stopPrometheus?.();
@@ -127,7 +128,6 @@ afterAll(async () => {
 });
 
 test("no alert fires through an upgrade, a rollback and an upgrade, but one does for a lost instance", async () => {
-  await serve("healthy", () => ({ text: "solved", usage: { tokens: 10, cost: { amount: 0.5, currency: "USD" } } }));
   for (let step = 0; step < 3; step += 1) {
     const sent = await send(5, "healthy");
     await replaceDelivery();

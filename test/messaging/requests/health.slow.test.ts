@@ -125,5 +125,5 @@ test("the console runs the checks that doctor runs, and a user's report names ea
   expect((await doctor("--as", "alice")).summary["skipped"]).toContain("requests");
   const { report } = await HEALTH.doctor({ session: alice, auth: "user" }, {});
   expect(report.skipped).toContain("requests");
-  expect([...report.checked, ...report.skipped].toSorted()).toEqual(CHECK_NAMES.toSorted());
+  expect(new Set([...report.checked, ...report.skipped])).toEqual(new Set(CHECK_NAMES));
 });

@@ -11,17 +11,10 @@ import { A2aTaskRow } from "../../../../shared/messaging/server/request-rows.ts"
 import type { RequestContext } from "../context.ts";
 import type { RowObserver } from "../sweep.ts";
 import { assess, reportOf } from "./assess.ts";
-import { type OpenRequest, RequestHistory } from "./history.ts";
+import { RequestHistory } from "./history.ts";
 import { isCallOf } from "./publications.ts";
 
 const PAGE_ROWS = 64;
-
-export type HealthTelemetry = {
-  /** Called for each role that an actor has. */
-  readonly onRole: (role: string) => void;
-  readonly onPublication: (publication: Publication) => void;
-  readonly onAssessed: (subjects: readonly SubjectHealth[], open: readonly OpenRequest[]) => void;
-};
 
 export type HealthMonitor = RowObserver & {
   /** Call it once `onRow` has had all changes. */
