@@ -16,7 +16,14 @@ import { CALLER_LIMIT, type CallerLimits } from "../../../shared/messaging/contr
 import type { RequestTarget } from "../../../shared/messaging/contract/requests.ts";
 import { type RequestRow, requestKey } from "../../../shared/messaging/server/request-rows.ts";
 import { createKeyedQueue } from "../keyed-queue.ts";
-import { type CallerShare, HOUR_MS, type OpenRequest, type OpenRequests, isCallersOwn, shareKeyOf } from "./open-requests.ts";
+import {
+  type CallerShare,
+  HOUR_MS,
+  type OpenRequest,
+  type OpenRequests,
+  isCallersOwn,
+  shareKeyOf,
+} from "./open-requests.ts";
 import type { ReadCallerLimits } from "./role-limits.ts";
 
 export type FairnessOptions = {

@@ -22,5 +22,5 @@ export async function starterOf(context: RequestContext, sender: Sender, name: s
 export function assertCallerIsKnown(sender: Sender, caller: Sender | undefined): void {
   if (caller !== undefined || !isRunActor(sender.actor)) return;
   const message = "this role has limits for each caller, and the run's starter is unknown";
-  throw notExecuted(ErrorCode.FailedPrecondition, message, "send it with cotal.request");
+  throw notExecuted(ErrorCode.FailedPrecondition, message, "send it with the workflow step for requests");
 }

@@ -98,7 +98,7 @@ test("the runs of one caller share its turn, and their requests are cancelled wh
   for (const actor of ["busy", "calm"]) await space.json("actor", "grant", actor, "--capability", "run");
   const [busy, calm] = [runsOf(await signIn("busy")), runsOf(await signIn("calm"))];
   const source = (text: string) => `await cotal.request({ role: "tickets" }, "${text}", { name: "ask" });`;
-  const waiting = async () => (await space.json("task", "list", "--role", "tickets", "--state", "waiting")).length;
+  const waiting = async () => (await space.json("task", "list", "--role", "tickets", "--status", "waiting")).length;
   for (let n = 0; n < 8; n += 1) await busy.start({ source: source("busy"), name: "busy" });
   await expect.poll(waiting, POLL).toBe(8);
   await calm.start({ source: source("calm"), name: "calm" });

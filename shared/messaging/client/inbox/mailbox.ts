@@ -63,7 +63,11 @@ export type MailboxOptions<Entry> = {
 };
 
 type Slot<Entry> = { readonly order: number; readonly entry: Entry; readonly bytes: number };
-type Unclaimed<Entry> = Slot<Entry> & { readonly claim: EntryClaim; isDeferred: boolean; early?: EarlyClaim | undefined };
+type Unclaimed<Entry> = Slot<Entry> & {
+  readonly claim: EntryClaim;
+  isDeferred: boolean;
+  early?: EarlyClaim | undefined;
+};
 /** A claim that was started before the entry was next. */
 type EarlyClaim = { readonly decision: Promise<ClaimDecision>; readonly startedAt: number };
 type Reader<Entry> = {
