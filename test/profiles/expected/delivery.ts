@@ -235,6 +235,7 @@ export function delivery(who: Who): Expected[] {
         ),
         ...pub(`$KV.cotal_records_${s}.request.*.*.*`, `$KV.cotal_records_${s}.thread.*.*.*`),
         ...pub(`$KV.cotal_records_${s}.a2atask.*.*.*`, `$KV.cotal_records_${s}.rolelimits.*`),
+        ...pub(`$KV.cotal_records_${s}.erased.*.*.*`, `$JS.API.STREAM.MSG.DELETE.DM_${s}`),
         ...pub(`$KV.cotal_records_${s}.publication.*`, `$KV.cotal_records_${s}.a2akey.callers`),
         ...pub(`$JS.API.DIRECT.GET.KV_cotal_records_${s}`, `$JS.API.STREAM.MSG.GET.KV_cotal_admission_${s}`),
         // For the status of a sleeping inbox.
@@ -260,7 +261,8 @@ export function delivery(who: Who): Expected[] {
           `$KV.cotal_membership_${s}.${dot(who)}`,
           `$JS.API.STREAM.MSG.DELETE.KV_cotal_membership_${s}`,
         ),
-        ...["DM", "CHAT", "KV_cotal_leases", "KV_cotal_acl"].flatMap((stream) =>
+        ...pub(`$JS.API.STREAM.PURGE.DM_${s}`),
+        ...["CHAT", "KV_cotal_leases", "KV_cotal_acl"].flatMap((stream) =>
           pub(`$JS.API.STREAM.MSG.DELETE.${stream}_${s}`, `$JS.API.STREAM.PURGE.${stream}_${s}`),
         ),
         ...["CREATE", "UPDATE", "DELETE", "PURGE"].flatMap((what) =>

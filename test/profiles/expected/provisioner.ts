@@ -54,6 +54,7 @@ const DESK = [
   "limits-set",
   "limits-preview",
   "work-limits",
+  "approval-erase",
   "inbox-replicas",
   "groups-set",
   "check",

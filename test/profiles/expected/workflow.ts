@@ -15,7 +15,7 @@ import {
 } from "./kit.ts";
 
 const COMMANDS = [
-  ..."start fork list show steps outline answer cancel resume migrate signal prune"
+  ..."start fork list show steps outline answer cancel resume migrate signal prune erase"
     .split(" ")
     .map((verb) => `run-${verb}`),
   ..."set list delete".split(" ").map((verb) => `schedule-${verb}`),
