@@ -7,7 +7,14 @@
 import { createHash } from "node:crypto";
 import { z } from "zod";
 import { requestIdOf } from "../../../../shared/messaging/contract/requests.ts";
-import type { Input, Request } from "../turns/store.ts";
+
+/** The fields of a request and an input that tags are made from. */
+type Request = { readonly id: string; readonly from: string };
+type Input = {
+  readonly from: string;
+  readonly request?: Request | undefined;
+  readonly replyFor?: { readonly child: string } | undefined;
+};
 
 export const EraseSelection = z.object({
   tags: z.array(z.string()),
@@ -34,7 +41,7 @@ export type ErasedWork = z.infer<typeof ErasedWork>;
 /** `name` is a sender's address or a request's id. */
 export const tagOf = (name: string): string => createHash("sha256").update(name).digest("hex").slice(0, 16);
 
-export function tagsOfRequest(request: Pick<Request, "id" | "from"> | undefined): string[] {
+export function tagsOfRequest(request: Request | undefined): string[] {
   return [request?.from, requestIdOf(request?.id)].flatMap((name) => (name === undefined ? [] : tagOf(name)));
 }
 
