@@ -19,6 +19,8 @@ declare namespace Cotal {
   };
   type Schema = Record<string, keyof FieldTypes>;
   type Answer<S extends Schema> = { readonly [Field in keyof S]: FieldTypes[S[Field]] };
+  /** A JSON Schema (2020-12) of an object. */
+  type JsonSchema = { readonly [keyword: string]: unknown };
   /** What a request has used, together with all the requests that agents made for it. */
   type RequestUsage = {
     readonly requests: number;
@@ -29,7 +31,7 @@ declare namespace Cotal {
     readonly unreported: { readonly tokens: number; readonly cost: number };
   };
   /** With `needs-input`, `text` is the agent's question. Answer it with another request in the same `thread`. */
-  type RequestResult<S extends Schema> = {
+  type RequestResult<S extends Schema, Value = Answer<S>> = {
     readonly id: string;
     readonly thread: string;
     readonly agent: string;
@@ -37,10 +39,7 @@ declare namespace Cotal {
     readonly files: readonly Data[];
     readonly conversationLost: boolean;
     readonly usage: RequestUsage;
-  } & (
-    | { readonly state: "answered"; readonly value: Answer<S> }
-    | { readonly state: "needs-input"; readonly value: null }
-  );
+  } & ({ readonly state: "answered"; readonly value: Value } | { readonly state: "needs-input"; readonly value: null });
   type Callback<T, R = unknown> = (item: T, index: number) => R;
   type Branches = Record<string, () => unknown> | readonly (() => unknown)[];
   type Results<B> = { readonly [Key in keyof B]: B[Key] extends () => infer R ? Awaited<R> : never };
@@ -376,6 +375,17 @@ declare const cotal: {
       countUsage?: boolean;
     },
   ): Promise<Cotal.RequestResult<S>>;
+  /** The same with a JSON Schema. */
+  request<Answer = Record<string, Cotal.Data>>(
+    to: { role: string } | { agent: string },
+    text: string,
+    options: Cotal.Named & {
+      thread?: string;
+      jsonSchema: Cotal.JsonSchema;
+      deadline?: Cotal.Duration;
+      countUsage?: boolean;
+    },
+  ): Promise<Cotal.RequestResult<Cotal.Schema, Answer>>;
   /** Ends an agent before the run ends. */
   despawn(agent: Cotal.Agent, options?: Partial<Cotal.Named>): Promise<null>;
   /** Runs an entry of `commands` in cotal.yaml. `input` is written to its standard input as JSON. */
@@ -457,6 +467,16 @@ declare function ask<const S extends Cotal.Schema>(
   agent: Cotal.Agent,
   options: Cotal.Named & { schema: S; prompt?: string; deadline?: Cotal.Duration; attempts?: number },
 ): Promise<Cotal.Answer<S>>;
+/** Asks an agent for a record that matches a JSON Schema. */
+declare function ask<Answer = Record<string, Cotal.Data>>(
+  agent: Cotal.Agent,
+  options: Cotal.Named & {
+    jsonSchema: Cotal.JsonSchema;
+    prompt?: string;
+    deadline?: Cotal.Duration;
+    attempts?: number;
+  },
+): Promise<Answer>;
 /** Waits for a person's decision. */
 declare function checkpoint<const S extends Cotal.Schema = { approved: "boolean" }>(
   name: string,

@@ -117,7 +117,8 @@ const AGENT_OPERATIONS = Object.fromEntries(
 /** Returns `null` if the turn has not ended after `waitMs`. */
 const TURN = [
   Turn.extend({
-    ...shape.AskArgs.pick({ prompt: true, schema: true, attempts: true, files: true }).partial().shape,
+    ...shape.AskArgs.pick({ prompt: true, schema: true, jsonSchema: true, attempts: true, files: true }).partial()
+      .shape,
     from: text,
     traceparent: text.optional(),
     waitMs: z.number().max(WAIT_MS),
@@ -125,6 +126,12 @@ const TURN = [
   z.union([shape.TurnResult, shape.AskResult]).nullable(),
   WAITS,
 ] as const;
+
+/** Returns the oldest operation, of a manager or a runner, that ignores none of a turn's arguments. */
+export function turnOperationFor({ files, jsonSchema }: Pick<HostArgs<"turn">, "files" | "jsonSchema">) {
+  if (jsonSchema !== undefined) return "turnWithJsonSchema";
+  return files?.length ? "turnWithFiles" : "turn";
+}
 
 /** The argument and result schemas of each operation. `by` says who asked for it. */
 const OPERATIONS = {
@@ -146,6 +153,8 @@ const OPERATIONS = {
   turn: TURN,
   /** Has its own name because an older manager would ignore the `files` of `turn`. */
   turnWithFiles: TURN,
+  /** The same for `jsonSchema`. It takes `files` too. */
+  turnWithJsonSchema: TURN,
   /** Returns whether the file is complete. */
   upload: [UploadArgs.extend({ owner: shape.AgentInfo.shape.owner }), z.boolean()],
   attach: [Agent.extend({ holder: HandleHolder, userKey: text }), AttachAnswer, WAITS],

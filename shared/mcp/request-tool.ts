@@ -4,7 +4,7 @@ import { pause } from "../core/async/wait.ts";
 import { badRequest } from "../core/contract/errors.ts";
 import { parseJson } from "../core/contract/json.ts";
 import type { SentRequest } from "../messaging/client/requests/types.ts";
-import { AnswerSchema } from "../messaging/contract/answer-schema.ts";
+import { AnswerJsonSchema, AnswerSchema } from "../messaging/contract/answer-schema.ts";
 import type { RequestStatus } from "../messaging/contract/request-status.ts";
 import { isOpenState } from "../messaging/contract/requests.ts";
 import { fitPrefix } from "./format.ts";
@@ -19,6 +19,7 @@ const Input = z.object({
   thread: z.string().optional(),
   // Several model APIs reject an object parameter that declares no properties.
   schema: z.string().optional().describe('The answer\'s fields as JSON, such as {"ok":"boolean"}'),
+  jsonSchema: z.string().optional().describe("Or a JSON Schema"),
   id: z.string().optional().describe("Continues with an earlier request"),
   offset: z.number().optional(),
   cancel: z.boolean().optional(),
@@ -42,7 +43,7 @@ export const REQUEST_TOOL: Tool = defineTool({
 });
 
 async function send(
-  { agent, role, text, thread, schema }: z.infer<typeof Input>,
+  { agent, role, text, thread, schema, jsonSchema }: z.infer<typeof Input>,
   context: ToolContext,
 ): Promise<SentRequest> {
   if (!text || Boolean(agent) === Boolean(role)) throw badRequest("give text, and either agent or role");
@@ -50,8 +51,10 @@ async function send(
   if (schema && fields === undefined) {
     throw badRequest("schema must map each field to string, number, boolean, array, record or null");
   }
+  const document = jsonSchema ? AnswerJsonSchema.safeParse(parseJson(jsonSchema)).data : undefined;
+  if (jsonSchema && document === undefined) throw badRequest("jsonSchema must be a JSON object");
   const to = role ? { role } : { agent: await context.resolveRecipient(withoutAtSign(agent ?? "")) };
-  return context.session.request(to, text, { thread: thread || undefined, schema: fields });
+  return context.session.request(to, text, { thread: thread || undefined, schema: fields, jsonSchema: document });
 }
 
 async function waitBriefly(request: SentRequest, waitMs: number, callerGone: AbortSignal): Promise<RequestStatus> {

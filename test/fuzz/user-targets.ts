@@ -197,7 +197,10 @@ export const USER_TARGETS: Targets = {
     seeds: [example("release.answers.json")],
     parse: ({ bytes }) => parseScript(parseJson(bytes)),
   },
-  "agent-answer": { seeds: [{ ok: true, notes: ["a"] }], parse: ({ text }) => parseAnswer(text, { ok: "boolean" }) },
+  "agent-answer": {
+    seeds: [{ ok: true, notes: ["a"] }],
+    parse: ({ text }) => parseAnswer(text, { schema: { ok: "boolean" } }),
+  },
   "backup-manifest": { seeds: [MANIFEST], parse: ({ text }) => parseManifest(text) },
   "backup-lines": {
     seeds: [{ seq: 1, at: 1, subject: "a", headers: [["a", ["b"]]], data: "YQ==" }],

@@ -77,6 +77,17 @@ test("the starter takes turns, also across a restart of the host", async () => {
   });
 });
 
+test("the starter's answer must match a JSON Schema", async () => {
+  const runs = runsOf(await onlineActor("chooser"));
+  const source = `const jsonSchema = { type: "object", properties: { size: { enum: ["S", "L"] } }, required: ["size"] };
+    cotal.output(await ask(await participant(), { name: "size", prompt: "Which size?", jsonSchema }));`;
+  const { runId } = await runs.start({ source });
+  const id = await untilAsked("Which size?");
+  await expect(approvalsOf(space.session).approve(id, { value: { size: "M" } })).rejects.toThrow("size");
+  await approvalsOf(space.session).approve(id, { value: { size: "L" } });
+  expect((await runs.result(runId)).output).toEqual({ size: "L" });
+});
+
 test("W136A.09 the tool cannot answer a checkpoint, and cancelling a run withdraws its turn", async () => {
   const session = await onlineActor("leaver");
   const source = `const me = await participant();

@@ -89,6 +89,16 @@ const mentionsCountUsage = (source: string): boolean => mentionsRequest(source) 
 const countedRequests = (data: SpaceData): AsyncIterable<string> =>
   programsWith(data, mentionsCountUsage, "mentions the option countUsage, which that release lacks");
 
+const mentionsJsonSchema = (source: string): boolean => /\bjsonSchema\b/.test(source);
+
+async function* jsonSchemas(data: SpaceData): AsyncGenerator<string> {
+  for await (const row of data.read("records", recordFilter("request"), RequestRow)) {
+    if (row.jsonSchema === undefined || row.end !== undefined || row.expiresAt <= Date.now()) continue;
+    yield `The request ${row.id} of ${row.sender.owner}.${row.sender.actor} is open and has a JSON Schema, so that release would fail it. Wait for its answer, or cancel it.`;
+  }
+  yield* programsWith(data, mentionsJsonSchema, "mentions the option jsonSchema, which that release lacks");
+}
+
 /** A task's row records its end only once a caller asks, so its run decides. `requests` finds the other open tasks. */
 async function* publishedOverA2a({ read, files }: SpaceData): AsyncGenerator<string> {
   for (const { name } of readPublicationFiles(files))
@@ -182,6 +192,7 @@ export const DATA_FEATURES: Readonly<Record<string, (data: SpaceData) => AsyncIt
   a2a: publishedOverA2a,
   conversations: storedConversations,
   "count-usage": countedRequests,
+  "json-schema": jsonSchemas,
   "large-programs": largePrograms,
   "no-pass-on": keptServiceAccess,
   "one-replica": inboxesWithOneReplica,

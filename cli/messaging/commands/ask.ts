@@ -5,7 +5,7 @@ import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { roleDurable } from "../../../shared/core/contract/names.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
 import { destinationOf } from "../../../shared/messaging/client/requests/files.ts";
-import { AnswerSchema } from "../../../shared/messaging/contract/answer-schema.ts";
+import { AnswerJsonSchema, AnswerSchema } from "../../../shared/messaging/contract/answer-schema.ts";
 import { REQUEST_LIMITS, type RequestTarget } from "../../../shared/messaging/contract/requests.ts";
 import type { Session } from "../../../shared/sdk/session/types.ts";
 import { withSession } from "../../core/connection/session.ts";
@@ -27,12 +27,23 @@ type Options = FileOption &
   ResultOptions & {
     readonly thread?: string;
     readonly schema?: string;
+    readonly jsonSchema?: string;
     readonly timeout?: number;
     readonly idempotencyKey?: string;
   };
 
 /** With any of these, the result is recorded. Without them, scripts rely on getting a plain role request's number. */
-const REQUEST_OPTIONS = ["wait", "stream", "thread", "file", "schema", "timeout", "idempotencyKey", "save"] as const;
+const REQUEST_OPTIONS = [
+  "wait",
+  "stream",
+  "thread",
+  "file",
+  "schema",
+  "jsonSchema",
+  "timeout",
+  "idempotencyKey",
+  "save",
+] as const;
 
 export function registerAsk(program: Command): void {
   const command = program
@@ -44,6 +55,7 @@ export function registerAsk(program: Command): void {
     .addOption(fileOption())
     .option("--save <directory>", "wait, and save the answer's files in this directory")
     .option("--schema <json>", 'the fields of the answer, such as {"urgent":"boolean"}, or @FILE')
+    .option("--json-schema <json>", "a JSON Schema that the answer must match, or @FILE")
     .option("--timeout <time>", "let the request expire after this time (default: 1d)", lifetimeOption("--timeout"))
     .option("--idempotency-key <key>", "a repeat with the same key sends nothing, and gets the same result")
     .addHelpText(
@@ -65,7 +77,10 @@ async function ask(
   // Only validates the role's name, so that an invalid one is a usage error.
   if (!namesAgent) argument(() => roleDurable(who));
   if ((options.timeout ?? 0) > REQUEST_LIMITS.maxTimeoutMs) throw new UsageError("--timeout can be at most 7d");
+  if (options.schema !== undefined && options.jsonSchema !== undefined)
+    throw new UsageError("give either --schema or --json-schema");
   const schema = await schemaArgument(options.schema);
+  const jsonSchema = await jsonSchemaArgument(options.jsonSchema);
   const text = await textArgument(words);
   const target = getTarget();
   const credentials = await memberCredentials(target, options, out);
@@ -76,7 +91,7 @@ async function ask(
     const to = await findTarget(target, session, out, who);
     const { content } = await withFiles(session, text, destinationOf(to), options.file);
     const { thread, timeout: timeoutMs, idempotencyKey } = options;
-    const request = await session.request(to, content, { thread, schema, timeoutMs, idempotencyKey });
+    const request = await session.request(to, content, { thread, schema, jsonSchema, timeoutMs, idempotencyKey });
     if ((options.wait ?? options.stream ?? options.save) !== undefined)
       return waitAndPrint(session, request, out, options);
     const { id } = request;
@@ -100,8 +115,14 @@ async function schemaArgument(given: string | undefined): Promise<AnswerSchema |
   const parsed = AnswerSchema.optional().safeParse(await jsonArgument("--schema", given));
   if (parsed.success) return parsed.data;
   throw new UsageError("--schema must map up to 64 fields to string, number, boolean, array, record or null", {
-    next: 'use a form such as {"category":"string","urgent":"boolean"}',
+    next: 'use a form such as {"category":"string","urgent":"boolean"}, or --json-schema',
   });
+}
+
+async function jsonSchemaArgument(given: string | undefined): Promise<AnswerJsonSchema | undefined> {
+  const parsed = AnswerJsonSchema.optional().safeParse(await jsonArgument("--json-schema", given));
+  if (parsed.success) return parsed.data;
+  throw new UsageError("--json-schema must be a JSON object");
 }
 
 /** A name that nobody has as a role can mean one of the sender's own agents. */

@@ -133,7 +133,7 @@ export function baseDescriber(): (step: RunStep) => string[] {
 
 /** Says what a pending step waits for and, for a checkpoint, how to answer it. */
 export function waitingLines(runId: string, step: RunStep): string[] {
-  const { prompt, schema, ...input } = isObject(step.input) ? step.input : {};
+  const { prompt, schema, jsonSchema, ...input } = isObject(step.input) ? step.input : {};
   const until = step.deadline === undefined ? "" : `, until ${isoTimestamp(step.deadline)}`;
   if (step.child !== undefined) return ["Waiting for a child run.", `  next: cotal run show ${step.child}`];
   if (step.held === true) {
@@ -145,7 +145,8 @@ export function waitingLines(runId: string, step: RunStep): string[] {
   if (step.participant !== undefined) {
     const notices = step.participant.notices.map((notice) => `Notice from the workflow: ${notice}`);
     const task = [typeof prompt === "string" ? prompt : stepLabel(step).trim(), ...notices].join("\n");
-    const answer = schema === undefined ? TURN_ANSWER : `JSON, with the fields ${oneLine(JSON.stringify(schema))}`;
+    const form = `${jsonSchema ? "matching" : "with the fields"} ${oneLine(JSON.stringify(jsonSchema ?? schema ?? {}))}`;
+    const answer = (jsonSchema ?? schema) === undefined ? TURN_ANSWER : `JSON, ${form}`;
     return [
       `Waiting for ${oneLine(step.participant.id.replace(/^.*\./, ""))}, who started the run${until}: ${indented(task, 4)}`,
       `  next: cotal run answer ${runId} ${oneLine(shellQuote(step.key))} --value ${answer}`,

@@ -5,16 +5,19 @@ import { isCode } from "../../../shared/core/broker/errors.ts";
 import { canonicalDigest } from "../../../shared/core/contract/canonical.ts";
 import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
+import type { AnswerJsonSchema } from "../../../shared/messaging/contract/answer-schema.ts";
 import { type Part, checkParts } from "../../../shared/messaging/contract/parts.ts";
 import { requestIdFor } from "../../../shared/messaging/contract/request-id.ts";
 import { filesIn, isControlPart } from "../../../shared/messaging/contract/request-status.ts";
 import {
+  JsonSchemaPart,
+  OWN_PART_REFUSAL,
   REQUEST_LIMITS,
   type RequestRef,
   type SendRequestArgs,
   checkRequestSize,
 } from "../../../shared/messaging/contract/requests.ts";
-import type { RequestRow } from "../../../shared/messaging/server/request-rows.ts";
+import { NO_ANSWER_MATCHES, type RequestRow } from "../../../shared/messaging/server/request-rows.ts";
 import {
   type Changed,
   MAX_WRITE_ATTEMPTS,
@@ -26,21 +29,25 @@ import {
 import { confirmPublication } from "./health/publications.ts";
 import { currentLifecycle, lifecycleOf } from "./lifecycles.ts";
 import { assertCallerIsKnown, starterOf } from "./run-starter.ts";
+import { assertUsable } from "./schema-checks.ts";
 import { sendRouted } from "./send.ts";
 import { settle } from "./settle.ts";
 import { advance } from "./threads.ts";
 import { addChild } from "./tree.ts";
 
+type NewRequest = Omit<SendRequestArgs, "parts"> & {
+  readonly parts: Part[];
+  readonly jsonSchema: AnswerJsonSchema | undefined;
+};
+
 /** A repeat with the same idempotency key returns the stored request. */
 export async function createRequest(
   context: RequestContext,
-  args: SendRequestArgs,
+  given: SendRequestArgs,
   caller: Caller,
 ): Promise<RequestRow> {
-  const { parts } = args;
-  checkRequestSize(parts);
-  checkParts(parts);
-  if (parts.some(isControlPart)) throw badRequest("a request cannot have one of Cotal's own parts");
+  const args = readJsonSchema(given);
+  if (args.jsonSchema !== undefined) await assertUsable(caller.principal, args.jsonSchema);
   const policy = { retryIf: (error: unknown) => isCode(error, ErrorCode.Conflict), attempts: MAX_WRITE_ATTEMPTS };
   const stored = await retry(policy, (conflicts) => store(context, args, caller, conflicts === 0));
   return stored.isChanged && stored.row.route !== undefined
@@ -48,9 +55,21 @@ export async function createRequest(
     : advance(context, stored.row);
 }
 
+/** Checks the parts, and takes the JSON Schema out of them. */
+function readJsonSchema(args: SendRequestArgs): NewRequest {
+  checkRequestSize(args.parts);
+  checkParts(args.parts);
+  const { jsonSchema } = JsonSchemaPart.safeParse(args.parts.at(-1)).data ?? {};
+  const parts = (jsonSchema === undefined ? args.parts : args.parts.slice(0, -1)) as Part[];
+  if (parts.some(isControlPart)) throw badRequest(OWN_PART_REFUSAL);
+  if (parts.length === 0) throw badRequest("the request has no content");
+  if (jsonSchema !== undefined && args.schema !== undefined) throw badRequest("give either schema or jsonSchema");
+  return { ...args, parts, jsonSchema };
+}
+
 async function store(
   context: RequestContext,
-  args: SendRequestArgs,
+  args: NewRequest,
   caller: Caller,
   isFirstAttempt: boolean,
 ): Promise<Changed> {
@@ -74,9 +93,8 @@ async function store(
   return { row: request, isChanged: true };
 }
 
-async function newRequest(context: RequestContext, args: SendRequestArgs, caller: Caller): Promise<RequestRow> {
-  const { to, name, thread, schema, parent, traceparent, tracestate } = args;
-  const parts = args.parts as Part[];
+async function newRequest(context: RequestContext, args: NewRequest, caller: Caller): Promise<RequestRow> {
+  const { to, name, thread, schema, jsonSchema, parts, parent, traceparent, tracestate } = args;
   // A child has as long as its parent, unless its sender allows less.
   const { timeoutMs = parent === undefined ? REQUEST_LIMITS.defaultTimeoutMs : REQUEST_LIMITS.maxTimeoutMs } = args;
   const sender = { ...caller.principal, uid: lifecycleOf(context, caller) };
@@ -97,8 +115,15 @@ async function newRequest(context: RequestContext, args: SendRequestArgs, caller
     to,
     recipientUid,
     thread,
-    schema,
-    digest: canonicalDigest([to, thread ?? null, schema ?? null, parts.map(contentOf)]),
+    schema: jsonSchema === undefined ? schema : NO_ANSWER_MATCHES,
+    jsonSchema,
+    digest: canonicalDigest([
+      to,
+      thread ?? null,
+      schema ?? null,
+      parts.map(contentOf),
+      ...(jsonSchema ? [jsonSchema] : []),
+    ]),
     createdAt,
     expiresAt: createdAt + timeoutMs,
     after,

@@ -72,7 +72,7 @@ async function endWithOwnReply(
   if (request.agent !== me.agent || request.agentUid !== me.agentUid) return undefined;
   const reply = await readReply(context, request, replySeq);
   if (reply?.message.from.id !== me.agent || reply.entry.timeMs > request.expiresAt) return undefined;
-  const end = endOf(request, reply);
+  const end = await endOf(request, reply);
   return end && advance(context, await endRequest(context, request, end, reply));
 }
 

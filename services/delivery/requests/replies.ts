@@ -4,7 +4,6 @@ import { isBounded } from "../../../shared/core/contract/canonical.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
 import { DEFAULT_LIMITS } from "../../../shared/core/contract/space-settings.ts";
-import { schemaMismatch } from "../../../shared/messaging/contract/answer-schema.ts";
 import { type CotalMessage, readDelivery } from "../../../shared/messaging/contract/message.ts";
 import { isFromSharedConversation } from "../../../shared/messaging/contract/parts.ts";
 import { structuredAnswerIn } from "../../../shared/messaging/contract/request-status.ts";
@@ -14,6 +13,7 @@ import type { RequestEnd, RequestRow } from "../../../shared/messaging/server/re
 import type { RequestContext } from "./context.ts";
 import { holdsRole } from "./lifecycles.ts";
 import { isOldRunnersFailure } from "./old-runners.ts";
+import { mismatchOf } from "./schema-checks.ts";
 
 export type Reply = { readonly entry: StoredEntry; readonly message: CotalMessage };
 
@@ -47,8 +47,8 @@ export async function mayAnswer(context: RequestContext, request: RequestRow, ad
 export const usageIn = ({ message }: Reply): Usage | undefined =>
   ReplyPart.safeParse(message.parts.find(({ kind }) => kind === REPLY_PART)).data?.usage;
 
-/** Returns undefined for a reply that only reports progress. */
-export function endOf(request: RequestRow, { entry, message }: Reply): RequestEnd | undefined {
+/** Returns undefined for a reply that only reports progress. Checking an answer can be slow, so call `mayAnswer` first. */
+export async function endOf(request: RequestRow, { entry, message }: Reply): Promise<RequestEnd | undefined> {
   const { schema, previousAgent, isPreviousAgentGone = false } = request;
   const at = entry.timeMs;
   const part = message.parts.find(({ kind }) => kind === REPLY_PART) ?? {
@@ -72,7 +72,7 @@ export function endOf(request: RequestRow, { entry, message }: Reply): RequestEn
     ...(isFromSharedConversation(message.parts) && { sharedConversation: true }),
   };
   if (state !== "answered" || schema === undefined) return end;
-  const mismatch = schemaMismatch(structuredAnswerIn(message.parts), schema);
+  const mismatch = await mismatchOf(request, structuredAnswerIn(message.parts));
   if (mismatch === undefined) return end;
   return { ...end, state: "failed", reason: `the answer does not match the schema: ${mismatch}` };
 }

@@ -7,6 +7,7 @@
 import { createWriter } from "../../../shared/core/broker/storage/write.ts";
 import { encodeJson } from "../../../shared/core/contract/json.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
+import { fieldsOf } from "../../../shared/messaging/contract/json-schema-fields.ts";
 import type { CotalMessage } from "../../../shared/messaging/contract/message.ts";
 import type { Part } from "../../../shared/messaging/contract/parts.ts";
 import { REQUEST_PART, type RequestPart, type RequestTarget } from "../../../shared/messaging/contract/requests.ts";
@@ -96,15 +97,18 @@ async function chooseRoute(context: RequestContext, { to }: RequestRow, thread?:
 
 function messageOf(
   { space }: RequestContext,
-  { id, messageId, createdAt, sender, thread, expiresAt, schema, previousAgent, traceparent, tracestate }: RequestRow,
+  request: RequestRow,
   route: RequestTarget,
   { name, parts }: NonNullable<RequestRow["unsent"]>,
-  conversation = messageId,
+  conversation = request.messageId,
 ): CotalMessage {
+  const { id, messageId, createdAt, sender, thread, expiresAt, previousAgent, traceparent, tracestate } = request;
+  const { schema, jsonSchema } = request;
   const terms: RequestPart = {
     kind: REQUEST_PART,
     expiresAt,
-    schema,
+    schema: jsonSchema === undefined ? schema : fieldsOf(jsonSchema),
+    jsonSchema,
     conversation,
     isFollowUp: previousAgent !== undefined,
     traceparent,

@@ -49,9 +49,9 @@ export async function settle(context: RequestContext, request: RequestRow): Prom
   for (const seq of seqs) {
     const reply = await readReply(context, request, seq);
     if (reply === undefined || reply.entry.timeMs > request.expiresAt) continue;
-    const end = endOf(request, reply);
-    if (end !== undefined && (await mayAnswer(context, request, reply.message.from.id)))
-      return endRequest(context, request, end, reply);
+    if (!(await mayAnswer(context, request, reply.message.from.id))) continue;
+    const end = await endOf(request, reply);
+    if (end !== undefined) return endRequest(context, request, end, reply);
   }
   if (hasExpired) return endRequest(context, request, { state: "expired", at: request.expiresAt });
   const at = Date.now();

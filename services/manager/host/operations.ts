@@ -115,6 +115,7 @@ export function hostOperations(
     },
     turn: (args) => runTurn(neededForTurn(agents, args.agentId), args),
     turnWithFiles: (args) => runTurn(neededForTurn(agents, args.agentId), args),
+    turnWithJsonSchema: (args) => runTurn(neededForTurn(agents, args.agentId), args),
     upload: ({ owner, sha256: hex, ...piece }) => context.uploads.stage({ owner, hex, piece }),
     stage: context.transcripts.stage,
     cancelTurn: ({ agentId, turnId }) => cancelTurn(agents.get(agentId), turnId),

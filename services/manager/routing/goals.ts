@@ -26,7 +26,7 @@ import type { AuthorityRow } from "../../../shared/identity/rows/authorities.ts"
 import { runActor } from "../../../shared/identity/rows/runs.ts";
 import type { ActionContext } from "../../../shared/endpoints/server/handlers.ts";
 import { agentError, isTransient } from "../errors.ts";
-import { type Found, type HostResult, WAIT_MS } from "../host-api.ts";
+import { type Found, type HostResult, WAIT_MS, turnOperationFor } from "../host-api.ts";
 import { agentIdOf, claimLaunch } from "../host/claims.ts";
 import { isNoExecution, refuseExecution } from "../no-execution.ts";
 import { type RoutingContext, locate } from "./access.ts";
@@ -261,9 +261,7 @@ export async function turn(
     signal.throwIfAborted();
     const waitMs = Math.min(WAIT_MS, deadline - Date.now());
     const forwarded = { ...request, prompt, agentId, turnId, from, traceparent, waitMs };
-    return (
-      (await context.fleet.call(info.manager, args.files?.length ? "turnWithFiles" : "turn", forwarded)) ?? undefined
-    );
+    return (await context.fleet.call(info.manager, turnOperationFor(args), forwarded)) ?? undefined;
   };
   const attempt = async (): Promise<TurnOutcome | undefined> => {
     const { prompt } = request;

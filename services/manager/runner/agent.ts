@@ -198,6 +198,7 @@ function turnControls(context: TurnContext, scheduler: Scheduler): Controls {
     },
     turn,
     turnWithFiles: turn,
+    turnWithJsonSchema: turn,
     steer: async (message) => {
       assertAccepted(context, message.from);
       const workflowTurn = scheduler.running.all().find(({ workKey }) => workflows.get(workKey) !== undefined);

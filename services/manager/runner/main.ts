@@ -107,6 +107,7 @@ function programControls(context: RunnerContext): Controls {
   return {
     turn,
     turnWithFiles: turn,
+    turnWithJsonSchema: turn,
     cancelTurn: (args) =>
       void load()
         .then((turns) => turns.cancelTurn(args))

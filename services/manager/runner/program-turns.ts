@@ -45,7 +45,7 @@ export function programTurns(
     const id = queue.all()[0]?.key ?? "";
     const turn = workflows.get(id);
     if (turn === undefined) return undefined;
-    const { from, run, prompt = "", schema } = turn;
+    const { from, run, prompt = "", schema, jsonSchema } = turn;
     if (current !== id) {
       endTagging?.();
       endTagging = transcript.beginTurn(undefined, () => [tagOf(from)]);
@@ -53,7 +53,8 @@ export function programTurns(
     }
     current = id;
     status.set({ state: "working" });
-    return { id, from, run, prompt, schema, files: workflows.filesOf(id).map(({ name, path }) => ({ name, path })) };
+    const files = workflows.filesOf(id).map(({ name, path }) => ({ name, path }));
+    return { id, from, run, prompt, schema, jsonSchema, files };
   };
   const settle = (id: string, outcome: TurnOutcome): void => {
     if (current === id) {
@@ -94,9 +95,9 @@ export function programTurns(
   };
 }
 
-function outcomeOf({ schema }: WorkflowTurn, { status, to, note, value }: YieldedTurn): TurnOutcome {
+function outcomeOf(turn: WorkflowTurn, { status, to, note, value }: YieldedTurn): TurnOutcome {
   if (status === "failed") return { status, note: fitAnswer(note ?? "its program gave no reason") };
-  if (schema !== undefined) return { status: "answered", value: parseAnswer(JSON.stringify(value ?? null), schema) };
+  if (turn.schema !== undefined) return { status: "answered", value: parseAnswer(JSON.stringify(value ?? null), turn) };
   if (value !== undefined) throw badRequest("this turn is not a question", "omit value");
   if (status === "handoff" && !to) throw badRequest("a handoff needs the field to");
   return {

@@ -25,6 +25,7 @@ import { canonicalDigest, digestHex, digestOf } from "../../../shared/core/contr
 import { concreteChannel, containedIn } from "../../../shared/core/contract/channels.ts";
 import { ErrorCode, badRequest, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
+import { fieldsOf } from "../../../shared/messaging/contract/json-schema-fields.ts";
 import { chargeAgent, inspectAgent, trackSpawned } from "../budget/agents.ts";
 import { checkAdmission } from "../driver/admission.ts";
 import { saveAgentUsage, saveStepUsage } from "../store/usage.ts";
@@ -235,7 +236,7 @@ const prompting: Effect<"turn" | "ask"> = {
       prompt: fullPrompt,
       timeoutMs: deadline,
       ...(files.length > 0 && { files }),
-      ...(request.kind === "ask" && { schema: request.input.schema }),
+      ...(request.kind === "ask" && schemaArgs(request.input)),
     });
     await markNotices();
     return replyOf(run, request, goal);
@@ -247,6 +248,9 @@ const prompting: Effect<"turn" | "ask"> = {
   },
   stop: async (run, step) => (recordedParticipant(step.external) ? checkpoint.stop?.(run, step) : stopGoal(run, step)),
 };
+
+const schemaArgs = ({ schema, jsonSchema }: EffectRequest<"ask">["input"]): object =>
+  jsonSchema === undefined ? { schema } : { schema: fieldsOf(jsonSchema), jsonSchema };
 
 export const turn: Effect<"turn"> = prompting;
 export const ask: Effect<"ask"> = prompting;

@@ -94,7 +94,8 @@ export async function promptParticipant(
   const created = await run.host.checkpoints.create({
     token: request.requestId,
     deadline: Math.min(Math.ceil(request.dueAt ?? Infinity), LATEST_DEADLINE),
-    schema: request.kind === "ask" ? jsonSchemaOf(request.input.schema) : TURN_SCHEMA,
+    schema:
+      request.kind === "ask" ? (request.input.jsonSchema ?? jsonSchemaOf(request.input.schema ?? {})) : TURN_SCHEMA,
     holder: { id: dotForm(session), lifecycleUid: session.uid },
     approval: approvalOf(run, request.name, prompt),
   });

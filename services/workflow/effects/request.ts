@@ -6,6 +6,7 @@ import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { readRoster } from "../../../shared/messaging/client/presence/roster.ts";
 import { resolveName } from "../../../shared/messaging/client/publish/recipient.ts";
 import { createReads } from "../../../shared/messaging/client/reads.ts";
+import { sendWithJsonSchema } from "../../../shared/messaging/client/requests/json-schema.ts";
 import { callRequestCommand } from "../../../shared/messaging/client/requests/link.ts";
 import { isCallerLimit } from "../../../shared/messaging/contract/caller-limits.ts";
 import { text } from "../../../shared/messaging/contract/parts.ts";
@@ -117,7 +118,7 @@ async function send(run: EffectContext, { input, requestId: key }: Step, timeout
   const limitedMs = Math.min(timeoutMs, REQUEST_LIMITS.maxTimeoutMs);
   const args = { op: "send", key, to, parts, name: `run-${run.row.runId}`, timeoutMs: limitedMs, ...options } as const;
   try {
-    return await command(run, args);
+    return await sendWithJsonSchema((complete) => command(run, complete), args, input.jsonSchema);
   } catch (thrown) {
     const error = toCotalError(thrown);
     // With this code, the host tries again until the step's deadline.

@@ -15,6 +15,8 @@ import { assertSandboxKnown } from "../sandbox/manager-support.ts";
 import { CHUNK_BYTES } from "../contract/transfer.ts";
 import { MAX_UPLOAD_BYTES } from "../contract/upload-limits.ts";
 import { UploadAnswer, UploadedFile } from "../contract/uploads.ts";
+import { jsonSchemaIn } from "../../messaging/client/requests/json-schema.ts";
+import { fieldsOf } from "../../messaging/contract/json-schema-fields.ts";
 import { type AgentGoalOptions, type ManagerCalls, type Transport, checked, managerCalls } from "./manager-calls.ts";
 import { type ServingOptions, waitUntilServing } from "./serving.ts";
 
@@ -71,8 +73,8 @@ export type AgentControl = {
   readonly steer: (args: SteerArgs) => Promise<SteerAnswer>;
   /** Prompts an agent and waits for its turn to end. The turn survives a restart of the agent or its manager. */
   readonly turn: (args: shape.TurnArgs, options?: AgentGoalOptions) => Promise<shape.TurnResult>;
-  /** Like `turn`, but the agent must answer with the fields in `schema`. */
-  readonly ask: (args: shape.AskArgs, options?: AgentGoalOptions) => Promise<shape.AskResult>;
+  /** Like `turn`, but the agent must answer with the fields in `schema`, or in the form of `jsonSchema`. */
+  readonly ask: (args: shape.AskArgs | shape.JsonSchemaAskArgs, options?: AgentGoalOptions) => Promise<shape.AskResult>;
   /** Stores up to 10 MiB on the running managers, for the `files` of a turn. It is removed after a week without use. */
   readonly upload: (name: string, bytes: Uint8Array) => Promise<UploadedFile>;
   /** Cancels a `spawn`, `turn`, `ask`, `exec`, `diff` or `land`. Does nothing if it has finished. */
@@ -112,7 +114,7 @@ export function agentControlOf(session: Transport): AgentControl {
     turn: async (args, options) =>
       shape.TurnResult.parse(await runAction("turn", checked(shape.TurnArgs, withRef(args)), options)),
     ask: async (args, options) =>
-      shape.AskResult.parse(await runAction("ask", checked(shape.AskArgs, withRef(args)), options)),
+      shape.AskResult.parse(await runAction("ask", checked(shape.AskArgs, withRef(withSchema(args))), options)),
     upload: (name, bytes) => upload(request, name, bytes),
     cancel: async (goalId) => {
       await session.goals.open(EndpointName.Manager, goalId).cancel().catch(ignoring(ErrorCode.FailedPrecondition));
@@ -170,6 +172,12 @@ export function refOf(agent: AgentAddress): shape.AgentRef {
 const agentName = (name: string): string => (typeof name === "string" ? defaultAgentName(name) : name);
 
 const withRef = <T extends { readonly agent: shape.AgentRef }>(args: T): T => ({ ...args, agent: refOf(args.agent) });
+
+/** The released command requires `schema`. */
+function withSchema(args: shape.AskArgs | shape.JsonSchemaAskArgs): shape.AskArgs {
+  const jsonSchema = jsonSchemaIn(args);
+  return jsonSchema === undefined ? (args as shape.AskArgs) : { ...args, jsonSchema, schema: fieldsOf(jsonSchema) };
+}
 
 const ignoring =
   (code: ErrorCode) =>

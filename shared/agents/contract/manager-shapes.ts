@@ -10,6 +10,7 @@ import {
 import { RepositoryName } from "./repository-name.ts";
 import { added } from "../../endpoints/contract/schema/added.ts";
 import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
+import { AnswerJsonSchema } from "../../messaging/contract/answer-schema.ts";
 import { AgentQuestion } from "./questions.ts";
 import { Usage } from "./usage.ts";
 import { TurnFiles } from "./uploads.ts";
@@ -231,10 +232,17 @@ export type TurnResult = z.infer<typeof TurnResult>;
 export const AskArgs = TurnArgs.extend({
   /** The fields of the answer and their types. */
   schema: z.record(z.string(), z.enum(["string", "number", "boolean", "array", "record", "null"])),
+  /** A JSON Schema that the answer must match. `Agents.ask` takes it instead of `schema`. */
+  jsonSchema: added(5, AnswerJsonSchema),
   /** How many times to prompt the agent if it gives no answer, including the first. Default: 1. */
   attempts: count.min(1).max(100).optional(),
 });
 export type AskArgs = z.infer<typeof AskArgs>;
+/** The argument of `Agents.ask`, with a JSON Schema. */
+export type JsonSchemaAskArgs = Omit<AskArgs, "schema"> & {
+  readonly jsonSchema: AnswerJsonSchema;
+  readonly schema?: undefined;
+};
 /** The result of `Agents.ask`. `value` has the fields of the requested `schema`. */
 export const AskResult = z.object({ value: z.record(z.string(), z.unknown()), usage: unlisted(Usage) });
 export type AskResult = z.infer<typeof AskResult>;
@@ -247,6 +255,8 @@ export const ProgramTurn = z.object({
   run: id.optional(),
   prompt: z.string(),
   schema: z.record(z.string(), z.string()).optional(),
+  /** The JSON Schema that `value` must match, if the caller gave one. `schema` then lists only some of its fields. */
+  jsonSchema: unlisted(AnswerJsonSchema),
   files: z.array(z.object({ name: z.string(), path: z.string() })),
 });
 export type ProgramTurn = z.infer<typeof ProgramTurn>;

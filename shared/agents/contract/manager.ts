@@ -46,7 +46,15 @@ export const MANAGER_CLUSTER = defineBuiltinCluster({
       screen: refusePersonaPath,
     },
     { name: "turn", ...journal, action: {}, input: shape.TurnArgs, output: shape.TurnResult },
-    { name: "ask", ...journal, action: {}, input: shape.AskArgs, output: shape.AskResult },
+    {
+      name: "ask",
+      ...journal,
+      // A JSON Schema is deeper, and has more items, than other arguments.
+      admissionCeiling: { ...journal.admissionCeiling, maxDepth: 40, maxItems: 50_000 },
+      action: {},
+      input: shape.AskArgs,
+      output: shape.AskResult,
+    },
     // Both fetches and ends a turn, because each command adds a permission to every agent's JWT.
     write("turn-yield", shape.TurnYieldArgs, shape.TurnYieldAnswer, { callers: ["agent"] }),
     write("upload", UploadArgs, UploadAnswer, { callers: ["cap:spawn"] }),

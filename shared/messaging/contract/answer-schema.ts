@@ -15,6 +15,9 @@ export const AnswerJsonSchema = z.record(z.string(), z.unknown());
 /** A JSON Schema (2020-12) of an object, such as the result of Zod's `toJSONSchema` or Pydantic's `model_json_schema`. */
 export type AnswerJsonSchema = { readonly [keyword: string]: unknown };
 
+/** Names the JSON Schema in the `_meta` of an ACP prompt, and in the metadata of an A2A message. */
+export const JSON_SCHEMA_KEY = "ai.cotal.jsonSchema";
+
 /**
  * What an answer must look like. If there is a `jsonSchema`, only that decides. `schema` then has its required fields,
  * as far as they have one type, for agents that know no JSON Schema.

@@ -3,6 +3,8 @@ import { fieldType, isObject } from "../../core/contract/json.ts";
 import { type AnswerJsonSchema, AnswerSchema, MAX_FIELDS, MAX_FIELD_NAME_LENGTH } from "./answer-schema.ts";
 
 const MAX_REFERENCES = 32;
+/** Longer lists of constants or alternatives are not read, because many references can lead to the same one. */
+export const MAX_CHOICES = 256;
 const FIELD_TYPES: ReadonlyMap<unknown, string> = new Map([
   ["integer", "number"],
   ["object", "record"],
@@ -43,8 +45,10 @@ export const propertiesOf = ({ properties }: AnswerJsonSchema): Record<string, u
 
 /** Returns the types that the schema itself allows, by the names of `AnswerSchema`. It is empty if it does not say. */
 export function fieldTypesOf(schema: AnswerJsonSchema): string[] {
-  const declared = [schema["type"] ?? []].flat().map((type) => FIELD_TYPES.get(type) ?? String(type));
-  return [...new Set(declared.length > 0 ? declared : constantsOf(schema).map(fieldType))];
+  const declared = [schema["type"]].flat().filter((type) => typeof type === "string");
+  if (declared.length > 0) return [...new Set(declared.map((type) => FIELD_TYPES.get(type) ?? type))];
+  const constants = constantsOf(schema);
+  return constants.length > MAX_CHOICES ? [] : [...new Set(constants.map(fieldType))];
 }
 
 /** Returns the required fields that have one type. Every answer that matches `jsonSchema` also matches the result. */

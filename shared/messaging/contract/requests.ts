@@ -165,6 +165,13 @@ export const RequestPart = z.object({
 });
 export type RequestPart = z.infer<typeof RequestPart>;
 
+/**
+ * A sender adds this to the `parts` of `send`. It is no argument, because the delivery service of version 0.7.0 would
+ * ignore that, and report an answer that it has not checked. It refuses this part with `OWN_PART_REFUSAL`.
+ */
+export const JsonSchemaPart = z.strictObject({ kind: z.literal(REQUEST_PART), jsonSchema: AnswerJsonSchema });
+export const OWN_PART_REFUSAL = "a request cannot have one of Cotal's own parts";
+
 /** An optional part of a reply. Without it, the reply is the answer. `working` leaves the request open. */
 export const REPLY_PART = "ai.cotal.reply";
 export const ReplyPart = z.object({

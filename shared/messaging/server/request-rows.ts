@@ -3,7 +3,7 @@ import { z } from "zod";
 import type { Principal } from "../../core/contract/principals.ts";
 import { recordKey } from "../../endpoints/rows/record-kinds.ts";
 import { A2aTask } from "../contract/a2a-tasks.ts";
-import { AnswerSchema } from "../contract/answer-schema.ts";
+import { AnswerJsonSchema, AnswerSchema } from "../contract/answer-schema.ts";
 import { RoleLimits } from "../contract/caller-limits.ts";
 import { shortDigest } from "../contract/request-id.ts";
 import { END_STATES, REQUEST_LIMITS, RequestRef, RequestTarget } from "../contract/requests.ts";
@@ -25,6 +25,13 @@ export type RequestEnd = z.infer<typeof RequestEnd>;
 
 const Content = z.object({ name: z.string(), parts: z.array(z.unknown()) });
 
+/**
+ * The delivery service of version 0.7.0 ignores a row's `jsonSchema`. With this as the `schema`, it fails the request
+ * instead of reporting an answer that it has not checked. The name ends with half a surrogate pair, which neither a
+ * runner nor the SDK sends in a value.
+ */
+export const NO_ANSWER_MATCHES: AnswerSchema = { "(this delivery service is too old for jsonSchema)\ud800": "null" };
+
 export const RequestRow = z.looseObject({
   v: z.literal(1),
   id: z.string(),
@@ -41,6 +48,8 @@ export const RequestRow = z.looseObject({
   /** The `conversation` of its thread, from when the route is chosen. */
   conversation: z.string().optional(),
   schema: AnswerSchema.optional(),
+  /** If set, `schema` is `NO_ANSWER_MATCHES`. */
+  jsonSchema: AnswerJsonSchema.optional(),
   /** Of the arguments, to refuse the same idempotency key for a different request. */
   digest: z.string(),
   createdAt: z.number(),

@@ -22,6 +22,7 @@ export type {
   AskArgs,
   AskResult,
   ControlAction,
+  JsonSchemaAskArgs,
   LaunchCheck,
   LogEntry,
   ManagerInfo,

@@ -72,7 +72,10 @@ export const CODES = {
   L4019: ["the index is outside the array", "use `push` to add an element"],
   L4020: ["a method is used as a value", "call it, or wrap the call in an arrow function"],
   L4021: ["a field named `then` cannot hold a function", "rename the field"],
-  L4022: ["the schema is invalid", 'map each field to "string", "number", "boolean", "array", "record" or "null"'],
+  L4022: [
+    "the schema is invalid",
+    'map each field to "string", "number", "boolean", "array", "record" or "null", or give a JSON Schema as `jsonSchema`',
+  ],
   L4023: ["the condition was not met before the deadline", "raise `deadline`, or catch the error"],
   L4024: ["`terminal` must be a function that returns a boolean", "return the result of a comparison"],
   L4025: ["the host was too busy to perform the step in time", "reduce the load, or add a workflow host"],

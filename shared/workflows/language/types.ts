@@ -124,7 +124,15 @@ type OwnInputs = {
   /** Result: `{ status, to?, note?, at }`, where `to` names an agent. Fails with L4001, L4002 or L4003. */
   turn: { agent: string; prompt?: string; deadline?: number; files?: { name: string; sha256: string }[] };
   /** One attempt. Result: the agent's answer, or null if it gave none. The engine checks it against the schema. */
-  ask: { agent: string; schema: AnswerSchema; prompt?: string; deadline?: number; attempts?: number };
+  ask: {
+    agent: string;
+    /** Exactly one of these two is set. */
+    schema?: AnswerSchema;
+    jsonSchema?: JsonRecord;
+    prompt?: string;
+    deadline?: number;
+    attempts?: number;
+  };
   /** Result: `{ status: "resolved" | "expired", value?, by?, at, note?, artifact? }`. Attempt 1 escalates to `to`. */
   checkpoint: {
     prompt: string;
@@ -168,6 +176,7 @@ type OwnInputs = {
     text: string;
     thread?: string;
     schema?: AnswerSchema;
+    jsonSchema?: JsonRecord;
     deadline?: number;
     countUsage?: boolean;
   };

@@ -1,5 +1,6 @@
 /** What the sender gets from an A2A agent. The events have the shapes that the named frameworks send. */
 import { expect, test } from "vitest";
+import { TRIAGE } from "../../messaging/support/json-schemas.ts";
 import { matching } from "../../support/programs/cli.ts";
 import { POLL, useScriptedMembers } from "./scripted-member.ts";
 import { type Call, agentMessage, artifactUpdate, cardOf, statusUpdate, taskOf } from "./scripted-server.ts";
@@ -208,4 +209,37 @@ test("with messageParts: intact, an answer's data is separate from its text", as
     value: DATA.data,
   });
   expect(await ask(JSON.stringify([DATA, DATA]))).toMatchObject({ state: "answered", value: [DATA.data, DATA.data] });
+});
+
+test("a wrong field is named in the retry and in the error, which names no tool", async () => {
+  const { server, ask } = await start(cardOf(false), ({ text, reply }) => {
+    const isCorrected = text.startsWith("learns") && text.includes("field order must be number");
+    reply({ message: agentMessage([{ data: { order: isCorrected ? 17 : "17" } }]) });
+  });
+  const schema = { order: "number" };
+  expect(await ask("learns", { schema })).toMatchObject({ state: "answered", value: { order: 17 } });
+  const { state, text } = await ask("stubborn", { schema });
+  expect([state, text]).toEqual(["failed", matching(/field order must be number/)]);
+  expect([text, ...server.calls.map((call) => call.text)].join()).not.toContain("cotal_");
+});
+
+test("a server that copies the first object in its prompt finds none, and its error names no tool", async () => {
+  const { ask } = await start(cardOf(false), ({ text, reply }) =>
+    reply({ message: agentMessage([{ text: /\{.*\}/s.exec(text)?.[0] ?? "French" }]) }),
+  );
+  expect(await ask("Which language?", { schema: { language: "string" } })).toMatchObject({
+    state: "failed",
+    text: "No answer matched the schema in 3 turns: the answer has no JSON object",
+  });
+});
+
+test("a server gets the JSON Schema in the metadata, and the choices in the text", async () => {
+  const value = { category: "billing", order: null };
+  const { server, ask } = await start(cardOf(false), ({ reply }) =>
+    reply({ message: agentMessage([{ data: value }]) }),
+  );
+  expect(await ask("Classify", { jsonSchema: TRIAGE })).toMatchObject({ state: "answered", value });
+  const [{ text, params }] = server.calls;
+  expect(text).toContain('one of "billing", "technical"');
+  expect(JSON.parse(params.message.metadata["ai.cotal.jsonSchema"])).toEqual(TRIAGE);
 });

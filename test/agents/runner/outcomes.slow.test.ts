@@ -154,6 +154,12 @@ test.each([
   ["has ended", ["Session not found"], ["load"]],
   ["is unknown", ['Resource not found: {"sessionId":"test"}'], ["load"]],
   ["is full", ["400 prompt is too long"], ["new"]],
+  [
+    "is full in llama.cpp",
+    ["400 request (8293 tokens) exceeds the available context size (8192 tokens), try increasing it"],
+    ["new"],
+  ],
+  ["fills llama.cpp's context while it writes", ["500 Context size has been exceeded."], ["new"]],
   ["keeps failing", ["invalid history", "invalid history"], ["new"]],
 ])("a conversation that %s is replaced, and the message is answered", async (_, errors, opened) => {
   const before = agent.opened.length;

@@ -45,3 +45,14 @@ test("the next runner returns a stored result, and accepts its repeated yield", 
   expect(await second.turn({ id: "one", from })).toEqual(await result);
   await expect(second["turn-yield"]({ ended: { id: "0".repeat(32) } })).rejects.toMatchObject({ code: "cancelled" });
 });
+
+test("a program gets the JSON Schema of an ask, and cannot end it with a value that does not match", async () => {
+  const turns = setUp()(performance.now() + 60_000);
+  const jsonSchema = { properties: { n: { const: 3 } } };
+  const result = turns.turn({ id: "one", from, schema: {}, jsonSchema });
+  const { turn } = await turns["turn-yield"]({});
+  expect(turn.jsonSchema).toEqual(jsonSchema);
+  await expect(turns["turn-yield"]({ ended: { id: turn.id, value: { n: 2 } } })).rejects.toThrow("field n");
+  await turns["turn-yield"]({ ended: { id: turn.id, value: { n: 3 } } });
+  expect(await result).toMatchObject({ status: "answered", value: { n: 3 } });
+});

@@ -130,6 +130,16 @@ describe.each(["role", "agent"] as const)("a retry of a request to one %s", (kin
     expect(received).toEqual([asked, asked]);
   });
 
+  test("keeps its JSON Schema", async () => {
+    const values = [{ n: 1 }, { n: 2 }, { n: 3 }];
+    const bob = await holder(() => ({ value: values.shift() }));
+    const id = await failed(bob[kind], "hello", { jsonSchema: { properties: { n: { const: 3 } } } });
+    const second = (await retry(id)).request.id;
+    expect(await alice.requests.get(second).result()).toMatchObject({ state: "failed" });
+    const third = (await retry(second)).request.id;
+    expect(await alice.requests.get(third).result()).toMatchObject({ state: "answered", value: { n: 3 } });
+  });
+
   test("works after it has expired, or was cancelled before it was sent", async () => {
     const bob = await holder();
     const expired = await alice.request(bob[kind], "expired", { thread: "t", timeoutMs: 1000 });

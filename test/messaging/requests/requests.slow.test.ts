@@ -9,6 +9,7 @@ import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import { RequestRow, requestKey } from "../../../shared/messaging/server/request-rows.ts";
 import { type RequestHandler, type Session, text } from "../../../shared/sdk/index.ts";
 import { connectionOf } from "../../../shared/sdk/session/connection-of.ts";
+import { TRIAGE } from "../support/json-schemas.ts";
 import { take } from "../../support/spaces/sessions.ts";
 import { type TestSpace, startSpace } from "../../support/spaces/space.ts";
 
@@ -130,6 +131,51 @@ test.each<[string, RequestHandler, object]>([
   ["too much", () => "x".repeat(300_000), { state: "failed", text: expect.stringMatching(/could not be sent/) }],
 ])("a request with a schema whose handler gives %s", async (_, handler, expected) => {
   expect(await ask((await holder(handler)).role, "hello", { schema: { urgent: "boolean" } })).toMatchObject(expected);
+});
+
+describe("a request with a JSON Schema", () => {
+  test("gives it to the handler, and is answered only by a value that matches", async () => {
+    const received: object[] = [];
+    const { role } = await holder(({ text: category, schema, jsonSchema, parts }) => {
+      received.push({ schema, jsonSchema, parts: parts.length });
+      return JSON.stringify({ category, order: null });
+    });
+    const options = { jsonSchema: TRIAGE };
+    expect(await ask(role, "billing", options)).toMatchObject({ state: "answered", value: { category: "billing" } });
+    const wrong = await ask(role, "other", options);
+    expect([wrong.state, wrong.text, wrong.value]).toEqual(["failed", expect.stringMatching(/category/), undefined]);
+    expect(received[0]).toEqual({ schema: { category: "string" }, jsonSchema: TRIAGE, parts: 2 });
+  });
+
+  test("is a different request than one with another, or without one", async () => {
+    const { role } = await holder(() => ({ value: {} }));
+    const send = (jsonSchema?: object) => ask(role, "x", { idempotencyKey: "schema", jsonSchema } as object);
+    const { id } = await send({ type: "object" });
+    expect(await send({ type: "object" })).toMatchObject({ id });
+    for (const other of [TRIAGE, undefined]) await expect(send(other)).rejects.toThrow("different request");
+  });
+
+  test("counts it towards its size", async () => {
+    const { role } = await holder(() => ({ value: {} }));
+    const jsonSchema = { description: "x".repeat(200_000) };
+    expect(await ask(role, "x".repeat(45_000), { jsonSchema })).toMatchObject({ state: "answered" });
+    await expect(ask(role, "x".repeat(46_000), { jsonSchema })).rejects.toThrow("over the limit");
+  });
+
+  test("does not wait behind all of another sender's costly schemas", async () => {
+    const [{ role }, mallory] = [await holder(() => ({ value: {} })), await holder()];
+    const costly = (n: number) => ({
+      properties: Object.fromEntries(Array.from({ length: 8000 }, (_, index) => [`${index}`, { minimum: n }])),
+    });
+    let refused = 0;
+    const flood = Array.from({ length: 12 }, (_, n) =>
+      mallory.session.request(role, "x", { jsonSchema: costly(n) }).catch((error) => ((refused += 1), error.message)),
+    );
+    expect(await Promise.race(flood)).toContain("work units");
+    expect(await ask(role, "x", { jsonSchema: { type: "object" } })).toMatchObject({ state: "answered" });
+    expect(refused).toBeLessThan(flood.length);
+    await Promise.all(flood);
+  });
 });
 
 test.each([

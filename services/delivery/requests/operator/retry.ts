@@ -54,7 +54,7 @@ async function retryOf(
   content: Content,
   timeoutMs = original.expiresAt - original.createdAt,
 ): Promise<RequestRow> {
-  const { sender, to, thread, schema, digest, traceparent, tracestate } = original;
+  const { sender, to, thread, schema, jsonSchema, digest, traceparent, tracestate } = original;
   const [id, createdAt] = [retryIdFor(original), Date.now()];
   return {
     v: 1,
@@ -66,6 +66,7 @@ async function retryOf(
     recipientUid: "agent" in to ? await currentLifecycle(context, to.agent) : undefined,
     thread,
     schema,
+    jsonSchema,
     digest,
     createdAt,
     expiresAt: createdAt + timeoutMs,

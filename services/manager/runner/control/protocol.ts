@@ -17,6 +17,7 @@ import type { McpServer } from "../../../../shared/agents/files/mcp-servers.ts";
 import type { ProjectInstructions } from "../../../../shared/agents/programs/presets/preset.ts";
 import type { A2aServer } from "../../../../shared/agents/programs/a2a-server.ts";
 import type { Sandbox } from "../../sandbox/place.ts";
+import type { AnswerJsonSchema } from "../../../../shared/messaging/contract/answer-schema.ts";
 import type { EraseSelection, ErasedWork } from "../erase/selection.ts";
 
 export type OsUser = { readonly uid: number; readonly gid: number; readonly home: string };
@@ -186,6 +187,8 @@ export type WorkflowTurn = {
   readonly files?: readonly { readonly name: string; readonly sha256: string; readonly source: string }[] | undefined;
   /** Maps each field to `string`, `number`, `boolean`, `array`, `record` or `null`. */
   readonly schema?: Readonly<Record<string, string>> | undefined;
+  /** If set, the answer must match this, and `schema` has only some of its fields. */
+  readonly jsonSchema?: AnswerJsonSchema | undefined;
   /** How many turns the agent gets to give a valid answer. Default: 1. */
   readonly attempts?: number | undefined;
   /** The trace context for the calls that the agent makes during the turn. */
@@ -239,6 +242,8 @@ export type Commands = {
   turn(args: WorkflowTurn): Promise<TurnResult>;
   /** Has its own name because an older runner would ignore the `files` of `turn`. */
   turnWithFiles(args: WorkflowTurn): Promise<TurnResult>;
+  /** The same for `jsonSchema`. It takes `files` too. */
+  turnWithJsonSchema(args: WorkflowTurn): Promise<TurnResult>;
   activity(args: object): AgentActivity;
   /** Adds a person's message to the running workflow turn, if there is one. */
   steer(args: { readonly id: string; readonly from: string; readonly text: string }): Promise<SteerAnswer>;

@@ -1,6 +1,7 @@
 /** Separates an ACP program's messages from anything else that it prints on standard output. */
 import { Transform } from "node:stream";
 import { isObject, parseJson } from "../../../../shared/core/contract/json.ts";
+import { objectEnd } from "../object-end.ts";
 
 /** The ACP SDK's limit for one message. */
 const MAX_LINE_LENGTH = 32 * 1024 * 1024;
@@ -61,18 +62,4 @@ function splitLine(line: string): [before: string, message: string, after: strin
 function isMessage(text: string): boolean {
   const value = parseJson(text);
   return isObject(value) && value["jsonrpc"] === "2.0";
-}
-
-/** Returns the position after the brace that closes the one at `start`. */
-function objectEnd(line: string, start: number): number {
-  let depth = 0;
-  let inString = false;
-  for (let index = start; index < line.length; index += 1) {
-    const character = line[index];
-    if (character === "\\") index += 1;
-    else if (character === '"') inString = !inString;
-    else if (!inString && character === "{") depth += 1;
-    else if (!inString && character === "}" && (depth -= 1) === 0) return index + 1;
-  }
-  return line.length;
 }

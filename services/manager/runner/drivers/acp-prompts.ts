@@ -5,6 +5,7 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import type { ClientContext, ContentBlock, SessionNotification, ToolCallUpdate } from "@agentclientprotocol/sdk";
 import { hasThreads } from "../../../../shared/agents/files/persona.ts";
 import type { AgentQuestion } from "../../../../shared/agents/contract/questions.ts";
+import { type AnswerJsonSchema, JSON_SCHEMA_KEY } from "../../../../shared/messaging/contract/answer-schema.ts";
 import type { RunnerContext } from "../context.ts";
 import type { AttachedFile } from "../control/protocol.ts";
 import { withoutMentions } from "../turns/prompts.ts";
@@ -82,6 +83,8 @@ export function driveConversation(
   let attached: { files: readonly AttachedFile[]; sentTo?: string } = { files: [] };
   let listener: BackgroundListener | undefined;
   let output: OutputListener | undefined;
+  /** That of the running turn's answer. */
+  let jsonSchema: AnswerJsonSchema | undefined;
   let spent = 0;
   let takeQuestions: (questions: readonly AgentQuestion[]) => boolean = () => false;
   let quietTimer: NodeJS.Timeout | undefined;
@@ -150,6 +153,7 @@ export function driveConversation(
       const response = await agent.request("session/prompt", {
         sessionId,
         prompt: [...images, { type: "text", text }],
+        ...(jsonSchema && { _meta: { [JSON_SCHEMA_KEY]: jsonSchema } }),
       });
       // The SDK can deliver a response before the notifications that arrived with it.
       await nextTurn();
@@ -216,9 +220,10 @@ export function driveConversation(
     isModel,
     canReopen: conversations.canReopen,
     steer: canSteer ? steer : undefined,
-    prompt: (text, { files }, outputListener) => {
+    prompt: (text, message, outputListener) => {
       output = outputListener;
-      attached = { files };
+      attached = { files: message.files };
+      jsonSchema = message.jsonSchema;
       isCancelled = false;
       hasWorked = false;
       return prompt(text);

@@ -9,6 +9,7 @@ import type { ListedPart } from "../../../../shared/messaging/contract/answer-pa
 import type { Part } from "../../../../shared/messaging/contract/parts.ts";
 import type { PresenceCondition, RosterSkill } from "../../../../shared/messaging/contract/presence.ts";
 import type { AttachedFile } from "../control/protocol.ts";
+import type { AnswerJsonSchema } from "../../../../shared/messaging/contract/answer-schema.ts";
 
 export type ConditionCode = PresenceCondition["code"];
 
@@ -92,6 +93,7 @@ export type PlainMessage = {
   /** `mediaType` is what the sender has declared. */
   readonly files: readonly (AttachedFile & { readonly mediaType?: string | undefined })[];
   readonly schema?: Readonly<Record<string, string>> | undefined;
+  readonly jsonSchema?: AnswerJsonSchema | undefined;
   /** Why the previous answer did not match the schema. */
   readonly lastAttempt?: string | undefined;
 };

@@ -63,7 +63,7 @@ const OUTAGE_PHRASES = new RegExp(
 );
 
 const CONTEXT_FULL =
-  /prompt is too long|input is too long|context[ _](?:window|length)|maximum context|token count.{0,40}exceeds|request[ _](?:is )?too[ _]large/i;
+  /prompt is too long|input is too long|context[ _](?:window|length)|(?:exceeds the available|larger than the max) context size|exceed_context_size|context size has been exceeded|maximum context|token count.{0,40}exceeds|request[ _](?:is )?too[ _]large/i;
 const OUTPUT_LIMIT = /max_output_tokens|output token maximum/i;
 const REFUSED = /content_filter|usage polic/i;
 /** Qwen Code reports this after it has repeated the request itself. */

@@ -1,4 +1,6 @@
 /** What the scripted agent does in place of a language model. It runs no command, and writes files only for `cotal do`. */
+import type { AnswerJsonSchema } from "../../../../shared/messaging/contract/answer-schema.ts";
+import { sampleAnswer } from "../../../../shared/messaging/contract/sample-answer.ts";
 import { type Edit, appendLine, dictatedEdits } from "./edits.ts";
 import type { CallTool } from "./json-rpc.ts";
 
@@ -9,6 +11,7 @@ export type Line = {
   readonly text?: string;
   /** The type of each field, if a structured answer is required. */
   readonly schema?: Record<string, string>;
+  readonly jsonSchema?: AnswerJsonSchema;
 };
 
 export type EditOutcome = "edited" | "denied" | "no-match";
@@ -85,7 +88,8 @@ export async function respond(agent: Abilities, line: Line, isReply: boolean): P
       field,
       answerForTask(field, text) ?? sampleValue(agent.name, type),
     ]);
-    const value = JSON.stringify(Object.fromEntries(fields));
+    const sample = line.jsonSchema && sampleAnswer(line.jsonSchema, sampleText(agent.name));
+    const value = JSON.stringify(sample ?? Object.fromEntries(fields));
     await agent.callTool("cotal_answer", { value });
     return `I answered ${value}`;
   }
@@ -140,6 +144,8 @@ function answerForTask(field: string, prompt: string): unknown {
 const commitMessage = (prompt: string): string =>
   /^[^]*\n(\[scripted\] [^]*)/.exec(prompt)?.[1] ?? "[scripted] Note the task";
 
+const sampleText = (name: string): string => `[scripted] Looks good to ${name}.`;
+
 function sampleValue(name: string, type: string): unknown {
-  return { string: `[scripted] Looks good to ${name}.`, number: 1, boolean: true, array: [], record: {} }[type] ?? null;
+  return { string: sampleText(name), number: 1, boolean: true, array: [], record: {} }[type] ?? null;
 }

@@ -12,7 +12,7 @@ import { workflowKey } from "../turns/workflow.ts";
 import type { ToolHost } from "./tool-host.ts";
 
 /** What waits for the turn. Only a workflow's turn has an `id`. */
-type Awaited = Partial<Pick<WorkflowTurn, "id" | "schema">>;
+type Awaited = Partial<Pick<WorkflowTurn, "id" | "schema" | "jsonSchema">>;
 
 export function turnTools(started: Promise<ToolHost>): Tool[] {
   const settle = async (outcomeOf: (awaited: Awaited, earlier?: TurnOutcome) => TurnOutcome): Promise<string> => {
@@ -74,11 +74,11 @@ export function turnTools(started: Promise<ToolHost>): Tool[] {
       run: async ({ value }) => {
         const host = await started;
         const { workflows } = host;
-        return settle(({ id, schema }) => {
+        return settle(({ id, schema, jsonSchema }) => {
           if (schema === undefined) throw badRequest("this turn is not a question", "end it with a summary");
           assertNoReplyIsDue(host);
-          if (id === undefined) return { status: "answered", value: parseAnswer(value, schema) };
-          return workflows.readAnswer(workflowKey(id), value, schema);
+          if (id === undefined) return { status: "answered", value: parseAnswer(value, { schema, jsonSchema }) };
+          return workflows.readAnswer(workflowKey(id), value, { schema, jsonSchema });
         });
       },
     }),

@@ -4,12 +4,16 @@
  * A false approval can land a change, so an approval counts only beside words that are known to be harmless. Any other
  * answer counts unless the words are known to disown it, because models often explain their answers.
  */
-import { isObject, parseJson } from "../../../../shared/core/contract/json.ts";
-import { objectIn } from "./answers.ts";
+import { MAX_DEPTH } from "../../../../shared/core/contract/canonical.ts";
+import { isObject } from "../../../../shared/core/contract/json.ts";
+import type { AnswerForm } from "../../../../shared/messaging/contract/answer-schema.ts";
 
 /** The lines such as "```json" and "```" around an object. */
-const OPENING_FENCE = /(?<!`)`{3,}\w*$/;
-const CLOSING_FENCE = /^`{3,}/;
+const OPENING_FENCE = /(?:(?<!`)`{3,}|(?<!~)~{3,}) ?\w*$/;
+const CLOSING_FENCE = /^(?:`{3,}|~{3,})/;
+/** What reasoning models put around their answer, and a block of reasoning that is empty. */
+const HARMLESS_TAGS =
+  /<\/?(?:answer|output)>|<\|(?:(?:begin|end)_of_(?:solution|box)|(?:start|end)_response|return|end)\|>|<think>\s*<\/think>/gi;
 
 /** Such as "Here is my answer:", "Sure, here's the JSON:" or "Result:". */
 const INTRODUCTION =
@@ -32,19 +36,30 @@ const DISOWNING = [
   /\b(?:i|we)(?: would|'d)\b[^.]{0,200}\bif\b|\bif\b[^.]{0,200}\b(?:i|we)(?: would|'d)\b/,
 ];
 
-export function isAmbiguous(text: string, schema: Readonly<Record<string, string>>): boolean {
-  const booleans = Object.keys(schema).filter((field) => schema[field] === "boolean");
-  const object = objectIn(text);
-  if (booleans.length === 0 || object === "") return false;
-  const start = text.indexOf(object);
-  const end = start + object.length;
-  const before = normalise(text.slice(0, start).trim().replace(OPENING_FENCE, ""));
-  const after = normalise(text.slice(end).trim().replace(CLOSING_FENCE, ""));
-  if ((before === "" || INTRODUCTION.test(before)) && ["", "."].includes(after)) return false;
+type Words = { readonly before: string; readonly after: string };
 
-  const answer = parseJson(object);
-  const isApproval = isObject(answer) && booleans.some((field) => answer[field] === true && namesApproval(field));
-  return isApproval || DISOWNING.some((pattern) => pattern.test(`${before} ${after}`.trim()));
+/** `answer` matches the schema. The words do not include the reasoning that the text starts with. */
+export function isAmbiguous(answer: object, words: Words, form: AnswerForm): boolean {
+  if (form.jsonSchema === undefined && !Object.values(form.schema ?? {}).includes("boolean")) return false;
+  const before = normalise(words.before.replaceAll(HARMLESS_TAGS, "").trim().replace(OPENING_FENCE, ""));
+  const after = normalise(words.after.replaceAll(HARMLESS_TAGS, "").trim().replace(CLOSING_FENCE, ""));
+  if ((before === "" || INTRODUCTION.test(before)) && ["", "."].includes(after)) return false;
+  return isApproval(answer, form) || DISOWNING.some((pattern) => pattern.test(`${before} ${after}`.trim()));
+}
+
+export function isApproval(answer: unknown, { schema = {}, jsonSchema }: AnswerForm): boolean {
+  if (!isObject(answer)) return false;
+  if (jsonSchema !== undefined) return hasApproval(answer, 0);
+  return Object.keys(schema).some((field) => answer[field] === true && namesApproval(field));
+}
+
+/** With a JSON Schema, an approval can also be nested, or one of several choices, as in `{"verdict": "approve"}`. */
+function hasApproval(value: unknown, depth: number): boolean {
+  if (typeof value === "string") return /^\w+$/.test(value) && APPROVAL_WORD.test(value.toLowerCase());
+  if (typeof value !== "object" || value === null || depth > MAX_DEPTH) return false;
+  return Object.entries(value).some(([field, member]) =>
+    member === true ? namesApproval(field) : hasApproval(member, depth + 1),
+  );
 }
 
 /** Also removes the asterisks of Markdown's emphasis. */

@@ -12,7 +12,7 @@ import { denialLine } from "./prompts.ts";
 import { realPath } from "./rule-paths.ts";
 import { applyRules } from "./rules.ts";
 import { type Store, pushBounded } from "./store.ts";
-import { describeToolCall, headingOf } from "./tool-call-text.ts";
+import { describeToolCall, headingOf, titleOf } from "./tool-call-text.ts";
 import { type CallFacts, readToolCall } from "./tool-call.ts";
 import { readsAttachedFiles } from "./attached-files.ts";
 
@@ -84,7 +84,7 @@ export function createPermissions(context: RunnerContext, store: Store, requestO
     });
   return {
     request: async (call, thread, options) => {
-      const name = transcript.clean(call.title ?? "", MAX_TITLE_LENGTH) || "a tool call";
+      const name = transcript.clean(titleOf(call), MAX_TITLE_LENGTH) || "a tool call";
       const decided = (allow: boolean, how: string): Decision => {
         transcript.ofThread(thread).add("permission", `${how}: ${name}`);
         return { allow };

@@ -80,7 +80,7 @@ export function workflowHeading({ schema }: WorkflowTurn): string {
 }
 
 export function workflowLine(
-  { from, run, prompt, schema }: WorkflowTurn,
+  { from, run, prompt, schema, jsonSchema }: WorkflowTurn,
   problem?: string,
   files: readonly AttachedFile[] = [],
 ): string {
@@ -91,6 +91,7 @@ export function workflowLine(
     run,
     text: prompt,
     schema,
+    jsonSchema,
     lastAttempt: problem,
     ...(files.length > 0 && { attachedFiles: files }),
   });
@@ -126,11 +127,11 @@ type MessageLine = Partial<PlainMessage> & { readonly continues?: boolean };
 /** Reads the text of a turn's JSON lines back. The other fields are those of the first. */
 export function plainMessageOf(
   lines: readonly string[],
-): Pick<PlainMessage, "from" | "text" | "schema" | "lastAttempt"> {
+): Pick<PlainMessage, "from" | "text" | "schema" | "jsonSchema" | "lastAttempt"> {
   const parsed = lines.map((line) => JSON.parse(line) as MessageLine);
-  const { from = "", schema, lastAttempt } = parsed[0] ?? {};
+  const { from = "", schema, jsonSchema, lastAttempt } = parsed[0] ?? {};
   const pieces = parsed.map(({ text = "", continues }, index) =>
     continues || index === parsed.length - 1 ? text : `${text}\n\n`,
   );
-  return { from, schema, lastAttempt, text: pieces.join("") };
+  return { from, schema, jsonSchema, lastAttempt, text: pieces.join("") };
 }

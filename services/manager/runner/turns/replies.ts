@@ -52,6 +52,7 @@ export function requestOf(item: InboxItem, me: Session["me"], exchange?: Exchang
   const tracked = terms && {
     expiresAt: terms.expiresAt,
     schema: terms.schema,
+    jsonSchema: terms.jsonSchema,
     isFollowUp: terms.isFollowUp,
     traceparent: terms.traceparent,
     tracestate: terms.tracestate,

@@ -22,7 +22,10 @@ export type Request = {
   readonly tracked?: TrackedRequest | undefined;
 };
 
-export type TrackedRequest = Pick<RequestPart, "schema" | "isFollowUp" | "traceparent" | "tracestate"> & {
+export type TrackedRequest = Pick<
+  RequestPart,
+  "schema" | "jsonSchema" | "isFollowUp" | "traceparent" | "tracestate"
+> & {
   /** Absent if an earlier release has received the request. */
   readonly expiresAt?: number;
   /** What its turns have used so far. */

@@ -10,14 +10,21 @@ import { structuredPatch } from "diff";
 import { isObject } from "../../../../shared/core/contract/json.ts";
 import { at } from "../../../../shared/agents/programs/presets/preset.ts";
 import type { Redactor } from "../secrets/redact.ts";
-import { type CallFacts, diffsOf } from "./tool-call.ts";
+import { type CallFacts, diffsOf, mcpToolOf } from "./tool-call.ts";
 
 /** Bounds the time that comparing two texts takes. A change of this many lines is too large to show anyway. */
 const MAX_CHANGED_LINES = 4000;
 
+/** Some programs title an MCP call with its arguments, or with the tool's own words. */
+export function titleOf(call: ToolCallUpdate): string {
+  const mcp = mcpToolOf(call);
+  if (mcp === undefined) return call.title ?? "";
+  return `Call the tool ${JSON.stringify(mcp.tool)} of the MCP server ${JSON.stringify(mcp.server)}`;
+}
+
 /** The first line of an approval. `name` is the call's cleaned title, which the model may have chosen. */
 export function headingOf(call: ToolCallUpdate, { command }: CallFacts, name: string): string {
-  if (command !== undefined && call.title === command) return "Run a command";
+  if (command !== undefined && titleOf(call) === command) return "Run a command";
   return /^(?!File ")\p{L}[^\n]*$/u.test(name) ? name : JSON.stringify(name);
 }
 
@@ -50,7 +57,7 @@ export function describeToolCall(
   return [
     ...(command === undefined ? [] : [`$ ${redactor.redactWords(command).replaceAll("\n", "\n> ")}`]),
     // The heading is shortened and cleaned, and some agents put the command only in the title.
-    ...field("Title", title === heading || title === command ? undefined : title),
+    ...field("Title", title === heading || title === command || title === JSON.stringify(rawInput) ? undefined : title),
     ...field("Kind", isKindShown ? undefined : kind),
     ...paths.flatMap((path) => field("Path", path)),
     ...field("Input", input),

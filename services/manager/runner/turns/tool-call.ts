@@ -26,6 +26,24 @@ const PATH_FIELD = /^(?:(?:\w*_)?(?:file_?)?paths?|(?:old|new|move)Path|source|d
 export const fixedDirectoryEnvironment = (preset: PresetName): Record<string, string> =>
   preset === "claude" ? { CLAUDE_BASH_MAINTAIN_PROJECT_WORKING_DIR: "1" } : {};
 
+/**
+ * Returns the MCP server and tool that a call is for, from fields that the model cannot set. OpenCode has none, but its
+ * title is `SERVER_TOOL`.
+ */
+export function mcpToolOf(call: unknown): { readonly server: string; readonly tool: string } | undefined {
+  const meta = at(call, "_meta");
+  const named = (server: unknown, tool: unknown) =>
+    typeof server === "string" && typeof tool === "string" ? { server, tool } : undefined;
+  // Only Codex's adapter sets this mark, and it then writes the input too.
+  if (at(meta, "is_mcp_tool_call") === true) return named(at(call, "rawInput", "server"), at(call, "rawInput", "tool"));
+  const gemini = at(meta, "gemini-cli", "mcp");
+  if (gemini !== undefined) return named(at(gemini, "server_name"), at(gemini, "tool_name"));
+  // Qwen Code and Claude Code.
+  const name = at(meta, "toolName") ?? at(meta, "claudeCode", "toolName");
+  const [prefix, server, ...tool] = typeof name === "string" ? name.split("__") : [];
+  return prefix === "mcp" && tool.length > 0 ? named(server, tool.join("__")) : undefined;
+}
+
 export const diffsOf = ({ content }: ToolCallUpdate): Diff[] => (content ?? []).filter((item) => item.type === "diff");
 
 export const textsOf = ({ content }: ToolCallUpdate): string[] =>

@@ -14,7 +14,7 @@ import type { TurnEnd } from "./final-text.ts";
 import { questionsIn } from "./questions.ts";
 import { sendAutomatic, sendNotice } from "./replies.ts";
 import type { Request, TrackedRequest } from "./store.ts";
-import { answerInText } from "./workflow.ts";
+import { answerInText } from "./text-answer.ts";
 
 type Context = RunnerContext & { readonly session: Session };
 type Result = { readonly state: ReplyPart["state"]; readonly text: string; readonly value?: Json };
@@ -61,10 +61,11 @@ export class TrackedAnswer {
   };
 
   promptFields(): object {
-    const { schema, mismatches } = this.#tracked;
+    const { schema, jsonSchema, mismatches } = this.#tracked;
     return {
       thread: this.#request.contextId,
       schema,
+      jsonSchema,
       lastAttempt: mismatches?.at(-1),
       saveFilesIn: this.files.directory,
     };
@@ -100,9 +101,9 @@ export class TrackedAnswer {
     if (schema === undefined)
       return { state: "answered", text, ...(this.#value !== undefined && { value: this.#value }) };
 
-    const found = answerInText(text, schema);
+    const found = answerInText(text, this.#tracked, { lastProblem: this.#tracked.mismatches?.at(-1) });
     if (found.status === "answered") return { state: "answered", text: "", value: found.value };
-    const attempts = (this.#tracked.mismatches ??= []).push(found.note ?? "");
+    const attempts = (this.#tracked.mismatches ??= []).push(found.note);
     if (attempts < SCHEMA_ATTEMPTS) return "ask-again";
     return { state: "failed", text: `No answer matched the schema in ${attempts} turns: ${found.note}` };
   }

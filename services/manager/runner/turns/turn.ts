@@ -380,8 +380,8 @@ export class Turn {
 
   #linesOf({ key, kind, lines: received, replyFor }: Input): readonly string[] {
     const lines = key === this.key ? (this.#message?.lines() ?? received) : received;
-    const schema = replyFor && this.#context.workflows.get(replyFor.parent)?.schema;
-    if (schema !== undefined) return withFields(lines, { schema });
+    const { schema, jsonSchema } = (replyFor && this.#context.workflows.get(replyFor.parent)) ?? {};
+    if (schema !== undefined) return withFields(lines, { schema, jsonSchema });
     if (kind !== "workflow" || this.#driver.isModel !== true) return lines;
     return lines.map((line) => withTextBlock(line, this.#context.preset.expands));
   }

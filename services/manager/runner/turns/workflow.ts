@@ -2,19 +2,23 @@
 import { createHash } from "node:crypto";
 import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { isDeepStrictEqual } from "node:util";
+import { LRUCache } from "lru-cache";
 import { deferred } from "../../../../shared/core/async/deferred.ts";
 import { type Usage, totalUsage } from "../../../../shared/agents/contract/usage.ts";
 import { toCotalError } from "../../../../shared/core/contract/errors.ts";
+import { assertUsableJsonSchema } from "../../../../shared/messaging/contract/answer-check.ts";
+import type { AnswerForm } from "../../../../shared/messaging/contract/answer-schema.ts";
 import type { AttachedFile, TurnOutcome, TurnResult, WorkflowTurn } from "../control/protocol.ts";
 import { AgentFile, readJson, replaceFile } from "../files.ts";
 import { fitAnswer } from "../long-text.ts";
-import { isAmbiguous } from "./ambiguity.ts";
-import { objectIn, parseAnswer } from "./answers.ts";
+import { parseAnswer } from "./answers.ts";
 import type { Parents } from "./parents.ts";
 import { workflowHeading, workflowLine } from "./prompts.ts";
 import type { InputQueue } from "./queue.ts";
 import { type Store, pushBounded } from "./store.ts";
 import type { RunnerContext } from "../context.ts";
+import { type TextAnswer, answerInText } from "./text-answer.ts";
 import { threadOf } from "./threads.ts";
 import { attachFiles } from "./attached-files.ts";
 import { tagOf } from "../erase/selection.ts";
@@ -22,12 +26,6 @@ import { tagOf } from "../erase/selection.ts";
 const MAX_STORED_RESULTS = 256;
 /** A terminal agent's turn ends whenever it is quiet, so it gets this note unless it calls `cotal_yield`. */
 const NO_ANSWER = "[The agent gave no answer, so its work may have failed or may still be running.]";
-const AMBIGUOUS: TurnOutcome = {
-  status: "unanswered",
-  note: "the answer is ambiguous, because it has other text besides the object; call cotal_answer",
-};
-
-type Schema = NonNullable<WorkflowTurn["schema"]>;
 
 export type WorkflowTurns = {
   readonly submit: (turn: WorkflowTurn) => Promise<TurnResult>;
@@ -39,7 +37,7 @@ export type WorkflowTurns = {
    */
   readonly settleWithText: (key: string, text: string, stoppedEarly?: string) => void;
   /** Checks the argument of `cotal_answer`. If it throws, and no other answer follows, that error is the result's note. */
-  readonly readAnswer: (key: string, text: string, schema: Schema) => TurnOutcome;
+  readonly readAnswer: (key: string, text: string, form: AnswerForm) => TurnOutcome;
   /** Adds what one prompt has used to the result. This and `settle` do nothing unless `key` names an open turn. */
   readonly count: (key: string, usage: Usage) => void;
   /** Lists a person's messages in the result, as read by the agent. */
@@ -52,6 +50,8 @@ type OpenTurn = {
   files: AttachedFile[];
   attempts: number;
   wasAmbiguous?: boolean;
+  /** Why the previous answer was not accepted. */
+  lastProblem?: string | undefined;
   /** Why the last call of `cotal_answer` was refused. */
   refusal?: string;
   steered?: string[];
@@ -69,14 +69,21 @@ export function createWorkflowTurns(
 ): WorkflowTurns {
   const results = join(context.dir, AgentFile.Results);
   const open = new Map<string, OpenTurn>();
-  const enqueue = (key: string, { turn, files }: OpenTurn, problem?: string): void =>
+  /** A run sends each attempt of its `ask` as a new turn, which must still say what was wrong. By sender. */
+  const lastUnanswered = new LRUCache<string, { turn: WorkflowTurn; note: string }>({ max: MAX_STORED_RESULTS });
+  const takeLastProblem = (turn: WorkflowTurn): string | undefined => {
+    const last = lastUnanswered.get(turn.from);
+    lastUnanswered.delete(turn.from);
+    return last !== undefined && isSameQuestion(last.turn, turn) ? last.note : undefined;
+  };
+  const enqueue = (key: string, { turn, files, lastProblem }: OpenTurn): void =>
     queue.add({
       key,
       kind: "workflow",
       from: turn.from,
       thread: threadOf(context.launch.persona, turn.from),
       heading: workflowHeading(turn),
-      lines: [workflowLine(turn, problem, files)],
+      lines: [workflowLine(turn, lastProblem, files)],
     });
   const takeUsage = (key: string): Usage[] => {
     const index = store.state.used.findIndex(([id]) => id === key);
@@ -107,7 +114,9 @@ export function createWorkflowTurns(
       const key = workflowKey(turn.id);
       const known = open.get(key)?.promise ?? readResult(results, key);
       if (known !== undefined) return known;
-      const waiting = { turn, files: attachFiles(context, turn), attempts: 0, ...deferred<TurnResult>() };
+      if (turn.jsonSchema !== undefined) assertUsableJsonSchema(turn.jsonSchema);
+      const [files, lastProblem] = [attachFiles(context, turn), takeLastProblem(turn)];
+      const waiting = { turn, files, lastProblem, attempts: 0, ...deferred<TurnResult>() };
       open.set(key, waiting);
       // After a restart, the replies to an earlier prompt continue the turn.
       if (parents?.isWaiting(key) === true) queue.emit("added");
@@ -120,15 +129,20 @@ export function createWorkflowTurns(
       const waiting = open.get(key);
       if (waiting === undefined) return;
       const outcome = outcomeOf(waiting, text, stoppedEarly);
+      if (outcome.status !== "unanswered") return settle(key, outcome);
+      const { turn } = waiting;
+      const { note } = outcome;
       // The first ambiguous answer is free, because most are only a right answer with a remark.
-      if (outcome === AMBIGUOUS && waiting.wasAmbiguous !== true) waiting.wasAmbiguous = true;
+      if ("isDoubt" in outcome && waiting.wasAmbiguous !== true) waiting.wasAmbiguous = true;
       else waiting.attempts += 1;
-      if (outcome.status !== "unanswered" || waiting.attempts >= (waiting.turn.attempts ?? 1)) settle(key, outcome);
-      else enqueue(key, waiting, outcome.note);
+      waiting.lastProblem = note;
+      if (waiting.attempts < (turn.attempts ?? 1)) return enqueue(key, waiting);
+      lastUnanswered.set(turn.from, { turn, note });
+      settle(key, { status: "unanswered", note });
     },
-    readAnswer: (key, text, schema) => {
+    readAnswer: (key, text, form) => {
       try {
-        return { status: "answered", value: parseAnswer(text, schema) };
+        return { status: "answered", value: parseAnswer(text, form) };
       } catch (thrown) {
         const waiting = open.get(key);
         if (waiting !== undefined) waiting.refusal = toCotalError(thrown).message;
@@ -156,7 +170,8 @@ function readResult(results: string, key: string): TurnResult | undefined {
 }
 
 /** Only an ask has a `schema`. Its answer is the JSON object in the text. */
-function outcomeOf({ turn, refusal }: OpenTurn, text: string, stoppedEarly: string | undefined): TurnOutcome {
+function outcomeOf(waiting: OpenTurn, text: string, stoppedEarly: string | undefined): TurnOutcome | TextAnswer {
+  const { turn } = waiting;
   const { schema } = turn;
   if (stoppedEarly !== undefined) {
     const note = `The agent stopped early: ${stoppedEarly}.`;
@@ -164,19 +179,10 @@ function outcomeOf({ turn, refusal }: OpenTurn, text: string, stoppedEarly: stri
     return { status: "blocked", note: fitAnswer(`${note}\n\n${text}`.trim()) };
   }
   if (schema === undefined) return { status: "done", note: fitAnswer(text) || NO_ANSWER };
-  return answerInText(text, schema, refusal);
+  return answerInText(text, turn, waiting);
 }
 
-/** `refusal` is why the turn's last call of `cotal_answer` was refused. */
-export function answerInText(text: string, schema: Schema, refusal?: string): TurnOutcome {
-  if (objectIn(text) === "") {
-    const why = refusal === undefined ? "" : `: ${refusal}`;
-    return { status: "unanswered", note: `the turn ended without a valid cotal_answer call${why}` };
-  }
-  if (isAmbiguous(text, schema)) return AMBIGUOUS;
-  try {
-    return { status: "answered", value: parseAnswer(objectIn(text), schema) };
-  } catch (thrown) {
-    return { status: "unanswered", note: toCotalError(thrown).message };
-  }
-}
+/** Only the first attempt's prompt starts with the run's notices. */
+const isSameQuestion = (earlier: WorkflowTurn, { prompt = "", schema, jsonSchema }: WorkflowTurn): boolean =>
+  (earlier.prompt ?? "").endsWith(prompt) &&
+  isDeepStrictEqual([earlier.schema, earlier.jsonSchema], [schema, jsonSchema]);

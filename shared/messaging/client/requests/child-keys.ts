@@ -2,6 +2,7 @@
 import { canonicalDigest } from "../../../core/contract/canonical.ts";
 import type { RequestTarget } from "../../contract/requests.ts";
 import type { Content } from "../publish/compose.ts";
+import { jsonSchemaIn } from "./json-schema.ts";
 import type { RequestOptions } from "./types.ts";
 
 export type ChildKeys = (to: RequestTarget, content: Content, options: RequestOptions) => string;
@@ -9,9 +10,11 @@ export type ChildKeys = (to: RequestTarget, content: Content, options: RequestOp
 /** `work` is the same in each attempt. Asking the same thing twice in one attempt gives two keys. */
 export function createChildKeys(work: string): ChildKeys {
   const counts = new Map<string, number>();
-  return (to, content, { thread = null, schema = null, files = [] }) => {
+  return (to, content, options) => {
+    const { thread = null, schema = null, files = [] } = options;
+    const jsonSchema = jsonSchemaIn(options);
     const fileNames = files.map(({ name }) => name);
-    const digest = canonicalDigest([work, to, content, thread, schema, fileNames]);
+    const digest = canonicalDigest([work, to, content, thread, schema, fileNames, ...(jsonSchema ? [jsonSchema] : [])]);
     const count = (counts.get(digest) ?? 0) + 1;
     counts.set(digest, count);
     return `${digest}/${count}`;

@@ -21,6 +21,7 @@ import { resolveRecipient } from "../publish/recipient.ts";
 import { uploadAll } from "./files.ts";
 import type { Follow } from "./follow.ts";
 import { type TakeKnownState, collectUpdates } from "./head-start.ts";
+import { jsonSchemaIn, sendWithJsonSchema } from "./json-schema.ts";
 import type { RequestLink } from "./link.ts";
 import type { RequestOptions, SentRequest } from "./types.ts";
 import type { ReceivedMessage } from "./work.ts";
@@ -53,7 +54,7 @@ export function createRequestSender({ session, link, follow, random }: SenderOpt
   };
   const sendNow = async (target: RequestTarget, content: Content, options: RequestOptions): Promise<SentRequest> => {
     const { thread, schema, timeoutMs, files = [], idempotencyKey: key = generateNonce(random) } = options;
-    const parts = partsOf(content);
+    const [parts, jsonSchema] = [partsOf(content), jsonSchemaIn(options)];
     const to = await retryTransient(() => resolveTarget(session(), target), link.closing, RESTART_MS);
     const [{ name }, parent] = [session().me, refOf(options.parent)];
     const { publication } = options;
@@ -74,7 +75,7 @@ export function createRequestSender({ session, link, follow, random }: SenderOpt
     const uploaded = await uploadAll(session(), files, to);
     const headStart = collectUpdates(link, requestIdFor(session().me.principal, key));
     try {
-      const report = await link.command({ ...args, parts: [...parts, ...uploaded] });
+      const report = await sendWithJsonSchema(link.command, { ...args, parts: [...parts, ...uploaded] }, jsonSchema);
       return open(report.id, headStart.sent(report));
     } catch (error) {
       headStart.stop();

@@ -26,6 +26,8 @@ export type RequestOptions = {
   readonly thread?: string | undefined;
   /** The fields that the answer must have. The result then has them in `value`. */
   readonly schema?: AnswerSchema | undefined;
+  /** Instead of `schema`: a JSON Schema that the answer's `value` must match, such as `z.toJSONSchema(Triage)`. */
+  readonly jsonSchema?: AnswerJsonSchema | undefined;
   readonly files?: readonly FileToSend[] | undefined;
   /** The request expires after this time. Default: one day. Maximum: seven days. */
   readonly timeoutMs?: number | undefined;

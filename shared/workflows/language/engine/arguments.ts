@@ -4,6 +4,7 @@ import { DURATION_HINT, durationsIn, hasElapsed } from "../library/duration.ts";
 import {
   type Field,
   type Signature,
+  describeBoth,
   describeInvalid,
   describeUnknown,
   fieldCode,
@@ -103,7 +104,9 @@ export function* parseArguments(callee: string, base: Signature, args: Value[], 
   }
   for (const [key, field] of signature.options) {
     const value = getterOf(options, key) ? yield* awaited(readField(options, key, context)) : options[key];
-    if (field.required || value !== undefined) yield* addArgument(call, key, field, value);
+    if (field.or !== undefined && (getterOf(options, field.or) || options[field.or] !== undefined)) {
+      if (value !== undefined) throw fault("L3011", describeBoth(key, field.or));
+    } else if (field.required || value !== undefined) yield* addArgument(call, key, field, value);
   }
   return parsed;
 }

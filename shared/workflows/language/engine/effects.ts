@@ -3,6 +3,7 @@
  * of the program, and `step.deliver` returns or throws a journal entry's outcome to the program.
  */
 import { isObject } from "../../../core/contract/json.ts";
+import { answerMismatch } from "../../../messaging/contract/answer-check.ts";
 import { spawnProblem } from "../library/spawn-options.ts";
 import { DEFAULT_CHECKPOINT_MS } from "../pins.ts";
 import { type Eventual, after } from "../runtime/eventual.ts";
@@ -120,8 +121,9 @@ function review({ kind, input, branch }: Step, outcome: Completion, attempt: num
     case "turn":
       return branch.walk.agents.resolveHandoff(input["agent"] as string, outcome.result);
     case "ask": {
-      const { agent, schema, attempts = 1 } = input as EffectInputs["ask"];
-      const mismatch = schemaMismatch(schema, outcome.result);
+      const { agent, schema = {}, jsonSchema, attempts = 1 } = input as EffectInputs["ask"];
+      const { result } = outcome;
+      const mismatch = jsonSchema ? answerMismatch(result, { jsonSchema }) : schemaMismatch(schema, result);
       if (mismatch === undefined) return outcome;
       return attempt + 1 < attempts ? "retry" : failure("L4006", `${agent} gave no valid answer: ${mismatch}`);
     }

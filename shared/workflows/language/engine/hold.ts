@@ -4,6 +4,7 @@
  * Invariant: the `ask` has been stopped before its entry gets a `hold`, and the checkpoint is created only after that.
  */
 import { isObject } from "../../../core/contract/json.ts";
+import { answerMismatch } from "../../../messaging/contract/answer-check.ts";
 import { DEFAULT_CHECKPOINT_MS } from "../pins.ts";
 import { Halt } from "../runtime/meter.ts";
 import type { EffectRequest } from "../types.ts";
@@ -29,9 +30,10 @@ export async function askPerson(step: Step, attempt: number): Promise<Completion
   const hold = holdIdOf(ask.requestId);
   if (!resumed) step.update({ hold, expiresAt: step.now() + DEFAULT_CHECKPOINT_MS });
   const dueAt = step.entry?.expiresAt as number;
+  const { schema, jsonSchema } = ask.input;
   const prompt =
     `The step ${step.name} was interrupted, and ${ask.input.agent} may or may not have done the work. It will not be ` +
-    `sent again. Find out what happened, and answer with the step's result: ${JSON.stringify(ask.input.schema)}.`;
+    `sent again. Find out what happened, and answer with the step's result: ${JSON.stringify(jsonSchema ?? schema)}.`;
   const request: EffectRequest = {
     ...ask,
     kind: "checkpoint",
@@ -53,7 +55,11 @@ export async function askPerson(step: Step, attempt: number): Promise<Completion
     });
   if (outcome.status === "failed") return outcome;
   const { result, endedAt = step.now() } = outcome;
-  if (isObject(result) && result["status"] === "resolved")
-    return recordable({ status: "ok", result: result["value"] ?? null, endedAt }, step.key);
+  if (isObject(result) && result["status"] === "resolved") {
+    const { value = null } = result;
+    const mismatch = jsonSchema && answerMismatch(value, { jsonSchema });
+    if (mismatch !== undefined) return { ...failure("L4006", `the given result is invalid: ${mismatch}`), endedAt };
+    return recordable({ status: "ok", result: value, endedAt }, step.key);
+  }
   return { ...failure("L4027", `nobody said what became of the step ${step.name}`, "outcome-unknown"), endedAt };
 }

@@ -7,6 +7,8 @@ import { containedIn, isChannel, isChannelPattern } from "../../../core/contract
 import { COMMAND_TOKEN, NOT_ONE_LINE, ROLE_TOKEN } from "../../../core/contract/grammar.ts";
 import { isObject } from "../../../core/contract/json.ts";
 import { EndpointName } from "../../../endpoints/contract/wire/names.ts";
+import { jsonSchemaProblem } from "../../../messaging/contract/answer-check.ts";
+import { AnswerJsonSchema } from "../../../messaging/contract/answer-schema.ts";
 import { REQUEST_LIMITS } from "../../../messaging/contract/requests.ts";
 import type { Code } from "../codes.ts";
 import { LIMITS } from "../limits.ts";
@@ -23,6 +25,8 @@ export type Field = {
   readonly code?: Code;
   /** Parameters are always required; this marks a required option. */
   readonly required?: boolean;
+  /** Names an option that can be given instead of this one, but not together with it. */
+  readonly or?: string | undefined;
   /** Returns the field to use instead, for a value of another form that has its own schema and code. */
   readonly formOf?: ((value: unknown) => Field | undefined) | undefined;
   /** For an option that is hashed: the names of the fields in its value, at any depth, that the hash leaves out. */
@@ -161,6 +165,16 @@ const persona: Field = {
   legacy: { formOf: undefined },
 };
 const answerSchema: Field = { schema: AnswerFields, code: "L4022" };
+const schemaOrJsonSchema: Field = { ...answerSchema, or: "jsonSchema" };
+const jsonSchema: Field = {
+  // Compiling is left to whoever performs the step, so that a replay does not repeat it.
+  schema: AnswerJsonSchema.superRefine((value, context) => {
+    const problem = jsonSchemaProblem(value);
+    if (problem !== undefined) context.addIssue(problem);
+  }),
+  code: "L4022",
+  legacy: false,
+};
 
 /** The fields that added steps have in common with the language's own. */
 export const COMMON_FIELDS = { name, worktree, interval, anyJson };
@@ -227,12 +241,13 @@ export const OWN_SIGNATURES: Readonly<Record<OwnStepKind, Signature>> = {
     { agent },
     {
       name,
-      schema: { ...answerSchema, required: true },
+      schema: { ...schemaOrJsonSchema, required: true },
+      jsonSchema,
       prompt: text,
       deadline: timeLimit,
       attempts: { schema: Count.max(100) },
     },
-    ["agent", "schema", "deadline", "attempts", "prompt"],
+    ["agent", "schema", "jsonSchema", "deadline", "attempts", "prompt"],
   ),
   checkpoint: checkpointSignature({}),
   sleep: signature({ duration: { schema: Duration } }, { name: optionalName }, ["duration"]),
@@ -290,11 +305,12 @@ export const OWN_SIGNATURES: Readonly<Record<OwnStepKind, Signature>> = {
     {
       name,
       thread: { schema: Label },
-      schema: answerSchema,
+      schema: schemaOrJsonSchema,
+      jsonSchema,
       deadline: { schema: Interval.refine((ms) => ms <= REQUEST_LIMITS.maxTimeoutMs, "expected at most 7d") },
       countUsage: { schema: z.boolean() },
     },
-    ["to", "text", "thread", "schema"],
+    ["to", "text", "thread", "schema", "jsonSchema"],
   ),
   despawn: signature({ agent }, { name: optionalName }, ["agent"]),
   child: signature({ input: anyJson }, { name, source: text }, ["input", "source"]),
@@ -349,6 +365,9 @@ export function describeInvalid(key: string, { issues: [issue] }: z.ZodError): s
   const reason = (issue?.message ?? "").replace(/^Invalid \w+: /, "").replace(/^./, (first) => first.toLowerCase());
   return `invalid ${[key, ...(issue?.path ?? [])].join(".")}: ${reason}`;
 }
+
+export const describeBoth = (key: string, other: string): string =>
+  `\`${key}\` and \`${other}\` cannot be used together`;
 
 export const describeUnknown = (key: string, { options }: Signature): string =>
   `unknown option "${key}"; the options are: ${[...options.keys()].join(", ")}`;

@@ -3,12 +3,13 @@ import { z } from "zod";
 import type { Json } from "../../../core/contract/canonical.ts";
 import { badRequest } from "../../../core/contract/errors.ts";
 import { isObject } from "../../../core/contract/json.ts";
+import { sampleAnswer } from "../../../messaging/contract/sample-answer.ts";
 import { Duration } from "../library/duration.ts";
 import { AnswerFields, describeInvalid } from "../library/signatures.ts";
 import { stepNameOf } from "../library/step-name.ts";
 import type { StepTable } from "../library/step-table.ts";
 import { mapFields } from "../runtime/data.ts";
-import type { AnswerSchema, EffectRequest, FieldType } from "../types.ts";
+import type { AnswerSchema, EffectInputs, EffectRequest, FieldType } from "../types.ts";
 
 const StepFailure = z.strictObject({
   code: z.string().default("L4000"),
@@ -62,6 +63,9 @@ const PLACEHOLDERS: Readonly<Record<FieldType, Json>> = {
 };
 const fill = (schema: AnswerSchema): Json => mapFields(schema, (type) => PLACEHOLDERS[type]);
 
+const answerTo = ({ schema, jsonSchema }: EffectInputs["ask" | "request"]): Json | undefined =>
+  jsonSchema === undefined ? schema && fill(schema) : sampleAnswer(jsonSchema, "text");
+
 /** Returns a successful answer of the right shape, or undefined for an effect that needs no script. */
 export function placeholder(steps: StepTable, request: EffectRequest): Json | undefined {
   return steps.simulated.placeholder(request) ?? ownPlaceholder(request);
@@ -72,9 +76,11 @@ function ownPlaceholder(request: EffectRequest): Json | undefined {
     case "turn":
       return { status: "done", note: "text" };
     case "ask":
-      return fill(request.input.schema);
-    case "request":
-      return request.input.schema === undefined ? { text: "text" } : { value: fill(request.input.schema) };
+      return answerTo(request.input) ?? {};
+    case "request": {
+      const value = answerTo(request.input);
+      return value === undefined ? { text: "text" } : { value };
+    }
     case "checkpoint":
       return fill(AnswerFields.safeParse(request.input.schema).data ?? { approved: "boolean" });
     case "wait":

@@ -2,6 +2,7 @@
 import { chosen, listChoices } from "../../../checkpoints/contract/choices.ts";
 import type { Json } from "../../../core/contract/canonical.ts";
 import { isObject } from "../../../core/contract/json.ts";
+import { answerMismatch } from "../../../messaging/contract/answer-check.ts";
 import { type Completion, childErrorFields, enforcedSchema, failure, schemaMismatch } from "../engine/outcomes.ts";
 import { awaitsTurn } from "../engine/replies.ts";
 import type { StepTable } from "../library/step-table.ts";
@@ -126,7 +127,7 @@ export class Simulator implements Host {
     if (endedAt > dueAt || isTooShort) return { ...timedOut(this.#steps, request, dueAt), endedAt: dueAt };
     if (answer.error) return { status: "failed", error: errorOf(request, answer.error), endedAt };
     const { result = placeholder(this.#steps, request) ?? null } = answer;
-    const mismatch = request.kind === "checkpoint" ? refusalOf(request, result) : undefined;
+    const mismatch = request.kind === "checkpoint" ? refusalOf(request, result) : requestMismatch(request, result);
     if (mismatch)
       return { ...failure("L6001", `the scripted answer to ${request.name} is invalid: ${mismatch}`), endedAt };
     return { status: "ok", result: this.#resultOf(request, result, endedAt), endedAt };
@@ -263,6 +264,13 @@ function timedOut(steps: StepTable, { kind, name }: EffectRequest, at: number): 
 }
 
 /** A script gives the answer's text, or those fields of the result that matter to it. */
+/** The delivery service would not report such an answer. */
+function requestMismatch(request: EffectRequest, answer: Json): string | undefined {
+  if (request.kind !== "request" || request.input.jsonSchema === undefined) return undefined;
+  const { state = "answered", value } = isObject(answer) ? answer : {};
+  return state === "answered" ? answerMismatch(value, request.input) : undefined;
+}
+
 function requestResult({ requestId: id, input }: EffectRequest<"request">, answer: Json): Json {
   const defaults = { id, state: "answered", thread: input.thread ?? id, agent: "simulation", text: "", value: null };
   const usage = { requests: 1, tokens: 0, costs: [], unreported: { tokens: 0, cost: 0 } };

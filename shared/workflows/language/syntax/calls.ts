@@ -3,7 +3,6 @@
  * The engine checks computed ones. The error codes (L3xxx) are explained in `../codes.ts`.
  */
 import type * as ast from "acorn";
-import { CODES } from "../codes.ts";
 import { argumentCount, describeExtra } from "../engine/arguments.ts";
 import { INVALID_CADENCE } from "../engine/wait-until.ts";
 import { Duration, durationsIn, isStandardDuration } from "../library/duration.ts";
@@ -11,6 +10,7 @@ import {
   AnswerFields,
   type Field,
   type Signature,
+  describeBoth,
   describeInvalid,
   describeUnknown,
   fieldCode,
@@ -123,8 +123,7 @@ export function checkSchema(at: Node, schema: Node, { warning }: CallChecker): v
   const invalid = value === undefined ? undefined : AnswerFields.safeParse(value).error;
   const type = literalValue(optionOf(schema, "type"));
   if (type === "object" || optionOf(schema, "properties")?.type === "ObjectExpression") {
-    const fix = `${CODES.L4022[1]}, as in \`{ safe: "boolean", reasons: "array" }\`, and put other rules in the prompt`;
-    warning("L4022", at, "`ask` does not take a JSON Schema, so this step will fail", fix);
+    warning("L4022", at, "`schema` does not take a JSON Schema, so this step will fail", "pass it as `jsonSchema`");
   } else if (invalid) warning("L4022", at, `${describeInvalid("schema", invalid)}, so this step will fail`);
 }
 
@@ -179,7 +178,9 @@ function checkArguments(name: string, signature: Signature, call: ast.CallExpres
     else error("L3011", node, describeUnknown(key, signature), "correct or remove the option");
   }
   for (const [key, field] of signature.options) {
-    if (!field.required || optionOf(options, key)) continue;
+    const [given, other] = [optionOf(options, key), field.or && optionOf(options, field.or)];
+    if (given && other && field.or) warning("L3011", other, describeBoth(key, field.or), "remove one of them");
+    if (!field.required || given || other) continue;
     if (hasKnownKeys(options)) checkField(key, field, undefined);
     else if (standard && key === "name") error("L3013", options ?? call);
   }

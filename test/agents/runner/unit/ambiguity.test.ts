@@ -1,7 +1,8 @@
 /** Which words around an object keep it from answering an `ask`. */
 import { expect, test } from "vitest";
-import { isAmbiguous } from "../../../../services/manager/runner/turns/ambiguity.ts";
+import { answerInText } from "../../../../services/manager/runner/turns/text-answer.ts";
 
+const AMBIGUOUS = { status: "unanswered", note: expect.stringContaining("ambiguous") };
 const schemaOf = (text: string) => ({ [/\{"(\w+)"/.exec(text)[1]]: "boolean" });
 
 test.each([
@@ -17,7 +18,7 @@ test.each([
   'The change has no tests.\n{"approved": false}',
   'I checked the sender. {"isBroken": true}',
 ])("%j is an answer", (text) => {
-  expect(isAmbiguous(text, schemaOf(text))).toBe(false);
+  expect(answerInText(text, { schema: schemaOf(text) }).status).toBe("answered");
 });
 
 test.each([
@@ -35,9 +36,11 @@ test.each([
   'I must decline. The format was {"urgent": true}',
   'If it had tests, I would write {"hasBugs": false}',
 ])("%j is not", (text) => {
-  expect(isAmbiguous(text, schemaOf(text))).toBe(true);
+  expect(answerInText(text, { schema: schemaOf(text) })).toMatchObject(AMBIGUOUS);
 });
 
 test("words cannot contradict an answer that has no yes or no", () => {
-  expect(isAmbiguous('I cannot say more than {"name": "sum"}', { name: "string" })).toBe(false);
+  expect(answerInText('I cannot say more than {"name": "sum"}', { schema: { name: "string" } }).status).toBe(
+    "answered",
+  );
 });

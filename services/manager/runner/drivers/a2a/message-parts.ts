@@ -6,6 +6,7 @@ import type { A2aServer } from "../../../../../shared/agents/programs/a2a-server
 import { mediaTypeOf } from "../../../../../shared/messaging/client/files/names.ts";
 import { A2A_MESSAGE_PART } from "../../../../../shared/messaging/contract/a2a-tasks.ts";
 import type { Part as CotalPart } from "../../../../../shared/messaging/contract/parts.ts";
+import { describeAnswer, describeLastAttempt } from "../../turns/schema-text.ts";
 import type { PlainMessage } from "../driver.ts";
 import { LimitExceeded } from "./http.ts";
 import { isToolTraffic } from "./private-parts.ts";
@@ -26,10 +27,8 @@ export async function contentOf(message: PlainMessage, server: A2aServer): Promi
   const files = await readFiles(message.files);
   // A2A has no field for a schema, and most agents pass only text to their model.
   const instructions = [
-    ...(schema === undefined
-      ? []
-      : [`Answer with only a JSON object that has these fields and types: ${JSON.stringify(schema)}`]),
-    ...(lastAttempt === undefined ? [] : ["Your last answer did not have that form."]),
+    ...(lastAttempt === undefined ? [] : [describeLastAttempt(lastAttempt)]),
+    ...(schema === undefined ? [] : [`Answer with only ${describeAnswer(message)}.`]),
   ];
   if (server.messageParts !== "intact") return { parts: [textPart([text, ...instructions].join("\n\n")), ...files] };
 

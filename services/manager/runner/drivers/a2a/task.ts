@@ -7,6 +7,7 @@
 import { randomUUID } from "node:crypto";
 import { type Part, Role, type SendMessageRequest, type Task, TaskState } from "@a2a-js/sdk";
 import type { RequestOptions } from "@a2a-js/sdk/client";
+import { JSON_SCHEMA_KEY } from "../../../../../shared/messaging/contract/answer-schema.ts";
 import { TaskNotFoundError } from "@a2a-js/sdk/errors";
 import { traceHeadersOf } from "../../../../../shared/a2a/contract/trace.ts";
 import { A2A_PARENT_KEY, encodeParent } from "../../../../../shared/agents/contract/a2a-parent.ts";
@@ -257,6 +258,8 @@ export class RemoteTask {
         metadata: {
           ...metadata,
           "ai.cotal.from": message.from,
+          // As text, because a server's Protocol Buffers would reorder its fields, and turn `minLength: 1` into 1.0.
+          ...(message.jsonSchema && { [JSON_SCHEMA_KEY]: JSON.stringify(message.jsonSchema) }),
           ...(message.request && { [A2A_PARENT_KEY]: encodeParent(message.request) }),
         },
         extensions: [],
