@@ -26,10 +26,7 @@ const PATH_FIELD = /^(?:(?:\w*_)?(?:file_?)?paths?|(?:old|new|move)Path|source|d
 export const fixedDirectoryEnvironment = (preset: PresetName): Record<string, string> =>
   preset === "claude" ? { CLAUDE_BASH_MAINTAIN_PROJECT_WORKING_DIR: "1" } : {};
 
-/**
- * Returns the MCP server and tool that a call is for, from fields that the model cannot set. OpenCode has none, but its
- * title is `SERVER_TOOL`.
- */
+/** Returns the MCP server and tool that a call is for, from fields that the model cannot set. */
 export function mcpToolOf(call: unknown): { readonly server: string; readonly tool: string } | undefined {
   const meta = at(call, "_meta");
   const named = (server: unknown, tool: unknown) =>
