@@ -91,12 +91,14 @@ export function createRequests({ store, now, onPendingNotices, lastNotice }: Req
   /** Any earlier read of the creation time can be the first of the two in invariant 1. */
   let lastCreated: string | undefined;
 
-  const readSnapshot = async (seq: number): Promise<Snapshot> => {
+  /** With `expectsNoRow`, a queued request's row is not read. The caller must then create it, which fails if it exists. */
+  const readSnapshot = async (seq: number, expectsNoRow = false): Promise<Snapshot> => {
     for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt += 1) {
       const created = lastCreated ?? (await store.created());
       const stored = await store.request(seq);
       const key = anycastKey(created, seq);
-      const [after, found] = await Promise.all([store.created(), store.row(key)]);
+      const row = expectsNoRow && stored !== undefined ? undefined : store.row(key);
+      const [after, found] = await Promise.all([store.created(), row]);
       lastCreated = after;
       if (after !== created) continue;
       if (stored === undefined || found?.row === undefined || isRowOf(found.row, stored))
@@ -119,7 +121,8 @@ export function createRequests({ store, now, onPendingNotices, lastNotice }: Req
 
   const take = async ({ role, holder, body }: IncomingTake): Promise<TakeReply> => {
     for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt += 1) {
-      const { created, key, stored, found, lostRev = 0 } = await readSnapshot(body.seq);
+      const isFirstTake = attempt === 0 && body.count === 1;
+      const { created, key, stored, found, lostRev = 0 } = await readSnapshot(body.seq, isFirstTake);
       if (epochToken(body.epoch) !== epochToken(created)) return rejectedTake("mismatch");
       if (stored === undefined) return rejectedTake(found?.row?.state === "cancelled" ? "cancelled" : "gone");
       const { id } = stored;

@@ -25,6 +25,7 @@ import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { roleDurable, spaceNames } from "../../../shared/core/contract/names.ts";
 import { parseSubject } from "../../../shared/core/contract/subjects.ts";
 import { readDelivery } from "../../../shared/messaging/contract/message.ts";
+import { shareReads } from "../shared-reads.ts";
 import { type NoticeWriter, createNoticeWriter } from "./notice-writer.ts";
 import { AnycastRow, type StoredRequest } from "./row.ts";
 
@@ -74,8 +75,9 @@ export function brokerAnycastStore(
     const key = kvKeyOf(bucket.name, entry.subject) ?? "";
     return { key, revision: entry.seq, row: isKvTombstone(entry.headers) ? undefined : parseRow(key, entry.data) };
   };
+  const readCreated = shareReads(async (name) => (await streamState(nc, name)).created);
   return {
-    created: async () => (await streamState(nc, task)).created,
+    created: () => readCreated(task),
     queue: () => streamState(nc, task),
     request: async (seq) => {
       const entry = await leaderGet(nc, task, seq);

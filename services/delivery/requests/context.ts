@@ -4,6 +4,7 @@ import { type Row, bucketOf } from "../../../shared/core/broker/storage/bucket.t
 import { retryOnConflict } from "../../../shared/core/broker/errors.ts";
 import { type Principal, parseDotForm } from "../../../shared/core/contract/principals.ts";
 import type { A2aTask } from "../../../shared/messaging/contract/a2a-tasks.ts";
+import type { AclRow } from "../../../shared/identity/rows/ledger.ts";
 import { type RequestRef, requestIdOf } from "../../../shared/messaging/contract/requests.ts";
 import { RequestRow, requestKey, requestTtlSeconds } from "../../../shared/messaging/server/request-rows.ts";
 import type { Anycast } from "../anycast/anycast.ts";
@@ -44,6 +45,7 @@ export type RequestContext = {
   readonly replies: ReplyIndex;
   /** Sequences that are lower than those of all messages that are stored from now on. */
   readonly recentSequences: () => Promise<RequestRow["after"]>;
+  readonly readAcl: (key: string) => Promise<Row<AclRow> | undefined>;
   readonly rows: RowMemory;
   /** Orders this process's changes of each row. */
   readonly changeInOrder: KeyedQueue;

@@ -10,12 +10,11 @@ const PAGE_ROWS = 256;
 
 /** `address` is `owner.actor`. With `uid`, returns only that lifecycle. */
 async function activeLifecycles(context: RequestContext, address: string, uid?: string): Promise<Lifecycle[]> {
-  const acl = bucketOf(context, "acl");
   if (uid === undefined) {
-    const rows = await acl.list(`${address}.*`, AclRow);
+    const rows = await bucketOf(context, "acl").list(`${address}.*`, AclRow);
     return rows.map(({ key, value }) => ({ uid: key.slice(address.length + 1), role: value.role }));
   }
-  const row = await acl.read(`${address}.${uid}`, AclRow);
+  const row = await context.readAcl(`${address}.${uid}`);
   return row === undefined ? [] : [{ uid, role: row.value.role }];
 }
 

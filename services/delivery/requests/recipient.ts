@@ -73,7 +73,9 @@ async function endWithOwnReply(
   const reply = await readReply(context, request, replySeq);
   if (reply?.message.from.id !== me.agent || reply.entry.timeMs > request.expiresAt) return undefined;
   const end = await endOf(request, reply);
-  return end && advance(context, await endRequest(context, request, end, reply));
+  if (end === undefined) return undefined;
+  const ended = await endRequest(context, request, end, reply);
+  return ended.thread === undefined && ended.hasFollowUp !== true ? ended : advance(context, ended);
 }
 
 async function checkOrBegin(context: RequestContext, args: RecipientArgs, me: Agent): Promise<RequestRow> {

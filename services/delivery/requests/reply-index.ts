@@ -2,7 +2,7 @@
  * Finds the replies to a request among its sender's direct messages.
  *
  * Each message costs a read. A sender with many open requests would have the same messages read for each of them, so
- * the replies in the range that has been read are remembered for a few minutes.
+ * the replies in the ranges that have been read are remembered for a few minutes.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { LRUCache } from "lru-cache";
@@ -27,11 +27,12 @@ type SearchedRange = {
 };
 
 const CACHE = { max: 1000, ttl: 5 * 60_000, ttlAutopurge: true } as const;
-const MAX_IDS_PER_SENDER = 50_000;
+const MAX_IDS_PER_RANGE = 25_000;
+const MAX_RANGES_PER_SENDER = 2;
 
 export function createReplyIndex(store: NatsConnection, space: string, connectionChanges: () => number): ReplyIndex {
   const stream = spaceNames(space).dm;
-  const ranges = new LRUCache<string, SearchedRange>(CACHE);
+  const ranges = new LRUCache<string, readonly SearchedRange[]>(CACHE);
 
   const search = async ({ byMessageId }: SearchedRange, filter: string, after: number, upTo: number): Promise<void> => {
     if (after >= upTo) return;
@@ -45,10 +46,11 @@ export function createReplyIndex(store: NatsConnection, space: string, connectio
   };
   const rangeOf = (filter: string, after: number): SearchedRange => {
     const key = `${connectionChanges()} ${filter}`;
-    const known = ranges.get(key);
-    if (known !== undefined && known.byMessageId.size <= MAX_IDS_PER_SENDER) return known;
-    const range = { after, upTo: after, byMessageId: new Map(), oneAtATime: pLimit(1) };
-    ranges.set(key, range);
+    const known = (ranges.get(key) ?? []).filter(({ byMessageId }) => byMessageId.size <= MAX_IDS_PER_RANGE);
+    // Extending a range that ends before the request would read the answers of all requests in between.
+    const reaching = known.find(({ upTo }) => after <= upTo);
+    const range = reaching ?? { after, upTo: after, byMessageId: new Map(), oneAtATime: pLimit(1) };
+    ranges.set(key, [range, ...known.filter((other) => other !== range)].slice(0, MAX_RANGES_PER_SENDER));
     return range;
   };
 

@@ -12,6 +12,8 @@ import type { OpenRequest } from "./open-requests.ts";
 import { advance } from "./threads.ts";
 
 const INTERVAL_MS = pollInterval(15_000);
+/** The parties of a younger request are nearly always still advancing it. */
+const MIN_AGE_MS = pollInterval(2000);
 const CONCURRENCY = 4;
 /** With more open requests than this, each is checked less often. */
 const MAX_CHECKS = 500;
@@ -47,7 +49,9 @@ export function sweepRequests(context: RequestContext, signal: AbortSignal, obse
     open.prune();
     fairness.releaseAll();
     await observer?.onCaughtUp().catch(onError);
-    await mapConcurrent([...open.byKey.keys()].slice(0, MAX_CHECKS), CONCURRENCY, check);
+    const createdBy = Date.now() - MIN_AGE_MS;
+    const due = [...open.byKey.values()].filter(({ createdAt }) => createdAt <= createdBy).slice(0, MAX_CHECKS);
+    await mapConcurrent(due, CONCURRENCY, ({ key }) => check(key));
     const now = Date.now();
     const oldest = [...open.byKey.values()].reduce((earliest, { createdAt }) => Math.min(earliest, createdAt), now);
     onSwept(open.byKey.size, now - oldest);

@@ -68,8 +68,9 @@ async function newThread(
   const first = REQUEST_ID.test(thread) ? (await readRequest(context, sender, thread))?.value : undefined;
   const isOwn = first?.sender.uid === sender.uid;
   const continues = isOwn && first.thread === undefined && canonicalJson(first.to) === canonicalJson(to);
-  if (continues) return { v: 1, sender, conversation: first.messageId, queue: [first.id] };
-  return { v: 1, sender, conversation: messageId, queue: [] };
+  if (!continues) return { v: 1, sender, conversation: messageId, queue: [] };
+  await changeRequest(context, first, () => ({ hasFollowUp: true }));
+  return { v: 1, sender, conversation: first.messageId, queue: [first.id] };
 }
 
 /** Removes the ended requests from the front of `member`'s thread, and sends the first open one. */

@@ -6,10 +6,12 @@ import { spaceNames } from "../../../shared/core/contract/names.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
 import { type SpaceScope, stopSignal } from "../../../shared/daemon/scope.ts";
 import type { HandlerTable } from "../../../shared/endpoints/server/serve.ts";
+import { AclRow } from "../../../shared/identity/rows/ledger.ts";
 import type { RequestCommandArgs, RequestCommandAnswer } from "../../../shared/messaging/contract/requests.ts";
 import type { RequestRow } from "../../../shared/messaging/server/request-rows.ts";
 import { countConnectionChanges } from "../connection-count.ts";
 import { createKeyedQueue } from "../keyed-queue.ts";
+import { shareReads } from "../shared-reads.ts";
 import { handleRequest } from "./command.ts";
 import type { RequestContext } from "./context.ts";
 import { operatorHandlers } from "./operator/commands.ts";
@@ -56,6 +58,7 @@ export function trackRequests(scope: SpaceScope, { openFront, stuckMs, ...option
     front,
     replies: createReplyIndex(store, space, connectionChanges),
     recentSequences: () => sequences.get(String(connectionChanges())),
+    readAcl: shareReads((key) => bucketOf({ store, space }, "acl").read(key, AclRow)),
     rows: createRowMemory(connectionChanges),
     changeInOrder: createKeyedQueue(),
     open,

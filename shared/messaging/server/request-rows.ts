@@ -45,6 +45,8 @@ export const RequestRow = z.looseObject({
   thread: z.string().optional(),
   /** Set if the sender chose no thread, so that `thread` is derived from the parent's conversation. */
   isThreadInherited: z.boolean().optional(),
+  /** Set if it has no thread, and a follow-up was sent while it was open. Otherwise its end need not look for one. */
+  hasFollowUp: z.boolean().optional(),
   /** The `conversation` of its thread, from when the route is chosen. */
   conversation: z.string().optional(),
   schema: AnswerSchema.optional(),

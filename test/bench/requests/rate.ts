@@ -13,7 +13,7 @@ import { type Both, inTurn, timed } from "../support/rounds.ts";
 import { IN_FLIGHT, bareSender, createBareStreams } from "./bare.ts";
 import type { Job } from "./process.ts";
 
-const SIZES = { rounds: 5, rate: 1500, latency: 200, batchRounds: 3, smallBatch: 500, largeBatch: 5000 };
+const SIZES = { rounds: 5, rate: 1500, latency: 200, batchRounds: 2, smallBatch: 500, largeBatch: 5000 };
 
 type Ask = () => Promise<void>;
 

@@ -68,6 +68,13 @@ test("without limits, a role serves requests in the order of their arrival", asy
   expect(started.indexOf("other")).toBe(20);
 });
 
+test("requests-waiting counts the sent requests that no agent has started on", async () => {
+  const { to } = await newRole();
+  await sendMany(await actor(), to, 3);
+  const { data } = await operatorCall("delivery", "requests-waiting", { minAgeMs: 0 });
+  expect(data.recipients).toContainEqual({ to, count: 3, oldestAgeMs: expect.any(Number) });
+});
+
 test("a caller's requests start in the order in which it sent them", async () => {
   const { to, started, serve } = await newRole({});
   const caller = await actor();

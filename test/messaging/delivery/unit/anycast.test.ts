@@ -185,7 +185,7 @@ describe("W81.05 W81.04 take replies", () => {
     expect(await take("bob", seq)).toBe("ok");
   });
 
-  test.each(["created", "request", "row"])(
+  test.each(["created", "request"])(
     "W81.04 recreating the stream at step %s of a take returns mismatch and leaves no row",
     async (at) => {
       const memory = memoryAnycast();
