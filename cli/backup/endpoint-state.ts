@@ -20,12 +20,12 @@ const MANAGER_KINDS: readonly string[] = ["epname", "personas", "authority"];
 
 /**
  * Record kinds written with the `state-writer` profile, such as checkpoints (`cp`) and their answers.
- * A `statelog` row names revisions, which a restore changes.
+ * A `statelog` row names revisions, which a restore changes. `servicegrants` rows have their own file.
  */
 const STATE_KINDS = Object.entries(RECORD_KINDS)
   .filter(([, kind]) => ("writer" in kind ? kind.writer : kind.spec) === "state-writer")
   .map(([name]) => name)
-  .filter((name) => name !== "statelog");
+  .filter((name) => name !== "statelog" && name !== "servicegrants");
 
 /** In the order of saving: answers follow the checkpoints that refer to them, and reserved names their people. */
 const KINDS = ["person", "username", ...MANAGER_KINDS, ...STATE_KINDS.filter((kind) => kind !== "answer"), "answer"];

@@ -49,6 +49,7 @@ import { lineOf, retryWhileLeaderless, storedMessages } from "../../shared/backu
 import { endpointStateRows } from "./endpoint-state.ts";
 import { currentRows } from "../../shared/backup/stored-rows.ts";
 import { ROLE_LIMITS_FILE, roleLimitLines } from "./role-limits.ts";
+import { SERVICE_GRANTS_FILE, serviceGrantLines } from "./service-grants.ts";
 import { PUBLICATIONS_FILE, publicationLines } from "./publications.ts";
 import { REQUESTS_FILE, requestLines } from "./requests.ts";
 import { SERVING_FILE, servingLines } from "./serving.ts";
@@ -93,6 +94,7 @@ export async function backUp(options: BackupOptions): Promise<Manifest> {
   await write(REQUESTS_FILE, requestLines(nc, space));
   await write(PUBLICATIONS_FILE, publicationLines(nc, space));
   await write(ROLE_LIMITS_FILE, roleLimitLines(nc, space));
+  await write(SERVICE_GRANTS_FILE, serviceGrantLines(nc, space));
   await write(CONSUMERS, consumerLines(nc, space));
   const [members, ...rows] = ROWS;
   await write(partFile(members), rowLines(nc, space, members));

@@ -53,6 +53,7 @@ import { type Plan, planRestore, rowOf, successor } from "../../shared/backup/pl
 import { verifyRestore } from "./verify.ts";
 import { restoreFiles } from "./files.ts";
 import { restoreRoleLimits } from "./role-limits.ts";
+import { restoreServiceGrants } from "./service-grants.ts";
 import { restorePublications } from "./publications.ts";
 import { restoreRequests } from "./requests.ts";
 import { restoreServing } from "./serving.ts";
@@ -116,6 +117,7 @@ export async function restoreSpace(options: RestoreOptions): Promise<RestoreRepo
   await restoreRequests(nc, folder, manifest, plan);
   await restorePublications(nc, folder, manifest);
   await restoreRoleLimits(nc, folder, manifest);
+  await restoreServiceGrants(nc, folder, manifest);
   await restoreFiles(nc, folder, manifest, plan);
   const writer = createWriter({ nc });
   const channels = await writeChannels(writer, options);

@@ -39,6 +39,7 @@ export function stateRecordRows(space: string): Row[] {
     recordFilter("trait"),
     recordFilter("services"),
     recordFilter("servicepolicy"),
+    recordFilter("servicegrants"),
     recordFilter("limits"),
   ].map((filter) =>
     pub(

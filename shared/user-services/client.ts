@@ -3,7 +3,13 @@ import { eachPage } from "../core/async/each-page.ts";
 import { type RetryPolicy, retry } from "../core/async/retry.ts";
 import { badRequest, retryAfterOf } from "../core/contract/errors.ts";
 import { type Principal, parseDotForm } from "../core/contract/principals.ts";
-import { SERVICE_CLUSTER, type ServiceAnswer, ServiceCaller, type ServiceStatus } from "./contract.ts";
+import {
+  type CallerGrant,
+  SERVICE_CLUSTER,
+  type ServiceAnswer,
+  ServiceCaller,
+  type ServiceStatus,
+} from "./contract.ts";
 import { type Call, callBuiltin } from "../endpoints/client/caller.ts";
 
 /** An owner's services. All methods but `list` need the capability `approve`. An `actor` is `OWNER.ACTOR`. */
@@ -25,6 +31,8 @@ export type Services = {
   /** Reverses `allow`. The service refuses the actor's calls within a second. */
   readonly disallow: (endpoint: string, actor: string) => Promise<void>;
   readonly callers: (endpoint: string) => Promise<ServiceCaller[]>;
+  /** Lists the current and earlier grants, by caller and oldest first. Each caller's last 32 are kept. */
+  readonly history: (endpoint: string) => Promise<CallerGrant[]>;
   /** Ends all of an endpoint's instances and proposals, or those with this name. Resolves once they are disconnected. */
   readonly revoke: (endpoint: string, name?: string) => Promise<ServiceStatus[]>;
 };
@@ -63,6 +71,16 @@ export function servicesOf({ call }: { readonly call: Call }): Services {
     },
     disallow: async (endpoint, actor) => void (await allow(endpoint, actor, [])),
     callers: async (endpoint) => (await callService(call, { op: "callers", endpoint })).callers ?? [],
+    history: async (endpoint) => {
+      const grants: CallerGrant[] = [];
+      let after: string | undefined;
+      do {
+        const { history } = await callService(call, { op: "callers", endpoint, history: { after } });
+        grants.push(...(history?.grants ?? []));
+        after = history?.after;
+      } while (after !== undefined);
+      return grants.toSorted((a, b) => a.id.localeCompare(b.id));
+    },
     list: async () => {
       // An owner whose services change between pages appears twice.
       const found = new Map<string, ServiceStatus>();

@@ -7,7 +7,7 @@ import { unlisted } from "../endpoints/contract/schema/unlisted.ts";
 import { EndpointName } from "../endpoints/contract/wire/names.ts";
 import { InstanceLogin } from "../identity/rows/logins.ts";
 import { LifecycleRef } from "../identity/rows/runs.ts";
-import { Proposal } from "./rows.ts";
+import { Proposal, RecordedGrant, RequestId, Revocation } from "./rows.ts";
 
 const { endpoint, instanceId, name } = Proposal.shape;
 const { clusterDigests, artifacts, userKey } = ServiceRegisterArgs.shape;
@@ -32,6 +32,10 @@ export const ServiceStatus = z.object({
   approval: z.string().optional(),
   /** The approver's comment. */
   note: z.string().optional(),
+  /** Who first revoked or withdrew it (`by`), when (`at`, in epoch milliseconds) and why (`cause`), if that is known. */
+  revocation: unlisted(Revocation),
+  /** What the operator gave when it assigned the endpoint's name, by default its own principal. Only in a list. */
+  claimReference: unlisted(z.string()),
 });
 /** A user-owned service, or a proposal for one. */
 export type ServiceStatus = z.infer<typeof ServiceStatus>;
@@ -49,9 +53,28 @@ export const ServiceCaller = z.object({
 /** An actor (`owner.actor`) and the commands that a service's owner lets it call. */
 export type ServiceCaller = z.infer<typeof ServiceCaller>;
 
-/** The operations share a command, because each command adds a permission to every agent's JWT. All are idempotent. */
+export const CallerGrant = z.object({
+  /** The caller, as `owner.actor`. */
+  id: z.string(),
+  /** Its lifecycle. A later actor with the same name has another. */
+  uid: LifecycleRef.shape.uid,
+  state: z.enum(["active", "ended"]),
+  ...RecordedGrant.omit({ owner: true }).shape,
+});
+/** Commands that an owner has let an actor call, now or earlier. `number` counts that actor's grants from 1. */
+export type CallerGrant = z.infer<typeof CallerGrant>;
+
+/** Pass `after` to get the next page. The last page has none. */
+const GrantPage = z.object({ grants: z.array(CallerGrant), after: z.string().optional() });
+export type GrantPage = z.infer<typeof GrantPage>;
+
+/**
+ * The operations share a command, because each command adds a permission to every agent's JWT. All are idempotent.
+ * `added` cannot be used in a union, so later arguments are unlisted. The provisioner of 0.7.0 refuses them.
+ */
 export const ServiceArgs = z.discriminatedUnion("op", [
-  variant("propose", { endpoint, name, clusterDigests, artifacts }),
+  // Repeating a `requestId` returns its proposal even if that has ended, instead of asking the owner again.
+  variant("propose", { endpoint, name, clusterDigests, artifacts, requestId: unlisted(RequestId) }),
   variant("status", { instanceId }),
   variant("register", { instanceId, request: z.union([ServiceRegisterArgs, ServiceRenewArgs]) }),
   // The service's host asks what `caller` may call.
@@ -61,7 +84,8 @@ export const ServiceArgs = z.discriminatedUnion("op", [
   variant("revoke", { endpoint, name: name.optional() }),
   // Replaces the commands that `actor` may call. The default is all approved commands, and `[]` allows none.
   variant("allow", { endpoint, actor, commands }),
-  variant("callers", { endpoint }),
+  // With `history`, returns a page of current and earlier grants instead.
+  variant("callers", { endpoint, history: unlisted(z.strictObject({ after: LifecycleRef.shape.uid.optional() })) }),
 ]);
 export type ServiceArgs<Op = string> = Extract<z.infer<typeof ServiceArgs>, { op: Op }>;
 
@@ -87,7 +111,8 @@ export const ServiceAnswer = z
     registration: RegisterAnswer,
     view: ServiceView,
   })
-  .partial();
+  .partial()
+  .extend({ history: unlisted(GrantPage) });
 export type ServiceAnswer = z.infer<typeof ServiceAnswer>;
 
 export const SERVICE_CLUSTER = defineBuiltinCluster({

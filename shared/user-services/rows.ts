@@ -2,7 +2,7 @@
 import { z } from "zod";
 import { COMMAND_TOKEN, DIGEST, ID_TOKEN, LIFECYCLE_UID } from "../core/contract/grammar.ts";
 import { AuthzMode } from "../endpoints/contract/wire/modes.ts";
-import { isEndpointName } from "../endpoints/contract/wire/names.ts";
+import { endpointToken, isEndpointName } from "../endpoints/contract/wire/names.ts";
 import { LifecycleRef } from "../identity/rows/runs.ts";
 
 /** The kind of instance authority that a user-owned service runs under. `AUTHORITIES` has its rules. */
@@ -14,7 +14,20 @@ const ServiceCommand = z.object({
   modes: z.array(z.enum(AuthzMode)).exactOptional(),
 });
 
-/** A request that one actor may serve one contract. It never changes. Times are in epoch milliseconds. */
+/** Who made a change, as `owner.actor`, and when, in epoch milliseconds. */
+const ServiceChange = z.object({ by: z.string(), at: z.int() });
+export type ServiceChange = z.infer<typeof ServiceChange>;
+
+/** `replaced` means that a later contract or host has registered under the same instance name. */
+export const Revocation = ServiceChange.extend({ cause: z.enum(["owner", "operator", "replaced"]) });
+export type Revocation = z.infer<typeof Revocation>;
+
+export const RequestId = z.string().regex(ID_TOKEN);
+
+/**
+ * A request that one actor may serve one contract. Times are in epoch milliseconds. Only `requestIds` and `revocation`
+ * change. Releases up to 0.7.0 neither read nor keep those two.
+ */
 export const Proposal = z.object({
   /** Also the token of its approval, and the key of its instance authority. */
   instanceId: z.string().regex(LIFECYCLE_UID),
@@ -27,10 +40,14 @@ export const Proposal = z.object({
   createdAt: z.int(),
   /** When the proposal expires if its owner has not answered it. */
   deadline: z.int(),
+  /** The ids under which its host has proposed it, oldest first. */
+  requestIds: z.array(RequestId).optional(),
+  /** The first attempt to end it. It is written before that takes effect. */
+  revocation: Revocation.optional(),
 });
 export type Proposal = z.infer<typeof Proposal>;
 
-/** `services.<owner>`: that owner's proposals, oldest first. One row lets a compare-and-set enforce `maxPerOwner`. */
+/** `services.<owner>`: that owner's proposals, oldest first. One row lets a compare-and-set enforce its limits. */
 export const ProposalsRow = z.object({ proposals: z.array(Proposal) });
 
 const ServiceGrant = ServiceCommand.extend({
@@ -53,3 +70,24 @@ export const CallerPolicyRow = z.object({
   grants: z.array(ServiceGrant),
 });
 export type CallerPolicyRow = z.infer<typeof CallerPolicyRow>;
+
+export const RecordedGrant = z.object({
+  /** Counts this caller's grants from 1. */
+  number: z.int().positive(),
+  /** The service's owner. */
+  owner: z.string(),
+  commands: z.array(z.string()),
+  passOn: z.boolean(),
+  /** `granted` and `ended` are absent if an earlier release made the change, or the provisioner crashed during it. */
+  granted: ServiceChange.optional(),
+  ended: ServiceChange.optional(),
+  /** Why it ended. Absent while it is active. */
+  cause: z.enum(["replaced", "removed", "service-revoked", "caller-retired"]).optional(),
+});
+export type RecordedGrant = z.infer<typeof RecordedGrant>;
+
+/** `servicegrants.<endpoint>.<uid>`: one lifecycle's latest grants at one endpoint, oldest first. It gives no access. */
+export const GrantHistoryRow = z.object({ endpoint, grantee: LifecycleRef, grants: z.array(RecordedGrant) });
+export type GrantHistoryRow = z.infer<typeof GrantHistoryRow>;
+
+export const grantHistoryFilter = (name: string): string => `servicegrants.${endpointToken(name)}.*`;

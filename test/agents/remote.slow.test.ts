@@ -1,5 +1,5 @@
 /** Remote managers in this process, in a space whose own manager runs nothing. The tests run in order. */
-import { existsSync, readdirSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { exchangeAt } from "../../shared/local/sign-in/sign-in.ts";
@@ -410,6 +410,10 @@ test("W131.19 a retirement-only manager ends its own agents, but only once their
   await second.ready;
   await expect.poll(async () => (await space.agents.managers()).managers, POLL).toHaveLength(2);
   const agent = await space.agents.spawn({ persona: "helper" });
+  const records = join(space.root, "second", "agents");
+  const others = readdirSync(records);
+  await space.agents.spawn({ persona: "helper", name: "damaged" });
+  const damaged = join(records, readdirSync(records).find((id) => !others.includes(id)) ?? "", "agent.json");
   const retire = async (): Promise<string> => {
     const daemon = space.startManager("second", { COTAL_MANAGER_RETIRE: "true" });
     await daemon.ready.catch(() => undefined);
@@ -419,8 +423,18 @@ test("W131.19 a retirement-only manager ends its own agents, but only once their
   expect(await retire()).toContain("another manager is using");
   expect(await space.agents.get(agent)).toMatchObject({ state: "idle", pid: agent.pid });
   await second.kill();
+  const record = readFileSync(damaged);
+  writeFileSync(damaged, "{");
+  const incomplete = await retire();
+  expect(incomplete).toContain('"agent":"helper","outcome":"retired"');
+  expect(incomplete).toContain('"agent":"damaged","outcome":"held"');
+  expect(incomplete).toContain("could not retire damaged");
+  expect(incomplete).not.toContain('"exitCode":0');
+
+  writeFileSync(damaged, record);
   const log = await retire();
-  expect(log).toContain('"agent":"helper","outcome":"retired"');
+  expect(log).toContain('"agent":"helper","outcome":"already-retired"');
+  expect(log).toContain('"agent":"damaged","outcome":"retired"');
   expect(log).toContain('"agent":"resident","outcome":"skipped-not-owned"');
   expect(log).toContain('"exitCode":0');
   expect(await space.agents.list()).toEqual({ agents: [], unreachable: [] });
@@ -478,10 +492,16 @@ test.concurrent("W136R.10 W136R.11 an environment runs one agent, and removing i
   await expect(space.agents.get("boxed")).rejects.toMatchObject(NOT_FOUND);
 });
 
-test.concurrent("W131M.11 a platform's manager registers through the operator, and runs nothing", async ({
+test.concurrent("W131M.11 a platform's manager registers through the operator, and is refused agents of its own", async ({
   expect,
 }) => {
-  const { instanceId, running } = await startRemote({ register: await registerAsPlatform(target()) });
+  const register = await registerAsPlatform(target());
+  const { instanceId, running } = await startRemote({ register });
+  for (const step of ["enrollment", "prepare-retirement", "runtime-create", "runtime-status"]) {
+    const refused = register({ kind: `manager-managed-agent-${step}` });
+    await expect(refused).rejects.toMatchObject({ code: "unimplemented", outcome: "not-executed" });
+  }
+  await expect(register({ kind: "mint" })).rejects.toMatchObject({ code: "bad-request" });
   const listed = (await space.json("manager", "list")).find(({ name }) => name === "platform");
   expect(listed).toMatchObject({ instanceId, family: "platform-control", status: { execution: "none" } });
   await space.json("manager", "remove", instanceId);

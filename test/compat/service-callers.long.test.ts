@@ -18,6 +18,7 @@ import {
   scratchDirectory,
 } from "./release.ts";
 
+const SEVENTH_RELEASE = "ebe3e48a";
 const NOTES = "com.example.notes";
 
 /** Starts the space in `home`, and the service with the same version's SDK. */
@@ -85,6 +86,44 @@ describe.runIf(hasRelease)("a service's caller", { timeout: 600_000 }, () => {
     expect(await upgraded.usableModes("early")).toEqual(["owner"]);
     await upgraded.json("service", "pass-on", NOTES, "on", "early");
     expect(await upgraded.runWrites("early")).toBe(true);
+  });
+
+  test("keeps its access under 0.7.0, and its history shows that release's changes and survives a backup", async () => {
+    const [home, release] = [scratchDirectory(), await installRelease(SEVENTH_RELEASE)];
+    const current = await startVersion(CHECKOUT, home);
+    for (const actor of ["kept", "dropped"]) await current.addCaller(actor);
+    // The release's client sends its own schema digests.
+    for (const args of [["list"], ["callers", NOTES]])
+      expect(await cliAt(release, home).json("service", ...args)).not.toEqual([]);
+    await cliAt(release, home).json("endpoint", "assign", "com.example.other", "--owner", "me");
+    await current.stop();
+
+    const released = await startVersion(release, home);
+    expect(await released.callWrites("kept")).toBe(true);
+    await released.json("service", "disallow", NOTES, "dropped");
+    await released.stop();
+
+    const upgraded = await startVersion(CHECKOUT, home);
+    const history = await upgraded.json("service", "callers", NOTES, "--history");
+    const granted = { by: expect.stringMatching(/\.cli$/) };
+    expect(history).toMatchObject([
+      { state: "ended", cause: "removed", granted },
+      { state: "active", granted },
+    ]);
+    expect(history[0]).not.toHaveProperty("ended");
+    await upgraded.json("service", "revoke", NOTES);
+    const backup = join(home, "backup");
+    await upgraded.json("backup", "main", backup);
+
+    await cliAt(release, scratchDirectory()).restore(backup);
+    const restored = cliAt(CHECKOUT, scratchDirectory());
+    await restored.restore(backup);
+    await restored.up(withDaemons());
+    expect(await restored.json("service", "list", "--operator")).toMatchObject([{ revocation: { cause: "owner" } }]);
+    expect(await restored.json("service", "callers", NOTES, "--history", "--operator")).toMatchObject([
+      { cause: "removed", granted },
+      { cause: "service-revoked", granted },
+    ]);
   });
 
   test("of 0.6.0 still passes it on, an older one no longer does, and both are listed until the owner chooses", async () => {

@@ -71,7 +71,7 @@ test.each([
   ["abd", "cde"],
   ["bcd", "abcde"],
   ["", "abcde"],
-])("with %j acknowledged, a lost consumer continues with %j", async (acked, again) => {
+])("W8.05 with %j acknowledged, a lost consumer continues with %j", async (acked, again) => {
   const inbox = await usedInbox(acked);
   const { startSeq, createdAt } = await inbox.state();
   expect(await monitorOnce(store)).toEqual([]);

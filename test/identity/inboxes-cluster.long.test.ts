@@ -116,6 +116,32 @@ test("a sleeping inbox loses and repeats nothing when its broker dies, and gets 
   await expect.poll(() => second.texts, POLL).toEqual(["before", "during", "after"]);
 });
 
+test("W8.05 a reused name gets none of its predecessor's messages when its inbox's broker loses its disk", async () => {
+  const { state, startAgent, inboxes, brokerOf, cotal } = await startCluster();
+  await inboxes("--replicas", "1");
+  const [sender, first] = await Promise.all(numbers(2).map(startAgent));
+  await send(sender.session, first.session, "read-by-predecessor");
+  await expect.poll(() => first.texts, POLL).toEqual(["read-by-predecessor"]);
+  await first.session.drain();
+  await send(sender.session, first.session, "left-by-predecessor");
+  await cotal("actor", "revoke", first.session.me.id);
+  await cotal("actor", "grant", first.session.me.id);
+  const successor = await startAgent(1);
+  expect(successor.session.me).toMatchObject({
+    id: first.session.me.id,
+    uid: expect.not.stringMatching(first.session.me.uid),
+  });
+
+  // The successor has acknowledged nothing, so only the start of its inbox keeps the earlier messages from it.
+  const broker = await brokerOf(successor.session);
+  await broker.kill();
+  rmSync(join(state, broker.name, "store"), { recursive: true });
+  await broker.restart();
+  await send(sender.session, successor.session, "own");
+  await expect.poll(() => successor.texts, POLL).toContain("own");
+  expect(new Set(successor.texts)).toEqual(new Set(["own"]));
+});
+
 test("inboxes keep working if a broker dies while they get their replicas back", async () => {
   const { store, startAgent, inboxes, brokers } = await startCluster();
   await setInboxReplicas(store, 1);

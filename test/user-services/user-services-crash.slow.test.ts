@@ -8,6 +8,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { Bucket } from "../../shared/core/broker/storage/bucket.ts";
 import { type StepDeps, runServiceStep } from "../../services/auth/managed/services.ts";
 import { resumeCheckpoint } from "../../services/provisioner/checkpoints/resume.ts";
+import { loadCheckpoint, settle } from "../../services/provisioner/checkpoints/store.ts";
 import { createWaitingList } from "../../services/provisioner/checkpoints/waiting.ts";
 import { CommitLog } from "../../services/provisioner/endpoints/commit-log.ts";
 import { serviceCommand } from "../../services/provisioner/user-services/command.ts";
@@ -16,12 +17,14 @@ import { type WriteCrashPoint, createWriter } from "../../shared/core/broker/sto
 import { bindAuthority } from "../../shared/identity/server/authorities.ts";
 import { brokerLedgerStore } from "../../shared/identity/server/broker-store.ts";
 import { registrationLedger } from "../../shared/identity/server/instances/registration.ts";
+import { createKeyedTaskQueue } from "../../shared/identity/server/keyed-queue.ts";
 import { spaceNames } from "../../shared/core/contract/names.ts";
 import { dotForm, generateLifecycleUid, type Caller } from "../../shared/core/contract/principals.ts";
 import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
 import { compileContract } from "../../shared/endpoints/contract/schema/contract.ts";
 import { AuthorityFamily, endpointKey } from "../../shared/identity/rows/endpoints.ts";
-import { type ServiceArgs, ServiceStatus } from "../../shared/user-services/contract.ts";
+import { servicesOf } from "../../shared/user-services/client.ts";
+import { ServiceArgs, ServiceStatus } from "../../shared/user-services/contract.ts";
 import { SERVICE_FAMILY } from "../../shared/user-services/rows.ts";
 import { createBuckets } from "../../shared/endpoints/server/token-buckets.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
@@ -39,6 +42,10 @@ const contract = {
   clusterDigests: [...compiled.clusterDigests],
   artifacts: compiled.artifacts.map(({ text }) => text),
 };
+const grown = compileContract([
+  { ...CLOCK, revision: 2, commands: [...CLOCK.commands, { ...CLOCK.commands[0], name: "date" }] },
+]);
+const changed = { clusterDigests: [...grown.clusterDigests], artifacts: grown.artifacts.map(({ text }) => text) };
 
 beforeAll(async () => {
   space = await startSpace({ delivery: false });
@@ -59,6 +66,7 @@ function openDaemons(crashAt?: WriteCrashPoint, now = Date.now): ServiceContext 
     barrier: () => Promise.resolve(),
     gatePage: () => expect.unreachable(),
     sentinel: ({ userKey }) => userKey,
+    lifecycleQueue: createKeyedTaskQueue(),
   };
   return {
     ...base,
@@ -98,17 +106,18 @@ async function newService() {
   const ask = (args: ServiceArgs, daemons: ServiceContext = openDaemons()) => serviceCommand(daemons, me, args);
   const state = async () => (await ask({ op: "status", instanceId })).services?.[0]?.state;
   const steps = {
-    propose: async (daemons: ServiceContext, name = "default") => {
-      const { services } = await ask({ op: "propose", endpoint, name, ...contract }, daemons);
+    propose: async (daemons: ServiceContext, name = "default", more = {}) => {
+      const { services } = await ask({ op: "propose", endpoint, name, ...contract, ...more }, daemons);
       ({ instanceId } = ServiceStatus.parse(services?.[0]));
+      return ServiceStatus.parse(services?.[0]);
     },
     approve: async (daemons: ServiceContext) => {
       const by = { id: dotForm(me.principal), lifecycleUid: me.uid };
       if ((await state()) === "proposed")
         await resumeCheckpoint(daemons, { endpoint: "provisioner", token: instanceId }, by, {});
     },
-    register: (daemons: ServiceContext, key = userKey) =>
-      ask({ op: "register", instanceId, request: { endpoint, userKey: key, ...contract } }, daemons),
+    register: (daemons: ServiceContext, key = userKey, served = contract) =>
+      ask({ op: "register", instanceId, request: { endpoint, userKey: key, ...served } }, daemons),
     renew: async (daemons: ServiceContext) => {
       const request = { endpoint, userKey, instanceId, epoch: 1 };
       expect((await ask({ op: "register", instanceId, request }, daemons)).registration?.credential?.jwt).toBe(userKey);
@@ -118,7 +127,9 @@ async function newService() {
   };
   const expectRevoked = async (): Promise<void> => {
     const { ledger } = openDaemons().auth;
-    expect((await ask({ op: "list" })).services).toMatchObject([{ state: "revoked" }]);
+    expect((await ask({ op: "list" })).services).toMatchObject([
+      { state: "revoked", revocation: { cause: "owner", by: dotForm(me.principal) } },
+    ]);
     expect((await ask({ op: "callers", endpoint })).callers).toEqual([]);
     expect(await ledger.read("auth", endpointKey.gate(endpoint, instanceId))).toMatchObject({
       value: { state: "retired" },
@@ -131,7 +142,10 @@ async function newService() {
     const staging = runServiceStep(openDaemons().auth, { ...late, step: { op: "stage", userKey } });
     expect((await failure(staging)).code).toBe("permission-denied");
   };
-  return { me, endpoint, steps, ask, state, expectRevoked };
+  /** The SDK's client, whose calls run in this process. */
+  const client = (daemons = openDaemons()) =>
+    servicesOf({ call: async (_endpoint, _command, args) => ({ data: await ask(ServiceArgs.parse(args), daemons) }) });
+  return { client, me, endpoint, steps, ask, state, expectRevoked };
 }
 
 type Step = (daemons: ServiceContext) => Promise<unknown>;
@@ -145,7 +159,7 @@ async function crashes(step: Step, at: number): Promise<boolean> {
   return hasCrashed;
 }
 
-test("W131S.04 W131S.12 W131S.26 W131S.33 every step converges when it is repeated after a crash at any write", async ({
+test("W131S.04 W131S.12 W131S.17 W131S.26 W131S.33 every step converges when it is repeated after a crash at any write", async ({
   annotate,
 }) => {
   let points = 0;
@@ -205,7 +219,7 @@ test("a former owner of a name, as a restore can leave one, cannot manage it", a
   }
 });
 
-test("W131S.15 proposals are limited to one per instance, 32 per owner and 256 per space", async () => {
+test("W131S.15 proposals are limited to one per instance, 32 waiting per owner and 256 per space", async () => {
   const [{ steps, ask }, daemons] = [await newService(), openDaemons()];
   const full = { ...daemons, state: { ...daemons.state, waiting: { ...daemons.state.waiting, count: () => 256 } } };
   expect((await failure(steps.propose(full))).message).toContain("256 waiting proposals");
@@ -216,6 +230,112 @@ test("W131S.15 proposals are limited to one per instance, 32 per owner and 256 p
   expect(last.filter(({ status }) => status === "rejected")).toMatchObject([
     { reason: { code: "resource-exhausted" } },
   ]);
+  expect(await steps.propose(daemons, "n1", changed)).toMatchObject({ state: "proposed" });
+});
+
+test("W131S.15 an owner with 32 services can change and revoke one, but not add another", async () => {
+  const [{ steps, client, endpoint, me }, daemons] = [await newService(), openDaemons()];
+  const start = async (name: string, served = contract) => {
+    await steps.propose(daemons, name, served);
+    await steps.approve(daemons);
+    await steps.register(daemons, newKey("user").publicKey, served);
+  };
+  for (let index = 0; index < 32; index += 1) await start(`n${index}`);
+  expect((await failure(steps.propose(daemons, "another"))).message).toContain("32 approved services");
+
+  await start("n0", changed);
+  expect((await client().list()).filter(({ name }) => name === "n0")).toMatchObject([
+    { state: "revoked", revocation: { cause: "replaced", by: dotForm(me.principal) } },
+    { state: "approved", commands: expect.arrayContaining(["date"]) },
+  ]);
+
+  // This change is approved but has not registered, so revoking it creates a 33rd authority.
+  await steps.propose(daemons, "n1", changed);
+  await steps.approve(daemons);
+  expect(await client().revoke(endpoint, "n1")).toMatchObject([{ state: "revoked" }, { state: "revoked" }]);
+  await start("another", changed);
+});
+
+test("W131S.24 a request id keeps its answer, and cannot be used for another proposal", async () => {
+  const [{ steps, client, endpoint }, daemons] = [await newService(), openDaemons()];
+  const withId = (requestId: string, name = "default", served = contract) =>
+    steps.propose(daemons, name, { ...served, requestId });
+  // An id also applies to a proposal that was made without one.
+  const { instanceId } = await steps.propose(daemons);
+  expect(await withId("first")).toMatchObject({ instanceId, state: "proposed" });
+  const ref = { endpoint: "provisioner", token: instanceId };
+  await settle(daemons.state, await loadCheckpoint(daemons.state, ref), { outcome: "expired" });
+  for (let index = 0; index < 10; index += 1) {
+    await steps.propose(daemons, "other");
+    await client().revoke(endpoint, "other");
+  }
+  expect(await withId("first")).toMatchObject({ instanceId, state: "expired" });
+  expect((await failure(withId("first", "other"))).code).toBe("conflict");
+  expect((await failure(withId("first", "default", changed))).code).toBe("conflict");
+  const again = await Promise.all([withId("second"), withId("second")]);
+  expect(again).toMatchObject([{ state: "proposed" }, { instanceId: again[0].instanceId }]);
+});
+
+/** An approved service with the commands `now` and `date`. */
+async function approvedService() {
+  const service = await newService();
+  await service.steps.propose(openDaemons(), "default", changed);
+  await service.steps.approve(openDaemons());
+  return { ...service, id: dotForm(service.me.principal) };
+}
+
+test("W131S.11 the history keeps each caller's last 32 grants, in pages, and revoking works at that limit", async () => {
+  const { client, endpoint, id, me } = await approvedService();
+  const services = client();
+  const others = await Promise.all(["a", "b", "c"].map((actor) => space.mint({ owner: "callers", actor })));
+  const callers = [id, ...others.map(({ view }) => dotForm(view.principal))];
+  const fill = async (caller: string) => {
+    for (let index = 0; index < 33; index += 1) await services.allow(endpoint, caller, [index % 2 ? "date" : "now"]);
+  };
+  await Promise.all(callers.map(fill));
+  await services.disallow(endpoint, id);
+  const history = await services.history(endpoint);
+  expect(history).toHaveLength(4 * 32);
+  const own = history.filter(({ uid }) => uid === me.uid);
+  expect(own[0]).toMatchObject({ number: 2, cause: "replaced" });
+  expect(own.at(-1)).toMatchObject({ number: 33, state: "ended", cause: "removed", ended: { by: id } });
+  expect(history.filter(({ state }) => state === "active")).toHaveLength(3);
+  expect(await services.callers(endpoint)).toHaveLength(3);
+});
+
+test("W131S.11 after a crash at any write, the history shows exactly the access that exists", async () => {
+  for (let at = 1, hasCrashed = true; hasCrashed; at += 1) {
+    const { client, endpoint, id } = await approvedService();
+    const expectTrue = async () => {
+      const active = (await client().history(endpoint)).filter(({ state }) => state === "active");
+      const callers = await client().callers(endpoint);
+      expect(active.map(({ commands }) => commands)).toEqual(callers.map(({ commands }) => commands));
+    };
+    hasCrashed = false;
+    for (const commands of [["now"], [], ["now"], ["date"]]) {
+      if (await crashes((daemons) => client(daemons).allow(endpoint, id, commands), at)) hasCrashed = true;
+      await expectTrue();
+      // Repeat only a change that was not stored, so that the next one finds the history out of date.
+      const [caller] = await client().callers(endpoint);
+      if ((caller?.commands ?? []).join() !== commands.join()) await client().allow(endpoint, id, commands);
+    }
+    expect(await client().history(endpoint)).toMatchObject([
+      { number: 1, cause: "removed" },
+      { number: 2, cause: "replaced" },
+      { number: 3, state: "active" },
+    ]);
+  }
+});
+
+test("a damaged history is reported, and does not prevent a revocation", async () => {
+  const { client, endpoint, id, me } = await approvedService();
+  await client().allow(endpoint, id);
+  const { names, writer } = openDaemons();
+  const key = `servicegrants.${endpoint.replaceAll(".", "_")}.${me.uid}`;
+  await new Bucket(store, names.bucket.records, writer).update(key, (row) => ({ ...(row as object), grants: 1 }));
+  await client().disallow(endpoint, id);
+  expect(await client().callers(endpoint)).toEqual([]);
+  expect((await failure(client().history(endpoint))).message).toContain(key);
 });
 
 test.each(AuthorityFamily.options.filter((family) => family !== SERVICE_FAMILY))(

@@ -5,6 +5,11 @@ import { SignJWT, decodeJwt, importJWK } from "jose";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { withSecret } from "../../shared/local/signed-in.ts";
 import { probeService, stateText } from "../../cli/user-services/commands/service.ts";
+import { createCheckpoint, findCheckpoint, settle } from "../../services/provisioner/checkpoints/store.ts";
+import { createWriter } from "../../shared/core/broker/storage/write.ts";
+import { canonicalDigest } from "../../shared/core/contract/canonical.ts";
+import { spaceNames } from "../../shared/core/contract/names.ts";
+import { connectionOf } from "../../shared/sdk/session/connection-of.ts";
 import { deferred } from "../../shared/core/async/deferred.ts";
 import { openConnection } from "../../shared/core/broker/connection/connect.ts";
 import { approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
@@ -287,12 +292,15 @@ test("W131S.11 one owner cannot use up a caller's permissions or prevent its log
   expect(await codeOf((await open("ben", "busy")).call(endpoint, names[0] ?? "", undefined))).toBe(DENIED);
 });
 
-test("W131S.17 W131S.31 concurrent revocations disconnect a service for good", async () => {
+test("W131S.17 W131S.31 concurrent revocations get the same record, and disconnect a service for good", async () => {
   const endpoint = await assigned("revoked");
   const { logIn, register, renewal } = await registered(ann, endpoint);
   const { closed } = await logIn();
   const results = await Promise.all([sdk.servicesOf(ann).revoke(endpoint), operator.revoke(endpoint)]);
-  expect(results.flat()).toMatchObject([{ state: "revoked" }, { state: "revoked" }]);
+  const revocation = results[0][0]?.revocation;
+  expect(revocation).toMatchObject({ cause: revocation?.by === ann.me.id ? "owner" : "operator" });
+  results.push(await sdk.servicesOf(ann).revoke(endpoint), await operator.revoke(endpoint));
+  expect(results.flat()).toMatchObject(Array.from({ length: 4 }, () => ({ state: "revoked", revocation })));
   await closed;
   expect([await codeOf(register(renewal)), await codeOf(logIn())]).toEqual([DENIED, "unauthenticated"]);
 });
@@ -307,6 +315,127 @@ test("W131S.03 revoking the hosting actor disconnects its service", async () => 
 });
 
 const cotal = (...args: string[]) => runCommand([...args, "--state", space.state, "--server", space.url]);
+
+test("W131S.24 a denied service with a request id restarts ten times, and its owner is asked once", async () => {
+  const owner = await approver("gail");
+  onTestFinished(owner.close);
+  const endpoint = await assigned("insistent", owner);
+  let questions = 0;
+  const start = async (requestId?: string) => {
+    const onProposal = ({ approval = "" }) =>
+      void approvalsOf(owner).deny(approval, { note: `no ${(questions += 1)}` });
+    const hosted = { endpoint, clusters: [clusterOf([command("read")])], handlers: { read: async () => "read" } };
+    return failure(sdk.hostEndpoint(login("gail", "notes"), { ...hosted, service: { requestId, onProposal } }));
+  };
+  const denial = { code: DENIED, message: expect.stringContaining("denied: no 1") };
+  for (let restart = 0; restart < 10; restart += 1) expect(await start("v1")).toMatchObject(denial);
+
+  // Retention removes a later checkpoint that no proposal needs, but not the denial.
+  const store = await space.store();
+  const state = { space: "main", names: spaceNames("main"), store, writer: createWriter({ nc: store }), now: Date.now };
+  const ref = { endpoint: "provisioner", token: "unlisted" };
+  const approval = { prompt: "?", owner: owner.me.principal.owner };
+  const spec = { v: 1, ...ref, instanceId: owner.me.uid, epoch: 1, createdAt: 1, deadline: Date.now(), approval };
+  await settle(state, await createCheckpoint(state, spec), { outcome: "cancelled" });
+  expect(await cotal("limits", "set", "work", "--age", "1s")).toMatchObject({ code: 0 });
+  await expect.poll(() => findCheckpoint(state, ref), WAIT).toBeUndefined();
+  expect(await cotal("limits", "set", "work", "--age", "none")).toMatchObject({ code: 0 });
+  expect(await start("v1")).toMatchObject(denial);
+
+  for (const requestId of ["v2", undefined, undefined]) await start(requestId);
+  expect(questions).toBe(4);
+});
+
+test("W131S.11 allow, disallow and allow give two grants, and the history says how each ended", async () => {
+  const [endpoint, services] = [await assigned("reviewed"), sdk.servicesOf(ann)];
+  await approvalsOf(ann).approve((await propose(ann, endpoint)).approval);
+  const [{ id }, leaver] = [(await open("ben", "audited")).me, (await open("ben", "gone")).me];
+  const by = { by: ann.me.id, at: expect.any(Number) };
+  await services.allow(endpoint, id);
+  await services.disallow(endpoint, id);
+  await Promise.all([services.allow(endpoint, id), services.allow(endpoint, id)]);
+  expect(await services.history(endpoint)).toMatchObject([
+    { id, number: 1, commands: ["read"], state: "ended", cause: "removed", granted: by, ended: by },
+    { id, number: 2, commands: ["read"], state: "active", granted: by },
+  ]);
+  expect(await codeOf(sdk.servicesOf(ben).history(endpoint))).toBe("not-found");
+  expect(await codeOf(sdk.servicesOf(await open("ann", "notes")).history(endpoint))).toBe(DENIED);
+
+  await services.setPassOn(endpoint, false, id);
+  await services.allow(endpoint, leaver.id);
+  await callAuth("actor-revoke", leaver.principal);
+  expect((await services.history(endpoint)).at(-1)).toMatchObject({ id: leaver.id, cause: "caller-retired" });
+  expect((await cotal("service", "revoke", endpoint, "--operator")).err).toContain("was revoked by the operator");
+  const { out } = await cotal("service", "callers", endpoint, "--history", "--operator");
+  expect(out.split("\n").filter((row) => row.includes(id))).toEqual([
+    expect.stringMatching(/ 1 +read +on .* removed /),
+    expect.stringMatching(/ 2 +read +on .* replaced /),
+    expect.stringMatching(/ 3 +read +off .* service-revoked .* by \S+operator/),
+  ]);
+});
+
+test("W131S.20 the operator's claim reference is listed, and cannot be changed", async () => {
+  const [endpoint, { owner }] = ["com.example.claimed", ann.me.principal];
+  const assign = (...flags: string[]) => cotal("endpoint", "assign", endpoint, "--owner", owner, "--json", ...flags);
+  const claimReference = "DNS record, ticket 4711";
+  for (const flags of [["--claim-reference", claimReference], ["--claim-reference", claimReference], []])
+    expect(JSON.parse((await assign(...flags)).out)).toMatchObject({ endpoint, claimReference });
+  expect(await codeOf(space.call("endpoint-assign", { endpoint, owner, claimReference: "other" }))).toBe("conflict");
+  await propose(ann, endpoint);
+  expect(await sdk.servicesOf(ann).list()).toContainEqual(expect.objectContaining({ endpoint, claimReference }));
+  expect((await cotal("service", "list", "--operator")).out).toContain(claimReference);
+  expect(await space.call("endpoint-assign", { endpoint: "com.example.unclaimed", owner })).toMatchObject({
+    claimReference: expect.stringMatching(/\.operator$/),
+  });
+});
+
+test("W131S.34 a describe callback gets the whole request's fingerprint, and can only hide commands", async () => {
+  const endpoint = await assigned("filtered");
+  const names = ["shown", "hidden", "ungranted"];
+  const requests: sdk.DescribeRequest[] = [];
+  let answer: () => unknown = () => ["shown", "ungranted", "unknown"];
+  const host = await sdk.hostEndpoint(login("ann", "filtered"), {
+    endpoint,
+    clusters: [clusterOf(names.map(command))],
+    handlers: Object.fromEntries(names.map((name) => [name, async () => name])),
+    service: { onProposal: ({ approval = "" }) => void approvalsOf(ann).approve(approval) },
+    describe: (request) => (requests.push(request), answer()),
+    onTrouble: () => undefined,
+  });
+  onTestFinished(host.drain);
+  await sdk.servicesOf(ann).allow(endpoint, (await open("ben", "viewer")).me.id, ["shown", "hidden"]);
+  const viewer = await open("ben", "viewer");
+  const { id, uid } = viewer.me;
+  const subject = `cotal.main.ep.one.com_example_filtered.describe.${id}.${uid}.${"n".repeat(22)}`;
+  const op = { endpoint, command: "describe" };
+  const from = { id, name: "viewer" };
+  const envelope = { v: 1, id: "first", op, class: "ephemeral", replyExpected: true, deadlineMs: 20_000, from };
+  const describe = async (more = {}) => {
+    const replies = connectionOf(viewer).subscribe(`cotal.main.ep.reply.*.*.*.${id}.${uid}.*`, { max: 1 });
+    connectionOf(viewer).publish(subject, JSON.stringify({ ...envelope, ...more }, undefined, 2));
+    return (await Array.fromAsync(replies))[0].json();
+  };
+
+  const sentAt = performance.now();
+  expect((await describe()).data.commands).toMatchObject([{ name: "shown" }]);
+  await describe({ unknownField: 1 });
+  expect(requests).toMatchObject([
+    { from: id, caller: { uid }, subject, deadlineMs: 20_000, fingerprint: canonicalDigest({ subject, envelope }) },
+    { fingerprint: canonicalDigest({ subject, envelope: { ...envelope, unknownField: 1 } }) },
+  ]);
+  expect(requests[0].commands.toSorted()).toEqual(["hidden", "shown"]);
+  expect(requests[0].receivedAt).toSatisfy((at) => at > sentAt && at < performance.now());
+  expect(await describe({ inquiry: { command: "shown", id: "lost" } })).toMatchObject({ ok: true });
+  expect(requests).toHaveLength(2);
+
+  for (answer of [() => undefined, () => Promise.reject(new Error("a secret"))]) {
+    const reply = await describe();
+    expect(reply).toMatchObject({ ok: false, error: { code: "internal" } });
+    expect(JSON.stringify(reply)).not.toContain("a secret");
+  }
+  answer = () => deferred().promise;
+  expect(await describe({ deadlineMs: 300 })).toMatchObject({ error: { code: "deadline-exceeded" } });
+});
 
 /** Returns the login of a program that has only the secret. It never asks for an ID token. */
 async function issueSecret({ me }: Session, actor: string, name: string, ...flags: string[]): Promise<SessionOptions> {

@@ -6,7 +6,8 @@ import { isNoRespondersError } from "../../../shared/endpoints/client/call-error
 import type { Call } from "../../../shared/endpoints/client/caller.ts";
 import { DESCRIBE } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { type Services, servicesOf } from "../../../shared/user-services/client.ts";
-import type { ServiceCaller, ServiceStatus } from "../../../shared/user-services/contract.ts";
+import type { CallerGrant, ServiceCaller, ServiceStatus } from "../../../shared/user-services/contract.ts";
+import type { Revocation, ServiceChange } from "../../../shared/user-services/rows.ts";
 import { memberCredentials } from "../../identity/identity.ts";
 import { operatorCredentials, withClient } from "../../core/connection/operator.ts";
 import { collectList } from "../../core/exit.ts";
@@ -23,6 +24,7 @@ type Options = {
   readonly command?: string[];
   readonly name?: string;
   readonly passOn?: boolean;
+  readonly history?: boolean;
 };
 
 export function registerService(program: Command): void {
@@ -50,7 +52,13 @@ export function registerService(program: Command): void {
     choosePassOn,
   );
   handle(add("disallow <endpoint> <actor>", "Stop letting an actor call a service."), disallow);
-  handle(add("callers <endpoint>", "List the actors that you let call a service."), callers);
+  handle(
+    add("callers <endpoint>", "List the actors that you let call a service.").option(
+      "--history",
+      "list every grant, including those that have ended",
+    ),
+    callers,
+  );
   handle(
     add("revoke <endpoint>", "Disconnect a service and end its approval.").option(
       "--name <name>",
@@ -102,6 +110,22 @@ export function stateText({
   return approval === undefined ? state : `${state} (cotal approve ${approval})`;
 }
 
+const changeText = (change: ServiceChange | undefined): string =>
+  change === undefined ? "at an unknown time" : `${new Date(change.at).toISOString()} by ${change.by}`;
+
+const REVOCATION_CAUSES: Readonly<Record<Revocation["cause"], string>> = {
+  owner: "was revoked by its owner",
+  operator: "was revoked by the operator",
+  replaced: "was replaced by a later proposal",
+};
+
+function noteRevocations({ out }: Invocation<Options>, services: readonly ServiceStatus[]): void {
+  for (const { endpoint, name, revocation } of services) {
+    if (revocation === undefined) continue;
+    out.note(`${endpoint} (${name}) ${REVOCATION_CAUSES[revocation.cause]}: ${changeText(revocation)}.`);
+  }
+}
+
 async function list(invocation: Invocation<Options>): Promise<void> {
   const { out } = invocation;
   const found = await withServices(invocation, async (services, _qualify, call) =>
@@ -117,9 +141,11 @@ async function list(invocation: Invocation<Options>): Promise<void> {
     stateText(service),
     service.host,
     service.commands.join(", "),
+    oneLine(service.claimReference ?? "-"),
   ]);
   if (rows.length === 0) out.note("No services. A program proposes one with the service option of hostEndpoint.");
-  else out.lines(...tableWithHeader(["ENDPOINT", "NAME", "STATE", "HOST", "COMMANDS"], rows));
+  else out.lines(...tableWithHeader(["ENDPOINT", "NAME", "STATE", "HOST", "COMMANDS", "CLAIM"], rows));
+  noteRevocations(invocation, found);
   if (found.some(({ down }) => down))
     out.note(
       "A service that is not answering has crashed, or its actor or owner was revoked. See its program's output.",
@@ -177,8 +203,32 @@ function passOnText({ passOn, needsChoice }: ServiceCaller): string {
   return `${passOn ? "on" : "off"}${needsChoice === true ? " (not chosen)" : ""}`;
 }
 
-async function callers(invocation: Invocation<Options>, endpoint = ""): Promise<void> {
+const grantStateText = ({ cause, ended }: CallerGrant): string =>
+  cause === undefined ? "active" : `${cause} ${changeText(ended)}`;
+
+async function history(invocation: Invocation<Options>, endpoint: string): Promise<void> {
   const { out } = invocation;
+  const grants = await withServices(invocation, (services) => services.history(endpointName(endpoint)));
+  for (const grant of grants) out.item({ kind: "grant", endpoint, ...grant });
+  const rows = grants.map((grant) => [
+    grant.id,
+    String(grant.number),
+    grant.commands.join(", "),
+    passOnText(grant),
+    changeText(grant.granted),
+    grantStateText(grant),
+  ]);
+  if (rows.length === 0) out.note(`No grants. Add one with cotal service allow ${endpoint} ACTOR.`);
+  else out.lines(...tableWithHeader(["ACTOR", "GRANT", "COMMANDS", "PASS-ON", "GRANTED", "STATE"], rows));
+  for (const [index, { id, uid, number }] of grants.entries()) {
+    const isOldest = grants[index - 1]?.uid !== uid;
+    if (isOldest && number > 1) out.note(`The history of ${id} no longer has the grants before number ${number}.`);
+  }
+}
+
+async function callers(invocation: Invocation<Options>, endpoint = ""): Promise<void> {
+  const { options, out } = invocation;
+  if (options.history === true) return history(invocation, endpoint);
   const found = await withServices(invocation, (services) => services.callers(endpointName(endpoint)));
   for (const caller of found) out.item({ kind: "caller", endpoint, ...caller });
   const rows = found.map((caller) => [caller.id, caller.commands.join(", "), passOnText(caller)]);
@@ -191,4 +241,5 @@ async function revoke(invocation: Invocation<Options>, endpoint = ""): Promise<v
   const ended = await withServices(invocation, (services) => services.revoke(endpointName(endpoint), options.name));
   for (const service of ended) out.item({ kind: "service", ...service });
   out.lines(`Revoked ${endpoint} (${[...new Set(ended.map(({ name }) => name))].join(", ")}).`);
+  noteRevocations(invocation, ended);
 }

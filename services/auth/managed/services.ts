@@ -19,7 +19,8 @@ import { registrationDeps } from "../authority/instances.ts";
 import { restrictTo } from "./commands.ts";
 import { denied } from "./delegator.ts";
 
-export type StepDeps = RegistrationLedgerDeps & { readonly sentinel: (login: InstanceLogin) => string };
+export type StepDeps = RegistrationLedgerDeps &
+  Pick<AuthorityDeps, "lifecycleQueue"> & { readonly sentinel: (login: InstanceLogin) => string };
 
 export function serviceAuthorityHandlers(
   authorityDeps: AuthorityDeps,
@@ -28,6 +29,7 @@ export function serviceAuthorityHandlers(
   const forProvisioner = restrictTo(authorityDeps, EndpointName.Provisioner);
   const deps: StepDeps = {
     ...registrationDeps(authorityDeps),
+    lifecycleQueue: authorityDeps.lifecycleQueue,
     sentinel: (login) =>
       instanceSentinel(authorityDeps.space, login, { account: file.auth, signer, nowSeconds: nowSeconds() }),
   };
@@ -48,7 +50,7 @@ export async function runServiceStep(deps: StepDeps, { step, ...service }: StepA
       return {};
     case "stage":
       await requireName(deps, terms);
-      await bindAuthority(deps, terms);
+      await deps.lifecycleQueue(terms.owner, () => bindAuthority(deps, terms));
       return { staged: await stageInstance(deps, terms, step) };
     case "activate":
       await activateInstance(deps, terms, step);
@@ -57,7 +59,8 @@ export async function runServiceStep(deps: StepDeps, { step, ...service }: StepA
       return { jwt: deps.sentinel(await renewInstance(deps, terms, step.login)) };
     case "revoke": {
       // A service that never registered gets its authority now, so that a registration in progress finds it revoked.
-      const { value } = (await readAuthority(deps.ledger, terms.instanceId)) ?? (await bindAuthority(deps, terms));
+      const { value } =
+        (await readAuthority(deps.ledger, terms.instanceId)) ?? (await bindAuthority(deps, terms, { toRevoke: true }));
       if (value.family !== terms.family || value.owner !== terms.owner) {
         throw denied(`${terms.instanceId} is not a service of this owner`, "see cotal service list");
       }

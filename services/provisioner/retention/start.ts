@@ -33,6 +33,7 @@ import type { CheckpointStore } from "../checkpoints/store.ts";
 import type { SpaceContext } from "../context.ts";
 import type { Journal } from "../actions/context.ts";
 import { inboxReplicas } from "../messaging/inbox-replicas.ts";
+import { isListed } from "../user-services/store.ts";
 import { pruneCheckpoint } from "./checkpoints.ts";
 import { type Pass, hasFrontier, pruneDecision, pruneLaunch } from "./goals.ts";
 import { refillUntilStopped, releaseReserve, withReserve } from "./reserve.ts";
@@ -114,7 +115,10 @@ async function sweep(pruner: Pruner, cutoff: number): Promise<void> {
   await scanFacts("dec", (entry) => pruneDecision(pass, entry));
   await scanFacts("quar", (entry) => removeEntry(store, names.epf, entry));
   await scanRecords(pruner, recordFilter("goaleff"), cutoff, (entry) => pruneLaunch(pass, entry));
-  await pruneCheckpoints(pruner, cutoff, async ({ endpoint, approval, createdAt }) => {
+  await pruneCheckpoints(pruner, cutoff, async ({ endpoint, token, approval, createdAt }) => {
+    // A service's proposal gets its state from its checkpoint, and would ask its owner again without it.
+    if (endpoint === EndpointName.Provisioner && approval?.owner !== undefined)
+      return !(await isListed(pruner.state, approval.owner, token));
     // An action that starts again after a crash reads the answers that it has already received.
     if (!isCoreEndpoint(endpoint)) return createdAt < (pass.openSince.get(endpoint) ?? Infinity);
     const runId = endpoint === EndpointName.Workflow ? /^run ([\w-]+)$/.exec(approval?.source ?? "")?.[1] : undefined;

@@ -4,10 +4,10 @@
  *
  * Invariant: an owner never changes a caller's grant, closes its connections or touches another owner's entries.
  */
+import { retryOnConflict } from "../../../shared/core/broker/errors.ts";
 import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { type Principal, dotForm, samePrincipal } from "../../../shared/core/contract/principals.ts";
-import { recordFilter, recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
-import { HeadRow } from "../../../shared/identity/rows/ledger.ts";
+import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 import {
   type PassOnArgs,
   type ServiceArgs,
@@ -17,6 +17,7 @@ import {
 import {
   CallerPolicyRow,
   type Proposal,
+  type ServiceChange,
   type ServiceGrant,
   isPassedOn,
   needsChoice,
@@ -24,13 +25,15 @@ import {
 import { commandsOfCaller } from "../../../shared/user-services/server/access.ts";
 import type { LifecycleRef } from "../../../shared/identity/rows/runs.ts";
 import { grantsOf } from "../context.ts";
-import { type ServiceContext, recordsOf, scanRows, withStatuses } from "./store.ts";
+import { type Access, type PolicyChange, updateHistory } from "./grant-history.ts";
+import { type ServiceContext, activeUid, granteesOf, recordsOf, withStatuses } from "./store.ts";
 
 type Grants = CallerPolicyRow["grants"];
 
 /** These permissions must fit in the caller's JWT, and no single owner may use up that allowance. */
 const MAX_PER_CALLER = 64;
 const MAX_FROM_ONE_OWNER = 24;
+const ATTEMPTS = 16;
 
 /** The limits count subjects: a targeted command needs one for each of its modes, and any other command needs one. */
 const subjectCount = (grants: Grants): number => grants.reduce((sum, { modes }) => sum + (modes?.length ?? 1), 0);
@@ -48,11 +51,6 @@ export async function allowedCommands(
   return [...new Set(allowed.map(({ command }) => command))];
 }
 
-async function activeUid(context: ServiceContext, actor: Principal): Promise<string | undefined> {
-  const head = (await recordsOf(context).read(recordKey("lifecycle", actor), HeadRow))?.value;
-  return head?.state === "active" ? head.lifecycleUid : undefined;
-}
-
 /**
  * Replaces what the actor may call at the endpoint; without `commands`, it may call every approved command. `proposals`
  * are the requests to serve that endpoint, approved or not.
@@ -61,6 +59,7 @@ export async function allowCaller(
   context: ServiceContext,
   proposals: readonly Proposal[],
   { endpoint, actor, commands, passOn }: ServiceArgs<"allow"> & { readonly passOn?: boolean },
+  change: ServiceChange,
 ): Promise<ServiceCaller> {
   const approved = new Map<string, Grants[number]>();
   for (const { proposal, status } of await withStatuses(context, proposals)) {
@@ -80,7 +79,7 @@ export async function allowCaller(
     throw notExecuted(ErrorCode.NotFound, `${dotForm(actor)} is not an active actor`, "it must have signed in once");
   }
   const grants = [...approved.values()].filter(({ command }) => commands?.includes(command) ?? true);
-  const stored = await changeGrants(context, { ...actor, uid }, endpoint, ([earlier]) => {
+  const stored = await changeGrants(context, { grantee: { ...actor, uid }, endpoint }, { change }, ([earlier]) => {
     // Repeating an `allow` must not undo the owner's choice.
     const keepsChoice = passOn === undefined && earlier !== undefined;
     const choice = keepsChoice ? { passOn: earlier.passOn, isAssumed: earlier.isAssumed } : { passOn: passOn ?? true };
@@ -93,6 +92,7 @@ export async function allowCaller(
 export async function choosePassOn(
   context: ServiceContext,
   { endpoint, actor, passOn }: PassOnArgs<"choose">,
+  change: ServiceChange,
 ): Promise<ServiceCaller[]> {
   // The row may have changed since the scan, and a choice that was made meanwhile stays.
   const choose = (grant: ServiceGrant): ServiceGrant =>
@@ -101,7 +101,7 @@ export async function choosePassOn(
   for (const { grantee, grants } of await activeGrantees(context, endpoint)) {
     const isMeant = actor === undefined ? grants.some(needsChoice) : samePrincipal(grantee, actor);
     if (!isMeant) continue;
-    const stored = await changeGrants(context, grantee, endpoint, (current) => current.map(choose));
+    const stored = await changeGrants(context, { grantee, endpoint }, { change }, (current) => current.map(choose));
     callers.push(describeCaller(grantee, stored));
   }
   if (actor === undefined || callers.length > 0) return callers;
@@ -117,33 +117,39 @@ const describeCaller = (actor: Principal, grants: Grants): ServiceCaller => ({
   needsChoice: grants.some(needsChoice) || undefined,
 });
 
-/** Replaces the grantee's grants of one endpoint by compare-and-set, and returns the new ones. */
+/** Replaces the grantee's grants of one endpoint by compare-and-set, records that, and returns the new ones. */
 async function changeGrants(
-  { state }: ServiceContext,
-  grantee: LifecycleRef,
-  endpoint: string,
+  context: ServiceContext,
+  access: Access,
+  author: Pick<PolicyChange, "change" | "cause">,
   change: (current: Grants) => Grants,
 ): Promise<Grants> {
-  const row = await recordsOf(state).update(recordKey("servicepolicy", grantee), (current): CallerPolicyRow => {
-    const before = current === undefined ? [] : CallerPolicyRow.parse(current).grants;
-    const added = change(ofEndpoint(before, endpoint));
-    const grants = [...before.filter((grant) => grant.endpoint !== endpoint), ...added];
-    const own = grants.filter(({ owner }) => owner === added[0]?.owner);
-    if (subjectCount(own) <= MAX_FROM_ONE_OWNER && subjectCount(grants) <= MAX_PER_CALLER) return { grantee, grants };
-    throw notExecuted(
-      ErrorCode.FailedPrecondition,
-      `an actor can be allowed ${MAX_FROM_ONE_OWNER} commands by one owner, and ${MAX_PER_CALLER} in total`,
-      `name fewer commands, or ask the operator to grant it the capability ${endpoint}`,
-    );
+  const { grantee, endpoint } = access;
+  const key = recordKey("servicepolicy", grantee);
+  const changed = await retryOnConflict(ATTEMPTS, async () => {
+    const row = await recordsOf(context).read(key, CallerPolicyRow);
+    // The grants that are about to be replaced may not be in the history yet.
+    await updateHistory(context, access);
+    const all = row?.value.grants ?? [];
+    const before = ofEndpoint(all, endpoint);
+    const after = change(before);
+    const grants = [...all.filter((grant) => grant.endpoint !== endpoint), ...after];
+    assertWithinLimits(grants, after[0]?.owner, endpoint);
+    await recordsOf(context.state).put(key, { grantee, grants }, { ifRevision: row?.revision });
+    return { before, after };
   });
-  return ofEndpoint(row?.grants ?? [], endpoint);
+  await updateHistory(context, access, { ...changed, ...author });
+  return changed.after;
 }
 
-async function* granteesOf(context: ServiceContext, endpoint: string): AsyncGenerator<CallerPolicyRow> {
-  for await (const { value } of scanRows(context, recordFilter("servicepolicy"), CallerPolicyRow)) {
-    const grants = ofEndpoint(value.grants, endpoint);
-    if (grants.length > 0) yield { grantee: value.grantee, grants };
-  }
+function assertWithinLimits(grants: Grants, owner: string | undefined, endpoint: string): void {
+  const own = grants.filter((grant) => grant.owner === owner);
+  if (subjectCount(own) <= MAX_FROM_ONE_OWNER && subjectCount(grants) <= MAX_PER_CALLER) return;
+  throw notExecuted(
+    ErrorCode.FailedPrecondition,
+    `an actor can be allowed ${MAX_FROM_ONE_OWNER} commands by one owner, and ${MAX_PER_CALLER} in total`,
+    `name fewer commands, or ask the operator to grant it the capability ${endpoint}`,
+  );
 }
 
 async function activeGrantees(context: ServiceContext, endpoint: string): Promise<CallerPolicyRow[]> {
@@ -158,7 +164,11 @@ export async function listCallers(context: ServiceContext, endpoint: string): Pr
   return (await activeGrantees(context, endpoint)).map(({ grantee, grants }) => describeCaller(grantee, grants));
 }
 
-export async function removeAllCallers(context: ServiceContext, endpoint: string): Promise<void> {
+export async function removeAllCallers(
+  context: ServiceContext,
+  endpoint: string,
+  change: ServiceChange,
+): Promise<void> {
   for await (const { grantee } of granteesOf(context, endpoint))
-    await changeGrants(context, grantee, endpoint, () => []);
+    await changeGrants(context, { grantee, endpoint }, { change, cause: "service-revoked" }, () => []);
 }

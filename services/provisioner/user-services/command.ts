@@ -16,15 +16,18 @@ import {
   type ServiceAnswer,
   type ServiceArgs,
   type ServiceCaller,
+  type ServiceStatus,
   isApproved,
 } from "../../../shared/user-services/contract.ts";
-import { type Proposal, ProposalsRow } from "../../../shared/user-services/rows.ts";
+import { type Proposal, ProposalsRow, type ServiceChange } from "../../../shared/user-services/rows.ts";
 import { type HandlerTable, handlersOf } from "../../../shared/endpoints/server/handlers.ts";
 import { approvalFilter } from "../checkpoints/resume.ts";
+import { claimReferenceOf } from "../endpoints/assign.ts";
 import { callerView } from "../endpoints/caller-view.ts";
 import type { SpaceContext } from "../context.ts";
 import { allowCaller, allowedCommands, choosePassOn, listCallers, removeAllCallers } from "./callers.ts";
-import { assertMayHost, registerApproved, revokeService } from "./instance.ts";
+import { listGrants } from "./grant-history.ts";
+import { assertMayHost, recordRevocation, registerApproved, revokeService } from "./instance.ts";
 import { propose } from "./propose.ts";
 import { type ServiceContext, noService, proposalsOf, runStep, scanRows, statusOf, withStatuses } from "./store.ts";
 import { grantAdvice } from "../../../shared/core/contract/grant-advice.ts";
@@ -61,18 +64,35 @@ export async function serviceCommand(
     case "list":
       return list(context, caller, args);
     case "revoke":
-      return revoke(context, await managedBy(context, caller, args), args);
+      return revoke(context, caller, await managedBy(context, caller, args), args);
     case "allow":
-      return { callers: [await allowCaller(context, await managedBy(context, caller, args), args)] };
+      return {
+        callers: [await allowCaller(context, await managedBy(context, caller, args), args, changeBy(context, caller))],
+      };
     case "callers":
-      await managedBy(context, caller, args);
-      return { callers: await listCallers(context, args.endpoint) };
+      return callers(context, caller, args);
   }
+}
+
+const changeBy = ({ now }: ServiceContext, { principal }: Caller): ServiceChange => ({
+  by: dotForm(principal),
+  at: now(),
+});
+
+async function callers(context: ServiceContext, caller: Caller, args: ServiceArgs<"callers">): Promise<ServiceAnswer> {
+  const { endpoint, history } = args;
+  await managedBy(context, caller, args);
+  if (history === undefined) return { callers: await listCallers(context, endpoint) };
+  const owner = isOperator(context, caller) ? undefined : caller.principal.owner;
+  return { history: await listGrants(context, { endpoint, owner, ...history }) };
 }
 
 async function passOnCommand(context: ServiceContext, caller: Caller, args: PassOnArgs): Promise<ServiceCaller[]> {
   const proposals = await managedBy(context, caller, args);
-  return args.op === "allow" ? [await allowCaller(context, proposals, args)] : choosePassOn(context, args);
+  const change = changeBy(context, caller);
+  return args.op === "allow"
+    ? [await allowCaller(context, proposals, args, change)]
+    : choosePassOn(context, args, change);
 }
 
 /** The operator shares its owner with the daemons, which have no permission to call this command. */
@@ -128,7 +148,11 @@ async function view(context: ServiceContext, host: Caller, args: ServiceArgs<"vi
 
 /** The operator gets one owner's services per page. */
 async function list(context: ServiceContext, caller: Caller, { cursor }: ServiceArgs<"list">): Promise<ServiceAnswer> {
-  const statuses = (proposals: Proposal[]) => Promise.all(proposals.map((proposal) => statusOf(context, proposal)));
+  const listed = async (proposal: Proposal): Promise<ServiceStatus> => ({
+    ...(await statusOf(context, proposal)),
+    claimReference: await claimReferenceOf(context, proposal.endpoint, proposal.host.owner),
+  });
+  const statuses = (proposals: Proposal[]) => Promise.all(proposals.map(listed));
   if (!isOperator(context, caller))
     return { services: await statuses(await proposalsOf(context, caller.principal.owner)) };
   const { done, value: row } = await scanRows(context, recordFilter("services"), ProposalsRow, cursor).next();
@@ -137,6 +161,7 @@ async function list(context: ServiceContext, caller: Caller, { cursor }: Service
 
 async function revoke(
   context: ServiceContext,
+  caller: Caller,
   proposals: readonly Proposal[],
   { endpoint, name }: ServiceArgs<"revoke">,
 ): Promise<ServiceAnswer> {
@@ -146,7 +171,10 @@ async function revoke(
     context,
     proposals.filter((proposal) => !chosen.includes(proposal)),
   );
+  const change = changeBy(context, caller);
+  const cause = isOperator(context, caller) ? "operator" : "owner";
+  const recorded = await recordRevocation(context, chosen, { ...change, cause });
   // Remove the callers first: if the revocation is interrupted, the auth service finishes it but removes no callers.
-  if (!others.some(({ status }) => isApproved(status))) await removeAllCallers(context, endpoint);
-  return { services: await Promise.all(chosen.map((proposal) => revokeService(context, proposal))) };
+  if (!others.some(({ status }) => isApproved(status))) await removeAllCallers(context, endpoint, change);
+  return { services: await Promise.all(recorded.map((proposal) => revokeService(context, proposal))) };
 }

@@ -4,6 +4,7 @@
  */
 import { z } from "zod";
 import type { RegisterAnswer } from "../../../shared/spaces/contract/provisioner-shapes.ts";
+import { retryOnConflict } from "../../../shared/core/broker/errors.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 import { RegistrationStatus } from "../../../shared/endpoints/rows/instances.ts";
@@ -13,13 +14,26 @@ import {
   StagedInstance,
   isApproved,
 } from "../../../shared/user-services/contract.ts";
-import { type Proposal, SERVICE_FAMILY } from "../../../shared/user-services/rows.ts";
+import { type Proposal, ProposalsRow, type Revocation, SERVICE_FAMILY } from "../../../shared/user-services/rows.ts";
 import type { Registration } from "../context.ts";
 import { writeStatus } from "../endpoints/instance-records.ts";
 import { registerService, renewService } from "../endpoints/registration.ts";
 import { hasContract } from "./propose.ts";
-import { type ServiceContext, isSameInstance, proposalsOf, recordsOf, runStep, statusOf, withdraw } from "./store.ts";
-import type { Caller } from "../../../shared/core/contract/principals.ts";
+import {
+  type ServiceContext,
+  isLive,
+  isSameInstance,
+  proposalsOf,
+  recordsOf,
+  runStep,
+  statusOf,
+  withStatuses,
+  withdraw,
+} from "./store.ts";
+import { type Caller, dotForm } from "../../../shared/core/contract/principals.ts";
+
+/** All of an owner's services can be replaced at once, and each writes the same row. */
+const ATTEMPTS = 64;
 
 const denied = (message: string) =>
   notExecuted(ErrorCode.PermissionDenied, message, "start the service to propose it again");
@@ -76,7 +90,35 @@ async function revokePredecessors(context: ServiceContext, successor: Proposal):
   const proposals = await proposalsOf(context, successor.host.owner);
   const position = proposals.findIndex(({ instanceId }) => instanceId === successor.instanceId);
   const earlier = proposals.filter((proposal, index) => index < position && isSameInstance(successor, proposal));
-  await Promise.all(earlier.map((proposal) => revokeService(context, proposal)));
+  const revocation = { by: dotForm(successor.host), at: context.now(), cause: "replaced" } as const;
+  const recorded = await recordRevocation(context, earlier, revocation);
+  await Promise.all(recorded.map((proposal) => revokeService(context, proposal)));
+}
+
+/**
+ * Records the revocation for the proposals that have neither ended nor have a record, by compare-and-set. Returns all of
+ * them as they are stored, so concurrent revokers get the same record.
+ */
+export async function recordRevocation(
+  context: ServiceContext,
+  proposals: readonly Proposal[],
+  revocation: Revocation,
+): Promise<Proposal[]> {
+  const live = (await withStatuses(context, proposals)).filter(({ status }) => isLive(status));
+  const liveIds = new Set(live.map(({ proposal }) => proposal.instanceId));
+  const needsRecord = (proposal: Proposal) => liveIds.has(proposal.instanceId) && proposal.revocation === undefined;
+  const stored = new Map<string, Proposal>();
+  for (const owner of new Set(proposals.map(({ host }) => host.owner))) {
+    const key = recordKey("services", { owner });
+    await retryOnConflict(ATTEMPTS, async () => {
+      const { value, revision } = await recordsOf(context).require(key, ProposalsRow);
+      const next = value.proposals.map((proposal) => (needsRecord(proposal) ? { ...proposal, revocation } : proposal));
+      if (value.proposals.some(needsRecord))
+        await recordsOf(context.state).put(key, { proposals: next }, { ifRevision: revision });
+      for (const proposal of next) stored.set(proposal.instanceId, proposal);
+    });
+  }
+  return proposals.map((proposal) => stored.get(proposal.instanceId) ?? proposal);
 }
 
 /** Withdraws a proposal or revokes its approval. Throws until the instance is confirmed disconnected. */

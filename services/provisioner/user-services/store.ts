@@ -9,13 +9,19 @@ import type { z } from "zod";
 import { type Bucket, type BucketContext, bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { approvalId } from "../../../shared/checkpoints/client/approvals.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
-import { dotForm } from "../../../shared/core/contract/principals.ts";
+import { type Principal, dotForm } from "../../../shared/core/contract/principals.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { AuthorityRow, authorityKey } from "../../../shared/identity/rows/authorities.ts";
-import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
+import { HeadRow } from "../../../shared/identity/rows/ledger.ts";
+import { recordFilter, recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 import { RegistrationStatus } from "../../../shared/endpoints/rows/instances.ts";
-import type { AuthorityStep, ServiceStatus, StepAnswer } from "../../../shared/user-services/contract.ts";
-import { type Proposal, ProposalsRow } from "../../../shared/user-services/rows.ts";
+import {
+  type AuthorityStep,
+  type ServiceStatus,
+  type StepAnswer,
+  isApproved,
+} from "../../../shared/user-services/contract.ts";
+import { CallerPolicyRow, type Proposal, ProposalsRow } from "../../../shared/user-services/rows.ts";
 import {
   type CheckpointStore,
   type StoredCheckpoint,
@@ -43,6 +49,28 @@ export const scanRows = <T>(context: ServiceContext, filter: string, schema: z.Z
 
 export const proposalsOf = async (context: ServiceContext, owner: string): Promise<Proposal[]> =>
   (await recordsOf(context).read(recordKey("services", { owner }), ProposalsRow))?.value.proposals ?? [];
+
+/** Whether an owner's row still has the proposal. Also true if the row is unreadable. */
+export async function isListed(context: BucketContext, owner: string, instanceId: string): Promise<boolean> {
+  const row = await recordsOf(context).get(recordKey("services", { owner }));
+  if (row === undefined) return false;
+  return ProposalsRow.safeParse(row.value).data?.proposals.some((one) => one.instanceId === instanceId) ?? true;
+}
+
+export async function activeUid(context: ServiceContext, actor: Principal): Promise<string | undefined> {
+  const head = (await recordsOf(context).read(recordKey("lifecycle", actor), HeadRow))?.value;
+  return head?.state === "active" ? head.lifecycleUid : undefined;
+}
+
+/** Yields the lifecycles that may call the endpoint, with only its grants. Some may have been retired. */
+export async function* granteesOf(context: ServiceContext, endpoint: string): AsyncGenerator<CallerPolicyRow> {
+  for await (const { value } of scanRows(context, recordFilter("servicepolicy"), CallerPolicyRow)) {
+    const grants = value.grants.filter((grant) => grant.endpoint === endpoint);
+    if (grants.length > 0) yield { grantee: value.grantee, grants };
+  }
+}
+
+export const isLive = (status: ServiceStatus): boolean => status.state === "proposed" || isApproved(status);
 
 /** Another owner's service gets the same error as one that does not exist. */
 export const noService = (what: string) =>
@@ -94,16 +122,23 @@ const STATE_OF_CHECKPOINT = {
 } as const;
 
 export async function statusOf(context: ServiceContext, proposal: Proposal): Promise<ServiceStatus> {
-  const { endpoint, name, instanceId } = proposal;
+  // An interrupted revocation has a record but no effect, so the record is shown only once the service has ended.
+  const { endpoint, name, instanceId, revocation } = proposal;
   const commands = proposal.commands.map(({ command }) => command);
   const service = { endpoint, name, instanceId, host: dotForm(proposal.host), commands };
   const authority = (await recordsOf(context).read(authorityKey(instanceId), AuthorityRow))?.value;
   if (authority === undefined) {
     const checkpoint = await presentCheckpoint(context.state, await checkpointOf(context, proposal));
     const approval = checkpoint.state === "waiting" ? approvalId(checkpoint) : undefined;
-    return { ...service, state: STATE_OF_CHECKPOINT[checkpoint.state], approval, note: checkpoint.answer?.note };
+    return {
+      ...service,
+      state: STATE_OF_CHECKPOINT[checkpoint.state],
+      approval,
+      note: checkpoint.answer?.note,
+      ...(checkpoint.state === "cancelled" && { revocation }),
+    };
   }
-  if (authority.state !== "active") return { ...service, state: authority.state };
+  if (authority.state !== "active") return { ...service, state: authority.state, revocation };
   const reported = (await recordsOf(context).read(recordKey("svc", proposal, "status"), RegistrationStatus))?.value
     .state;
   return { ...service, state: reported === "ready" || reported === "stopped" ? reported : "approved" };

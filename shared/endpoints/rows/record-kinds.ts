@@ -113,6 +113,8 @@ export const RECORD_KINDS = Object.freeze({
   services: { tokens: ["owner"], ...permanent, writer: "state-writer", reader: "daemon" },
   /** The commands of user-owned services that one lifecycle may call. */
   servicepolicy: { tokens: ["uid"], ...permanent, writer: "state-writer", reader: "daemon" },
+  /** What one lifecycle has been allowed to call at one user-owned service, now and earlier. */
+  servicegrants: { tokens: ["endpoint", "uid"], ...permanent, writer: "state-writer", reader: "daemon" },
   /** The retention and the quotas that the operator has set. */
   limits: { tokens: ["id"], ...permanent, writer: "state-writer", reader: "daemon" },
   /** The signatures of one governed trait of a command. */

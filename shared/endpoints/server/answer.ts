@@ -12,7 +12,7 @@
  */
 import { CotalError, ErrorCode, Outcome, badRequest, toCotalError, withOutcome } from "../../core/contract/errors.ts";
 import { dotForm, type Caller } from "../../core/contract/principals.ts";
-import { type TrustedView, describeFor } from "../contract/schema/descriptor.ts";
+import { type Descriptor, type TrustedView, describeFor } from "../contract/schema/descriptor.ts";
 import { type CheckedRequest, checkRequest } from "../contract/wire/check-request.ts";
 import {
   type BodyTarget,
@@ -27,6 +27,8 @@ import type { AuthzMode } from "../contract/wire/modes.ts";
 import { DispatchStage, responderOutcome } from "../contract/wire/outcome.ts";
 import { readRequest } from "../contract/wire/read-envelope.ts";
 import type { Contract } from "../contract/schema/contract.ts";
+import { requestSubject } from "../contract/wire/request-subject.ts";
+import { type DescribeFilter, applyDescribeFilter } from "./describe-filter.ts";
 import type { CallerErrorOf } from "./exceptions.ts";
 import type { CallContext, Guard } from "./handlers.ts";
 import { DESCRIBE_CONTRACT, type ServedCommand } from "./command-table.ts";
@@ -50,6 +52,8 @@ export type Responder = {
   readonly publicDescriptor: boolean;
   /** Looks up which commands a caller may use; `undefined` if the lookup fails. */
   readonly view: (caller: Caller) => Promise<TrustedView | undefined>;
+  /** Can hide further commands from `describe`. */
+  readonly describe?: DescribeFilter | undefined;
   /** Throws if the target actor's lifecycle is no longer current. Called just before the arguments are parsed. */
   readonly checkTarget: (target: BodyTarget, caller: Caller, mode?: AuthzMode, command?: string) => Promise<void>;
   /** Throws unless the capability handle in a request allows it. If unset, requests with a handle are refused. */
@@ -82,6 +86,7 @@ export async function handleEndpointRequest(
   bytes: Uint8Array,
   admission: Admission,
 ): Promise<RequestResult> {
+  const receivedAt = performance.now();
   const parsed = readRequest(bytes);
   if (!parsed.ok)
     return toResult(parsed.id, parsed.replyExpected, errorAtStage(parsed.error, DispatchStage.BeforeDispatch));
@@ -101,7 +106,7 @@ export async function handleEndpointRequest(
       await checkHandle(responder, subject, parsed.request.auth, parsed.request.deadlineMs);
     const data =
       command === undefined || isDescribe
-        ? await describeEndpoint(responder, checked.caller)
+        ? await answerDescribe(responder, subject, checked, { bytes, receivedAt })
         : await run(responder, command, checked, subject.target?.mode, progress);
     return toResult(id, replyExpected, data);
   } catch (thrown) {
@@ -152,7 +157,21 @@ function rejectUnparsed(cause: CotalError): Required<RequestResult> {
 /** How far the request has progressed, which determines an error's outcome. */
 type Progress = { stage: DispatchStage };
 
-async function describeEndpoint(responder: Responder, caller: Caller): Promise<unknown> {
+async function answerDescribe(
+  responder: Responder,
+  subject: EndpointRequestSubject,
+  { caller, request: { deadlineMs = DEFAULT_DEADLINE_MS } }: CheckedRequest,
+  arrival: { readonly bytes: Uint8Array; readonly receivedAt: number },
+): Promise<Descriptor> {
+  const descriptor = await describeEndpoint(responder, caller);
+  if (responder.describe === undefined) return descriptor;
+  const remainingMs = arrival.receivedAt + deadlineMs - performance.now();
+  if (remainingMs <= 0) throw deadlinePassed();
+  const received = { ...arrival, caller, subject: requestSubject(subject), deadlineMs };
+  return withTimeout(applyDescribeFilter(responder.describe, descriptor, received), remainingMs, deadlinePassed);
+}
+
+async function describeEndpoint(responder: Responder, caller: Caller): Promise<Descriptor> {
   const { endpoint, contract, publicDescriptor } = responder;
   const registrationRevision = responder.registrationRevision();
   if (registrationRevision === undefined) {

@@ -95,6 +95,7 @@ export type ServeOptions = {
   readonly publicDescriptor?: boolean;
   /** Looks up which commands `describe` may list for a caller; `undefined` if the lookup fails. */
   readonly view?: (caller: Caller) => Promise<TrustedView | undefined>;
+  readonly describe?: Responder["describe"];
   /** Throws if the target actor's lifecycle is no longer current. Required if a command targets another actor. */
   readonly checkTarget?: Responder["checkTarget"];
   /** A local check that runs before every handler. */
@@ -134,6 +135,7 @@ export async function serveEndpoint(options: ServeOptions): Promise<ServedEndpoi
     publicDescriptor: options.publicDescriptor ?? false,
     view: options.view ?? (() => Promise.resolve(undefined)),
     checkTarget: options.checkTarget ?? (() => Promise.resolve()),
+    describe: options.describe,
     guard: options.guard,
     checkHandle: options.checkHandle,
     callerErrorOf: options.callerErrorOf,

@@ -1,5 +1,6 @@
 /** The HTTP routes and `auth` commands with which managers register from outside the deployment (§13.6). */
 import { z } from "zod";
+import { ErrorCode, notExecuted } from "../../core/contract/errors.ts";
 import { HOLDER_SECRET, DERIVED_OWNER_TOKEN, PRINCIPAL_TOKEN, USER_NKEY } from "../../core/contract/grammar.ts";
 import { defineBuiltinCluster, write } from "../../endpoints/contract/builtin.ts";
 import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
@@ -139,6 +140,17 @@ export type Assignment = z.infer<typeof Assignment>;
 export const PlatformArgs = Assignment.extend({ request: RegistrationStep });
 export type PlatformArgs = z.infer<typeof PlatformArgs>;
 
+const AgentRequest = z.object({
+  request: z.object({ kind: z.enum(["manager-managed-agent-enrollment", "manager-managed-agent-prepare-retirement"]) }),
+});
+
+/** §13.6 requires this error from a host that stores no agents for a platform. Released clients fix the schema. */
+function refusePlatformAgents(args: unknown): void {
+  if (!AgentRequest.safeParse(args).success) return;
+  const next = "run agents on the space's managers, a remote manager or an environment";
+  throw notExecuted(ErrorCode.Unimplemented, "a platform's manager cannot have agents", next);
+}
+
 export const AUTHORITY_CLUSTER = defineBuiltinCluster({
   endpoint: EndpointName.Auth,
   urn: "ai.cotal.instance-authority.v1",
@@ -150,7 +162,7 @@ export const AUTHORITY_CLUSTER = defineBuiltinCluster({
     write("manager-check", CheckArgs, AuthorityRow, { callers: ["supervisor"] }),
     write("environment-admit", AdmitArgs, Admitted, { callers: ["operator"] }),
     write("platform-assign", z.strictObject({ predecessor }), Assignment, { callers: ["operator"] }),
-    write("platform-register", PlatformArgs, Registration, { callers: ["operator"] }),
+    write("platform-register", PlatformArgs, Registration, { callers: ["operator"], screen: refusePlatformAgents }),
     write("authority-revoke", z.strictObject({ instanceId }), z.object({}), { callers: ["operator", "supervisor"] }),
   ],
 });

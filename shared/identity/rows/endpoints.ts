@@ -53,7 +53,7 @@ export const EndpointNameRow = z.strictObject({
   space: z.string(),
   endpoint: z.string().refine(isEndpointName),
   owner: z.string().regex(PRINCIPAL_TOKEN),
-  /** Who requested the assignment, and in which request. */
+  /** The operator's evidence for the assignment, by default its own principal. */
   claimReference: z.string().min(1).max(128),
   requestId: z.string().regex(ID_TOKEN),
   requestDigest: z.string(),

@@ -55,11 +55,16 @@ export async function requireAuthority({ ledger, now }: Deps, ref: AuthorityRef)
 
 /**
  * Creates an authority. Idempotent, but other terms for the same id are a `conflict`. Run one call per owner at a time.
+ * With `toRevoke`, the caller revokes it at once, so the owner's limit does not apply.
  */
-export async function bindAuthority(deps: Deps, terms: AuthorityTerms): Promise<Row<AuthorityRow>> {
+export async function bindAuthority(
+  deps: Deps,
+  terms: AuthorityTerms,
+  { toRevoke = false } = {},
+): Promise<Row<AuthorityRow>> {
   const { ledger } = deps;
   if ((await readAuthority(ledger, terms.instanceId)) === undefined) {
-    await countAgainstOwner(deps, terms);
+    if (!toRevoke) await countAgainstOwner(deps, terms);
     await reserveInstance(deps, terms);
     await createOrRead(ledger, "records", authorityKey(terms.instanceId), AuthorityRow, {
       v: 1,

@@ -32,6 +32,7 @@ import type { BodyTarget } from "../../endpoints/contract/wire/envelope.ts";
 import type { ServeCredential } from "../../spaces/contract/provisioner-shapes.ts";
 import { createExecutor } from "../../actions/server/executor.ts";
 import { CallMemory } from "../../endpoints/server/call-memory.ts";
+import type { DescribeFilter } from "../../endpoints/server/describe-filter.ts";
 import { hidingExceptions } from "../../endpoints/server/exceptions.ts";
 import type { Guard } from "../../endpoints/server/handlers.ts";
 import type { HandlerTable, ServedEvent } from "../../endpoints/server/serve.ts";
@@ -70,6 +71,8 @@ export type HostedEndpoint = ReceiptOptions & {
   readonly instanceId?: string;
   /** Shows the whole contract to every caller. By default callers see only the commands they may call. */
   readonly publicDescriptor?: boolean;
+  /** Returns which of those commands to show to one caller. It can only hide them, and does not prevent calling them. */
+  readonly describe?: DescribeFilter;
   /**
    * Throws to reject a target. It replaces the default check of calls, which asks the provisioner whether the target's
    * lifecycle is current, and whether the modes `child` and `ledger` allow it. `mode` is not passed for an action.
@@ -234,6 +237,7 @@ async function registerAndServe(
         memory,
         registrationRevision: () => registrationRevision,
         publicDescriptor: hosted.publicDescriptor ?? false,
+        describe: hosted.describe,
         checkHandle: handleCheck(session.call, instanceId),
         view: trustedView({ call: lookUp, endpoint, contract, ...faultHandler(hosted) }),
         checkTarget: hosted.checkTarget ?? defaultTargetCheck(session, endpoint, onFault),

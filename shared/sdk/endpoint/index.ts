@@ -20,6 +20,7 @@ export {
   handlersOf,
 } from "../../endpoints/server/handlers.ts";
 export type { ActionContext, CheckpointOptions } from "../../endpoints/server/handlers.ts";
+export type { DescribeFilter, DescribeRequest } from "../../endpoints/server/describe-filter.ts";
 export { UncertainOutcome } from "../../actions/contract/goal.ts";
 export { type Host, type HostedEndpoint, hostEndpoint } from "./host.ts";
 export {
@@ -41,7 +42,7 @@ export {
   startWorker,
 } from "../../pools/worker/worker.ts";
 export { type Services, servicesOf } from "../../user-services/client.ts";
-export type { ServiceCaller, ServiceStatus } from "../../user-services/contract.ts";
+export type { CallerGrant, ServiceCaller, ServiceStatus } from "../../user-services/contract.ts";
 export type { ServiceOptions } from "./user-service.ts";
 export type { Emit } from "./events.ts";
 export { type RecordDeclaration, type Records, type TypedRecord, defineRecord } from "./records.ts";

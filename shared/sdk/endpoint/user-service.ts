@@ -17,6 +17,11 @@ import { type ViewOf, trustedView } from "./trusted-view.ts";
 export type ServiceOptions = {
   /** The instance's name (default: `default`). A process replaces any running one that has the same name. */
   readonly name?: string;
+  /**
+   * Up to 64 letters, digits, `_` and `-`. If a proposal with this id was denied, has expired or was revoked, a restart
+   * gets that answer again, and the owner is not asked. Change the id to ask again, and whenever the contract changes.
+   */
+  readonly requestId?: string;
   /** Called if the service has to wait for its owner. `approval` is the id for `cotal approve`. */
   readonly onProposal?: (proposal: ServiceStatus) => void;
 };
@@ -66,11 +71,12 @@ export async function awaitApproval(
   contract: Contract,
   signal: AbortSignal | undefined,
 ): Promise<ApprovedService> {
-  const { endpoint, service: { name = "default", onProposal } = {} } = hosted;
+  const { endpoint, service: { name = "default", requestId, onProposal } = {} } = hosted;
   if (hosted.instanceId !== undefined) throw badRequest("a service cannot choose its instanceId", "set service.name");
   const ask = async (args: object) => ServiceStatus.parse((await callService(session.call, args)).services?.[0]);
   const artifacts = contract.artifacts.map(({ text }) => text);
-  let status = await ask({ op: "propose", endpoint, name, clusterDigests: contract.clusterDigests, artifacts });
+  const { clusterDigests } = contract;
+  let status = await ask({ op: "propose", endpoint, name, clusterDigests, artifacts, requestId });
   const { instanceId } = status;
   if (status.state === "proposed") onProposal?.(status);
   const closing = new AbortController();
@@ -84,7 +90,8 @@ export async function awaitApproval(
   }
   if (!isApproved(status)) {
     const message = `the proposal for ${endpoint} is ${status.state}${status.note ? `: ${status.note}` : ""}`;
-    throw notExecuted(ErrorCode.PermissionDenied, message, "start the service to propose it again");
+    const how = requestId === undefined ? "start the service" : "change service.requestId";
+    throw notExecuted(ErrorCode.PermissionDenied, message, `${how} to propose it again`);
   }
   return {
     register: async (request, deadlineMs) =>

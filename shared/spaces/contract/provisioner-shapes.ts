@@ -190,8 +190,14 @@ export const EndpointAssignArgs = z.strictObject({
   endpoint: z.string(),
   /** An owner token or, in a space with static credentials, the owner label used when minting. */
   owner: z.string().min(1).max(128),
+  /** The operator's evidence that the owner may use the name, such as a ticket. Default: the operator's principal. */
+  claimReference: added(4, z.string().min(1).max(128)),
 });
-export const EndpointAssignAnswer = z.looseObject({ endpoint: z.string(), owner: z.string() });
+export const EndpointAssignAnswer = z.looseObject({
+  endpoint: z.string(),
+  owner: z.string(),
+  claimReference: unlisted(z.string()),
+});
 
 /** A problem found by a check, and how to fix it. */
 export const Finding = z.looseObject({

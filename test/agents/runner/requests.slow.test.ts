@@ -142,7 +142,7 @@ describe("an agent with threads", () => {
     expect(await ask("b2", { thread: "b" })).toMatchObject({ text: "b1;b2;", conversationLost: false });
   });
 
-  test("takes a sender's contextId for its own, even if that looks like the counter of an exchange", async () => {
+  test("W5.01 takes a sender's contextId for its own, even if that looks like the counter of an exchange", async () => {
     const { agent, ann, cwd } = await start({ ...THREADS, maxExchangeTurns: 1 });
     for (const prefix of ["acme-customer-support-eu", "a".repeat(22), randomUUID()]) {
       for (const ticket of [17, 18, 42, 4711]) {

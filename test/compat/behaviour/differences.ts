@@ -62,8 +62,8 @@ const IN_CLI_TESTS: readonly Difference[] = [
     file: "test/endpoints/cli-endpoints.*",
     kind: "addition",
     reason:
-      "The provisioner has the new commands `service-pass-on` and `inbox-replicas`, so two of its digests differ.",
-    edits: [newProvisionerDigests(2)],
+      "The provisioner has the new commands `service-pass-on` and `inbox-replicas`, and `endpoint-assign` has a new argument, so three of its digests differ.",
+    edits: [newProvisionerDigests(3)],
   },
   {
     releases: BOTH,

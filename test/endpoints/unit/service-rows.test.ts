@@ -227,6 +227,7 @@ describe("the kinds of records", () => {
       "signer keyId state-writer/state-writer daemon false",
       "services owner state-writer daemon false",
       "servicepolicy uid state-writer daemon false",
+      "servicegrants endpoint.uid state-writer daemon false",
       "limits id state-writer daemon false",
       "trait endpoint.id state-writer daemon false",
       "handle keyId.id ledger/ledger daemon false",

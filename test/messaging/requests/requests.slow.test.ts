@@ -6,6 +6,7 @@ import { deferred } from "../../../shared/core/async/deferred.ts";
 import { whenAborted } from "../../../shared/core/async/wait.ts";
 import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
+import { builtinDigests } from "../../../shared/endpoints/client/builtin-digests.ts";
 import { RequestRow, requestKey } from "../../../shared/messaging/server/request-rows.ts";
 import { type RequestHandler, type Session, text } from "../../../shared/sdk/index.ts";
 import { connectionOf } from "../../../shared/sdk/session/connection-of.ts";
@@ -309,6 +310,27 @@ describe("streaming", () => {
     expect(await request.result()).toMatchObject({ text: "real text" });
     await expect(eve.requests.get(request.id).result()).rejects.toMatchObject(NOT_FOUND);
   });
+});
+
+test("W3.07 the delivery service takes a request's sender only from the subject of the command", async () => {
+  const [bob, eve] = [await holder(), (await holder()).session];
+  const { id, uid, principal } = alice.me;
+  const sendAs = async (from: string, key: string, to: object) => {
+    const claims = { name: id, from: { id }, sender: { ...principal, uid }, ...principal };
+    const args = { op: "send", key, to, parts: [text(key)], ...claims };
+    const op = { endpoint: "delivery", command: "request", ...builtinDigests("delivery", "request", args) };
+    const envelope = { v: 1, id: key, op, class: "ephemeral", replyExpected: true, deadlineMs: 20_000, args };
+    const subject = `cotal.main.ep.one.delivery.request.${eve.me.id}.${eve.me.uid}.${randomBytes(16).toString("hex")}`;
+    const replies = connectionOf(eve).subscribe(`cotal.main.ep.reply.*.*.*.${eve.me.id}.${eve.me.uid}.*`, { max: 1 });
+    connectionOf(eve).publish(subject, JSON.stringify({ ...envelope, from: { id: from, name: id } }));
+    return (await Array.fromAsync(replies))[0].json();
+  };
+  expect(await sendAs(id, "forged", bob.agent)).toMatchObject({ ok: false, error: { code: "sender-mismatch" } });
+  for (const kind of ["agent", "role"] as const) {
+    const { data } = await sendAs(eve.me.id, kind, bob[kind]);
+    expect(await take(bob.session, 1)).toMatchObject([{ text: kind, from: { id: eve.me.id } }]);
+    await expect(alice.requests.get(data.id).status()).rejects.toMatchObject(NOT_FOUND);
+  }
 });
 
 test("an announced result is believed only if it comes from the delivery service", async () => {

@@ -113,7 +113,7 @@ test("W8.08 W8.23 a recipient's successor gets none of its requests, even if it 
 });
 
 test.each(["role", "agent"])(
-  "a follow-up to one %s reports that a successor of the same name lacks the conversation",
+  "W8.08 W8.23 a follow-up to one %s reports that a successor of the same name lacks the conversation",
   async (kind) => {
     const name = `holder_${kind}`;
     const nextHolder = successorsOf(name, name);

@@ -86,6 +86,7 @@ export function spaceRestorer(who: Who): Expected[] {
             "trait.*.*",
             "services.*",
             "servicepolicy.*",
+            "servicegrants.*.*",
             "limits.*",
           ].map((key) => kv("records", key)),
         ),

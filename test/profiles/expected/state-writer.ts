@@ -28,6 +28,7 @@ export function stateWriter({ space: s, connId, uid, elsewhere }: Who): Expected
           "trait.*.*",
           "services.*",
           "servicepolicy.*",
+          "servicegrants.*.*",
           "limits.*",
           "statelog.*.*.*",
           "*.record.*.*.spec",

@@ -36,7 +36,8 @@ export function registrationLedger(deps: RegistrationLedgerDeps): RegistrationLe
   };
 }
 
-async function assign({ ledger, space, accountKey }: RegistrationLedgerDeps, { endpoint, owner, by }: AssignRequest) {
+async function assign({ ledger, space, accountKey }: RegistrationLedgerDeps, request: AssignRequest) {
+  const { endpoint, owner, by, claimReference } = request;
   const requestDigest = canonicalDigest({ endpoint, owner });
   const { value } = await createOrRead(ledger, "auth", endpointKey.name(endpoint), EndpointNameRow, {
     v: 1,
@@ -45,12 +46,15 @@ async function assign({ ledger, space, accountKey }: RegistrationLedgerDeps, { e
     space,
     endpoint,
     owner,
-    claimReference: dotForm(by),
+    claimReference: claimReference ?? dotForm(by),
     requestId: `assign-${requestDigest.slice(-32)}`,
     requestDigest,
   });
-  if (value.owner === owner && value.endpoint === endpoint) return;
-  throw notExecuted(ErrorCode.AlreadyExists, `the name ${endpoint} belongs to another owner`, "choose another name");
+  if (value.owner !== owner || value.endpoint !== endpoint)
+    throw notExecuted(ErrorCode.AlreadyExists, `the name ${endpoint} belongs to another owner`, "choose another name");
+  if (claimReference === undefined || claimReference === value.claimReference) return;
+  const message = `${endpoint} was assigned with the claim reference ${JSON.stringify(value.claimReference)}`;
+  throw notExecuted(ErrorCode.Conflict, message, "omit the claim reference, because it cannot be changed");
 }
 
 async function recordCredential(deps: RegistrationLedgerDeps, request: ServeCredentialRequest): Promise<void> {

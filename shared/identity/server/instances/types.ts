@@ -26,7 +26,12 @@ export type RegistrationLedgerDeps = {
   readonly random: RandomBytes;
 };
 
-export type AssignRequest = { readonly endpoint: string; readonly owner: string; readonly by: Principal };
+export type AssignRequest = {
+  readonly endpoint: string;
+  readonly owner: string;
+  readonly by: Principal;
+  readonly claimReference?: string | undefined;
+};
 
 export type BeginRequest = {
   readonly endpoint: string;
