@@ -1,6 +1,6 @@
 /** Settings of the workflow host. */
 import { setting } from "../../shared/daemon/process/config.ts";
-import { wholeNumber } from "../../shared/daemon/process/settings.ts";
+import { STRICT, wholeNumber } from "../../shared/daemon/process/settings.ts";
 import { defineDaemonConfig } from "../../shared/daemon/config.ts";
 
 /** Maximum concurrent requests per space and per caller. */
@@ -42,4 +42,5 @@ export const workflowConfig = defineDaemonConfig("workflow", DEFAULT_LIMITS, {
     doc: "Days after which a finished run is deleted. With 0, the retention from `cotal limits set work` applies, if there is one.",
     example: "30",
   }),
+  isStrict: STRICT,
 });

@@ -30,6 +30,8 @@ export type HostSettings = {
   readonly drainMs: number;
   /** How long a `spawn` step waits for a free slot. */
   readonly slotWaitSeconds: number;
+  /** The setting `COTAL_STRICT`. */
+  readonly isStrict?: boolean;
   /** Wraps the writer of a run's journal. Tests use it to fail or delay an append. */
   readonly wrapJournal?: (writer: Writer, runId: string) => Writer;
 };

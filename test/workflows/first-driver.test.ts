@@ -17,6 +17,8 @@ const takeOver = (runId, fencingToken) =>
     runId,
     driver: { holder: "a".repeat(26), epoch: 1, fencingToken },
     journalHigh: -1,
+    needsMark: () => false,
+    storeMark: async () => undefined,
     connect: async () => writer,
     now: Date.now,
   });

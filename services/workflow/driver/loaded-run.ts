@@ -1,6 +1,7 @@
 /** A run that this host has claimed: its records, and its journal and connection, which open on first use. */
 import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
 import { retryOnConflict } from "../../../shared/core/broker/errors.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { createGoals } from "../../../shared/actions/client/goals.ts";
 import { createSessionGoals } from "../../../shared/actions/client/session-goals.ts";
 import type { Goals } from "../../../shared/actions/client/types.ts";
@@ -14,6 +15,7 @@ import { CUSTOM_SPAWN_CLUSTER, MANAGER_CLUSTER } from "../../../shared/agents/co
 import { WORKSPACE_CLUSTER } from "../../../shared/changes/contract/workspace.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { createValidators } from "../../../shared/endpoints/contract/schema/validators.ts";
+import { type JournalEntry, isInside, keyOf } from "../../../shared/workflows/language/index.ts";
 import { type Admission, RunSpec, RunStatus, runRecordKey } from "../../../shared/workflows/rows/records.ts";
 import type { RunRow } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
@@ -65,7 +67,6 @@ export async function loadRun(host: HostContext, row: RunRow): Promise<LoadedRun
   const access = createRunAccess(host, runId);
   /** `high` is the number of the journal's last record, or -1 if it has none. */
   let progress: { readonly high: number } = { high: status?.value.journalHigh ?? -1 };
-  let runningStatusWrite: Promise<unknown> = Promise.resolve();
   let journal: Promise<JournalWriter> | undefined;
   let hasFinishedStep: (() => boolean) | undefined;
   let client: Promise<RunClient> | undefined;
@@ -76,16 +77,30 @@ export async function loadRun(host: HostContext, row: RunRow): Promise<LoadedRun
 
   /** The status as it was last read or written. It is read again after a failed write. */
   let lastStatus: { readonly row: typeof status } | undefined = { row: status };
-  const putStatus: LoadedRun["writeStatus"] = (state) =>
+  /** Returns false if a newer driver has written the status. */
+  const putStatus = (state: RunStatus["state"]): Promise<boolean> =>
     retryOnConflict(4, async () => {
       const current = lastStatus ? lastStatus.row : await store.records.read(statusKey, RunStatus);
       lastStatus = undefined;
-      if (current !== undefined && current.value.fencingToken > fencingToken) return;
+      if (current !== undefined && current.value.fencingToken > fencingToken) return false;
       const position = { observedSpecRevision: spec.revision, journalHigh: progress.high, at: now() };
       const value: RunStatus = { v: 1, state, ...driver, ...position };
       const revision = await store.records.put(statusKey, value, { ifRevision: current?.revision });
       lastStatus = { row: { value, revision } };
+      return true;
     });
+  /** The state that was last asked for. A mark repeats it, because an append can end after the run's release. */
+  let latestState = status?.value.state ?? "running";
+  let statusWrites: Promise<unknown> = Promise.resolve();
+  const queueStatus = (state: RunStatus["state"]): Promise<boolean> => {
+    latestState = state;
+    const written = statusWrites.then(() => putStatus(state));
+    statusWrites = written.catch(() => undefined);
+    return written;
+  };
+  const storeMark = async (): Promise<void> => {
+    if (!(await queueStatus(latestState))) throw notExecuted(ErrorCode.Expired, "another host drives this run");
+  };
   const openJournal = async (): Promise<JournalWriter> => {
     const connectWriter = async () => {
       const writer = await access.openJournal();
@@ -95,6 +110,8 @@ export async function loadRun(host: HostContext, row: RunRow): Promise<LoadedRun
       runId,
       driver,
       journalHigh: progress.high,
+      needsMark: (entry) => host.settings.isStrict === true || startsStepInsideOnce(entry),
+      storeMark,
       connect: connectWriter,
       now,
     });
@@ -104,7 +121,7 @@ export async function loadRun(host: HostContext, row: RunRow): Promise<LoadedRun
     hasFinishedStep = () => entries.slice(replayed).some(({ state }) => state === "settled");
     // Replaying the journal does not wait for this write. A failure is ignored, because the status is written again
     // when the host releases the run, and that write reports its errors.
-    if (row.end === undefined) runningStatusWrite = putStatus("running").catch(() => undefined);
+    if (row.end === undefined) queueStatus("running").catch(() => undefined);
     return opened;
   };
   const openClient = (): Promise<RunClient> => {
@@ -128,10 +145,14 @@ export async function loadRun(host: HostContext, row: RunRow): Promise<LoadedRun
       renewedFor.add(endpoint);
       return client !== stale;
     },
-    writeStatus: (state) => runningStatusWrite.then(() => putStatus(state)),
+    writeStatus: async (state) => void (await queueStatus(state)),
     close: access.close,
   };
 }
+
+/** If the journal lost such an entry unnoticed, the next driver would perform the step a second time (§14.3). */
+const startsStepInsideOnce = (entry: JournalEntry): boolean =>
+  entry.state === "pending" && isInside("once", keyOf(entry));
 
 function createClient(
   { verified }: HostContext,

@@ -1,7 +1,7 @@
 /** The workflow language. It performs no I/O: a `Host` stores the journal and performs the effects. */
 export { CODES, type Code } from "./codes.ts";
 export { LanguageError, formatDiagnostic } from "./diagnostics.ts";
-export { childOf, foldJournal, keyOf } from "./engine/journal.ts";
+export { childOf, foldJournal, isInside, keyOf } from "./engine/journal.ts";
 export { schemaMismatch } from "./engine/outcomes.ts";
 export { execute } from "./execute.ts";
 export {
