@@ -4,10 +4,13 @@
  * Senders reject invalid parts. Receivers ignore extension kinds that they do not know (§11).
  */
 import { z } from "zod";
-import { DIGEST, REVERSE_DNS } from "../../core/contract/grammar.ts";
+import { DIGEST } from "../../core/contract/grammar.ts";
 import { type Json, nonJsonPath, digestOf } from "../../core/contract/canonical.ts";
 import { badRequest, CotalError, ErrorCode } from "../../core/contract/errors.ts";
 import { keepStart } from "../../core/contract/shorten.ts";
+
+/** Two or more labels, of any length and case, as in the specification's message schema. */
+const EXTENSION_KIND = /^[A-Za-z0-9-]+(?:\.[A-Za-z0-9-]+)+$/;
 
 export const TextPart = z.looseObject({ kind: z.literal("text"), text: z.string() });
 export const DataPart = z.looseObject({ kind: z.literal("data"), data: z.json() });
@@ -18,7 +21,7 @@ export const ArtifactPart = z.looseObject({
   digest: z.string().regex(DIGEST),
   size: z.number().min(0),
 });
-export const ExtensionPart = z.looseObject({ kind: z.string().regex(REVERSE_DNS) });
+export const ExtensionPart = z.looseObject({ kind: z.string().regex(EXTENSION_KIND) });
 /** One piece of a message: text, JSON data, a reference to a file (artifact), or a kind of your own. */
 export const Part = z.union([TextPart, DataPart, ArtifactPart, ExtensionPart]);
 
@@ -95,7 +98,7 @@ const CORE_KINDS: ReadonlyMap<string, readonly Field[]> = new Map([
 /** Whether a received part is valid. Its message must already have passed `isBounded` in `canonical.ts`. */
 export function isPart(part: { readonly kind: string; readonly [name: string]: unknown }): boolean {
   const fields = CORE_KINDS.get(part.kind);
-  if (fields === undefined) return REVERSE_DNS.test(part.kind);
+  if (fields === undefined) return EXTENSION_KIND.test(part.kind);
   return fields.every((field) => field.isValid(part[field.name]));
 }
 
@@ -117,7 +120,7 @@ function checkPart(part: unknown, path: string): void {
   const kind = members["kind"];
   if (typeof kind !== "string") throw badRequest(`${path}.kind is missing`);
   const fields = CORE_KINDS.get(kind);
-  if (fields === undefined && !REVERSE_DNS.test(kind)) {
+  if (fields === undefined && !EXTENSION_KIND.test(kind)) {
     throw badRequest(
       `${path}.kind ${JSON.stringify(keepStart(kind, 80))} is neither a core kind nor reverse-DNS`,
       "use text, data or artifact, or a name under a domain you control, such as com.acme.snapshot",

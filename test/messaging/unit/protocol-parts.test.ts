@@ -24,6 +24,14 @@ describe("W5.02 W11.04 a publisher sends the core kinds and reverse-DNS ones", (
     expect(isPart(part)).toBe(true);
   });
 
+  test.each(["Com.Acme.Snapshot", "3m.scan", "-.a-", `${"a".repeat(100)}.b`, "a.b.c.d.e.f.g.h.i.j"])(
+    "W5.08 the extension kind %s is sent and received",
+    (kind) => {
+      expect(() => checkParts([{ kind }])).not.toThrow();
+      expect([isPart({ kind }), Part.safeParse({ kind }).success]).toEqual([true, true]);
+    },
+  );
+
   test.each([
     "snapshot",
     "Text",

@@ -16,6 +16,7 @@ import { spaceNames } from "../../../core/contract/names.ts";
 import { type CotalMessage, checkMessage } from "../../contract/message.ts";
 import { type Part, text } from "../../contract/parts.ts";
 import type { Identity } from "../../../identity/client/identity.ts";
+import { checkPartsIfStrict } from "./strict-parts.ts";
 
 /** A message body: plain text or a list of parts. */
 export type Content = string | readonly Part[];
@@ -84,6 +85,7 @@ export function createComposer(identity: Identity, random: RandomBytes, now: () 
       ...(options.contextId === undefined ? {} : { contextId: options.contextId }),
     };
     checkMessage(message);
+    checkPartsIfStrict(message.parts);
     checkMentionCount(message);
     return message;
   };

@@ -18,6 +18,7 @@ import {
 } from "../../contract/requests.ts";
 import type { Content } from "../publish/compose.ts";
 import { resolveRecipient } from "../publish/recipient.ts";
+import { checkPartsIfStrict } from "../publish/strict-parts.ts";
 import { uploadAll } from "./files.ts";
 import type { Follow } from "./follow.ts";
 import { type TakeKnownState, collectUpdates } from "./head-start.ts";
@@ -106,6 +107,7 @@ function partsOf(content: Content): readonly Part[] {
   const parts = typeof content === "string" ? [text(content)] : content;
   if (!Array.isArray(parts)) throw badRequest("a request's content must be a string or a list of parts");
   checkParts(parts);
+  checkPartsIfStrict(parts);
   checkRequestSize(parts);
   return parts as Part[];
 }
