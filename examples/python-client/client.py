@@ -9,9 +9,10 @@ import secrets
 import time
 import urllib.error
 import urllib.request
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -48,6 +49,10 @@ def decode_object(data: bytes) -> Object:
         if isinstance(value := json.loads(data), dict):
             return value
     return {}
+
+
+def text_of(parts: list[Object]) -> str:
+    return "\n".join(str(part.get("text")) for part in parts if part.get("kind") == "text")
 
 
 def token_of(endpoint: str) -> str:
@@ -103,6 +108,8 @@ class Message:
     sender: str
     channel: str | None
     text: str
+    parts: list[Object] = field(default_factory=list)
+    context_id: str | None = None
 
 
 class Client:
@@ -133,13 +140,17 @@ class Client:
 
     async def send(self, to: str, text: str) -> str:
         """Sends to `#channel` or to `owner.actor`. Returns the message's id once it is stored."""
+        return await self.send_parts(to, [{"kind": "text", "text": text}])
+
+    async def send_parts(self, to: str, parts: list[Object], **fields: str) -> str:
+        """`fields` are further fields of the message, such as `replyTo`."""
         if to.startswith("#"):
             subject, route = f"chat.{self.id}.{to[1:]}", {"channel": to[1:]}
         else:
             subject, route = f"inst.{to}.{self.id}", {"to": to}
         message_id = nonce()
         envelope = {"id": message_id, "ts": int(time.time() * 1000), "space": self.login.space, "from": self._from}
-        body = encode({**envelope, **route, "parts": [{"kind": "text", "text": text}]})
+        body = encode({**envelope, **route, **fields, "parts": parts})
         await self.js.publish(f"{self.prefix}.{subject}", body, headers={"Nats-Msg-Id": message_id})
         return message_id
 
@@ -157,6 +168,12 @@ class Client:
                 tasks.create_task(self._consume(kind, handle))
 
     async def _consume(self, kind: str, handle: Callable[[Message], None]) -> None:
+        async for message, stored in self.pull(kind):
+            handle(message)
+            await stored.ack()
+
+    async def pull(self, kind: str) -> AsyncIterator[tuple[Message, Msg]]:
+        """Yields the verified messages of the consumer `dm` or `dlv`. Acknowledge each once it is handled."""
         consumer = f"{kind}_{self.caller.replace('.', '-')}"
         inbox = await self.js.pull_subscribe_bind(consumer, f"{kind.upper()}_{self.login.space}")
         while True:
@@ -165,8 +182,7 @@ class Client:
             except TimeoutError:
                 continue
             if message := self._verify(stored):
-                handle(message)
-                await stored.ack()
+                yield message, stored
             else:
                 logging.warning("rejected a malformed or forged message on %s", stored.subject)
                 await stored.term()
@@ -180,16 +196,21 @@ class Client:
         route = POST.fullmatch(rest) or DIRECT_MESSAGE.fullmatch(rest)
         if route is None or "Nats-Stream" in headers:
             return None
-        match decode_object(stored.data):
+        body = decode_object(stored.data)
+        match body:
             case {"id": str(message_id), "from": {"id": sender}, "parts": list(parts)} if sender == route["sender"]:
-                text_parts = [part for part in parts if isinstance(part, dict) and part.get("kind") == "text"]
-                text = "\n".join(str(part.get("text")) for part in text_parts)
-                return Message(message_id, sender, route.groupdict().get("channel"), text)
+                parts = [part for part in parts if isinstance(part, dict)]
+                channel = route.groupdict().get("channel")
+                return Message(message_id, sender, channel, text_of(parts), parts, body.get("contextId"))
         return None
 
     async def call(self, endpoint: str, command: str, args: object = None) -> Any:
         """After a `TimeoutError`, the command may have run."""
         return await self._invoke(await self._resolve(endpoint, command), args)
+
+    async def command(self, endpoint: str, command: str) -> Callable[[object], Awaitable[Any]]:
+        """Returns a function that calls the command, for many calls with one `describe`."""
+        return partial(self._invoke, await self._resolve(endpoint, command))
 
     async def _resolve(self, endpoint: str, command: str) -> Object:
         """Returns a request's `op`, which has the digests of the command's schemas."""

@@ -2,19 +2,24 @@
 
 import argparse
 import asyncio
+import hashlib
 import json
+import mimetypes
 import sys
 from contextlib import suppress
-from dataclasses import asdict
 from pathlib import Path
 
-from client import Client, CotalError, Login
+from agent_requests import Answer, answer_requests, send_request
+from client import Client, CotalError, Login, Message, text_of
+from files import download, files_in, upload
 from service import Service
 from session import open_session
 
 COMMANDS = """commands:
   send '#CHANNEL'|OWNER.ACTOR TEXT
   receive [CHANNEL...]
+  request OWNER.ACTOR|ROLE TEXT [FILE...]
+  answer
   call ENDPOINT COMMAND JSON
   submit ENDPOINT COMMAND JSON
   serve ENDPOINT
@@ -25,6 +30,34 @@ def show(**fields: object) -> None:
     print(json.dumps(fields), flush=True)
 
 
+async def request(client: Client, to: str, text: str, paths: list[Path]) -> None:
+    target = {"agent": to} if "." in to else {"role": to}
+    readers = {"kind": "dm", "to": to} if "." in to else {"kind": "ask", "role": to}
+    parts = [{"kind": "text", "text": text}]
+    for path in paths:
+        media_type = mimetypes.guess_type(path)[0] or "application/octet-stream"
+        parts.append(await upload(client, path.name, media_type, path.read_bytes(), readers))
+    report = await send_request(client, target, parts, lambda draft: show(draft=draft))
+    reply = report.get("reply", {}).get("parts", [])
+    show(state=report["state"], text=report.get("reason", text_of(reply)))
+    for file in files_in(reply):
+        content = await download(client, file)
+        # The sender chooses the file's name, so that is no safe path.
+        path = Path(hashlib.sha256(content).hexdigest())
+        path.write_bytes(content)
+        show(file=file["name"], saved=str(path))
+    if report["state"] != "answered":
+        raise CotalError(report["state"], "the request was not answered")
+
+
+async def answer_in_capitals(client: Client, message: Message, answer: Answer) -> None:
+    await answer.write(message.text.upper())
+    for file in files_in(message.parts):
+        content = (await download(client, file)).upper()
+        readers = {"kind": "dm", "to": message.sender}
+        answer.files.append(await upload(client, file["name"], file["mediaType"], content, readers))
+
+
 async def run(client: Client, words: list[str]) -> None:
     match words:
         case ["send", to, text]:
@@ -33,7 +66,12 @@ async def run(client: Client, words: list[str]) -> None:
             for channel in channels:
                 await client.join(channel)
             show(ready=client.id)
-            await client.receive(lambda message: show(**asdict(message)))
+            await client.receive(lambda item: show(id=item.id, sender=item.sender, channel=item.channel, text=item.text))
+        case ["request", to, text, *paths]:
+            await request(client, to, text, [Path(path) for path in paths])
+        case ["answer"]:
+            show(ready=client.id)
+            await answer_requests(client, answer_in_capitals)
         case ["call", endpoint, command, args]:
             show(result=await client.call(endpoint, command, json.loads(args)))
         case ["submit", endpoint, command, args]:

@@ -1,8 +1,11 @@
 /** Runs each command of examples/python-client, which uses only stock nats.py, against the SDK. */
 import { spawnSync } from "node:child_process";
+import { hash } from "node:crypto";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { execa } from "execa";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
+import { deferred } from "../../shared/core/async/deferred.ts";
 import { signedIn } from "../../shared/local/signed-in.ts";
 import {
   CotalError,
@@ -28,6 +31,9 @@ const MAIN = join(import.meta.dirname, "..", "..", "examples", "python-client", 
 const IN_PYTHON = "com.example.python";
 const CHANNEL = ["--subscribe", "general", "--publish", "general"];
 
+/** Three chunks. */
+const LONG_TEXT = "some text\n".repeat(30_000);
+
 let space: LocalSpace;
 let host: Host;
 let alice: Session;
@@ -36,7 +42,7 @@ const loginOf = (actor: string) => ({ credentials: signedIn({ actor, state: spac
 
 function startPython(...command: string[]) {
   const flags = ["--server", space.url, "--exchange", join(space.state, "run", "exchange-main.json")];
-  const child = execa(PYTHON, ["-B", MAIN, ...flags, ...command], { reject: false, stdin: "ignore" });
+  const child = execa(PYTHON, ["-B", MAIN, ...flags, ...command], { cwd: space.root, reject: false, stdin: "ignore" });
   onTestFinished(() => void child.kill("SIGKILL"));
   let [output, errors] = ["", ""];
   child.stdout.on("data", (chunk: Buffer) => (output += chunk.toString()));
@@ -135,6 +141,74 @@ describe.runIf(hasNats || process.env["CI"] === "true")("the Python client", () 
         { id: dm.id, sender: alice.me.id, channel: null, text: "privately" },
       ],
     });
+  });
+
+  test("sends a request with a file to a role, streams the answer, and fetches the returned file", async () => {
+    await space.json("actor", "grant", "clerk", "--role", "clerks");
+    const clerk = await space.sessions.own({ ...loginOf("clerk"), role: "clerks" });
+    const hasShownDraft = deferred<void>();
+    clerk.onRequest(async ({ text, files: [file], write }) => {
+      if (file === undefined) throw new Error(`cannot ${text} nothing`);
+      write("Copied 🙂");
+      await hasShownDraft.promise;
+      return { text: "Copied 🙂 it", files: [{ name: `../${file.name}`, content: await clerk.files.read(file) }] };
+    });
+    writeFileSync(join(space.root, "notes.txt"), LONG_TEXT);
+
+    const sender = startPython("request", "clerks", "copy", "notes.txt");
+    await sender.untilLines(1);
+    hasShownDraft.resolve();
+
+    const saved = hash("sha256", LONG_TEXT);
+    expect(await sender.ended).toEqual(
+      success({ draft: "Copied 🙂" }, { state: "answered", text: "Copied 🙂 it" }, { file: "../notes.txt", saved }),
+    );
+    expect(readFileSync(join(space.root, saved), "utf8")).toBe(LONG_TEXT);
+    expect(await python("request", clerk.me.id, "copy")).toMatchObject({
+      ...failure("failed: the request was not answered"),
+      lines: [{ state: "failed", text: "cannot copy nothing" }],
+    });
+  });
+
+  test("answers a request, streams its text and returns its files, but skips a cancelled one", async () => {
+    await space.json("actor", "grant", "capitals");
+    await space.json("whoami", "--as", "capitals");
+    const to = { agent: `${alice.me.principal.owner}.capitals` };
+    await (await alice.request(to, "too late")).cancel();
+    const files = [
+      { name: "long.txt", content: LONG_TEXT },
+      { name: "empty.txt", content: "" },
+    ];
+    const request = await alice.request(to, "hello 🙂", { files, thread: "greetings" });
+    const updates = connectionOf(alice).subscribe(`cotal.main.update.${alice.me.id}.${to.agent}`, { max: 1 });
+    await connectionOf(alice).flush();
+
+    const server = startPython("--actor", "capitals", "answer");
+    const result = await request.result();
+
+    expect(result).toMatchObject({
+      state: "answered",
+      text: "HELLO 🙂",
+      agent: to.agent,
+      files: files.map(({ name }) => ({ name })),
+    });
+    const contents = await Promise.all(result.files.map((file) => alice.files.read(file)));
+    expect(contents.map((bytes) => Buffer.from(bytes).toString())).toEqual([LONG_TEXT.toUpperCase(), ""]);
+    expect((await Array.fromAsync(updates)).map((update) => update.json())).toEqual([
+      { kind: "text", id: request.id, draft: expect.any(String), offset: 0, text: "HELLO 🙂" },
+    ]);
+    const missing = {
+      kind: "artifact",
+      name: "a",
+      mediaType: "text/plain",
+      digest: `sha256:${"0".repeat(64)}`,
+      size: 1,
+    } as const;
+    expect(await (await alice.request(to, [missing])).result()).toMatchObject({
+      state: "failed",
+      text: expect.stringMatching(/^not-found/),
+    });
+    expect(await server.interrupt()).toMatchObject({ code: 0 });
   });
 
   test("calls a command, and follows an action to its result or failure", async () => {
