@@ -33,6 +33,7 @@ const CAUSES: readonly string[] = [
   "manager registration",
   "availability and limits",
   "workflow language",
+  "released formats",
   "missing text",
   "not built",
 ];

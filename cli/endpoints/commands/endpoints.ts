@@ -1,4 +1,5 @@
 /** `cotal endpoints` and `cotal describe`: list endpoints and show their commands and schemas. */
+import { grantSpelling } from "../../../shared/endpoints/contract/wire/capabilities.ts";
 import type { Command } from "commander";
 import type { SchemaClosure } from "../../../shared/endpoints/contract/schema/closure.ts";
 import type { CommandDocument } from "../../../shared/endpoints/contract/schema/documents.ts";
@@ -109,7 +110,7 @@ function summaryOf({ effect, class: kind, modes, capability }: CommandDocument):
     effect === "read" ? "reads" : "writes",
     kind === "journal" ? "journaled (submitted, not called)" : "",
     modes === undefined ? "" : `needs --target (${modes.join(", ")})`,
-    capability === undefined ? "" : `needs ${capability}`,
+    capability === undefined ? "" : `needs ${grantSpelling(capability)}`,
   ].filter((text) => text !== "");
 }
 

@@ -8,10 +8,10 @@ import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contrac
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { screenArgs } from "../../../shared/endpoints/contract/builtin.ts";
-import { type FetchArtifact, fetchSchemaClosure } from "../../../shared/endpoints/contract/schema/closure.ts";
+import { type FetchArtifact } from "../../../shared/endpoints/contract/schema/closure.ts";
 import type { CommandDocument } from "../../../shared/endpoints/contract/schema/documents.ts";
 import { orEmptyObject, precheck } from "../../../shared/endpoints/contract/schema/precheck.ts";
-import { fetchCluster } from "../../../shared/endpoints/contract/schema/resolve.ts";
+import { fetchCluster, fetchSchema } from "../../../shared/endpoints/contract/schema/resolve.ts";
 import { createValidators } from "../../../shared/endpoints/contract/schema/validators.ts";
 import { VOID, earlierInputDigests } from "../../../shared/endpoints/contract/schema/zod-schema.ts";
 import { endpointToken, type EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
@@ -55,8 +55,7 @@ export function createContracts({ store, space }: FactReader): Contracts {
     (await leaderLast(store, names.epc, dataSubject(space, { category: "epc", digest })))?.data;
 
   const loadCommand = async (document: CommandDocument): Promise<RegisteredCommand> => {
-    const hasSchema = document.class === "journal" && document.inputDigest !== VOID.digest;
-    const input = hasSchema ? await fetchSchemaClosure(document.inputDigest, fetch) : VOID;
+    const input = document.class === "journal" ? await fetchSchema(document.inputDigest, fetch) : VOID;
     const checkArgs = (args: unknown): void => {
       const schema = validators.of(input);
       const [problem] = precheck(schema, orEmptyObject(schema, args));
@@ -92,6 +91,7 @@ export function createContracts({ store, space }: FactReader): Contracts {
       const identity = {
         endpoint,
         protocol: { v: PROTOCOL_VERSION },
+        public: true,
         registrationRevision: latest.registrationRevision,
       } as const;
       return (latest.descriptor ??= { ...identity, ...(await describeClusters(latest.digests, fetch)) });

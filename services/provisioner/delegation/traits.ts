@@ -12,9 +12,8 @@ import { readAnchor } from "../../../shared/delegation/server/anchors.ts";
 import { brokerLedgerStore } from "../../../shared/identity/server/broker-store.ts";
 import { canonicalDigest } from "../../../shared/core/contract/canonical.ts";
 import { ErrorCode, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
-import { documentClosure } from "../../../shared/endpoints/contract/schema/closure.ts";
-import { contractDocument } from "../../../shared/endpoints/contract/schema/contract.ts";
-import { fetchCluster } from "../../../shared/endpoints/contract/schema/resolve.ts";
+import { commandClosure } from "../../../shared/endpoints/contract/schema/contract.ts";
+import { fetchClusterClosure } from "../../../shared/endpoints/contract/schema/resolve.ts";
 import {
   GovernedAttachment,
   type GovernedBinding,
@@ -119,10 +118,12 @@ export async function assertKeepsTraits(context: Store, endpoint: string, served
 async function listTraits(context: SpaceContext, endpoint: string): Promise<TraitStatus[]> {
   const head = await read(context, recordKey("govern", { endpoint }), GovernRow);
   if (head === undefined) throw notExecuted(ErrorCode.NotFound, `${endpoint} is not registered`, "start it first");
-  const clusters = await Promise.all(head.clusters.map(({ digest }) => fetchCluster(digest, artifactFetcher(context))));
-  const traits = clusters.flatMap(({ urn, commands }) =>
+  const clusters = await Promise.all(
+    head.clusters.map(({ digest }) => fetchClusterClosure(digest, artifactFetcher(context))),
+  );
+  const traits = clusters.flatMap(({ document: { urn, commands }, form }) =>
     commands.flatMap((document) =>
-      declaredTraits(endpoint, { document, contractDigest: documentClosure(contractDocument(urn, document)).digest }),
+      declaredTraits(endpoint, { document, contractDigest: commandClosure(urn, document, form).digest }),
     ),
   );
   return Promise.all(

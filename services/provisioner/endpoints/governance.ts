@@ -14,22 +14,19 @@
 import { bucketOf, parseStored } from "../../../shared/core/broker/storage/bucket.ts";
 import { canonicalDigest } from "../../../shared/core/contract/canonical.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
-import {
-  type FetchArtifact,
-  type SchemaClosure,
-  fetchSchemaClosure,
-} from "../../../shared/endpoints/contract/schema/closure.ts";
+import type { FetchArtifact, SchemaClosure } from "../../../shared/endpoints/contract/schema/closure.ts";
 import { type ClusterRevision, assertCompatibleCluster } from "./compatibility.ts";
-import { fetchCluster } from "../../../shared/endpoints/contract/schema/resolve.ts";
+import { fetchCluster, fetchSchema } from "../../../shared/endpoints/contract/schema/resolve.ts";
 import { contractInvalid } from "../../../shared/endpoints/contract/schema/limits.ts";
 import { governedBindings } from "../../../shared/endpoints/contract/schema/traits.ts";
-import { VOID } from "../../../shared/endpoints/contract/schema/zod-schema.ts";
+import { grantSpelling } from "../../../shared/endpoints/contract/wire/capabilities.ts";
 import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 import {
   type LatestClusterRevision,
   GovernRow,
   type RegistrationSpec,
   nextGovernanceHead,
+  storedUrn,
 } from "../../../shared/endpoints/rows/instances.ts";
 import type { SpaceContext } from "../context.ts";
 import type { SubmittedContract, SubmittedCluster } from "./submitted-contract.ts";
@@ -73,7 +70,7 @@ async function readCompatibleHead(store: Store, plan: RegistrationPlan) {
   const found = await bucketOf(store, "records").get(headKey(plan));
   const head = found && parseStored(headKey(plan), GovernRow, found.value);
   for (const cluster of plan.submitted.clusters) {
-    const latest = head?.clusters.find(({ urn }) => urn === cluster.document.urn);
+    const latest = head?.clusters.find(({ urn }) => urn === storedUrn(cluster.document.urn));
     if (latest !== undefined) await assertCompatible(latest, cluster, plan.published);
   }
   return { found, head: head && { ...head, bindings: await requiredBindings(store, head) } };
@@ -88,7 +85,7 @@ function nextHead(head: GovernRow | undefined, { opId, instanceId, spec, submitt
     clusters: submitted.clusters.map(({ document: { urn, revision }, digest }) => ({ urn, revision, digest })),
     commands: submitted.commands.map(({ name, capability, modes, class: kind }) => ({
       command: name,
-      ...(capability === undefined ? {} : { capability }),
+      ...(capability === undefined ? {} : { capability: grantSpelling(capability) }),
       ...(modes === undefined ? {} : { modes }),
       ...(kind === "journal" ? { journal: true as const } : {}),
     })),
@@ -127,12 +124,7 @@ async function revisionOf({ digest }: LatestClusterRevision, published: FetchArt
     ...[...document.attributes, ...document.events].map(({ schemaDigest }) => schemaDigest),
   ];
   const schemas = new Map<string, SchemaClosure>();
-  for (const closureDigest of new Set(digests)) {
-    schemas.set(
-      closureDigest,
-      closureDigest === VOID.digest ? VOID : await fetchSchemaClosure(closureDigest, published),
-    );
-  }
+  for (const closureDigest of new Set(digests)) schemas.set(closureDigest, await fetchSchema(closureDigest, published));
   return { document, schema: (wanted) => requireSchema(schemas, wanted) };
 }
 

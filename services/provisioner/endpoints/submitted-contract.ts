@@ -16,18 +16,20 @@ import type { Artifact } from "../../../shared/endpoints/contract/schema/artifac
 import {
   type Closure,
   type FetchArtifact,
+  MANIFEST_FORMS,
   type SchemaClosure,
-  documentClosure,
-  fetchDocumentClosure,
-  fetchSchemaClosure,
 } from "../../../shared/endpoints/contract/schema/closure.ts";
-import { assertUnique, contractDocument } from "../../../shared/endpoints/contract/schema/contract.ts";
+import { assertUnique, commandClosure } from "../../../shared/endpoints/contract/schema/contract.ts";
 import type { ClusterDocument, CommandDocument } from "../../../shared/endpoints/contract/schema/documents.ts";
 import { assertValidCluster } from "../../../shared/endpoints/contract/schema/declare.ts";
 import { SchemaLimit, contractInvalid } from "../../../shared/endpoints/contract/schema/limits.ts";
-import { fetchCluster } from "../../../shared/endpoints/contract/schema/resolve.ts";
+import {
+  type ClusterClosure,
+  fetchClusterClosure,
+  fetchSchema,
+} from "../../../shared/endpoints/contract/schema/resolve.ts";
 import { createValidators } from "../../../shared/endpoints/contract/schema/validators.ts";
-import { VOID } from "../../../shared/endpoints/contract/schema/zod-schema.ts";
+import { grantSpelling } from "../../../shared/endpoints/contract/wire/capabilities.ts";
 
 /** Limited because each command costs an instance six subscriptions. */
 const MAX_COMMANDS = 12 * 16;
@@ -65,16 +67,17 @@ export async function readSubmittedContract(
 ): Promise<SubmittedContract> {
   const sent = new Map(texts.map((text) => bytesOf(text)).map((bytes) => [digestOf(bytes), bytes]));
   const fetch: FetchArtifact = async (digest) => sent.get(digest) ?? published(digest);
-  const documents = new Map<string, ClusterDocument>();
-  for (const digest of new Set(clusterDigests)) documents.set(digest, await fetchCluster(digest, fetch));
-  const commands = validateContract([...documents.values()]);
+  const closures: ClusterClosure[] = [];
+  for (const digest of new Set(clusterDigests)) closures.push(await fetchClusterClosure(digest, fetch));
+  const commands = validateContract(closures.map(({ document }) => document));
   const referenced = new Map<string, Artifact>();
   const budget = createBudget();
   const clusters: SubmittedCluster[] = [];
-  for (const [digest, document] of documents) {
-    addClosure(referenced, await fetchDocumentClosure(digest, fetch));
-    for (const command of document.commands)
-      addClosure(referenced, documentClosure(contractDocument(document.urn, command)));
+  for (const cluster of closures) {
+    const { document, digest } = cluster;
+    addClosure(referenced, cluster);
+    for (const closure of commandClosures(cluster))
+      if (closure.form === cluster.form || sent.has(closure.digest)) addClosure(referenced, closure);
     const schemas = await readSchemas(document, fetch, budget);
     for (const closure of schemas.values()) addClosure(referenced, closure);
     clusters.push({ document, digest, schemas });
@@ -83,6 +86,11 @@ export async function readSubmittedContract(
   if (unreferenced !== undefined)
     throw badRequest(`the artifact ${unreferenced} is not referenced by any cluster`, "send only referenced artifacts");
   return { clusters, commands, artifacts: [...referenced.values()] };
+}
+
+/** Both forms, because a descriptor may give a command's `contractDigest` in either. */
+function commandClosures({ document: { urn, commands } }: ClusterClosure): Closure[] {
+  return commands.flatMap((command) => MANIFEST_FORMS.map((form) => commandClosure(urn, command, form)));
 }
 
 /** Validates the documents as one contract and returns its commands. */
@@ -107,6 +115,9 @@ function validateContract(documents: readonly ClusterDocument[]): CommandDocumen
     "command",
     commands.map(({ name }) => name),
   );
+  // One grant must not cover two capabilities, such as `a.b` and `a-b`.
+  const capabilities = new Set(commands.flatMap(({ capability }) => capability ?? []));
+  assertUnique("capability", [...capabilities].map(grantSpelling));
   return commands;
 }
 
@@ -125,7 +136,7 @@ async function readSchemas(
 ): Promise<ReadonlyMap<string, SchemaClosure>> {
   const schemas = new Map<string, SchemaClosure>();
   for (const digest of schemasOf(document)) {
-    const closure = digest === VOID.digest ? VOID : await fetchSchemaClosure(digest, fetch);
+    const closure = await fetchSchema(digest, fetch);
     spend(closure);
     schemas.set(digest, closure);
     await nextTurn();

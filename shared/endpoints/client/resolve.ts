@@ -207,7 +207,8 @@ async function prefetch({ commands, clusters }: Descriptor, name: string, fetch:
   await Promise.allSettled(
     closures.map(async (digest) => {
       const manifest = Manifest.parse(JSON.parse(new TextDecoder().decode(await fetch(digest))));
-      await Promise.allSettled(manifest.members.slice(0, MAX_PREFETCH).map(fetch));
+      const artifacts = new Set([manifest.root, ...manifest.members.slice(0, MAX_PREFETCH)]);
+      await Promise.allSettled([...artifacts].map(fetch));
     }),
   );
 }

@@ -10,8 +10,9 @@
  */
 import { z } from "zod";
 import { COMMAND_TOKEN, DIGEST, ID_TOKEN, LIFECYCLE_UID, PRINCIPAL_TOKEN } from "../../core/contract/grammar.ts";
+import { digestOf } from "../../core/contract/canonical.ts";
 import { type CotalError, ErrorCode, notExecuted } from "../../core/contract/errors.ts";
-import { Urn, count } from "../contract/schema/documents.ts";
+import { Urn, count, hasVersionLabel } from "../contract/schema/documents.ts";
 import { GovernedBinding, droppedBindings } from "../contract/schema/traits.ts";
 import { isSortedSet } from "../contract/wire/capabilities.ts";
 import { AuthzMode } from "../contract/wire/modes.ts";
@@ -55,6 +56,15 @@ export const RegistrationStatus = z.looseObject({
 });
 export type RegistrationStatus = z.infer<typeof RegistrationStatus>;
 
+/**
+ * The name of a cluster in the governance head. A URN without a version is replaced by one with its digest. Releases up
+ * to 0.7.0 would otherwise take the head for corrupt, and refuse every login of an actor that may call the endpoint.
+ */
+export function storedUrn(urn: string): string {
+  return hasVersionLabel(urn) ? urn : `unversioned.${digestOf(urn).slice(-40)}.v1`;
+}
+
+/** In a head, `urn` is the result of `storedUrn`. */
 export const LatestClusterRevision = z.strictObject({ urn: Urn, revision: count, digest });
 export type LatestClusterRevision = z.infer<typeof LatestClusterRevision>;
 
@@ -164,14 +174,15 @@ function mergeClusters(
 ): LatestClusterRevision[] {
   const byUrn = new Map(existing.map((cluster) => [cluster.urn, cluster]));
   for (const cluster of registered) {
-    const old = byUrn.get(cluster.urn);
+    const urn = storedUrn(cluster.urn);
+    const old = byUrn.get(urn);
     if (old !== undefined && old.revision === cluster.revision && old.digest !== cluster.digest) {
       throw registrationError(
         `revision ${cluster.revision} of ${cluster.urn} is already registered with different content`,
         "give the change a higher revision",
       );
     }
-    if (old === undefined || old.revision < cluster.revision) byUrn.set(cluster.urn, cluster);
+    if (old === undefined || old.revision < cluster.revision) byUrn.set(urn, { ...cluster, urn });
   }
   return [...byUrn.values()].toSorted((a, b) => (a.urn < b.urn ? -1 : 1));
 }

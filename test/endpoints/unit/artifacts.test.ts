@@ -201,7 +201,8 @@ describe("fetching", () => {
     ["a missing member", { members: [LIST], root: LIST, v: 1 }],
     ["members out of order", { members: [STRING, LIST], root: LIST, v: 1 }],
     ["a duplicate member", { members: [LIST, STRING, STRING], root: LIST, v: 1 }],
-    ["a root that is not a member", { members: [STRING], root: LIST, v: 1 }],
+    ["an unreachable member and no root", { members: [STRING, VOID.root.digest].toSorted(), root: LIST, v: 1 }],
+    ["a duplicate member and no root", { members: [STRING, STRING], root: LIST, v: 1 }],
     ["no members", { members: [], root: LIST, v: 1 }],
     ["another version", { members: [LIST, STRING], root: LIST, v: 2 }],
     ["an extra field", { members: [LIST, STRING], root: LIST, v: 1, x: 1 }],
@@ -211,6 +212,17 @@ describe("fetching", () => {
     const kept = store(closure, VOID).set(forged.digest, bytes(forged.text));
     const error = await failure(fetchSchemaClosure(forged.digest, fetching(kept)));
     expect(error.code).toBe("contract-invalid");
+  });
+
+  test.each([
+    [{ type: "null" }, [], "sha256:1db0472aaee8e6b9d8d3d430ee021a1b6efc559ab7c0b99186898c972c53dd2d"],
+    [{ type: "object" }, [], "sha256:241df3a8f87af62ea53beb2267ab5309af830a357180952924a0fca26e748efb"],
+    [list, [STRING], digest(`{"members":["${STRING}"],"root":"${LIST}","v":1}`)],
+  ])("PA.06: reads the standard's manifest of %j, and keeps its form", async (schema, members, expected) => {
+    const manifest = artifactOf({ v: 1, root: artifactOf(schema).digest, members });
+    const kept = store(schemaClosure(schema, [text])).set(manifest.digest, bytes(manifest.text));
+    const read = await fetchSchemaClosure(expected, fetching(kept));
+    expect([read.digest, read.manifest.text, read.root.value]).toEqual([expected, manifest.text, schema]);
   });
 
   test("PA.06: fetches only what the manifest lists", async () => {

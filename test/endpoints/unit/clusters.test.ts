@@ -99,6 +99,7 @@ describe("a command", () => {
     ["must have a non-empty list of distinct, valid authorization modes", { modes: ["other"] }],
     ["has an invalid capability name", { capability: "Stop Jobs" }],
     ["has an invalid capability name", { capability: "" }],
+    ["has an invalid capability name", { capability: "jobs." }],
     ["carries a malformed trait", { traits: [{ urn: "slow", value: 1 }] }],
     ["carries a malformed trait", { traits: [{ urn: "com.example.slow" }] }],
     [
@@ -153,24 +154,21 @@ describe("a command", () => {
 });
 
 describe("a cluster", () => {
-  test.each(["com.example.jobs.v1", "ai.cotal.provisioner.v12", "com.a-b.C.v999999"])("PA.12: %s is a URN", (urn) => {
-    expect(isClusterUrn(urn)).toBe(true);
-  });
+  test.each(["com.example.jobs.v1", "ai.cotal.provisioner.v12", "com.a-b.C.v999999", "com.acme.deploy"])(
+    "PA.12: %s is a URN",
+    (urn) => {
+      expect(isClusterUrn(urn)).toBe(true);
+    },
+  );
 
   test.each([
     "jobs",
-    "jobs.v1x",
-    "com.example.jobs",
-    "com.example.jobs.v0",
-    "com.example.jobs.v01",
-    "com.example.jobs.V1",
-    "com.example.jobs.1",
     "com_example.jobs.v1",
     "com..jobs.v1",
     ".com.jobs.v1",
     `com.${"a".repeat(59)}.v1`,
     "com.example.jobs.v1\n",
-  ])("PA.12: rejects the malformed or unversioned URN %j", (urn) => {
+  ])("PA.12: rejects the malformed URN %j", (urn) => {
     expectRefused(cluster({ urn }), "must have a URN");
   });
 

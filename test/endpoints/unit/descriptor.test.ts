@@ -71,6 +71,11 @@ describe("filtering by caller", () => {
     }
   });
 
+  test("PA.10: only a public descriptor says that it is public", () => {
+    expect(readDescriptor(describeFor({ ...described, publicDescriptor: true }, nothing)).public).toBe(true);
+    expect(describeFor(described, everything)).not.toHaveProperty("public");
+  });
+
   test("PA.02: includes effects, digests and the registration revision", () => {
     const descriptor = describeFor(described, everything);
     expect(descriptor).toMatchObject({ endpoint: "com.example.jobs", protocol: { v: 2 }, registrationRevision: 17 });

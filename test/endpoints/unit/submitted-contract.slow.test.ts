@@ -127,6 +127,13 @@ describe("a valid contract", () => {
     expect([clusters.length, commands.length]).toEqual([2, 4]);
   });
 
+  test("PA.01 may have a capability with a dot, unless a grant could not tell it from another", async () => {
+    const needing = (...capabilities: string[]) =>
+      clusterOf({ commands: capabilities.map((capability, at) => ({ ...command, name: `c${at}`, capability })) });
+    expect((await submit(needing("jobs.read", "jobs.read", "jobs-write"))).commands).toHaveLength(3);
+    await expectRefused(submit(needing("jobs.read", "jobs-read")), "contract-invalid", 'capability "jobs-read" twice');
+  });
+
   test("PA.05 the void schema need not be sent", async () => {
     const cluster = clusterOf();
     expect((await submit(cluster)).artifacts.map(({ text }) => text)).toContain(VOID.root.text);
@@ -249,7 +256,7 @@ describe("PA.01 what a document may declare", () => {
     ["an unknown effect", { effect: "none" }],
     ["no effect", { effect: null }],
     ["an unknown class", { class: "session" }],
-    ["a malformed capability", { capability: "a.b" }],
+    ["a malformed capability", { capability: "Jobs:read" }],
   ])("PA.01 refuses %s", async (_what, over) => {
     expect((await failure(submit(withCommand(over)))).code).toBe("contract-invalid");
   });

@@ -6,10 +6,10 @@
  * schema that it names is a separate closure, which a registration may omit (§13.1).
  *
  * Invariants
- * 1. `members` lists exactly the reachable artifacts, including the root, sorted and unique. Input order therefore
- *    never affects the digest.
+ * 1. A manifest's `members` lists exactly the reachable artifacts, sorted and unique, with or without the root (see
+ *    `ManifestForm`). Input order therefore never affects the digest.
  * 2. Only this file creates closures, and they are always complete and within the limits.
- * 3. Fetched closures are verified against their digests and then validated like local ones.
+ * 3. Fetched closures are verified against their digests and then validated like local ones. They keep their form.
  */
 import { z } from "zod";
 import { DIGEST } from "../../../core/contract/grammar.ts";
@@ -18,12 +18,21 @@ import { SchemaLimit, contractInvalid } from "./limits.ts";
 import { checkRefChains } from "./ref-chains.ts";
 import { type SchemaFacts, inspectSchema } from "./schema-profile.ts";
 
+/**
+ * The specification leaves the root out of a manifest's `members`. Cotal writes it there, because released clients,
+ * stored contracts and signatures depend on the resulting digests. No document can refer to its own digest, so a
+ * manifest has only one reading.
+ */
+export const MANIFEST_FORMS = ["with-root", "standard"] as const;
+export type ManifestForm = (typeof MANIFEST_FORMS)[number];
+
 export type Closure = {
   /** The digest of the manifest. */
   readonly digest: string;
   readonly manifest: Artifact;
+  readonly form: ManifestForm;
   readonly root: Artifact;
-  /** Keyed and sorted by digest. */
+  /** Keyed and sorted by digest. It has the root in either form. */
   readonly members: ReadonlyMap<string, Artifact>;
 };
 
@@ -33,51 +42,56 @@ export type SchemaClosure = Closure & { readonly facts: ReadonlyMap<string, Sche
 export const Manifest = z.strictObject({
   v: z.literal(1),
   root: z.string().regex(DIGEST),
-  members: z.array(z.string().regex(DIGEST)).min(1),
+  members: z.array(z.string().regex(DIGEST)),
 });
 
 /** Builds a schema's closure, resolving referenced artifacts from `others`. */
-export function schemaClosure(schema: unknown, others: readonly unknown[] = []): SchemaClosure {
+export function schemaClosure(
+  schema: unknown,
+  others: readonly unknown[] = [],
+  form: ManifestForm = "with-root",
+): SchemaClosure {
   const pool = new Map(others.map(artifactOf).map((artifact) => [artifact.digest, artifact]));
-  return buildSchemaClosure(artifactOf(schema), (digest) => pool.get(digest));
+  return buildSchemaClosure(artifactOf(schema), (digest) => pool.get(digest), form);
 }
 
 /** The closure of a document that refers to no artifact. */
-export function documentClosure(document: unknown): Closure {
+export function documentClosure(document: unknown, form: ManifestForm = "with-root"): Closure {
   const root = artifactOf(document);
-  return buildClosure(root, [root]);
+  return buildClosure(root, [root], form);
 }
 
 /** Fetches an artifact's bytes, or `undefined` if it does not exist. */
 export type FetchArtifact = (digest: string) => Promise<Uint8Array | undefined>;
 
 export async function fetchSchemaClosure(digest: string, fetch: FetchArtifact): Promise<SchemaClosure> {
-  const { root, members } = await fetchMembers(digest, fetch);
+  const { root, members, form } = await fetchMembers(digest, fetch);
   return verifyManifest(
     digest,
-    buildSchemaClosure(root, (member) => members.get(member)),
+    buildSchemaClosure(root, (member) => members.get(member), form),
   );
 }
 
 export async function fetchDocumentClosure(digest: string, fetch: FetchArtifact): Promise<Closure> {
-  const { root } = await fetchMembers(digest, fetch);
-  return verifyManifest(digest, buildClosure(root, [root]));
+  const { root, form } = await fetchMembers(digest, fetch);
+  return verifyManifest(digest, buildClosure(root, [root], form));
 }
 
 async function fetchMembers(digest: string, fetch: FetchArtifact) {
   const manifest = Manifest.safeParse((await fetchArtifact(digest, fetch)).value);
   if (!manifest.success) throw contractInvalid(`the artifact ${digest} is not a closure manifest`);
-  const members = new Map<string, Artifact>();
-  let bytes = 0;
+  const form: ManifestForm = manifest.data.members.includes(manifest.data.root) ? "with-root" : "standard";
+  const root = await fetchArtifact(manifest.data.root, fetch);
+  const members = new Map([[root.digest, root]]);
+  let { bytes } = root;
   for (const member of manifest.data.members) {
+    if (members.has(member)) continue;
     const artifact = await fetchArtifact(member, fetch);
     members.set(member, artifact);
     bytes += artifact.bytes;
     checkSize(bytes);
   }
-  const root = members.get(manifest.data.root);
-  if (root === undefined) throw contractInvalid(`the root of the closure ${digest} is not among its members`);
-  return { root, members };
+  return { root, members, form };
 }
 
 async function fetchArtifact(digest: string, fetch: FetchArtifact): Promise<Artifact> {
@@ -92,7 +106,11 @@ function verifyManifest<T extends Closure>(digest: string, closure: T): T {
   throw contractInvalid(`the manifest ${digest} does not list exactly the artifacts reachable from its root, in order`);
 }
 
-function buildSchemaClosure(root: Artifact, find: (digest: string) => Artifact | undefined): SchemaClosure {
+function buildSchemaClosure(
+  root: Artifact,
+  find: (digest: string) => Artifact | undefined,
+  form: ManifestForm,
+): SchemaClosure {
   const reachable = new Map([[root.digest, root]]);
   const facts = new Map<string, SchemaFacts>();
   let bytes = 0;
@@ -109,13 +127,14 @@ function buildSchemaClosure(root: Artifact, find: (digest: string) => Artifact |
     }
   }
   checkRefChains(facts);
-  return { ...buildClosure(root, [...reachable.values()]), facts };
+  return { ...buildClosure(root, [...reachable.values()], form), facts };
 }
 
-function buildClosure(root: Artifact, artifacts: readonly Artifact[]): Closure {
+function buildClosure(root: Artifact, artifacts: readonly Artifact[], form: ManifestForm): Closure {
   const members = new Map(artifacts.map((artifact) => [artifact.digest, artifact] as const).toSorted(byDigest));
-  const manifest = artifactOf({ v: 1, root: root.digest, members: [...members.keys()] });
-  return { digest: manifest.digest, manifest, root, members };
+  const listed = [...members.keys()].filter((digest) => form === "with-root" || digest !== root.digest);
+  const manifest = artifactOf({ v: 1, root: root.digest, members: listed });
+  return { digest: manifest.digest, manifest, form, root, members };
 }
 
 const byDigest = ([a]: readonly [string, Artifact], [b]: readonly [string, Artifact]) => (a < b ? -1 : a > b ? 1 : 0);

@@ -10,7 +10,7 @@
  */
 import { type z } from "zod";
 import { type Artifact } from "./artifact.ts";
-import { type Closure, type SchemaClosure, documentClosure } from "./closure.ts";
+import { type Closure, type ManifestForm, type SchemaClosure, documentClosure } from "./closure.ts";
 import {
   type ClusterDeclaration,
   type CommandDeclaration,
@@ -138,6 +138,11 @@ export function commandFields(declaration: CommandDeclaration) {
 /** Builds the document that a command's `contractDigest` identifies. */
 export function contractDocument(urn: string, command: CommandDocument): ContractDocument {
   return { v: 1, urn, command };
+}
+
+/** The closure whose digest is a command's `contractDigest`. `form` is that of its cluster's manifest. */
+export function commandClosure(urn: string, command: CommandDocument, form: ManifestForm): Closure {
+  return documentClosure(contractDocument(urn, command), form);
 }
 
 function clusterDocument(cluster: ClusterDeclaration, commands: readonly CompiledCommand[], collect: ClosureCollector) {

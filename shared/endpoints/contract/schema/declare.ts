@@ -6,6 +6,7 @@
  */
 import { type z } from "zod";
 import { keepStart } from "../../../core/contract/shorten.ts";
+import { DECLARED_CAPABILITY } from "../wire/capabilities.ts";
 import { AuthzMode } from "../wire/modes.ts";
 import { RESERVED_COMMANDS, isDeclarableCommand } from "../wire/names.ts";
 import { COMMAND_TOKEN } from "../../../core/contract/grammar.ts";
@@ -48,7 +49,7 @@ export type SchemaDeclaration = { readonly name: string; readonly schema: z.ZodT
 
 /** A versioned group of an endpoint's commands, records and events. */
 export type ClusterDeclaration = {
-  /** `<reverse-DNS name>.v<n>`. */
+  /** A reverse-DNS name. End it with `.v<n>`, or clients up to version 0.7.0 cannot call the endpoint. */
   readonly urn: string;
   readonly revision: number;
   /** The kinds of record, each made with `defineRecord`. */
@@ -104,7 +105,11 @@ export function assertValidCluster(cluster: {
   readonly events?: readonly Named[];
 }): void {
   const { urn, revision, attributes = [], commands, events = [] } = cluster;
-  if (!isClusterUrn(urn)) throw invalidCluster(urn, "must have a URN of the form com.acme.deploy.v1");
+  if (!isClusterUrn(urn))
+    throw invalidCluster(
+      urn,
+      "must have a URN that is a reverse-DNS name of up to 64 characters, such as com.acme.deploy.v1",
+    );
   if (!count.safeParse(revision).success) throw invalidCluster(urn, "must have a non-negative integer revision");
   for (const command of commands) checkCommand(urn, command);
   for (const { name } of [...attributes, ...events]) {
@@ -133,7 +138,10 @@ const RULES: readonly (readonly [broken: (command: CommandFields) => boolean, pr
     ({ modes }) => modes !== undefined && !areModes(modes),
     "must have a non-empty list of distinct, valid authorization modes",
   ],
-  [({ capability }) => capability !== undefined && !COMMAND_TOKEN.test(capability), "has an invalid capability name"],
+  [
+    ({ capability }) => capability !== undefined && !DECLARED_CAPABILITY.test(capability),
+    "has an invalid capability name",
+  ],
   [
     ({ traits = [] }) => !traits.every((trait) => TraitAttachment.safeParse(trait).success),
     "carries a malformed trait",

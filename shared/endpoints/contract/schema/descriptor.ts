@@ -4,7 +4,7 @@
  * Invariants
  * 1. Filtering uses a trusted view of the caller's permissions, never the caller's claims. Without a fresh view the
  *    request fails with `unavailable`; it never returns a full or empty descriptor instead.
- * 2. A public descriptor is returned in full to everyone.
+ * 2. A public descriptor is returned in full to everyone, and says that it is public.
  * 3. Callers check `protocol.v` first and reject unsupported versions instead of downgrading.
  *
  * Filtering is a convenience and protects no secret, because artifacts are public.
@@ -31,6 +31,8 @@ const ReservedCommand = z.looseObject({ ...CommandDocument.shape, name: z.string
 export const Descriptor = z.looseObject({
   endpoint: z.string().refine(isEndpointName),
   protocol: z.looseObject({ v: z.literal(PROTOCOL_VERSION) }),
+  /** True if every caller gets this complete descriptor, so that it says nothing about the caller's permissions. */
+  public: z.boolean().optional().catch(undefined),
   /** Revision of the instance's service record. Callers use it as a cache key. */
   registrationRevision: count,
   clusters: z.array(z.looseObject({ urn: Urn, revision: count, digest })),
@@ -56,7 +58,7 @@ export type DescriptorSource = {
 
 /** Builds the descriptor for one caller. `view` is `undefined` if its permissions could not be read. */
 export function describeFor(source: DescriptorSource, view: TrustedView | undefined): Descriptor {
-  if (source.publicDescriptor === true) return fullDescriptor(source);
+  if (source.publicDescriptor === true) return { ...fullDescriptor(source), public: true };
   if (view === undefined) {
     throw new CotalError(ErrorCode.Unavailable, "cannot determine your permissions for this endpoint right now", {
       outcome: Outcome.NotExecuted,

@@ -5,6 +5,7 @@
  */
 import { z } from "zod";
 import { COMMAND_TOKEN, DIGEST, REVERSE_DNS } from "../../../core/contract/grammar.ts";
+import { DECLARED_CAPABILITY } from "../wire/capabilities.ts";
 import { AuthzMode } from "../wire/modes.ts";
 import { isDeclarableCommand } from "../wire/names.ts";
 import { TraitAttachment } from "./traits.ts";
@@ -18,10 +19,13 @@ const token = z.string().regex(COMMAND_TOKEN);
 const MAX_URN = 64;
 const VERSION_LABEL = /\.v[1-9][0-9]{0,5}$/;
 
-/** Checks for `<reverse-DNS name>.v<n>`. Each version has its own series of revisions. */
+/** Checks for a reverse-DNS name. Each URN has its own series of revisions. */
 export function isClusterUrn(text: string): boolean {
-  return text.length <= MAX_URN && REVERSE_DNS.test(text) && VERSION_LABEL.test(text);
+  return text.length <= MAX_URN && REVERSE_DNS.test(text);
 }
+
+/** Releases up to 0.7.0 accept only URNs that end in `.v<n>`. */
+export const hasVersionLabel = (urn: string): boolean => VERSION_LABEL.test(urn);
 
 export const Urn = z.string().refine(isClusterUrn, "expected a cluster URN such as com.acme.deploy.v1");
 
@@ -75,7 +79,7 @@ export const CommandDocument = z.looseObject({
   targeted: z.boolean(),
   /** Present only for targeted commands. */
   modes: z.array(z.enum(AuthzMode)).min(1).optional(),
-  capability: token.optional(),
+  capability: z.string().regex(DECLARED_CAPABILITY).optional(),
   traits: z.array(TraitAttachment).optional(),
   action: ActionMarker.optional(),
   pool: PoolSettings.optional(),

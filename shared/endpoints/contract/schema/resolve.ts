@@ -9,17 +9,18 @@
 import { canonicalJson } from "../../../core/contract/canonical.ts";
 import { CotalError, ErrorCode } from "../../../core/contract/errors.ts";
 import {
+  type Closure,
   type FetchArtifact,
+  MANIFEST_FORMS,
   type SchemaClosure,
-  documentClosure,
   fetchDocumentClosure,
   fetchSchemaClosure,
 } from "./closure.ts";
-import { contractDocument } from "./contract.ts";
+import { commandClosure } from "./contract.ts";
 import { type DescribedCommand, type Descriptor } from "./descriptor.ts";
 import { ClusterDocument, CommandDocument } from "./documents.ts";
 import { contractInvalid } from "./limits.ts";
-import { VOID } from "./zod-schema.ts";
+import { STANDARD_VOID, VOID } from "./zod-schema.ts";
 
 export type ResolvedCommand = {
   readonly command: DescribedCommand;
@@ -71,17 +72,23 @@ async function publishedCommand(
   const published = document.commands.find(({ name }) => name === command.name);
   if (published === undefined || !matchesPublished(command, published))
     throw commandMismatch(command, "does not match its published definition");
-  const { digest } = documentClosure(contractDocument(document.urn, published));
-  if (digest !== command.contractDigest)
+  const digests = MANIFEST_FORMS.map((form) => commandClosure(document.urn, published, form).digest);
+  if (!digests.includes(command.contractDigest))
     throw commandMismatch(command, "has the wrong contract digest in the descriptor");
   return published;
 }
 
 export async function fetchCluster(digest: string, fetch: FetchArtifact): Promise<ClusterDocument> {
-  const { root } = await fetchDocumentClosure(digest, fetch);
-  const document = ClusterDocument.safeParse(root.value);
-  if (document.success) return document.data;
-  throw contractInvalid(`the artifact ${root.digest} is not a cluster document`, undefined, document.error);
+  return (await fetchClusterClosure(digest, fetch)).document;
+}
+
+export type ClusterClosure = Closure & { readonly document: ClusterDocument };
+
+export async function fetchClusterClosure(digest: string, fetch: FetchArtifact): Promise<ClusterClosure> {
+  const closure = await fetchDocumentClosure(digest, fetch);
+  const document = ClusterDocument.safeParse(closure.root.value);
+  if (document.success) return { ...closure, document: document.data };
+  throw contractInvalid(`the artifact ${closure.root.digest} is not a cluster document`, undefined, document.error);
 }
 
 const FIELDS = Object.keys(CommandDocument.shape).filter((field) => field !== "modes");
@@ -96,9 +103,9 @@ function matchesPublished(described: DescribedCommand, published: CommandDocumen
   );
 }
 
-/** `VOID`, the schema of an empty payload, is built in and needs no fetch. */
-async function fetchSchema(digest: string, fetch: FetchArtifact): Promise<SchemaClosure> {
-  return digest === VOID.digest ? VOID : fetchSchemaClosure(digest, fetch);
+/** The schema of an empty payload is built in, in both forms, and needs no fetch. */
+export async function fetchSchema(digest: string, fetch: FetchArtifact): Promise<SchemaClosure> {
+  return [VOID, STANDARD_VOID].find((closure) => closure.digest === digest) ?? fetchSchemaClosure(digest, fetch);
 }
 
 function commandMismatch({ name }: DescribedCommand, problem: string): CotalError {

@@ -14,6 +14,7 @@ import { isUnlisted } from "./unlisted.ts";
 /** The schema for an empty payload, which may be `null` or absent. */
 const VOID_SCHEMA = { type: "null" } as const;
 export const VOID: SchemaClosure = schemaClosure(VOID_SCHEMA);
+export const STANDARD_VOID: SchemaClosure = schemaClosure(VOID_SCHEMA, [], "standard");
 
 /** Builds the closure of a command's input or output. `undefined` gives the void schema. */
 export function zodClosure(shape: z.ZodType | undefined): SchemaClosure {

@@ -40,6 +40,15 @@ export const MAX_CAPABILITIES = 32;
 
 const ALL = "@all";
 
+/** The `capability` field of a command, such as `audit` or `deploy.read`. */
+export const DECLARED_CAPABILITY = /^[a-z0-9-](?:[a-z0-9.-]{0,30}[a-z0-9-])?$/;
+
+/**
+ * How grants and governance heads spell a declared capability. Releases up to 0.7.0 would take a row with a dot there
+ * for corrupt, and refuse its actor altogether.
+ */
+export const grantSpelling = (declared: string): string => declared.replaceAll(".", "-");
+
 /** The built-in capabilities. */
 export const CAPABILITY_WORDS: readonly string[] = [
   ...new Set([...Object.values(Scope), SERVE_CAPABILITY, ...Object.values(CapabilityName)]),
@@ -94,7 +103,8 @@ export function grantedCapabilities(list: readonly string[]): string[] {
     if (parsed === undefined) {
       throw badRequest(
         `${JSON.stringify(keepStart(text, 120))} is not a valid capability`,
-        "use an endpoint name such as com.example.echo, optionally with a named capability (com.example.echo:audit) " +
+        "use an endpoint name such as com.example.echo, optionally with a named capability (com.example.echo:audit, " +
+          "with - for each dot after the colon) " +
           `and @all to call all instances; or use one of ${CAPABILITY_WORDS.join(", ")}`,
       );
     }
@@ -129,5 +139,5 @@ export function grantsCommand(
   capability: Extract<Capability, { kind: "endpoint" }>,
   requirement: CommandRequirement,
 ): boolean {
-  return capability.capability === requirement.capability;
+  return capability.capability === (requirement.capability && grantSpelling(requirement.capability));
 }
