@@ -106,3 +106,42 @@ test.each([
   for (const request of sent) expect(await request.result()).toMatchObject({ text: "Solved" });
   expect(failures).toBe(tries);
 });
+
+test.each(["byName", "role"] as const)(
+  "a request (%s) waits after a connection error, while others are answered",
+  async (target) => {
+    let failures = 0;
+    const fail = (turn: Turn) => {
+      failures += 1;
+      turn.fail("Connection error.");
+    };
+    const desk = await startDesk(HOUR_MS, fail);
+    const ticket = await ann.request(desk[target], "a ticket");
+    await expect.poll(() => failures, POLL).toBe(1);
+    expect(await (await ann.request(desk[target], "good ticket")).result()).toMatchObject({ text: "Solved" });
+    await expect.poll(() => desk.status().warning, POLL).toContain("waits to be tried again (Connection error.)");
+    expect(await (await ann.request(desk[target], "good ticket")).result()).toMatchObject({ text: "Solved" });
+    expect([failures, (await ticket.status()).state]).toEqual([2, "working"]);
+  },
+);
+
+test.each([
+  ["role", 8, "answered"],
+  ["byName", 8, "answered"],
+  ["byName", Infinity, "failed"],
+] as const)(
+  "a request (%s) with %d connection errors is %s, although another succeeds",
+  async (target, errors, state) => {
+    let failures = 0;
+    const desk = await startDesk(1, (turn) => {
+      if (desk.agent.log().includes("Solved")) failures += 1;
+      if (failures > errors) turn.end("At last");
+      else turn.fail("Connection error.");
+    });
+    const ticket = await ann.request(desk[target], "a ticket");
+    await expect.poll(desk.agent.log, POLL).toContain("Connection error.");
+    expect(await (await ann.request(desk[target], "good ticket")).result()).toMatchObject({ text: "Solved" });
+    expect(await ticket.result()).toMatchObject({ state });
+    await expect.poll(() => desk.status().state, POLL).toBe("idle");
+  },
+);

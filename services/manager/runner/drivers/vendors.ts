@@ -35,8 +35,8 @@ const OUTAGES: readonly (readonly [ConditionCode, RegExp, RegExp])[] = [
   ],
 ];
 /**
- * For the preset `acp`. Such a program may call any server, so an HTTP status or a connection error can be about one
- * request. Only words about a model or an account mean that other requests would fail too.
+ * For the preset `acp`. Such a program may call any server, so a status such as 403 or 404 is usually about one request.
+ * Only words about a model or an account, or a server that is down, mean that other requests could fail too.
  */
 const OUTAGES_OF_ANY_PROGRAM: readonly (readonly [ConditionCode, RegExp])[] = [
   ["auth", /\bapi[ -]key\b|invalid_api_key|authentication_error/i],
@@ -47,6 +47,7 @@ const OUTAGES_OF_ANY_PROGRAM: readonly (readonly [ConditionCode, RegExp])[] = [
   ["overloaded", /overloaded|high demand/i],
   ["model", /model[ _]not[ _]found/i],
 ];
+const SERVER_DOWN: ReadonlySet<ConditionCode> = new Set(["overloaded", "server"]);
 /** The providers' own sentences and error codes. Any other server can use the more general words above too. */
 const PROVIDERS_WORDING =
   /you.ve (?:hit|reached) your (?:\w+ )?limit|API usage limits|out of extra usage|credit balance is too low|exceeded your current quota|your quota will reset|individual quota reached|\bQuota exhausted: |insufficient_quota|invalid_api_key|(?:billing|authentication|rate_limit|overloaded)_error/i;
@@ -118,10 +119,13 @@ const statusIn = (text: string, code: unknown): string =>
 function outageIn(text: string, code: unknown, preset: PresetName | undefined): ConditionCode | undefined {
   if (QUOTA_EXHAUSTED.test(text)) return "rate_limit";
   const status = statusIn(text, code);
+  const evidence = preset === "acp" ? text.replaceAll(URLS, "") : text;
+  const rows = OUTAGES.filter(([, statuses, words]) => statuses.test(status) || words.test(evidence));
   const row =
     preset === "acp"
-      ? OUTAGES_OF_ANY_PROGRAM.find(([, words]) => words.test(text.replaceAll(URLS, "")))
-      : OUTAGES.find(([, statuses, words]) => statuses.test(status) || words.test(text));
+      ? (OUTAGES_OF_ANY_PROGRAM.find(([, words]) => words.test(evidence)) ??
+        rows.find(([name]) => SERVER_DOWN.has(name)))
+      : rows[0];
   return row?.[0] ?? (code === AUTH_REQUIRED ? "auth" : undefined);
 }
 

@@ -9,10 +9,10 @@ import type { Input } from "./store.ts";
 const MAX_SUSPECTS = 512;
 
 export class OutageSuspects {
-  readonly #byKey = new Map<string, { readonly from: string; isBlamed: boolean }>();
+  readonly #byKey = new Map<string, { readonly from: string; isBlamed: boolean; errors: number }>();
 
   add(inputs: readonly Input[]): void {
-    for (const { key, from } of inputs) this.#byKey.set(key, { from, isBlamed: false });
+    for (const { key, from } of inputs) this.#byKey.set(key, { from, isBlamed: false, errors: 0 });
     for (const key of [...this.#byKey.keys()].slice(0, -MAX_SUSPECTS)) this.#byKey.delete(key);
   }
 
@@ -30,6 +30,14 @@ export class OutageSuspects {
 
   isBlamed(key: string): boolean {
     return this.#byKey.get(key)?.isBlamed === true;
+  }
+
+  /** Counts an error of a blamed input, and returns how many it has had before. */
+  countError(key: string): number {
+    const suspect = this.#byKey.get(key);
+    if (suspect === undefined) return 0;
+    suspect.errors += 1;
+    return suspect.errors - 1;
   }
 
   /** Call it before a turn. Call the result if that turn succeeds, which shows that the provider works. */

@@ -14,6 +14,7 @@ import type { ConditionCode, Driver } from "../drivers/driver.ts";
 import { isQuotaEnd } from "../drivers/vendors.ts";
 import { FallbackOffer } from "./fallback-offer.ts";
 import { reachedLimit } from "./limits.ts";
+import { Postponements } from "./postponements.ts";
 import { type InputQueue, isPost } from "./queue.ts";
 import type { Input } from "./store.ts";
 import { RunningTurns } from "./running-turns.ts";
@@ -54,6 +55,7 @@ export class Scheduler {
   /** From the last turn's error, or from another agent of the same account. */
   #usageLimit: UsageLimit | undefined;
   readonly #offer: FallbackOffer;
+  readonly #postponed: Postponements;
   #timer: NodeJS.Timeout | undefined;
   /** Set while no turn may start, because the manager is about to stop the runner. */
   #stopExpected: NodeJS.Timeout | undefined;
@@ -66,6 +68,7 @@ export class Scheduler {
     this.#context = context;
     this.running = new RunningTurns(context, driver, () => this.#advance());
     this.#offer = new FallbackOffer(context);
+    this.#postponed = new Postponements(context, () => this.#advance());
     context.queue.on("added", () => {
       for (const turn of this.running.all()) turn.steer();
       this.#advance();
@@ -106,6 +109,7 @@ export class Scheduler {
     store.state.paused = undefined;
     store.save();
     this.#retry = undefined;
+    this.#postponed.clear();
     this.#endUsageLimit();
     this.#advance();
   }
@@ -263,17 +267,17 @@ export class Scheduler {
       this.#timer = setTimeout(() => this.#advance(), Math.min(CLOCK_CHECK_MS, Math.max(0, wakeAt - Date.now())));
     const isPaused = delay !== undefined && delay.code !== "retrying";
     if (isPaused) queue.release(queue.all().filter(({ kind }) => kind === "role-request"));
-    const isIdle = delay === undefined && !this.running.hasUnfinishedWork;
+    const isIdle = delay === undefined && !this.running.hasUnfinishedWork && this.#postponed.isEmpty;
     // An agent that only holds an exchange shows as paused, so that a person looks at it, but still takes other work.
     if (isIdle && hold !== undefined) status.set({ state: "paused", reason: hold.reason });
     else status.set({ state: isPaused ? "paused" : isIdle ? "idle" : "working", reason: delay?.reason });
     this.#updateRole(delay === undefined && this.running.canTakeRoleRequest());
   }
 
-  /** Starts turns beside those that are running. After an outage, a single turn must succeed first. */
+  /** Starts turns beside those that are running. After an outage that more than one message suggests, a single turn must succeed first. */
   #startMore(): void {
     const mayStart = (): boolean =>
-      this.#retry === undefined &&
+      (this.#retry === undefined || this.#hasOneSuspect()) &&
       this.#usageLimit === undefined &&
       this.#delay() === undefined &&
       this.running.hasRoom();
@@ -293,7 +297,10 @@ export class Scheduler {
   readonly #isHeld = (input: Input): boolean => this.#context.exchanges.holdOf(input) !== undefined;
 
   readonly #isFree = (input: Input): boolean =>
-    this.running.isConversationFree(input) && this.#isParentReady(input) && this.#mayMove?.(input) !== true;
+    !this.#postponed.has(input) &&
+    this.running.isConversationFree(input) &&
+    this.#isParentReady(input) &&
+    this.#mayMove?.(input) !== true;
 
   #nextTurn(): ReturnType<InputQueue["next"]> {
     const { queue, timings } = this.#context;
@@ -382,6 +389,7 @@ export class Scheduler {
     const [startedAt, retryAtStart] = [Date.now(), this.#retry];
     run(turn).then((result) => {
       clearInterval(progressCheck);
+      if (result?.postponeMs !== undefined) return this.#postpone(turn, result.postponeMs, result.message);
       const error = result && this.#everyTurnFails() ? { ...result, outage: result.outage ?? "failed" } : result;
       const isThreadsOwnFailure = turn.thread !== undefined && error !== undefined && error.outage === undefined;
       // An outage fails all turns that run together, which must count as one failure.
@@ -394,6 +402,12 @@ export class Scheduler {
     const isOutage = this.#retry !== undefined && this.#retry.code !== "retrying";
     const reason = isOutage ? `retrying after ${this.#retry?.reason}` : undefined;
     status.set({ state: "working", reason, needsFallback: undefined, usageLimit: undefined });
+  }
+
+  #postpone(turn: Turn, delayMs: number, message: string): void {
+    this.running.remove(turn, false);
+    for (const input of turn.inputs) this.#postponed.add(input, delayMs, message);
+    this.#advance();
   }
 
   #recordResult(turn: Turn, error: TurnError | undefined, startedAt: number): void {

@@ -28,6 +28,7 @@ import { questionsIn, withQuestions } from "./questions.ts";
 import { type InputQueue, isFromPerson, isPost } from "./queue.ts";
 import { contextIdOf, isPerson, sendAutomatic, sendRefusal } from "./replies.ts";
 import { DEFAULT_TIMEOUT_MS, stallError, watchTurn } from "./watch-turn.ts";
+import { postponementMs } from "./postponements.ts";
 import { type Steering, createSteering } from "./steering.ts";
 import type { Exchange, Input, Request, Store } from "./store.ts";
 import { withTextBlock } from "./text-block.ts";
@@ -52,7 +53,10 @@ export type TurnContext = RunnerContext & {
   readonly sending: Set<Promise<unknown>>;
 };
 
-export type TurnError = Extract<PromptResult, { ended: "with-error" }>;
+export type TurnError = Extract<PromptResult, { ended: "with-error" }> & {
+  /** Set if only this turn's input has to wait, and for this long. */
+  readonly postponeMs?: number;
+};
 type Cancellation = "interrupted" | "suspended" | "timed-out" | "stalled";
 type Phase = "preparing" | "prompting" | Cancellation | "settling";
 
@@ -190,6 +194,13 @@ export class Turn {
       return this.#complete(ending, steered);
     }
     if (ending.isUncertain === true) queue.suspects.add(this.inputs);
+    if (isOwnError && ending === result) {
+      const postponeMs = postponementMs(prompted, queue.suspects.countError(this.key), this.#context.timings.retryMs);
+      if (postponeMs !== undefined) {
+        this.excuse();
+        return { ...ending, postponeMs };
+      }
+    }
     if (ending.outage === undefined && this.#driver.isFailureFinal === true) {
       status.warn("turn", `${TurnWarning.GaveUp}: ${ending.message}`);
       return this.setAside("failed", ending.message);

@@ -95,12 +95,18 @@ test.each([
   "Client error '404 Not Found' for url 'https://tickets.example/quota/7'",
   "HTTP Error 401: Unauthorized",
   "Request failed with status code 403",
-  "500 Internal Server Error",
-  "503 Service Unavailable",
-  "fetch failed: ECONNREFUSED",
 ])("%s is a provider's outage only from a vendor's program", (message) => {
   expect(explainError({ message }, "qwen").outage).toBeDefined();
   expect(explainError({ message }, "acp").outage).toBeUndefined();
+});
+
+test.each([
+  ["Connection error.", "server"],
+  ["fetch failed: ECONNREFUSED", "server"],
+  ["Request failed with status code 502", "server"],
+  ["503 Service Unavailable", "overloaded"],
+])("%s may be a provider's outage from any ACP program", (message, outage) => {
+  expect(explainError({ message }, "acp")).toMatchObject({ outage, isUncertain: true });
 });
 
 test.each([
