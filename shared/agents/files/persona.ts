@@ -157,6 +157,8 @@ export const PersonaFields = z
     steer: Flag,
     /** Whether its program's own tool for questions is turned on, with which it can end a workflow's turn. */
     questionTool: Flag,
+    /** Whether a workflow's turn stays open until the peers that it has asked reply. By default it does. */
+    turnsWaitForPeers: Flag,
     /** Stops a pool worker that has had no work for this long. In milliseconds after parsing. */
     stopWhenIdle: Duration,
     maxTurnsPerHour: wholeNumber(1),

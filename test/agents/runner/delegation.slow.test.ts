@@ -10,6 +10,7 @@ import { type TestSpace, startSpace } from "../../support/spaces/space.ts";
 import { until } from "../../support/until.ts";
 
 const POLL = { timeout: 30_000 };
+const REQUEST_TERMS = expect.objectContaining({ kind: "ai.cotal.request" });
 let space: TestSpace;
 let runners: Runners;
 let count = 0;
@@ -84,6 +85,24 @@ const CALLERS = {
     return { answer, cancel: () => agent.runner.call("cancelTurn", { id: turn.id }) };
   },
 };
+
+test("with turnsWaitForPeers: false, a workflow's turn ends after a message to a peer, but a request still waits", async () => {
+  const [lead, caller, billing] = await Promise.all([startLead({ turnsWaitForPeers: false }), client(), client()]);
+  const askBilling = async (kind: string) => {
+    const { answer } = await CALLERS[kind](lead, caller.session);
+    const turn = await lead.nextTurn();
+    await call(lead, "cotal_dm", { to: billing.name, text: "paid?" });
+    turn.end("I have asked.");
+    return answer;
+  };
+  expect(await (await askBilling("workflow"))()).toBe("I have asked.");
+  expect(await billing.next()).toMatchObject({ text: "paid?", parts: expect.not.arrayContaining([REQUEST_TERMS]) });
+
+  const answer = await askBilling("request");
+  await billing.reply("paid");
+  (await lead.nextTurn()).end("Paid.");
+  expect(await answer()).toBe("Paid.");
+});
 
 describe.each(["request", "workflow"])("for a %s", (kind) => {
   let lead: TestAgent;

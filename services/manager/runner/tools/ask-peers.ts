@@ -39,11 +39,12 @@ const Advice = {
 
 const childKeys = new WeakMap<Turn, ChildKeys>();
 
-/** Returns undefined unless a tracked request or a workflow waits for the turn. */
+/** Returns undefined unless the turn is for work that waits for its peers: a tracked request, or a workflow's turn. */
 function workOf(
-  { workflows }: ToolHost,
+  { workflows, launch }: ToolHost,
   { workKey: key, request, thread }: Turn,
 ): Omit<Parent, "children"> | undefined {
+  if (request?.tracked === undefined && launch.persona.turnsWaitForPeers === false) return undefined;
   const from = request?.tracked === undefined ? workflows.get(key)?.from : request.from;
   return from === undefined ? undefined : { key, from, request, thread };
 }
