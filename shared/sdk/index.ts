@@ -95,6 +95,8 @@ export type { SpaceSettings } from "../core/contract/space-settings.ts";
 export { DEFAULT_LIMITS, type Limits } from "../messaging/client/limits.ts";
 export type {
   FileToSend,
+  ActiveRequest,
+  ActiveRequestHandler,
   IncomingRequest,
   RequestAnswer,
   RequestHandler,

@@ -65,5 +65,7 @@ test("an A2A agent is serving only once its server is up", async () => {
     message: matching(/A2A server .* is unavailable/),
   });
   await server.restart();
-  expect(await space.agents.waitUntilServing(agent, { stableMs: 0 })).toMatchObject({ serving: true });
+  const served = await space.agents.waitUntilServing(agent, { stableMs: 0 });
+  expect(served).toMatchObject({ serving: true, pid: served.runnerPid });
+  expect(served.pid).toBeGreaterThan(0);
 });

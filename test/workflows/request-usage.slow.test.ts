@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
 import { deferred } from "../../shared/core/async/deferred.ts";
 import { callRequestCommand } from "../../shared/messaging/client/requests/link.ts";
-import type { RequestHandler } from "../../shared/messaging/client/requests/types.ts";
+import type { ActiveRequestHandler } from "../../shared/messaging/client/requests/types.ts";
 import { matching } from "../support/programs/cli.ts";
 import { interceptSteps } from "../support/workflows/workflow-host.ts";
 import { type WorkflowSpace, startWorkflowSpace } from "../support/workflows/workflow-space.ts";
@@ -19,7 +19,7 @@ let held = 0;
 beforeAll(async () => {
   space = await startWorkflowSpace();
   const [lead, peer, slow] = await Promise.all(["lead", "peer", "slow"].map((name) => space.actor(name, [])));
-  const answer: RequestHandler = async ({ text, ask }) => {
+  const answer: ActiveRequestHandler = async ({ text, ask }) => {
     if (text === "silent") return "no usage";
     if (text === "euro") return { text, usage: { tokens: 10, cost: { amount: 1, currency: "EUR" } } };
     if (text === "fail") return { state: "failed", text, usage: USAGE };

@@ -110,6 +110,7 @@ export class Agent {
     const persona = currentPersona(this.record);
     const runner = this.process?.exit === undefined ? this.process?.runner : undefined;
     const status = runner?.status() ?? readStatus(this.directory);
+    const hasProgram = persona.agent !== "a2a" || persona.command !== undefined;
     const failedStarts = this.#state() === "restarting" ? this.failedStarts : undefined;
     return {
       name,
@@ -141,7 +142,7 @@ export class Agent {
       agent: persona.agent ?? "default",
       role: persona.role,
       model: persona.model,
-      pid: runner && status.program?.pid,
+      pid: runner && (hasProgram ? status.program?.pid : runner.identity.pid),
       runnerPid: runner?.identity.pid,
       restarts,
       turns: status.turns,

@@ -15,7 +15,8 @@ const REPORT_AFTER_MS = pollInterval(300_000);
 const BACKOFF = { baseMs: 100, capMs: 60_000, jitter: 0 };
 const NO_SLOT = {
   code: ErrorCode.ResourceExhausted,
-  message: "waiting for a free slot: every manager that has this persona is full",
+  message:
+    "waiting for a free slot: every manager that has this persona is full (with COTAL_WORKFLOW_SLOT_WAIT_SECONDS=0, a spawn fails at once)",
   next: "wait, despawn an agent, raise COTAL_MANAGER_CAPACITY, or start another manager",
 };
 

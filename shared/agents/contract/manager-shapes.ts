@@ -130,7 +130,7 @@ export const AgentInfo = z.object({
   agent: z.string(),
   role: z.string().optional(),
   model: z.string().optional(),
-  /** The process ID of the agent program, on its manager's host. */
+  /** The process ID of the agent program, on its manager's host. For an A2A agent without `command`, that of its runner. */
   pid: count.optional(),
   /** The process ID of the runner, which connects the agent program to the space. */
   runnerPid: count.optional(),

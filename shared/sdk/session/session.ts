@@ -26,6 +26,7 @@ import { createInFlightMessages } from "../../messaging/client/inbox/in-flight.t
 import { historyItems } from "../../messaging/client/channels/history-items.ts";
 import { type Identity, identityConnectOptions } from "../../identity/client/identity.ts";
 import { createReaders } from "../../messaging/client/inbox/inbox.ts";
+import { warningOfOverlap } from "../../messaging/client/inbox/order-warning.ts";
 import type { InboxItem } from "../../messaging/client/inbox/item.ts";
 import { createInboxConsumers } from "../../messaging/client/inbox/consumers.ts";
 import { createMemberships } from "../../messaging/client/channels/memberships.ts";
@@ -227,6 +228,22 @@ function buildSession(deps: SessionDeps): {
     probeService({ nc, space, me: principal, denials, random, timeoutMs: limits.probeTimeoutMs }, service);
   const isDeliveryDown = createDeliveryOutageCheck(() => liveness(ProbedService.Delivery), clock);
   const audiences = createAudienceCache(call, clock);
+  const isRoleHeldChosen = options.limits?.roleHeld !== undefined;
+  const onItem: Session["onItem"] = (handler, { concurrency = 1, ...listenOptions } = {}) => {
+    const handling = readers.handle(handler, concurrency);
+    const holdRoleRequests = (count: number): void => {
+      if (!isRoleHeldChosen) consumers.holdRoleRequests(Math.min(count, limits.held));
+    };
+    holdRoleRequests(concurrency);
+    consumers.listenInBackground(listenOptions);
+    return {
+      ...handling,
+      setConcurrency: (changed) => {
+        handling.setConcurrency(changed);
+        holdRoleRequests(changed);
+      },
+    };
+  };
   const requests = createSessionRequests({
     nc,
     space,
@@ -236,6 +253,7 @@ function buildSession(deps: SessionDeps): {
     random,
     acceptFrom: options.acceptFrom ?? ["*"],
     session: () => session,
+    onItem,
     leavingRole: consumers.leavingRole,
     unsetRole: identity.role === undefined ? grantedRole : undefined,
   });
@@ -309,21 +327,7 @@ function buildSession(deps: SessionDeps): {
       consumers.listenInBackground(listenOptions);
       return inbox;
     },
-    onItem: (handler, { concurrency = 1, ...listenOptions } = {}) => {
-      const handling = readers.handle(handler, concurrency);
-      const holdRoleRequests = (count: number): void => {
-        if (options.limits?.roleHeld === undefined) consumers.holdRoleRequests(Math.min(count, limits.held));
-      };
-      holdRoleRequests(concurrency);
-      consumers.listenInBackground(listenOptions);
-      return {
-        ...handling,
-        setConcurrency: (changed) => {
-          handling.setConcurrency(changed);
-          holdRoleRequests(changed);
-        },
-      };
-    },
+    onItem: (handler, itemOptions) => onItem(isRoleHeldChosen ? handler : warningOfOverlap(handler), itemOptions),
     inboxState: () => ({
       dm: consumers.state("dm"),
       role: consumers.state("role"),

@@ -24,7 +24,7 @@ import type { PullState } from "../../messaging/client/inbox/pull.ts";
 import type { Reach } from "../../messaging/client/channels/reach.ts";
 import type { RosterChange, RosterWatch } from "../../messaging/client/presence/roster.ts";
 import type {
-  RequestHandler,
+  ActiveRequestHandler,
   RequestOptions,
   Requests,
   SentRequest,
@@ -133,7 +133,7 @@ export type Session = {
   /** Reopens a request by its id. */
   readonly requests: Requests;
   /** Answers each request, direct message and role request with what `handler` returns. It reads the inbox. */
-  readonly onRequest: (handler: RequestHandler, options?: ServeOptions) => Handling;
+  readonly onRequest: (handler: ActiveRequestHandler, options?: ServeOptions) => Handling;
   /** Asks now, without sending, whether anyone would receive a message. The state is `unknown` if the lookup fails. */
   readonly audience: (destination: Destination) => Promise<Audience>;
   /** Checks or cancels requests sent with `ask` (§8.1). Not available in an open space. */
@@ -163,7 +163,10 @@ export type Session = {
   readonly pauseRole: () => Promise<void>;
   /** Iterates over all incoming messages. With `autoAck: false`, call `ack` or `nak` on each item yourself. */
   readonly inbox: (options?: ListenOptions & { readonly autoAck?: boolean }) => Inbox;
-  /** Calls `handler` for each incoming message, and acknowledges the message when the handler succeeds. */
+  /**
+   * Calls `handler` for each incoming message, and acknowledges the message when the handler succeeds. `concurrency` also
+   * applies to role requests, unless you set `limits.roleHeld`.
+   */
   readonly onItem: (handler: Handler, options?: ListenOptions & { readonly concurrency?: number }) => Handling;
   /** The state of each inbox consumer. `missing` means that it is not responding, not that it is empty. */
   readonly inboxState: () => Readonly<Record<DurableRail, PullState | "closed">>;

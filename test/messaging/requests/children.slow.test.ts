@@ -6,7 +6,7 @@ import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { builtinDigests } from "../../../shared/endpoints/client/builtin-digests.ts";
 import { askFor } from "../../../shared/messaging/client/requests/ask-for.ts";
 import { RequestRow, requestKey } from "../../../shared/messaging/server/request-rows.ts";
-import type { RequestHandler, Session } from "../../../shared/sdk/index.ts";
+import type { ActiveRequestHandler, Session } from "../../../shared/sdk/index.ts";
 import { take } from "../../support/spaces/sessions.ts";
 import { type TestSpace, startSpace } from "../../support/spaces/space.ts";
 
@@ -21,7 +21,7 @@ beforeAll(async () => {
 });
 afterAll(() => space.stop());
 
-async function member(handler?: RequestHandler, concurrency = 1) {
+async function member(handler?: ActiveRequestHandler, concurrency = 1) {
   const role = `role${(count += 1)}`;
   const session = await space.sessions.minted({ actor: `agent${count}`, role });
   onTestFinished(() => session.close());

@@ -17,11 +17,13 @@ import type { InboxItem } from "../inbox/item.ts";
 import { type CountWaiting, askFor } from "./ask-for.ts";
 import { uploadAll } from "./files.ts";
 import { handBack } from "./hand-back.ts";
-import type { IncomingRequest, RequestAnswer, RequestHandler, ServeOptions } from "./types.ts";
+import type { ActiveRequest, ActiveRequestHandler, RequestAnswer, ServeOptions } from "./types.ts";
 import { type OwnWork, termsOf } from "./work.ts";
 
 type Server = {
   readonly session: Session;
+  /** `session.onItem` without its warning about order, which `onRequest` has never promised. */
+  readonly onItem: Session["onItem"];
   readonly closing: AbortSignal;
   readonly acceptFrom: readonly string[];
   readonly begin: (item: InboxItem) => Promise<OwnWork>;
@@ -32,7 +34,7 @@ type Server = {
 const MAX_ERROR_LENGTH = 2000;
 const RETRY_MS = 1000;
 
-export function serveRequests(server: Server, handler: RequestHandler, options: ServeOptions = {}): Handling {
+export function serveRequests(server: Server, handler: ActiveRequestHandler, options: ServeOptions = {}): Handling {
   const { session } = server;
   const { concurrency = 1, otherwise } = options;
   const accepts = senderFilter(session.me.principal.owner, server.acceptFrom);
@@ -53,7 +55,7 @@ export function serveRequests(server: Server, handler: RequestHandler, options: 
     if (item.kind === "ask" && item.deliveries < ROLE_OFFERS) return item.nak(0);
     await reply(server, item, { state: "failed", text: `you are not in the acceptFrom list of ${session.me.name}` });
   };
-  const handling = session.onItem(receive, { concurrency, durable: otherwise !== undefined });
+  const handling = server.onItem(receive, { concurrency, durable: otherwise !== undefined });
   return handling;
 }
 
@@ -66,12 +68,12 @@ function expectsAnswer(item: InboxItem): boolean {
 async function answer(
   server: Server,
   item: InboxItem,
-  handler: RequestHandler,
+  handler: ActiveRequestHandler,
   countWaiting: CountWaiting,
 ): Promise<void> {
   const { end, ...work } = await server.begin(item);
   const terms = termsOf(item);
-  const request: IncomingRequest = {
+  const request: ActiveRequest = {
     ...work,
     id: requestIdOf(item.id) ?? item.id,
     from: item.from,
@@ -102,7 +104,7 @@ async function answer(
   }
 }
 
-async function runHandler(handler: RequestHandler, request: IncomingRequest): Promise<RequestAnswer> {
+async function runHandler(handler: ActiveRequestHandler, request: ActiveRequest): Promise<RequestAnswer> {
   const result = await handler(request);
   if (typeof result === "string") return { text: result };
   const hasContent = isObject(result) && (result.text ?? result.value ?? result.files) !== undefined;

@@ -20,6 +20,7 @@ type Dependencies = {
   readonly random: RandomBytes;
   readonly acceptFrom: readonly string[];
   readonly session: () => Session;
+  readonly onItem: Session["onItem"];
   readonly leavingRole: () => Promise<void> | undefined;
   /** The actor's role, if the session has connected without it. */
   readonly unsetRole: string | undefined;
@@ -32,7 +33,7 @@ export type SessionRequests = {
 };
 
 export function createSessionRequests(dependencies: Dependencies): SessionRequests {
-  const { session, call, random, acceptFrom, leavingRole, me, unsetRole } = dependencies;
+  const { session, onItem, call, random, acceptFrom, leavingRole, me, unsetRole } = dependencies;
   const closed = new AbortController();
   const closing = closed.signal;
   // Every call that waits for a retry listens to it.
@@ -46,7 +47,7 @@ export function createSessionRequests(dependencies: Dependencies): SessionReques
       requests: { get: sender.get, begin },
       onRequest: (handler, options) => {
         if (unsetRole !== undefined) warnOfUnsetRole(me.actor, unsetRole);
-        return serveRequests({ session: session(), closing, acceptFrom, leavingRole, begin }, handler, options);
+        return serveRequests({ session: session(), onItem, closing, acceptFrom, leavingRole, begin }, handler, options);
       },
     },
     reconnected: () => link.recheck(),

@@ -69,7 +69,7 @@ export type Requests = {
   readonly begin: (message: ReceivedMessage) => Promise<RequestWork>;
 };
 
-/** What the callback of `session.onRequest` gets. */
+/** A request for a handler. Your own tests can create one. */
 export type IncomingRequest = Pick<InboxItem, "from" | "text" | "parts"> &
   Omit<RequestWork, "end"> & {
     /** It stays the same if the request is delivered again after a crash. */
@@ -89,19 +89,23 @@ export type IncomingRequest = Pick<InboxItem, "from" | "text" | "parts"> &
     /** The JSON Schema that `value` must match, if the sender gave one. `schema` then lists only some of its fields. */
     readonly jsonSchema?: AnswerJsonSchema | undefined;
     /** The W3C trace context, to pass to the calls that you make for the request. */
-    readonly traceparent: string | undefined;
+    readonly traceparent?: string | undefined;
     /** The W3C `tracestate` that goes with it. */
     readonly tracestate?: string | undefined;
-    /**
-     * Sends a peer a child of this request, and waits for its result. Meanwhile the handler does not count against
-     * `concurrency`, so agents that ask each other cannot block each other.
-     */
-    readonly ask: (
-      to: RequestTarget,
-      content: Content,
-      options?: Omit<RequestOptions, "parent">,
-    ) => Promise<RequestStatus>;
   };
+
+/** What the callback of `session.onRequest` gets. */
+export type ActiveRequest = IncomingRequest & {
+  /**
+   * Sends a peer a child of this request, and waits for its result. Meanwhile the handler does not count against
+   * `concurrency`, so agents that ask each other cannot block each other.
+   */
+  readonly ask: (
+    to: RequestTarget,
+    content: Content,
+    options?: Omit<RequestOptions, "parent">,
+  ) => Promise<RequestStatus>;
+};
 
 /** What the callback of `session.onRequest` returns, unless that is only text. */
 export type RequestAnswer = {
@@ -117,6 +121,9 @@ export type RequestAnswer = {
 };
 
 /** The callback of `session.onRequest`. If it throws, the request fails, and the sender gets the error's message. */
+export type ActiveRequestHandler = (request: ActiveRequest) => ReturnType<RequestHandler>;
+
+/** A callback of `session.onRequest` that asks no peers. */
 export type RequestHandler = (request: IncomingRequest) => Promise<RequestAnswer | string> | RequestAnswer | string;
 
 /** Options of `session.onRequest`. */
