@@ -3,9 +3,8 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { clientOf, startListener, tokenIn } from "../a2a/support.ts";
-import { CHECKOUT, cliAt, hasRelease, installRelease, last, scratchDirectory } from "./release.ts";
+import { CHECKOUT, SEVENTH_RELEASE, cliAt, hasRelease, installRelease, last, scratchDirectory } from "./release.ts";
 
-const SEVENTH_RELEASE = "ebe3e48a";
 const SETTINGS = { COTAL_WITHOUT: "manager,workflow,serving" };
 const TRIAGE = ["--role", "triage", "--caller", "shop"];
 

@@ -73,6 +73,12 @@ const BREAKING = [
     ["sdk client connect(0).servers is now required", "sdk client connect(0).servers can no longer be array"],
   ],
   [
+    `${SESSION}/types.ts`,
+    'readonly waitsFor?: "delivery";',
+    'readonly waitsFor?: "delivery"; readonly note: string;',
+    ["type client Sent.note is now required"],
+  ],
+  [
     "exports/workflow.d.ts",
     "function duration(text: Cotal.Duration): number;",
     "function duration(text: string): number | null;",

@@ -3,16 +3,22 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { matching } from "../support/programs/cli.ts";
-import { CHECKOUT, POLL, cliAt, hasRelease, installRelease, last, scratchDirectory } from "./release.ts";
-
-/** Version 0.7.0. */
-const LAST_WITHOUT_DRAINING = "ebe3e48a";
+import {
+  CHECKOUT,
+  POLL,
+  SEVENTH_RELEASE,
+  cliAt,
+  hasRelease,
+  installRelease,
+  last,
+  scratchDirectory,
+} from "./release.ts";
 
 test.runIf(hasRelease)(
   "its manager refuses a drain, and it runs on the data of an unfinished one",
   async () => {
     const home = scratchDirectory();
-    const released = cliAt(await installRelease(LAST_WITHOUT_DRAINING), home, undefined, { COTAL_WITHOUT: "" });
+    const released = cliAt(await installRelease(SEVENTH_RELEASE), home, undefined, { COTAL_WITHOUT: "" });
     const current = cliAt(CHECKOUT, home, released.project, { COTAL_WITHOUT: "" });
     mkdirSync(join(released.project, ".cotal", "agents"), { recursive: true });
     writeFileSync(join(released.project, ".cotal", "agents", "helper.md"), "---\nagent: scripted\nrole: triage\n---\n");

@@ -22,8 +22,18 @@ export const FOURTH_RELEASE = "1fd6b643";
 export const FIFTH_RELEASE = "92cbe911";
 /** Adds sleeping inboxes, and passes access to services on to runs and agents. */
 export const SIXTH_RELEASE = "d07077f6";
-export const RELEASES = [FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE, SIXTH_RELEASE];
-export const NEWEST_RELEASE = SIXTH_RELEASE;
+/** Adds requests, threads, files and A2A. */
+export const SEVENTH_RELEASE = "ebe3e48a";
+export const RELEASES = [
+  FIRST_RELEASE,
+  SECOND_RELEASE,
+  THIRD_RELEASE,
+  FOURTH_RELEASE,
+  FIFTH_RELEASE,
+  SIXTH_RELEASE,
+  SEVENTH_RELEASE,
+];
+export const NEWEST_RELEASE = SEVENTH_RELEASE;
 export const LAST_TWO_RELEASES = RELEASES.slice(-2);
 
 /** A copy of Cotal: its package directory and the program that runs its CLI. */

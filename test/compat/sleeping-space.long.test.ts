@@ -6,7 +6,7 @@ import { textsOf, withDaemons } from "../support/programs/cli.ts";
 import {
   CHECKOUT,
   type Cli,
-  NEWEST_RELEASE,
+  LAST_TWO_RELEASES,
   POLL,
   cliAt,
   hasRelease,
@@ -17,11 +17,11 @@ import {
 
 const sleepingIn = async (cli: Cli) => (await last(cli, "status"))?.["sleeping"] ?? [];
 
-test.runIf(hasRelease)(
-  `a space that slept under ${NEWEST_RELEASE} wakes with its messages after an upgrade`,
-  async () => {
+test.runIf(hasRelease).each(LAST_TWO_RELEASES)(
+  "a space that slept under %s wakes with its messages after an upgrade",
+  async (commit) => {
     const home = scratchDirectory();
-    const release = await installRelease(NEWEST_RELEASE);
+    const release = await installRelease(commit);
     const app = cliAt(release, home);
     await app.up(withDaemons());
     await app.json("space", "add", "lab");

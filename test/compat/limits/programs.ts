@@ -164,6 +164,7 @@ export const PROGRAM_LIMITS: readonly Limit<Code>[] = [
     "up to 32 servers",
     loadsPersona({ mcpServers: Object.fromEntries(listOf(32, (n) => [`s${n}`, { command: "a" }])) }),
   ],
+  [TEAMS, "a turn at once, up to 64", loadsPersona({ conversations: "per-thread", maxConcurrentTurns: 64 })],
   [
     "reference/agents.md",
     "up to 256 [rules]",

@@ -110,6 +110,42 @@ async function lendCommands(space: ManagedSpace) {
   expect(await lent.call(endpoint, "c31", undefined)).toMatchObject({ data: "done" });
 }
 
+/** Returns a function that sends a request to a new actor, which answers with the request's text. */
+async function startEcho(space: ManagedSpace, actor: string, wait?: Promise<void>) {
+  const echo = await space.openSession(signedIn({ actor, state: space.state }));
+  echo.onRequest(({ text }) => wait?.then(() => text) ?? text);
+  return (text: string, options = {}) => space.session.request({ agent: echo.me.id }, text, options);
+}
+
+async function sendLargestRequest(space: ManagedSpace) {
+  const text = withinEnvelope(240 * KIB);
+  const request = await (await startEcho(space, "largest"))(text, { timeoutMs: 7 * 86_400_000 });
+  expect((await request.result()).text).toHaveLength(text.length);
+}
+
+async function fillThread(space: ManagedSpace) {
+  const allSent = Promise.withResolvers<void>();
+  const send = await startEcho(space, "threads", allSent.promise);
+  const requests = [];
+  for (let count = 0; count < 100; count += 1) requests.push(await send("next", { thread: "one" }));
+  allSent.resolve();
+  expect(await requests[99].result()).toMatchObject({ state: "answered" });
+}
+
+async function attachFiles(space: ManagedSpace) {
+  const { name } = await space.agents.spawn({ persona: "helper", name: "reader" });
+  const files = listOf(32, (n) => ({ name: `f${n}.txt`, content: String(n) }));
+  const request = await space.session.request({ agent: name }, "hello", { files });
+  expect(await request.result()).toMatchObject({ state: "answered" });
+}
+
+async function uploadLargestFile({ session }: ManagedSpace) {
+  const size = 256 * KIB * KIB;
+  const to = { kind: "dm", to: session.me.id };
+  expect(await session.files.upload(new Uint8Array(size), { name: "large.bin", to })).toMatchObject({ size });
+}
+
+const REQUESTS = "guides/requests.md";
 const STEPS = "reference/workflow-steps.md";
 const VIA_SIGNAL = `await cotal.signal("topic", cotal.input, { name: "send" });
   cotal.output((await cotal.receive("topic", 0, { name: "receive" })).value);`;
@@ -122,6 +158,10 @@ export const REQUEST_LIMITS: readonly Limit<ManagedSpace>[] = [
     (space) => expectRunEchoes(space, "cotal.output(cotal.input);".padEnd(256 * KIB), justUnder(256 * KIB)),
   ],
   [STEPS, "of up to 200 kB each", (space) => expectRunEchoes(space, VIA_SIGNAL, justUnder(200_000))],
+  [REQUESTS, "A request's text and data | 240 KiB", sendLargestRequest],
+  [REQUESTS, "Open requests in a thread | 100", fillThread],
+  [REQUESTS, "request or answer | 32", attachFiles],
+  ["guides/files.md", "a file may have 256 MiB", uploadLargestFile],
   ["guides/actions.md", "One submission | 240 KiB", submitAction],
   ["guides/records.md", "at most 64 KiB of JSON", storeRecord],
   ["guides/sessions.md", "32 KiB of JSON", echoInSession],

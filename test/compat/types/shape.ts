@@ -107,3 +107,19 @@ export function breakingTypeChanges(released: readonly Contract[], current: read
   }
   return changes.sort();
 }
+
+/** Only the SDK creates these, and every release adds methods to them. */
+const CLIENTS = new Set(["Session", "Agents", "Runs"]);
+
+/** Lists the new fields that break a program which creates a value of an exported type, as its own tests do. */
+export function newRequiredFields(released: readonly Contract[], current: readonly Contract[]): string[] {
+  const types = released.filter(({ name, direction }) => direction === "unknown" && !CLIENTS.has(name.split(" ")[2]));
+  return types.flatMap(({ name, shape }) => {
+    const before = shape.describe().parts;
+    const now = current.find((each) => each.name === name)?.shape.describe().parts ?? [];
+    const isNew = (step: string) => step.startsWith(".") && before.get(step)?.isRequired !== true;
+    return [...now].flatMap(([step, { isRequired }]) =>
+      isRequired && isNew(step) ? `${name}${step} is now required` : [],
+    );
+  });
+}
