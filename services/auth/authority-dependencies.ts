@@ -32,11 +32,14 @@ import { createDelegatedActors } from "./authority/delegated-actors.ts";
 import { createRemotePrimary } from "./authority/forwarding.ts";
 import { connectionLiveness, createServerWait, missingServer } from "./authority/liveness.ts";
 import type { LedgerPage, AuthorityDeps } from "./authority/dependencies.ts";
-import type { Call } from "../../shared/endpoints/client/caller.ts";
+import { type Call, callBuiltin } from "../../shared/endpoints/client/caller.ts";
 import { disconnectViaDelivery, evictViaDelivery, checkSweptViaDelivery } from "../../shared/daemon/evictions.ts";
 import { createConnectionCheck } from "../../shared/core/broker/cluster/principal-connections.ts";
 import type { RemotePrimary } from "./authority/remote-primary.ts";
 import { settleObligation } from "../../shared/actions/server/submissions.ts";
+import { CotalError, ErrorCode, toCotalError } from "../../shared/core/contract/errors.ts";
+import { POOLS_CLUSTER, type WithdrawArgs } from "../../shared/pools/contract/commands.ts";
+import { withdrawPoolItems } from "../../shared/pools/server.ts";
 
 export type AuthoritySettings = Pick<
   AuthorityDeps,
@@ -67,6 +70,7 @@ const PAGE_ROWS = 100;
 const MAX_REPLY_BYTES = 400_000;
 /** A generous allowance for everything in a reply other than its rows. */
 const ENVELOPE_BYTES = 16_384;
+const WITHDRAW_DEADLINE_MS = 10_000;
 /** Runs end often, and a host closes a run's connections before it retires the run, so the check can wait. */
 const RUN_EVICTIONS = { maxSingle: 1, delayMs: pollInterval(3000) };
 
@@ -109,6 +113,7 @@ export function createAuthorityDeps(source: AuthoritySource): AuthorityDeps {
     lifecycleQueue: createKeyedTaskQueue(),
     removeResources: (principal, uid) => cleanUpLifecycle(source, principal, uid),
     settleObligation: settleObligation(source.ledger, { store: store.nc, writer: source.writer, space }),
+    withdrawPoolItems: withdrawPoolItems({ store: store.nc, space }, (args) => askToWithdraw(source, args)),
     frontiers: () => frontiersOf(store.nc, space),
     maxReplyRowBytes: () => Math.min(MAX_REPLY_BYTES, store.maxPayload - ENVELOPE_BYTES),
     ledgerPage: (bucket, filter, cursor) => ledgerPage(source, { bucket, filter, cursor, limit: PAGE_ROWS }),
@@ -173,6 +178,17 @@ async function ledgerPage(
       value: kind === "marker" ? undefined : parseJson(data),
     }));
   return { rows, ...(page.cursor === undefined ? {} : { cursor: page.cursor }) };
+}
+
+async function askToWithdraw({ calls }: AuthoritySource, args: WithdrawArgs): Promise<void> {
+  try {
+    const call = calls();
+    if (call === undefined) throw new CotalError(ErrorCode.Unavailable, "the auth service is still starting");
+    await callBuiltin(call, POOLS_CLUSTER, "pool-withdraw", args, { deadlineMs: WITHDRAW_DEADLINE_MS });
+  } catch (cause) {
+    const message = `cannot end the pool items that target the actor: ${toCotalError(cause).message}`;
+    throw new CotalError(ErrorCode.Unavailable, message, { cause, next: "try again when the provisioner is running" });
+  }
 }
 
 async function cleanUpLifecycle(

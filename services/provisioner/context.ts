@@ -3,7 +3,7 @@ import type { NatsConnection } from "@nats-io/transport-node";
 import type { Connection } from "../../shared/core/broker/connection/connect.ts";
 import type { StoredEntry } from "../../shared/core/broker/storage/reads.ts";
 import type { Writer } from "../../shared/core/broker/storage/write.ts";
-import type { Settle } from "../../shared/identity/server/lifecycle/obligations.ts";
+import type { Settle, WithdrawAccepted } from "../../shared/identity/server/lifecycle/obligations.ts";
 import type { RegistrationLedger } from "../../shared/identity/server/instances/types.ts";
 import type { LedgerStore } from "../../shared/identity/server/store.ts";
 import { type CotalError, ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
@@ -28,6 +28,7 @@ export type Authority = {
   readonly keys: ProvisionerKeys;
   readonly ledger: LedgerStore;
   readonly settleObligation?: Settle;
+  readonly withdrawPoolItems?: WithdrawAccepted;
   /** Reads a raw gate row over the ledger connection, because `SpaceContext.store` may not read that bucket. */
   readonly gate: GateReader;
   /** Closes a principal's connections. Returns whether the delivery service confirmed that. */
@@ -46,6 +47,8 @@ export type Registration = {
   readonly recordLogin: (login: InstanceLogin) => Promise<string | undefined>;
   /** Has the auth service run a ledger step of a user-owned service. Present only with sign-in. */
   readonly serviceStep?: (args: StepArgs) => Promise<StepAnswer>;
+  /** The auth service's `DAEMON_GENERATION`, or `undefined` if none is running. */
+  readonly authGeneration: () => Promise<number | undefined>;
   /** Set if `ledger` acts on an instance authority of this family. */
   readonly family?: AuthorityFamily;
   /** The front account's public key. */

@@ -35,7 +35,7 @@ const namesOf = (...clusters: BuiltinCluster[]): string[] =>
   clusters.flatMap(({ commands }) => commands.map(({ name }) => name));
 
 const OPERATOR_COMMANDS = servedCommands(EndpointName.Provisioner, "provisioner-desk");
-const DAEMON_COMMANDS = ["daemon-enter", "daemon-credential", ...namesOf(RETENTION_CLUSTER)];
+const DAEMON_COMMANDS = ["daemon-enter", "daemon-credential", "pool-withdraw", ...namesOf(RETENTION_CLUSTER)];
 const STATE_COMMANDS = namesOf(STATE_CLUSTER);
 const OWN_LANES = ["target-check", ...namesOf(STATE_CLUSTER, ANCHOR_CLUSTER, TRAIT_CLUSTER, SERVICE_CLUSTER)];
 

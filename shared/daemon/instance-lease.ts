@@ -15,6 +15,7 @@ import { alignedDelay, pause, waitAtMost } from "../core/async/wait.ts";
 import { type HeldLease, LEASE_RENEW_MS, type LeaseHolder, listHeld, takeLease } from "../core/broker/leases/lease.ts";
 import { CotalError, ErrorCode, Outcome, notExecuted } from "../core/contract/errors.ts";
 import { MAX_DAEMON_INSTANCES, daemonInstance } from "../endpoints/contract/wire/instances.ts";
+import { DAEMON_GENERATION } from "./generation.ts";
 
 export type Instance = {
   readonly id: string;
@@ -28,6 +29,22 @@ export type Instance = {
 
 /** How long `stop` waits for an unreachable broker. */
 const STOP_MS = 1500;
+
+/** Names the process that holds a slot. It includes the generation, because released daemons reject a new field. */
+export const instanceHolder = (uid: string, epoch: number): string => `${uid}.${epoch}.${DAEMON_GENERATION}`;
+
+/** Counts a service's running processes that are from before a generation. */
+export async function countOlderInstances(
+  nc: NatsConnection,
+  service: { readonly space: string; readonly service: string },
+  generation: number,
+): Promise<number> {
+  const held = await listHeld(nc, { ...service, duty: "instance" }, MAX_DAEMON_INSTANCES);
+  return held.filter(({ row }) => {
+    const [_uid, _epoch, own = "0"] = row.holder.split(".");
+    return Number(own) < generation;
+  }).length;
+}
 
 /** `nc` must be in the store account. `uid` is the lifecycle shared by all processes of the service. */
 export async function takeInstance(

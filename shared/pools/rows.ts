@@ -5,6 +5,7 @@ import { count } from "../endpoints/contract/schema/documents.ts";
 import { Correlation, copyCorrelation } from "../endpoints/contract/wire/envelope.ts";
 import { AcceptanceFact } from "../actions/contract/facts.ts";
 import { GoalOutcome, MAX_GOAL_BYTES } from "../actions/contract/goal.ts";
+import { ItemTarget } from "./contract/commands.ts";
 
 /** Maximum size of a stored item: a full submission and the fields around it. */
 export const MAX_ITEM_BYTES = MAX_GOAL_BYTES + 4096;
@@ -25,6 +26,7 @@ const Origin = z.object({
 export const PoolItem = Origin.extend({
   /** When the item expires if it is still unfinished. No lease extends past this time. */
   workExpiry: count,
+  target: ItemTarget.optional(),
   request: z.object({
     args: z.unknown().optional(),
     correlation: Correlation.optional(),
@@ -33,7 +35,8 @@ export const PoolItem = Origin.extend({
 export type PoolItem = z.infer<typeof PoolItem>;
 export type ItemOrigin = Omit<z.input<typeof PoolItem>, "request">;
 
-export function originOf({ fingerprint, sourceSeq, ts, workExpiry = 0, request }: AcceptanceFact): ItemOrigin {
+export function originOf(fact: AcceptanceFact): ItemOrigin {
+  const { fingerprint, sourceSeq, ts, workExpiry = 0, request, target } = fact;
   return {
     v: 1,
     fingerprint,
@@ -41,6 +44,7 @@ export function originOf({ fingerprint, sourceSeq, ts, workExpiry = 0, request }
     acceptedAt: ts,
     workExpiry,
     correlation: copyCorrelation(request.correlation),
+    ...(target && { target: ItemTarget.parse(target) }),
   };
 }
 
@@ -58,6 +62,7 @@ const leaseFields = { fencingToken: count, worker: AcceptanceFact.shape.caller.o
 export const LeaseRow = Origin.extend({
   ...leaseFields,
   workExpiry: count,
+  target: ItemTarget.optional(),
   leaseDeadline: count,
   /** Lets any provisioner acknowledge the delivery. Workers never see it. */
   ackSubject: z.string().optional(),

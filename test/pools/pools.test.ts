@@ -271,7 +271,7 @@ test("PC.01 a virtual endpoint has only pools, and a revision can change their c
     { name: "ping", class: "ephemeral", effect: "read" },
     defineAction({ name: "deploy", input: z.string() }),
     textPool("empty", { capacity: 0 }),
-    { ...textPool("targeted"), modes: ["owner"] },
+    { ...textPool("action"), action: {} },
   ] as const;
   for (const command of invalid) {
     await expect(async () => pools.register(2, [...POOLS, command])).rejects.toMatchObject({

@@ -15,7 +15,7 @@ import { currentRows } from "../../../shared/backup/stored-rows.ts";
 import { kvKeyOf } from "../../../shared/core/contract/broker-subjects.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { type BucketKey, spaceNames } from "../../../shared/core/contract/names.ts";
-import { recordFilter } from "../../../shared/endpoints/rows/record-kinds.ts";
+import { parseRecordKey, recordFilter } from "../../../shared/endpoints/rows/record-kinds.ts";
 import {
   INBOX_SETTING_KEY,
   InboxRow,
@@ -26,6 +26,8 @@ import {
   isIdle,
 } from "../../../shared/identity/rows/inboxes.ts";
 import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
+import { ObligationRow } from "../../../shared/identity/rows/obligations.ts";
+import { poolOfRoute } from "../../../shared/pools/contract/subjects.ts";
 import { A2aTaskRow, RequestRow, RoleLimitsRow } from "../../../shared/messaging/server/request-rows.ts";
 import { CallerPolicyRow, isPassedOn } from "../../../shared/user-services/rows.ts";
 import { ProgramRow, RunRow, ScheduleRow, workflowKey } from "../../../shared/workflows/rows/runs.ts";
@@ -126,6 +128,18 @@ async function* roleLimits({ read }: SpaceData): AsyncGenerator<string> {
   }
 }
 
+async function* targetedPoolItems({ read }: SpaceData): AsyncGenerator<string> {
+  const counts = new Map<string, number>();
+  for await (const row of read("records", recordFilter("oblig"), ObligationRow)) {
+    const pool = row.decision === "epf" && row.state === "accepted" ? poolOfRoute(row.route) : undefined;
+    if (pool === undefined) continue;
+    const name = `${parseRecordKey(row.rowKey)?.values.endpoint} ${pool}`;
+    counts.set(name, (counts.get(name) ?? 0) + 1);
+  }
+  for (const [name, count] of counts)
+    yield `The pool ${name} has unfinished items with a target (${count}), which that release would lease without it, even after the target is retired. Let them finish, or cancel them, and submit no more.`;
+}
+
 async function* substituteActors({ read }: SpaceData): AsyncGenerator<string> {
   for await (const row of read("records", recordFilter("epname"), NameRow)) {
     const actor = substituteActor(row);
@@ -196,6 +210,7 @@ export const DATA_FEATURES: Readonly<Record<string, (data: SpaceData) => AsyncIt
   "large-programs": largePrograms,
   "no-pass-on": keptServiceAccess,
   "one-replica": inboxesWithOneReplica,
+  "pool-targets": targetedPoolItems,
   requests,
   "role-limits": roleLimits,
   "stored-publications": storedPublications,

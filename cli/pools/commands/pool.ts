@@ -2,6 +2,7 @@
 import type { Command } from "commander";
 import { readPools } from "../../../shared/pools/client.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
 import { writeToken } from "../../../shared/endpoints/contract/wire/forms.ts";
 import type { PoolInfo } from "../../../shared/pools/contract/commands.ts";
 import { adminCredentials } from "../../identity/identity.ts";
@@ -53,12 +54,15 @@ function printItems(out: Output, pools: readonly PoolInfo[]): void {
     const leased = lease && { lease: withIsoTimestamps(lease, "deadline") };
     out.item({ kind: "item", ...withIsoTimestamps(item, "acceptedAt"), ...leased });
   }
-  const rows = all.map(({ pool, id, acceptedAt, attempts, lease }) => [
+  const hasTargets = all.some(({ target }) => target !== undefined);
+  const rows = all.map(({ pool, id, acceptedAt, attempts, lease, target }) => [
     pool,
     id,
+    ...(hasTargets ? [target ? dotForm(target) : "-"] : []),
     ageOf(acceptedAt),
     String(attempts),
     lease ? `${lease.worker}, ${formatAge(Math.max(0, lease.deadline - Date.now()))} left` : "-",
   ]);
-  if (rows.length > 0) out.lines("", ...tableWithHeader(["POOL", "ITEM", "AGE", "ATTEMPTS", "LEASE"], rows));
+  const header = ["POOL", "ITEM", ...(hasTargets ? ["TARGET"] : []), "AGE", "ATTEMPTS", "LEASE"];
+  if (rows.length > 0) out.lines("", ...tableWithHeader(header, rows));
 }

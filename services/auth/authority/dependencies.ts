@@ -12,7 +12,7 @@ import type { DelegatedActors } from "./delegated-actors.ts";
 import type { Liveness } from "./liveness.ts";
 import type { ActorPermissions } from "./envelope.ts";
 import type { RemotePrimary } from "./remote-primary.ts";
-import type { Settle } from "../../../shared/identity/server/lifecycle/obligations.ts";
+import type { Settle, WithdrawAccepted } from "../../../shared/identity/server/lifecycle/obligations.ts";
 
 /** `auto` creates an actor on its first sign-in. `granted` requires a grant from the operator first. */
 export type EnrolPolicy = "auto" | "granted";
@@ -70,6 +70,8 @@ export type AuthorityDeps = {
   readonly removeResources: (who: Principal, uid: string) => Promise<void>;
   /** Rejects undecided work for a retiring lifecycle. If this is unset, such work fails the retirement. */
   readonly settleObligation?: Settle;
+  /** Has the provisioner end the pool items that target a retiring lifecycle. */
+  readonly withdrawPoolItems?: WithdrawAccepted;
   /** Returns the last sequence of each stream, to be recorded on retirement. */
   readonly frontiers: () => Promise<Readonly<Record<string, number>>>;
   /** Maximum total size of the rows in one response. */

@@ -142,6 +142,7 @@ async function complete(deps: AuthorityDeps, who: Principal, uid: string, opId: 
       streams,
       () => deps.removeResources(who, uid),
       deps.settleObligation,
+      deps.withdrawPoolItems,
     ),
   );
 }

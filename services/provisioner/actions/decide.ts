@@ -136,16 +136,14 @@ async function admit(journal: Journal, valid: Valid, { data }: Submission): Prom
   const overQuota = await quotaRefusal(journal, ref);
   if (overQuota !== undefined) return overQuota;
   const fact = acceptanceOf(valid, { revision, epoch: journal.self.epoch });
-  if (valid.command.pool !== undefined) return admitToPool(journal, valid, valid.command.pool, fact, data.length);
-  const maxBytes = (journal.store.info?.max_payload ?? Infinity) - FACT_OVERHEAD_BYTES;
-  if (data.length > SMALL_SUBMISSION_BYTES && Buffer.byteLength(JSON.stringify(fact)) > maxBytes) {
-    return notExecuted(ErrorCode.ResourceExhausted, "the accepted request would exceed the broker's max_payload");
-  }
+  const tooLarge = data.length > SMALL_SUBMISSION_BYTES ? sizeRefusal(journal, valid, fact) : undefined;
+  if (tooLarge !== undefined) return tooLarge;
   if (target !== undefined && journal.ledger !== undefined) {
     const mappingRevision = await admitSubmission(journal.ledger, ref, target, fact);
     if (mappingRevision === undefined) return retiredTarget(target);
     fact.target = { owner: target.owner, actor: target.actor, lifecycleUid: target.lifecycleUid, mappingRevision };
   }
+  if (valid.command.pool !== undefined) return (await reserveSlot(journal, valid, valid.command.pool)) ?? fact;
   if (request.goalId === undefined || (await bindGoal(journal, valid, request.goalId))) return fact;
   return notExecuted(ErrorCode.Conflict, `the goal ${request.goalId} already exists for a different request`);
 }
@@ -161,18 +159,23 @@ async function quotaRefusal(journal: Journal, { owner, actor }: Valid["ref"]): P
   }
 }
 
-async function admitToPool(
-  journal: Journal,
-  { ref, command: { name: pool } }: Valid,
-  { capacity, expiryMs }: PoolSettings,
-  accepted: AcceptanceFact,
-  submittedBytes: number,
-): Promise<AcceptanceFact | CotalError> {
-  const fact = { ...accepted, route: poolRoute(pool), workExpiry: accepted.ts + expiryMs };
-  if (submittedBytes > SMALL_SUBMISSION_BYTES && encodeItem(fact).length > MAX_ITEM_BYTES) {
+function sizeRefusal({ store }: Journal, { command }: Valid, fact: AcceptanceFact): CotalError | undefined {
+  if (command.pool !== undefined) {
+    if (encodeItem(fact).length <= MAX_ITEM_BYTES) return undefined;
     return notExecuted(ErrorCode.ResourceExhausted, `the item would exceed ${MAX_ITEM_BYTES} bytes`);
   }
-  if (await admissionOf(journal, { endpoint: ref.endpoint, pool }).reserve(itemKey(ref))) return fact;
+  const maxBytes = (store.info?.max_payload ?? Infinity) - FACT_OVERHEAD_BYTES;
+  if (Buffer.byteLength(JSON.stringify(fact)) <= maxBytes) return undefined;
+  return notExecuted(ErrorCode.ResourceExhausted, "the accepted request would exceed the broker's max_payload");
+}
+
+/** Returns the reason to reject if the pool is full. */
+async function reserveSlot(
+  journal: Journal,
+  { ref, command: { name: pool } }: Valid,
+  { capacity }: PoolSettings,
+): Promise<CotalError | undefined> {
+  if (await admissionOf(journal, { endpoint: ref.endpoint, pool }).reserve(itemKey(ref))) return undefined;
   return notExecuted(ErrorCode.ResourceExhausted, `the pool ${pool} is full: its capacity is ${capacity}`);
 }
 
@@ -184,6 +187,7 @@ function requiredCapability({ ref: { endpoint }, command: { capability } }: Vali
 
 function acceptanceOf(valid: Valid, authzDecision: AcceptanceFact["authzDecision"]): AcceptanceFact {
   const { ref, fingerprint, request, command, target, sourceSeq, address } = valid;
+  const ts = Date.now();
   return {
     v: 1,
     id: ref.id,
@@ -195,11 +199,12 @@ function acceptanceOf(valid: Valid, authzDecision: AcceptanceFact["authzDecision
     target,
     contractDigests: { input: command.inputDigest, output: command.outputDigest },
     authzDecision,
-    route: EFFECTS_ROUTE,
+    route: command.pool === undefined ? EFFECTS_ROUTE : poolRoute(command.name),
     readinessDeadlineMs: command.action?.readinessDeadlineMs,
     requires: command.action?.reauthorize === true ? requiredCapability(valid) : undefined,
     sourceSeq,
-    ts: Date.now(),
+    ts,
+    ...(command.pool && { workExpiry: ts + command.pool.expiryMs }),
   };
 }
 

@@ -75,6 +75,7 @@ export async function deprovisionComplete(
       await cleaner.drain();
     }
   };
-  await completeRetirement(authority.ledger, target, args.uid, args.opId, streams, cleanUp, authority.settleObligation);
+  const { ledger, settleObligation, withdrawPoolItems } = authority;
+  await completeRetirement(ledger, target, args.uid, args.opId, streams, cleanUp, settleObligation, withdrawPoolItems);
   return {};
 }

@@ -2,6 +2,7 @@
 import type { DurableState } from "../../../shared/core/broker/consumers/durable-state.ts";
 import { consumersOf } from "../../../shared/core/broker/consumers/list.ts";
 import type { StoredEntry } from "../../../shared/core/broker/storage/leader.ts";
+import { parseJson } from "../../../shared/core/contract/json.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
 import {
   POOLS_CLUSTER,
@@ -10,9 +11,11 @@ import {
   type PoolsArgs,
 } from "../../../shared/pools/contract/commands.ts";
 import { poolOfDurable, submissionOfItem } from "../../../shared/pools/contract/subjects.ts";
+import { PoolItem } from "../../../shared/pools/rows.ts";
 import { type HandlerTable, handlersOf } from "../../../shared/endpoints/server/handlers.ts";
 import type { Journal } from "../actions/context.ts";
 import { EXPIRED, Pool } from "./pool.ts";
+import { withdrawItems } from "./retired-targets.ts";
 
 /** Per pool, so that a large expired backlog does not delay the rest of a sweep for long. */
 const MAX_EXPIRED_PER_SWEEP = 2000;
@@ -49,7 +52,10 @@ async function expireOldest(pool: Pool): Promise<number | undefined> {
 }
 
 export const poolHandlers = (journal: Journal): HandlerTable =>
-  handlersOf(POOLS_CLUSTER, { pools: async (args) => ({ pools: await listPools(journal, args) }) });
+  handlersOf(POOLS_CLUSTER, {
+    pools: async (args) => ({ pools: await listPools(journal, args) }),
+    "pool-withdraw": (args) => withdrawItems(journal, args).then(() => ({})),
+  });
 
 async function listPools(journal: Journal, args: PoolsArgs): Promise<PoolInfo[]> {
   const pools: PoolInfo[] = [];
@@ -70,11 +76,12 @@ async function listPools(journal: Journal, args: PoolsArgs): Promise<PoolInfo[]>
   return pools;
 }
 
-async function describeItem(pool: Pool, { subject, timeMs }: StoredEntry): Promise<PoolItemInfo> {
+async function describeItem(pool: Pool, { subject, timeMs, data }: StoredEntry): Promise<PoolItemInfo> {
   const key = pool.subjects.keyOf(subject);
   const ref = submissionOfItem(pool.ref.endpoint, key);
   const { worker, fencingToken = 0, leaseDeadline = 0 } = (await pool.readLease(key))?.row ?? {};
   const lease = worker && Date.now() < leaseDeadline ? { worker: worker.id, deadline: leaseDeadline } : undefined;
+  const target = PoolItem.safeParse(parseJson(data)).data?.target;
   // The fencing token rises by one with each lease, so it also counts the attempts.
-  return { id: ref.id, from: dotForm(ref), acceptedAt: timeMs, attempts: fencingToken, lease };
+  return { id: ref.id, from: dotForm(ref), acceptedAt: timeMs, attempts: fencingToken, lease, target };
 }

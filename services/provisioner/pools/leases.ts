@@ -6,6 +6,7 @@
  * 2. Each new lease on an item has a higher fencing token, and is granted only after the previous one has expired.
  * 3. A renewal or commit needs the current token, the same worker and a deadline that has not passed.
  * 4. A commit that passed that check is stored before the next lease is handed out, or not at all.
+ * 5. A lease, renewal or commit that finds the item's target retired ends the item, without waiting for the retirement.
  */
 import type { LRUCache } from "lru-cache";
 import { AckBody, nakBody } from "../../../shared/core/contract/broker-subjects.ts";
@@ -13,7 +14,7 @@ import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import type { PoolSettings } from "../../../shared/endpoints/contract/schema/documents.ts";
 import { type GoalOutcome, outcomeDetail } from "../../../shared/actions/contract/goal.ts";
 import type { Commit, Lease, LeaseRef, Verdict } from "../../../shared/pools/contract/commands.ts";
-import type { LeaseRow, WorkFact } from "../../../shared/pools/rows.ts";
+import type { ItemOrigin, LeaseRow, WorkFact } from "../../../shared/pools/rows.ts";
 import type { Writer } from "../../../shared/core/broker/storage/write.ts";
 import { type CommitScope, POOLS } from "../endpoints/commit-log.ts";
 import { EXPIRED, type Pool, type StoredLease } from "./pool.ts";
@@ -51,11 +52,12 @@ export async function grantLease(
   const key = pool.subjects.keyOf(delivered.subject);
   const item = await pool.readItem(delivered);
   if (item === undefined) return undefined;
-  const { v, fingerprint, sourceSeq, acceptedAt, workExpiry, correlation, request } = item;
+  const { v, fingerprint, sourceSeq, acceptedAt, workExpiry, correlation, request, target } = item;
   if (Date.now() >= workExpiry) return void (await pool.withdraw(key, item, EXPIRED));
+  if ((await pool.withdrawIfTargetRetired(key, item)) !== undefined) return undefined;
   const tryLease = async (before?: StoredLease): Promise<LeaseRow | undefined> => {
     const [fencingToken, leaseDeadline] = [(before?.row.fencingToken ?? 0) + 1, deadlineFor(call, workExpiry)];
-    const origin = { v, fingerprint, sourceSeq, acceptedAt, workExpiry, correlation };
+    const origin = { v, fingerprint, sourceSeq, acceptedAt, workExpiry, correlation, target };
     const row = { ...origin, worker, fencingToken, leaseDeadline, ackSubject, callKey };
     if (!(await pool.writeLease(key, row, before))) return undefined;
     call.granted.set(pool.subjects.lease(key), row);
@@ -69,6 +71,7 @@ export async function grantLease(
     worker,
     leaseDeadline,
     args: request.args,
+    target,
     ...traceOf(request.correlation),
   });
   // Without `before` the lease row is created, which fails if the item already has one.
@@ -88,6 +91,7 @@ export async function grantLease(
   if (row === undefined || !isOfThisCall(row) || row.leaseDeadline <= Date.now()) return undefined;
   await pool.journal.commits.close(scopeOf(call));
   if ((await pool.readResult(key)) === undefined) return toLease(row);
+  await pool.closeObligation(key, row);
   pool.journal.store.publish(ackSubject, AckBody.Ack);
   return undefined;
 }
@@ -106,6 +110,7 @@ async function mayLeaseAgain(
   const { store, hooks } = pool.journal;
   const { leaseDeadline, fencingToken } = last;
   const leftMs = leaseDeadline - Date.now();
+  if (result !== undefined) await pool.closeObligation(key, last);
   if (result !== undefined || leftMs > 0) {
     store.publish(ackSubject, result === undefined ? nakBody(leftMs) : AckBody.Ack);
     return false;
@@ -132,6 +137,8 @@ export async function renewLease(call: WorkerCall, ref: LeaseRef): Promise<Verdi
   const [stored, result] = await Promise.all([pool.readLease(ref.item), pool.readResult(ref.item)]);
   if (result !== undefined) return alreadyEnded(result);
   if (stored === undefined || !isValid(call, ref, stored.row)) return refusal(call, ref, stored?.row);
+  const withdrawn = await pool.withdrawIfTargetRetired(ref.item, originOfLease(stored.row));
+  if (withdrawn !== undefined) return alreadyEnded(withdrawn);
   const leaseDeadline = deadlineFor(call, stored.row.workExpiry);
   const isWritten = await pool.writeLease(ref.item, { ...stored.row, leaseDeadline }, stored);
   return isWritten ? { leaseDeadline } : renewLease(call, ref);
@@ -146,13 +153,23 @@ async function checkAndCommit(call: WorkerCall, commit: Commit, writer: Writer):
   const { pool } = call;
   const row = takeGranted(call, commit) ?? (await pool.readLease(commit.item))?.row;
   const mayCommit = row !== undefined && isValid(call, commit, row);
-  const result = await (mayCommit
-    ? pool.settle(commit.item, row, commit.outcome, writer)
-    : pool.readResult(commit.item));
+  const result = await (mayCommit ? finishItem(pool, commit, row, writer) : pool.readResult(commit.item));
   if (result === undefined) return refusal(call, commit, row);
   if (mayCommit && row.ackSubject !== undefined) call.acknowledge(row.ackSubject);
   return isSameLease(call, commit, result) ? { state: result.state } : alreadyEnded(result);
 }
+
+/** Returns the result that was stored first. */
+async function finishItem(pool: Pool, { item, outcome }: Commit, row: LeaseRow, writer: Writer): Promise<WorkFact> {
+  const withdrawn = await pool.withdrawIfTargetRetired(item, originOfLease(row));
+  if (withdrawn !== undefined) return withdrawn;
+  const result = await pool.settle(item, row, outcome, writer);
+  await pool.closeObligation(item, row);
+  return result;
+}
+
+/** Leaves out the worker, because a result that names it would count as that worker's commit. */
+const originOfLease = ({ worker: _, ...origin }: LeaseRow): ItemOrigin => origin;
 
 /** Saves a read: by invariant 2, a lease that is far from its deadline cannot have been replaced. */
 function takeGranted({ pool, settings, granted }: WorkerCall, { item }: LeaseRef): LeaseRow | undefined {

@@ -6,12 +6,17 @@
  * 1. An item's first result wins.
  * 2. An item's lease row is written before its result. So if creating the row succeeds, the item has not finished.
  * 3. An item leaves the queue only after its result is stored. A message that was never accepted is not an item.
+ * 4. The obligation of an item with a target ends after its result, so a retirement finds every unfinished item.
  */
 import { entriesAfter } from "../../../shared/core/broker/storage/reads.ts";
 import { putMessage, unlessConflict } from "../../../shared/core/broker/storage/write.ts";
 import type { ConsumerSpec } from "../../../shared/core/broker/consumers/durables.ts";
 import { poolConsumer } from "../actions/consumers.ts";
 import { createFact, parseEntry, readDecision, readFact } from "../../../shared/actions/server/facts.ts";
+import { closeObligation } from "../../../shared/actions/server/submissions.ts";
+import { activeHeadRevision } from "../../../shared/identity/server/lifecycle/obligations.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
+import type { ItemTarget } from "../../../shared/pools/contract/commands.ts";
 import { deleteMessage } from "../../../shared/core/broker/storage/delete.ts";
 import { type StoredEntry, leaderLast } from "../../../shared/core/broker/storage/leader.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
@@ -43,6 +48,14 @@ export const EXPIRED: GoalOutcome = {
     next: "check the workers with cotal pool, then submit it with a new id",
   },
 };
+
+const targetRetired = (target: ItemTarget): GoalOutcome => ({
+  state: "expired",
+  error: {
+    code: ErrorCode.Expired,
+    message: `the item's target, ${dotForm(target)}, was retired before a worker finished it`,
+  },
+});
 
 export class Pool {
   readonly journal: Journal;
@@ -160,7 +173,23 @@ export class Pool {
     const last = (await this.writeLease(key, unleased)) ? undefined : await this.readLease(key);
     const result = await this.settle(key, { ...unleased, fencingToken: last?.row.fencingToken ?? 0 }, outcome);
     await this.#dequeue(key);
+    await this.closeObligation(key, origin);
     return result;
+  }
+
+  /** Ends an item whose target is no longer active, and returns its result. Returns `undefined` for any other item. */
+  async withdrawIfTargetRetired(key: string, origin: ItemOrigin): Promise<WorkFact | undefined> {
+    const { target } = origin;
+    const { ledger } = this.journal;
+    if (target === undefined || ledger === undefined) return undefined;
+    const isActive = (await activeHeadRevision(ledger, target, target.lifecycleUid)) !== undefined;
+    return isActive ? undefined : this.withdraw(key, origin, targetRetired(target));
+  }
+
+  /** Call once the item has a result. If a crash prevents that, the target's retirement or pruning does it. */
+  async closeObligation(key: string, origin: Pick<ItemOrigin, "target">): Promise<void> {
+    const { ledger } = this.journal;
+    if (ledger !== undefined) await closeObligation(ledger, submissionOfItem(this.ref.endpoint, key), origin);
   }
 
   /** The item's message, while it is queued. */

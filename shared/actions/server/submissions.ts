@@ -68,20 +68,32 @@ export async function recordDecision(
 }
 
 /** Marks the obligation of finished work `terminal`. */
-export async function closeObligation(ledger: LedgerStore, ref: SubmissionRef, fact: AcceptanceFact): Promise<void> {
-  if (fact.target === undefined) return;
-  await recordDecision(ledger, ref, fact.target, fact);
-  const key = keyOf(ref, fact.target);
-  const row = await readRow(ledger, "records", key, ObligationRow);
+export async function closeObligation(
+  ledger: LedgerStore,
+  ref: SubmissionRef,
+  { target }: Pick<AcceptanceFact, "target">,
+): Promise<void> {
+  if (target === undefined) return;
+  const key = keyOf(ref, target);
+  let row = await readRow(ledger, "records", key, ObligationRow);
+  if (row?.value.state === "provisional") {
+    await trySetState(ledger, key, row, "accepted");
+    row = await readRow(ledger, "records", key, ObligationRow);
+  }
   if (row?.value.state === "accepted") await trySetState(ledger, key, row, "terminal");
+}
+
+/** The submission that an obligation's key names, and its target's lifecycle UID. */
+export function parseObligationKey(key: string): { readonly ref: SubmissionRef; readonly target: string } {
+  const { endpoint = "", owner = "", actor = "", uid = "", id = "", target = "" } = parseRecordKey(key)?.values ?? {};
+  return { ref: { endpoint, owner, actor, uid, id }, target };
 }
 
 /** Settles an obligation during a retirement. It is for either a KV write (`self`) or a submission. */
 export function settleObligation(ledger: LedgerStore, facts: FactWriter): Settle {
   return async (key, row: Row<ObligationRow>) => {
     if (row.value.decision === "self") return settleSelf(ledger)(key, row);
-    const { endpoint = "", owner = "", actor = "", uid = "", id = "", target } = parseRecordKey(key)?.values ?? {};
-    const ref = { endpoint, owner, actor, uid, id };
+    const { ref, target } = parseObligationKey(key);
     const rejection = rejectionFact(ref, row.value, retiredTarget(), Date.now());
     const decision = await createFact(facts, decisionSubject(facts.space, ref), DecisionFact, rejection);
     const isAccepted = decision.decision === "accepted" && decision.target?.lifecycleUid === target;

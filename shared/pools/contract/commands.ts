@@ -1,11 +1,12 @@
-/** The workers' `lease` and `commit` commands, and the provisioner's `pools`. Times are in epoch milliseconds. */
+/** The workers' `lease` and `commit` commands, and the provisioner's own. Times are in epoch milliseconds. */
 import { z } from "zod";
 import { nonJsonPath } from "../../core/contract/canonical.ts";
 import { COMMAND_TOKEN, ID_TOKEN } from "../../core/contract/grammar.ts";
-import { defineBuiltinCluster, read } from "../../endpoints/contract/builtin.ts";
-import { EndpointName } from "../../endpoints/contract/wire/names.ts";
+import { defineBuiltinCluster, read, write } from "../../endpoints/contract/builtin.ts";
+import { EndpointName, isEndpointName } from "../../endpoints/contract/wire/names.ts";
 import { count } from "../../endpoints/contract/schema/documents.ts";
 import { GoalError, GoalOutcome, TERMINAL_STATES } from "../../actions/contract/goal.ts";
+import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
 import { ITEM_KEY } from "./subjects.ts";
 
 /** Maximum number of leases or results in one request. */
@@ -18,6 +19,10 @@ const REPLY_DEPTH = 8;
 const pool = z.string().regex(COMMAND_TOKEN);
 const batchOf = <T>(entry: z.ZodType<T>) => z.array(entry).min(1).max(MAX_BATCH);
 
+/** The actor that an item is about. */
+export const ItemTarget = z.object({ owner: z.string(), actor: z.string(), lifecycleUid: z.string() });
+export type ItemTarget = z.infer<typeof ItemTarget>;
+
 /** Names one lease. `item` is an `itemKey`, and `sourceSeq` the stream sequence of the item's submission. */
 export const LeaseRef = z.object({ item: z.string().regex(ITEM_KEY), sourceSeq: count, fencingToken: count.min(1) });
 export type LeaseRef = z.infer<typeof LeaseRef>;
@@ -28,6 +33,7 @@ export const Lease = LeaseRef.extend({
   attempt: count.optional(),
   worker: z.object({ id: z.string(), lifecycleUid: z.string() }).optional(),
   args: z.unknown().optional(),
+  target: unlisted(ItemTarget),
   traceparent: z.string().optional(),
   tracestate: z.string().optional(),
   baggage: z.string().optional(),
@@ -75,6 +81,7 @@ export const PoolItemInfo = z.object({
   acceptedAt: count,
   attempts: count,
   lease: z.object({ worker: z.string(), deadline: count }).optional(),
+  target: unlisted(ItemTarget),
 });
 export type PoolItemInfo = z.infer<typeof PoolItemInfo>;
 
@@ -103,9 +110,18 @@ export const PoolsArgs = z.strictObject({
 export type PoolsArgs = z.infer<typeof PoolsArgs>;
 export const PoolsAnswer = z.object({ pools: z.array(PoolInfo) });
 
+/** Items whose target is being retired. `item` is an `itemKey`. */
+export const WithdrawArgs = z.strictObject({
+  items: batchOf(z.strictObject({ endpoint: z.string().refine(isEndpointName), item: z.string().regex(ITEM_KEY) })),
+});
+export type WithdrawArgs = z.infer<typeof WithdrawArgs>;
+
 export const POOLS_CLUSTER = defineBuiltinCluster({
   endpoint: EndpointName.Provisioner,
   urn: "ai.cotal.pools.v1",
-  revision: 1,
-  commands: [read("pools", PoolsArgs, PoolsAnswer, { callers: ["operator", "supervisor"] })],
+  revision: 2,
+  commands: [
+    read("pools", PoolsArgs, PoolsAnswer, { callers: ["operator", "supervisor"] }),
+    write("pool-withdraw", WithdrawArgs, z.object({}), { callers: ["auth-server"] }),
+  ],
 });

@@ -11,7 +11,7 @@ import type { Session } from "../../sdk/session/types.ts";
 import { CotalError, ErrorCode, badRequest, isErrorCode, toCotalError } from "../../core/contract/errors.ts";
 import { dotForm } from "../../core/contract/principals.ts";
 import type { CommandDeclaration } from "../../endpoints/contract/schema/declare.ts";
-import type { GoalError, GoalOutcome } from "../../actions/contract/goal.ts";
+import { type GoalError, type GoalOutcome, refusedBeforeHandler } from "../../actions/contract/goal.ts";
 import { type Lease, type LeaseRef, MAX_LEASE_WAIT_MS, type TakeAnswer } from "../contract/commands.ts";
 import { submissionOfItem } from "../contract/subjects.ts";
 import { failed, succeeded } from "../../actions/server/outcome.ts";
@@ -26,9 +26,11 @@ export type WorkItem = TraceContext & {
   readonly id: string;
   /** The submitter, as `owner.actor`. */
   readonly from: string;
+  /** The actor that the item is about, if the pool has `modes`. Its name can be reused, but its `lifecycleUid` cannot. */
+  readonly target?: { readonly owner: string; readonly actor: string; readonly lifecycleUid: string };
   /** 1 for the item's first lease, and one higher for each later lease. */
   readonly fencingToken: number;
-  /** Aborted if the item is cancelled or expires, or the lease is lost. Its reason is a `CotalError`. */
+  /** Aborted if the item is cancelled or expires, its target is retired, or the lease is lost. Its reason is a `CotalError`. */
   readonly signal: AbortSignal;
   readonly traceparent: string | undefined;
 };
@@ -172,19 +174,27 @@ class WorkLoop {
     return setInterval(() => void renew(), leaseMs / 4);
   }
 
-  async #invoke({ item, args, fencingToken, ...trace }: Lease, signal: AbortSignal): Promise<GoalOutcome> {
+  async #invoke({ item, args, fencingToken, target, ...trace }: Lease, signal: AbortSignal): Promise<GoalOutcome> {
     const command = { declaration: this.#options.pool, isUserDefined: true };
     const ref = submissionOfItem(this.#options.endpoint, item);
     const context = { id: ref.id, from: dotForm(ref), fencingToken, signal, traceparent: undefined, ...traceOf(trace) };
     try {
-      return succeeded(
-        await parseResult(command, await this.#work((await parseArgs(command, args)) as never, context)),
-      );
+      if (this.#options.pool.modes !== undefined && target === undefined) throw missingTarget(fencingToken);
+      const parsed = (await parseArgs(command, args)) as never;
+      return succeeded(await parseResult(command, await this.#work(parsed, { ...context, ...(target && { target }) })));
     } catch (thrown) {
       const { pool, onTrouble } = this.#options;
       return failed(thrown, signal, (cause) => hidingExceptions(onTrouble)(cause, pool.name, ref.id));
     }
   }
+}
+
+/** A provisioner up to version 0.7.0 ignores targets, so nothing would have checked that the actor still exists. */
+function missingTarget(attempt: number): CotalError {
+  const error = new CotalError(ErrorCode.FailedPrecondition, "the item was leased without its target", {
+    next: "check that the pool is registered with its modes and that every provisioner is upgraded, then submit it with a new id",
+  });
+  return refusedBeforeHandler(error, attempt);
 }
 
 const errorOf = ({ code, message }: GoalError): CotalError =>

@@ -5,12 +5,13 @@ import type { PoolSettings } from "../../endpoints/contract/schema/documents.ts"
 import { contractInvalid } from "../../endpoints/contract/schema/limits.ts";
 import { type HostedEndpoint, hostEndpoint } from "./host.ts";
 
-type PoolFields = Pick<CommandDeclaration, "name" | "input" | "output" | "capability" | "admissionCeiling">;
+type PoolFields = Pick<CommandDeclaration, "name" | "input" | "output" | "capability" | "modes" | "admissionCeiling">;
 
 /**
  * Declares a command whose submissions wait in a queue until a worker takes them. See `startWorker`.
  *
- * By default, `capacity` is 10,000, `leaseMs` is 15 seconds, `expiryMs` is one day and `maxAttempts` is 5.
+ * By default, `capacity` is 10,000, `leaseMs` is 15 seconds, `expiryMs` is one day and `maxAttempts` is 5. With `modes`,
+ * each item has a target, and ends as `expired` if that actor is retired first.
  * @see docs/guides/pools.md#try-it
  */
 export function definePool<const P extends PoolFields & Partial<PoolSettings>>(declaration: P) {

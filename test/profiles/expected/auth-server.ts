@@ -1,7 +1,7 @@
 /**
  * The auth service in front. It serves actor commands, replies only on derived subjects and lists connections. It calls
- * four commands, to register, disconnect revoked principals (§13.1) and check that their copies are removed (§8). An
- * edge can only forward requests to the primary.
+ * commands to register, to disconnect revoked principals and end their pool items (§13.1), and to check that their copies
+ * are removed (§8). An edge can only forward requests to the primary.
  */
 import {
   type Expected,
@@ -79,7 +79,7 @@ export function authServer(who: Who): Expected[] {
         ...served,
         ...pub(`cotal.${s}.ep.reply.auth.${who.uid}.${who.epoch}.*.*.*.*`),
         ...pub(`cotal.${s}.ep.v1.reply.auth.${who.uid}.${who.epoch}.*.*.*.*.*`),
-        ...calls(who, "register"),
+        ...calls(who, "register", "pool-withdraw"),
         ...callsOf("delivery", who, "evict-principals", "principal-liveness", "acl-swept", "reload-creds"),
         ...callsOf("auth", who, ...ASKED),
         // Checks whether a retired lifecycle is still connected.

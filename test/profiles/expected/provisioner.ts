@@ -29,6 +29,7 @@ const COMMANDS = [
   "approvals",
   "anchors",
   "pools",
+  "pool-withdraw",
   "transfer-bucket",
   "run-data-prune",
   "reserve-release",

@@ -165,10 +165,10 @@ const RULES: readonly (readonly [broken: (command: CommandFields) => boolean, pr
     "must have a capacity from 1 to 10^9, maxAttempts of 1 or more, leaseMs from 1 s to 1 h and expiryMs up to 7 days",
   ],
   [
-    ({ pool, class: kind, action, modes, traits = [] }) =>
+    ({ pool, class: kind, action, traits = [] }) =>
       pool !== undefined &&
-      (kind !== "journal" || (action ?? modes ?? traits.find(({ urn }) => isGoverned(urn))) !== undefined),
-    "is a pool, so it must have the class journal and cannot be an action, targeted, guarded or priced",
+      (kind !== "journal" || (action ?? traits.find(({ urn }) => isGoverned(urn))) !== undefined),
+    "is a pool, so it must have the class journal and cannot be an action, guarded or priced",
   ],
 ];
 

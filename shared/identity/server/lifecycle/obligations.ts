@@ -90,6 +90,9 @@ export async function acceptAndApplyObligation(
 /** Settles an obligation during retirement. Must be idempotent and safe to run concurrently. */
 export type Settle = (key: string, row: Row<ObligationRow>) => Promise<void>;
 
+/** Ends accepted submissions that must not outlast their target, given their obligations' keys. Must be idempotent. */
+export type WithdrawAccepted = (keys: readonly string[]) => Promise<void>;
+
 export function settleSelf(store: LedgerStore): Settle {
   return async (key, found) => {
     if (found.value.decision !== "self") throw undecidable(key, found.value.decision);
@@ -142,20 +145,22 @@ const MAX_DRAIN_SCANS = 16;
 /**
  * Settles a lifecycle's obligations until a scan finds none left. `retiringHead` is the head's key and revision once
  * marked `retiring`. Nothing is admitted after that, so a replica with that revision has every admitted obligation.
+ * Returns the keys of the submissions that were accepted and have not finished.
  */
 export async function drainObligations(
   store: LedgerStore,
   lifecycleUid: string,
   retiringHead: Scan["after"],
   settle: Settle,
-): Promise<void> {
+): Promise<string[]> {
   const query = { bucket: "records", family: obligationKey.ofTarget(lifecycleUid), after: retiringHead } as const;
   for (let attempt = 1; ; attempt += 1) {
-    const unsettled = await store.scan(query, (key, found) => {
+    const open = await store.scan(query, (key, found) => {
       const row = parseLedgerRow("records", key, found, ObligationRow);
-      return row !== undefined && isUnsettled(row.value) ? { key, row } : undefined;
+      return row?.value.state === "provisional" || row?.value.state === "accepted" ? { key, row } : undefined;
     });
-    if (unsettled.length === 0) return;
+    const unsettled = open.filter(({ row }) => isUnsettled(row.value));
+    if (unsettled.length === 0) return open.map(({ key }) => key);
     for (const { key, row } of unsettled) await settle(key, row);
     if (attempt === MAX_DRAIN_SCANS) {
       throw notExecuted(

@@ -4,8 +4,8 @@
  * `beginRetirement` freezes the gate, which durably records the intent, marks the head `retiring`, and revokes the
  * lifecycle's credentials. It returns their IDs, because a broker without the auth callout must be told to reject them.
  *
- * `completeRetirement` repeats the revocation, settles pending work (`obligations.ts`), records the stream positions,
- * runs `cleanUp`, then retires the gate and the head.
+ * `completeRetirement` repeats the revocation, settles pending work (`obligations.ts`), withdraws pool items, records
+ * the stream positions, runs `cleanUp`, then retires the gate and the head.
  *
  * Invariants
  * 1. The alias is free only once the head is `retired`, which implies that cleanup is done.
@@ -20,7 +20,7 @@ import { stepGate } from "../../rows/gate-machine.ts";
 import { stepHead } from "../../rows/head-machine.ts";
 import { FrontierRow, type GateRow, ledgerKey } from "../../rows/ledger.ts";
 import { revokeFamily } from "../credentials/family.ts";
-import { type Settle, drainObligations, failOnUnsettledObligation } from "./obligations.ts";
+import { type Settle, type WithdrawAccepted, drainObligations, failOnUnsettledObligation } from "./obligations.ts";
 import { requireHeadTransition, describeGate, moveGate, moveHead, readGate, readHead } from "../transitions.ts";
 import { operationStore } from "../operation-store.ts";
 import { readReservation } from "./reservation.ts";
@@ -98,6 +98,7 @@ export async function completeRetirement(
   streams: Readonly<Record<string, number>>,
   cleanUp: () => Promise<void>,
   settle: Settle = failOnUnsettledObligation,
+  withdraw?: WithdrawAccepted,
 ): Promise<void> {
   const op = { opId, kind: "retirement" } as const;
   // The gate never reopens, and both rows are changed by compare-and-set, so each is read only once.
@@ -117,7 +118,8 @@ export async function completeRetirement(
   await revokeFamily(rows, uid);
   // Settle the work that endpoints accepted for the actor before recording the final stream positions (§13.8).
   const retiringHead = { key: ledgerKey.head(principal), revision: head.revision };
-  await drainObligations(store, uid, retiringHead, settle);
+  const accepted = await drainObligations(store, uid, retiringHead, settle);
+  await withdraw?.(accepted);
   await createOrRead(store, "records", ledgerKey.frontier(uid), FrontierRow, { lifecycleUid: uid, opId, streams });
   await cleanUp();
   // Retire the gate first: retiring the head frees the alias, after which this operation could not be resumed.
