@@ -6,6 +6,9 @@ import { badRequest } from "./contract/errors.ts";
 
 export const STRICT_VARIABLE = "COTAL_STRICT";
 
+/** Like `isStrict`, for code that released programs run even with an invalid value. */
+export const isStrictRequested = (): boolean => process.env[STRICT_VARIABLE] === "true";
+
 export function isStrict(): boolean {
   const text = process.env[STRICT_VARIABLE] ?? "";
   if (text === "true" || text === "false" || text === "") return text === "true";

@@ -9,6 +9,7 @@ import { RequestSearch } from "../../shared/endpoints/client/inquiries.ts";
 import { createRecoveringTransport } from "../../shared/endpoints/client/recovery.ts";
 import { CallMemory, SERVICE_REPLY_LIMITS } from "../../shared/endpoints/server/call-memory.ts";
 import { type TestBroker, startBroker } from "../support/broker/nats-server.ts";
+import { startForeign } from "../support/endpoints/foreign-endpoint.ts";
 import { ENDPOINT, SPACE, connectToBroker, deskHandlers, legacy, pins, startDesk } from "../support/endpoints/desk.ts";
 
 let broker: TestBroker;
@@ -34,14 +35,16 @@ async function startInstance(limits = {}) {
   return { clock, counts, listed: { instanceId, state: "ready", stateAgeMs: 60_000 } };
 }
 
-function callerWith({ caller = legacy, attempt = 1 } = {}) {
+function callerWith({ caller = legacy, attempt = 1, isCurrent = true } = {}) {
   const { nc, inboxPrefix } = connection;
   const options = { nc, inboxPrefix, space: SPACE, caller, name: "c", denials: watchDenials(nc), random: randomBytes };
-  const { ask } = createRecoveringTransport(options, () => attempt);
+  const { ask, recover } = createRecoveringTransport(options, () => attempt, async () => isCurrent);
   const send = async (command: string, fields: object) =>
     (await ask({ address: { route: "one", endpoint: ENDPOINT, command }, ...fields }, 20_000)).reply;
   return {
     ask,
+    recover,
+    send,
     put: (id?: string) => send("put", { id, args: { n: 1 }, digests: pins("put") }),
     inquire: async (id: string, fields = {}) =>
       (await send("describe", { inquiry: { command: "put", id, ...fields } })).data,
@@ -113,4 +116,31 @@ test("a caller that may not address instances still reaches all of them", async 
   expect(await search(instances, restricted)).toBe("withdrawn");
   await put("a");
   expect(await search(instances, restricted)).toBe("replied");
+});
+
+test("W134.01 a caller whose requests were taken over does not send a write on to a later instance", async () => {
+  const { counts } = await startInstance();
+  // The instance has the registration revision 11.
+  const put = (isCurrent: boolean, describedRevision: number) =>
+    callerWith({ isCurrent }).send("put", { args: { n: 1 }, digests: pins("put"), describedRevision });
+  await expect(put(false, 10)).rejects.toMatchObject({ code: "unavailable", outcome: "not-executed", details: [] });
+  expect(counts.put).toBe(0);
+  expect([await put(true, 10), await put(false, 11)]).toMatchObject([{ ok: true }, { ok: true }]);
+  expect(counts.put).toBe(2);
+});
+
+test("W132.12 a fetched reply is rejected if its instance has already answered from a later epoch", async () => {
+  const place = { nc: connection.nc, space: SPACE, endpoint: ENDPOINT, instanceId: generateLifecycleUid(randomBytes) };
+  const reply = { v: 1, id: "a", ok: true, data: { put: 1 } };
+  const commands = { put: () => reply.data, describe: () => ({ state: "replied", reply }) };
+  const [informed, uninformed] = [callerWith(), callerWith()];
+  const successor = await startForeign({ ...place, commands, epoch: 4 });
+  await informed.put("b");
+  await successor.stop();
+  onTestFinished((await startForeign({ ...place, commands, epoch: 3 })).stop);
+
+  const lost = { endpoint: ENDPOINT, command: "put", id: "a", ageMs: () => 1000 };
+  const limits = { runningMs: 0, undecidedMs: 0 };
+  expect(await informed.recover(lost, limits)).toEqual({ kind: "undecided" });
+  expect(await uninformed.recover(lost, limits)).toMatchObject({ kind: "replied", response: { reply } });
 });

@@ -58,6 +58,36 @@ test.each(["caller", "service"])("requests that are lost on the %s's side are se
   expect(service.executed.toSorted()).toEqual(["balance", "earlier", "later", "payment", "refund"]);
 });
 
+test.each(["joined", "taken over"])(
+  "W134.01 a withdrawn write does not run when it reaches an instance that has %s since",
+  async (how) => {
+    const link = await startLink(space.port);
+    const service = await createLedgerService(space);
+    const first = await service.start();
+    const session = await service.caller({ url: link.url });
+    const put = (text: string) => session.endpoints.call(service.endpoint, "put", { text }, { deadlineMs: 40_000 });
+    await pastClockMargin();
+    await put("earlier");
+    link.stall();
+    const calling = put("payment");
+    await until("the link has the request", () => link.stalledText().includes("payment"));
+    const deliverOriginal = link.holdBack();
+    expect((await calling).data).toEqual({ text: "payment" });
+
+    await first.drain();
+    const results: string[] = [];
+    const onServed = ({ result }): number => results.push(result);
+    await service.start({ onServed, ...(how === "taken over" && { instanceId: first.instanceId }) });
+    const answers = deliverOriginal();
+    await until("the new instance has answered the original", () => answers().includes('"ok":'));
+    expect(service.executed).toEqual(["earlier", "payment"]);
+    // The caller has not heard of the new instance either, but is still waiting for this call.
+    expect((await put("later")).data).toEqual({ text: "later" });
+    expect(service.executed).toEqual(["earlier", "payment", "later"]);
+    expect(new Set(results)).toEqual(new Set(["ok"]));
+  },
+);
+
 test.each(["stopped", "restarted"])("the outcome stays unknown if the instance that ran it has %s", async (fate) => {
   const link = await startLink(space.port);
   const service = await createLedgerService(space);

@@ -2,7 +2,7 @@
  * Each call is subscribed to its nonce before publishing, and ignores messages once complete (§13.2).
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
+import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import type { Connection } from "../../shared/core/broker/connection/connect.ts";
 import { Route } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { type TestCaller, ENDPOINT, SPACE, callerOn } from "./support/clerk.ts";
@@ -130,6 +130,26 @@ test("W132.06: a repeated reply to the previous call does not end the next one",
     expect(reply).toMatchObject({ data: { seen: n } });
   }
   expect(new Set(published()).size).toBe(1);
+});
+
+test("W132.06: calls that share a nonce have unrelated ids", async () => {
+  const ids: string[] = [];
+  answer = ({ request }) => ({ seen: ids.push(request.id) });
+  for (let n = 0; n < 8; n += 1) await caller.transport.ask({ address: ADDRESS, args: {} }, 5000);
+  expect(new Set(published()).size).toBe(1);
+  expect(new Set(ids.map((id) => id.slice(0, 10))).size).toBe(8);
+  expect(new Set(ids.map((id) => id.slice(-10))).size).toBe(8);
+});
+
+test("W132.06: in strict mode, each call subscribes to a new nonce", async () => {
+  vi.stubEnv("COTAL_STRICT", "true");
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const own = callerOn(noted(requester.nc), requester.inboxPrefix);
+  for (let n = 0; n < 3; n += 1) await own.transport.ask({ address: ADDRESS, args: { n } }, 5000);
+  const nonces = published();
+  expect(new Set(nonces).size).toBe(3);
+  const ended = (): string[] => steps.filter(({ what }) => what === "end").map(({ nonce }) => nonce);
+  await expect.poll(ended).toEqual(nonces);
 });
 
 test("W132.06: a nonce is never sent to other recipients", async () => {

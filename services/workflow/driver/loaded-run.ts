@@ -74,6 +74,7 @@ export async function loadRun(host: HostContext, row: RunRow): Promise<LoadedRun
   // Each driver numbers its requests above those of earlier drivers, so that it can make a service refuse theirs.
   let attempt = fencingToken * ATTEMPTS_PER_CLAIM;
   const nextAttempt = (): number => (attempt += 1);
+  const isDriving = async (): Promise<boolean> => (await host.table.read(runId))?.fencingToken === fencingToken;
 
   /** The status as it was last read or written. It is read again after a failed write. */
   let lastStatus: { readonly row: typeof status } | undefined = { row: status };
@@ -127,7 +128,7 @@ export async function loadRun(host: HostContext, row: RunRow): Promise<LoadedRun
   const openClient = (): Promise<RunClient> => {
     // The starter's permissions may have changed during an earlier step, such as a checkpoint.
     const connecting = access.connect(hasFinishedStep?.() === false);
-    const opening = connecting.then((connection) => createClient(host, connection, admission, nextAttempt));
+    const opening = connecting.then((connection) => createClient(host, connection, admission, nextAttempt, isDriving));
     const forget = (): void => void (client === opening && (client = undefined));
     connecting.then(({ closed }) => closed).then(forget, forget);
     return opening;
@@ -159,12 +160,13 @@ function createClient(
   connection: Connection,
   { space, identity }: Admission,
   nextAttempt: () => number,
+  isDriving: () => Promise<boolean>,
 ): RunClient {
   const { owner, actor, uid } = identity;
   const { nc, inboxPrefix } = connection;
   const sender = { nc, caller: { principal: { owner, actor }, uid }, name: actor };
   const options = { ...sender, space, inboxPrefix, denials: watchDenials(nc), random };
-  const transport = createRecoveringTransport(options, nextAttempt);
+  const transport = createRecoveringTransport(options, nextAttempt, isDriving);
   const endpoints = createEndpointClient({ transport, validators, verified });
   const call = callOn(transport);
   addBuiltinEndpoint(EndpointName.Manager, MANAGER_CLUSTER, WORKSPACE_CLUSTER, CUSTOM_SPAWN_CLUSTER);

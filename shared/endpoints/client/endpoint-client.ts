@@ -23,7 +23,7 @@ import {
   traceOf,
 } from "../contract/wire/envelope.ts";
 import { DetailKind } from "../contract/wire/error-codes.ts";
-import { DESCRIBE, Route } from "../contract/wire/grammar.ts";
+import { DESCRIBE, Route, isCoreEndpoint } from "../contract/wire/grammar.ts";
 import type { RouteTo } from "../contract/wire/request-subject.ts";
 import { createArtifacts } from "./artifacts.ts";
 import { askBound } from "./bound-call.ts";
@@ -175,7 +175,9 @@ export function createEndpointClient(options: EndpointClientOptions): EndpointCl
         const contract = resolver.ready(endpoint, command) ?? (await resolver.command(endpoint, command, leftMs));
         assertSameCommand(resolved, contract, `${endpoint} ${command}`);
         resolved = contract;
-        const request = await prepare(endpoint, contract, routeTo(callOptions), args, callOptions);
+        const prepared = await prepare(endpoint, contract, routeTo(callOptions), args, callOptions);
+        const mayBeWithdrawn = contract.command.effect === "write" && !isCoreEndpoint(endpoint);
+        const request = mayBeWithdrawn ? { ...prepared, describedRevision: contract.registrationRevision } : prepared;
         const left = Math.max(1, Math.floor(deadline - clock.now()));
         const hasAttemptTimeout = retry && attemptMs !== undefined && contract.command.effect === "read";
         const waitMs = hasAttemptTimeout ? Math.min(left, attemptMs) : left;

@@ -4,7 +4,8 @@
  * Invariants
  * 1. "No record" proves nothing by itself. A write counts as withdrawn only if every instance that could have received
  *    it has a complete record of that time, and has agreed to refuse it if it still arrives.
- * 2. Those instances are listed again after they have agreed, because one may have started meanwhile.
+ * 2. Those instances are listed again after they have agreed, because one may have started meanwhile. One that starts
+ *    later refuses the write by its revision (`known-revisions.ts`).
  * 3. A write to a built-in endpoint is never withdrawn, because daemons serve before they are registered.
  */
 import { isCode } from "../../core/broker/errors.ts";

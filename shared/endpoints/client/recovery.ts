@@ -11,7 +11,9 @@ import { Outcome } from "../../core/contract/errors.ts";
 import { isCoreEndpoint, isDeclarableCommand } from "../contract/wire/names.ts";
 import { replyOutcome } from "../contract/wire/outcome.ts";
 import { callOn } from "./caller.ts";
+import { KnownEpochs } from "./epochs.ts";
 import { type Finding, type InquiryDependencies, type LostRequest, RequestSearch } from "./inquiries.ts";
+import { withKnownRevisions } from "./known-revisions.ts";
 import { readInstances } from "./registry.ts";
 import type { TransportResponse } from "./request.ts";
 import { type OverdueCall, type RequestTransport, type TransportOptions, createTransport } from "./transport.ts";
@@ -35,11 +37,16 @@ let lastAttempt = 0;
 /** Follows the time, so that it also rises from one process to the next. */
 const attemptFromClock = (): number => (lastAttempt = Math.max(lastAttempt + 1, Date.now() * 1000));
 
-/** A transport whose `ask` survives a lost request or reply. Its credential should allow `describe`. */
+/**
+ * A transport whose `ask` survives a lost request or reply. Its credential should allow `describe`. A caller whose requests
+ * another process can take over, with `recover`, must pass `isCurrentCaller`.
+ */
 export function createRecoveringTransport(
-  options: TransportOptions,
+  given: TransportOptions,
   nextAttempt = attemptFromClock,
+  isCurrentCaller = (): Promise<boolean> => Promise.resolve(true),
 ): RecoveringTransport {
+  const options = { epochs: new KnownEpochs(), ...given };
   // Inquiries have their own transport, so that they do not count against the limit of pending calls.
   let inquiries: RequestTransport | undefined;
   const plain = (): RequestTransport => (inquiries ??= createTransport(options));
@@ -106,5 +113,5 @@ export function createRecoveringTransport(
 
   const overdueMs = (endpoint: string): number => (isCoreEndpoint(endpoint) ? OVERDUE_MS.daemon : OVERDUE_MS.service);
   const transport = createTransport(options, { nextAttempt, overdueMs, recoverOverdue });
-  return { ...transport, recover };
+  return { ...transport, ask: withKnownRevisions(transport.ask, isCurrentCaller), recover };
 }

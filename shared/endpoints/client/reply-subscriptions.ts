@@ -33,8 +33,9 @@ export class ReplySubscriptions {
   readonly #idle: ReplySubscription[] = [];
   #activeCount = 0;
 
-  constructor(maxPending: number) {
-    this.#maxKept = Math.min(MAX_KEPT, maxPending);
+  /** With a `limit` of 0, no nonce is used again. */
+  constructor(limit: number) {
+    this.#maxKept = Math.min(MAX_KEPT, limit);
   }
 
   /** Returns the subscription that `reuse` would take for these recipients, if there is one. */

@@ -32,6 +32,10 @@ export type TransportRequest = {
   /** Replaces the generated request id. */
   readonly id?: string;
   readonly inquiry?: Inquiry;
+  /** For a write that may be withdrawn: the registration revision in the endpoint's descriptor. It is not sent. */
+  readonly describedRevision?: number;
+  /** Makes instances with a higher registration revision refuse the request. Set by `known-revisions.ts`. */
+  readonly knownRevision?: number;
 };
 
 export type TransportResponse = { readonly by: Incarnation; readonly reply: EndpointReply };
@@ -83,6 +87,7 @@ export function encodeRequest(
     correlation,
     attempt: head.attempt,
     inquiry: request.inquiry,
+    knownRevision: request.knownRevision,
   };
   let bytes: Uint8Array;
   try {

@@ -5,7 +5,7 @@
  * Invariants
  * 1. Each outstanding request has its own nonce, whose reply subject is subscribed to before publishing. §13.2 forbids one
  *    subscription for all nonces. Once a request ends, further replies to it are ignored, even if the next request uses
- *    the nonce again (`reply-subscriptions.ts`).
+ *    the nonce again (`reply-subscriptions.ts`), which it never does in strict mode.
  * 2. Services derive the reply subject from the request subject. The NATS reply-to is a separate subject in the
  *    caller's inbox, where services cannot publish, so a "no responders" status there must come from the broker.
  * 3. The responder is identified by the reply subject. A reply from an older epoch than one already seen is rejected as
@@ -14,13 +14,11 @@
  * 5. Nothing is retried here. A call that is overdue is passed to `recovery.ts`, if the transport was made there.
  */
 import type { Msg, NatsConnection, Subscription } from "@nats-io/transport-node";
-import { LRUCache } from "lru-cache";
 import { TransientMap } from "../../core/async/transient-map.ts";
-import { CotalError, ErrorCode } from "../../core/contract/errors.ts";
+import type { CotalError } from "../../core/contract/errors.ts";
+import { isStrictRequested } from "../../core/strict.ts";
 import { type RandomBytes, generateNonce, type Caller } from "../../core/contract/principals.ts";
 import { type AwaitedCall, readAnswer } from "../contract/wire/answer.ts";
-import type { Incarnation } from "../contract/wire/grammar.ts";
-import { outcomeOf } from "../contract/wire/outcome.ts";
 import { tailOf } from "../contract/wire/rails.ts";
 import { type CallSubjects, createCallSubjects } from "./call-subjects.ts";
 import type { DenialWatch } from "../../core/broker/connection/denials.ts";
@@ -37,6 +35,7 @@ import {
   callTimeoutError,
   tooManyPending,
 } from "./call-errors.ts";
+import { KnownEpochs } from "./epochs.ts";
 import { waitForDenials } from "./flush.ts";
 import { type TransportRequest, type TransportResponse, checkDeadline, encodeRequest } from "./request.ts";
 import { BrokerStatus, statusOf } from "../../core/broker/headers.ts";
@@ -52,11 +51,11 @@ export type TransportOptions = {
   readonly random: RandomBytes;
   /** Maximum number of requests awaiting a reply. */
   readonly maxPending?: number;
+  /** Shared by the transports of one caller. By default the transport has its own. */
+  readonly epochs?: KnownEpochs;
 };
 
 const MAX_PENDING = 1024;
-/** Number of instances whose latest epoch is remembered. */
-const MAX_EPOCHS = 1024;
 
 export type { TransportResponse };
 
@@ -116,22 +115,15 @@ type PendingRequest = {
 };
 
 export function createTransport(options: TransportOptions, recovery?: Recovery): RequestTransport {
-  const { nc, space, caller, denials, maxPending = MAX_PENDING } = options;
+  const { nc, space, caller, denials, maxPending = MAX_PENDING, epochs = new KnownEpochs() } = options;
   enablePooledWrites(nc);
   const subjectsOf = createCallSubjects(space, caller);
-  const replies = new ReplySubscriptions(maxPending);
+  const replies = new ReplySubscriptions(isStrictRequested() ? 0 : maxPending);
   const deadlines = createDeadlines();
-  // With `max`, the cache would allocate all its slots now.
-  const epochs = new LRUCache<string, number>({ maxSize: MAX_EPOCHS, sizeCalculation: () => 1 });
-  /** Saves the lookup in `epochs` while one instance keeps answering. */
-  let lastAccepted: (Incarnation & { readonly endpoint: string }) | undefined;
   /** Pending requests by nonce. */
   const pending = new TransientMap<string, PendingRequest>();
   // Unique per transport, because the broker sends "no responders" to only one matching subscription of a connection.
   const noRespondersPrefix = `${options.inboxPrefix}.nr.${generateNonce(options.random).slice(0, 8)}.`;
-  // Request ids must be unique but not secret, so a random prefix and a counter are enough.
-  const idPrefix = generateNonce(options.random);
-  let sentCount = 0;
   let noRespondersSubscription: Subscription | undefined;
   /** On first use, starts watching for "no responders" and denials. Their subjects end in the request's nonce. */
   const listen = (): void => {
@@ -189,7 +181,8 @@ export function createTransport(options: TransportOptions, recovery?: Recovery):
     const idle = expected === "one" ? replies.findIdle(recipients) : undefined;
     const nonce = idle?.nonce ?? generateNonce(options.random);
     const replyExpected = expected !== "none";
-    const id = request.id ?? `${idPrefix}${(sentCount += 1)}`;
+    // An instance may know this nonce from an earlier call, so it must not be able to predict the id.
+    const id = request.id ?? generateNonce(options.random);
     const attempt = request.id === undefined ? undefined : recovery?.nextAttempt();
     const subjects = subjectsOf(address, nonce);
     const payload = encodeRequest(options, request, { id, attempt, replyExpected, deadlineMs }, label);
@@ -221,23 +214,6 @@ export function createTransport(options: TransportOptions, recovery?: Recovery):
       ...(request.bind === undefined ? {} : { bind: request.bind }),
     };
     return { close, end, awaited, label, attempt, isNonceReused: idle !== undefined };
-  };
-
-  /** Rejects a reply from an older epoch than the latest seen for its instance. */
-  const requireCurrentEpoch = (endpoint: string, response: TransportResponse): TransportResponse => {
-    const { instanceId, epoch } = response.by;
-    if (lastAccepted?.instanceId === instanceId && lastAccepted.epoch === epoch && lastAccepted.endpoint === endpoint)
-      return response;
-    const key = `${endpoint} ${instanceId}`;
-    if (epoch >= (epochs.get(key) ?? -1)) {
-      epochs.set(key, epoch);
-      lastAccepted = { endpoint, instanceId, epoch };
-      return response;
-    }
-    throw new CotalError(ErrorCode.Expired, "the reply came from a service process that has been replaced", {
-      outcome: outcomeOf({ seen: "reply", reply: response.reply }),
-      next: "if the command did not run, retry to reach the new process",
-    });
   };
 
   return {
@@ -285,7 +261,7 @@ export function createTransport(options: TransportOptions, recovery?: Recovery):
           settle(() => {
             if (!answer.ok) return reject(answer.error);
             try {
-              resolve(requireCurrentEpoch(awaited.endpoint, answer));
+              resolve(epochs.requireCurrent(awaited.endpoint, answer));
             } catch (thrown) {
               reject(thrown);
             }

@@ -35,7 +35,7 @@ import { DESCRIBE_CONTRACT, type ServedCommand } from "./command-table.ts";
 import { withTimeout } from "../../core/async/wait.ts";
 import { presentsHandle } from "../../delegation/contract/handles.ts";
 import { artifactRefused } from "../../delegation/contract/refusals.ts";
-import { Inquiry, type InquiryAnswer } from "../contract/wire/inquiry.ts";
+import { Inquiry, type InquiryAnswer, LATER_INSTANCE_DETAIL } from "../contract/wire/inquiry.ts";
 import type { CallMemory, RememberedCall } from "./call-memory.ts";
 import { parseArgs, parseResult } from "./payloads.ts";
 
@@ -99,6 +99,7 @@ export async function handleEndpointRequest(
     const checked = checkRequest(subject, parsed.request, contract, responder.self);
     if (isDescribe && parsed.request["inquiry"] !== undefined)
       return toResult(id, replyExpected, await answerInquiry(responder, subject, parsed.request["inquiry"]));
+    assertKnownToCaller(responder, parsed.request["knownRevision"]);
     if (command !== undefined && replyExpected)
       admission.remembered = responder.memory.begin(subject, parsed.request, !isRepeatable(command));
     if (!admission.acquireSlot()) throw busy();
@@ -116,6 +117,17 @@ export async function handleEndpointRequest(
 }
 
 const isRepeatable = ({ compiled: { document } }: ServedCommand): boolean => document.effect === "read";
+
+/** A request that was sent without knowing of this instance may have been withdrawn from all the earlier ones. */
+function assertKnownToCaller(responder: Responder, knownRevision: unknown): void {
+  if (typeof knownRevision !== "number") return;
+  const registrationRevision = responder.registrationRevision();
+  if (registrationRevision === undefined || registrationRevision <= knownRevision) return;
+  throw new CotalError(ErrorCode.Unavailable, "this instance was registered later than those that the caller knows", {
+    next: "if you still want the request to run, send it again with this instance's registration revision",
+    details: [{ kind: LATER_INSTANCE_DETAIL, registrationRevision }],
+  });
+}
 
 function answerInquiry(responder: Responder, subject: EndpointRequestSubject, field: unknown): Promise<InquiryAnswer> {
   const inquiry = Inquiry.safeParse(field).data;

@@ -28,6 +28,7 @@ import {
   endpointSubjects,
   parseRequestSubject,
 } from "../contract/wire/grammar.ts";
+import { laterInstanceIn } from "../contract/wire/inquiry.ts";
 import { isCoreEndpoint } from "../contract/wire/names.ts";
 import {
   type Admission,
@@ -170,7 +171,9 @@ export async function serveEndpoint(options: ServeOptions): Promise<ServedEndpoi
     const sendError = encoded && sendEncoded(current(), replyTo(subject), encoded);
     if (encoded && admission.remembered) responder.memory.end(admission.remembered, reply, encoded);
     if (encoded && options.resendsReplies) resendIfLost((via) => sendEncoded(via, replyTo(subject), encoded));
-    onServed({ command: subject.command, from, requestId, result: sendError ?? result, milliseconds: now() - started });
+    // The caller sends such a request again at once, so it would count twice, and once as an error.
+    if (reply === undefined || laterInstanceIn(reply) === undefined)
+      onServed({ command: subject.command, from, requestId, result: sendError ?? result, milliseconds: now() - started });
     return { replyBytes: encoded?.bytes.length ?? 0, ok: result === "ok" };
   };
   const start = (subject: EndpointRequestSubject, bytes: Uint8Array): Promise<RequestCost> => {

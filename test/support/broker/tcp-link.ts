@@ -7,6 +7,7 @@ export async function startLink(brokerPort: number, onFinished: (close: () => vo
   const sockets = new Set<Socket>();
   const abandoned = new WeakSet<Socket>();
   const names = new WeakMap<Socket, string>();
+  const clientOf = new WeakMap<Socket, Socket>();
   let stalled: { readonly to: Socket; readonly chunk: Buffer }[] | undefined;
   let forwarded = "";
   let isBlocked = false;
@@ -28,6 +29,7 @@ export async function startLink(brokerPort: number, onFinished: (close: () => vo
     if (isBlocked) return void client.destroy();
     const broker = connect({ port: brokerPort, host: "127.0.0.1", noDelay: true });
     client.once("data", (login: Buffer) => names.set(broker, /"name":"([^"]*)"/.exec(login.toString())?.[1] ?? ""));
+    clientOf.set(broker, client);
     forward(client, broker);
     forward(broker, client);
   });
@@ -53,6 +55,26 @@ export async function startLink(brokerPort: number, onFinished: (close: () => vo
     /** Stops forwarding on the current connections, and no longer passes on that one side has closed. */
     abandon: (): void => {
       for (const socket of sockets) abandoned.add(socket);
+    },
+    /**
+     * Disconnects the clients that have stalled traffic, but keeps their connections to the broker. Returns the function that
+     * delivers that traffic after all, which in turn returns a reader of the broker's answers.
+     */
+    holdBack: (): (() => () => string) => {
+      const held = (stalled ?? []).filter(({ to }) => clientOf.has(to));
+      stalled = undefined;
+      const brokers = new Set(held.map(({ to }) => to));
+      let answers = "";
+      for (const broker of brokers) {
+        const client = clientOf.get(broker) as Socket;
+        for (const socket of [broker, client]) abandoned.add(socket);
+        client.destroy();
+        broker.on("data", (chunk: Buffer) => (answers += chunk.toString()));
+      }
+      return () => {
+        for (const { to, chunk } of held) to.write(chunk);
+        return () => answers;
+      };
     },
     /** The names of the abandoned connections that the broker has not closed. */
     abandonedNames: (): string[] =>

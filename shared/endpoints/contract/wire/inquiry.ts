@@ -3,11 +3,25 @@
  * envelope field `inquiry`, so every client may send one, and an instance that ignores the field executes nothing.
  */
 import { z } from "zod";
+import { Outcome } from "../../../core/contract/errors.ts";
 import { COMMAND_TOKEN, ID_TOKEN } from "../../../core/contract/grammar.ts";
 import { EndpointReply } from "./envelope.ts";
 
 /** The longest time for which an instance delays its answer to an inquiry with `wait`. */
 export const INQUIRY_WAIT_MS = 2000;
+
+/**
+ * An instance refuses a request whose envelope field `knownRevision` is below its own registration revision, because the
+ * request may have been withdrawn before the instance existed. This error detail has the revision to send instead.
+ */
+export const LATER_INSTANCE_DETAIL = "ai.cotal.ep.later-instance";
+
+/** Returns the instance's registration revision if the reply is such a refusal. */
+export function laterInstanceIn(reply: EndpointReply): number | undefined {
+  if (reply.ok || reply.error.outcome !== Outcome.NotExecuted) return undefined;
+  const revision = reply.error.details?.find(({ kind }) => kind === LATER_INSTANCE_DETAIL)?.["registrationRevision"];
+  return typeof revision === "number" ? revision : undefined;
+}
 
 const attempt = z.int().nonnegative();
 
