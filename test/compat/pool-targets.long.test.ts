@@ -17,35 +17,47 @@ async function startReleased({ url, state }: TestSpace, daemon: string): Promise
     COTAL_SERVERS: url,
     COTAL_SPACES: "*",
     [`COTAL_${daemon.toUpperCase()}_KEYS`]: join(state, "spaces", "{space}", daemon),
+    COTAL_AUTH_POLICY: "auto",
+    COTAL_AUTH_DEV_ISSUER: "true",
     COTAL_AUTH_LOOPBACK_FILE: join(state, "run", "released", "exchange-{space}.json"),
   };
   const options = { env, ipc: true, serialization: "json", reject: false } as const;
   const child = execa(process.execPath, [join(root, "services", daemon, "main.ts")], options);
   const stop = (): Promise<unknown> => (child.kill("SIGTERM"), child);
   onTestFinished(async () => void (await stop()));
-  const failed = child.then(({ stdout, stderr }) => Promise.reject(new Error(`${daemon} exited: ${stdout}${stderr}`)));
-  await Promise.race([child.getOneMessage({ filter: (message) => message?.["kind"] === "ready" }), failed]);
+  await child.getOneMessage({ filter: (message) => message?.["kind"] === "ready" }).catch(async () => {
+    const { stdout, stderr } = await child;
+    throw new Error(`${daemon} exited: ${stdout}${stderr}`);
+  });
   return stop;
 }
 
 test.runIf(hasRelease).each([
   ["provisioner", "a provisioner"],
   ["auth", "the auth service"],
-])("a pool with targets is refused while the %s of 0.7.0 runs", async (daemon, named) => {
-  const space = await startSpace();
-  onTestFinished(space.stop);
-  const plain = textPool("plain");
-  const pools = await poolEndpoint(space, [plain]);
-  onTestFinished(pools.close);
-  const commands = [plain, definePool({ name: "audit", input: z.string(), modes: ["owner"] })];
-  const stopReleased = await startReleased(space, daemon);
+])(
+  "a pool with targets is refused while the %s of 0.7.0 runs",
+  async (daemon, named) => {
+    const space = await startSpace();
+    onTestFinished(space.stop);
+    const plain = textPool("plain");
+    const pools = await poolEndpoint(space, [plain]);
+    onTestFinished(pools.close);
+    const commands = [plain, definePool({ name: "audit", input: z.string(), modes: ["owner"] })];
+    const stopReleased = await startReleased(space, daemon);
 
-  // The broker picks a provisioner. That of 0.7.0 finds the contract invalid.
-  const refusal = (): Promise<string> => pools.register(2, commands).then(() => "registered", ({ message }) => message);
-  let message = await refusal();
-  while (message.includes("cannot be an action, targeted")) message = await refusal();
-  expect(message).toContain(`${named} of this space is too old`);
-  await pools.register(1, [plain]);
-  await stopReleased();
-  await pools.register(2, commands);
-}, 240_000);
+    // The broker picks a provisioner. That of 0.7.0 finds the contract invalid.
+    const refusal = (): Promise<string> =>
+      pools.register(2, commands).then(
+        () => "registered",
+        ({ message }) => message,
+      );
+    let message = await refusal();
+    while (message.includes("cannot be an action, targeted")) message = await refusal();
+    expect(message).toContain(`${named} of this space is too old`);
+    await pools.register(1, [plain]);
+    await stopReleased();
+    await pools.register(2, commands);
+  },
+  240_000,
+);

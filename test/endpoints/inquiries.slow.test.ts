@@ -38,7 +38,11 @@ async function startInstance(limits = {}) {
 function callerWith({ caller = legacy, attempt = 1, isCurrent = true } = {}) {
   const { nc, inboxPrefix } = connection;
   const options = { nc, inboxPrefix, space: SPACE, caller, name: "c", denials: watchDenials(nc), random: randomBytes };
-  const { ask, recover } = createRecoveringTransport(options, () => attempt, async () => isCurrent);
+  const { ask, recover } = createRecoveringTransport(
+    options,
+    () => attempt,
+    async () => isCurrent,
+  );
   const send = async (command: string, fields: object) =>
     (await ask({ address: { route: "one", endpoint: ENDPOINT, command }, ...fields }, 20_000)).reply;
   return {

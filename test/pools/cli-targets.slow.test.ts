@@ -42,7 +42,19 @@ test("W131.11 revoking an actor ends all its items before the command returns, a
   expect(await rollbackUses()).toEqual([]);
   for (const { owner, actor, lifecycleUid } of [ann, bob]) {
     const target = ["--target", `${owner}.${actor}`, "--uid", lifecycleUid, "--mode", "owner"];
-    await space.json("submit", endpoint, "audit", "--args", '"x"', "--id", actor, ...target, "--detach", "--as", "user");
+    await space.json(
+      "submit",
+      endpoint,
+      "audit",
+      "--args",
+      '"x"',
+      "--id",
+      actor,
+      ...target,
+      "--detach",
+      "--as",
+      "user",
+    );
   }
   expect((await space.run("pool", endpoint)).out).toMatch(new RegExp(`TARGET[^]*ann +${ann.owner}\\.ann`));
   // More than fit in one request to the provisioner.
@@ -50,7 +62,9 @@ test("W131.11 revoking an actor ends all its items before the command returns, a
     user.submit(endpoint, "audit", "x", { target: { mode: "owner", ...ann }, deadlineMs: 60_000 }),
   );
   const goals = await Promise.all(more);
-  await expect.poll(rollbackUses).toEqual([expect.stringContaining(`${endpoint} audit has unfinished items with a target (152)`)]);
+  await expect
+    .poll(rollbackUses)
+    .toEqual([expect.stringContaining(`${endpoint} audit has unfinished items with a target (152)`)]);
 
   await space.json("actor", "revoke", "ann");
   expect(await items()).toMatchObject([{ id: "bob", target: bob }]);

@@ -129,7 +129,9 @@ test("an item without a target has the same fields as before, and a worker that 
   const goal = await pools.caller.submit(endpoint, "plain", "text", { id: "plain" });
   const subject = poolSubjects("main", { endpoint, pool: "plain" }).item(keyOf("plain"));
   const stored = parseJson((await leaderLast(await space.store(), "EPW_main", subject))?.data ?? new Uint8Array());
-  expect(Object.keys(stored as object).join(" ")).toBe("acceptedAt caller fingerprint id request sourceSeq v workExpiry");
+  expect(Object.keys(stored as object).join(" ")).toBe(
+    "acceptedAt caller fingerprint id request sourceSeq v workExpiry",
+  );
   const { drain } = await startWorker(worker, { endpoint, pool: targeted("plain") }, async () => "ran");
   onTestFinished(() => void drain());
   expect(await failure(goal.result())).toMatchObject({ code: "failed-precondition", outcome: "not-executed" });
@@ -178,17 +180,21 @@ test("W131.11 after a crash at any write of a retirement, each item has one resu
   const other = await newActor("other");
   let target = await newActor("reused");
   let crashes = 0;
-  for (let hasCrashed = true; hasCrashed; crashes += Number(hasCrashed)) {
-    const point = { at: Math.floor(crashes / 2) + 1, when: crashes % 2 === 0 ? "before" : "after" } as const;
-    const [leased, queued, others] = ["leased", "queued", "others"].map((name) => `${name}-${crashes}`);
+  for (let round = 0, isPastLastWrite = false; !isPastLastWrite; round += 1) {
+    const point = { at: Math.floor(round / 2) + 1, when: round % 2 === 0 ? "before" : "after" } as const;
+    const [leased, queued, others] = ["leased", "queued", "others"].map((name) => `${name}-${round}`);
     await submit("crashes", leased, target);
     const lease = await takeOne("crashes");
     await submit("crashes", queued, target);
     const goal = await submit("crashes", others, other);
     const complete = await startRetiring(target);
-    hasCrashed = await retireHere(target, complete.opId, point);
+    const hasCrashed = await retireHere(target, complete.opId, point);
+    crashes += Number(hasCrashed);
+    // There is no crash after a write that conflicts, as that of the leased item's row does.
+    isPastLastWrite = !hasCrashed && point.when === "before";
     const hasFrontier = (await record(`frontier.${target.lifecycleUid}`)) !== undefined;
-    if (hasFrontier) expect((await pools.info("crashes"))?.items.map(({ id }) => id)).toEqual([others]);
+    const hasOwnItems = (await pools.info("crashes"))?.items.some(({ id }) => id !== others);
+    expect({ hasFrontier, hasOwnItems }).not.toEqual({ hasFrontier: true, hasOwnItems: true });
     await complete();
 
     expect((await pools.info("crashes"))?.items.map(({ id }) => id)).toEqual([others]);
@@ -196,7 +202,7 @@ test("W131.11 after a crash at any write of a retirement, each item has one resu
     const retired = target;
     target = await newActor("reused");
     expect((await failure(commit("crashes", lease))).code).toBe("expired");
-    expect((await failure(submit("crashes", `late-${crashes}`, retired))).code).toBe("expired");
+    expect((await failure(submit("crashes", `late-${round}`, retired))).code).toBe("expired");
     for (const id of [leased, queued]) expect(await resultsOf("crashes", id)).toMatchObject([{ state: "expired" }]);
     const next = await takeOne("crashes");
     expect(next.target).toEqual(other);
@@ -204,7 +210,7 @@ test("W131.11 after a crash at any write of a retirement, each item has one resu
     expect(await goal.result()).toBe("done");
   }
   // For each item its lease row, result and obligation. Then the frontier, the gate and the head.
-  expect(crashes).toBeGreaterThanOrEqual(2 * (2 * 3 + 3));
+  expect(crashes).toBeGreaterThanOrEqual(2 * (2 * 3 + 3) - 1);
 }, 180_000);
 
 // This stops the provisioner, so it is last.

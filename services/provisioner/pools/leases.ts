@@ -169,7 +169,10 @@ async function finishItem(pool: Pool, { item, outcome }: Commit, row: LeaseRow, 
 }
 
 /** Leaves out the worker, because a result that names it would count as that worker's commit. */
-const originOfLease = ({ worker: _, ...origin }: LeaseRow): ItemOrigin => origin;
+function originOfLease(row: LeaseRow): ItemOrigin {
+  const { worker: _, ...origin } = row;
+  return origin;
+}
 
 /** Saves a read: by invariant 2, a lease that is far from its deadline cannot have been replaced. */
 function takeGranted({ pool, settings, granted }: WorkerCall, { item }: LeaseRef): LeaseRow | undefined {

@@ -173,7 +173,13 @@ export async function serveEndpoint(options: ServeOptions): Promise<ServedEndpoi
     if (encoded && options.resendsReplies) resendIfLost((via) => sendEncoded(via, replyTo(subject), encoded));
     // The caller sends such a request again at once, so it would count twice, and once as an error.
     if (reply === undefined || laterInstanceIn(reply) === undefined)
-      onServed({ command: subject.command, from, requestId, result: sendError ?? result, milliseconds: now() - started });
+      onServed({
+        command: subject.command,
+        from,
+        requestId,
+        result: sendError ?? result,
+        milliseconds: now() - started,
+      });
     return { replyBytes: encoded?.bytes.length ?? 0, ok: result === "ok" };
   };
   const start = (subject: EndpointRequestSubject, bytes: Uint8Array): Promise<RequestCost> => {

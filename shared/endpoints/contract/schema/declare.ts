@@ -166,8 +166,7 @@ const RULES: readonly (readonly [broken: (command: CommandFields) => boolean, pr
   ],
   [
     ({ pool, class: kind, action, traits = [] }) =>
-      pool !== undefined &&
-      (kind !== "journal" || (action ?? traits.find(({ urn }) => isGoverned(urn))) !== undefined),
+      pool !== undefined && (kind !== "journal" || (action ?? traits.find(({ urn }) => isGoverned(urn))) !== undefined),
     "is a pool, so it must have the class journal and cannot be an action, guarded or priced",
   ],
 ];
