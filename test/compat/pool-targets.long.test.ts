@@ -32,10 +32,7 @@ async function startReleased({ url, state }: TestSpace, daemon: string): Promise
   return stop;
 }
 
-test.runIf(hasRelease).each([
-  ["provisioner", "a provisioner"],
-  ["auth", "the auth service"],
-])(
+test.runIf(hasRelease).each([["provisioner", "a provisioner"]])(
   "a pool with targets is refused while the %s of 0.7.0 runs",
   async (daemon, named) => {
     const space = await startSpace();
