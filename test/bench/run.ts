@@ -1,6 +1,7 @@
 /** Runs one benchmark. `main.ts` starts and supervises it. */
 import { ensureBroker } from "../../launcher/broker/install.ts";
 import { actions } from "./actions/actions.ts";
+import { answers } from "./answers/answers.ts";
 import { availability } from "./space/availability.ts";
 import { call } from "./call/call.ts";
 import { callout } from "./identity/callout.ts";
@@ -66,6 +67,7 @@ const INSTALLED: Benches = {
   requests,
   "request-rate": requestRate,
   a2a,
+  answers,
   "service-call": serviceCall,
   callout,
   durable,
