@@ -19,7 +19,7 @@ const MAX_FIELD_LENGTH = 256;
 /** `<` could close a tag that the client wraps around a result. The rest are invisible or break lines. */
 const UNSAFE = /[<\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu;
 
-export function jsonLine(value: object): string {
+export function jsonLine(value: unknown): string {
   return wellFormedJson(value).replace(UNSAFE, (match) => match.split("").map(escapeCodeUnit).join(""));
 }
 

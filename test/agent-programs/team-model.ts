@@ -11,7 +11,6 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { text } from "node:stream/consumers";
 
-type Line = { from: string; name?: string; text?: string; schema?: Record<string, string> };
 type Step =
   | { readonly say: string }
   | { readonly tool: string; readonly args: Record<string, string | undefined>; readonly isAnswer?: true };
@@ -44,7 +43,9 @@ function linesOf({ contents, messages = [] }: ModelRequest): string[] {
   return parts.flatMap((part) => (part.functionResponse === undefined ? (part.text ?? "").split("\n") : TOOL_RESULT));
 }
 
-const isMessage = (line: string): boolean => /^\{"kind":.*\}$/.test(line);
+/** The line above a message's quotation. */
+const TITLE = /^(?:Message|Request|Reply|Post|Task|Question) from (\S+?)(?: in #\S+)?:$/;
+const isMessage = (line: string): boolean => TITLE.test(line);
 
 /** Decides by content, not by order, because agents also make side requests. */
 function decide(lines: readonly string[]): Step {
@@ -56,32 +57,37 @@ function decide(lines: readonly string[]): Step {
   return { say: "isAnswer" in step ? (step.args["text"] ?? "") : "Done." };
 }
 
-/** A workflow's text of several lines follows its JSON line, between two markers. */
-function blockAfter(lines: readonly string[], index: number): string {
-  const start = lines[index + 2] ?? "";
-  if (!start.startsWith("----- BEGIN TEXT ")) return "";
-  return lines.slice(index + 3, lines.indexOf(start.replace("BEGIN", "END"), index)).join("\n");
+function textBelow(lines: readonly string[], index: number): string {
+  const below = [...lines.slice(index + 1), ""];
+  const quoted = below.slice(
+    0,
+    below.findIndex((line) => !line.startsWith(">")),
+  );
+  return quoted.map((line) => line.slice(2)).join("\n");
 }
 
 function answer(lines: readonly string[], index: number): Step {
-  const { from, name, text: body = blockAfter(lines, index), schema } = JSON.parse(lines[index] ?? "") as Line;
+  const [, from] = TITLE.exec(lines[index] ?? "") ?? [];
+  const body = textBelow(lines, index);
+  // A blank line separates the heading from the message's fields.
+  const blank = lines.lastIndexOf("", index);
+  const schemaLine = lines.slice(blank, index).find((line) => line.startsWith("schema: "));
+  const schema =
+    schemaLine === undefined ? undefined : (JSON.parse(schemaLine.slice("schema: ".length)) as Record<string, string>);
   if (schema !== undefined) {
     const value = Object.fromEntries(Object.entries(schema).map(([field, type]) => [field, SAMPLES[type]]));
     return { tool: "cotal_answer", args: { value: JSON.stringify(value) } };
   }
   if (body === "recall")
     return {
-      say: lines
-        .filter(isMessage)
-        .map((line) => (JSON.parse(line) as Line).text)
-        .join("; "),
+      say: lines.flatMap((line, at) => (isMessage(line) ? textBelow(lines, at) : [])).join("; "),
     };
   const command = /^shell (.+)/.exec(body)?.[1];
   if (command !== undefined) return { tool: "run_shell_command", args: { command } };
   const [, to, question] = /^ask (\w+) (.+)/.exec(body) ?? [];
   if (to !== undefined) return { tool: "cotal_dm", args: { to, text: question } };
-  const requester = /goes to (\S+):$/.exec(lines[index - 1] ?? "")?.[1];
-  const say = requester === undefined ? body.toUpperCase() : `${name} says ${body}`;
+  const requester = /goes to (\S+):$/.exec(lines[blank - 1] ?? "")?.[1];
+  const say = requester === undefined ? body.toUpperCase() : `${from} says ${body}`;
   return /by tool$/i.test(body)
     ? { tool: "cotal_dm", args: { to: requester ?? from, text: say }, isAnswer: true }
     : { say };

@@ -12,7 +12,7 @@ import { PRESETS } from "../../../shared/agents/programs/presets.ts";
 import { collectInstructions } from "./instructions/collect.ts";
 import type { InstructionSource } from "./instructions/sources.ts";
 import { inSharedWorkspace } from "./shared-workspace.ts";
-import { baseInstructions } from "./turns/prompts.ts";
+import { baseInstructions, promptFormatOf } from "./turns/prompts.ts";
 import { fixedDirectoryEnvironment } from "./turns/tool-call.ts";
 import { serverCommands } from "./mcp-server/servers.ts";
 import { checkLaunch } from "../../../shared/agents/programs/find.ts";
@@ -63,7 +63,7 @@ export function prepareCommand(dir: string, launch: Launch, managerEnv: NodeJS.P
     env,
     write,
     file: found.file,
-    instructions: baseInstructions(launch),
+    instructions: baseInstructions(launch, promptFormatOf(launch, PRESETS[found.preset])),
   });
   const mcp = { command: nodeProgram(), args: [runnerProgram("bridge/main", launch.build), mcpSocket] };
   const options = Object.entries(persona.launchOptions ?? {}).map(

@@ -70,6 +70,11 @@ export function parsePersonaFields(
   const a2aFields = given["agent"] === "a2a" ? yaml.parse(A2aFields, given, path) : {};
   const warn = (key: string, problem: string): void => void yaml.warnings.push(yaml.describe([...path, key], problem));
   const metadata: [string, string][] = [];
+  // Earlier releases take any `promptFormat` for metadata, so another value must not be an error.
+  const { promptFormat, ...withoutFormat } = given;
+  const isFormatValid = PersonaFields.shape.promptFormat.safeParse(promptFormat).success;
+  if (!isFormatValid) warn("promptFormat", "this field has no effect; expected text or json");
+  if (!isFormatValid && typeof promptFormat === "string") metadata.push(["promptFormat", promptFormat]);
   for (const [key, value] of Object.entries(given)) {
     if (FIELD_NAMES.includes(key) || Object.hasOwn(a2aFields, key)) continue;
     if (typeof value === "string") metadata.push([key, value]);
@@ -78,7 +83,7 @@ export function parsePersonaFields(
     const hint = similar === undefined ? IGNORED_FIELDS.get(key) : `did you mean ${similar}?`;
     warn(key, `this field has no effect${hint === undefined ? "" : `; ${hint}`}`);
   }
-  const fields = yaml.parse(PersonaFields, convertSubagentFields(given, warn), path);
+  const fields = yaml.parse(PersonaFields, convertSubagentFields(isFormatValid ? given : withoutFormat, warn), path);
   fields.permissionRules?.forEach((rule, index, rules) => {
     const problem = ruleProblem(rule, rules);
     if (problem !== undefined) yaml.warnings.push(yaml.describe([...path, "permissionRules", index], problem));

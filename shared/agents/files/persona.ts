@@ -29,6 +29,9 @@ export type PresetName = (typeof PRESET_NAMES)[number];
 /** Presets that need no other field, so that their name alone describes an agent. */
 export const COMPLETE_PRESETS = PRESET_NAMES.filter((name) => ![...COMMAND_PRESETS, "a2a"].includes(name));
 
+export const PROMPT_FORMATS = ["text", "json"] as const;
+export type PromptFormat = (typeof PROMPT_FORMATS)[number];
+
 export const MAX_TEXT_LENGTH = 4096;
 const MAX_CONCURRENT_TURNS = 64;
 const MAX_LIST_LENGTH = 256;
@@ -159,6 +162,8 @@ export const PersonaFields = z
     questionTool: Flag,
     /** Whether a workflow's turn stays open until the peers that it has asked reply. By default it does. */
     turnsWaitForPeers: Flag,
+    /** Whether an ACP agent's prompts have messages as text for a model, or as JSON lines for a program to parse. */
+    promptFormat: z.enum(PROMPT_FORMATS),
     /** Stops a pool worker that has had no work for this long. In milliseconds after parsing. */
     stopWhenIdle: Duration,
     maxTurnsPerHour: wholeNumber(1),

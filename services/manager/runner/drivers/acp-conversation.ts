@@ -10,10 +10,12 @@ import {
   PROTOCOL_VERSION,
   type SessionConfigOption,
 } from "@agentclientprotocol/sdk";
+import type { PromptFormat } from "../../../../shared/agents/files/persona.ts";
 import { isObject } from "../../../../shared/core/contract/json.ts";
 import type { RunnerContext } from "../context.ts";
 import { cannotAskWarning } from "../../../../shared/agents/programs/presets.ts";
 import { mustAsk, at } from "../../../../shared/agents/programs/presets/preset.ts";
+import { promptFormatOf } from "../turns/prompts.ts";
 import type { ConversationState, Store } from "../turns/store.ts";
 import { sharesToolServer } from "../turns/threads.ts";
 import type { UsageMeter } from "./acp-usage.ts";
@@ -24,8 +26,7 @@ export type Conversations = {
   /** Whether the program accepts messages during a prompt. */
   readonly canSteer: boolean;
   readonly takesImages: boolean;
-  /** See `Driver.isModel`. */
-  readonly isModel: boolean;
+  readonly promptFormat: PromptFormat;
   /** Whether the repository's instructions are in its system prompt, which outlasts the shortening of a conversation. */
   readonly takesSystemPrompt: boolean;
   /** Whether the program says that it can reopen conversations, and has not failed to. */
@@ -81,7 +82,7 @@ export async function initialize(
     canReopen: () => canReopen,
     canSteer: at(meta, "steering", "supported") === true,
     // The vendors' programs introduce themselves. A script that stands in for one may parse its prompts.
-    isModel: preset.isModel === true && Boolean(agentInfo),
+    promptFormat: promptFormatOf(launch, agentInfo ? preset : { driver: "acp" }),
     takesImages: agentCapabilities?.promptCapabilities?.image === true,
     open: async (memory, sessionId, thread) => {
       // The tools must know whose turn a call belongs to.

@@ -2,6 +2,7 @@
  * Tells the model why a person denied a tool call. ACP's answer to a request cannot carry text, so the prompt is
  * cancelled, before the model tries something else, and the reason is sent as another prompt within the same turn.
  */
+import { type Reader, writePrompt } from "../turns/prompt-format.ts";
 import { Heading } from "../turns/prompts.ts";
 import type { Send } from "./acp-recovery.ts";
 import type { Decision } from "./driver.ts";
@@ -13,7 +14,7 @@ export type Denials = {
   readonly sending: (send: Send) => Send;
 };
 
-export function relayDenials(cancelPrompt: () => void, isTurnCancelled: () => boolean): Denials {
+export function relayDenials(cancelPrompt: () => void, isTurnCancelled: () => boolean, reader: Reader): Denials {
   const notes: string[] = [];
   let undecided = 0;
   let prompt: "none" | "running" | "cancelled" = "none";
@@ -24,7 +25,8 @@ export function relayDenials(cancelPrompt: () => void, isTurnCancelled: () => bo
     prompt = "cancelled";
     cancelPrompt();
   };
-  const takeNotes = (): string[] => (notes.length === 0 ? [] : [Heading.Denied, ...notes.splice(0)]);
+  const takeNotes = (): string[] =>
+    notes.length === 0 ? [] : [writePrompt([{ heading: Heading.Denied, lines: notes.splice(0) }], reader)];
   return {
     decide: async (permit) => {
       if (prompt === "cancelled") return undefined;

@@ -72,7 +72,7 @@ export function driveConversation(
   const { store, agent, conversations, usage, instructions, readable, explain } = program;
   const context = { ...program.context, transcript: program.context.transcript.ofThread(thread) };
   const { transcript, preset } = context;
-  const { close, canSteer, takesImages, isModel } = conversations;
+  const { close, canSteer, takesImages, promptFormat } = conversations;
   /** The conversation that was prompted last. Undefined while one is being opened, when updates only replay it. */
   let current: Prompted | undefined;
   /** The text that senders and tools have supplied for the latest prompt. */
@@ -120,7 +120,7 @@ export function driveConversation(
     // This fails only if the connection has closed, which stops the runner.
     if (current !== undefined) agent.notify("session/cancel", { sessionId: current.sessionId }).catch(() => undefined);
   };
-  const denials = relayDenials(cancelPrompt, () => isCancelled);
+  const denials = relayDenials(cancelPrompt, () => isCancelled, { format: promptFormat, expands: preset.expands });
   const decide = async (asked: ToolCallUpdate): Promise<Decision> => {
     const [turn, wasPrompted] = [current, current?.isPrompted];
     const call = (await turn?.updates.asked(asked)) ?? asked;
@@ -217,7 +217,7 @@ export function driveConversation(
     recentWork: () => (current?.isPrompted === true ? current.updates.recentWork() : undefined),
     hasWorked: () => hasWorked,
     ...(hasThreads(context.launch.persona) && { spent: () => spent }),
-    isModel,
+    promptFormat,
     canReopen: conversations.canReopen,
     steer: canSteer ? steer : undefined,
     prompt: (text, message, outputListener) => {

@@ -16,7 +16,7 @@ import { at } from "../../../../shared/agents/programs/presets/preset.ts";
 import { PROGRAMS } from "../../../../shared/agents/programs/programs.ts";
 import { hasSwitched, readHistory, takeOver } from "../resume.ts";
 import { outputRecorder } from "../transcript.ts";
-import { baseInstructions, projectLine } from "../turns/prompts.ts";
+import { baseInstructions, projectInstructions } from "../turns/prompts.ts";
 import type { Store } from "../turns/store.ts";
 import { initialize, storedConversation } from "./acp-conversation.ts";
 import { questionsInForm } from "./acp-elicitation.ts";
@@ -94,7 +94,7 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
   };
 
   const conversations = await initialize(context, agent, usage).catch(cannotStart);
-  const { takesSystemPrompt } = conversations;
+  const { takesSystemPrompt, promptFormat: format } = conversations;
   const open = (sessionId?: string): Promise<string> => conversations.open(store.state, sessionId);
   const first = await open(hasSwitched(launch, store) ? undefined : storedConversation(context, store)).catch(
     cannotStart,
@@ -102,8 +102,9 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
   // Only now, because if this program had not started, the agent would return to the last one and its conversation.
   if (hasSwitched(launch, store)) takeOver(context, store);
   // `passes` lists what the preset already gives to the program outside ACP.
-  const project = takesSystemPrompt ? "" : projectLine(launch);
-  const standing = preset.passes?.includes("instructions") === true ? "" : `${baseInstructions(launch)}\n\n${project}`;
+  const project = takesSystemPrompt ? "" : projectInstructions(launch, { format, expands: preset.expands });
+  const standing =
+    preset.passes?.includes("instructions") === true ? "" : `${baseInstructions(launch, format)}\n\n${project}`;
   // An agent that continues another's work is also shown the end of that agent's transcript. With threads, that has
   // the messages of all senders.
   const instructions = standing + (hasThreads(launch.persona) ? "" : readHistory(context.dir, launch.fresh));

@@ -1,6 +1,7 @@
 /** What the turn scheduler needs from an ACP, A2A or terminal agent. */
 import type { AgentActivity } from "../../../../shared/agents/contract/activity.ts";
 import type { AgentQuestion } from "../../../../shared/agents/contract/questions.ts";
+import type { PromptFormat } from "../../../../shared/agents/files/persona.ts";
 import type { Json } from "../../../../shared/core/contract/canonical.ts";
 import type { TraceContext } from "../../../../shared/endpoints/contract/wire/envelope.ts";
 import type { FileToSend } from "../../../../shared/messaging/client/requests/types.ts";
@@ -119,8 +120,8 @@ export type Driver = {
   readonly spent?: () => number;
   /** Runs one turn, whose `text` is the complete prompt for a model. Never rejects. */
   readonly prompt: (text: string, message: PlainMessage, listener?: OutputListener) => Promise<PromptResult>;
-  /** Whether the prompts are known to go to a language model, and not to a program that parses them. */
-  readonly isModel?: boolean;
+  /** Default: `json`. */
+  readonly promptFormat?: PromptFormat;
   /** Whether the conversation would survive a restart of the program. */
   readonly canReopen?: () => boolean;
   /** Asks the agent to end its turn early. */

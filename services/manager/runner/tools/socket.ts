@@ -5,7 +5,7 @@ import { deferred } from "../../../../shared/core/async/deferred.ts";
 import type { RunnerContext } from "../context.ts";
 import { listen } from "../control/socket.ts";
 import { agentSocketPath } from "../files.ts";
-import { baseInstructions } from "../turns/prompts.ts";
+import { baseInstructions, promptFormatOf } from "../turns/prompts.ts";
 import { THREAD_LIMITS } from "../turns/threads.ts";
 import { toolAgent } from "./tool-agent.ts";
 import type { ToolHost } from "./tool-host.ts";
@@ -40,11 +40,12 @@ export async function openToolSocket(context: RunnerContext): Promise<ToolSocket
     threads.set(socket, thread);
     const host = started.promise.then((hostOf) => hostOf(thread));
     const agent = host.then((ready) => toolAgent(ready, permissions));
-    const [{ TOOLS, serveTools }, { turnTools }] = await Promise.all([
+    const [{ TOOLS, serveTools }, { forFinalText, turnTools }] = await Promise.all([
       import("../../../../shared/mcp/server.ts"),
       import("./turn-tools.ts"),
     ]);
-    const tools = [...TOOLS, ...turnTools(host)];
+    const common = preset.driver === "terminal" ? TOOLS : TOOLS.map(forFinalText);
+    const tools = [...common, ...turnTools(host)];
     names = tools.map(({ name }) => name);
     status.warn("tools", undefined);
     const closed = new AbortController();
@@ -53,7 +54,7 @@ export async function openToolSocket(context: RunnerContext): Promise<ToolSocket
       {
         tools,
         // Agents keep these in the system prompt, so they outlast a summary of the conversation.
-        instructions: baseInstructions(launch),
+        instructions: baseInstructions(launch, promptFormatOf(launch, preset)),
         agent: () => agent,
         watchPermissions: async (listener) => listener(permissions),
       },

@@ -14,6 +14,12 @@ import type { ToolHost } from "./tool-host.ts";
 /** What waits for the turn. Only a workflow's turn has an `id`. */
 type Awaited = Partial<Pick<WorkflowTurn, "id" | "schema" | "jsonSchema">>;
 
+/** Adapts a common tool to an agent whose final text is its answer. Any other agent answers with `cotal_dm`. */
+export const forFinalText = (tool: Tool): Tool =>
+  tool.name === "cotal_dm"
+    ? { ...tool, description: "Send a direct message. To answer one, use your final text instead." }
+    : tool;
+
 export function turnTools(started: Promise<ToolHost>): Tool[] {
   const settle = async (outcomeOf: (awaited: Awaited, earlier?: TurnOutcome) => TurnOutcome): Promise<string> => {
     const host = await started;

@@ -9,6 +9,7 @@ import { jsonLine } from "../../../../shared/mcp/format.ts";
 import type { RunnerContext } from "../context.ts";
 import type { Commands } from "../control/protocol.ts";
 import type { Driver } from "../drivers/driver.ts";
+import { type Reader, writePrompt } from "./prompt-format.ts";
 import { Heading, readable } from "./prompts.ts";
 import { isPerson } from "./replies.ts";
 
@@ -24,6 +25,7 @@ export type AddedMessages = {
 export function createAddedMessages(
   { launch, transcript }: Pick<RunnerContext, "launch" | "transcript">,
   driver: Driver,
+  reader: Reader,
 ): AddedMessages {
   const queued = new Map<string, () => boolean>();
   return {
@@ -31,7 +33,7 @@ export function createAddedMessages(
       if (queued.has(id)) return true;
       if (driver.steer === undefined || launch.persona.steer === false || !isPerson(from)) return false;
       const line = jsonLine({ kind: "message", from, text });
-      const steered = await driver.steer(`${Heading.Added}\n${line}`);
+      const steered = await driver.steer(writePrompt([{ heading: Heading.Added, lines: [line] }], reader));
       if (typeof steered === "string") return false;
       queued.set(id, steered.wasHandled);
       transcript.add("prompt", readable(line));

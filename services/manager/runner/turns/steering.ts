@@ -7,6 +7,7 @@
 import { waitAtMost } from "../../../../shared/core/async/wait.ts";
 import type { RunnerContext } from "../context.ts";
 import type { Driver } from "../drivers/driver.ts";
+import { type Reader, writePrompt } from "./prompt-format.ts";
 import { Heading, readable } from "./prompts.ts";
 import { type InputQueue, isFromPerson } from "./queue.ts";
 import type { Input } from "./store.ts";
@@ -29,6 +30,7 @@ export function createSteering(
   driver: Driver,
   first: Input | undefined,
   isOpen: () => boolean,
+  reader: Reader,
 ): Steering {
   const { queue, launch, transcript, timings, session } = context;
   const injected = new Map<string, { readonly input: Input; readonly wasHandled: () => boolean }>();
@@ -45,7 +47,7 @@ export function createSteering(
     // If it needs a turn of its own after all, even after a crash, that prompt says that it is a retry.
     const before = queue.failures(input);
     queue.setFailures(input, before ?? 0);
-    const steered = await steer([Heading.Steering, ...input.lines].join("\n"));
+    const steered = await steer(writePrompt([{ heading: Heading.Steering, lines: input.lines }], reader));
     // Later messages wait too, so that they keep their order.
     if (typeof steered === "string") isClosed = true;
     if (steered === "refused" && sending !== undefined) queue.setFailures(input, before);

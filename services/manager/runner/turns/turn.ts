@@ -9,6 +9,7 @@
  */
 import type { AgentQuestion } from "../../../../shared/agents/contract/questions.ts";
 import { TurnWarning } from "../../../../shared/agents/contract/turn-warnings.ts";
+import { hasThreads } from "../../../../shared/agents/files/persona.ts";
 import { pause } from "../../../../shared/core/async/wait.ts";
 import type { Session } from "../../../../shared/sdk/session/types.ts";
 import { ErrorCode, notExecuted, toCotalError } from "../../../../shared/core/contract/errors.ts";
@@ -23,7 +24,16 @@ import { type TurnEnd, answerRequest, answerSteered } from "./final-text.ts";
 import { MessageWork } from "./message-work.ts";
 import { type Parents, joinText } from "./parents.ts";
 import type { Permissions } from "./permissions.ts";
-import { Heading, hungCallLine, parentsReplyHeading, plainMessageOf, readable, withFields } from "./prompts.ts";
+import { type Reader, type Section, writePrompt } from "./prompt-format.ts";
+import {
+  Heading,
+  hungCallLine,
+  parentsReplyHeading,
+  plainMessageOf,
+  readable,
+  textRequestHeading,
+  withFields,
+} from "./prompts.ts";
 import { questionsIn, withQuestions } from "./questions.ts";
 import { type InputQueue, isFromPerson, isPost } from "./queue.ts";
 import { contextIdOf, isPerson, sendAutomatic, sendRefusal } from "./replies.ts";
@@ -31,7 +41,6 @@ import { DEFAULT_TIMEOUT_MS, stallError, watchTurn } from "./watch-turn.ts";
 import { postponementMs } from "./postponements.ts";
 import { type Steering, createSteering } from "./steering.ts";
 import type { Exchange, Input, Request, Store } from "./store.ts";
-import { withTextBlock } from "./text-block.ts";
 import { textOf } from "./tracked-answer.ts";
 import { startCounting } from "./turn-usage.ts";
 import type { WorkflowTurns } from "./workflow.ts";
@@ -88,6 +97,7 @@ export class Turn {
   readonly #context: TurnContext;
   readonly #driver: Driver;
   readonly #workTags: readonly string[];
+  readonly #reader: Reader;
   readonly #steering: Steering;
   readonly #added: AddedMessages;
   readonly #message: MessageWork | undefined;
@@ -116,8 +126,15 @@ export class Turn {
     this.#context = context;
     this.#driver = driver;
     this.#earlierFailures = first && context.queue.failures(first);
-    this.#steering = createSteering(context, driver, first, () => this.#isOpen());
-    this.#added = createAddedMessages(context, driver);
+    const { owner } = context.session.me.principal;
+    this.#reader = {
+      format: driver.promptFormat ?? "json",
+      expands: context.preset.expands,
+      owner,
+      hasThreads: hasThreads(context.launch.persona),
+    };
+    this.#steering = createSteering(context, driver, first, () => this.#isOpen(), this.#reader);
+    this.#added = createAddedMessages(context, driver, this.#reader);
   }
 
   /** Whom the turn is for. See `../erase/selection.ts`. */
@@ -345,11 +362,13 @@ export class Turn {
   async #prompt(): Promise<PromptResult> {
     const { transcript, permissions, workflows } = this.#context;
     const posts = this.inputs.filter(isPost).flatMap(({ lines }) => lines);
-    const text = [
-      ...this.#retryLines(),
-      ...(posts.length === 0 ? [] : [Heading.Posts, ...posts]),
-      ...this.inputs.flatMap((input) => (isPost(input) ? [] : [this.#headingOf(input), ...this.#linesOf(input)])),
-    ].join("\n");
+    const others = this.inputs.filter((input) => !isPost(input));
+    const sections = [
+      ...this.#retrySections(),
+      ...(posts.length === 0 ? [] : [{ heading: Heading.Posts, lines: posts }]),
+      ...others.map((input) => ({ heading: this.#headingOf(input), lines: this.#linesOf(input) })),
+    ];
+    const text = writePrompt(sections, this.#reader);
     this.#phase = "prompting";
     const allLines = this.inputs.flatMap(({ key, lines }) =>
       key === this.key ? (this.#message?.lines() ?? lines) : lines,
@@ -374,14 +393,17 @@ export class Turn {
     });
   }
 
-  #retryLines(): string[] {
+  #retrySections(): Section[] {
+    const retry = { heading: Heading.Retry, lines: [] };
     const { hungCall } = this.#context.store.state;
     if (hungCall?.keys.includes(this.key) === true)
-      return [Heading.Retry, Heading.HungCall, hungCallLine(hungCall.title)];
-    return this.#earlierFailures === undefined ? [] : [Heading.Retry];
+      return [retry, { heading: Heading.HungCall, lines: [hungCallLine(hungCall.title)] }];
+    return this.#earlierFailures === undefined ? [] : [retry];
   }
 
-  #headingOf({ heading, kind }: Input): string {
+  #headingOf({ heading, kind, request }: Input): string {
+    if (this.#reader.format === "text" && (kind === "request" || kind === "role-request"))
+      return textRequestHeading(request?.tracked?.schema !== undefined);
     const { parents, workflows } = this.#context;
     const parent = parents.get(this.workKey);
     if (parent === undefined || kind !== "reply") return heading;
@@ -389,12 +411,10 @@ export class Turn {
     return parentsReplyHeading(parent, parents.outstanding(parent.key, this.inputs).length, schema !== undefined);
   }
 
-  #linesOf({ key, kind, lines: received, replyFor }: Input): readonly string[] {
+  #linesOf({ key, lines: received, replyFor }: Input): readonly string[] {
     const lines = key === this.key ? (this.#message?.lines() ?? received) : received;
     const { schema, jsonSchema } = (replyFor && this.#context.workflows.get(replyFor.parent)) ?? {};
-    if (schema !== undefined) return withFields(lines, { schema, jsonSchema });
-    if (kind !== "workflow" || this.#driver.isModel !== true) return lines;
-    return lines.map((line) => withTextBlock(line, this.#context.preset.expands));
+    return schema === undefined ? lines : withFields(lines, { schema, jsonSchema });
   }
 
   /** Whether the agent waits for a person, or has been told to stop. */

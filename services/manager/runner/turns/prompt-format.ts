@@ -1,0 +1,115 @@
+/**
+ * Writes messages for a prompt. The runner holds each as JSON lines, which a program gets unchanged. A model gets the
+ * fields that it needs, the sender, and then the text:
+ *
+ *     schema: {"urgent":"boolean"}
+ *     Request from alice:
+ *     > Is this urgent?
+ *
+ * Invariant: outside a quotation, whatever a sender has chosen is one plain word or a JSON value, and never starts a line.
+ */
+import type { PromptFormat } from "../../../../shared/agents/files/persona.ts";
+import { addressLabel } from "../../../../shared/identity/contract/people.ts";
+import { jsonLine } from "../../../../shared/mcp/format.ts";
+import { escapeAsJson, quote } from "./quote.ts";
+
+/** Who reads the prompt. `expands` is that of its preset. The actors of its `owner` are named without that owner. */
+export type Reader = {
+  readonly format: PromptFormat;
+  readonly expands?: string | undefined;
+  readonly owner?: string | undefined;
+  /** Whether each thread has a conversation of its own. */
+  readonly hasThreads?: boolean;
+};
+
+/** The JSON lines of one or more messages, below Cotal's words about them. */
+export type Section = { readonly heading: string; readonly lines: readonly string[] };
+
+type Message = {
+  readonly kind: string;
+  readonly from?: string;
+  readonly channel?: string;
+  readonly text?: string;
+  readonly continues?: boolean;
+  readonly [field: string]: unknown;
+};
+
+const TITLES: Readonly<Record<string, string>> = {
+  channel: "Post",
+  turn: "Task",
+  ask: "Question",
+  denial: "Reason",
+  notice: "Notice",
+  instructions: "The repository's instructions",
+};
+const KINDS_WITH_CODE: readonly string[] = ["turn", "ask", "instructions"];
+const ABOUT_ESCAPES = "In the next text, \\uXXXX stands for one character, as in JSON.";
+
+export function writePrompt(sections: readonly Section[], reader: Reader): string {
+  if (reader.format === "json") return sections.flatMap(({ heading, lines }) => [heading, ...lines]).join("\n");
+  const paragraphs = sections.flatMap(({ heading, lines }) => [
+    heading,
+    ...messagesIn(lines).map((message) => writeMessage(message, reader)),
+  ]);
+  return paragraphs.filter((paragraph) => paragraph !== "").join("\n\n");
+}
+
+/** Joins the lines of each long message. */
+function messagesIn(lines: readonly string[]): Message[] {
+  const messages: Message[] = [];
+  for (const line of lines) {
+    const next = JSON.parse(line) as Message;
+    const start = messages.at(-1)?.continues === true ? messages.pop() : undefined;
+    const text = `${start?.text ?? ""}${next.text ?? ""}`;
+    messages.push(start === undefined ? next : { ...start, text, continues: next.continues === true });
+  }
+  return messages;
+}
+
+function writeMessage(message: Message, reader: Reader): string {
+  const fields = neededFields(message, reader).map(([name, value]) => `${name}: ${asJson(value, reader)}`);
+  if (message.kind === "hung-call") return fields.join("\n");
+  const kind = KINDS_WITH_CODE.includes(message.kind) ? "code" : "message";
+  const { text, hasEscapes } = quote(message.text ?? "", kind, reader.expands);
+  return [...fields, ...(hasEscapes ? [ABOUT_ESCAPES] : []), titleOf(message, reader), text].join("\n");
+}
+
+/** A field is shown unless it is known to be of no use, so that a new one is not lost. */
+function neededFields(message: Message, { owner, hasThreads }: Reader): [name: string, value: unknown][] {
+  const { from = "", channel, name } = message;
+  const isPost = channel !== undefined;
+  const address = addressLabel(from, owner);
+  const isOfAnotherOwner = address === from;
+  const isNeeded: Readonly<Record<string, boolean>> = {
+    // The title and the quotation have these.
+    kind: false,
+    from: false,
+    channel: false,
+    text: false,
+    continues: false,
+    run: false,
+    role: false,
+    sentAt: false,
+    thread: hasThreads !== true,
+    // Only the reply to a post can need `replyTo` and a mention.
+    id: isPost,
+    name: name !== address && (isPost || isOfAnotherOwner),
+  };
+  return Object.entries(message).filter(([field]) => isNeeded[field] ?? true);
+}
+
+function titleOf({ kind, from, channel, replyTo, saveFilesIn }: Message, reader: Reader): string {
+  // Only a tracked request has `saveFilesIn`, and only that can end with `cotal_ask_user` or `cotal_yield`.
+  const ofDirectMessage = saveFilesIn === undefined ? "Message" : "Request";
+  const isReply = kind === "dm" && replyTo !== undefined;
+  const title = TITLES[kind] ?? (isReply ? "Reply" : ofDirectMessage);
+  const hasSender = from !== undefined && kind !== "notice";
+  const sender = hasSender ? ` from ${asWord(addressLabel(from, reader.owner), reader)}` : "";
+  const place = channel === undefined ? "" : ` in #${asWord(channel, reader)}`;
+  return `${title}${sender}${place}:`;
+}
+
+const asWord = (text: string, reader: Reader): string => (/^[\w.-]+$/.test(text) ? text : asJson(text, reader));
+
+const asJson = (value: unknown, { expands = "" }: Reader): string =>
+  jsonLine(value).replace(new RegExp(`[@${expands}]`, "g"), escapeAsJson);

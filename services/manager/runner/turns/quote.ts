@@ -1,0 +1,35 @@
+/**
+ * Gives a model other people's text as ordinary lines, in a Markdown quotation.
+ *
+ * Invariants
+ * 1. Every line starts with `>`, and none of Cotal's own does. So the text has no end marker to imitate.
+ * 2. Nothing in it makes the agent program attach a file or a skill.
+ */
+
+/** `code` is a workflow's or a repository's text, in which `<` is too common to escape everywhere. */
+export type TextKind = "message" | "code";
+export type Quotation = { readonly text: string; readonly hasEscapes: boolean };
+
+/** Invisible characters other than line feeds and tabs, which include all other line breaks, and what looks like an escape. */
+const MISLEADING = /(?![\n\t])[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]|\\(?=u[\da-f]{4})/u;
+
+/** The start of a tag in which an agent program wraps its own words, or with which a chat template starts a turn. */
+const TAGS: Readonly<Record<TextKind, RegExp>> = {
+  message: /<(?![\s=])|\[(?=\/?(?:INST|SYSTEM_PROMPT)\])/u,
+  code: /<(?=[|｜]|\/?(?:s>|sys>|system|(?:start|end)_of_turn))|\[(?=\/?(?:INST|SYSTEM_PROMPT)\])/u,
+};
+
+export const escapeAsJson = (text: string): string =>
+  text
+    .split("")
+    .map((unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`)
+    .join("");
+
+/** `expands` is that of the program's preset. */
+export function quote(text: string, kind: TextKind, expands = ""): Quotation {
+  const special = new RegExp(`${MISLEADING.source}|${TAGS[kind].source}|[@${expands}](?=\\S)`, "giu");
+  const plain = text.replaceAll("\r\n", "\n");
+  const safe = plain.replace(special, escapeAsJson);
+  const lines = safe.split("\n").map((line) => (line === "" ? ">" : `> ${line}`));
+  return { text: lines.join("\n"), hasEscapes: safe !== plain };
+}
