@@ -31,6 +31,8 @@ export async function startApp(): Promise<App> {
   if (!existsSync(join(HERE, "policy/node_modules"))) await run("npm", ["install"], { cwd: join(HERE, "policy") });
   const folder = mkdtempSync(join(tmpdir(), "triage-"));
   const env = {
+    MODEL_KEY: "none",
+    MODEL_TOOLS: "true",
     ...process.env,
     COTAL_STATE: join(folder, "state"),
     POLICY_URL: `http://127.0.0.1:${await freePort()}`,
@@ -62,6 +64,7 @@ export async function startApp(): Promise<App> {
       if (orders.exitCode !== null) throw new Error("the order service has exited");
       await sleep(100);
     }
+    if (process.env["MODEL_URL"]) await cotal("team", "up", "--file", "model.yaml");
     await cotal("team", "up");
     const staff = (session = await connect(fromSecret(await cotal("team", "secret", "staff", "--path"))));
     return { session: staff, stop, handle: (ticket, approve) => handleTicket(staff, ticket, approve) };
