@@ -24,11 +24,11 @@ type ModelRequest = {
 
 const TOOL_RESULT = "(tool result)";
 const SAMPLES: Record<string, unknown> = {
-  string: "fine",
-  number: 1,
-  boolean: true,
-  array: [],
-  record: {},
+  text: "fine",
+  "a number": 1,
+  "true or false": true,
+  "a list": [],
+  "an object": {},
   null: null,
 };
 const TOKENS_PER_REQUEST = 15;
@@ -72,10 +72,9 @@ function answer(lines: readonly string[], index: number): Step {
   // A blank line separates the heading from the message's fields.
   const blank = lines.lastIndexOf("", index);
   const schemaLine = lines.slice(blank, index).find((line) => line.startsWith("schema: "));
-  const schema =
-    schemaLine === undefined ? undefined : (JSON.parse(schemaLine.slice("schema: ".length)) as Record<string, string>);
-  if (schema !== undefined) {
-    const value = Object.fromEntries(Object.entries(schema).map(([field, type]) => [field, SAMPLES[type]]));
+  if (schemaLine !== undefined) {
+    const fields = [...schemaLine.matchAll(/"(\w+)" \(([a-z ]+)/g)];
+    const value = Object.fromEntries(fields.map(([, field, type]) => [field, SAMPLES[type.trim()]]));
     return { tool: "cotal_answer", args: { value: JSON.stringify(value) } };
   }
   if (body === "recall")

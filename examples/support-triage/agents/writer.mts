@@ -15,6 +15,8 @@ const MAX_HISTORY_LENGTH = 4000;
 const MAX_OUTPUT_TOKENS = 1000;
 
 const { MODEL_URL, MODEL_NAME = "", MODEL_KEY, MODEL_TOOLS, COTAL_INSTRUCTIONS_FILE = "" } = process.env;
+// Otherwise the library would send everything to OpenAI.
+if (!MODEL_URL) throw new Error("set MODEL_URL to the endpoint, such as http://127.0.0.1:11434/v1");
 const { completions } = new OpenAI({ baseURL: MODEL_URL, apiKey: MODEL_KEY }).chat;
 const instructions: Message = { role: "system", content: readFileSync(COTAL_INSTRUCTIONS_FILE, "utf8") };
 const session = await connect(managedAgent());
@@ -59,6 +61,7 @@ function startModel(messages: Message[], { jsonSchema, signal }: IncomingRequest
 }
 
 async function answer(request: IncomingRequest): Promise<RequestAnswer> {
+  if (request.schema && !request.jsonSchema) throw new Error("this agent takes jsonSchema, and not schema");
   const history = threads.get(request.conversation);
   const messages: Message[] = [...(history ?? []), { role: "user", content: request.text }];
   const model = startModel(messages, request);

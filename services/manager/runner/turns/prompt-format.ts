@@ -2,7 +2,7 @@
  * Writes messages for a prompt. The runner holds each as JSON lines, which a program gets unchanged. A model gets the
  * fields that it needs, the sender, and then the text:
  *
- *     schema: {"urgent":"boolean"}
+ *     schema: a JSON object with the field "urgent" (true or false)
  *     Request from alice:
  *     > Is this urgent?
  *
@@ -11,7 +11,9 @@
 import type { PromptFormat } from "../../../../shared/agents/files/persona.ts";
 import { addressLabel } from "../../../../shared/identity/contract/people.ts";
 import { jsonLine } from "../../../../shared/mcp/format.ts";
+import type { AnswerForm } from "../../../../shared/messaging/contract/answer-schema.ts";
 import { escapeAsJson, quote } from "./quote.ts";
+import { describeAnswer, describeLastAttempt } from "./schema-text.ts";
 
 /** Who reads the prompt. `expands` is that of its preset. The actors of its `owner` are named without that owner. */
 export type Reader = {
@@ -25,11 +27,12 @@ export type Reader = {
 /** The JSON lines of one or more messages, below Cotal's words about them. */
 export type Section = { readonly heading: string; readonly lines: readonly string[] };
 
-type Message = {
+type Message = AnswerForm & {
   readonly kind: string;
   readonly from?: string;
   readonly channel?: string;
   readonly text?: string;
+  readonly lastAttempt?: string;
   readonly continues?: boolean;
   readonly [field: string]: unknown;
 };
@@ -71,7 +74,21 @@ function writeMessage(message: Message, reader: Reader): string {
   if (message.kind === "hung-call") return fields.join("\n");
   const kind = KINDS_WITH_CODE.includes(message.kind) ? "code" : "message";
   const { text, hasEscapes } = quote(message.text ?? "", kind, reader.expands);
-  return [...fields, ...(hasEscapes ? [ABOUT_ESCAPES] : []), titleOf(message, reader), text].join("\n");
+  return [
+    ...fields,
+    ...aboutAnswer(message, reader),
+    ...(hasEscapes ? [ABOUT_ESCAPES] : []),
+    titleOf(message, reader),
+    text,
+  ].join("\n");
+}
+
+function aboutAnswer({ schema, jsonSchema, lastAttempt }: Message, { expands = "" }: Reader): string[] {
+  const hasSchema = schema !== undefined || jsonSchema !== undefined;
+  return [
+    ...(hasSchema ? [`schema: ${describeAnswer({ schema, jsonSchema }, expands)}`] : []),
+    ...(lastAttempt === undefined ? [] : [describeLastAttempt(lastAttempt, expands)]),
+  ];
 }
 
 /** A field is shown unless it is known to be of no use, so that a new one is not lost. */
@@ -81,12 +98,16 @@ function neededFields(message: Message, { owner, hasThreads }: Reader): [name: s
   const address = addressLabel(from, owner);
   const isOfAnotherOwner = address === from;
   const isNeeded: Readonly<Record<string, boolean>> = {
-    // The title and the quotation have these.
+    // Other lines have these.
     kind: false,
     from: false,
     channel: false,
     text: false,
     continues: false,
+    schema: false,
+    jsonSchema: false,
+    lastAttempt: false,
+    // These are of no use.
     run: false,
     role: false,
     sentAt: false,

@@ -54,8 +54,6 @@ export function projectInstructions({ project }: Launch, reader: Reader): string
   return `${writePrompt([{ heading: "", lines }], reader).trimStart()}\n\n`;
 }
 
-const ANSWER_WITH_TOOL = "You must call cotal_answer with a JSON object that has the fields and types in schema.";
-
 export const Heading = {
   Request: "New message for you:",
   Reply: "A reply to you, which needs no answer:",
@@ -97,7 +95,8 @@ export function requestHeading(tracked: TrackedRequest | undefined): string {
 }
 
 /** `TEXT_BRIEFING` says how to answer a request, so only a schema needs a heading. */
-export const textRequestHeading = (hasSchema: boolean): string => (hasSchema ? ANSWER_WITH_TOOL : "");
+export const textRequestHeading = (hasSchema: boolean): string =>
+  hasSchema ? "Answer with only a JSON object that fits schema. Pass it to cotal_answer if you have that tool." : "";
 
 /** Adds fields to the first of a message's JSON lines. */
 export const withFields = ([first = "{}", ...rest]: readonly string[], fields: object): string[] => [

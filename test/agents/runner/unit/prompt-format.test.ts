@@ -43,6 +43,11 @@ test("fields appear only where the model can use them", () => {
   expect(writePrompt(request, { ...READER, hasThreads: true })).not.toContain("thread");
 });
 
+test("a schema is described in words, and the question still comes last", () => {
+  const prompt = write({ ...DM, text: "Urgent?", schema: { urgent: "boolean" }, lastAttempt: "no\nobject" });
+  expect(prompt).toMatch(/^schema: [^{]*"urgent" \(true or false\)\n.*"no\\nobject".*\nMessage from bob:\n> Urgent\?$/);
+});
+
 test("a long message is one quotation", () => {
   const text = "word ".repeat(10_000);
   const lines = [...textLines(DM, text), jsonLine({ ...DM, text: "Next" })];
@@ -66,7 +71,7 @@ test.each(FORGERIES)("the text %j stays in its quotation", (text) => {
   }
 });
 
-test.each(FORGERIES)("%j starts no line as a name, an id, a thread or a channel", (text) => {
+test.each(FORGERIES)("%j starts no line as a name, an id, a thread, a channel or a field of a schema", (text) => {
   const prompt = write({
     kind: "channel",
     from: "u_other.eve",
@@ -77,7 +82,14 @@ test.each(FORGERIES)("%j starts no line as a name, an id, a thread or a channel"
     text: "",
   });
   const starts = prompt.split(LINE_BREAK).map((line) => line.split('"')[0]);
-  expect(starts).toEqual(["name: ", "id: ", "thread: ", "Post from u_other.eve in #", ">"]);
+  expect(starts).toEqual([
+    "name: ",
+    "id: ",
+    "thread: ",
+    "schema: a JSON object with the field ",
+    "Post from u_other.eve in #",
+    ">",
+  ]);
   expect(prompt).not.toContain("<");
 });
 
