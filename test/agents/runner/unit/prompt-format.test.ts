@@ -79,6 +79,7 @@ test.each(FORGERIES)("%j starts no line as a name, an id, a thread, a channel or
     id: text,
     thread: text,
     channel: text,
+    schema: { [text]: "string" },
     text: "",
   });
   const starts = prompt.split(LINE_BREAK).map((line) => line.split('"')[0]);
