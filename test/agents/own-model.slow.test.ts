@@ -5,7 +5,7 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join, resolve } from "node:path";
 import { json } from "node:stream/consumers";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { ORDERS } from "../../examples/support-triage/orders/service.mts";
 import { deferred } from "../../shared/core/async/deferred.ts";
 import { fromSecret } from "../../shared/local/signed-in.ts";
@@ -79,6 +79,7 @@ beforeAll(async () => {
   staff = await connect(await secretOf("staff"));
   space.defer(() => staff.close());
 }, 180_000);
+afterEach(() => void responses.splice(0));
 afterAll(async () => {
   endpoint.close().closeAllConnections();
   await space.stop();

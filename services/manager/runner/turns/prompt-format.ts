@@ -12,6 +12,7 @@ import type { PromptFormat } from "../../../../shared/agents/files/persona.ts";
 import { addressLabel } from "../../../../shared/identity/contract/people.ts";
 import { jsonLine } from "../../../../shared/mcp/format.ts";
 import type { AnswerForm } from "../../../../shared/messaging/contract/answer-schema.ts";
+import { requestIdOf } from "../../../../shared/messaging/contract/requests.ts";
 import { escapeAsJson, quote } from "./quote.ts";
 import { describeAnswer, describeLastAttempt } from "./schema-text.ts";
 
@@ -30,6 +31,7 @@ export type Section = { readonly heading: string; readonly lines: readonly strin
 type Message = AnswerForm & {
   readonly kind: string;
   readonly from?: string;
+  readonly id?: string;
   readonly channel?: string;
   readonly text?: string;
   readonly lastAttempt?: string;
@@ -93,7 +95,7 @@ function aboutAnswer({ schema, jsonSchema, lastAttempt }: Message, { expands = "
 
 /** A field is shown unless it is known to be of no use, so that a new one is not lost. */
 function neededFields(message: Message, { owner, hasThreads }: Reader): [name: string, value: unknown][] {
-  const { from = "", channel, name } = message;
+  const { from = "", id = "", channel, name, thread } = message;
   const isPost = channel !== undefined;
   const address = addressLabel(from, owner);
   const isOfAnotherOwner = address === from;
@@ -111,7 +113,8 @@ function neededFields(message: Message, { owner, hasThreads }: Reader): [name: s
     run: false,
     role: false,
     sentAt: false,
-    thread: hasThreads !== true,
+    // A request without a thread has its own id there.
+    thread: hasThreads !== true && thread !== (requestIdOf(id) ?? id),
     // Only the reply to a post can need `replyTo` and a mention.
     id: isPost,
     name: name !== address && (isPost || isOfAnotherOwner),

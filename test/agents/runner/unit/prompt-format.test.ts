@@ -76,7 +76,7 @@ test.each(FORGERIES)("%j starts no line as a name, an id, a thread, a channel or
     kind: "channel",
     from: "u_other.eve",
     name: text,
-    id: text,
+    id: `id ${text}`,
     thread: text,
     channel: text,
     schema: { [text]: "string" },
