@@ -43,8 +43,8 @@ function linesOf({ contents, messages = [] }: ModelRequest): string[] {
   return parts.flatMap((part) => (part.functionResponse === undefined ? (part.text ?? "").split("\n") : TOOL_RESULT));
 }
 
-/** The line above a message's quotation. */
-const TITLE = /^(?:Message|Request|Reply|Post|Task|Question) from (\S+?)(?: in #\S+)?:$/;
+/** A blank line and the message's labelled text follow it. */
+const TITLE = /^The next \w+ is from (\S+?)(?:, in #\S+)?\.$/;
 const isMessage = (line: string): boolean => TITLE.test(line);
 
 /** Decides by content, not by order, because agents also make side requests. */
@@ -58,7 +58,9 @@ function decide(lines: readonly string[]): Step {
 }
 
 function textBelow(lines: readonly string[], index: number): string {
-  const below = [...lines.slice(index + 1), ""];
+  const [labelled = "", ...below] = [...lines.slice(index + 2), ""];
+  const [, onlyLine] = /^\w+: (.*)/.exec(labelled) ?? [];
+  if (onlyLine !== undefined) return onlyLine;
   const quoted = below.slice(
     0,
     below.findIndex((line) => !line.startsWith(">")),

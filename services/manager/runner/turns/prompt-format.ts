@@ -3,10 +3,11 @@
  * fields that it needs, the sender, and then the text:
  *
  *     schema: a JSON object with the field "urgent" (true or false)
- *     Request from alice:
- *     > Is this urgent?
+ *     The next request is from alice.
  *
- * Invariant: outside a quotation, whatever a sender has chosen is one plain word or a JSON value, and never starts a line.
+ *     Question: Is this urgent?
+ *
+ * Invariant: outside its text, whatever a sender has chosen is one plain word or a JSON value, and never starts a line.
  */
 import type { PromptFormat } from "../../../../shared/agents/files/persona.ts";
 import { addressLabel } from "../../../../shared/identity/contract/people.ts";
@@ -39,13 +40,12 @@ type Message = AnswerForm & {
   readonly [field: string]: unknown;
 };
 
-const TITLES: Readonly<Record<string, string>> = {
-  channel: "Post",
-  turn: "Task",
-  ask: "Question",
-  denial: "Reason",
-  notice: "Notice",
-  instructions: "The repository's instructions",
+const NOUNS: Readonly<Record<string, string>> = {
+  channel: "post",
+  turn: "task",
+  ask: "question",
+  denial: "reason",
+  notice: "notice",
 };
 const KINDS_WITH_CODE: readonly string[] = ["turn", "ask", "instructions"];
 const ABOUT_ESCAPES = "In the next text, \\uXXXX stands for one character, as in JSON.";
@@ -75,14 +75,14 @@ function writeMessage(message: Message, reader: Reader): string {
   const fields = neededFields(message, reader).map(([name, value]) => `${name}: ${asJson(value, reader)}`);
   if (message.kind === "hung-call") return fields.join("\n");
   const kind = KINDS_WITH_CODE.includes(message.kind) ? "code" : "message";
-  const { text, hasEscapes } = quote(message.text ?? "", kind, reader.expands);
-  return [
+  const { text, hasEscapes } = quote(labelOf(message), message.text ?? "", kind, reader.expands);
+  const lines = [
     ...fields,
     ...aboutAnswer(message, reader),
     ...(hasEscapes ? [ABOUT_ESCAPES] : []),
-    titleOf(message, reader),
-    text,
-  ].join("\n");
+    ...aboutSender(message, reader),
+  ];
+  return [...lines, text].join("\n");
 }
 
 function aboutAnswer({ schema, jsonSchema, lastAttempt }: Message, { expands = "" }: Reader): string[] {
@@ -122,15 +122,24 @@ function neededFields(message: Message, { owner, hasThreads }: Reader): [name: s
   return Object.entries(message).filter(([field]) => isNeeded[field] ?? true);
 }
 
-function titleOf({ kind, from, channel, replyTo, saveFilesIn }: Message, reader: Reader): string {
+function nounOf({ kind, replyTo, saveFilesIn }: Message): string {
+  if (kind === "dm" && replyTo !== undefined) return "reply";
   // Only a tracked request has `saveFilesIn`, and only that can end with `cotal_ask_user` or `cotal_yield`.
-  const ofDirectMessage = saveFilesIn === undefined ? "Message" : "Request";
-  const isReply = kind === "dm" && replyTo !== undefined;
-  const title = TITLES[kind] ?? (isReply ? "Reply" : ofDirectMessage);
-  const hasSender = from !== undefined && kind !== "notice";
-  const sender = hasSender ? ` from ${asWord(addressLabel(from, reader.owner), reader)}` : "";
-  const place = channel === undefined ? "" : ` in #${asWord(channel, reader)}`;
-  return `${title}${sender}${place}:`;
+  return NOUNS[kind] ?? (saveFilesIn === undefined ? "message" : "request");
+}
+
+function labelOf(message: Message): string {
+  if (message.kind === "instructions") return "The repository's instructions";
+  const noun = nounOf(message);
+  const isQuestion = (noun === "request" || noun === "message") && message.text?.trimEnd().endsWith("?") === true;
+  return isQuestion ? "Question" : noun.charAt(0).toUpperCase() + noun.slice(1);
+}
+
+function aboutSender(message: Message, reader: Reader): string[] {
+  const { kind, from, channel } = message;
+  if (from === undefined || kind === "notice") return [];
+  const place = channel === undefined ? "" : `, in #${asWord(channel, reader)}`;
+  return [`The next ${nounOf(message)} is from ${asWord(addressLabel(from, reader.owner), reader)}${place}.`, ""];
 }
 
 const asWord = (text: string, reader: Reader): string => (/^[\w.-]+$/.test(text) ? text : asJson(text, reader));

@@ -1,8 +1,8 @@
 /**
- * Gives a model other people's text as ordinary lines, in a Markdown quotation.
+ * Gives a model other people's text after a label: one line directly, and several as a Markdown quotation.
  *
  * Invariants
- * 1. Every line starts with `>`, and none of Cotal's own does. So the text has no end marker to imitate.
+ * 1. The text starts no line, because each starts with the label or with `>`. So it has no end marker to imitate.
  * 2. Nothing in it makes the agent program attach a file or a skill.
  */
 
@@ -26,10 +26,13 @@ export const escapeAsJson = (text: string): string =>
     .join("");
 
 /** `expands` is that of the program's preset. */
-export function quote(text: string, kind: TextKind, expands = ""): Quotation {
+export function quote(label: string, text: string, kind: TextKind, expands = ""): Quotation {
   const special = new RegExp(`${MISLEADING.source}|${TAGS[kind].source}|[@${expands}](?=\\S)`, "giu");
   const plain = text.replaceAll("\r\n", "\n");
   const safe = plain.replace(special, escapeAsJson);
+  const hasEscapes = safe !== plain;
+  // Small models tend to repeat a quotation instead of answering it.
+  if (!safe.includes("\n")) return { text: `${label}: ${safe}`, hasEscapes };
   const lines = safe.split("\n").map((line) => (line === "" ? ">" : `> ${line}`));
-  return { text: lines.join("\n"), hasEscapes: safe !== plain };
+  return { text: [`${label}:`, ...lines].join("\n"), hasEscapes };
 }
