@@ -58,7 +58,7 @@ function decide(lines: readonly string[]): Step {
 }
 
 function textBelow(lines: readonly string[], index: number): string {
-  const [labelled = "", ...below] = [...lines.slice(index + 2), ""];
+  const [labelled, ...below] = [...lines.slice(index + 2), ""];
   const [, onlyLine] = /^\w+: (.*)/.exec(labelled) ?? [];
   if (onlyLine !== undefined) return onlyLine;
   const quoted = below.slice(
