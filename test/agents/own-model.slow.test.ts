@@ -1,7 +1,7 @@
 /** The support example's writer and lead, with the real `openai` library and a scripted endpoint. */
 import { once } from "node:events";
 import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
-import { createServer } from "node:http";
+import { type IncomingMessage, type ServerResponse, createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join, resolve } from "node:path";
 import { json } from "node:stream/consumers";
@@ -34,7 +34,7 @@ const lookUp = (order: number) => {
   return [delta({ tool_calls: [{ index: 0, id: "call", type: "function", function: call }] }, "tool_calls")];
 };
 
-const endpoint = createServer(async (request, response) => {
+async function respond(request: IncomingMessage, response: ServerResponse) {
   bodies.push((await json(request)) as Body);
   const chunks = responses.shift();
   if (chunks === undefined) return void response.writeHead(400).end('{"error":{"message":"no such model"}}');
@@ -44,7 +44,8 @@ const endpoint = createServer(async (request, response) => {
     else response.write(`data: ${JSON.stringify({ id: "1", ...chunk })}\n\n`);
   }
   response.end("data: [DONE]\n\n");
-});
+}
+const endpoint = createServer((request, response) => void respond(request, response));
 
 let space: LocalSpace;
 let staff: Session;

@@ -75,7 +75,10 @@ async function answer(request: IncomingRequest): Promise<RequestAnswer> {
     return { ...facts, state: "failed", text: `The model gave no complete answer (${choice?.finish_reason}).` };
 
   remember(request.conversation, [...messages, { role: "assistant", content: text }]);
-  return { ...facts, ...(request.jsonSchema ? { value: JSON.parse(text) } : { text }) };
+  return {
+    ...facts,
+    ...(request.jsonSchema ? { value: JSON.parse(text) as NonNullable<RequestAnswer["value"]> } : { text }),
+  };
 }
 
 session.onRequest(answer, { concurrency: 16 });
