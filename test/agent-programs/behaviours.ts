@@ -3,7 +3,7 @@ import { readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { execa } from "execa";
-import { beforeAll, describe, expect, onTestFailed, test, vi } from "vitest";
+import { beforeAll, describe, expect, onTestFailed, onTestFinished, test, vi } from "vitest";
 import type { PresetName } from "../../shared/agents/files/persona.ts";
 import { take } from "../support/spaces/sessions.ts";
 import type { Step } from "./coding-model.ts";
@@ -17,6 +17,11 @@ const SECRET = "The contents of a private file.";
 const TOO_LONG: Record<string, Step> = {
   claude: { status: 400, message: "prompt is too long: 250000 tokens > 200000 maximum" },
   gemini: { status: 400, message: "The input token count (2000000) exceeds the maximum number of tokens allowed." },
+  // The words of llama.cpp.
+  qwen: {
+    status: 400,
+    message: "request (8293 tokens) exceeds the available context size (8192 tokens), try increasing it",
+  },
   other: {
     status: 400,
     code: "context_length_exceeded",
@@ -185,6 +190,32 @@ export function describeBehaviours(preset: PresetName, more?: (agents: () => Rea
       expect(readFileSync(path, "utf8")).toContain("Row 500");
     });
   });
+
+  // OpenCode calls MCP servers without asking.
+  test.runIf(preset !== "opencode")(
+    `${preset} names the server and tool of an MCP call in its approval`,
+    { tags: tagsOf(preset, "ask") },
+    async () => {
+      const server = join(import.meta.dirname, "../agents/support/token-server.mjs");
+      const mcpServers = { shop: { command: "node", args: [server], env: { TOKEN: "papaya" } } };
+      const agent = await agents.start("mcp", { permissions: "ask", mcpServers });
+      onTestFailed(() => printDiagnosis(agent));
+      onTestFinished(() => agent.runner.stop());
+      const call = () => agent.work({ server: "shop", tool: "token", args: { id: 17 } });
+      // Codex begins a turn without waiting for its servers to start, and then lacks the tool.
+      const callOnceStarted = async (attempts: number) => {
+        const { note } = await call();
+        return note.includes("papaya") || attempts === 1 ? note : sleep(3000).then(() => callOnceStarted(attempts - 1));
+      };
+      const result = callOnceStarted(10);
+      await statusOf(agent).toMatchObject({ state: "waiting" });
+      const [{ id, title, detail }] = agent.runner.status().permissions;
+      await agent.runner.call("decide", { id, allow: true });
+      expect(await result).toContain("papaya");
+      expect(title).toBe('Call the tool "token" of the MCP server "shop"');
+      expect(detail).toContain("17");
+    },
+  );
 
   withAgent("allow", (row) => {
     row("it edits files and runs commands, and the repository's settings apply", async (agent) => {
