@@ -363,6 +363,17 @@ declare const cotal: {
   ): Promise<Cotal.Data>;
   /** Posts to a channel once. */
   post(channel: string | Cotal.Channel, text: string, options: Cotal.Named): Promise<{ readonly id: string }>;
+  /** Asks an agent or a role for an answer that matches a JSON Schema. */
+  request<Answer = Record<string, Cotal.Data>>(
+    to: { role: string } | { agent: string },
+    text: string,
+    options: Cotal.Named & {
+      thread?: string;
+      jsonSchema: Cotal.JsonSchema;
+      deadline?: Cotal.Duration;
+      countUsage?: boolean;
+    },
+  ): Promise<Cotal.RequestResult<Cotal.Schema, Answer>>;
   /** Asks a running agent, or one holder of a role. It throws if the request fails or expires. */
   request<const S extends Cotal.Schema>(
     to: { role: string } | { agent: string },
@@ -375,17 +386,6 @@ declare const cotal: {
       countUsage?: boolean;
     },
   ): Promise<Cotal.RequestResult<S>>;
-  /** The same with a JSON Schema. */
-  request<Answer = Record<string, Cotal.Data>>(
-    to: { role: string } | { agent: string },
-    text: string,
-    options: Cotal.Named & {
-      thread?: string;
-      jsonSchema: Cotal.JsonSchema;
-      deadline?: Cotal.Duration;
-      countUsage?: boolean;
-    },
-  ): Promise<Cotal.RequestResult<Cotal.Schema, Answer>>;
   /** Ends an agent before the run ends. */
   despawn(agent: Cotal.Agent, options?: Partial<Cotal.Named>): Promise<null>;
   /** Runs an entry of `commands` in cotal.yaml. `input` is written to its standard input as JSON. */
@@ -462,11 +462,6 @@ declare function turn(
   agent: Cotal.Agent,
   options: Cotal.Named & { prompt?: string; deadline?: Cotal.Duration; files?: { name: string; sha256: string }[] },
 ): Promise<Cotal.TurnResult>;
-/** Asks an agent for a record that matches a schema. */
-declare function ask<const S extends Cotal.Schema>(
-  agent: Cotal.Agent,
-  options: Cotal.Named & { schema: S; prompt?: string; deadline?: Cotal.Duration; attempts?: number },
-): Promise<Cotal.Answer<S>>;
 /** Asks an agent for a record that matches a JSON Schema. */
 declare function ask<Answer = Record<string, Cotal.Data>>(
   agent: Cotal.Agent,
@@ -477,6 +472,11 @@ declare function ask<Answer = Record<string, Cotal.Data>>(
     attempts?: number;
   },
 ): Promise<Answer>;
+/** Asks an agent for a record that matches a schema. */
+declare function ask<const S extends Cotal.Schema>(
+  agent: Cotal.Agent,
+  options: Cotal.Named & { schema: S; prompt?: string; deadline?: Cotal.Duration; attempts?: number },
+): Promise<Cotal.Answer<S>>;
 /** Waits for a person's decision. */
 declare function checkpoint<const S extends Cotal.Schema = { approved: "boolean" }>(
   name: string,

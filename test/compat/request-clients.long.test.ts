@@ -40,7 +40,7 @@ test.runIf(hasRelease).each([
         if (failed) throw new Error(message);
         expect(JSON.parse(stdout), `from ${senderName} to ${holderName}`).toEqual(RESULTS);
       }
-      expect((await stopHolder()).toSorted(), holderName).toEqual([...HANDLED, ...HANDLED].toSorted());
+      expect((await stopHolder()).toSorted()).toEqual([...HANDLED, ...HANDLED].toSorted());
     }
   },
   600_000,

@@ -1,5 +1,5 @@
 /** The lead asks two peers about a ticket, looks its order up, and drafts the reply or has a model write it. */
-import { CotalError, ErrorCode, type IncomingRequest, connect, managedAgent } from "cotal";
+import { CotalError, ErrorCode, type ActiveRequest, connect, managedAgent } from "cotal";
 
 type Triage = { readonly order: number; readonly wantsRefund: boolean };
 
@@ -16,7 +16,7 @@ async function statusOf(order: number): Promise<string | undefined> {
 }
 
 /** Without an agent that has the role `writer`, the facts themselves are the reply. See model.yaml. */
-async function writeReply({ text, ask }: IncomingRequest, facts: string): Promise<string> {
+async function writeReply({ text, ask }: ActiveRequest, facts: string): Promise<string> {
   const hasWriter = (await session.roster()).some(({ role, live }) => live && role === "writer");
   if (!hasWriter) return facts;
   const reply = await ask({ role: "writer" }, `${facts}\n\nThe customer writes: ${text}`);

@@ -23,7 +23,9 @@ function hashedPaths(shape: Shape, path: string, unhashed?: ReadonlySet<string>)
 function digestOfHashedInputs(kind: string): string {
   const { params, options, hashed } = STEPS.signatureOf(kind);
   const fields = new Map([...params, ...options]);
-  const paths = hashed.flatMap((name) => {
+  // An earlier release refuses a program that uses this option, and the hash of any other program does not have it.
+  const released = hashed.filter((name) => name !== "jsonSchema");
+  const paths = released.flatMap((name) => {
     const { schema = z.unknown(), unhashed } = fields.get(name) ?? {};
     return hashedPaths(z.toJSONSchema(schema, { io: "input", unrepresentable: "any" }) as Shape, name, unhashed);
   });

@@ -3,29 +3,32 @@
  * connection error does, but other turns have shown that it is not the whole provider's.
  */
 import { backoffDelay } from "../../../../shared/core/async/backoff.ts";
+import type { RunnerContext } from "../context.ts";
 import type { ConditionCode } from "../drivers/driver.ts";
+import type { InputQueue } from "./queue.ts";
 import type { Input } from "./store.ts";
-import type { TurnContext, TurnError } from "./turn.ts";
 
 const TEMPORARY: ReadonlySet<ConditionCode | undefined> = new Set(["server", "overloaded", "rate_limit"]);
 /** With the default timings, these take about a quarter of an hour. */
 const MAX_POSTPONEMENTS = 10;
 const MAX_DELAY_MS = 5 * 60_000;
 
+type Context = RunnerContext & { readonly queue: InputQueue };
+type Failure = { readonly outage?: ConditionCode | undefined };
 type Waiting = { readonly timer: NodeJS.Timeout; readonly message: string };
 
 /** How long an input waits that has been postponed `count` times. Undefined if the error must count as a failure. */
-export function postponementMs({ outage }: TurnError, count: number, retryMs: number): number | undefined {
+export function postponementMs({ outage }: Failure, count: number, retryMs: number): number | undefined {
   if (!TEMPORARY.has(outage) || count >= MAX_POSTPONEMENTS) return undefined;
   return Math.ceil(backoffDelay({ baseMs: retryMs, capMs: MAX_DELAY_MS, jitter: 0.25 }, count));
 }
 
 export class Postponements {
-  readonly #context: TurnContext;
+  readonly #context: Context;
   readonly #onDue: () => void;
   readonly #byKey = new Map<string, Waiting>();
 
-  constructor(context: TurnContext, onDue: () => void) {
+  constructor(context: Context, onDue: () => void) {
     this.#context = context;
     this.#onDue = onDue;
   }

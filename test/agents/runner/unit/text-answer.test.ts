@@ -132,7 +132,7 @@ test.each([
   "if i would ",
 ])("500 KB of %j is read", (piece) => {
   const filler = piece.repeat(500_000 / piece.length);
-  expect(answerInText(`${filler}x ${YES}${filler}`, VERDICT).status).toBe("unanswered");
+  expect(answerInText(`${filler}x. ${YES}${filler}`, VERDICT).status).toBe("unanswered");
 });
 
 describe("the description of a schema", () => {
