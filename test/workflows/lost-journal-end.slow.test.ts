@@ -13,12 +13,12 @@ afterAll(() => space.stop());
 
 /** The step's pending record is acknowledged but not stored. The driver then fails in place of storing the result, once. */
 async function openHostThatLoses(step: string, settings: TestHostSettings = {}): Promise<void> {
-  let lastSeq = 0;
   let hasCrashed = false;
   const intercept = async (append: () => Promise<number>, record: string): Promise<number> => {
     const { name, state } = JSON.parse(record).entry;
-    if (hasCrashed || name !== step) return (lastSeq = await append());
-    if (state === "pending") return lastSeq;
+    if (hasCrashed || name !== step) return append();
+    // Any sequence but 0 will do, because the next append does not reach the broker either.
+    if (state === "pending") return 1;
     hasCrashed = true;
     throw new Error("crashed");
   };
