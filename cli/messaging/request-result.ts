@@ -92,6 +92,7 @@ function describeState({ id, state, agent, text, thread }: RequestStatus, owner:
     case "answered":
       return [];
     case "waiting":
+      if (text !== "") return [`Request ${id} is held: ${oneLine(text)}.`];
       return [`Request ${id} is waiting for an agent, or for an earlier request of its thread.`];
     case "working":
       return [`${name} is working on request ${id}.`];
