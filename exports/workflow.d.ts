@@ -31,7 +31,7 @@ declare namespace Cotal {
     readonly unreported: { readonly tokens: number; readonly cost: number };
   };
   /** With `needs-input`, `text` is the agent's question. Answer it with another request in the same `thread`. */
-  type RequestResult<S extends Schema, Value = Answer<S>> = {
+  type RequestResult<S extends Schema> = {
     readonly id: string;
     readonly thread: string;
     readonly agent: string;
@@ -39,7 +39,10 @@ declare namespace Cotal {
     readonly files: readonly Data[];
     readonly conversationLost: boolean;
     readonly usage: RequestUsage;
-  } & ({ readonly state: "answered"; readonly value: Value } | { readonly state: "needs-input"; readonly value: null });
+  } & (
+    | { readonly state: "answered"; readonly value: Answer<S> }
+    | { readonly state: "needs-input"; readonly value: null }
+  );
   type Callback<T, R = unknown> = (item: T, index: number) => R;
   type Branches = Record<string, () => unknown> | readonly (() => unknown)[];
   type Results<B> = { readonly [Key in keyof B]: B[Key] extends () => infer R ? Awaited<R> : never };
@@ -364,7 +367,7 @@ declare const cotal: {
   /** Posts to a channel once. */
   post(channel: string | Cotal.Channel, text: string, options: Cotal.Named): Promise<{ readonly id: string }>;
   /** Asks an agent or a role for an answer that matches a JSON Schema. */
-  request<Answer = Record<string, Cotal.Data>>(
+  request<const S extends Cotal.Schema = Cotal.Schema>(
     to: { role: string } | { agent: string },
     text: string,
     options: Cotal.Named & {
@@ -373,7 +376,7 @@ declare const cotal: {
       deadline?: Cotal.Duration;
       countUsage?: boolean;
     },
-  ): Promise<Cotal.RequestResult<Cotal.Schema, Answer>>;
+  ): Promise<Cotal.RequestResult<S>>;
   /** Asks a running agent, or one holder of a role. It throws if the request fails or expires. */
   request<const S extends Cotal.Schema>(
     to: { role: string } | { agent: string },
@@ -463,7 +466,7 @@ declare function turn(
   options: Cotal.Named & { prompt?: string; deadline?: Cotal.Duration; files?: { name: string; sha256: string }[] },
 ): Promise<Cotal.TurnResult>;
 /** Asks an agent for a record that matches a JSON Schema. */
-declare function ask<Answer = Record<string, Cotal.Data>>(
+declare function ask<const S extends Cotal.Schema = Cotal.Schema>(
   agent: Cotal.Agent,
   options: Cotal.Named & {
     jsonSchema: Cotal.JsonSchema;
@@ -471,7 +474,7 @@ declare function ask<Answer = Record<string, Cotal.Data>>(
     deadline?: Cotal.Duration;
     attempts?: number;
   },
-): Promise<Answer>;
+): Promise<Cotal.Answer<S>>;
 /** Asks an agent for a record that matches a schema. */
 declare function ask<const S extends Cotal.Schema>(
   agent: Cotal.Agent,

@@ -31,10 +31,14 @@ export type Services = {
   /** Reverses `allow`. The service refuses the actor's calls within a second. */
   readonly disallow: (endpoint: string, actor: string) => Promise<void>;
   readonly callers: (endpoint: string) => Promise<ServiceCaller[]>;
-  /** Lists the current and earlier grants, by caller and oldest first. Each caller's last 32 are kept. */
-  readonly history: (endpoint: string) => Promise<CallerGrant[]>;
   /** Ends all of an endpoint's instances and proposals, or those with this name. Resolves once they are disconnected. */
   readonly revoke: (endpoint: string, name?: string) => Promise<ServiceStatus[]>;
+};
+
+/** What `servicesOf` returns. */
+export type ServicesWithHistory = Services & {
+  /** Lists the current and earlier grants, by caller and oldest first. Each caller's last 32 are kept. */
+  readonly history: (endpoint: string) => Promise<CallerGrant[]>;
 };
 
 /** Long enough for the auth service to confirm that an instance is disconnected. */
@@ -55,7 +59,7 @@ function parseActor(id: string): Principal {
  * Returns the API for user-owned services.
  * @example await servicesOf(session).allow("com.example.notes", `${session.me.principal.owner}.cli`, ["search"]);
  */
-export function servicesOf({ call }: { readonly call: Call }): Services {
+export function servicesOf({ call }: { readonly call: Call }): ServicesWithHistory {
   const callPassOn = (args: object) =>
     callBuiltin(call, SERVICE_CLUSTER, "service-pass-on", args, { deadlineMs: DEADLINE_MS });
   const allow: Services["allow"] = async (endpoint, id, commands, { passOn } = {}) => {

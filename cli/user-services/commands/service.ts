@@ -5,7 +5,7 @@ import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts
 import { isNoRespondersError } from "../../../shared/endpoints/client/call-errors.ts";
 import type { Call } from "../../../shared/endpoints/client/caller.ts";
 import { DESCRIBE } from "../../../shared/endpoints/contract/wire/grammar.ts";
-import { type Services, servicesOf } from "../../../shared/user-services/client.ts";
+import { type ServicesWithHistory, servicesOf } from "../../../shared/user-services/client.ts";
 import type { CallerGrant, ServiceCaller, ServiceStatus } from "../../../shared/user-services/contract.ts";
 import type { Revocation, ServiceChange } from "../../../shared/user-services/rows.ts";
 import { memberCredentials } from "../../identity/identity.ts";
@@ -71,7 +71,7 @@ export function registerService(program: Command): void {
 /** `qualify` prefixes a bare actor name with the user's owner. With `--operator` it leaves the name as given. */
 async function withServices<T>(
   { options, out, target: getTarget }: Invocation<Options>,
-  run: (services: Services, qualify: (actor: string) => string, call: Call) => Promise<T>,
+  run: (services: ServicesWithHistory, qualify: (actor: string) => string, call: Call) => Promise<T>,
 ): Promise<T> {
   const target = getTarget();
   const credentials = options.operator ? operatorCredentials(target) : await memberCredentials(target, options, out);

@@ -41,7 +41,7 @@ export {
   type WorkerOptions,
   startWorker,
 } from "../../pools/worker/worker.ts";
-export { type Services, servicesOf } from "../../user-services/client.ts";
+export { type Services, type ServicesWithHistory, servicesOf } from "../../user-services/client.ts";
 export type { CallerGrant, ServiceCaller, ServiceStatus } from "../../user-services/contract.ts";
 export type { ServiceOptions } from "./user-service.ts";
 export type { Emit } from "./events.ts";

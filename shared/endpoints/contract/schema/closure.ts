@@ -30,7 +30,8 @@ export type Closure = {
   /** The digest of the manifest. */
   readonly digest: string;
   readonly manifest: Artifact;
-  readonly form: ManifestForm;
+  /** Cotal always sets it. It is optional because released programs can make this type without it. */
+  readonly form?: ManifestForm;
   readonly root: Artifact;
   /** Keyed and sorted by digest. It has the root in either form. */
   readonly members: ReadonlyMap<string, Artifact>;

@@ -141,7 +141,7 @@ export function contractDocument(urn: string, command: CommandDocument): Contrac
 }
 
 /** The closure whose digest is a command's `contractDigest`. `form` is that of its cluster's manifest. */
-export function commandClosure(urn: string, command: CommandDocument, form: ManifestForm): Closure {
+export function commandClosure(urn: string, command: CommandDocument, form?: ManifestForm): Closure {
   return documentClosure(contractDocument(urn, command), form);
 }
 
