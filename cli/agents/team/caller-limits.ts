@@ -5,10 +5,10 @@ import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { watchRestarts } from "../../../shared/endpoints/client/restart-wait.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import type { CallerLimits, RoleLimits } from "../../../shared/messaging/contract/caller-limits.ts";
-import { hasOperatorCredentials } from "../../a2a/operator-calls.ts";
 import { operatorCredentials, withClient } from "../../core/connection/operator.ts";
 import type { Target } from "../../core/connection/target.ts";
 import type { Output } from "../../core/output/output.ts";
+import { canActAsOperator } from "../../messaging/requests/operator.ts";
 import { describeLimits, listRoleLimits, storeRoleLimits } from "../../messaging/role-limits.ts";
 import type { WantedAgents } from "./plan.ts";
 
@@ -20,7 +20,7 @@ export async function applyCallerLimits(
   labels: WantedAgents["labels"],
   wanted: ReadonlyMap<string, CallerLimits>,
 ): Promise<void> {
-  if (target.auth !== "open" && !hasOperatorCredentials(target)) {
+  if (!canActAsOperator(target)) {
     if (wanted.size > 0) warn(out);
     return;
   }
