@@ -23,28 +23,47 @@ function command<Name extends string>(
 
 /** The commands that `cotal --help` lists. */
 const EVERYDAY =
-  "do review console approvals approve deny run up down status doctor init team ps logs mcp send dm tail history".split(
+  "init team spawn ask ps logs do review console approvals approve deny run up down status doctor mcp send dm tail history".split(
     " ",
   );
 
 /** Commands by help heading, in display order. */
 export const COMMAND_GROUPS: Readonly<Record<string, readonly CommandEntry[]>> = {
+  "Run a team of agents": [
+    command("init", "Write an example team and workflow", () => import("./agents/commands/init.ts")),
+    command("team", "Check, start or stop the team in cotal.yaml", () => import("./agents/commands/team.ts")),
+    command("spawn", "Start an agent from a persona", () => import("./agents/commands/spawn.ts")),
+    command("ask", "Send a request to an agent or a role", () => import("./messaging/commands/ask.ts")),
+    command(
+      "task",
+      "Find, check or cancel requests (for tasks, see run)",
+      () => import("./messaging/commands/task.ts"),
+    ),
+    command("ps", "List your agents", () => import("./agents/commands/ps.ts")),
+    command("logs", "Print an agent's log", () => import("./agents/commands/ps.ts")),
+    command("attach", "Watch an agent and type to it", () => import("./agents/commands/attach.ts")),
+    command("agent", "Interrupt, pause, restart or publish an agent", () => import("./agents/commands/agent.ts")),
+    command("despawn", "Stop an agent for good", () => import("./agents/commands/spawn.ts")),
+    command("persona", "List, add or remove personas", () => import("./agents/commands/persona.ts")),
+    command("manager", "Run your agents here, in a shared space", () => import("./agents/commands/manager.ts")),
+    command("environment", "Run an agent in a Docker container", () => import("./agents/commands/environment.ts")),
+  ],
   "Have agents work on your code": [
     command("do", "Have agents code, test, review and land a task", () => import("./changes/commands/do.ts")),
     command("review", "Test and review a branch or a pull request", () => import("./changes/commands/review.ts")),
     command("console", "Start, watch and review tasks in a browser", () => import("./console/commands/console.ts")),
   ],
-  "Approve requests": [
+  "Decide on approvals": [
     command(
       "approvals",
-      "List the questions and changes that wait for you",
+      "List the approvals that wait for your decision",
       () => import("./checkpoints/commands/approvals.ts"),
     ),
-    command("approve", "Approve a request", () => import("./checkpoints/commands/approvals.ts")),
-    command("deny", "Deny a request", () => import("./checkpoints/commands/approvals.ts")),
+    command("approve", "Answer an approval with yes", () => import("./checkpoints/commands/approvals.ts")),
+    command("deny", "Answer an approval with no", () => import("./checkpoints/commands/approvals.ts")),
     command(
       "notify",
-      "Be told of requests, finished runs and paused agents",
+      "Be told of approvals, finished runs and paused agents",
       () => import("./webhooks/commands/notify.ts"),
     ),
   ],
@@ -61,19 +80,6 @@ export const COMMAND_GROUPS: Readonly<Record<string, readonly CommandEntry[]>> =
     command("status", "Show the state of the broker and services", () => import("./spaces/commands/status.ts")),
     command("doctor", "Find problems and suggest fixes", () => import("./spaces/commands/doctor.ts")),
   ],
-  "Run a team of agents": [
-    command("init", "Write an example team and workflow", () => import("./agents/commands/init.ts")),
-    command("team", "Check, start or stop the team in cotal.yaml", () => import("./agents/commands/team.ts")),
-    command("spawn", "Start an agent from a persona", () => import("./agents/commands/spawn.ts")),
-    command("ps", "List your agents", () => import("./agents/commands/ps.ts")),
-    command("logs", "Print an agent's log", () => import("./agents/commands/ps.ts")),
-    command("attach", "Watch an agent and type to it", () => import("./agents/commands/attach.ts")),
-    command("agent", "Interrupt, pause, restart or publish an agent", () => import("./agents/commands/agent.ts")),
-    command("despawn", "Stop an agent for good", () => import("./agents/commands/spawn.ts")),
-    command("persona", "List, add or remove personas", () => import("./agents/commands/persona.ts")),
-    command("manager", "Run your agents here, in a shared space", () => import("./agents/commands/manager.ts")),
-    command("environment", "Run an agent in a Docker container", () => import("./agents/commands/environment.ts")),
-  ],
   "Connect AI agents": [
     command("mcp", "Serve MCP tools, or print a client's configuration", () => import("./mcp/commands/mcp.ts")),
     command("hook", "Tell an agent that you started of waiting messages", () => import("./mcp/commands/hook.ts")),
@@ -81,12 +87,6 @@ export const COMMAND_GROUPS: Readonly<Record<string, readonly CommandEntry[]>> =
   "Send and read messages": [
     command("send", "Post to a channel", () => import("./messaging/commands/send.ts")),
     command("dm", "Send a direct message", () => import("./messaging/commands/dm.ts")),
-    command("ask", "Ask a role or an agent, and wait for the answer", () => import("./messaging/commands/ask.ts")),
-    command(
-      "task",
-      "Find, check or cancel requests sent with ask (not tasks of do)",
-      () => import("./messaging/commands/task.ts"),
-    ),
     command("tail", "Print messages as they arrive", () => import("./messaging/commands/tail.ts")),
     command("history", "Print a channel's recent messages", () => import("./messaging/commands/history.ts")),
     command("pending", "Show messages awaiting delivery", () => import("./messaging/commands/pending.ts")),

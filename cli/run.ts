@@ -11,6 +11,13 @@ import { exitCodeOf } from "./program.ts";
 const INTRODUCTION = `Cotal lets AI agents from different vendors work as a team. Agents and people
 exchange messages, call typed commands, and run workflows that survive crashes.
 
+To start a team in this directory and ask one of its agents, run:
+
+  $ cotal init
+  $ cotal up --detach
+  $ cotal team up
+  $ cotal ask reviewer "Ready?" --wait
+
 To give coding agents a task and get a tested, reviewed commit, run this in a
 Git repository:
 
@@ -18,8 +25,10 @@ Git repository:
 
 const EXAMPLES = `
 Examples:
-  $ cotal do "Add a greeting" --coder scripted   # a trial without an API key
-  $ cotal do --continue "Also handle an empty name"
+  $ cotal init --agent scripted   # a team that needs no API key
+  $ cotal spawn reviewer --name second
+  $ cotal ask @second "Is the last commit safe?" --thread release --wait
+  $ cotal do "Add a greeting" --coder scripted   # a task without an API key
   $ cotal review my-branch
   $ cotal approvals
   $ cotal run show RUN --follow

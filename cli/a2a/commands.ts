@@ -50,7 +50,7 @@ export function registerPublish(agent: Command): void {
     .requiredOption("--caller <actors>", "who may call it, comma-separated: your actors, or OWNER.ACTOR", collectList)
     .addOption(new Option("--agent <agent>", "the agent that answers").conflicts(["role", ...WORKFLOW_OPTIONS]))
     .addOption(new Option("--role <role>", "the role whose holders answer").conflicts(WORKFLOW_OPTIONS))
-    .option("--workflow <file>", "the program to run for each task; a copy is stored")
+    .option("--workflow <file>", "the program to run for each A2A task; a copy is stored")
     .option("--checkpoint <names>", "the workflow's checkpoints that the caller answers, comma-separated", collectList)
     .addOption(budgetOption("each run"))
     .addOption(languageOption())
@@ -70,7 +70,10 @@ export function registerPublish(agent: Command): void {
     .addHelpText("after", examples("agent publish support --role triage --caller shop"));
   handle(command, publish);
   handle(agent.command("published").description("List the A2A publications and their URLs."), list);
-  handle(agent.command("unpublish <name>").description("Delete an A2A publication. Its tasks continue."), unpublish);
+  handle(
+    agent.command("unpublish <name>").description("Delete an A2A publication. Its A2A tasks continue."),
+    unpublish,
+  );
 }
 
 async function addressOf(target: Target, who: string): Promise<string> {

@@ -128,7 +128,7 @@ function recipientProblem(to: Publication["to"], actors: Actors): Problem | unde
   const next = "start such an agent, or publish again with a name from cotal who";
   if ("agent" in to && !actors.has(to.agent)) return { message: `there is no agent ${to.agent}, so calls fail`, next };
   if ("role" in to && ![...actors.values()].some(({ role }) => role === to.role))
-    return { message: `nobody has the role ${to.role}, so tasks wait`, next };
+    return { message: `nobody has the role ${to.role}, so requests wait`, next };
   return undefined;
 }
 

@@ -15,7 +15,7 @@ const MAX_WAIT_MS = 10 * 60_000;
 /** A delivery service that has just started reads the stored requests first. */
 const DEADLINE = { deadlineMs: 8000 };
 const WAITING_ADVICE =
-  "check with cotal who and cotal ps that an agent is there and has capacity; cotal task list --state waiting shows the requests";
+  "check with cotal who and cotal ps that an agent is there and has capacity; cotal task list --status waiting shows the requests";
 
 export type RequestCheck = {
   readonly results: readonly (Finding | Note)[];
@@ -63,7 +63,7 @@ function findingOf(subject: SubjectHealth, problem: string): Finding {
     `${deciding.failed} of the latest ${deciding.count} requests to ${recipient} have failed or expired`,
     subject.kind === "publication"
       ? "find what it publishes with cotal agent published, and see why with cotal task list or cotal run list"
-      : `see why with cotal task list --state failed,expired${listFilter(subject)}`,
+      : `see why with cotal task list --status failed,expired${listFilter(subject)}`,
   );
 }
 

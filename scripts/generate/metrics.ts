@@ -5,7 +5,7 @@
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { DAEMON_NAMES } from "../../shared/identity/keys/daemons.ts";
-import { HOLE, child, children, literalText, parseSource, walk } from "../check/source.ts";
+import { HOLE, type SyntaxNode, child, children, literalText, parseSource, walk } from "../check/source.ts";
 import { type Generated, ROOT } from "./generated.ts";
 import { code, page, table } from "./markdown.ts";
 
@@ -53,14 +53,38 @@ function metricsTable(directory: string, daemon: string): string {
 function* metricRows(file: string, prefix: string): Generator<string[]> {
   const text = readFileSync(join(ROOT, file), "utf8");
   if (!TYPES.some((type) => text.includes(`.${type}`))) return;
-  for (const node of walk(parseSource(file, text).program)) {
+  const nodes = [...walk(parseSource(file, text).program)];
+  for (const node of nodes) {
     const type = String(child(node, "callee", "property")?.["name"]);
     if (!TYPES.includes(type)) continue;
     const properties = children(children(node, "arguments")[0], "properties");
     const fields = new Map(properties.map((property) => [child(property, "key")?.["name"], child(property, "value")]));
     const [name, help] = [fields.get("name"), fields.get("help")].map((value) => value && literalText(value));
     if (name === undefined || help === undefined) throw new Error(`${file}: a ${type} needs a literal name and help`);
-    const labels = children(fields.get("labels"), "elements").map((label) => code(String(label["value"])));
+    if (help.includes(HOLE)) throw new Error(`${file}: the help of ${name} must have no placeholder`);
+    const labels = labelsOf(fields.get("labels"), nodes).map(code);
     yield [code(name.replace(HOLE, prefix)), type, labels.join(", "), help];
   }
+}
+
+/** Reads a list of labels, which may name or spread a constant of the same file. */
+function labelsOf(node: SyntaxNode | undefined, nodes: readonly SyntaxNode[]): string[] {
+  if (node === undefined) return [];
+  switch (node.type) {
+    case "Literal":
+      return [String(node["value"])];
+    case "ArrayExpression":
+      return children(node, "elements").flatMap((element) => labelsOf(element, nodes));
+    case "SpreadElement":
+      return labelsOf(child(node, "argument"), nodes);
+    case "TSAsExpression":
+      return labelsOf(child(node, "expression"), nodes);
+    case "Identifier": {
+      const constant = nodes.find(
+        (each) => each.type === "VariableDeclarator" && child(each, "id")?.["name"] === node["name"],
+      );
+      if (constant !== undefined) return labelsOf(child(constant, "init"), nodes);
+    }
+  }
+  throw new Error(`cannot read a metric's labels from a node of the type ${node.type}`);
 }

@@ -70,7 +70,7 @@ export function workflowTelemetry({
   });
   const faults = metrics.counter({
     name: `${metrics.prefix}faults_total`,
-    help: "Errors that delayed or paused a run, or interrupted a background task.",
+    help: "Errors that delayed or paused a run, or interrupted background work.",
     labels: ["space", "code"],
   });
   const open = metrics.gauge({

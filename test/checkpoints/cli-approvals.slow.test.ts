@@ -54,7 +54,7 @@ test("the user lists, approves and denies requests, and their other actors canno
   expect((await space.run("approvals", first)).out).toContain("Deploy\\u{1b}[2J now?");
   expect((await space.run("approve", second, "--as", "agent")).err).toContain("approve capability");
   expect((await space.run("approve", first)).err).toContain("pass --value");
-  expect((await space.run("approve", second, "--always")).err).toContain("only be approved once");
+  expect((await space.run("approve", second, "--always")).err).toContain("only be given once");
   await space.json("approve", first, "--value", "3");
   await space.json("deny", second, "--note", "later");
   expect(await host.checkpoints.wait("first")).toMatchObject({

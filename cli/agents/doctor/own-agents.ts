@@ -81,7 +81,7 @@ export function agentFindings(agent: AgentInfo): (Finding | Note)[] {
   if (detail !== undefined || state === "paused" || state === "restarting") {
     return finding("warning", `read cotal logs ${name}`);
   }
-  return state === "waiting" ? finding("note", "answer its request with cotal approvals") : [];
+  return state === "waiting" ? finding("note", "see what it waits for with cotal approvals") : [];
 }
 
 /** One manager that can start a persona is enough, unless the others work on other repositories. */

@@ -31,7 +31,7 @@ type AnswerOptions = {
 export function registerApprovals(program: Command): void {
   const command = program
     .command("approvals [id]")
-    .description("List the requests from agents, workflows and endpoints that wait for your answer, or show one.")
+    .description("List the approvals for which agents, workflows and endpoints wait, or show one.")
     .addHelpText("after", examples("approvals", "approvals 3f9c01ab77e2 --json"));
   handle<object>(command, list);
 }
@@ -39,10 +39,10 @@ export function registerApprovals(program: Command): void {
 export function registerApprove(program: Command): void {
   const command = program
     .command("approve <id>")
-    .description("Approve a request listed by cotal approvals. Only the first answer counts.")
+    .description("Answer yes to an approval that cotal approvals lists. Only the first answer counts.")
     .addHelpText("after", examples("approve 3f9c01ab77e2", `approve 3f9c01ab77e2 --value '{"replicas":2}'`))
-    .option("--value <json>", "the answer, if the request has a schema: JSON, @FILE, or - for standard input")
-    .option("--choice <text>", "the answer, if the request has choices (default: the first)")
+    .option("--value <json>", "the answer, if the approval has a schema: JSON, @FILE, or - for standard input")
+    .option("--choice <text>", "the answer, if the approval has choices (default: the first)")
     .option("--always", "also allow this agent to run exactly this command from now on")
     .option("--note <text>", "a comment to store with the answer");
   handle<AnswerOptions>(command, (invocation, id) => answer(invocation, "approve", id));
@@ -51,7 +51,7 @@ export function registerApprove(program: Command): void {
 export function registerDeny(program: Command): void {
   const command = program
     .command("deny <id>")
-    .description("Deny a request listed by cotal approvals. Only the first answer counts.")
+    .description("Answer no to an approval that cotal approvals lists. Only the first answer counts.")
     .addHelpText("after", examples("deny 3f9c01ab77e2 --note 'wait for the review'"))
     .option("--note <text>", "a reason to store with the answer, which an agent that asked is told");
   handle<AnswerOptions>(command, (invocation, id) => answer(invocation, "deny", id));
@@ -155,12 +155,12 @@ async function answer(invocation: Invocation<AnswerOptions>, verb: "approve" | "
     if (choice !== undefined) requireChoice(choices, choice);
     picked = choices && chosen(choices, response.value)?.choice;
     if (always && !canApproveAlways(approval)) {
-      throw new UsageError("this request can only be approved once", {
+      throw new UsageError("this approval can only be given once", {
         next: "leave out --always, which is for an agent's command in a known directory that no rule asks about",
       });
     }
     if (verb === "approve" && approval.schema !== undefined && response.value === undefined) {
-      throw new UsageError("this request needs a value as its answer", {
+      throw new UsageError("this approval needs a value as its answer", {
         next: `pass --value with JSON that matches the schema shown by cotal approvals ${id}`,
       });
     }

@@ -48,7 +48,9 @@ const REQUEST_OPTIONS = [
 export function registerAsk(program: Command): void {
   const command = program
     .command("ask <role> <text...>")
-    .description("Send a request to one holder of a role, or with @NAME to an agent. Use - as the text to read stdin.")
+    .description(
+      "Send a request to one holder of a role, or with @NAME to an agent. Use - as the text to read stdin. With none of the options below, a request to a role has no recorded result.",
+    )
     .option("--wait", "print the answer; exits with 5 if the agent needs input, 4 on expiry and 1 on failure")
     .option("--stream", "wait, and print the text as it is written (default with --wait on a terminal)")
     .option("--thread <name>", "continue this conversation")
@@ -61,7 +63,7 @@ export function registerAsk(program: Command): void {
     .addHelpText(
       "after",
       examples(
-        "ask review 'Please check the latest commit' --as alice",
+        "ask @reviewer 'Please check the latest commit' --wait",
         "ask triage 'Where is order 17?' --thread ticket-17 --file invoice.pdf --wait",
       ),
     );

@@ -30,11 +30,15 @@ export function registerTask(program: Command): void {
   const task = program
     .command("task")
     .description(
-      "Check or cancel your requests. The operator can list, show, cancel and retry everyone's. <seq> is the request number, or the id with req_, that cotal ask printed.",
+      "Check or cancel your requests. The operator can list, show, cancel and retry everyone's. <seq> is the id with req_, or the request number, that cotal ask printed. For the tasks of cotal do, use cotal run.",
     )
     .addHelpText(
       "after",
-      examples("task status 7 --as alice", "task cancel 7 --as alice", "task list --status failed"),
+      examples(
+        "task status req_5f2c0d9e41b7a3c86e1d04f9 --wait",
+        "task cancel 7 --as alice",
+        "task list --status failed",
+      ),
     );
   addSubcommand(task, "status", "Show a request's status.", (session, request) => session.asked.status(request))
     .option("--wait", "for an id: wait for the result")

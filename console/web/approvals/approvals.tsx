@@ -59,8 +59,8 @@ export function Approvals({ live }: { live: Live<Approval[]> }): VNode {
           {(list) =>
             list.length === 0 ? (
               <Empty icon="approvals" title="Nothing is waiting for you">
-                Agents' permission requests and workflow checkpoints appear here. Keep this tab open to see their count
-                in its title.
+                Tool calls and workflow checkpoints that need your approval appear here. Keep this tab open to see their
+                count in its title.
               </Empty>
             ) : (
               <div class="stack narrow">

@@ -33,14 +33,15 @@ export async function handleA2aTask(
   const own = stored?.value.sender.uid === sender.uid ? stored : undefined;
   if (args.op === "task-get") {
     if (own === undefined)
-      throw notExecuted(ErrorCode.NotFound, "this actor has no such task", "use the actor that started it");
+      throw notExecuted(ErrorCode.NotFound, "this actor has no such A2A task", "use the actor that started it");
     return { task: own.value.task, revision: own.revision };
   }
 
   const { task } = args;
-  if (encodeJson(task).length > A2A_TASK_LIMITS.bytes) throw badRequest("the task is too large", "start a new one");
-  if (own?.value.task.erasedAt !== undefined) throw badRequest("the task has been erased", "start a new one");
-  if (own?.revision !== args.revision) throw notExecuted(ErrorCode.Conflict, "the task has changed", "read it again");
+  if (encodeJson(task).length > A2A_TASK_LIMITS.bytes) throw badRequest("the A2A task is too large", "start a new one");
+  if (own?.value.task.erasedAt !== undefined) throw badRequest("the A2A task has been erased", "start a new one");
+  if (own?.revision !== args.revision)
+    throw notExecuted(ErrorCode.Conflict, "the A2A task has changed", "read it again");
   const row: A2aTaskRow = { v: 1, sender, task };
   const revision = await records.put(key, row, { ifRevision: stored?.revision, ttlSeconds: a2aTaskTtlSeconds(row) });
   const hasRunEnded = "runId" in task.work && task.end !== undefined && own?.value.task.end === undefined;

@@ -27,11 +27,10 @@ const LABELS = ["space", "role", "publication"] as const;
 
 function register(metrics: Metrics) {
   const { prefix } = metrics;
-  const wholeSpace = "Every process reports those of the whole space.";
   return {
     ended: metrics.counter({
       name: `${prefix}role_results_total`,
-      help: "Requests that have ended, and tasks of published workflows, by state.",
+      help: "Requests that have ended, and A2A tasks of published workflows, by state.",
       labels: [...LABELS, "state"],
     }),
     queue: metrics.histogram({
@@ -58,17 +57,17 @@ function register(metrics: Metrics) {
     }),
     open: metrics.gauge({
       name: `${prefix}role_open_requests`,
-      help: `Requests that are waiting or working, except those that wait for an earlier one of their thread. ${wholeSpace}`,
+      help: "Requests that are waiting or working, except those that wait for an earlier one of their thread. Every process reports those of the whole space.",
       labels: [...LABELS, "state"],
     }),
     oldest: metrics.gauge({
       name: `${prefix}role_oldest_waiting_seconds`,
-      help: `Age of the oldest request that no agent has started on, or 0. ${wholeSpace}`,
+      help: "Age of the oldest request that no agent has started on, or 0. Every process reports those of the whole space.",
       labels: LABELS,
     }),
     problems: metrics.gauge({
       name: `${prefix}role_problems`,
-      help: `Roles, agents or publications that cotal doctor reports, by reason: failing, stuck or backlog. ${wholeSpace}`,
+      help: "Roles, agents or publications that cotal doctor reports, by reason: failing, stuck or backlog. Every process reports those of the whole space.",
       labels: [...LABELS, "reason"],
     }),
   };

@@ -16,7 +16,7 @@ export function relayPermissionRequests(agent: Agent, runner: Runner): void {
   const { checkpoints, closing, log } = context;
   const open = new Map<string, AbortController>();
   const warn = (err: unknown): void => {
-    if (!closing.aborted) log.warn("Could not relay a permission request", { agent: record.name, err });
+    if (!closing.aborted) log.warn("Could not create an approval for a tool call", { agent: record.name, err });
   };
 
   const relay = async (request: PermissionRequest, withdrawn: AbortSignal): Promise<void> => {

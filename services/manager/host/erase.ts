@@ -147,7 +147,7 @@ function sharedConversation(address: string, name: string, persona: Persona): Re
 
 function programData(address: string, name: string, preset: string | undefined): Remainder {
   if (preset === "a2a")
-    return outside("remote-server", address, `The A2A server of ${name} has its own tasks`, "ask its operator");
+    return outside("remote-server", address, `The A2A server of ${name} has its own A2A tasks`, "ask its operator");
   if (preset === "program")
     return outside(
       "program",

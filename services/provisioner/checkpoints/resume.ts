@@ -137,7 +137,7 @@ function assertClearVerdict({ endpoint }: CheckpointRef, { spec }: StoredCheckpo
     throw badRequest("approved must be true or false", 'answer again, with {"approved":true} or {"approved":false}');
   // An agent's request is allowed by any answer that is not a denial.
   if (!value["approved"] && endpoint === EndpointName.Manager)
-    throw badRequest("an approval of this request cannot have approved: false", "deny it instead, as with cotal deny");
+    throw badRequest("this approval cannot be given with approved: false", "deny it instead, as with cotal deny");
 }
 
 function assertOffered({ endpoint }: CheckpointRef, { spec }: StoredCheckpoint, value: unknown): void {

@@ -206,7 +206,9 @@ function checkRecipient({ yaml, personas, roles }: Source, actors: readonly Team
   const path = ["publications", name];
   if (agent === undefined) {
     if (![...personas, ...actors].some((member) => member.role === role))
-      yaml.warnings.push(yaml.describe([...path, "role"], "nobody in this file has the role, so its tasks may wait"));
+      yaml.warnings.push(
+        yaml.describe([...path, "role"], "nobody in this file has the role, so its requests may wait"),
+      );
     return;
   }
   const persona = personas.find((each) => defaultAgentName(each.name) === defaultAgentName(agent));

@@ -66,11 +66,11 @@ test("A.12 the help lists every command and subcommand", async () => {
 
 test("the short help lists the everyday commands and says how to see the others", async () => {
   const everyday =
-    "approvals approve console deny dm do doctor down history init logs mcp ps review run send status tail team up";
+    "approvals approve ask console deny dm do doctor down history init logs mcp ps review run send spawn status tail team up";
   expect(await listed("--help")).toBe(everyday);
   const { out } = await cli(["help"]);
-  expect(/(?<=\$ )cotal \w+/.exec(out)?.[0]).toBe("cotal do");
-  expect(/(?<=^ {2})[a-z]+/m.exec(out)?.[0]).toBe("do");
+  expect(/(?<=\$ )cotal \w+/.exec(out)?.[0]).toBe("cotal init");
+  expect(out.match(/(?<=^ {2})[a-z]+/gm)?.slice(0, 4)).toEqual(["init", "team", "spawn", "ask"]);
   expect(out).toContain("Run cotal help --all to list every command");
   expect(out).toBe((await cli(["--help"])).out);
   expect(await cli([])).toMatchObject({ code: 2, err: expect.stringContaining(out) });
