@@ -116,14 +116,16 @@ describe.each([
   test("the programs of the SDK guide run", async () => {
     const programs = codeBlocks("docs/guides/sdk.md").filter(({ language }) => language === "js");
     const names = programs.map(({ text }) => /^\/\/ (\S+)/.exec(text)?.[1]);
-    expect(names).toEqual(["echo.mjs", "greet.mjs"]);
+    expect(names).toEqual(["answer.mjs", "greet.mjs", "echo.mjs"]);
     programs.forEach(({ text }, index) => save(names[index], text));
-    const echo = start(["echo.mjs"]);
-    onTestFinished(() => void echo.kill("SIGKILL"));
-    await Promise.race([once(echo.stdout, "data"), echo]);
-    expect(await run("greet.mjs")).toMatch(/\nYou said: hello$/);
-    echo.kill("SIGINT");
-    expect(await echo).toMatchObject({ exitCode: 0, stdout: "Ready", stderr: "" });
+    for (const name of ["answer.mjs", "echo.mjs"]) {
+      const agent = start([name]);
+      onTestFinished(() => void agent.kill("SIGKILL"));
+      await Promise.race([once(agent.stdout, "data"), agent]);
+      if (name === "answer.mjs") expect(await run("greet.mjs")).toBe("answered\nYou said: hello");
+      agent.kill("SIGINT");
+      expect(await agent).toMatchObject({ exitCode: 0, stdout: "Ready", stderr: "" });
+    }
   });
 
   test("the program of its README runs", async () => {

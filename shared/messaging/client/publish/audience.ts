@@ -157,7 +157,7 @@ const REASONS: ReadonlyMap<string | undefined, string> = new Map([
 
 /**
  * Describes the audience of a sent message in one sentence, for a person or a model.
- * @see docs/guides/sdk.md#send-and-wait-for-an-answer
+ * @example console.log(describeAudience(await session.send("general", "hello")));
  */
 export function describeAudience(sent: { readonly kind: Destination["kind"]; readonly audience: Audience }): string {
   const { state, reason } = sent.audience;
