@@ -53,7 +53,7 @@ function metricsTable(directory: string, daemon: string): string {
 function* metricRows(file: string, prefix: string): Generator<string[]> {
   const text = readFileSync(join(ROOT, file), "utf8");
   if (!TYPES.some((type) => text.includes(`.${type}`))) return;
-  const nodes = [...walk(parseSource(file, text).program)];
+  const nodes = walk(parseSource(file, text).program);
   for (const node of nodes) {
     const type = String(child(node, "callee", "property")?.["name"]);
     if (!TYPES.includes(type)) continue;
@@ -70,21 +70,12 @@ function* metricRows(file: string, prefix: string): Generator<string[]> {
 /** Reads a list of labels, which may name or spread a constant of the same file. */
 function labelsOf(node: SyntaxNode | undefined, nodes: readonly SyntaxNode[]): string[] {
   if (node === undefined) return [];
-  switch (node.type) {
-    case "Literal":
-      return [String(node["value"])];
-    case "ArrayExpression":
-      return children(node, "elements").flatMap((element) => labelsOf(element, nodes));
-    case "SpreadElement":
-      return labelsOf(child(node, "argument"), nodes);
-    case "TSAsExpression":
-      return labelsOf(child(node, "expression"), nodes);
-    case "Identifier": {
-      const constant = nodes.find(
-        (each) => each.type === "VariableDeclarator" && child(each, "id")?.["name"] === node["name"],
-      );
-      if (constant !== undefined) return labelsOf(child(constant, "init"), nodes);
-    }
-  }
-  throw new Error(`cannot read a metric's labels from a node of the type ${node.type}`);
+  if (node.type === "Literal") return [String(node["value"])];
+  if (node.type === "ArrayExpression") return children(node, "elements").flatMap((each) => labelsOf(each, nodes));
+  if (node.type === "SpreadElement") return labelsOf(child(node, "argument"), nodes);
+  if (node.type === "TSAsExpression") return labelsOf(child(node, "expression"), nodes);
+  const declarations = node.type === "Identifier" ? nodes.filter(({ type }) => type === "VariableDeclarator") : [];
+  const constant = declarations.find((each) => child(each, "id")?.["name"] === node["name"]);
+  if (constant === undefined) throw new Error(`cannot read a metric's labels from a node of the type ${node.type}`);
+  return labelsOf(child(constant, "init"), nodes);
 }
