@@ -20,6 +20,7 @@ const REPLACEMENTS: ReadonlyMap<string, string> = new Map([
   ["shared/identity/client/agent-secret.ts", "unreachable.ts"],
   ["shared/identity/keys/creds.ts", "unreachable.ts"],
   ["shared/identity/keys/user-jwt.ts", "unreachable.ts"],
+  ["shared/sdk/session/runner-link.ts", "unreachable.ts"],
 ]);
 
 const GLOBALS = "Buffer, setImmediate, setInterval, setTimeout";

@@ -1,4 +1,4 @@
-/** Replaces the modules for credential files and TCP addresses, both of which `../connect.ts` refuses. */
+/** Replaces the modules for credential files, TCP addresses and the socket of a runner, none of which a web page has. */
 import { ErrorCode, notExecuted } from "../../../core/contract/errors.ts";
 
 function unreachable(): never {
@@ -8,6 +8,7 @@ function unreachable(): never {
 export {
   unreachable as agentSecret,
   unreachable as httpPortError,
+  unreachable as linkToRunner,
   unreachable as parseCreds,
   unreachable as readCredsFile,
   unreachable as subscribeSubjects,
