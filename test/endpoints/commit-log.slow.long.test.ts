@@ -242,6 +242,14 @@ describe("the commit log", () => {
     expect(await rowsOf("crashed")).toEqual([]);
   });
 
+  test("an idle row has a copy of its last write until all rows are closed", async () => {
+    await put(logOn(writer()), "idle", "a", { text: "a secret" });
+    expect(JSON.stringify(await rowsOf("idle"))).toContain("a secret");
+    await logOn(writer()).closeAll();
+    expect(await rowsOf("idle")).toEqual([]);
+    expect((await records().get("com_example_log.record.idle.a.spec"))?.value).toEqual({ text: "a secret" });
+  });
+
   test("the largest results fit the smallest broker limit, and a stop leaves no row", async () => {
     const sizes: number[] = [];
     const watching = store.subscribe(records().subject("statelog.com_example_log.large.*"), {

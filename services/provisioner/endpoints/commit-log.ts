@@ -11,6 +11,8 @@
  * 2. A row lists a write until that has been made or has conflicted. Each is a create or a compare-and-set, so making it
  *    again changes nothing.
  * 3. Closing a row is always safe. Its age only decides when a sweep does so.
+ * 4. An idle row still has the values of its last writes. Whoever deletes a recent value closes the rows first, because
+ *    they would keep a copy, and closing them later would write the value again.
  */
 import { setImmediate } from "node:timers/promises";
 import { type NatsConnection, nuid } from "@nats-io/transport-node";
@@ -124,19 +126,18 @@ export class CommitLog {
     const closeRows = async (): Promise<void> => {
       this.#nextClose.delete(name);
       const anyId = recordKey(this.#options.kind, { ...scope, id: "id" }).replace(/id$/, "*");
-      // One request lists them all. A scan could chase busy rows for ever, because each write moves a row to the end.
-      const { bySubject } = await subjectCounts(
-        this.#options.store,
-        this.#records.stream,
-        this.#records.subject(anyId),
-      );
-      await Promise.all(bySubject.map(([subject]) => this.#closeRow(subject)));
+      await this.#closeMatching(anyId);
     };
     // A successor reclaims many goals at once. Calls share the next pass, which starts after all of them.
     const closing = this.#nextClose.get(name) ?? this.#lastClose.then(closeRows);
     this.#nextClose.set(name, closing);
     this.#lastClose = Promise.allSettled([this.#lastClose, closing]).then(() => undefined);
     return closing;
+  }
+
+  /** Closes the rows of every scope. */
+  closeAll(): Promise<void> {
+    return this.#closeMatching(recordFilter(this.#options.kind));
   }
 
   /** Completes the commits of a provisioner that crashed, or that lost the broker while it made them. */
@@ -242,6 +243,12 @@ export class CommitLog {
 
   async #isUntouched({ key, revision }: OpenRow): Promise<boolean> {
     return (await this.#records.get(key).catch(() => undefined))?.revision === revision;
+  }
+
+  /** One request lists the rows. A scan could chase busy rows for ever, because each write moves a row to the end. */
+  async #closeMatching(keys: string): Promise<void> {
+    const { bySubject } = await subjectCounts(this.#options.store, this.#records.stream, this.#records.subject(keys));
+    await Promise.all(bySubject.map(([subject]) => this.#closeRow(subject)));
   }
 
   async #closeRow(subject: string): Promise<void> {

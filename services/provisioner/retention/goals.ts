@@ -38,6 +38,7 @@ import { isRunActor } from "../../../shared/identity/rows/runs.ts";
 import { WorkFact } from "../../../shared/pools/rows.ts";
 import { itemKey, poolOfRoute, poolSubjects } from "../../../shared/pools/contract/subjects.ts";
 import { type Journal, UNPRUNED_MS } from "../actions/context.ts";
+import { GOALS, POOLS } from "../endpoints/commit-log.ts";
 
 /** Receipts are kept this long whatever the retention (§13.10). */
 const RECEIPT_MS = 90 * 86_400_000;
@@ -79,6 +80,8 @@ export async function pruneDecision(pass: Pass, entry: StoredEntry): Promise<voi
   if (journal.ledger !== undefined) await closeObligation(journal.ledger, ref, fact);
   const youngMs = fact.ts + 2 * UNPRUNED_MS - Date.now();
   if (youngMs > 0) await pause(Math.min(youngMs, 2 * UNPRUNED_MS), undefined);
+  // Without a cutoff, the result can be so recent that a row of the commit log still has a copy of it.
+  if (cutoff === Infinity) await journal.commits.close({ endpoint: ref.endpoint, token: pool ? POOLS : GOALS });
   const tombstone = tombstoneOf(ref.endpoint, fact, end);
   const seq = await replace(journal, entry, tombstone);
   if (seq === undefined) return;

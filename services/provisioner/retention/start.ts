@@ -68,14 +68,20 @@ export function startRetention(
     if (samePrincipal(principal, context.daemon(EndpointName.Workflow))) return;
     throw notExecuted(ErrorCode.PermissionDenied, "only the workflow host may send this", "use cotal run prune");
   };
+  // The commit log can still have a copy of a recent checkpoint, with its prompt.
+  const closeCheckpointCommits = (): Promise<void> => context.commits.state.closeAll();
   const erasure = handlersOf(APPROVAL_ERASURE_CLUSTER, {
-    "approval-erase": ({ tokens }) => eraseApprovals(state, tokens),
+    "approval-erase": async ({ tokens }) => {
+      await closeCheckpointCommits();
+      return eraseApprovals(state, tokens);
+    },
   });
   const retention = handlersOf(RETENTION_CLUSTER, {
     "work-limits": (change) => withReserve(context, () => changeLimits(state, change)),
     "inbox-replicas": (args) => inboxReplicas(context, state, args),
     "run-data-prune": async ({ runs }, { caller }) => {
       assertWorkflowHost(caller);
+      await closeCheckpointCommits();
       await pruneRunData(pruner, runs);
       return {};
     },
