@@ -7,7 +7,8 @@
  *    revocation would report success and have no effect.
  */
 import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
-import type { HandlerTable } from "../../shared/endpoints/server/serve.ts";
+import { isObject } from "../../shared/core/contract/json.ts";
+import type { Handler, HandlerTable } from "../../shared/endpoints/server/serve.ts";
 import type { EdgeSettings } from "./open-edge.ts";
 
 /** Every other command is refused, so a new one must be added here to work in a static space. */
@@ -34,14 +35,19 @@ export function withoutSignIn(settings: EdgeSettings): EdgeSettings {
 }
 
 export function refuseSignInCommands(handlers: HandlerTable): HandlerTable {
-  const refusal = (command: string) => (): never => {
-    throw notExecuted(
-      ErrorCode.FailedPrecondition,
-      `${command} needs a space with sign-in, and this space uses credentials files`,
-      "create a credential with cotal mint, or revoke one with cotal deprovision",
-    );
-  };
-  return Object.fromEntries(
-    Object.entries(handlers).map(([command, handler]) => [command, SERVED.has(command) ? handler : refusal(command)]),
-  );
+  const guarded =
+    (command: string, handler: Handler): Handler =>
+    (args, call) => {
+      if (SERVED.has(command) || isGenerationQuery(command, args)) return handler(args, call);
+      throw notExecuted(
+        ErrorCode.FailedPrecondition,
+        `${command} needs a space with sign-in, and this space uses credentials files`,
+        "create a credential with cotal mint, or revoke one with cotal deprovision",
+      );
+    };
+  return Object.fromEntries(Object.entries(handlers).map(([command, handler]) => [command, guarded(command, handler)]));
 }
+
+/** The provisioner learns this service's `DAEMON_GENERATION` from the one step of a registration that only reads. */
+const isGenerationQuery = (command: string, args: unknown): boolean =>
+  command === "serving" && isObject(args) && args["step"] === "held";

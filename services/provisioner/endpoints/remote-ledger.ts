@@ -3,6 +3,7 @@
  * the provisioner asks it to store what registering an endpoint needs. In a static space it writes those rows itself.
  */
 import type { RegistrationLedger } from "../../../shared/identity/server/instances/types.ts";
+import { isCode } from "../../../shared/core/broker/errors.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { RegistrationStepAnswer, type RegistrationStepArgs } from "../../../shared/identity/contract/shapes.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
@@ -58,6 +59,8 @@ export async function readAuthGeneration(send: OneShotCall): Promise<number | un
     return RegistrationStepAnswer.parse(answer).generation ?? 0;
   } catch (thrown) {
     if (isNoRespondersError(thrown)) return undefined;
+    // Up to version 0.7.0, the auth service of a static space refuses every step.
+    if (isCode(thrown, ErrorCode.FailedPrecondition)) return 0;
     throw thrown;
   }
 }
