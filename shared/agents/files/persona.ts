@@ -160,7 +160,7 @@ export const PersonaFields = z
     steer: Flag,
     /** Whether its program's own tool for questions is turned on, with which it can end a workflow's turn. */
     questionTool: Flag,
-    /** Whether a workflow's turn stays open until the peers that it has asked reply. By default it does. */
+    /** Whether a workflow's turn stays open until the peers that it has asked reply. By default, only for `cotal_request`. */
     turnsWaitForPeers: Flag,
     /** Whether an ACP agent's prompts have messages as text for a model, or as JSON lines for a program to parse. */
     promptFormat: z.enum(PROMPT_FORMATS),

@@ -10,7 +10,7 @@ import { type TestSpace, startSpace } from "../../support/spaces/space.ts";
 import { until } from "../../support/until.ts";
 
 const POLL = { timeout: 30_000 };
-const REQUEST_TERMS = expect.objectContaining({ kind: "ai.cotal.request" });
+const WAITING = { turnsWaitForPeers: true };
 let space: TestSpace;
 let runners: Runners;
 let count = 0;
@@ -39,7 +39,7 @@ async function client() {
   return { name, session, id: session.me.id, items, next, reply };
 }
 
-async function startLead(persona = {}, timings = {}) {
+async function startLead(persona: object = WAITING, timings = {}) {
   const agent = await runners.start(`lead${(count += 1)}`, persona, timings);
   onTestFinished(() => agent.runner.stop());
   return agent;
@@ -86,28 +86,41 @@ const CALLERS = {
   },
 };
 
-test("with turnsWaitForPeers: false, a workflow's turn ends after a message to a peer, but a request still waits", async () => {
-  const [lead, caller, billing] = await Promise.all([startLead({ turnsWaitForPeers: false }), client(), client()]);
+test.each([
+  [undefined, "cotal_dm", false],
+  [undefined, "cotal_anycast", false],
+  [undefined, "cotal_request", true],
+  [false, "cotal_request", false],
+])("with turnsWaitForPeers %s, a workflow's turn waits for %s: %s", async (turnsWaitForPeers, tool, waits) => {
+  const starting = startLead({ turnsWaitForPeers }, { peerWaitMs: 50 });
+  const [lead, caller, billing] = await Promise.all([starting, client(), client()]);
   const askBilling = async (kind: string) => {
     const { answer } = await CALLERS[kind](lead, caller.session);
     const turn = await lead.nextTurn();
-    await call(lead, "cotal_dm", { to: billing.name, text: "paid?" });
+    await call(lead, tool, WAYS[tool](billing, "paid?"));
     turn.end("I have asked.");
     return answer;
   };
-  expect(await (await askBilling("workflow"))()).toBe("I have asked.");
-  expect(await billing.next()).toMatchObject({ text: "paid?", parts: expect.not.arrayContaining([REQUEST_TERMS]) });
+  const expectWait = async (answer: () => Promise<string>) => {
+    await billing.reply("paid");
+    (await lead.nextTurn()).end("Paid.");
+    expect(await answer()).toBe("Paid.");
+  };
+  // A request waits in every case.
+  await expectWait(await askBilling("request"));
 
-  const answer = await askBilling("request");
-  await billing.reply("paid");
-  (await lead.nextTurn()).end("Paid.");
-  expect(await answer()).toBe("Paid.");
+  const answer = await askBilling("workflow");
+  if (waits) return expectWait(answer);
+  expect(await answer()).toBe("I have asked.");
+  const { text, parts } = await billing.next();
+  expect(text).toBe("paid?");
+  expect(parts.some(({ kind }) => kind === "ai.cotal.request")).toBe(tool === "cotal_request");
 });
 
 describe.each(["request", "workflow"])("for a %s", (kind) => {
   let lead: TestAgent;
   beforeAll(async () => {
-    lead = await runners.start(`lead_of_${kind}`, {}, { peerWaitMs: 50, thanksMs: 3_600_000 });
+    lead = await runners.start(`lead_of_${kind}`, WAITING, { peerWaitMs: 50, thanksMs: 3_600_000 });
   });
 
   async function begin(options = {}, agent = lead) {
@@ -221,7 +234,7 @@ describe.each(["request", "workflow"])("for a %s", (kind) => {
   });
 
   test("thanks that the peer ignores do not keep it waiting until its deadline", async () => {
-    const agent = await startLead({}, { thanksMs: 200 });
+    const agent = await startLead(WAITING, { thanksMs: 200 });
     const { answer, billing, turn } = await begin({}, agent);
     const asking = call(agent, "cotal_request", { agent: billing.name, text: "paid?" });
     await billing.reply("paid");
@@ -306,7 +319,7 @@ describe.each(["request", "workflow"])("for a %s", (kind) => {
   });
 
   test("a turn that is repeated after a crash does not ask its peer again", async () => {
-    const agent = await startLead({}, { peerWaitMs: 50 });
+    const agent = await startLead(WAITING, { peerWaitMs: 50 });
     const { answer, billing } = await begin({}, agent);
     const ask = () => call(agent, "cotal_request", { agent: billing.name, text: "refund" });
     const { id } = await ask();
@@ -417,7 +430,7 @@ test.each(["request", "message"])("a slow reply still answers a %s after 130 oth
 });
 
 test("two agents that keep waiting for each other in cotal_request both answer", async () => {
-  const agents = await Promise.all([0, 1].map(() => startLead({}, { peerWaitMs: 100 })));
+  const agents = await Promise.all([0, 1].map(() => startLead(WAITING, { peerWaitMs: 100 })));
   const caller = await client();
   const requests = await Promise.all(agents.map(({ id }) => caller.session.request({ agent: id }, "ask the other")));
   const firstTurns = await Promise.all(agents.map((agent) => agent.nextTurn()));

@@ -1,6 +1,7 @@
 /**
  * Sends the model's questions to its peers. In a turn for a tracked request or a workflow, each question is a request
- * and a child of that work, whichever tool the model has used. See `../turns/parents.ts`.
+ * and a child of that work. See `../turns/parents.ts`. A workflow's turn waits for a plain message only if the persona
+ * says so, because the workflows of 0.7.0 also use such messages to tell peers that never reply.
  */
 import { isDeepStrictEqual } from "node:util";
 import { isCode } from "../../../../shared/core/broker/errors.ts";
@@ -35,6 +36,7 @@ const Advice = {
   Awaited:
     "to wait for the reply, end your turn; if you need none, call cotal_yield with done, or cotal_answer, when you answer",
   Reply: "this is a reply, so nobody waits for an answer to it; to ask, call cotal_request",
+  NotAwaited: "your work does not wait for a reply to this; if you need an answer, call cotal_request",
 } as const;
 
 const childKeys = new WeakMap<Turn, ChildKeys>();
@@ -63,6 +65,8 @@ export async function sendToPeer(
   // A workflow's agent asks a person with `cotal_ask_user`, so its message to one only informs.
   const isToRequester = peer !== undefined && (peer === work?.from || (work?.request === undefined && isPerson(peer)));
   if (turn === undefined || work === undefined || isToRequester) return sendMessage(host, to, text, replyTo);
+  if (work.request === undefined && host.launch.persona.turnsWaitForPeers !== true)
+    return { ...(await sendMessage(host, to, text, replyTo)), next: Advice.NotAwaited };
 
   const { children = [] } = host.parents.get(work.key) ?? {};
   if (isReply(turn, children, peer, replyTo))
