@@ -15,7 +15,8 @@ import { tryReadFile } from "../core/files.ts";
 import { agentExchange } from "../identity/client/agent-exchange.ts";
 import type { ExchangeAt } from "../identity/client/exchange.ts";
 import type { AgentCredentials, UserCredentials } from "../identity/client/identity.ts";
-import { SecretFile } from "./sign-in/secret-file.ts";
+import { emitWarning } from "../core/process-warning.ts";
+import { SecretFile, SpaceAddress } from "./sign-in/secret-file.ts";
 import { type LoginLocation, exchangeUrl, readLogin } from "./sign-in/login-file.ts";
 import { isOwnSpace, userCredentials } from "./sign-in/sign-in.ts";
 
@@ -54,13 +55,22 @@ export type SecretOptions = {
 /**
  * Returns credentials for `connect` or `hostEndpoint` that need nobody's sign-in. Reads the file once. Throws
  * `failed-precondition` if neither the options, the state directory nor the file say where the token exchange is.
+ * With a file from version 0.7.0 or earlier, it prints a warning instead, and `connect` waits for the space.
  * @example const credentials = withSecret("notes.secret"); // from cotal actor secret notes --out notes.secret
  */
 export function withSecret(file: string, options: SecretOptions = {}): AgentCredentials {
   const stored = readSecretFile(file);
   const location = { state: options.state ?? defaultState(process.env), space: stored.space };
   const exchange = options.exchange === undefined ? exchangeOfState(location) : exchangeAtUrl(options.exchange);
-  return credentialsOf(stored, exchange ?? exchangeOfFile(stored, file));
+  if (exchange !== undefined) return credentialsOf(stored, exchange);
+  const isOfEarlierRelease = Object.keys(SpaceAddress.parse(stored)).length === 0;
+  if (!isOfEarlierRelease) return credentialsOf(stored, exchangeOfFile(stored, file));
+  // The programs of those releases may start before their state directory is mounted or restored.
+  emitWarning(`Waiting for space ${stored.space} to appear in ${location.state}`, {
+    code: "COTAL_SPACE_NOT_FOUND",
+    detail: FIND_EXCHANGE,
+  });
+  return credentialsOf(stored, localExchange(location));
 }
 
 /** What `fromSecret` returns. */
@@ -94,6 +104,10 @@ export function fromSecret(file = process.env["COTAL_SECRET_FILE"]): SecretLogin
 
 type LocateExchange = () => ExchangeAt;
 
+const FIND_EXCHANGE =
+  'pass the address of the token exchange, as in withSecret(file, { exchange: "https://auth.example.com" }); ' +
+  "for a container of a Compose deployment, write the file with cotal actor secret in the service cli";
+
 function readSecretFile(file: string): SecretFile {
   const text = tryReadFile(file);
   const stored = SecretFile.safeParse(parseJson(text ?? "")).data;
@@ -118,9 +132,13 @@ function exchangeOfState(location: LoginLocation): LocateExchange | undefined {
   const { state, space } = location;
   const remote = exchangeUrl(readLogin(location));
   if (remote !== undefined) return exchangeAtUrl(remote);
-  const exchangeFile = launcherPaths(state).exchangeFile(space);
-  if (!isOwnSpace(location) && !existsSync(exchangeFile)) return undefined;
-  const locate = exchangeAtUrl(exchangeFile);
+  const isKnown = isOwnSpace(location) || existsSync(launcherPaths(state).exchangeFile(space));
+  return isKnown ? localExchange(location) : undefined;
+}
+
+function localExchange(location: LoginLocation): LocateExchange {
+  const { state, space } = location;
+  const locate = exchangeAtUrl(launcherPaths(state).exchangeFile(space));
   return () => {
     if (requestWake(location)) return locate();
     // The session repeats a failed exchange, and so waits for the space.
@@ -135,7 +153,6 @@ function exchangeOfFile({ space, state, privateExchange }: SecretFile, file: str
   throw notExecuted(
     ErrorCode.FailedPrecondition,
     `cannot find the token exchange of space ${space} for the secret in ${file}`,
-    'pass its address, as in withSecret(file, { exchange: "https://auth.example.com" }); ' +
-      "for a container of a Compose deployment, write the file with cotal actor secret in the service cli",
+    FIND_EXCHANGE,
   );
 }

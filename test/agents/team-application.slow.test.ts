@@ -1,8 +1,10 @@
 /** `cotal team up` with actors, services, publications and schedules. Each test continues from the one before. */
-import { cpSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { once } from "node:events";
+import { cpSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { ORDERS } from "../../examples/support-triage/orders/service.mts";
+import { teamActorName } from "../../shared/agents/files/team-application.ts";
 import { fromSecret, withSecret } from "../../shared/local/signed-in.ts";
 import { hostEndpoint } from "../../shared/sdk/endpoint/index.ts";
 import { connect } from "../../shared/sdk/index.ts";
@@ -109,6 +111,17 @@ test("a secret whose space cannot be found is an error at once", async () => {
   await (await connect({ servers: [space.url], credentials: withSecret(copy, { state: space.state }) })).close();
 });
 
+test("with a secret's file of 0.7.0, a program warns, and waits until its state directory has the space", async () => {
+  const { owner, actor, secret } = JSON.parse(readFileSync((await secretOf("sorter")).file, "utf8"));
+  const [old, state] = [join(space.root, "old.secret"), join(space.root, "mounted-later")];
+  writeFileSync(old, JSON.stringify({ space: "main", owner, actor, secret }));
+  const warning = once(process, "warning");
+  const connecting = connect({ servers: [space.url], credentials: withSecret(old, { state }) });
+  expect(await warning).toMatchObject([{ code: "COTAL_SPACE_NOT_FOUND" }]);
+  symlinkSync(space.state, state);
+  await (await connecting).close();
+});
+
 test("an edit changes the grant and the schedule, and keeps the secret", async () => {
   const before = await secretOf("sorter");
   const report = { ...SECTIONS.schedules.report, cron: "* * * * * *" };
@@ -205,6 +218,20 @@ test("team down stops the agents, and with --prune removes the rest", async () =
   await team("down", "--prune");
   expect(await space.json("agent", "published")).toEqual([]);
   expect(await actors()).toMatchObject({ shop: { state: "revoked" } });
+});
+
+test("team down --prune removes the publications of a team whose own actor is revoked", async () => {
+  write({
+    name: "ended",
+    actors: { buyer: { kind: "caller" } },
+    services: {},
+    schedules: {},
+    publications: { buy: { role: "help", callers: ["buyer"] } },
+  });
+  await team("up");
+  await space.json("actor", "revoke", teamActorName("ended"));
+  expect(await changes("down", "--prune")).toContain("remove publication buy");
+  expect(await space.json("agent", "published")).toEqual([]);
 });
 
 test("while nobody is signed in, a new team belongs to the deployment", async () => {

@@ -32,7 +32,7 @@ async function apply(reconciliation: Reconciliation, context: ApplicationContext
   const { application } = team;
   const applied = options.dryRun !== true;
   const own = teamActorName(context.team);
-  if (isDown && context.actors.get(own)?.state !== "active") return reconcileAgents(reconciliation);
+  if (isDown && context.actors.get(own)?.state !== "active") return endWithoutTeamActor(reconciliation, context);
 
   const workflows = loadWorkflows(out, application);
   const actorSteps = planActors(context, team);
@@ -53,4 +53,14 @@ async function apply(reconciliation: Reconciliation, context: ApplicationContext
   await reconcileAgents(reconciliation, { credentials, whenStarted: runLaterSteps });
   await runSteps(out, removals, applied);
   if (applied) await narrowTeamActor(context, team);
+}
+
+/** The team's actor has been revoked, or was never created. A schedule can only be deleted by that actor, and so stays. */
+async function endWithoutTeamActor(reconciliation: Reconciliation, context: ApplicationContext): Promise<void> {
+  const { out, team } = reconciliation;
+  await reconcileAgents(reconciliation);
+  const publications = await planPublications(context, [], loadWorkflows(out, team.application), []);
+  await runSteps(out, [...publications, ...planActorRemovals(context, team)], true);
+  if (context.actors.has(teamActorName(context.team)))
+    out.note("The team's actor is revoked, so its schedules stay. See them with: cotal run schedule list");
 }
