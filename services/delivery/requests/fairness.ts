@@ -10,7 +10,7 @@
  * 2. A process decides for one caller at a time, from its list of open requests. Processes that decide at the same moment
  *    can each exceed a limit by one request.
  */
-import { waitSettled } from "../../../shared/core/async/wait.ts";
+import { waitAtMost } from "../../../shared/core/async/wait.ts";
 import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
 import { CALLER_LIMIT, type CallerLimits } from "../../../shared/messaging/contract/caller-limits.ts";
 import type { RequestTarget } from "../../../shared/messaging/contract/requests.ts";
@@ -39,6 +39,7 @@ export type FairnessOptions = {
 const MAX_QUEUED = 2;
 /** A process that has just started reads all rows first. After this time, it decides with what it has read. */
 const CATCH_UP_MS = 2000;
+const INCOMPLETE_LIST = "cannot read all open requests in time, so a caller may exceed its limits";
 
 export class Fairness {
   readonly #options: FairnessOptions;
@@ -102,11 +103,27 @@ export class Fairness {
     const { open } = this.#options;
     const decideBy = performance.now() + CATCH_UP_MS;
     return this.#inOrder(shareKeyOf(request), async () => {
-      await waitSettled(open.catchUp(), Math.max(0, decideBy - performance.now()));
+      await this.#catchUp(Math.max(0, decideBy - performance.now()));
       const share = open.shareOf(request);
       if (share === undefined) throw new TypeError("only a role has limits for each caller");
       return decide(share);
     });
+  }
+
+  /** Reports it as an error if the list of open requests stays incomplete, because a limit can then be exceeded. */
+  async #catchUp(waitMs: number): Promise<void> {
+    const { open, onError } = this.#options;
+    try {
+      const isComplete = await waitAtMost(
+        open.catchUp().then(() => true),
+        waitMs,
+      );
+      // A decision that has spent most of its time behind others relies on what those have read.
+      if (isComplete !== true && waitMs > CATCH_UP_MS / 2)
+        onError(new CotalError(ErrorCode.Unavailable, INCOMPLETE_LIST));
+    } catch (cause) {
+      onError(new CotalError(ErrorCode.Unavailable, INCOMPLETE_LIST, { cause }));
+    }
   }
 
   #startReleasing({ key, role }: CallerShare): void {
@@ -128,7 +145,7 @@ export class Fairness {
 
   async #releaseDue(shareKey: string, role: string): Promise<void> {
     const { open, readLimits, advance } = this.#options;
-    const [limits] = await Promise.all([readLimits(role), waitSettled(open.catchUp(), CATCH_UP_MS)]);
+    const [limits] = await Promise.all([readLimits(role), this.#catchUp(CATCH_UP_MS)]);
     const tried = new Set<string>();
     for (;;) {
       const share = open.shares.get(shareKey);
