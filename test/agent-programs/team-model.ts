@@ -44,7 +44,7 @@ function linesOf({ contents, messages = [] }: ModelRequest): string[] {
 }
 
 /** A blank line and the message's labelled text follow it. */
-const TITLE = /^The next \w+ is from (\S+?)(?:, in #\S+)?\.$/;
+const TITLE = /^(?:The next \w+ is|Please answer this request) from (\S+?)(?:, in #\S+)?\.$/;
 const isMessage = (line: string): boolean => TITLE.test(line);
 
 /** Decides by content, not by order, because agents also make side requests. */

@@ -51,11 +51,13 @@ test("a tracked request has its directory and its schema above the question", as
   const request = await person.request({ agent: reader.id }, "Is it urgent?", { schema: { urgent: "boolean" } });
   const first = await reader.nextTurn();
   expect(first.text).toMatch(
-    /cotal_answer.*\n\nsaveFilesIn: "\/.+"\nschema: .*"urgent".*\nThe next request is from cli\.\n\nQuestion: Is it urgent\?$/,
+    /cotal_answer.*\n\nsaveFilesIn: "\.cotal-answer-\w+"\n\nschema: .*"urgent".*\nPlease answer this request from cli\.\n\nQuestion: Is it urgent\?$/,
   );
   first.end("{}");
   const second = await reader.nextTurn();
-  expect(second.text).toMatch(/not accepted: .*urgent.*\nThe next request is from cli\.\n\nQuestion: Is it urgent\?$/);
+  expect(second.text).toMatch(
+    /not accepted: .*urgent.*\nPlease answer this request from cli\.\n\nQuestion: Is it urgent\?$/,
+  );
   second.end('{"urgent":false}');
   expect(await request.result()).toMatchObject({ state: "answered", value: { urgent: false } });
 });

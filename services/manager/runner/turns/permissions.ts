@@ -104,7 +104,7 @@ export function createPermissions(context: RunnerContext, store: Store, requestO
       if (preapproval === "own-rule") return decided(true, "Allowed by your rules for Claude Code");
       const exact = ruled === undefined ? exactCommand(facts, cwd) : undefined;
       if (exact !== undefined && isAlwaysAllowed(store, exact)) return decided(true, "Allowed by an earlier approval");
-      if (openIn(thread).length >= MAX_OPEN) return decided(false, "Denied: too many open requests");
+      if (openIn(thread).length >= MAX_OPEN) return decided(false, "Denied: too many open approvals");
 
       const title = headingOf(call, facts, name);
       const detail = describeToolCall(call, facts, title, transcript);

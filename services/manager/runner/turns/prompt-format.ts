@@ -3,18 +3,19 @@
  * fields that it needs, the sender, and then the text:
  *
  *     schema: a JSON object with the field "urgent" (true or false)
- *     The next request is from alice.
+ *     Please answer this request from alice.
  *
  *     Question: Is this urgent?
  *
  * Invariant: outside its text, whatever a sender has chosen is one plain word or a JSON value, and never starts a line.
  */
+import { basename } from "node:path";
 import type { PromptFormat } from "../../../../shared/agents/files/persona.ts";
 import { addressLabel } from "../../../../shared/identity/contract/people.ts";
 import { jsonLine } from "../../../../shared/mcp/format.ts";
 import type { AnswerForm } from "../../../../shared/messaging/contract/answer-schema.ts";
 import { requestIdOf } from "../../../../shared/messaging/contract/requests.ts";
-import { escapeAsJson, quote } from "./quote.ts";
+import { QUESTION_LABEL, escapeAsJson, quote } from "./quote.ts";
 import { describeAnswer, describeLastAttempt } from "./schema-text.ts";
 
 /** Who reads the prompt. `expands` is that of its preset. The actors of its `owner` are named without that owner. */
@@ -36,6 +37,7 @@ type Message = AnswerForm & {
   readonly channel?: string;
   readonly text?: string;
   readonly lastAttempt?: string;
+  readonly saveFilesIn?: string;
   readonly continues?: boolean;
   readonly [field: string]: unknown;
 };
@@ -77,6 +79,7 @@ function writeMessage(message: Message, reader: Reader): string {
   const kind = KINDS_WITH_CODE.includes(message.kind) ? "code" : "message";
   const { text, hasEscapes } = quote(labelOf(message), message.text ?? "", kind, reader.expands);
   const lines = [
+    ...aboutFiles(message, reader),
     ...fields,
     ...aboutAnswer(message, reader),
     ...(hasEscapes ? [ABOUT_ESCAPES] : []),
@@ -84,6 +87,10 @@ function writeMessage(message: Message, reader: Reader): string {
   ];
   return [...lines, text].join("\n");
 }
+
+/** The directory is in the working directory. Its whole path would be the longest thing in most prompts. */
+const aboutFiles = ({ saveFilesIn }: Message, reader: Reader): string[] =>
+  saveFilesIn === undefined ? [] : [`saveFilesIn: ${asJson(basename(saveFilesIn), reader)}`, ""];
 
 function aboutAnswer({ schema, jsonSchema, lastAttempt }: Message, { expands = "" }: Reader): string[] {
   const hasSchema = schema !== undefined || jsonSchema !== undefined;
@@ -109,6 +116,7 @@ function neededFields(message: Message, { owner, hasThreads }: Reader): [name: s
     schema: false,
     jsonSchema: false,
     lastAttempt: false,
+    saveFilesIn: false,
     // These are of no use.
     run: false,
     role: false,
@@ -132,14 +140,17 @@ function labelOf(message: Message): string {
   if (message.kind === "instructions") return "The repository's instructions";
   const noun = nounOf(message);
   const isQuestion = (noun === "request" || noun === "message") && message.text?.trimEnd().endsWith("?") === true;
-  return isQuestion ? "Question" : noun.charAt(0).toUpperCase() + noun.slice(1);
+  return isQuestion ? QUESTION_LABEL : noun.charAt(0).toUpperCase() + noun.slice(1);
 }
 
 function aboutSender(message: Message, reader: Reader): string[] {
   const { kind, from, channel } = message;
   if (from === undefined || kind === "notice") return [];
+  const [noun, sender] = [nounOf(message), asWord(addressLabel(from, reader.owner), reader)];
+  // A small model repeats a line that only names the sender, instead of answering.
+  if (noun === "request") return [`Please answer this request from ${sender}.`, ""];
   const place = channel === undefined ? "" : `, in #${asWord(channel, reader)}`;
-  return [`The next ${nounOf(message)} is from ${asWord(addressLabel(from, reader.owner), reader)}${place}.`, ""];
+  return [`The next ${noun} is from ${sender}${place}.`, ""];
 }
 
 const asWord = (text: string, reader: Reader): string => (/^[\w.-]+$/.test(text) ? text : asJson(text, reader));

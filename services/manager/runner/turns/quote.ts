@@ -10,6 +10,9 @@
 export type TextKind = "message" | "code";
 export type Quotation = { readonly text: string; readonly hasEscapes: boolean };
 
+/** For a text whose last line is a question. That line has the label, and the lines before it are quoted above it. */
+export const QUESTION_LABEL = "Question";
+
 /** Invisible characters other than line feeds and tabs, which include all other line breaks, and what looks like an escape. */
 const MISLEADING = /(?![\n\t])[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]|\\(?=u[\da-f]{4})/u;
 
@@ -33,6 +36,15 @@ export function quote(label: string, text: string, kind: TextKind, expands = "")
   const hasEscapes = safe !== plain;
   // Small models tend to repeat a quotation instead of answering it.
   if (!safe.includes("\n")) return { text: `${label}: ${safe}`, hasEscapes };
-  const lines = safe.split("\n").map((line) => (line === "" ? ">" : `> ${line}`));
-  return { text: [`${label}:`, ...lines].join("\n"), hasEscapes };
+  if (label !== QUESTION_LABEL) return { text: `${label}:\n${quoteLines(safe)}`, hasEscapes };
+  const lines = safe.trimEnd().split("\n");
+  const question = `${label}: ${lines.pop() ?? ""}`;
+  const context = lines.join("\n").trimEnd();
+  return { text: context === "" ? question : `${quoteLines(context)}\n\n${question}`, hasEscapes };
 }
+
+const quoteLines = (text: string): string =>
+  text
+    .split("\n")
+    .map((line) => (line === "" ? ">" : `> ${line}`))
+    .join("\n");
