@@ -34,8 +34,16 @@ const ask = async (cli: Cli, ...args: string[]) => String((await last(cli, "ask"
 const statusOf = async (cli: Cli, id: string, ...flags: string[]) =>
   JSON.parse((await cli.run("task", "status", id, "--json", ...flags)).stdout);
 const read = ({ project }: Cli, file: string) => readFileSync(join(project, file), "utf8");
-const expectHealthy = (cli: Cli) =>
-  expect.poll(async () => (await cli.run("doctor")).stdout, POLL).toContain("No problems found");
+
+/** The stand-in for the agent `desk` uses no tools, which doctor points out. */
+async function expectHealthy(cli: Cli) {
+  const problems = async () => {
+    const { stdout } = await cli.run("doctor");
+    expect(stdout).toContain("Checked:");
+    return (stdout.match(/^(?:warning|error) .*/gm) ?? []).filter((line) => !line.includes("to Cotal's tools"));
+  };
+  await expect.poll(problems, POLL).toEqual([]);
+}
 
 /** Starts the triggers' listener, which is where 0.7.0 serves its publications. */
 async function startListener(version: Version, cli: Cli, secretFile: string) {
@@ -103,9 +111,9 @@ async function expectWorkContinues(cli: Cli, server: string, work: Work, secretF
   await expect
     .poll(() => client.call("GetTask", { id: work.openTask.id }), POLL)
     .toMatchObject({ status: { state: "TASK_STATE_COMPLETED" }, artifacts: [{ parts: [{ text: "open task" }] }] });
+  await expectHealthy(cli);
   await stop();
   expect((await stopHolder()).toSorted()).toEqual(["from a run", "open task", "queued", "unsent"]);
-  await expectHealthy(cli);
 }
 
 test.runIf(hasRelease)("the requests of 0.7.0 continue after an upgrade, and after a restore", OPTIONS, async () => {

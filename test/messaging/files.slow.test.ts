@@ -274,7 +274,8 @@ test("in an open space anyone reads a file, until retention removes it and aband
   const { seq } = await write(alice, chunk);
   await space.startDelivery().ready();
   await expectReadable(bob, part);
-  expect([await countStored(space), await countStored(space, "I")]).toEqual([2, 2]);
+  // A role's file is indexed for its uploader, for the role, and for the role's limit on each caller.
+  expect([await countStored(space), await countStored(space, "I")]).toEqual([2, 3]);
   await space.startDelivery(() => ({ COTAL_DELIVERY_FILE_RETENTION_SECONDS: "1" })).ready();
   await expect.poll(() => countStored(space)).toBe(0);
   expect(await countStored(space, "I")).toBe(0);
