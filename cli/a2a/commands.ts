@@ -13,7 +13,6 @@ import type { Target } from "../core/connection/target.ts";
 import { Exit, UsageError, collectList, wholeNumber } from "../core/exit.ts";
 import { examples } from "../core/output/help.ts";
 import type { Item, Output } from "../core/output/output.ts";
-import { rollbackNote } from "../core/output/rollback-note.ts";
 import { oneLine, tableWithHeader } from "../core/output/text.ts";
 import { type Invocation, handle } from "../program.ts";
 import { budgetOption } from "../workflows/run/budget.ts";
@@ -40,7 +39,6 @@ type PublishOptions = LanguageOption & {
 };
 
 export const DEFAULT_CALLS_PER_MINUTE = 120;
-const ONLY_LOCAL = " Version 0.7.0 serves it only if you publish it with --local.";
 const WORKFLOW_OPTIONS = ["workflow", "checkpoint", "budget", "language"];
 
 export function registerPublish(agent: Command): void {
@@ -114,8 +112,7 @@ async function publish(invocation: Invocation<PublishOptions>, name = ""): Promi
   const description = options.description || name;
   const limits = { callsPerMinute: options.rate, maxOpenMessages: options.maxOpen };
   const publication = { name, description, to, callers, ...limits, publishedAt: Date.now() };
-  const { storedIn, isNew, failure } = await savePublication(target, publication, options.local === true);
-  if (isNew) out.note(rollbackNote("an A2A publication") + (storedIn === "space" ? ONLY_LOCAL : ""));
+  const { storedIn, failure } = await savePublication(target, publication, options.local === true);
   if (failure !== undefined)
     out.note(oneLine(`Warning: the space's own publications are unchanged: ${failure.message}.`));
   await printPublished(target, { publication, storedIn }, out);

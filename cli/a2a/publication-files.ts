@@ -16,12 +16,8 @@ export const readPublicationFile = (location: SpaceLocation, name: string): Publ
 export const readPublicationFiles = (location: SpaceLocation): Publication[] =>
   listIfThere(webhookPaths(location).publications).flatMap((name) => readPublicationFile(location, name) ?? []);
 
-/** Returns whether the name is new. */
-export function writePublicationFile(location: SpaceLocation, publication: Publication): boolean {
-  const file = fileOf(location, publication.name);
-  const isNew = !existsSync(file);
-  writePrivate(file, JSON.stringify(publication));
-  return isNew;
+export function writePublicationFile(location: SpaceLocation, publication: Publication): void {
+  writePrivate(fileOf(location, publication.name), JSON.stringify(publication));
 }
 
 /** Returns whether it existed. */

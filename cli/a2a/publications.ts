@@ -40,17 +40,17 @@ async function trySpace<T>(target: Target, use: (call: Call) => Promise<T>): Pro
   }
 }
 
-export type Saved = { readonly storedIn: Location; readonly isNew: boolean; readonly failure?: CotalError | undefined };
+export type Saved = { readonly storedIn: Location; readonly failure?: CotalError | undefined };
 
 export async function savePublication(target: Target, publication: Publication, isLocal: boolean): Promise<Saved> {
-  const { value: isNew, failure } = isLocal
-    ? {}
-    : await trySpace(target, (call) => storePublication(call, publication));
-  if (isNew === undefined)
-    return { storedIn: "state-directory", isNew: writePublicationFile(target, publication), failure };
+  const { value, failure } = isLocal ? {} : await trySpace(target, (call) => storePublication(call, publication));
+  if (value === undefined) {
+    writePublicationFile(target, publication);
+    return { storedIn: "state-directory", failure };
+  }
   // The triggers' listener would prefer the file.
   removePublicationFile(target, publication.name);
-  return { storedIn: "space", isNew };
+  return { storedIn: "space" };
 }
 
 /** Removes the name from both places. */

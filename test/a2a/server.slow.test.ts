@@ -230,8 +230,6 @@ test("publish and doctor warn of a missing agent, role, caller or capability", a
   await issueToken(space, "starter", "--capability", "run");
   const warnings = async (caller: string, ...flags: string[]) =>
     (await space.run("agent", "publish", "checked", "--caller", caller, ...flags)).err;
-  // Only the first publication of a name has this note.
-  expect(await warnings("shop", "--agent", "@helper")).toMatch(/^Version 0.6.0 does not support an A2A .*\n$/);
   for (const flags of [
     ["--agent", "@helper"],
     ["--role", "triage"],

@@ -44,6 +44,40 @@ test("team up starts the agents in the team's folder, and repeating it changes n
   expect(await byName("pid", "ps")).toEqual(pids);
 });
 
+test("the starter team answers a request with a result, and a plain one, under an agent's name", async () => {
+  expect(await space.json("ask", "reviewer", "Ready?", "--wait")).toContainEqual(
+    expect.objectContaining({ state: "answered", text: expect.stringContaining("I am reviewer") }),
+  );
+  await space.json("ask", "coder", "Ready too?");
+  await expect.poll(async () => (await space.run("logs", "coder")).out).toContain('You said: "Ready too?"');
+});
+
+test("init --demo starts a lead that answers from its two peers, and fails if one gives no answer", async () => {
+  const demo = join(folder, "demo");
+  expect(await space.run("init", "--demo", folder)).toMatchObject({
+    code: 1,
+    err: expect.stringContaining("already describes"),
+  });
+  await space.json("init", "--demo", demo);
+  onTestFinished(async () => void (await space.json("team", "down", join(demo, "cotal.yaml"))));
+  const ask = () => space.run("ask", "lead", "Where is order 17?", "--wait");
+  expect(await ask()).toMatchObject({
+    code: 0,
+    out: "[scripted] orders says: Order 17 was shipped on Monday.\npolicy says: Deliveries take three days.\n",
+    err: "",
+  });
+  expect(await space.json("init", "--demo", demo)).toContainEqual(expect.objectContaining({ created: [] }));
+
+  await space.json("agent", "pause", "policy");
+  const asking = ask();
+  const openChild = async () =>
+    (await space.json("task", "list", "--role", "policy")).find(({ state }) => state === "waiting");
+  await expect.poll(openChild).toBeDefined();
+  await space.json("task", "cancel", (await openChild()).id);
+  const { code, out, err } = await asking;
+  expect([code, out + err]).toEqual([1, expect.stringContaining("policy has ended as cancelled")]);
+});
+
 test("another team cannot take the names", async () => {
   expect((await space.run("team", "up", "-f", join(folder, "other", "cotal.yaml"))).err).toContain("already running");
 });

@@ -37,8 +37,6 @@ const uses = () =>
     Object.keys(DATA_FEATURES),
   );
 
-const NOTE = "Version 0.6.0 does not support";
-
 /** Returns what a successful command prints on its standard error. */
 async function notesOf(...args: string[]): Promise<string> {
   const ran = await space.run(...args);
@@ -127,14 +125,14 @@ await cotal.request({ role: "helper" }, "hello", { name: "ask", countUsage: true
   await expect.poll(uses).toEqual([]);
 });
 
-test("a trigger counts, and gets a note, only if its workflow sends a request", async () => {
+test("a trigger counts only if its workflow sends a request", async () => {
   const set = (source: string) =>
     notesOf("run", "trigger", "set", fileWith("triage.js", source), "--event", "issues.opened", "--sender", "alice");
 
-  expect(await set('await cotal.request({ role: "helper" }, "hello", { name: "ask" });')).toContain(NOTE);
+  await set('await cotal.request({ role: "helper" }, "hello", { name: "ask" });');
   expect(await uses()).toEqual([expect.stringContaining("trigger triage")]);
 
-  expect(await set("cotal.output(1);")).not.toContain(NOTE);
+  await set("cotal.output(1);");
   expect(await uses()).toEqual([]);
 });
 
@@ -142,8 +140,7 @@ test("an A2A publication counts until it is removed, and its task until the run 
   const workflow = fileWith("refund.js", 'await checkpoint("go", "Continue?", { timeout: "1d" });');
   const token = await issueToken(space, "shop", "--capability", "run,approve");
   const publish = () => notesOf("agent", "publish", "refunds", "--workflow", workflow, "--caller", "shop");
-  expect(await publish()).toContain(NOTE);
-  expect(await publish()).not.toContain(NOTE);
+  expect(await publish()).not.toContain("0.6.0");
   expect(await uses()).toEqual([expect.stringContaining("refunds is published")]);
   const listener = await startListener(space.state);
   onTestFinished(async () => void (await listener.kill()));
@@ -157,14 +154,9 @@ test("an A2A publication counts until it is removed, and its task until the run 
   await expect.poll(uses).toEqual([]);
 });
 
-test("a persona and a request get a note only if they prevent a rollback", async () => {
-  const add = (...fields: string[]) => notesOf("persona", "add", fileWith("noted.md", personaText(...fields)));
-
-  expect(await add("agent: scripted", "conversations: per-thread")).toContain(NOTE);
-  expect(await add("agent: a2a", "url: http://triage:9000")).toContain(NOTE);
-  expect(await add("agent: scripted")).not.toContain(NOTE);
-  expect(await notesOf("ask", "helper", "hello")).not.toContain(NOTE);
+test("a request counts only if its result is recorded, and sending one does not warn about an earlier release", async () => {
+  await notesOf("ask", "helper", "hello");
   expect(await uses()).toEqual([]);
-  expect(await notesOf("ask", "helper", "hello", "--thread", "one")).toContain(NOTE);
+  expect(await notesOf("ask", "helper", "hello", "--thread", "one")).not.toContain("0.6.0");
   expect(await uses()).toEqual([expect.stringContaining("is open")]);
 });

@@ -153,7 +153,6 @@ test("only the service's owner chooses whether access is passed on, and a repeat
 
   const allowed = await space.run("service", "allow", ENDPOINT, "user", "--no-pass-on");
   expect(allowed.err).toContain("add --pass-on");
-  expect(allowed.err).toContain("Version 0.6.0 does not support --no-pass-on");
   expect(await allow("read", "write")).toMatchObject({ passOn: false });
   // Without an actor, the command leaves a choice as it is.
   expect(await services.setPassOn(ENDPOINT, true)).toEqual([]);

@@ -16,7 +16,7 @@ import { oneLine } from "../../core/output/text.ts";
 import { ownCommand } from "../../core/own-command.ts";
 import { type Invocation, handle } from "../../program.ts";
 
-type InitOptions = { readonly agent?: PresetName };
+type InitOptions = { readonly agent?: PresetName; readonly demo?: boolean };
 
 const TEAM = `# The agents that \`cotal team up\` keeps running.
 apiVersion: cotal/v1
@@ -26,8 +26,8 @@ agents:
   reviewer: ${PERSONA_FOLDER}/reviewer.md
 roles:
   # Each role serves its callers in turn, and no caller can use all of its agent's turns.
-  code: { perCaller: { maxOpenRequests: 100, maxRequestsPerHour: 100 } }
-  review: { perCaller: { maxOpenRequests: 100, maxRequestsPerHour: 100 } }
+  coder: { perCaller: { maxOpenRequests: 100, maxRequestsPerHour: 100 } }
+  reviewer: { perCaller: { maxOpenRequests: 100, maxRequestsPerHour: 100 } }
 channels:
   general:
     subscribe: [coder, reviewer]
@@ -42,7 +42,7 @@ const REVIEWER =
 const persona = (agent: PresetName, role: string, instructions: string): string => `---
 agent: ${agent}${agent === "scripted" ? " # fixed replies, no model; use gemini, opencode, qwen, claude or codex for real work" : ""}
 role: ${role}
-permissions: ask # answer its requests with cotal approvals
+permissions: ask # decide on its tool calls with cotal approvals
 ---
 ${instructions}
 `;
@@ -53,11 +53,18 @@ export function registerInit(program: Command): void {
     .description("Write a team of two agents, a review workflow and the workflow of cotal do. Existing files are kept.")
     .addOption(
       new Option("--agent <preset>", "agent program (default: one on PATH, or scripted)").choices(COMPLETE_PRESETS),
+    )
+    .addOption(
+      new Option("--demo", "instead, write a lead and two peers that need no API key, and start them").conflicts(
+        "agent",
+      ),
     );
   handle<InitOptions>(command, init);
 }
 
-async function init({ options, out }: Invocation<InitOptions>, directory = "."): Promise<Exit> {
+async function init(invocation: Invocation<InitOptions>, directory = "."): Promise<Exit> {
+  const { options, out } = invocation;
+  if (options.demo === true) return (await import("../demo.ts")).startDemo(invocation, directory);
   const { env } = process;
   const agent = options.agent ?? installedPreset(env) ?? installedPreset(env, "vendorCommand") ?? "scripted";
   const program = PROGRAMS[agent];
@@ -65,8 +72,8 @@ async function init({ options, out }: Invocation<InitOptions>, directory = "."):
   const install = missing && installCommand(missing).join(" ");
   const files = {
     [TEAM_FILE]: TEAM,
-    [join(PERSONA_FOLDER, "coder.md")]: persona(agent, "code", CODER),
-    [join(PERSONA_FOLDER, "reviewer.md")]: persona(agent, "review", REVIEWER),
+    [join(PERSONA_FOLDER, "coder.md")]: persona(agent, "coder", CODER),
+    [join(PERSONA_FOLDER, "reviewer.md")]: persona(agent, "reviewer", REVIEWER),
     "review.js": readFileSync(shippedFile("examples/workflows/review.js"), "utf8"),
     "do.js": readFileSync(shippedFile("workflows/templates/do.js"), "utf8"),
   };
@@ -99,7 +106,8 @@ async function init({ options, out }: Invocation<InitOptions>, directory = "."):
 }
 
 function printNextSteps(out: Output, agent: PresetName, directory: string, install: string | undefined): void {
-  const steps = ["up --detach", "team up", "run start review.js"].map((words) => `${ownCommand(directory)} ${words}`);
+  const commands = ["up --detach", "team up", 'ask reviewer "Are you ready?" --wait', "run start review.js"];
+  const steps = commands.map((words) => `${ownCommand(directory)} ${words}`);
   out.lines(
     "",
     agent === "scripted"

@@ -7,7 +7,6 @@ import { type CotalError, ErrorCode, notExecuted } from "../../../shared/core/co
 import { reportUnreachable, withAgents } from "../connect.ts";
 import type { Exit } from "../../core/exit.ts";
 import { indented, oneLine, tableWithHeader } from "../../core/output/text.ts";
-import { rollbackNote } from "../../core/output/rollback-note.ts";
 import { type Invocation, handle } from "../../program.ts";
 
 const HEADER = ["name", "agent", "role", "source", "description"];
@@ -49,11 +48,9 @@ function rowOf({ name, agent = "-", role = "-", source, description = "", proble
 async function add(invocation: Invocation<object>, file = ""): Promise<void> {
   const { out } = invocation;
   const text = readTextFile(file, MAX_PERSONA_BYTES);
-  const { name, agent, conversations } = parsePersona(text, file).persona;
+  const { name } = parsePersona(text, file).persona;
   const result = await withAgents(invocation, (agents) => agents.definePersona(name, text));
   out.note(...result.warnings.map((warning) => `Warning: ${oneLine(warning)}`));
-  if (agent === "a2a") out.note(rollbackNote("agent: a2a"));
-  else if (conversations === "per-thread") out.note(rollbackNote("conversations: per-thread"));
   out.item({ kind: "persona-added", name, ...result }, result.changed ? `Stored ${name}.` : `${name} is unchanged.`);
 }
 

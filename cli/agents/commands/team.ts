@@ -51,7 +51,7 @@ export function registerTeam(program: Command): void {
         "apply only the actors and the services' names, so that their programs can start",
       ).conflicts("prune"),
     );
-  handle(upCommand, up);
+  handle(upCommand, teamUp);
   handle(add("down", "Despawn the team's agents.").addOption(pruneOption("")), down);
   const secretCommand = team
     .command("secret <actor>")
@@ -97,7 +97,10 @@ async function check({ options, out }: Invocation<TeamOptions>, file = options.f
   out.lines(`${oneLine(file)} is valid${but}.`);
 }
 
-function up(invocation: Invocation<TeamOptions>, file = invocation.options.file ?? findTeamFile()): Promise<void> {
+export function teamUp(
+  invocation: Invocation<TeamOptions>,
+  file = invocation.options.file ?? findTeamFile(),
+): Promise<void> {
   const { options, out } = invocation;
   const team = loadTeam(out, file);
   return reconcile({ target: targetOf(options, team.space), options, out, file, team, isDown: false });

@@ -19,7 +19,7 @@ import { startLines } from "../progress/start-lines.ts";
 import { readAttached } from "../task/attach.ts";
 import { requireBranch } from "../task/checkout.ts";
 import { type PreparedTask, prepareTask } from "../task/prepare.ts";
-import { startSpace } from "../task/start-space.ts";
+import { startSpace } from "../../core/connection/start-space.ts";
 import { modelOptions } from "../task/models.ts";
 import { MAX_ATTEMPTS } from "../../../shared/agents/files/team-do.ts";
 import { type TaskOptions, parseAttempts, parseTask } from "../task/task.ts";

@@ -17,7 +17,7 @@ import { type PreparedReview, type ReviewOptions, type Wanted, prepareReview } f
 import { reportReview, resultOf } from "../review/report.ts";
 import { requireBranch } from "../task/checkout.ts";
 import { modelOptions } from "../task/models.ts";
-import { startSpace } from "../task/start-space.ts";
+import { startSpace } from "../../core/connection/start-space.ts";
 import { parseTask } from "../task/task.ts";
 import { doTask } from "./do.ts";
 import { retryingSlowReads } from "../../core/connection/slow-space.ts";

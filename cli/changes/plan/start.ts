@@ -14,7 +14,7 @@ import type { Invocation } from "../../program.ts";
 import { requireBranch } from "../task/checkout.ts";
 import { withDefaults } from "../task/defaults.ts";
 import { chooseTaskRepository } from "../task/repository.ts";
-import { startSpace } from "../task/start-space.ts";
+import { startSpace } from "../../core/connection/start-space.ts";
 import { type Context, parseAttempts, parseTask } from "../task/task.ts";
 import { withProjectRuns } from "../../workflows/run/connect.ts";
 import { runItem } from "../../workflows/run/progress.ts";

@@ -84,7 +84,7 @@ export function rejectedLoginError(target: Target, credentials: SessionCredentia
   const expiresAt = expiryOf(file);
   const message =
     expiresAt === undefined || expiresAt > Date.now()
-      ? `${server} rejected the credential ${file}: it was revoked, or belongs to another broker`
+      ? `${server} rejected the credential ${file}: it was revoked or belongs to another broker, or an overloaded machine took over two seconds to log in`
       : `the credential ${file} expired at ${new Date(expiresAt).toISOString()}`;
   return loginError(message, replacementAdvice(target, file));
 }

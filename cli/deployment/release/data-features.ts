@@ -31,7 +31,6 @@ import { poolOfRoute } from "../../../shared/pools/contract/subjects.ts";
 import { A2aTaskRow, RequestRow, RoleLimitsRow } from "../../../shared/messaging/server/request-rows.ts";
 import { CallerPolicyRow, isPassedOn } from "../../../shared/user-services/rows.ts";
 import { ProgramRow, RunRow, ScheduleRow, workflowKey } from "../../../shared/workflows/rows/runs.ts";
-import { mentionsRequest } from "../../core/output/rollback-note.ts";
 import { readPublicationFiles } from "../../a2a/publication-files.ts";
 import { readTriggers } from "../../webhooks/triggers/store.ts";
 
@@ -85,6 +84,9 @@ async function* requests(data: SpaceData): AsyncGenerator<string> {
   }
   yield* programsWith(data, mentionsRequest, "mentions the step request, which that release lacks");
 }
+
+/** Whether a workflow uses `cotal.request`. A mention in a comment or a string counts too. */
+const mentionsRequest = (source: string): boolean => /\bcotal(?:\s|\/\/\|)*\.\s*request\b/.test(source);
 
 const mentionsCountUsage = (source: string): boolean => mentionsRequest(source) && /\bcountUsage\b/.test(source);
 

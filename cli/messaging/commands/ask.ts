@@ -14,7 +14,6 @@ import { Exit, UsageError, argument } from "../../core/exit.ts";
 import { jsonArgument, lifetimeOption } from "../../core/json-argument.ts";
 import { examples } from "../../core/output/help.ts";
 import type { Output } from "../../core/output/output.ts";
-import { rollbackNote } from "../../core/output/rollback-note.ts";
 import { oneLine } from "../../core/output/text.ts";
 import { memberCredentials } from "../../identity/identity.ts";
 import { type Invocation, handle } from "../../program.ts";
@@ -98,7 +97,7 @@ async function ask(
       return waitAndPrint(session, request, out, options);
     const { id } = request;
     out.item({ kind: "request-sent", id, ...to, thread: thread ?? id }, `Sent request ${id} to ${oneLine(who)}.`);
-    out.note(`Get its result with: cotal task status ${id} --wait`, rollbackNote("a request with a result"));
+    out.note(`Get its result with: cotal task status ${id} --wait`);
     return Exit.Done;
   });
 }

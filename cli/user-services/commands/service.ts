@@ -12,7 +12,6 @@ import { memberCredentials } from "../../identity/identity.ts";
 import { operatorCredentials, withClient } from "../../core/connection/operator.ts";
 import { collectList } from "../../core/exit.ts";
 import { examples } from "../../core/output/help.ts";
-import { rollbackNote } from "../../core/output/rollback-note.ts";
 import { oneLine, tableWithHeader } from "../../core/output/text.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { endpointName } from "../../endpoints/commands/endpoints.ts";
@@ -164,7 +163,6 @@ async function allow(invocation: Invocation<Options>, endpoint = "", actor = "")
   if (caller.passOn === true)
     out.note("Its workflow runs and agents may call it too. To prevent that, add --no-pass-on.");
   if (caller.passOn === false) out.note("Its workflow runs and agents may not call it. To let them, add --pass-on.");
-  if (options.passOn === false) out.note(rollbackNote("--no-pass-on"));
   out.note("If it is connected now, this applies when it reconnects.");
 }
 
@@ -182,7 +180,6 @@ async function choosePassOn(
     const text = `The runs and agents of ${caller.id} ${caller.passOn === true ? "may" : "may not"} call ${endpoint}.`;
     out.item({ kind: "caller", endpoint, ...caller }, text);
   }
-  if (changed.length > 0 && choice === "off") out.note(rollbackNote("pass-on off"));
   if (changed.length === 0) out.note("Nothing changed, because no caller awaits a choice. Name an actor to change it.");
 }
 

@@ -20,7 +20,7 @@ import { type Invocation, handle } from "../../program.ts";
 import { doTask, registerDo } from "../../changes/commands/do.ts";
 import { reviewerOptions } from "../../changes/commands/review.ts";
 import { type PreparedReview, type ReviewOptions, prepareReview } from "../../changes/review/prepare.ts";
-import { startSpace } from "../../changes/task/start-space.ts";
+import { startSpace } from "../../core/connection/start-space.ts";
 import { withProjectRuns } from "../../workflows/run/connect.ts";
 import { planOptions } from "../../changes/plan/start.ts";
 import type { AgentOptions } from "../../changes/task/agents.ts";

@@ -8,10 +8,8 @@ import {
   type Program,
   formatDiagnostic,
 } from "../../../shared/workflows/language/index.ts";
-import { LIMITS } from "../../../shared/workflows/language/limits.ts";
 import { LANGUAGE_VERSION, STANDARD_LANGUAGE } from "../../../shared/workflows/language/pins.ts";
 import type { Output } from "../../core/output/output.ts";
-import { mentionsRequest, rollbackNote } from "../../core/output/rollback-note.ts";
 import { oneLine, plural } from "../../core/output/text.ts";
 
 export const languageOption = (): Option =>
@@ -40,8 +38,6 @@ function load(source: string, file: string, out: Output, language: string | unde
   try {
     const program = compile(source, file, language);
     for (const warning of program.warnings) printDiagnostic(warning, out);
-    if (Buffer.byteLength(source) > LIMITS.sourceBytes) out.note(rollbackNote("a workflow of this size"));
-    if (mentionsRequest(source)) out.note(rollbackNote("the workflow step request"));
     return program;
   } catch (thrown) {
     if (!(thrown instanceof LanguageError)) throw thrown;

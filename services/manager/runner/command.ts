@@ -90,6 +90,9 @@ export function prepareCommand(dir: string, launch: Launch, managerEnv: NodeJS.P
             [RUNNER_SOCKET_VARIABLE]: agentSocketPath(dir, launch, "sdk"),
           }
         : { COTAL_MCP_SOCKET: mcpSocket }),
+      ...(found.preset === "scripted"
+        ? { COTAL_SCRIPTED_INSTRUCTIONS: write("instructions.txt", persona.instructions) }
+        : {}),
       ...(driver === "terminal"
         ? { COTAL_MCP_CONFIG: write("mcp.json", JSON.stringify({ mcpServers: { cotal: mcp, ...named } })) }
         : {}),

@@ -18,6 +18,8 @@ type Conversation = { readonly sessionId: string; readonly callTool: CallTool; t
 type OpenParams = { readonly sessionId?: string; readonly mcpServers?: readonly { readonly args: string[] }[] };
 
 const edits = process.argv.includes(`--${EDIT_OPTION}`);
+const instructionsFile = process.env["COTAL_SCRIPTED_INSTRUCTIONS"];
+const instructions = instructionsFile === undefined ? "" : readFileSync(instructionsFile, "utf8");
 const conversations = new Map<string, Conversation>();
 let toolCalls = 0;
 
@@ -45,6 +47,7 @@ const report = (sessionId: string, update: SessionUpdate): void =>
 
 const abilitiesIn = ({ sessionId, callTool, turn }: Conversation): Abilities => ({
   name: agentLabel(process.env["COTAL_AGENT_NAME"] ?? "scripted"),
+  instructions,
   sleep: (ms) => pause(ms, turn.signal),
   callTool: async (title, rawInput) => {
     const toolCallId = String((toolCalls += 1));

@@ -2,6 +2,7 @@
 import type { AnswerJsonSchema } from "../../../../shared/messaging/contract/answer-schema.ts";
 import { sampleAnswer } from "../../../../shared/messaging/contract/sample-answer.ts";
 import { type Edit, appendLine, dictatedEdits } from "./edits.ts";
+import { followInstructions } from "./instructions.ts";
 import type { CallTool } from "./json-rpc.ts";
 
 /** The message that a turn is for, from a JSON line in the prompt. `name` is its sender's name. */
@@ -18,6 +19,8 @@ export type EditOutcome = "edited" | "denied" | "no-match";
 
 export type Abilities = {
   readonly name: string;
+  /** Those of its persona. */
+  readonly instructions?: string;
   readonly callTool: CallTool;
   readonly askPermission: (title: string, command: string) => Promise<boolean>;
   /** Present under `cotal do`. Asks for permission to edit a file, and edits it if that is allowed. */
@@ -97,6 +100,8 @@ export async function respond(agent: Abilities, line: Line, isReply: boolean): P
   const reply = await followCommand(agent, text);
   if (reply !== undefined) return reply;
   if (line.kind === "turn") return `${agent.name} pretended to do this: ${text || "its turn"}`;
+  const instructed = await followInstructions(agent.instructions ?? "", agent.callTool, text);
+  if (instructed !== undefined) return instructed;
   const greeting = `Hello, I am ${agent.name}, an example agent without a model. You said: "${text}".`;
   return line.name === "cli" ? `${greeting} ${HELP}` : greeting;
 }

@@ -1,12 +1,12 @@
-/** Makes sure that the project's local space is running, for `cotal do`. */
+/** Makes sure that the project's local space is running, for the commands that start it themselves. */
 import { spawnSync } from "node:child_process";
 import { runningStack } from "../../../shared/local/stack-record.ts";
 import { programPath } from "../../../launcher/program-path.ts";
-import { addProjectSpace, warnOfUnusedSettings } from "../../core/connection/project-space.ts";
-import { type CommonOptions, choosesSpace, resolveTarget } from "../../core/connection/target.ts";
-import type { Output } from "../../core/output/output.ts";
-import { oneLine } from "../../core/output/text.ts";
-import { ownCommand } from "../../core/own-command.ts";
+import { addProjectSpace, warnOfUnusedSettings } from "./project-space.ts";
+import { type CommonOptions, choosesSpace, resolveTarget } from "./target.ts";
+import type { Output } from "../output/output.ts";
+import { oneLine } from "../output/text.ts";
+import { ownCommand } from "../own-command.ts";
 import { shellQuote } from "../../../shared/core/shell-quote.ts";
 
 /** Returns false if `cotal up` failed, after printing its error. Does nothing if the options name a server. */

@@ -1,0 +1,22 @@
+# A lead and its two peers. After an edit, run `cotal team up`.
+apiVersion: cotal/v1
+kind: Mesh
+# The scripted agent has no model. It follows only instructions in exactly the form below.
+# For real work, use claude, codex, gemini, opencode or qwen, and write any instructions.
+agent: scripted
+agents:
+  lead:
+    role: lead
+    instructions: Ask the roles orders and policy about each request, and combine their answers.
+    conversations: per-thread # keeps callers apart
+  orders:
+    role: orders
+    instructions: Answer each request with "Order 17 was shipped on Monday."
+    conversations: per-thread
+  policy:
+    role: policy
+    instructions: Answer each request with "Deliveries take three days."
+    conversations: per-thread
+roles:
+  # The lead serves its callers in turn, so that no caller can keep the others waiting.
+  lead: { perCaller: { maxOpenRequests: 100, maxRequestsPerHour: 100 } }

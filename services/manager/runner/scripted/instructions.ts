@@ -1,0 +1,37 @@
+/** The two sentences of a persona's instructions that the scripted agent follows. The team of `cotal init --demo` has them. */
+import type { CallTool } from "./json-rpc.ts";
+
+const FIXED_ANSWER = /^Answer each request with "(.+)"\.?$/m;
+const ASK_ROLES = /^Ask the roles ([\w, -]+?) about each request\b/m;
+const OPEN_STATES: readonly string[] = ["waiting", "working"];
+
+/** The result of the tool `cotal_request`. */
+type PeerStatus = { readonly id?: string; readonly state: string; readonly text: string };
+
+/** Returns undefined if the instructions have neither sentence. */
+export async function followInstructions(
+  instructions: string,
+  callTool: CallTool,
+  request: string,
+): Promise<string | undefined> {
+  const roles = ASK_ROLES.exec(instructions)?.[1]?.split(/,? and |, /);
+  if (roles === undefined) return FIXED_ANSWER.exec(instructions)?.[1];
+
+  const results = await Promise.all(roles.map(async (role) => ({ role, ...(await askRole(callTool, role, request)) })));
+  const missing = results.find(({ state }) => state !== "answered");
+  if (missing === undefined)
+    return results.map(({ role, text }) => `${role} says: ${text.replace(/^\[scripted\] /, "")}`).join("\n");
+  const note = `The request to ${missing.role} has ended as ${missing.state}. ${missing.text}`.trim();
+  await callTool("cotal_yield", { status: "blocked", note });
+  return note;
+}
+
+async function askRole(callTool: CallTool, role: string, text: string): Promise<PeerStatus> {
+  const call = async (args: object): Promise<PeerStatus> => {
+    const result = await callTool("cotal_request", args);
+    return result.ok ? (JSON.parse(result.text) as PeerStatus) : { state: "failed", text: result.text };
+  };
+  const status = await call({ role, text });
+  // The tool has waited 45 seconds, which is far more than a scripted peer needs.
+  return OPEN_STATES.includes(status.state) ? call({ id: status.id, cancel: true }) : status;
+}
