@@ -1,7 +1,8 @@
 /** Opens a conversation for each thread, closes those that are idle, and reopens them when they are needed. */
 import type { ThreadState } from "../turns/store.ts";
 import { THREAD_LIMITS, maxConcurrentTurns, recallThread } from "../turns/threads.ts";
-import { type AcpConversation, type AcpProgram, driveConversation } from "./acp-prompts.ts";
+import type { AcpProgram } from "./acp-program.ts";
+import { type AcpConversation, driveConversation } from "./acp-prompts.ts";
 import type { HeldConversation } from "./driver.ts";
 
 type OpenThread = {
