@@ -15,7 +15,13 @@ const LOADED_ON_USE = ["@nats-io/jwt", "ajv/dist/2020.js", "re2js", "node:child_
  * These are installed for their types, but the bundle has its own copy. Node takes much longer to import
  * their many files, which for Zod include every translation.
  */
-const COPIED_PACKAGES = ["@nats-io/jetstream", "@nats-io/nkeys", "@nats-io/transport-node", "zod"];
+const COPIED_PACKAGES = [
+  "@nats-io/jetstream",
+  "@nats-io/nats-core",
+  "@nats-io/nkeys",
+  "@nats-io/transport-node",
+  "zod",
+];
 
 /** The code that exports `z` and reads the application's schemas shares the installed Zod with the application. */
 const USES_INSTALLED_ZOD = ["shared/sdk/endpoint/", "shared/endpoints/server/user-schema/"];

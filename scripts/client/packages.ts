@@ -4,6 +4,7 @@
 export const INSTALLED_PACKAGES: readonly string[] = [
   "@nats-io/jetstream",
   "@nats-io/jwt",
+  "@nats-io/nats-core",
   "@nats-io/nkeys",
   "@nats-io/transport-node",
   "ajv",

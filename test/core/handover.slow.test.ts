@@ -2,12 +2,15 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { AuthorizationError, Kind, connect, wsconnect } from "@nats-io/transport-node";
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { type ConnectOptions, openConnection } from "../../shared/core/broker/connection/connect.ts";
+import { BrokerSocket } from "../../shared/core/broker/connection/nats-adapter/broker-socket.ts";
 import { handOver } from "../../shared/core/broker/connection/nats-adapter/handover.ts";
 import { pinSocket } from "../../shared/core/broker/connection/nats-adapter/pinned-socket.ts";
 import { combineWrites } from "../../shared/core/broker/connection/nats-adapter/pooled-writes.ts";
-import { dropSocket, transportOf } from "../../shared/core/broker/connection/nats-adapter/protocol.ts";
+import { dropSocket, protocolOf, transportOf } from "../../shared/core/broker/connection/nats-adapter/protocol.ts";
+import { transportOptions } from "../../shared/sdk/browser/replacements/transport.ts";
 import { type TestBroker, freePort, startBroker } from "../support/broker/nats-server.ts";
 import { ownBroker } from "../support/broker/own-broker.ts";
 import { tap } from "../support/broker/probe.ts";
@@ -131,6 +134,61 @@ test("a connection that loses its old socket during a handover reconnects", asyn
   await until("it has reconnected", () => moving.statuses.includes("up"));
   await expect.poll(link.connections).toBe(1);
 });
+
+test("a permission violation is not reported as the reason for a lost socket", async () => {
+  const moving = await open({ authenticator: { user: "narrow", pass: () => "p" } });
+  moving.nc.subscribe("secret");
+  const borrowed = BrokerSocket.borrow(moving.nc);
+  await borrowed.execute([]);
+  expect(borrowed.received.map(({ kind }) => kind)).toContain(Kind.ERR);
+  borrowed.destroy();
+  await expect(borrowed.execute([])).rejects.toMatchObject({ code: "unavailable" });
+});
+
+test("a rejected login has the same error as in nats.js", async () => {
+  const expected = await connect({ servers: broker.url, user: "nobody", pass: "p" }).catch((error: unknown) => error);
+  expect(expected).toBeInstanceOf(AuthorizationError);
+  await expect((await open()).moveTo("nobody")).rejects.toEqual(expected);
+});
+
+test("a callback that throws on the new socket causes a warning and a reconnect", async () => {
+  const warn = vi.spyOn(process, "emitWarning").mockReturnValue();
+  onTestFinished(() => warn.mockRestore());
+  const moving = await open();
+  const failingCallback = () => {
+    throw new Error("secret");
+  };
+  moving.nc.subscribe("throws", { callback: failingCallback });
+  await moving.moveTo();
+  moving.nc.publish("throws");
+  await until("it has reconnected", () => moving.statuses.includes("up"));
+  const options = { code: "COTAL_READER_FAILED", detail: expect.stringContaining("failingCallback") };
+  expect(warn).toHaveBeenCalledWith(expect.any(String), options);
+  expect(JSON.stringify(warn.mock.calls)).not.toContain("secret");
+});
+
+test.each(["the login", "the move"])(
+  "a browser's connection reconnects after a socket error during %s",
+  async (step) => {
+    const login = { user: "all", pass: "p" };
+    const nc = await wsconnect({ ...transportOptions({ servers: [webSocketUrl] }, WAIT.timeout), ...login });
+    onTestFinished(() => nc.close());
+    const original = transportOf(nc);
+    const failSocket = () => (original.socket as unknown as WebSocket).dispatchEvent(new Event("error"));
+    const moved = handOver(nc, {
+      authenticator: () => login,
+      timeoutMs: WAIT.timeout,
+      closed: new AbortController().signal,
+    });
+    if (step === "the move") await untilHolding(nc);
+    failSocket();
+    expect(original.isClosed).toBe(false);
+    const outcome = await moved.catch(({ code }) => code);
+    expect(outcome).toBe(step === "the move" ? "unavailable" : false);
+    await until("it has reconnected", () => transportOf(nc) !== original && protocolOf(nc).connected);
+    await nc.flush();
+  },
+);
 
 test.each(["close", "drain"])("%s during a handover sends what was published, and leaves no socket", async (end) => {
   const link = await startLink(broker.port);

@@ -5,10 +5,10 @@
  * 1. The reply inbox prefix is set before anything is sent (§10).
  * 2. `closed` resolves with a `CotalError`, or with `undefined` after our own `drain` or `close`. The caller owns the
  *    connection and must watch `closed`.
- * 3. Retries use capped, jittered backoff. These failures are final under any policy: an unsupported broker version, an
- *    oversized CONNECT line, `reconnect.denials` consecutive rejected logins, and, for the first connection, an address
- *    that speaks another protocol. With a credential provider, the provider decides when rejections end an established
- *    connection (`credential-provider.ts`).
+ * 3. Retries use capped, jittered backoff. These failures are final under any policy: an unsupported broker or nats.js
+ *    version, an oversized CONNECT line, `reconnect.denials` consecutive rejected logins, and, for the first connection,
+ *    an address that speaks another protocol. With a credential provider, the provider decides when rejections end an
+ *    established connection (`credential-provider.ts`).
  * 4. A status event is emitted only after the change that it reports has happened.
  */
 import { type ConnectionOptions, type NatsConnection, connect } from "@nats-io/transport-node";
@@ -28,6 +28,7 @@ import {
   validateConnection,
 } from "./login-errors.ts";
 import { type ReconnectBackoff, createReconnectBackoff } from "./reconnect-delay.ts";
+import { checkInternals } from "./nats-adapter/internals.ts";
 import { enablePooledWrites } from "./nats-adapter/pooled-writes.ts";
 import { setPingDelay, setReconnectAttempts } from "./nats-adapter/protocol.ts";
 import { handOverBeforeExpiry } from "./renewal.ts";
@@ -132,7 +133,7 @@ async function connectWithRetries(
         await nc.close();
         continue;
       }
-      const rejection = validateConnection(nc, options, auth);
+      const rejection = checkInternals(nc) ?? validateConnection(nc, options, auth);
       if (rejection === undefined) {
         enableFastRequests(nc);
         enablePooledWrites(nc);

@@ -1,4 +1,9 @@
-/** One socket to the broker, while a handover operates it instead of nats.js. */
+/**
+ * One socket to the broker, while a handover operates it instead of nats.js.
+ *
+ * It repeats what `ProtocolHandler` does in `dial`, `processInfo` and `processError`, and works with both `NodeTransport`
+ * and the browser's `WsTransport`. Compare it with those after an upgrade of nats.js.
+ */
 import {
   type Authenticator,
   Connect,
@@ -6,17 +11,22 @@ import {
   type NatsConnection,
   Parser,
   type ParserEvent,
+  PermissionViolationError,
   ProtocolHandler,
   type ServerInfo,
 } from "@nats-io/transport-node";
 import { deferred } from "../../../async/deferred.ts";
 import { ErrorCode, notExecuted } from "../../../contract/errors.ts";
+import { emitWarning } from "../../../process-warning.ts";
 import { type SocketTransport, protocolOf, transportOf, writeBuffered } from "./protocol.ts";
 
 /** The parsers of the sockets that were opened here. nats.js has the parser of a socket that it opened. */
 const parsers = new WeakMap<SocketTransport, Parser>();
 
 const textOf = ({ data }: ParserEvent): string => new TextDecoder().decode(data);
+
+/** The broker puts an error's text in single quotes. */
+const errorOf = (event: ParserEvent): Error => ProtocolHandler.toError(textOf(event).replace(/^'(.*)'$/, "$1"));
 
 export class BrokerSocket {
   readonly transport: SocketTransport;
@@ -28,6 +38,8 @@ export class BrokerSocket {
   readonly #onPongs: ((pong: ParserEvent) => void)[] = [];
   readonly #greeting = deferred<ParserEvent>();
   readonly #closed = deferred<void>();
+  /** A browser's transport can report its close while its `isClosed` is still false. */
+  #hasReportedClose = false;
   /** What nats.js has written since `borrow`. */
   readonly #unsent: Uint8Array[] = [];
 
@@ -36,7 +48,12 @@ export class BrokerSocket {
     this.#parser = parser;
     this.#write = transport.send.bind(transport);
     parser.dispatcher = { push: (event) => this.#receive(event as ParserEvent) };
-    transport.closedNotification = { resolve: () => this.#closed.resolve() };
+    transport.closedNotification = {
+      resolve: () => {
+        this.#hasReportedClose = true;
+        this.#closed.resolve();
+      },
+    };
   }
 
   /** Creates an unconnected socket of the kind that `nc` uses. */
@@ -68,11 +85,13 @@ export class BrokerSocket {
     const address = transportOf(nc).socket?.remoteAddress;
     const resolved = server.resolves?.find(({ hostname }) => hostname === address);
     await this.#unlessClosed(this.transport.connect(resolved ?? server, options));
-    void this.#read().catch(() => this.destroy());
+    void this.#read().catch((error: unknown) => this.#abandon(error));
     const info = JSON.parse(textOf(await this.#unlessClosed(this.#greeting.promise))) as ServerInfo;
     const login = new Connect(this.transport, { ...options, authenticator }, info.nonce);
-    login.headers = true;
-    login.no_responders = true;
+    if (info.headers === true) {
+      login.headers = true;
+      login.no_responders = true;
+    }
     await this.execute([`CONNECT ${JSON.stringify(login)}`]);
     return info;
   }
@@ -96,7 +115,7 @@ export class BrokerSocket {
     const protocol = protocolOf(nc);
     protocol.transport = this.transport;
     this.transport.closedNotification = onClosed;
-    if (this.transport.isClosed) onClosed.resolve(this.transport.closeError);
+    if (this.#hasReportedClose || this.transport.isClosed) onClosed.resolve(this.transport.closeError);
     // nats.js would take the answer to one of our pings for the answer to its own.
     else if (this.#onPongs.length > 0) this.destroy();
     else this.#parser.dispatcher = protocol;
@@ -116,6 +135,17 @@ export class BrokerSocket {
     for await (const bytes of this.transport) this.#parser.parse(bytes);
   }
 
+  /** After a subscription's callback or the parser has thrown, the position in the byte stream is lost. */
+  #abandon(error: unknown): void {
+    // The parser's message quotes received bytes, which may be secret.
+    const stack = error instanceof Error ? error.stack?.replace(error.message, "") : undefined;
+    emitWarning("Closing a broker connection's socket, because handling a received message failed", {
+      code: "COTAL_READER_FAILED",
+      detail: stack ?? "The cause is unknown.",
+    });
+    this.destroy();
+  }
+
   #receive(event: ParserEvent): void {
     if (event.kind === Kind.INFO) this.#greeting.resolve(event);
     if (event.kind === Kind.PING) this.#writeLines(["PONG"]);
@@ -129,10 +159,15 @@ export class BrokerSocket {
 
   #unlessClosed<T>(result: Promise<T>): Promise<T> {
     const failure = this.#closed.promise.then(() => {
-      const error = this.received.findLast(({ kind }) => kind === Kind.ERR);
-      if (error !== undefined) throw ProtocolHandler.toError(textOf(error));
-      throw notExecuted(ErrorCode.Unavailable, "the broker closed the connection");
+      throw this.#reasonForClose();
     });
     return Promise.race([result, failure]);
+  }
+
+  #reasonForClose(): Error {
+    const errors = this.received.filter(({ kind }) => kind === Kind.ERR).map(errorOf);
+    // The broker keeps a connection open after a permission violation.
+    const fatal = errors.findLast((error) => !(error instanceof PermissionViolationError));
+    return fatal ?? notExecuted(ErrorCode.Unavailable, "the broker closed the connection");
   }
 }

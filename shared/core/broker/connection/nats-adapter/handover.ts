@@ -45,7 +45,9 @@ export async function handOver(nc: NatsConnection, options: HandoverOptions): Pr
   options.closed.addEventListener("abort", cancel);
   try {
     const info = await inTime(next.logIn(nc, options.authenticator), options);
-    if (original.isClosed || nc.isDraining()) return false;
+    // After an error, a browser's transport never sets `isClosed`.
+    const isLost = original.isClosed || transportOf(nc) !== original || !protocolOf(nc).connected;
+    if (isLost || nc.isDraining()) return false;
     const settleMs = info.server_id === nc.info?.server_id ? SETTLE_MS.sameServer : SETTLE_MS.otherServer;
     await replaceSocket(nc, next, settleMs, options);
     return true;

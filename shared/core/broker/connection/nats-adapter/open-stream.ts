@@ -5,6 +5,7 @@
 import type { Duplex } from "node:stream";
 import type { ConnectionOptions } from "@nats-io/transport-node";
 import { NodeTransport } from "@nats-io/transport-node/lib/node_transport.js";
+import { missingInternals } from "./internals.ts";
 
 type Server = { readonly src: string };
 export type TransportOptions = ConnectionOptions & { readonly openStream?: (server: Server) => Promise<Duplex> };
@@ -13,11 +14,15 @@ type Transport = {
   connect: (server: Server, options: TransportOptions) => Promise<void>;
 };
 
+const REPLACED_METHODS = ["connect", "dial", "startTLS"];
+
 let isEnabled = false;
 
 /** Makes nats.js honour the option `openStream`. Connections without that option are not affected. */
 export function enableOpenStream(): void {
   if (isEnabled) return;
+  const missing = REPLACED_METHODS.filter((name) => !(name in NodeTransport.prototype));
+  if (missing.length > 0) throw missingInternals(missing.map((name) => `NodeTransport.${name}`));
   isEnabled = true;
   const prototype = NodeTransport.prototype as unknown as Transport;
   const { connect } = prototype;

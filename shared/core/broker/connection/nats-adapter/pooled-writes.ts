@@ -2,8 +2,8 @@
  * Makes a nats.js connection take its outgoing bytes from Node's buffer pool. Otherwise nats.js allocates an
  * `ArrayBuffer` for every protocol line and every flush, and a call writes three lines.
  *
- * This replaces methods that nats.js does not document, on one connection only. If they are missing, the
- * connection is left as it is. `test/core/facts/pooled-writes.test.ts` fails if an upgrade changes them.
+ * This replaces methods that nats.js does not document, on one connection only. If they are missing,
+ * `openConnection` fails (`internals.ts`). `test/core/facts/pooled-writes.test.ts` fails if an upgrade changes them.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 
