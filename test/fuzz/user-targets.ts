@@ -159,7 +159,11 @@ export const USER_TARGETS: Targets = {
   },
   "changed-component": {
     seeds: ['<template><p v-if="a" id="b">{{ c }}</p><!-- d --></template>\n<script lang="ts">f(1);</script>\n'],
-    regressions: ["<script>f(1);</script>\n".repeat(5000), `<template><!-- ${"a -- ".repeat(20_000)}--></template>`],
+    regressions: [
+      "<script>f(1);</script>\n".repeat(5000),
+      `<template><!-- ${"a -- ".repeat(20_000)}--></template>`,
+      `<template><p v-for="a${" ".repeat(100_000)}b" /></template>`,
+    ],
     refusal: "returned",
     parse: ({ text }) => divideFile("Add.vue", text, [1, 2]),
   },

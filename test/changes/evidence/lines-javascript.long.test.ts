@@ -12,7 +12,7 @@ describe("JavaScript", () => {
     const runners = ["jest@30", "mocha@11", "c8@10", "nyc@17", "tsx@4", "vitest@3", "@vitest/coverage-v8@3"];
     const compilers = ["ts-jest@29", "typescript@5", "@babel/preset-env@7", "@babel/preset-react@7"];
     const views = ["react@19", "react-dom@19", "vue@3", "@vitejs/plugin-vue@6", "@vue/test-utils@2", "happy-dom@20"];
-    const packages = [...runners, ...compilers, ...views];
+    const packages = [...runners, ...compilers, ...views, "pug@3"];
     const install = (prefix: string, names: string[]) =>
       execFileSync("npm", ["install", "--prefix", prefix, "--prefer-offline", "--no-audit", ...names]);
     install(folder, packages);
@@ -100,6 +100,7 @@ describe("JavaScript", () => {
     "    </p>",
     "    <i>{{ count > 9 ? missing.crash() : 0 }}</i> <!-- partly -->",
     "    <u>{{ count < 9 ? count : '' }}</u> <!-- partly -->",
+    "    <em>{{ count<count ? missing.crash() : 2 }}</em> <!-- partly -->",
     '    <s v-if="count < 9">{{ count }}</s>',
     '    <a @click="missing.crash()">Crash</a> <!-- partly -->',
     '    <button @click="add">',
@@ -153,6 +154,18 @@ describe("JavaScript", () => {
   ] as const)("a Vue component with %s, under %s", async ([style, , vitest]) => {
     const changed = { "Counter.vue": `${template}${SCRIPTS[style]}` };
     const script = withTools(`${vitest} run --globals --environment=happy-dom`);
+    expectMarkedLines(await measure(script, counterProject, changed), changed);
+  });
+
+  test("the script of a Vue component with a Pug template is measured, and the template is not", async () => {
+    const pug = text(
+      '<template lang="pug">',
+      'button(@click="add") {{ count }} unknown',
+      'p(v-if="count > 9") {{ missing.crash() }} unknown',
+      "</template>",
+    );
+    const changed = { "Counter.vue": `${pug}${SCRIPTS.options}` };
+    const script = withTools(`${vitest3} run --globals --environment=happy-dom`);
     expectMarkedLines(await measure(script, counterProject, changed), changed);
   });
 

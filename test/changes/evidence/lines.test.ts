@@ -33,3 +33,18 @@ test("a branch that no test takes is named beside a real fix, and a change of wh
     lines: { total: 1, ran: 0 },
   });
 });
+
+test("a Vue component that cannot be parsed is not measured, although a test loads it", async () => {
+  const files = {
+    "add.js": "exports.add = (a, b) => a - b;\n",
+    "Broken.vue": "<template><p /></template>\n",
+    "test.js": text(
+      'require.extensions[".vue"] = (module, path) => module._compile("exports.isLoaded = true;", path);',
+      'require("assert").ok(require("./Broken.vue").isLoaded);',
+      'require("assert").equal(require("./add.js").add(1, 2), 3);',
+    ),
+  };
+  const changed = { "add.js": "exports.add = (a, b) => a + b;\n", "Broken.vue": "<template>{{ a </template>\n" };
+  const { lines } = await measure("node test.js", files, changed);
+  expect(lines).toMatchObject({ total: 1, ran: 1, notMeasured: [{ path: "Broken.vue" }] });
+});

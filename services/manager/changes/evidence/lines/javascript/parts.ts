@@ -7,7 +7,7 @@
 import type { Node } from "acorn";
 import { parseScript } from "./parse.ts";
 import { type Region, codeChildrenOf, codeNodesOf, regionFinder, regionsOf } from "./scripts/regions.cjs";
-import { type Component, splitComponent } from "./vue.ts";
+import { type Component, NO_TEMPLATE, splitComponent } from "./vue.ts";
 
 /** A token by which the recorder finds a part in compiled code. Its line counts from 1, and its column from 0. */
 type Anchor = { readonly line: number; readonly column: number; readonly text: string };
@@ -38,9 +38,7 @@ const TOKEN = /[\p{ID_Continue}$]+|./uy;
 export function divideFile(path: string, text: string, changed: readonly number[]): ChangedFile | undefined {
   if (OTHER_LINE_BREAK.test(text)) return undefined;
   const source = text.replace(/^\uFEFF/, "");
-  const component = path.endsWith(".vue")
-    ? splitComponent(source)
-    : { scripts: [{ path, source }], templateLines: [], multilineExpressions: [] };
+  const component = path.endsWith(".vue") ? splitComponent(source) : { scripts: [{ path, source }], ...NO_TEMPLATE };
   if (component === undefined) return undefined;
 
   const changedLines = new Set(changed);
@@ -50,6 +48,9 @@ export function divideFile(path: string, text: string, changed: readonly number[
     if (program === undefined) return undefined;
     for (const part of partsOf(program, script.source, changedLines)) parts.push(part);
   }
+  const unmeasurable = component.unmeasurableLines.filter((line) => changedLines.has(line));
+  // The recorder cannot find a part without anchors, so its lines stay unknown.
+  if (unmeasurable.length > 0) parts.push({ id: "unmeasurable", lines: unmeasurable, anchors: [] });
   const templateLines = component.templateLines.filter((line) => changedLines.has(line));
   return { parts, templateLines, multilineExpressions: component.multilineExpressions };
 }

@@ -1,110 +1,129 @@
-/** Splits a Vue component into its scripts and the lines of its template that have code. */
-import sax from "sax";
+/**
+ * Splits a Vue component into its scripts and the lines of its template that have code.
+ *
+ * It uses Cotal's copy of Vue's parser. The project's copy is code that a change can edit, and this runs in the manager,
+ * outside the sandbox of the checks.
+ */
+import { runInNewContext } from "node:vm";
+import {
+  type DirectiveNode,
+  type ElementNode,
+  NodeTypes,
+  type SourceLocation,
+  type TemplateChildNode,
+  parse,
+} from "@vue/compiler-dom";
 import type { LineRange } from "../../../../../../shared/changes/contract/evidence.ts";
 
-export type Component = {
-  /** Each `source` has the script at the same lines and columns as the component. `path` has its language's extension. */
-  readonly scripts: readonly { readonly path: string; readonly source: string }[];
+/** `source` has the script at the same lines and columns as the component. `path` has its language's extension. */
+type Script = { readonly path: string; readonly source: string };
+
+type Template = {
+  /** The lines that have an element's name, a directive or an interpolation, in ascending order. */
   readonly templateLines: readonly number[];
-  /** The template's directives and interpolations that have more than one line. */
+  /** The directives and interpolations that have more than one line. */
   readonly multilineExpressions: readonly LineRange[];
+  /** The lines of a template in another language, such as Pug. Source maps describe the HTML that it becomes. */
+  readonly unmeasurableLines: readonly number[];
 };
 
-type Range = { readonly start: number; readonly end: number };
-/** The range is that of the element's content. */
-type Block = Range & { readonly name: string; readonly language: string | undefined };
-type Markup = { readonly blocks: Block[]; readonly openingTags: Range[]; readonly comments: Range[] };
+export type Component = Template & { readonly scripts: readonly Script[] };
+
+/** An element's name, a directive or an interpolation. */
+type Code = { readonly lines: readonly number[]; readonly range?: LineRange };
+
+export const NO_TEMPLATE: Template = { templateLines: [], multilineExpressions: [], unmeasurableLines: [] };
 
 /** Vue allows one `<script>` and one `<script setup>`. Each takes as much time and memory here as the whole file. */
 const MAX_SCRIPTS = 2;
-const ROOT_TAG = "<whole-component>";
-const INTERPOLATION = /\{\{[^]*?(?:\}\}|$)/g;
-/** Such as ` class="title"` or ` @click="save"`. */
-const ATTRIBUTE = /\s(?<name>[^\s=/>]+)(?:\s*=\s*(?:"[^"]*"|'[^']*'))?/g;
-const DIRECTIVE_NAME = /^(?:v-|[:@#.])/;
-/** An expression is an interpolation, or a directive's value in quotes. */
-const EXPRESSION_OR_LINE_BREAK = new RegExp(`${INTERPOLATION.source}|"[^"]*"|'[^']*'|\n`, "g");
+/** The parser takes minutes for some texts, such as a long `v-for` without `in`, and would block the manager. */
+const MAX_PARSE_MS = 2000;
+const MORE_THAN_PUNCTUATION = /[^\s()[\]{},;]/;
 
-const blank = (text: string): string => text.replaceAll(/[^\n]/g, " ");
-
-/** Returns nothing if a block does not end, or if there are too many scripts. */
+/** Returns nothing if the text is not a valid component, or takes too long to parse. */
 export function splitComponent(source: string): Component | undefined {
-  const markup = readMarkup(source);
-  if (markup === undefined) return undefined;
-  const scriptBlocks = markup.blocks.filter(({ name }) => name === "script");
-  if (scriptBlocks.length > MAX_SCRIPTS) return undefined;
-  const scripts = scriptBlocks.map(({ start, end, language = "js" }) => ({
-    path: `script.${language}`,
-    source: blank(source.slice(0, start)) + source.slice(start, end),
-  }));
-  const template = markup.blocks.find(({ name }) => name === "template");
-  if (template === undefined) return { scripts, templateLines: [], multilineExpressions: [] };
-  const code = templateCode(source, template, markup);
-  return { scripts, templateLines: linesWithWords(code), multilineExpressions: findMultilineExpressions(code) };
+  const blocks = parseBlocks(source);
+  if (blocks === undefined) return undefined;
+  const scripts = blocks.filter(({ tag }) => tag === "script");
+  const templates = blocks.filter(({ tag }) => tag === "template");
+  if (scripts.length > MAX_SCRIPTS || templates.length > 1) return undefined;
+  const [template] = templates;
+  if (template === undefined && scripts.length === 0) return undefined;
+  return {
+    scripts: scripts.map((script) => readScript(script, source)),
+    ...(template === undefined ? NO_TEMPLATE : readTemplate(template)),
+  };
 }
 
-function readMarkup(source: string): Markup | undefined {
-  const markup: Markup = { blocks: [], openingTags: [], comments: [] };
-  const parser = sax.parser(false, { lowercase: true, position: true });
-  // The parser stops after the first element, unless another is around it.
-  parser.write(ROOT_TAG);
-  const position = (): number => parser.position - ROOT_TAG.length;
-  const currentTag = (): Range => ({ start: parser.startTagPosition - 1 - ROOT_TAG.length, end: position() });
-  let depth = 0;
-  let open: Omit<Block, "end"> | undefined;
-  parser.onopentag = ({ name, attributes }) => {
-    const language = (attributes as Readonly<Record<string, string | undefined>>)["lang"];
-    if (depth === 0) open = { name, language, start: position() };
-    else markup.openingTags.push(currentTag());
-    depth += 1;
+/** Returns the top-level elements. The parser throws at the first error. */
+function parseBlocks(source: string): ElementNode[] | undefined {
+  let nodes: readonly TemplateChildNode[] = [];
+  const run = (): void => {
+    nodes = parse(source, { parseMode: "sfc" }).children;
   };
-  parser.onclosetag = () => {
-    depth -= 1;
-    if (depth > 0 || open === undefined) return;
-    const end = Math.max(open.start, source.lastIndexOf("</", position() - 1));
-    markup.blocks.push({ ...open, end });
-  };
-  parser.oncomment = () => {
-    const comment = currentTag();
-    // The parser reports a comment again at each `--` in it. Keeping every report would take quadratic time later.
-    if (markup.comments.at(-1)?.start === comment.start) markup.comments.pop();
-    markup.comments.push(comment);
-  };
-  // oxlint-disable-next-line unicorn/prefer-add-event-listener -- sax has only such properties.
-  parser.onerror = () => void parser.resume();
-  parser.write(source);
-  return depth === 0 ? markup : undefined;
-}
-
-/** Replaces everything with spaces, except the names of elements, directives and interpolations. */
-function templateCode(source: string, template: Block, { openingTags, comments }: Markup): string {
-  const code = blank(source).split("");
-  const write = (start: number, text: string): void => {
-    for (let index = 0; index < text.length; index += 1) code[start + index] = text.charAt(index);
-  };
-  const content = source.slice(template.start, template.end);
-  const withoutPlainAttributes = (tag: string): string =>
-    tag.replaceAll(ATTRIBUTE, (attribute, name: string) => (DIRECTIVE_NAME.test(name) ? attribute : blank(attribute)));
-
-  if (template.language !== undefined && template.language !== "html") write(template.start, content);
-  for (const { start, end } of openingTags)
-    if (start >= template.start && end <= template.end) write(start, withoutPlainAttributes(source.slice(start, end)));
-  for (const match of content.matchAll(INTERPOLATION)) write(template.start + match.index, match[0]);
-  for (const { start, end } of comments) write(start, blank(source.slice(start, end)));
-  return code.join("");
-}
-
-function linesWithWords(code: string): number[] {
-  return code.split("\n").flatMap((text, index) => (/\w/.test(text) ? index + 1 : []));
-}
-
-function findMultilineExpressions(code: string): LineRange[] {
-  const ranges: LineRange[] = [];
-  let line = 1;
-  for (const [text] of code.matchAll(EXPRESSION_OR_LINE_BREAK)) {
-    const first = line;
-    line += text.split("\n").length - 1;
-    if (text !== "\n" && line > first) ranges.push({ first, last: line });
+  try {
+    // Only `node:vm` can interrupt synchronous code.
+    runInNewContext("run()", { run }, { timeout: MAX_PARSE_MS });
+  } catch {
+    return undefined;
   }
-  return ranges;
+  return nodes.filter((node) => node.type === NodeTypes.ELEMENT);
+}
+
+function languageOf(block: ElementNode): string | undefined {
+  const attributes = block.props.filter((prop) => prop.type === NodeTypes.ATTRIBUTE);
+  const language = attributes.find(({ name }) => name === "lang")?.value?.content;
+  return language === "" ? undefined : language;
+}
+
+/** The parser sets `innerLoc` on every top-level element. */
+const contentOf = (block: ElementNode): SourceLocation => block.innerLoc ?? block.loc;
+
+function readScript(block: ElementNode, component: string): Script {
+  const content = contentOf(block);
+  const padding = component.slice(0, content.start.offset).replaceAll(/[^\n]/g, " ");
+  return { path: `script.${languageOf(block) ?? "js"}`, source: padding + content.source };
+}
+
+function readTemplate(block: ElementNode): Template {
+  const isHtml = (languageOf(block) ?? "html") === "html";
+  if (!isHtml) return { ...NO_TEMPLATE, unmeasurableLines: linesWithCode(contentOf(block)) };
+  const code = descendantsOf(block).flatMap(codeOf);
+  const uniqueLines = new Set(code.flatMap(({ lines }) => lines));
+  const ranges = code.flatMap(({ range }) => range ?? []);
+  return {
+    templateLines: [...uniqueLines].toSorted((a, b) => a - b),
+    multilineExpressions: ranges.filter(({ first, last }) => last > first),
+    unmeasurableLines: [],
+  };
+}
+
+/** Does not recurse, because the parser accepts deeper nesting than the call stack does. */
+function descendantsOf(element: ElementNode): TemplateChildNode[] {
+  const nodes = [...element.children];
+  for (const node of nodes) {
+    if (node.type !== NodeTypes.ELEMENT) continue;
+    for (const child of node.children) nodes.push(child);
+  }
+  return nodes;
+}
+
+function codeOf(node: TemplateChildNode): Code[] {
+  if (node.type === NodeTypes.INTERPOLATION)
+    return [{ lines: linesWithCode(node.content.loc), range: rangeOf(node.loc) }];
+  if (node.type !== NodeTypes.ELEMENT) return [];
+  const name: Code = { lines: [node.loc.start.line] };
+  const directives = node.props.filter((prop) => prop.type === NodeTypes.DIRECTIVE);
+  return [name, ...directives.map(codeOfDirective)];
+}
+
+function codeOfDirective({ loc, exp: expression }: DirectiveNode): Code {
+  const expressionLines = expression === undefined ? [] : linesWithCode(expression.loc);
+  return { lines: [loc.start.line, ...expressionLines], range: rangeOf(loc) };
+}
+
+const rangeOf = ({ start, end }: SourceLocation): LineRange => ({ first: start.line, last: end.line });
+
+function linesWithCode({ start, source }: SourceLocation): number[] {
+  return source.split("\n").flatMap((text, index) => (MORE_THAN_PUNCTUATION.test(text) ? start.line + index : []));
 }
