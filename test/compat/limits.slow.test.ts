@@ -2,11 +2,14 @@
 import { appendFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
+import { clientOf, issueToken, startAgent, startListener } from "../a2a/support.ts";
 import { LEAD_CAPABILITIES } from "../agents/support/static-team.ts";
 import { PLANNED_PERSONA } from "../support/agents/coding-agent.ts";
 import { createRepository } from "../support/changes/repository.ts";
-import { matching } from "../support/programs/cli.ts";
+import { matching, withDaemons } from "../support/programs/cli.ts";
+import { startLocalSpace } from "../support/spaces/local-space.ts";
 import { startManagedSpace } from "../support/spaces/managed-space.ts";
+import { A2A_LIMITS } from "./limits/a2a.ts";
 import { brokenLimits, isDocumented } from "./limits/documented.ts";
 import { KIB, doJsOf } from "./limits/inputs.ts";
 import { PROGRAM_LIMITS, loadCode } from "./limits/programs.ts";
@@ -16,7 +19,7 @@ import { CHECKOUT, cliAt, copyCheckout, hasRelease, replaceIn, scratchDirectory 
 import { DAEMONS } from "./task-project.ts";
 
 test.runIf(hasRelease)("each limit is in the manual of a release", () => {
-  expect([...PROGRAM_LIMITS, ...REQUEST_LIMITS].filter((limit) => !isDocumented(limit))).toEqual([]);
+  expect([...PROGRAM_LIMITS, ...REQUEST_LIMITS, ...A2A_LIMITS].filter((limit) => !isDocumented(limit))).toEqual([]);
 });
 
 test("the largest programs and files work", async () => {
@@ -37,6 +40,17 @@ test("the largest requests work", async () => {
   const space = await startManagedSpace({}, undefined, ["workflow"]);
   onTestFinished(() => space.stop());
   expect(await brokenLimits(REQUEST_LIMITS, space)).toEqual([]);
+});
+
+test("the largest A2A calls work", async () => {
+  const space = await startLocalSpace(withDaemons());
+  onTestFinished(() => space.stop());
+  const token = await issueToken(space, "shop");
+  await startAgent(space);
+  await space.json("agent", "publish", "desk", "--role", "triage", "--caller", "shop");
+  const listener = await startListener(space.state);
+  onTestFinished(async () => void (await listener.kill()));
+  expect(await brokenLimits(A2A_LIMITS, clientOf(`${listener.url}/desk`, token))).toEqual([]);
 });
 
 test("a plan with a do.js of 256 KiB lands, although a credentials file allows only that much per message", async () => {
