@@ -11,12 +11,10 @@ import { exitCodeOf } from "./program.ts";
 const INTRODUCTION = `Cotal lets AI agents from different vendors work as a team. Agents and people
 exchange messages, call typed commands, and run workflows that survive crashes.
 
-To start a team in this directory and ask one of its agents, run:
+To start a team that needs no API key in this directory, and ask it, run:
 
-  $ cotal init
-  $ cotal up --detach
-  $ cotal team up
-  $ cotal ask reviewer "Ready?" --wait
+  $ cotal init --demo
+  $ cotal ask lead "Where is order 17?" --wait
 
 To give coding agents a task and get a tested, reviewed commit, run this in a
 Git repository:

@@ -118,14 +118,16 @@ describe.each([
     const names = programs.map(({ text }) => /^\/\/ (\S+)/.exec(text)?.[1]);
     expect(names).toEqual(["answer.mjs", "greet.mjs", "echo.mjs"]);
     programs.forEach(({ text }, index) => save(names[index], text));
-    for (const name of ["answer.mjs", "echo.mjs"]) {
+    async function whileRunning(name: string, check?: () => Promise<void>) {
       const agent = start([name]);
       onTestFinished(() => void agent.kill("SIGKILL"));
       await Promise.race([once(agent.stdout, "data"), agent]);
-      if (name === "answer.mjs") expect(await run("greet.mjs")).toBe("answered\nYou said: hello");
+      await check?.();
       agent.kill("SIGINT");
       expect(await agent).toMatchObject({ exitCode: 0, stdout: "Ready", stderr: "" });
     }
+    await whileRunning("answer.mjs", async () => expect(await run("greet.mjs")).toBe("answered\nYou said: hello"));
+    await whileRunning("echo.mjs");
   });
 
   test("the program of its README runs", async () => {

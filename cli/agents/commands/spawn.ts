@@ -63,7 +63,7 @@ async function spawn(invocation: Invocation<SpawnOptions>, persona = ""): Promis
   );
   out.note(...detailLines(out, agent));
   const spaceFlag = options.space === undefined ? "" : ` --space ${target.space}`;
-  out.note(`Message it with: cotal dm ${agent.name} 'hello'${spaceFlag}`);
+  out.note(`Ask it with: cotal ask @${agent.name} 'hello' --wait${spaceFlag}`);
 }
 
 export function registerDespawn(program: Command): void {
