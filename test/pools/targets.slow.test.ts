@@ -15,7 +15,7 @@ import { withdrawPoolItems } from "../../shared/pools/server.ts";
 import { type WorkItem, definePool, startWorker, z } from "../../shared/sdk/endpoint/index.ts";
 import type { Session } from "../../shared/sdk/index.ts";
 import { aborted } from "../support/endpoints/jobs-endpoint.ts";
-import { openJournal, runJournal } from "../support/endpoints/journal.ts";
+import { expectDecided, openJournal, runJournal } from "../support/endpoints/journal.ts";
 import {
   POOL_ENDPOINT as endpoint,
   type PoolEndpoint,
@@ -233,6 +233,8 @@ test("W131.11 an item whose admission was interrupted at any write is rejected o
     const stopSuccessor = await runJournal(space);
     states.push(await ending);
     expect(await take("admitted")).toEqual([]);
+    // Otherwise the next round would get this submission again, and count its writes.
+    await expectDecided(await space.store(), endpoint);
     await stopSuccessor();
   }
   expect(states).toEqual(["rejected as expired", "rejected as expired", "expired", "expired", "expired"]);

@@ -58,19 +58,22 @@ export async function runJournal(space: Location, crashAt?: WriteCrashPoint): Pr
   return () => stop().then(close);
 }
 
-/** Waits until all of the endpoint's submissions are decided, and all accepted work is finished and acknowledged. */
+function expectNothingPending(store: NatsConnection, stream: string, endpoint: string): Promise<unknown> {
+  const isEmpty = async (): Promise<boolean> => {
+    const consumers = await collect(consumersOf(store, stream));
+    const consumer = consumers.find(({ name }) => endpointOfDurable(name) === endpoint);
+    return consumer?.pending === 0 && consumer.unacked === 0;
+  };
+  return until(`${endpoint} has nothing pending in ${stream}`, isEmpty, 90_000);
+}
+
+/** Waits until all of the endpoint's submissions are decided and acknowledged. */
+export async function expectDecided(store: NatsConnection, endpoint: string): Promise<void> {
+  await expectNothingPending(store, spaceNames("main").epj, endpoint);
+}
+
+/** Also waits until all accepted work is finished and acknowledged. */
 export async function expectSettled(store: NatsConnection, endpoint: string): Promise<void> {
-  const { epj, epf } = spaceNames("main");
-  for (const stream of [epj, epf]) {
-    await until(
-      `${endpoint} has nothing pending in ${stream}`,
-      async () => {
-        const consumer = (await collect(consumersOf(store, stream))).find(
-          ({ name }) => endpointOfDurable(name) === endpoint,
-        );
-        return consumer?.pending === 0 && consumer.unacked === 0;
-      },
-      90_000,
-    );
-  }
+  await expectDecided(store, endpoint);
+  await expectNothingPending(store, spaceNames("main").epf, endpoint);
 }
