@@ -24,6 +24,7 @@ RUN --mount=type=cache,target=/tmp/npm npm ci --cache /tmp/npm --ignore-scripts 
 
 FROM tools AS web
 COPY shared ./shared
+COPY cli ./cli
 COPY console ./console
 RUN node node_modules/vite/bin/vite.js build console/web
 
@@ -48,6 +49,7 @@ COPY console/server ./console/server
 COPY --from=web /app/console/assets ./console/assets
 COPY exports ./exports
 COPY workflows ./workflows
+COPY examples/demo ./examples/demo
 COPY examples/workflows ./examples/workflows
 # The daemons report this digest, so that cotal doctor finds containers of different builds.
 RUN find shared services -type f -exec sha256sum {} + | LC_ALL=C sort | sha256sum | cut -c 1-12 >.cotal-build

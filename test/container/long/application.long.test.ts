@@ -8,11 +8,12 @@ import { THREAD_AGENT } from "../../support/agents/thread-agent.ts";
 import { freePort } from "../../support/broker/nats-server.ts";
 import { checkout } from "../../support/programs/documented.ts";
 import { clientOf, messageOf } from "../../a2a/support.ts";
-import { type Compose, composeProject } from "../support/compose.ts";
+import { type Compose, composeProject, removeImages } from "../support/compose.ts";
 
 vi.setConfig({ testTimeout: 900_000, hookTimeout: 900_000 });
 
 const PAGE = blocksOf(readPage("docs/operations/application.md")).map(({ text }) => text);
+const IMAGE = "cotal:test-application";
 const UP = "docker compose up --wait";
 const TEAM = "docker compose run --rm --no-deps -T team";
 const CLI = "docker compose run --rm --no-deps -T cli";
@@ -24,12 +25,13 @@ const root = join(scratch, "shop");
 let project: Compose;
 
 beforeAll(async () => {
+  await removeImages(IMAGE);
   const copy = checkout().root;
   cpSync(join(copy, "examples/support-triage"), root, { recursive: true });
   renameSync(copy, join(root, "cotal"));
   project = await composeProject({
     root,
-    settings: { COTAL_A2A_PORT: String(port), COTAL_IMAGE: "cotal:test-application" },
+    settings: { COTAL_A2A_PORT: String(port), COTAL_IMAGE: IMAGE },
   });
 });
 afterAll(async () => {

@@ -20,6 +20,10 @@ const COTAL = 'cotal() { node cli/bin.js "$@"; }';
 export const IMAGE = "cotal:test";
 /** The names of the manager's image and of the other services'. */
 export const imageSettings = (image = IMAGE) => ({ COTAL_IMAGE: image, COTAL_CORE_IMAGE: `${image}-core` });
+/** `docker compose up` builds only missing images, so it would otherwise test those of an earlier run. */
+export async function removeImages(image = IMAGE): Promise<void> {
+  await execa("docker", ["image", "rm", "--force", ...Object.values(imageSettings(image))]);
+}
 export const DAEMON_SERVICES: readonly string[] = DAEMON_NAMES.flatMap((name) => DAEMONS[name].containers);
 
 /** Matches error lines from the daemons, broker and Prometheus. */
