@@ -105,12 +105,12 @@ test("a container has only its own secret, and agents see none", async () => {
 
 test("version 2, three holders and one again fail no request", async () => {
   const answers = await answersDuring(async () => {
-    edit("agents/lead.mts", "text: `Order", "text: `Good news: Order");
+    edit("agents/lead.mts", "facts = `Order", "facts = `Good news: Order");
     await project.shell(UP);
-    edit("cotal.yaml", "lead: { holders: 1", "lead: { holders: 3");
+    edit("cotal.yaml", "    holders: 1", "    holders: 3");
     await project.shell(UP);
     expect(await agentNames()).toEqual(["classifier_2", "lead_2", "lead_3", "lead_4", "policy_1"]);
-    edit("cotal.yaml", "lead: { holders: 3", "lead: { holders: 1");
+    edit("cotal.yaml", "    holders: 3", "    holders: 1");
     await project.shell(UP);
   });
   expect(answers).toEqual([ANSWER, `Good news: ${ANSWER}`]);
