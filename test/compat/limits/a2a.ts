@@ -7,11 +7,14 @@ import { KIB, listOf } from "./inputs.ts";
 /** A caller of the agent in test/a2a/support.ts, which returns the files that it gets, and asks back for `ask`. */
 type Caller = ReturnType<typeof clientOf>;
 
-const filePart = (name: string, bytes: number) => ({ filename: name, raw: Buffer.alloc(bytes, name).toString("base64") });
+const filePart = (name: string, bytes: number) => ({
+  filename: name,
+  raw: Buffer.alloc(bytes, name).toString("base64"),
+});
 
 async function sendFiles(caller: Caller, files: readonly object[]) {
   const task = await caller.send(messageOf("", { parts: [{ text: "files" }, ...files] }));
-  expect(task.status?.state, JSON.stringify(task).slice(0, 200)).toBe("TASK_STATE_COMPLETED");
+  expect(task).toMatchObject({ status: { state: "TASK_STATE_COMPLETED" } });
   return task.artifacts.flatMap(({ parts }) => parts).filter(({ filename }) => filename !== undefined);
 }
 
