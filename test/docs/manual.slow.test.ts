@@ -30,7 +30,7 @@ import { programFile } from "../support/programs/programs.ts";
 import { startTerminal } from "../support/programs/terminal.ts";
 import { localSpaceAt } from "../support/spaces/local-space.ts";
 import { until } from "../support/until.ts";
-import { PAGES_BY_SPACE, ROOT, blocksOf, readPage } from "./pages.ts";
+import { PAGES_BY_SPACE, ROOT, blocksOf, programNameOf, readPage } from "./pages.ts";
 
 /** Commands that cannot run here, by prefix, with the reason. */
 const NOT_RUN = {
@@ -208,7 +208,7 @@ test.each(SPACES)("the examples in %s work", { timeout: 600_000 }, async (_title
   }
 
   function saveProgram(text: string): void {
-    const name = String(/^\/\/ (\S+\.m?js)\n/.exec(text)?.[1]);
+    const name = String(programNameOf(text));
     expect(scripts.join("\n")).toContain(` ${name}`);
     writeFileSync(join(directory, name), text.replaceAll("127.0.0.1:4222", `127.0.0.1:${space.port}`));
   }

@@ -47,6 +47,9 @@ const BLOCK = /^(?: *<!-- ((?:not run:|run by) .+) -->\n)? *```(\w*)\n([^]*?)\n 
 export const blocksOf = (markdown: string): MarkedBlock[] =>
   [...markdown.matchAll(BLOCK)].map(([, mark, language = "", text = ""]) => ({ mark, language, text }));
 
+/** Returns the file name in the first line of a `js` block, such as `// words.mjs`. */
+export const programNameOf = (block: string): string | undefined => /^\/\/ (\S+\.m?js)\n/.exec(block)?.[1];
+
 /** Returns the first line of each indented code block. No test sees those. */
 export const indentedBlocksOf = (markdown: string): string[] =>
   markdown.replaceAll(BLOCK, "").match(/(?<=\n\n)(?: {4}|\t).*/g) ?? [];

@@ -1,7 +1,7 @@
 /** Every shell block of the manual is run by a test, or is marked as not run. See "Documentation" in CONTRIBUTING.md. */
 import { globSync } from "node:fs";
 import { expect, test } from "vitest";
-import { PAGES_BY_SPACE, ROOT, TUTORIAL, blocksOf, indentedBlocksOf, readPage } from "../pages.ts";
+import { PAGES_BY_SPACE, ROOT, TUTORIAL, blocksOf, indentedBlocksOf, programNameOf, readPage } from "../pages.ts";
 
 const PAGES = globSync(["README.md", "docs/**/*.md"], { cwd: ROOT });
 const BLOCKS = PAGES.flatMap((page) => blocksOf(readPage(page)).map((block) => ({ page, ...block })));
@@ -22,6 +22,13 @@ test("a shell block that the manual's test does not run has a `not run: REASON` 
   const run = [...PAGES_BY_SPACE.flat(), TUTORIAL];
   const unmarked = BLOCKS.filter(({ language, mark }) => language === "sh" && mark === undefined);
   expect(unmarked.filter(({ page }) => !run.includes(page))).toEqual([]);
+});
+
+test("a JavaScript block that the manual's test runs has its file name in the first line", () => {
+  const run = PAGES_BY_SPACE.flat();
+  const programs = BLOCKS.filter(({ page, language, mark }) => run.includes(page) && language === "js" && !mark);
+  expect(programs).not.toEqual([]);
+  expect(programs.filter(({ text }) => programNameOf(text) === undefined)).toEqual([]);
 });
 
 test("the file that a `run by` comment names reads that page", () => {
