@@ -7,6 +7,7 @@ import { resolveTarget } from "../../cli/core/connection/target.ts";
 import { operatorCredentials, withClient } from "../../cli/core/connection/operator.ts";
 import { withDaemon } from "../../cli/spaces/doctor/silent-daemons.ts";
 import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
+import { MAX_RESULT_BYTES } from "../../shared/mcp/format.ts";
 import { cli, withDaemons } from "../support/programs/cli.ts";
 import { freePort } from "../support/broker/nats-server.ts";
 import { type LocalSpace, localSpaceAt, startLocalSpace } from "../support/spaces/local-space.ts";
@@ -76,6 +77,22 @@ test("init --demo starts a lead that answers from its two peers, and fails if on
   await space.json("task", "cancel", (await openChild()).id);
   const { code, out, err } = await asking;
   expect([code, out + err]).toEqual([1, expect.stringContaining("policy has ended as cancelled")]);
+});
+
+test("the demo's lead passes on all of an answer that is longer than one tool result", async () => {
+  const edited = join(folder, "long-answer.yaml");
+  const answer = Array.from({ length: 1200 }, (_, day) => `Día ${day} costs 5 €.`).join(" ");
+  expect(Buffer.byteLength(answer)).toBeGreaterThan(MAX_RESULT_BYTES);
+  writeFileSync(
+    edited,
+    readFileSync("examples/demo/cotal.yaml", "utf8").replace("Deliveries take three days.", answer),
+  );
+  await space.json("team", "up", edited);
+  onTestFinished(async () => void (await space.json("team", "down", edited)));
+  expect(await space.run("ask", "lead", "What does it cost?", "--wait")).toMatchObject({
+    code: 0,
+    out: `[scripted] orders says: Order 17 was shipped on Monday.\npolicy says: ${answer}\n`,
+  });
 });
 
 test("another team cannot take the names", async () => {

@@ -1,12 +1,20 @@
 /** The two sentences of a persona's instructions that the scripted agent follows. The team of `cotal init --demo` has them. */
+import type { RequestState } from "../../../../shared/messaging/contract/requests.ts";
 import type { CallTool } from "./json-rpc.ts";
 
 const FIXED_ANSWER = /^Answer each request with "(.+)"\.?$/m;
 const ASK_ROLES = /^Ask the roles ([\w, -]+?) about each request\b/m;
-const OPEN_STATES: readonly string[] = ["waiting", "working"];
+/** Importing `isOpenState` would load Zod, and slow the start of every scripted agent. */
+const OPEN_STATES: readonly RequestState[] = ["waiting", "working"];
 
 /** The result of the tool `cotal_request`. */
-type PeerStatus = { readonly id?: string; readonly state: string; readonly text: string };
+type PeerStatus = {
+  readonly id?: string;
+  readonly state: RequestState;
+  readonly text: string;
+  /** An answered request has this if `text` is not the end of the answer. */
+  readonly next?: string;
+};
 
 /** Returns undefined if the instructions have neither sentence. */
 export async function followInstructions(
@@ -27,11 +35,24 @@ export async function followInstructions(
 }
 
 async function askRole(callTool: CallTool, role: string, text: string): Promise<PeerStatus> {
-  const call = async (args: object): Promise<PeerStatus> => {
-    const result = await callTool("cotal_request", args);
-    return result.ok ? (JSON.parse(result.text) as PeerStatus) : { state: "failed", text: result.text };
-  };
-  const status = await call({ role, text });
+  let status = await callRequestTool(callTool, { role, text });
   // The tool has waited 45 seconds, which is far more than a scripted peer needs.
-  return OPEN_STATES.includes(status.state) ? call({ id: status.id, cancel: true }) : status;
+  if (OPEN_STATES.includes(status.state)) status = await callRequestTool(callTool, { id: status.id, cancel: true });
+  return readRemainingPages(callTool, status);
+}
+
+async function readRemainingPages(callTool: CallTool, firstPage: PeerStatus): Promise<PeerStatus> {
+  let page = firstPage;
+  let text = "";
+  while (page.state === "answered") {
+    text += page.text;
+    if (page.next === undefined) return { ...page, text };
+    page = await callRequestTool(callTool, { id: page.id, offset: text.length });
+  }
+  return page;
+}
+
+async function callRequestTool(callTool: CallTool, args: object): Promise<PeerStatus> {
+  const result = await callTool("cotal_request", args);
+  return result.ok ? (JSON.parse(result.text) as PeerStatus) : { state: "failed", text: result.text };
 }
