@@ -48,7 +48,10 @@ async function askPublication(name: string, text: string, metadata: object): Pro
 describe("two members that ask each other through publications", () => {
   let count = 0;
 
-  /** For `relay N`, each asks the other `relay N+1`, or `hold` at the level `holdAt`. */
+  /**
+   * For `relay N`, each asks the other `relay N+1`, or `hold` at the level `holdAt`. With `holdAt`, a level ends only when
+   * it is cancelled. It would otherwise complete as soon as its child is cancelled, which can be before its own cancellation.
+   */
   async function startPair({ forwards = false, holdAt = Infinity, fields = [] as string[], flags = [] as string[] }) {
     const names = [`ping${(count += 1)}`, `pong${count}`];
     const parents: string[] = [];
@@ -57,13 +60,14 @@ describe("two members that ask each other through publications", () => {
       names.map(async (name, index) => {
         const server = await startA2aServer();
         space.defer(async () => server.stop());
-        server.hooks.relay = (level, metadata) => {
+        server.hooks.relay = async (level, metadata) => {
           const next = Number(level) + 1;
           parents.push(metadata[PARENT]);
           const forwarded = forwards ? { [PARENT]: metadata[PARENT] } : {};
           waitingLevels += 1;
-          const asking = askPublication(names[1 - index], next === holdAt ? "hold" : `relay ${next}`, forwarded);
-          return asking.finally(() => (waitingLevels -= 1));
+          const answer = await askPublication(names[1 - index], next === holdAt ? "hold" : `relay ${next}`, forwarded);
+          waitingLevels -= 1;
+          return holdAt === Infinity ? answer : new Promise(() => undefined);
         };
         space.writePersona(name, "agent: a2a", `url: ${server.url}`, ...fields);
         await space.agents.spawn({ persona: name, name });
@@ -130,11 +134,11 @@ describe("two members that ask each other through publications", () => {
     expect(await root.cancel()).toMatchObject({ state: "cancelled", usage: { requests: 6 } });
     await expect.poll(cancels, POLL).toBe(6);
 
-    // All levels expire at once, so one can end by itself before it is cancelled. Only `hold` never ends by itself.
     expect(await (await start({ timeoutMs: 3000 })).result()).toMatchObject({ state: "expired" });
     await expect.poll(waitingLevels, POLL).toBe(0);
-    const newHolds = executions().filter((text) => text === "hold").length - 1;
-    await expect.poll(cancels, POLL).toBeGreaterThanOrEqual(6 + newHolds);
+    const runningLevels = () => executions().length - cancels();
+    await expect.poll(runningLevels, POLL).toBe(0);
+    expect(cancels()).toBeGreaterThan(6);
     await expectBothServe();
     await despawn();
   });

@@ -335,17 +335,23 @@ describe("in an open space", () => {
 
 describe("during a daemon outage", () => {
   test("W131.07 keeps serving without the provisioner and renews when it returns", async () => {
+    // A renewal starts halfway through the lifetime, and waits 3 seconds for a restart before it reports a failure. By
+    // then a credential of SERVE_SECONDS may have expired.
+    const lifetimeSeconds = 20;
+    await space.provisioner.kill("SIGTERM");
+    const issuer = await space.anotherProvisioner({ COTAL_PROVISIONER_SERVE_SECONDS: String(lifetimeSeconds) });
     const troubles: CotalError[] = [];
     const host = await hosting("a", { onTrouble: (error) => troubles.push(error) });
+    const firstCredentialExpired = sleep((lifetimeSeconds + 1) * 1000);
     expect(await say("x")).toMatchObject({ by: "a" });
-    await space.provisioner.kill();
+    await issuer.kill();
     await eventually(
       () => Promise.resolve(troubles.length),
       (count) => count > 0,
     );
     expect(await say("y")).toMatchObject({ by: "a" });
     await space.provisioner.restart();
-    await sleep(SERVE_SECONDS * 1000);
+    await Promise.all([firstCredentialExpired, sleep(SERVE_SECONDS * 1000)]);
     expect(await say("z")).toMatchObject({ by: "a" });
     expect(troubles[0]).toMatchObject({ code: matching(/unavailable|deadline-exceeded/) });
     await host.drain();

@@ -91,7 +91,8 @@ describe.each([{}, THREADS])("with the persona %j", (persona) => {
     const changes = [];
     for await (const change of (await send("hold fail")).stream()) {
       changes.push(change);
-      writeFileSync(join(cwd, "fail"), "");
+      // If the retry ended at once, the reader could get only its answer, which continues the first text without a restart.
+      writeFileSync(join(cwd, changes.length === 1 ? "fail" : "finish"), "");
     }
     expect(changes[0]).toEqual({ text: "Working", added: "Working", isRestart: false });
     expect([changes[1].isRestart, changes.at(-1).text]).toEqual([true, "Working, done"]);

@@ -35,11 +35,14 @@ async function prompt({ sessionId, prompt: blocks }) {
     silent: () => undefined,
     refuse: () => (say("No."), "refusal"),
     json: () => say(message.lastAttempt === undefined ? "{}" : argument),
-    /** Waits until the file exists. Fails the first attempt if the file says so. */
+    /** Waits until the file exists. With the file `fail`, the first attempt then fails, and the next waits for `finish`. */
     hold: async () => {
       say("Working");
       await waitUntil(() => existsSync(argument));
-      if (argument.endsWith("fail") && !full.includes("An earlier attempt")) throw new Error("try again");
+      if (argument === "fail") {
+        if (!full.includes("An earlier attempt")) throw new Error("try again");
+        await waitUntil(() => existsSync("finish"));
+      }
       say(", done");
     },
     gather: async () => {
