@@ -9,7 +9,8 @@ exec 3>&1 >&2
 
 CHROMIUM_TESTS='^test/(browser/|console/.*\.long\.|webhooks/.*\.(slow|long)\.)'
 GITEA_TESTS='^test/(changes|container|deploy|package|webhooks)/.*\.(slow|long)\.'
-LANGUAGE_TESTS='^test/(changes/(evidence|setup|worktrees)/[^.]*|package/projects|agents/a2a/frameworks)\.long\.'
+LANGUAGE_TESTS='^test/(changes/(evidence|setup|worktrees)/[^.]*|package/projects)\.long\.'
+A2A_FRAMEWORK_TESTS='^test/agents/a2a/.*\.long\.'
 NETWORK_TESTS='^test/(cluster/|agent-programs/|agents/remote|container/long/machines)'
 
 runs() { grep -qE "$1" <<<"$files"; }
@@ -51,7 +52,7 @@ if ((${#packages[@]} > 0)); then
   "${apt[@]}" install --no-install-recommends "${packages[@]}" >/dev/null
 fi
 
-if runs "$LANGUAGE_TESTS"; then
+if runs "$LANGUAGE_TESTS" || runs "$A2A_FRAMEWORK_TESTS"; then
   requirements=(uv==0.8.22)
   if runs '/python-managers\.'; then requirements+=(poetry==2.1.4 pipenv==2025.0.4); fi
   for requirement in "${requirements[@]}"; do
