@@ -146,14 +146,14 @@ test("each agent has its own user, and can open no file of the manager or of ano
   await agents.closeAll();
 });
 
-test("agents share a network with no daemon but the exchange", async () => {
+test("agents share a network with no daemon but the exchange and the A2A server", async () => {
   const all = await project.containers();
   const on = (network: string): string[] =>
     all
       .filter((one) => `${project.name}_${network}` in one.NetworkSettings.Networks)
       .map(serviceOf)
       .toSorted();
-  expect(on("agents")).toEqual(["auth-edge", "broker", "manager", "prometheus"]);
+  expect(on("agents")).toEqual(["a2a", "auth-edge", "broker", "manager", "prometheus"]);
   expect([...on("plane"), ...on("outside")]).not.toContain("manager");
 });
 
