@@ -2,6 +2,7 @@
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { execa } from "execa";
+import { certificateEnv } from "../support/harness/certificates.ts";
 
 const FLAGS = ["--no-package-lock", "--ignore-scripts", "--no-audit", "--no-fund"];
 
@@ -14,7 +15,7 @@ export async function installAgents(directory = import.meta.dirname): Promise<st
   const installed = join(directory, "node_modules", "installed.json");
   const wanted = readFileSync(manifest, "utf8");
   if (!existsSync(installed) || readFileSync(installed, "utf8") !== wanted) {
-    await execa("flock", [directory, "npm", "install", ...FLAGS], { cwd: directory });
+    await execa("flock", [directory, "npm", "install", ...FLAGS], { cwd: directory, env: certificateEnv() });
     writeFileSync(installed, wanted);
   }
   return join(directory, "node_modules");

@@ -3,6 +3,7 @@ import { cpSync, existsSync, mkdirSync, renameSync, symlinkSync, writeFileSync }
 import { delimiter, join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { execa } from "execa";
+import { certificateEnv } from "../harness/certificates.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { withFileLock } from "../../../shared/core/keys/file-lock.ts";
 import { BUILD_DIRECTORY } from "./programs.ts";
@@ -23,6 +24,7 @@ export function userEnv(): Record<string, string | undefined> {
   const path = (process.env["PATH"] ?? "").split(delimiter).filter((entry) => !entry.includes("node_modules"));
   return {
     ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !added.test(name))),
+    ...certificateEnv(),
     PATH: path.join(delimiter),
     npm_config_prefer_offline: "true",
     npm_config_audit: "false",
