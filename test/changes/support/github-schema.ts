@@ -7,6 +7,7 @@ import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { certificateEnv } from "../../support/harness/certificates.ts";
 
 const PACKAGE = "@octokit/openapi@24.0.0";
 const FILE = "package/generated/api.github.com.json";
@@ -23,8 +24,7 @@ let description;
 function download() {
   const folder = mkdtempSync(join(tmpdir(), "cotal-openapi-"));
   try {
-    const certificates = process.env["COTAL_TEST_EXTRA_CA_CERTS"] ?? process.env["NODE_EXTRA_CA_CERTS"];
-    const env = { ...process.env, NODE_EXTRA_CA_CERTS: certificates };
+    const env = { ...process.env, ...certificateEnv() };
     const options = { cwd: folder, env, encoding: "utf8", maxBuffer: 2 ** 26 } as const;
     const tarball = execFileSync("npm", ["pack", "--loglevel=error", "--prefer-offline", PACKAGE], options).trim();
     return JSON.parse(execFileSync("tar", ["-xzOf", tarball, FILE], options));
