@@ -29,7 +29,12 @@ test("an A2A client answers Claude Code's question, and another caller gets its 
   expect(status).toMatchObject({ state: "TASK_STATE_INPUT_REQUIRED", message: { parts: [{ text: "How many?" }] } });
 
   const events = await Array.fromAsync(shop.stream(messageOf(`Three. ${recall()}`, { taskId })));
-  expect(events.map(({ artifact }) => artifact?.parts[0].content.value ?? "").join("")).toBe("Pears.");
+  // The last update replaces whatever was streamed before it.
+  expect(events.findLast(({ artifact }) => artifact !== undefined)).toMatchObject({
+    artifact: { parts: [{ content: { value: "Pears." } }] },
+    append: false,
+    lastChunk: true,
+  });
   expect(events.at(-1).status.state).toBe(TaskState.TASK_STATE_COMPLETED);
   expect(await other.send(messageOf(recall(), { contextId }))).toMatchObject({
     artifacts: [{ parts: [{ text: "Nothing." }] }],
