@@ -5,6 +5,7 @@ import { execa } from "execa";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import type { Step } from "./coding-model.ts";
 import { type OfflineMachine, startOfflineMachine } from "./offline-machine.ts";
+import { programsOf } from "./real-agents.ts";
 import { type Cotal, createSandbox } from "./sandbox.ts";
 
 let machine: OfflineMachine;
@@ -15,7 +16,7 @@ const cleanups: (() => unknown)[] = [];
 beforeAll(async () => {
   const sandbox = await createSandbox();
   cleanups.push(sandbox.remove);
-  machine = await startOfflineMachine(sandbox.programs);
+  machine = await startOfflineMachine(sandbox.programs, await programsOf("opencode"));
   cleanups.push(machine.remove);
   // As in the README, this is a new directory and not a Git repository.
   const cwd = join(machine.home, "demo");

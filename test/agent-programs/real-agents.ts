@@ -19,7 +19,7 @@ type Prepare = (root: string) => Promise<{ cwd?: string; base?: InstructionSourc
 export type RealAgents = Awaited<ReturnType<typeof startRealAgents>>;
 export type RealAgent = Awaited<ReturnType<RealAgents["start"]>>;
 
-async function programsOf(preset: PresetName): Promise<string> {
+export async function programsOf(preset: PresetName): Promise<string> {
   if (preset !== "opencode") return join(await installAgents(), ".bin");
   return join(await installAgents(join(import.meta.dirname, "opencode")), "opencode-linux-x64", "bin");
 }
