@@ -67,6 +67,8 @@ describe("cotal up", () => {
           "request-show",
           "request-status",
           "requests-waiting",
+          "role-limits",
+          "role-limits-set",
           "roster",
           "unread",
           "watch",

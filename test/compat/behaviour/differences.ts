@@ -25,18 +25,30 @@ const newProvisionerDigests = (count: number): Difference["edits"][number] => [
   `clusterDigests: ${DIGESTS}`,
   `clusterDigests: expect.toSatisfy((today) => ${DIGESTS}.filter((each) => !today.includes(each)).length === ${count})`,
 ];
+const newProvisionerCommands = (...names: string[]): Difference["edits"][number] => [
+  "[...commands.keys()].toSorted()",
+  `[...commands.keys(), ...${JSON.stringify(names)}].toSorted()`,
+];
 
 const IN_CLI_TESTS: readonly Difference[] = [
+  {
+    releases: [SIXTH_RELEASE, SEVENTH_RELEASE],
+    file: "test/checkpoints/cli-approvals.*",
+    kind: "text for people",
+    reason: "An error calls an approval by that name, because a request is now what an agent answers.",
+    edits: [["only be approved once", "only be given once"]],
+  },
   {
     releases: SEVENTH,
     file: "test/messaging/cli-delivery.*",
     kind: "addition",
-    reason: "The delivery service has new commands for requests and publications, and the test allows no others.",
+    reason:
+      "The delivery service has new commands for requests, roles and publications, and the test allows no others.",
     edits: [
       ['"proof",', '"proof", "publication-changes", "publication-key", "publication-remove", "publication-set",'],
       [
         '"requests-waiting",',
-        '"request-cancel", "request-erase", "request-list", "request-of-task", "request-retry", "request-show", "request-status", "requests-waiting",',
+        '"request-cancel", "request-erase", "request-list", "request-of-task", "request-retry", "request-show", "request-status", "requests-waiting", "role-limits", "role-limits-set",',
       ],
     ],
   },
@@ -45,31 +57,33 @@ const IN_CLI_TESTS: readonly Difference[] = [
     file: "test/messaging/cli-delivery.*",
     kind: "addition",
     reason:
-      "The delivery service has `unread` and new commands for files, requests and publications, and the test allows no others.",
+      "The delivery service has `unread` and new commands for files, requests, roles and publications, and the test allows no others.",
     edits: [
       ['"frontier",', '"file-read", "file-usage", "file-write", "frontier",'],
       ['"proof",', '"proof", "publication-changes", "publication-key", "publication-remove", "publication-set",'],
       [
         '"roster",\n          "watch",',
-        '"request", "request-cancel", "request-erase", "request-list", "request-of-task", "request-retry", "request-show", "request-status", "requests-waiting", "roster", "unread", "watch",',
+        '"request", "request-cancel", "request-erase", "request-list", "request-of-task", "request-retry", "request-show", "request-status", "requests-waiting", "role-limits", "role-limits-set", "roster", "unread", "watch",',
       ],
     ],
+  },
+  {
+    releases: SEVENTH,
+    file: "test/endpoints/cli-endpoints.*",
+    kind: "addition",
+    reason:
+      "The provisioner has two new commands, and `endpoint-assign` has a new argument, so two of its digests differ. The test allows no other commands.",
+    edits: [newProvisionerDigests(2), newProvisionerCommands("approval-erase", "pool-withdraw")],
   },
   {
     releases: SIXTH,
     file: "test/endpoints/cli-endpoints.*",
     kind: "addition",
     reason:
-      "The provisioner has the new commands `service-pass-on` and `inbox-replicas`, and `endpoint-assign` has a new argument, so three of its digests differ.",
-    edits: [newProvisionerDigests(3)],
-  },
-  {
-    releases: SIXTH,
-    file: "test/endpoints/cli-endpoints.*",
-    kind: "addition",
-    reason: "`cotal describe` lists the provisioner's two new commands, and the test allows no others.",
+      "The provisioner has four new commands, and `endpoint-assign` has a new argument, so four of its digests differ. The test allows no other commands.",
     edits: [
-      ["[...commands.keys()].toSorted()", '[...commands.keys(), "inbox-replicas", "service-pass-on"].toSorted()'],
+      newProvisionerDigests(4),
+      newProvisionerCommands("approval-erase", "inbox-replicas", "pool-withdraw", "service-pass-on"),
     ],
   },
   {
