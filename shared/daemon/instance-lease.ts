@@ -16,6 +16,7 @@ import { type HeldLease, LEASE_RENEW_MS, type LeaseHolder, listHeld, takeLease }
 import { CotalError, ErrorCode, Outcome, notExecuted } from "../core/contract/errors.ts";
 import { MAX_DAEMON_INSTANCES, daemonInstance } from "../endpoints/contract/wire/instances.ts";
 import { DAEMON_GENERATION } from "./generation.ts";
+import { formatHolder, parseHolder } from "./lease-holder.ts";
 
 export type Instance = {
   readonly id: string;
@@ -31,7 +32,8 @@ export type Instance = {
 const STOP_MS = 1500;
 
 /** Names the process that holds a slot. It includes the generation, because released daemons reject a new field. */
-export const instanceHolder = (uid: string, epoch: number): string => `${uid}.${epoch}.${DAEMON_GENERATION}`;
+export const instanceHolder = (uid: string, epoch: number): string =>
+  formatHolder(uid, epoch, String(DAEMON_GENERATION));
 
 /** Counts a service's running processes that are from before a generation. */
 export async function countOlderInstances(
@@ -40,10 +42,8 @@ export async function countOlderInstances(
   generation: number,
 ): Promise<number> {
   const held = await listHeld(nc, { ...service, duty: "instance" }, MAX_DAEMON_INSTANCES);
-  return held.filter(({ row }) => {
-    const [_uid, _epoch, own = "0"] = row.holder.split(".");
-    return Number(own) < generation;
-  }).length;
+  const generations = held.map(({ row }) => Number(parseHolder(row.holder).detail ?? 0));
+  return generations.filter((own) => own < generation).length;
 }
 
 /** `nc` must be in the store account. `uid` is the lifecycle shared by all processes of the service. */

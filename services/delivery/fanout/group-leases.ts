@@ -23,6 +23,7 @@ import {
 import { renewUntilLost } from "../../../shared/core/broker/leases/renew.ts";
 import { createWriter } from "../../../shared/core/broker/storage/write.ts";
 import { CotalError, ErrorCode, Outcome, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { parseHolder } from "../../../shared/daemon/lease-holder.ts";
 import type { HandledReports } from "../handled/reports.ts";
 import type { WakeSignal } from "./wake-signal.ts";
 import { type Requests, createRequests } from "./requests.ts";
@@ -109,8 +110,7 @@ async function acquireLease(options: GroupLeaseOptions, slot: GroupSlot): Promis
   return taken.kind === "held" ? taken.hold : undefined;
 }
 
-/** A group's `holder` has the form `uid.epoch.instanceId`, and an assignment names a process by the first two. */
-const processOf = ({ holder }: { readonly holder: string }): string => holder.split(".", 2).join(".");
+const processOf = ({ holder }: { readonly holder: string }): string => parseHolder(holder).process;
 
 async function acquireShare(
   { nc, space, who }: GroupLeaseOptions,

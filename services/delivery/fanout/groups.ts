@@ -30,6 +30,7 @@ import { CotalError, ErrorCode, Outcome, toCotalError } from "../../../shared/co
 import { type Membership, WRITER_DETAIL } from "../../../shared/messaging/contract/delivery-shapes.ts";
 import { type Lifecycle, groupOf } from "../../../shared/messaging/rows.ts";
 import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
+import { parseHolder } from "../../../shared/daemon/lease-holder.ts";
 import type { HandledReports } from "../handled/reports.ts";
 import { type WakeSignal, createWakeSignal } from "./wake-signal.ts";
 import { type GroupLeaseEvent, type GroupLeases, noWriterError, holdGroups } from "./group-leases.ts";
@@ -197,8 +198,8 @@ async function regroupWithLease(options: GroupsOptions, { wakeSignal, stopping }
 }
 
 async function wrongInstanceError(nc: NatsConnection, location: LeaseId, me: string): Promise<CotalError> {
-  // A lease's `holder` has the form `uid.epoch.instanceId`.
-  const [, , instanceId] = (await readLease(nc, location))?.row.holder.split(".") ?? [];
+  const lease = await readLease(nc, location);
+  const instanceId = lease && parseHolder(lease.row.holder).detail;
   // The lease may still name this instance from before it restarted.
   if (instanceId === undefined || instanceId === me) return noWriterError();
   return new CotalError(ErrorCode.FailedPrecondition, "another delivery instance serves this member's group", {

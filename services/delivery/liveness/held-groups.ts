@@ -9,6 +9,7 @@ import { randomBytes } from "node:crypto";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { type LeaseHolder, groupLease, inspectLease, type LeaseRow } from "../../../shared/core/broker/leases/lease.ts";
 import { ProbedService } from "../../../shared/core/contract/subjects.ts";
+import { formatHolder, parseHolder } from "../../../shared/daemon/lease-holder.ts";
 import { createLiveness } from "../../../shared/daemon/liveness.ts";
 import type { ResponderState } from "../../../shared/messaging/contract/liveness.ts";
 
@@ -25,11 +26,11 @@ export type Run = {
 
 export function holderOf({ uid, epoch, instanceId, principal }: Run): LeaseHolder {
   return {
-    holder: `${uid}.${epoch}.${instanceId}`,
+    holder: formatHolder(uid, epoch, instanceId),
     principal,
     isPredecessor: ({ holder }) => {
-      const [holderUid, holderEpoch] = holder.split(".");
-      return holderUid === uid && Number(holderEpoch) < epoch;
+      const other = parseHolder(holder);
+      return other.uid === uid && other.epoch < epoch;
     },
   };
 }

@@ -16,6 +16,7 @@ import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { unlessConflict } from "../../../shared/core/broker/storage/write.ts";
 import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
 import { SpaceSettings } from "../../../shared/core/contract/space-settings.ts";
+import { parseHolder } from "../../../shared/daemon/lease-holder.ts";
 import { type SpaceScope, stopSignal } from "../../../shared/daemon/scope.ts";
 import { MAX_DAEMON_INSTANCES } from "../../../shared/endpoints/contract/wire/instances.ts";
 import { AUTOMATIC_GROUPS_KEY, SPACE_KEY } from "../../../shared/messaging/contract/channel-config.ts";
@@ -54,7 +55,7 @@ export function spreadGroups(scope: SpaceScope, deps: Deps): void {
 /** Newest first, because a starting process takes over a space's only group. */
 async function deliveryProcesses({ store, space }: Deps): Promise<string[]> {
   const leases = await listHeld(store, { space, service: "delivery", duty: "instance" }, MAX_DAEMON_INSTANCES);
-  return leases.toSorted((a, b) => b.epoch - a.epoch).map(({ row }) => row.holder);
+  return leases.toSorted((a, b) => b.epoch - a.epoch).map(({ row }) => parseHolder(row.holder).process);
 }
 
 /** Returns the number of groups, if it stored a new assignment. Throws `conflict` if someone else changed a row. */

@@ -12,7 +12,7 @@ import { AUTOMATIC_GROUPS_KEY } from "../contract/channel-config.ts";
 
 export const ASSIGNMENT_KEY = leaseKey("delivery", "assignment");
 
-/** A process is named `uid.epoch`, as in its instance lease. */
+/** A process is named `uid.epoch`, which is how the `holder` of each of its leases begins. */
 export const GroupAssignment = z.object({
   processes: z.array(z.string()),
   /** The process that should write each group. */

@@ -1,0 +1,24 @@
+/**
+ * Writes and parses the `holder` of a daemon's leases, which has the form `uid.epoch.detail`.
+ *
+ * One process has a different detail in each kind of lease: its generation in its instance lease, and its instance id in
+ * a member group's. To recognise a process, compare `process` and never the complete text.
+ */
+
+export type DaemonHolder = {
+  /** The lifecycle that all processes of the service share. */
+  readonly uid: string;
+  /** Higher in a newer process. */
+  readonly epoch: number;
+  /** Absent in an instance lease of 0.7.0 or earlier. */
+  readonly detail: string | undefined;
+  /** `uid.epoch`, which is the same in all leases of one process. */
+  readonly process: string;
+};
+
+export const formatHolder = (uid: string, epoch: number, detail: string): string => `${uid}.${epoch}.${detail}`;
+
+export function parseHolder(holder: string): DaemonHolder {
+  const [uid = "", epoch = "", detail] = holder.split(".");
+  return { uid, epoch: Number(epoch), detail, process: `${uid}.${epoch}` };
+}
