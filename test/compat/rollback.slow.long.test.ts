@@ -1,4 +1,4 @@
-/** Version 0.6.0 runs on what this version stores about standby, failing schedules, notifications, requests and tasks. */
+/** The last two releases run on what this version stores about standby, schedules, notifications, requests and tasks. */
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
@@ -12,7 +12,9 @@ import { startReceiver } from "../webhooks/support/webhooks.ts";
 import { approved, failing } from "../workflows/support/slots.ts";
 import {
   CHECKOUT,
+  LAST_TWO_RELEASES,
   POLL,
+  SIXTH_RELEASE,
   approvalFrom,
   cliAt,
   follow,
@@ -23,16 +25,15 @@ import {
   start,
 } from "./release.ts";
 
-const SIXTH_RELEASE = "d07077f6";
 const AGENT = join(import.meta.dirname, "../workflows/support/remembering-agent.mjs");
 
-test.runIf(hasRelease)(
-  `${SIXTH_RELEASE} continues a run whose agent is on standby, a failing schedule and unsent notifications`,
+test.runIf(hasRelease).for(LAST_TWO_RELEASES)(
+  "%s continues a run whose agent is on standby, a failing schedule and unsent notifications",
   { timeout: 600_000 },
-  async () => {
+  async (commit) => {
     const home = scratchDirectory();
     const current = cliAt(CHECKOUT, home, undefined, { COTAL_MANAGER_STANDBY_SECONDS: "1" });
-    const released = cliAt(await installRelease(SIXTH_RELEASE), home);
+    const released = cliAt(await installRelease(commit), home);
     const personas = join(home, "personas");
     mkdirSync(personas);
     writeFileSync(
@@ -65,20 +66,20 @@ test.runIf(hasRelease)(
     await released.json("approve", String((await approvalFrom(released, `run ${runId}`))["id"]));
     expect(await follow(released, runId)).toMatchObject({ state: "completed", output: "hello again" });
     await expect.poll(() => receiver.accepted("run.completed"), POLL).toHaveLength(1);
-    // That version does not know the notification's type, but delivers its text.
-    expect(receiver.accepted("test")).toMatchObject([
+    // Version 0.6.0 does not know the notification's type, but delivers its text.
+    expect(receiver.accepted(commit === SIXTH_RELEASE ? "test" : "schedule.failing")).toMatchObject([
       { body: { text: expect.stringContaining("The schedule throws") } },
     ]);
   },
 );
 
-test.runIf(hasRelease)(
-  `${SIXTH_RELEASE} runs on requests, files and A2A tasks, which are still there after the next upgrade`,
+test.runIf(hasRelease).for(LAST_TWO_RELEASES)(
+  "%s runs on requests, files and A2A tasks, which are still there after the next upgrade",
   { timeout: 600_000 },
-  async () => {
+  async (commit) => {
     const home = scratchDirectory();
-    const sixth = await installRelease(SIXTH_RELEASE);
-    const [current, released] = [cliAt(CHECKOUT, home), cliAt(sixth, home)];
+    const release = await installRelease(commit);
+    const [current, released] = [cliAt(CHECKOUT, home), cliAt(release, home)];
     const read = (name: string) => readFileSync(join(current.project, name), "utf8");
     const personas = join(home, "personas");
     mkdirSync(personas);
@@ -116,7 +117,7 @@ test.runIf(hasRelease)(
     await expect.poll(async () => (await released.run("doctor")).stdout, POLL).toContain("No problems found");
     await released.json("backup", "main", "saved");
     await released.json("down");
-    const restored = cliAt(sixth, scratchDirectory());
+    const restored = cliAt(release, scratchDirectory());
     await restored.restore(join(released.project, "saved"));
 
     await current.up("--personas", personas);
@@ -128,9 +129,9 @@ test.runIf(hasRelease)(
 );
 
 /** Returns once the task asks whether to land. */
-async function startTaskWithOldFailures() {
+async function startTaskWithOldFailures(commit: string) {
   const home = scratchDirectory();
-  const [current, released] = [cliAt(CHECKOUT, home), cliAt(await installRelease(SIXTH_RELEASE), home)];
+  const [current, released] = [cliAt(CHECKOUT, home), cliAt(await installRelease(commit), home)];
   const tests = `const { it } = require("node:test");\n${CALC_TESTS}`;
   createRepository(current.project, { ...PLANNED_PERSONA, "calc.js": CALC, "calc.test.js": tests });
   const fix = "sed -i 's|a / 3|(a ? a / 2 : 0)|' calc.js";
@@ -142,11 +143,11 @@ async function startTaskWithOldFailures() {
   return { current, released, runId };
 }
 
-test.runIf(hasRelease)(
-  `${SIXTH_RELEASE} lands a task whose tests were compared by name, and whose line partly ran`,
+test.runIf(hasRelease).for(LAST_TWO_RELEASES)(
+  "%s lands a task whose tests were compared by name, and whose line partly ran",
   { timeout: 600_000 },
-  async () => {
-    const { current, released, runId } = await startTaskWithOldFailures();
+  async (commit) => {
+    const { current, released, runId } = await startTaskWithOldFailures(commit);
     const { stdout: question } = await current.run("approvals");
     expect(question).toContain("NO NEW FAILURES");
     expect(question).toContain("Partly ran: calc.js:2");
@@ -160,11 +161,11 @@ test.runIf(hasRelease)(
   },
 );
 
-test.runIf(hasRelease)(
-  `${SIXTH_RELEASE} and this version replay each other's attempts to land a change with old failures`,
+test.runIf(hasRelease).for(LAST_TWO_RELEASES)(
+  "%s and this version replay each other's attempts to land a change with old failures",
   { timeout: 600_000 },
-  async () => {
-    const { current, released, runId } = await startTaskWithOldFailures();
+  async (commit) => {
+    const { current, released, runId } = await startTaskWithOldFailures(commit);
     const approve = async (version: typeof current) =>
       version.json("approve", String((await approvalFrom(version, `run ${runId}`))["id"]));
     // An uncommitted edit of the same file keeps the change from landing.
