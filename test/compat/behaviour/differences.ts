@@ -98,6 +98,16 @@ const IN_CLI_TESTS: readonly Difference[] = [
 
 const IN_MANUALS: readonly Difference[] = [
   {
+    releases: SEVENTH,
+    file: "test/docs/support-triage.*",
+    kind: "text for people",
+    reason:
+      "The package now has another support example. A user's program is a copy of the release's, so the test runs that one.",
+    edits: [
+      ["await shell(demo)", 'await shell(demo.replace("node_modules/cotal", join(import.meta.dirname, "../..")))'],
+    ],
+  },
+  {
     releases: SIXTH,
     file: "docs/tutorial.md",
     kind: "corrected result",
