@@ -1,5 +1,5 @@
 /** Kills and restarts three brokers in turn for a minute, including the leader of CHAT. */
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, onTestFailed, test } from "vitest";
 import {
   NOTHING_LOST,
   compare,
@@ -18,7 +18,17 @@ beforeAll(async () => {
 }, 300_000);
 afterAll(() => space?.stop());
 
+/** They show whether sends have stopped because the two running brokers elect no leader. */
+function printBrokerLogs(): void {
+  for (const [index, broker] of space.brokers.entries()) {
+    const lines = broker.log().split("\n");
+    const aboutChat = lines.filter((line) => /CHAT_main|metadata leader|Server is ready|RAFT/.test(line));
+    console.log(`Broker ${index}:\n${aboutChat.slice(-30).join("\n")}`);
+  }
+}
+
 test("A.06 every acknowledged message is stored and delivered during a minute of broker restarts", async () => {
+  onTestFailed(printBrokerLogs);
   const senders = await Promise.all(["a", "b", "c"].map((name) => memberSession(space, `sender_${name}`)));
   const traffic = await startTraffic(senders, await memberSession(space, "member"));
   const end = performance.now() + FOR_MS;

@@ -44,6 +44,7 @@ export async function startTraffic(senders: readonly Session[], member: Session,
   const sent = new Set<string>();
   const shown: string[] = [];
   const failed: string[] = [];
+  let lastFailure = "no failed send";
   let running = true;
   await until("joined durable", async () => (await member.join(CHANNEL)).state === "joined durable", PATIENCE_MS);
   const handling = member.onItem((item) => {
@@ -56,7 +57,9 @@ export async function startTraffic(senders: readonly Session[], member: Session,
         sent.add(id);
         if (pauseMs > 0) await sleep(pauseMs);
       } catch (thrown) {
-        failed.push(toCotalError(thrown).code);
+        const { code, message } = toCotalError(thrown);
+        failed.push(code);
+        lastFailure = message;
         await sleep(AGAIN_MS);
       }
     }
@@ -67,7 +70,7 @@ export async function startTraffic(senders: readonly Session[], member: Session,
     failed: () => [...failed],
     waitForAcks: (count) => {
       const goal = sent.size + count;
-      return until(`${count} more are acknowledged`, () => sent.size >= goal, PATIENCE_MS);
+      return until(`${count} more are acknowledged`, () => sent.size >= goal || lastFailure, PATIENCE_MS);
     },
     settle: async (read) => {
       running = false;
