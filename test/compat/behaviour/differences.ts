@@ -19,6 +19,12 @@ export type Difference = {
 
 const SIXTH = [SIXTH_RELEASE];
 const SEVENTH = [SEVENTH_RELEASE];
+const BOTH = [SIXTH_RELEASE, SEVENTH_RELEASE];
+
+const NEW_PUBLICATION_COMMANDS: Difference["edits"][number] = [
+  '"recipients",',
+  '"publication-changes", "publication-key", "publication-remove", "publication-set", "recipients",',
+];
 
 const DIGESTS = 'builtinContract("provisioner").clusterDigests';
 const newProvisionerDigests = (count: number): Difference["edits"][number] => [
@@ -32,7 +38,7 @@ const newProvisionerCommands = (...names: string[]): Difference["edits"][number]
 
 const IN_CLI_TESTS: readonly Difference[] = [
   {
-    releases: [SIXTH_RELEASE, SEVENTH_RELEASE],
+    releases: BOTH,
     file: "test/checkpoints/cli-approvals.*",
     kind: "text for people",
     reason: "An error calls an approval by that name, because a request is now what an agent answers.",
@@ -45,7 +51,7 @@ const IN_CLI_TESTS: readonly Difference[] = [
     reason:
       "The delivery service has new commands for requests, roles and publications, and the test allows no others.",
     edits: [
-      ['"proof",', '"proof", "publication-changes", "publication-key", "publication-remove", "publication-set",'],
+      NEW_PUBLICATION_COMMANDS,
       [
         '"requests-waiting",',
         '"request-cancel", "request-erase", "request-list", "request-of-task", "request-retry", "request-show", "request-status", "requests-waiting", "role-limits", "role-limits-set",',
@@ -60,7 +66,7 @@ const IN_CLI_TESTS: readonly Difference[] = [
       "The delivery service has `unread` and new commands for files, requests, roles and publications, and the test allows no others.",
     edits: [
       ['"frontier",', '"file-read", "file-usage", "file-write", "frontier",'],
-      ['"proof",', '"proof", "publication-changes", "publication-key", "publication-remove", "publication-set",'],
+      NEW_PUBLICATION_COMMANDS,
       [
         '"roster",\n          "watch",',
         '"request", "request-cancel", "request-erase", "request-list", "request-of-task", "request-retry", "request-show", "request-status", "requests-waiting", "role-limits", "role-limits-set", "roster", "unread", "watch",',
@@ -97,6 +103,20 @@ const IN_CLI_TESTS: readonly Difference[] = [
 ];
 
 const IN_MANUALS: readonly Difference[] = [
+  {
+    releases: BOTH,
+    file: "docs/guides/messaging.md",
+    kind: "internal",
+    reason: "On a slow machine, a post has been redelivered by then, which widens this column of `cotal pending`.",
+    edits: [["unacknowledged  oldest", "unacknowledged  …  oldest"]],
+  },
+  {
+    releases: SEVENTH,
+    file: "docs/guides/publish-a2a.md",
+    kind: "text for people",
+    reason: "`cotal agent publish` prints the complete address.",
+    edits: [["Published the role triage at /a2a/support.", "Published the role triage at http://…/a2a/support."]],
+  },
   {
     releases: SEVENTH,
     file: "test/docs/support-triage.*",
