@@ -7,11 +7,12 @@
  * - Those lines also give the answers: the key after `[l] later: `, and the note after the question for one.
  */
 import assert from "node:assert/strict";
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { globSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { writeSavedSettings } from "../../shared/local/state-folder.ts";
 import { freePort } from "../support/broker/nats-server.ts";
 import { type Terminal, startTerminal } from "../support/programs/terminal.ts";
+import { until } from "../support/until.ts";
 import { TUTORIAL, blocksOf, readPage } from "./pages.ts";
 
 export type Step = { readonly script: string; readonly lines: readonly string[] };
@@ -60,6 +61,7 @@ export async function followSteps({ home, env }: Reader, steps: readonly Step[])
   let cwd = home;
   let shown = "";
   for (const step of steps) {
+    if (/^npm test/m.test(step.script)) await untilWorktreesAreRemoved(cwd);
     const command = ["bash", "-ec", `trap 'pwd > "$0"' EXIT\n${step.script}`, directoryFile];
     const terminal = startTerminal(command, { cwd, env, cols: COLUMNS }, STEP_TIMEOUT_MS);
     try {
@@ -76,6 +78,13 @@ export async function followSteps({ home, env }: Reader, steps: readonly Step[])
   }
   return shown;
 }
+
+/**
+ * Cotal removes a task's worktree just after the task has ended. Node 20's `node --test` also searches `.git`, and fails if a
+ * file disappears meanwhile. No reader starts the tests that soon.
+ */
+const untilWorktreesAreRemoved = (cwd: string): Promise<void> =>
+  until("the task's worktree is removed", () => globSync(".git/worktrees/*", { cwd }).length === 0);
 
 async function answerQuestions(terminal: Terminal, { lines }: Step): Promise<void> {
   for (const line of lines) {

@@ -105,6 +105,13 @@ const IN_CLI_TESTS: readonly Difference[] = [
 const IN_MANUALS: readonly Difference[] = [
   {
     releases: BOTH,
+    file: "docs/tutorial.md",
+    kind: "internal",
+    reason: "Node 20's `node --test` also searches `.git`, and fails if the task's worktree is removed meanwhile.",
+    edits: [["%B\nnpm test", "%B\nwhile ls .git/worktrees/* >/dev/null 2>&1; do sleep 0.1; done\nnpm test"]],
+  },
+  {
+    releases: BOTH,
     file: "docs/guides/messaging.md",
     kind: "internal",
     reason: "On a slow machine, a post has been redelivered by then, which widens this column of `cotal pending`.",
