@@ -59,7 +59,7 @@ export const silentManager = (id: string): Finding => ({
 });
 
 export function agentFindings(agent: AgentInfo): (Finding | Note)[] {
-  const { name, state, detail, pid, queuedSince, longToolCall } = agent;
+  const { name, state, detail, queuedSince, longToolCall } = agent;
   const message = `${name} is ${state}${detail === undefined ? "" : `: ${detail}`}`;
   const finding = (level: "warning" | "note", next: string): [Finding | Note] => [
     { check: "agents", level, message, next },
@@ -76,8 +76,8 @@ export function agentFindings(agent: AgentInfo): (Finding | Note)[] {
   if (queuedSince !== undefined) return finding("warning", "wait, despawn an agent, or raise COTAL_MANAGER_CAPACITY");
   // The call may be a long build, which must not change the exit code. Any other warning in `detail` still does.
   if (longToolCall !== undefined && detail === longToolCall.warning) return finding("note", `read cotal logs ${name}`);
-  // An agent on standby has no process.
-  if (state === "idle" && pid === undefined && detail?.startsWith("stopped until") === true) return [];
+  // An agent that has just gone on standby still has a `pid`, until its process has exited.
+  if (state === "idle" && detail?.startsWith("stopped until its ") === true) return [];
   if (detail !== undefined || state === "paused" || state === "restarting") {
     return finding("warning", `read cotal logs ${name}`);
   }
