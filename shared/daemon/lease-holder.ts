@@ -8,7 +8,7 @@
 export type DaemonHolder = {
   /** The lifecycle that all processes of the service share. */
   readonly uid: string;
-  /** Higher in a newer process. */
+  /** Higher in a newer process. `NaN` if the holder has none, so that it is neither older nor newer. */
   readonly epoch: number;
   /** Absent in an instance lease of 0.7.0 or earlier. */
   readonly detail: string | undefined;
@@ -19,6 +19,6 @@ export type DaemonHolder = {
 export const formatHolder = (uid: string, epoch: number, detail: string): string => `${uid}.${epoch}.${detail}`;
 
 export function parseHolder(holder: string): DaemonHolder {
-  const [uid = "", epoch = "", detail] = holder.split(".");
-  return { uid, epoch: Number(epoch), detail, process: `${uid}.${epoch}` };
+  const [uid = "", epoch, detail] = holder.split(".");
+  return { uid, epoch: Number(epoch), detail, process: holder.split(".", 2).join(".") };
 }
