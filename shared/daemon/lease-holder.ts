@@ -1,5 +1,5 @@
 /**
- * Writes and parses the `holder` of a daemon's leases, which has the form `uid.epoch.detail`.
+ * Writes and parses the `holder` of an instance lease or a member group's lease: `uid.epoch.detail`.
  *
  * One process has a different detail in each kind of lease: its generation in its instance lease, and its instance id in
  * a member group's. To recognise a process, compare `process` and never the complete text.

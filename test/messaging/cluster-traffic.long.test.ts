@@ -18,7 +18,7 @@ beforeAll(async () => {
 }, 300_000);
 afterAll(() => space?.stop());
 
-/** They show whether sends have stopped because the two running brokers elect no leader. */
+/** The brokers' logs show whether sends have stopped because the two running brokers elect no leader. */
 function printBrokerLogs(): void {
   for (const [index, broker] of space.brokers.entries()) {
     const lines = broker.log().split("\n");

@@ -2,7 +2,8 @@
  * Where this checkout behaves differently from what a release's tests or manual expect.
  *
  * Each difference edits the release's file, so that the rest of its test still runs. Write the edit so that it passes
- * only with today's behaviour. The test then fails if the difference no longer occurs.
+ * only with today's behaviour. The test then fails if the difference no longer occurs. An edit that only removes a race
+ * from the release's test has the kind `internal`, and passes with either behaviour.
  */
 import { SEVENTH_RELEASE, SIXTH_RELEASE } from "../release.ts";
 
@@ -41,7 +42,7 @@ const IN_CLI_TESTS: readonly Difference[] = [
     releases: BOTH,
     file: "test/checkpoints/cli-approvals.*",
     kind: "text for people",
-    reason: "An error calls an approval by that name, because a request is now what an agent answers.",
+    reason: "The error now speaks of giving an approval, where it spoke of approving a request.",
     edits: [["only be approved once", "only be given once"]],
   },
   {
