@@ -81,6 +81,12 @@ async function search(customer: string, backup: string) {
   };
 }
 
+/** The provisioner's logs of commits have copies of its latest writes, and it removes those after a few seconds. */
+async function searchLasting(customer: string, backup: string) {
+  const found = await search(customer, backup);
+  return { ...found, streams: found.streams.filter((line) => !/\.(?:resultlog|statelog)\./.test(line)) };
+}
+
 const erase = (...args: string[]) => runErase(space, ...args);
 
 let tasks: { id: string }[];
@@ -130,7 +136,7 @@ test("an A2A caller's answers do not stay pending in its inbox, and can still be
 
 test("erasing a context leaves none of its customer's markers, and all of the other's", async () => {
   const backupBefore = await newBackup(space);
-  const [ann, bob] = [await search(ANN, backupBefore), await search(BOB, backupBefore)];
+  const [ann, bob] = [await search(ANN, backupBefore), await searchLasting(BOB, backupBefore)];
   const words = (found: string[]) => [...new Set(found.map((line) => /-(\w+)/.exec(line)?.[1]))];
   const inBackup = "address content context data first id metadata name second text thread ticket";
   expect(words(ann.backup)).toEqual(inBackup.split(" "));
@@ -151,7 +157,7 @@ test("erasing a context leaves none of its customer's markers, and all of the ot
   );
   const backup = await newBackup(space);
   expect(await search(ANN, backup)).toEqual({ backup: [], manager: [], streams: [] });
-  expect(await search(BOB, backup)).toEqual(bob);
+  expect(await searchLasting(BOB, backup)).toEqual(bob);
   expect(await waitingWith(ANN)).toEqual([]);
 });
 
