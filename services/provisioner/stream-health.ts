@@ -17,21 +17,30 @@ export type StreamHealth = {
   readonly isAbsent?: boolean;
   /** The names of the servers whose replicas are out of contact with the leader. */
   readonly missing: readonly string[];
+  /** The names of the other servers that lack many messages, as one does while it copies them after a restart. */
+  readonly behind: readonly string[];
 };
 export type StreamHealthListener = (streams: readonly StreamHealth[]) => void;
 
 const SAMPLE_MS = 15_000;
 const MAX_SILENCE_MS = 10_000;
+/** A working replica of a busy stream is often a few messages behind. */
+const MAX_LAG = 100;
 
 const isMissing = (replica: PeerInfo): boolean => isReplicaSilent(replica, MAX_SILENCE_MS);
+const isBehind = (replica: PeerInfo): boolean => !isMissing(replica) && (replica.lag ?? 0) > MAX_LAG;
 
-const UNAVAILABLE: StreamHealth = { isAvailable: false, missing: [] };
+const UNAVAILABLE: StreamHealth = { isAvailable: false, missing: [], behind: [] };
 
 /** Interprets a `STREAM.INFO` response. */
 export function streamHealth({ cluster }: Pick<StreamInfo, "cluster">): StreamHealth {
   const { leader, replicas = [] } = cluster ?? {};
   if (replicas.length > 0 && !leader) return UNAVAILABLE;
-  return { isAvailable: true, missing: replicas.filter(isMissing).map(({ name }) => name) };
+  return {
+    isAvailable: true,
+    missing: replicas.filter(isMissing).map(({ name }) => name),
+    behind: replicas.filter(isBehind).map(({ name }) => name),
+  };
 }
 
 /** Counts the unavailable streams, unless all are. One that has a leader shows that a majority of servers is working. */

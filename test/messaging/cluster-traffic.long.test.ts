@@ -8,6 +8,7 @@ import {
   startTraffic,
   storedIds,
 } from "../support/messaging/traffic.ts";
+import { runCommand } from "../support/programs/cli.ts";
 import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 
 const FOR_MS = 60_000;
@@ -27,6 +28,15 @@ function printBrokerLogs(): void {
   }
 }
 
+/**
+ * A restarted broker confirms new writes while it is still copying older ones. If the next broker is down meanwhile, and
+ * the third is killed then, no running broker has every message, and nats-server elects no leader until it is back.
+ */
+async function untilCaughtUp(name: string): Promise<void> {
+  const place = ["--state", space.state, "--server", space.url];
+  expect(await runCommand(["broker", "replace", name, "--wait-only", ...place])).toMatchObject({ code: 0 });
+}
+
 test("A.06 every acknowledged message is stored and delivered during a minute of broker restarts", async () => {
   onTestFailed(printBrokerLogs);
   const senders = await Promise.all(["a", "b", "c"].map((name) => memberSession(space, `sender_${name}`)));
@@ -38,6 +48,7 @@ test("A.06 every acknowledged message is stored and delivered during a minute of
     await broker?.kill();
     await traffic.waitForAcks(20);
     await broker?.restart();
+    await untilCaughtUp(`n${turn % 3}`);
   }
   await traffic.waitForAcks(20);
   const looking = await space.openStore();

@@ -15,10 +15,10 @@ import { goals } from "./goals.ts";
 import { groups } from "./groups.ts";
 import { lifecycles } from "./lifecycles.ts";
 import { queues } from "./queues.ts";
+import { replicaFindings } from "./replicas.ts";
 import { rollbacks } from "./rollbacks.ts";
 import { pools } from "./pools.ts";
 import { recordWriterConsumer } from "../endpoints/consumers.ts";
-import { countStopped, readStreamHealth } from "../stream-health.ts";
 import type { CheckpointStore } from "../checkpoints/store.ts";
 import { createWaitingList } from "../checkpoints/waiting.ts";
 import { bucketStream } from "../../../shared/core/contract/names.ts";
@@ -46,7 +46,7 @@ const CHECKED = [
 ];
 
 export async function check(context: SpaceContext) {
-  const replicas = await missingReplicas(context);
+  const replicas = await replicaFindings(context);
   // Other checks would time out on a stream without a leader, and hide the cause.
   if (replicas.some(({ level }) => level === "error"))
     return { findings: replicas, clockSkewMs: 0, checked: ["stream replicas"] };
@@ -136,28 +136,6 @@ async function clockSkew({ store, names, now }: SpaceContext): Promise<number> {
   const requestedAt = now();
   const { atMs } = await streamState(store, names.chat);
   return atMs - (requestedAt + now()) / 2;
-}
-
-/** Names the streams without a leader, and the broker servers whose replicas are missing. */
-async function missingReplicas({ store, space, settings }: SpaceContext): Promise<Finding[]> {
-  if (settings.replicas === 1) return [];
-  const streams = await readStreamHealth(store, space);
-  const leaderless = streams.filter(({ isAvailable, isAbsent }) => !isAvailable && !isAbsent).map(({ name }) => name);
-  const degraded = [...new Set(streams.flatMap(({ missing }) => missing))].map((server) =>
-    warning(
-      "stream replicas",
-      `server ${server} is not storing its replicas of the space's streams`,
-      "check that it is running, can reach the other servers and has free disk space; do not stop another server",
-    ),
-  );
-  if (leaderless.length === 0) return degraded;
-  const message = `these streams have no leader, so writes to them fail: ${leaderless.join(", ")}`;
-  const remedy =
-    countStopped(streams) > 0
-      ? 'if the brokers log "last msgid mismatch", do not restart them, but follow docs/operations/repair-stream.md'
-      : "if it lasts, read the brokers' logs";
-  const next = `an election takes seconds, so check again; ${remedy}`;
-  return [{ check: "stream replicas", level: "error", message, next }, ...degraded];
 }
 
 const MAX_LATE_MS = 60_000;

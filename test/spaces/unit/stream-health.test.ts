@@ -10,7 +10,12 @@ test.each([
   ["has never replied to a new leader", { current: false, active: 0, lag: 152 }, ["b"]],
 ])("a replica that %s", (_, replica, missing) => {
   const cluster = { leader: "a", replicas: [{ name: "b", ...replica }] };
-  expect(streamHealth({ cluster })).toEqual({ isAvailable: true, missing });
+  expect(streamHealth({ cluster })).toEqual({ isAvailable: true, missing, behind: [] });
+});
+
+test("a replica that replies, but lacks many messages, is behind", () => {
+  const cluster = { leader: "a", replicas: [{ name: "b", current: false, active: 7e6, lag: 7695 }] };
+  expect(streamHealth({ cluster })).toEqual({ isAvailable: true, missing: [], behind: ["b"] });
 });
 
 test("only a replicated stream needs a leader", () => {

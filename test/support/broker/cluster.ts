@@ -8,11 +8,15 @@ import { runTrust } from "../programs/programs.ts";
 
 type Cluster = Fixture & { readonly brokers: readonly TestBroker[] };
 
-/** The JetStream group forms a little later. */
-export async function startCluster(fixture: Fixture): Promise<readonly [TestBroker, TestBroker, TestBroker]> {
+/** The JetStream group forms a little later. `settings` are added to each server's `jetstream` block. */
+export async function startCluster(
+  fixture: Fixture,
+  settings = "",
+): Promise<readonly [TestBroker, TestBroker, TestBroker]> {
   const routes = [await freePort(), await freePort(), await freePort()] as const;
   await initialise(fixture.state);
-  const start = (at: 0 | 1 | 2) => startMember(fixture, { name: `n${at}`, route: routes[at], routes, jetstream: true });
+  const start = (at: 0 | 1 | 2) =>
+    startMember(fixture, { name: `n${at}`, route: routes[at], routes, jetstream: true, settings });
   return Promise.all([start(0), start(1), start(2)]);
 }
 
@@ -61,14 +65,18 @@ type Place = {
   readonly name: string;
   readonly folder: string;
   readonly jetstream: boolean;
+  readonly settings?: string;
 };
 
-function configOf(base: string, { port, route, routes, name, folder, jetstream }: Place): string {
+function configOf(base: string, { port, route, routes, name, folder, jetstream, settings = "" }: Place): string {
   const own = (what: string): string => JSON.stringify(join(folder, what));
   const text = base
     .replace(/^listen: .*$/m, `listen: "127.0.0.1:${port}"`)
     .replace(/^pid_file: .*$/m, "")
-    .replace(/^jetstream .*$/m, jetstream ? `jetstream { store_dir: ${own("store")}, ${SYNC_INTERVAL} }` : "")
+    .replace(
+      /^jetstream .*$/m,
+      jetstream ? `jetstream { store_dir: ${own("store")}, ${SYNC_INTERVAL}, ${settings} }` : "",
+    )
     .replace(/^ {2}dir: .*$/m, `  dir: ${own("accounts")}`);
   const peers = routes.map((one) => JSON.stringify(`nats://127.0.0.1:${one}`)).join(", ");
   return `${text}\nserver_name: ${name}\ncluster { name: c, ${ROUTE_PINGS}, listen: "127.0.0.1:${route}", routes: [${peers}] }\n`;

@@ -23,6 +23,8 @@ export type BrokersOptions = {
   readonly spaces?: readonly string[];
   /** Three brokers instead of one, and three replicas of every store. Not for an open space. */
   readonly cluster?: boolean;
+  /** Further settings for the `jetstream` block of a cluster's brokers. */
+  readonly jetstreamSettings?: string;
   /** Daemons use only the first broker of a cluster, so that another can fail without disconnecting them. */
   readonly pinDaemons?: boolean;
   /** Tells the credential audit that the test shortens lifetimes, so that rows are pruned sooner. */
@@ -54,12 +56,15 @@ export function startBrokers({
   auth = "static",
   spaces = ["main"],
   cluster = false,
+  jetstreamSettings,
   pinDaemons,
   credentialSeconds,
 }: BrokersOptions = {}) {
   return extend(createFixture(), async (fixture) => {
     const { state } = fixture;
-    const brokers = cluster ? await startCluster(fixture) : ([await startSingle(fixture, auth === "open")] as const);
+    const brokers = cluster
+      ? await startCluster(fixture, jetstreamSettings)
+      : ([await startSingle(fixture, auth === "open")] as const);
     const servers = brokers.map(({ url }) => url);
     const keep = deferGroup<DaemonProcess>(fixture, (daemon) => daemon.stop());
     const clients = clientsOf(fixture, { servers, spaces, isOpen: () => auth === "open" });
