@@ -889,6 +889,20 @@ tests:
               summary: A broker server is not storing its replicas of main
               runbook: docs/operations/monitoring.md#respond-to-an-alert
 
+  - name: CotalReplicaBehind
+    interval: 15s
+    input_series:
+      - { series: 'cotal_provisioner_copying_streams{space="main"}', values: "1x24" }
+      - { series: 'cotal_provisioner_copying_streams{space="lab"}', values: "0x10 1x14" }
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: CotalReplicaBehind
+        exp_alerts:
+          - exp_labels: { severity: warning, space: main }
+            exp_annotations:
+              summary: A broker server is still copying messages of main; stop no other server
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+
   # Just above and below the threshold of 350 MiB (367 million bytes), and a short burst.
   - name: CotalMemory
     interval: 15s

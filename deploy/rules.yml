@@ -173,6 +173,14 @@ groups:
         annotations:
           summary: "A broker server is not storing its replicas of {{ $labels.space }}"
           runbook: docs/operations/monitoring.md#respond-to-an-alert
+      - alert: CotalReplicaBehind
+        # A broker copies what it missed after every restart, so a short delay is normal.
+        expr: max by (space) (cotal_provisioner_copying_streams) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A broker server is still copying messages of {{ $labels.space }}; stop no other server"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalNoPlane
         expr: sum by (space) (cotal_auth_plane_held) != 1
         for: 1m

@@ -89,6 +89,11 @@ export function streamHealthMetric(metrics: Metrics): (space: string) => StreamH
     help: "Streams and buckets that are unavailable while others of the space work.",
     labels: ["space"],
   });
+  const copying = metrics.gauge({
+    name: `${metrics.prefix}copying_streams`,
+    help: "Streams and buckets with a replica that is still copying messages, as after a broker's restart.",
+    labels: ["space"],
+  });
   const lost = metrics.gauge({
     name: `${metrics.prefix}lost_streams`,
     help: "Streams and buckets that the space has had, but that the broker no longer has.",
@@ -99,6 +104,7 @@ export function streamHealthMetric(metrics: Metrics): (space: string) => StreamH
     onStreamHealth: (streams) => {
       lost.set({ space }, streams.filter(({ isAbsent }) => isAbsent).length);
       stopped.set({ space }, countStopped(streams));
+      copying.set({ space }, streams.filter(({ behind }) => behind.length > 0).length);
       gauge.set({ space, state: "unavailable" }, streams.filter(({ isAvailable }) => !isAvailable).length);
       gauge.set({ space, state: "degraded" }, streams.filter(({ missing }) => missing.length > 0).length);
     },

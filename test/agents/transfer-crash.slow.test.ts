@@ -16,6 +16,7 @@ import type { Session } from "../../shared/sdk/index.ts";
 import { addBuiltinEndpoint } from "../../shared/endpoints/client/builtin-digests.ts";
 import { filesBucket, objectStream, transferBucket } from "../../shared/core/contract/names.ts";
 import { CHUNK_BYTES, ReceiveAnswer, TRANSFER_CLUSTER } from "../../shared/agents/contract/transfer.ts";
+import { metricsOf } from "../support/spaces/daemon-process.ts";
 import { type ManagedSpace, collect, startManagedSpace } from "../support/spaces/managed-space.ts";
 import { runnerProgram } from "../../shared/agents/programs/manager-programs.ts";
 import { until } from "../support/until.ts";
@@ -131,8 +132,7 @@ test("W8.22 a damaged upload is discarded whole, and only an admin can have one 
   await expect(receive(space.session)).rejects.toMatchObject({ code: "permission-denied" });
   await expect(receive()).rejects.toThrow("does not match its digest");
   // Either manager may have answered.
-  const port = /"port":(\d+).*Health server listening/.exec(second.log())?.[1];
-  const metrics = (await space.metrics("manager")) + (await (await fetch(`http://127.0.0.1:${port}/metrics`)).text());
+  const metrics = (await space.metrics("manager")) + (await metricsOf(second.log()));
   expect(metrics).toContain('command="transcript-receive",result="conflict"} 1');
   expect(await receive()).toEqual({ state: "uploading", ...START });
   await expectCompletes();

@@ -8,6 +8,7 @@ import { dotForm } from "../../shared/core/contract/principals.ts";
 import { cli } from "../support/programs/cli.ts";
 import type { TestBroker } from "../support/broker/nats-server.ts";
 import { writeFiles } from "../support/changes/repository.ts";
+import { metricsOf } from "../support/spaces/daemon-process.ts";
 import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { CHANNEL, memberSession, storedIds } from "../support/messaging/traffic.ts";
 import { until } from "../support/until.ts";
@@ -26,8 +27,7 @@ afterAll(() => space.stop());
 const doctor = async () => (await cli(["doctor", "--state", space.state, "--server", space.url])).out;
 
 async function stoppedStreams(): Promise<string | undefined> {
-  const port = /"port":(\d+),"msg":"Health server/.exec(space.provisioner.log())?.[1];
-  const metrics = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
+  const metrics = await metricsOf(space.provisioner.log());
   return /^cotal_provisioner_stopped_streams\{.*\} (\d+)/m.exec(metrics)?.[1];
 }
 

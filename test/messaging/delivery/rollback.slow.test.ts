@@ -11,15 +11,10 @@ import { preparePowerCut } from "../support/power-cut.ts";
 import { take, texts } from "../../support/spaces/sessions.ts";
 import { copiesOf } from "../../support/messaging/stored-copies.ts";
 import { until } from "../../support/until.ts";
+import { metricsOf } from "../../support/spaces/daemon-process.ts";
 import { startSpace } from "../../support/spaces/space.ts";
 
 const range = (first: number, last: number): number[] => Array.from({ length: last - first + 1 }, (_, n) => first + n);
-
-/** Fetches the metrics of the daemon that wrote `log`. */
-async function metricsOf(log: string): Promise<string> {
-  const port = /"port":(\d+).*Health server listening/.exec(log)?.[1];
-  return (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
-}
 
 async function setUp() {
   const fanout = await startFanout();

@@ -42,6 +42,12 @@ export function spawnDaemon(name: string, env: Env, chunks: string[] = []): Daem
   };
 }
 
+/** Fetches the metrics of the daemon that wrote `log`. */
+export async function metricsOf(log: string): Promise<string> {
+  const port = /"port":(\d+).*Health server listening/.exec(log)?.[1];
+  return (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
+}
+
 /** Starts an instance beside the one that has the settings `env`. */
 export function spawnSecondInstance(name: string, env: Env, chunks: string[] = []): DaemonProcess {
   const own: Record<string, string> = { ...env, COTAL_PARENT_HOLD: "false" };
