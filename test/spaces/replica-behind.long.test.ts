@@ -3,7 +3,6 @@ import { jetstreamManager } from "@nats-io/jetstream";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { liftCountLimits, memberSession } from "../support/messaging/traffic.ts";
 import { runCommand } from "../support/programs/cli.ts";
-import { metricsOf } from "../support/spaces/daemon-process.ts";
 import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 
 const WAIT = { timeout: 180_000, interval: 200 };
@@ -20,12 +19,7 @@ afterAll(() => space?.stop());
 
 const doctor = () => runCommand(["doctor", "--state", space.state, "--server", space.url]);
 
-async function copyingStreams(): Promise<number> {
-  const metrics = await metricsOf(space.provisioner.log());
-  return Number(/^cotal_provisioner_copying_streams\{.*\} (\d+)/m.exec(metrics)?.[1]);
-}
-
-test("doctor and a metric warn until a restarted broker has every message, and then another can stop", async () => {
+test("doctor warns until a restarted broker has every message, and then another can stop", async () => {
   const [, restarted, next] = space.brokers;
   const session = await memberSession(space, "sender");
   const { streams } = await jetstreamManager(await space.store());
@@ -40,9 +34,7 @@ test("doctor and a metric warn until a restarted broker has every message, and t
   await restarted.restart();
   const warning = /server n1 is still copying messages of these streams: .*CHAT_main/;
   await expect.poll(doctor, WAIT).toMatchObject({ code: 5, out: expect.stringMatching(warning) });
-  await expect.poll(copyingStreams, WAIT).toBeGreaterThan(0);
   await expect.poll(doctor, WAIT).toMatchObject({ code: 0 });
-  await expect.poll(copyingStreams, WAIT).toBe(0);
   const { cluster } = await streams.info("CHAT_main");
   expect(cluster.replicas.map(({ current }) => current)).toEqual([true, true]);
 

@@ -1,6 +1,7 @@
 /** Which `STREAM.INFO` responses count as a missing replica or an unavailable stream. */
 import { expect, test } from "vitest";
-import { countStopped, streamHealth } from "../../../services/provisioner/stream-health.ts";
+import { countStopped, streamHealth, streamHealthMetric } from "../../../services/provisioner/stream-health.ts";
+import { createMetrics } from "../../../shared/daemon/process/metrics.ts";
 
 test.each([
   ["is up to date", { current: true, active: 5e7 }, []],
@@ -16,6 +17,17 @@ test.each([
 test("a replica that replies, but lacks many messages, is behind", () => {
   const cluster = { leader: "a", replicas: [{ name: "b", current: false, active: 7e6, lag: 7695 }] };
   expect(streamHealth({ cluster })).toEqual({ isAvailable: true, missing: [], behind: ["b"] });
+});
+
+test("a metric counts the streams with a replica that is behind, until it has caught up", async () => {
+  const metrics = createMetrics({ daemon: "provisioner", processMetrics: false });
+  const { onStreamHealth } = streamHealthMetric(metrics)("main");
+  const complete = { isAvailable: true, missing: [], behind: [] };
+
+  onStreamHealth([complete, { ...complete, behind: ["b"] }]);
+  expect(await metrics.text()).toContain('cotal_provisioner_copying_streams{space="main"} 1');
+  onStreamHealth([complete, complete]);
+  expect(await metrics.text()).toContain('cotal_provisioner_copying_streams{space="main"} 0');
 });
 
 test("only a replicated stream needs a leader", () => {
