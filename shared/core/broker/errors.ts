@@ -44,6 +44,8 @@ export const ApiCode = {
   StreamNotFound: 10059,
   StreamStoreFailed: 10077,
   WrongLastSequence: 10071,
+  /** The expected sequence was not checked, because another write to the subject is still being replicated. */
+  WriteInProgress: 10164,
   ConsumerExists: 10148,
   ConsumerDoesNotExist: 10149,
 } as const;

@@ -9,12 +9,15 @@
  *    before retrying.
  * 4. Writes are numbered from 1, so that tests can simulate a crash before or after any of them. A crashed writer
  *    performs no further writes.
+ * 5. After a conflict, a read from the leader returns the write that won, unless that write is still being replicated
+ *    after half of the timeout.
  */
 import { type MsgHdrs, type NatsConnection, TimeoutError, headers } from "@nats-io/transport-node";
+import { retry } from "../../async/retry.ts";
 import { CotalError, ErrorCode, Outcome, badRequest } from "../../contract/errors.ts";
 import { Header } from "../../contract/headers.ts";
 import { type Json, numberIn, parseApiResponse } from "../api.ts";
-import { fromNats, isConflict } from "../errors.ts";
+import { ApiCode, apiNumber, fromNats, isConflict } from "../errors.ts";
 import { UncheckedHeaders } from "../connection/nats-adapter/messages.ts";
 import { request } from "../connection/requests.ts";
 
@@ -57,7 +60,7 @@ export type Writer = {
     subject: string,
     data: Uint8Array,
     options?: WriteOptions & { readonly msgId?: string },
-  ) => Promise<{ readonly seq: number; readonly duplicate: boolean }>;
+  ) => Promise<WriteAck>;
   /** Wraps any other durable change, such as creating a consumer, so that tests can crash around it (invariant 4). */
   readonly effect: <T>(run: () => Promise<T>) => Promise<T>;
   /** Number of writes started. */
@@ -70,7 +73,11 @@ export type WriterOptions = {
   readonly crashAt?: WriteCrashPoint | undefined;
 };
 
+type WriteAck = { readonly seq: number; readonly duplicate: boolean };
+
 const WRITE_TIMEOUT_MS = 5000;
+/** Replication usually takes a few milliseconds. */
+const REPLICATION_BACKOFF = { baseMs: 2, capMs: 100, jitter: 0.5 };
 
 export function createWriter({ nc, crashAt }: WriterOptions): Writer {
   let count = 0;
@@ -155,18 +162,43 @@ function casHeaders(stream: string, seq: number, options?: WriteOptions): MsgHdr
   return block;
 }
 
-async function publish(
+const isOtherWriteInProgress = (error: unknown): boolean => apiNumber(error) === ApiCode.WriteInProgress;
+
+/**
+ * A cluster rejects a write with an expected sequence while another write to the subject is being replicated. A caller
+ * that then looked for the winner would not find it, so this sends the write again until the broker can compare them.
+ */
+function publish(
   nc: NatsConnection,
   stream: string,
   subject: string,
   data: Uint8Array,
   block: MsgHdrs,
   options?: WriteOptions,
-): Promise<{ readonly seq: number; readonly duplicate: boolean }> {
+): Promise<WriteAck> {
+  const timeoutMs = options?.timeoutMs ?? WRITE_TIMEOUT_MS;
+  // A repeated write gets the other half of the timeout for its reply.
+  const halfMs = Math.ceil(timeoutMs / 2);
+  const policy = {
+    retryIf: isOtherWriteInProgress,
+    delay: REPLICATION_BACKOFF,
+    timeoutMs: halfMs,
+    isTimeoutStrict: true,
+  };
+  return retry(policy, (retries) => publishOnce(nc, stream, subject, data, block, retries === 0 ? timeoutMs : halfMs));
+}
+
+async function publishOnce(
+  nc: NatsConnection,
+  stream: string,
+  subject: string,
+  data: Uint8Array,
+  block: MsgHdrs,
+  timeoutMs: number,
+): Promise<WriteAck> {
   const action = `write to ${stream}`;
   let response: Uint8Array;
   try {
-    const timeoutMs = options?.timeoutMs ?? WRITE_TIMEOUT_MS;
     ({ data: response } = await request(nc, subject, data, { headers: block, timeoutMs }));
   } catch (thrown) {
     throw toPublishError(thrown, action);
