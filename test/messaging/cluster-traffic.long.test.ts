@@ -12,6 +12,11 @@ import { runCommand } from "../support/programs/cli.ts";
 import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 
 const FOR_MS = 60_000;
+/**
+ * A session recognises the stored copy of a post only among its last 16,384 messages. Without a pause, a fast machine
+ * sends more than that while a restart delays the copies.
+ */
+const SEND_PAUSE_MS = 20;
 let space: TestSpace;
 beforeAll(async () => {
   space = await startSpace({ cluster: true });
@@ -40,7 +45,7 @@ async function untilCaughtUp(name: string): Promise<void> {
 test("A.06 every acknowledged message is stored and delivered during a minute of broker restarts", async () => {
   onTestFailed(printBrokerLogs);
   const senders = await Promise.all(["a", "b", "c"].map((name) => memberSession(space, `sender_${name}`)));
-  const traffic = await startTraffic(senders, await memberSession(space, "member"));
+  const traffic = await startTraffic(senders, await memberSession(space, "member"), SEND_PAUSE_MS);
   const end = performance.now() + FOR_MS;
   for (let turn = 0; performance.now() < end || turn < 3; turn += 1) {
     const broker = space.brokers[turn % 3];
