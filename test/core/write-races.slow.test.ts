@@ -61,5 +61,6 @@ test("instances that register the same contract at once all succeed", async () =
   const publish = () => publishArtifacts({ space: "main", names, store: nc, writer: createWriter({ nc }) }, [artifact]);
 
   setTimeout(thaw, REPLICATION_DELAY_MS);
-  expect(await Promise.all([publish(), publish(), publish()])).toEqual([1, 0, 0]);
+  const added = await Promise.all([publish(), publish(), publish()]);
+  expect(added.toSorted((a, b) => a - b)).toEqual([0, 0, 1]);
 });
