@@ -12,7 +12,7 @@ test.runIf(hasRelease && canCreateNetwork())(
     vi.stubEnv("COTAL_TEST_ROUND_MS", process.env["COTAL_TEST_ROUND_MS"] ?? "10000");
     vi.stubEnv("COTAL_TEST_RELEASED_CHECKOUT", await extractRelease(SIXTH_RELEASE));
     onTestFinished(() => void vi.unstubAllEnvs());
-    // The readers that use nats.js alone try broker a last.
+    // The first fault must hit broker "a", because the readers that use nats.js alone start on another broker.
     const faults = ["partition:broker:a", "wipe:machine:primary", "partition:machine:primary"].map(namedFault);
     const { history, violations } = await runTrial({ faults, hasOneReplica: true });
 

@@ -1,4 +1,4 @@
-/** A cluster refuses a write while another to the same subject is being replicated, and so cannot be read yet. */
+/** Two writes race for one subject on a cluster, and the first cannot be read yet because it is being replicated. */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { publishArtifacts } from "../../services/provisioner/endpoints/artifacts.ts";

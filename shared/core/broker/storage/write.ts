@@ -177,7 +177,7 @@ function publish(
   options?: WriteOptions,
 ): Promise<WriteAck> {
   const timeoutMs = options?.timeoutMs ?? WRITE_TIMEOUT_MS;
-  // A repeated write gets the other half of the timeout for its reply.
+  // Repeat only in the first half of the timeout, and wait half of it for each reply, to stay within the timeout.
   const halfMs = Math.ceil(timeoutMs / 2);
   const policy = {
     retryIf: isOtherWriteInProgress,
