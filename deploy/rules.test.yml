@@ -276,6 +276,30 @@ tests:
               summary: "Requests to the role slow in main wait too long for an agent"
               runbook: docs/operations/monitoring.md#respond-to-an-alert
 
+  - name: CotalRoleSlow
+    interval: 15s
+    input_series:
+      - { series: 'cotal_delivery_role_problems{space="main", role="triage", reason="slow"}', values: "1x8 0x12" }
+      - { series: 'cotal_delivery_role_problems{space="main", publication="support", reason="slow"}', values: "1x8 0x12" }
+      - { series: 'cotal_delivery_role_problems{space="main", role="brief", reason="slow"}', values: "1x2 0x18" }
+      - { series: 'cotal_delivery_role_problems{space="main", role="billing", reason="stuck"}', values: "1x20" }
+    alert_rule_test:
+      - eval_time: 45s
+        alertname: CotalRoleSlow
+      - eval_time: 1m15s
+        alertname: CotalRoleSlow
+        exp_alerts:
+          - exp_labels: { severity: warning, space: main, role: triage }
+            exp_annotations:
+              summary: "At least half of the latest requests to the role triage in main take too long to answer"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+          - exp_labels: { severity: warning, space: main, publication: support }
+            exp_annotations:
+              summary: "At least half of the latest requests to the publication support in main take too long to answer"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+      - eval_time: 4m
+        alertname: CotalRoleSlow
+
   - name: CotalBrokerDown, once no daemon is connected
     interval: 15s
     input_series:

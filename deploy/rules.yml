@@ -398,6 +398,15 @@ groups:
         annotations:
           summary: "Requests to {{ with $labels.publication }}the publication {{ . }}{{ else }}the role {{ $labels.role }}{{ end }} in {{ $labels.space }} wait too long for an agent"
           runbook: docs/operations/monitoring.md#respond-to-an-alert
+      - alert: CotalRoleSlow
+        # The threshold is the delivery service's setting COTAL_DELIVERY_REQUEST_SLOW_SECONDS. Without it, this never fires.
+        expr: max by (space, role, publication) (cotal_delivery_role_problems{reason="slow"}) > 0
+        for: 1m
+        keep_firing_for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "At least half of the latest requests to {{ with $labels.publication }}the publication {{ . }}{{ else }}the role {{ $labels.role }}{{ end }} in {{ $labels.space }} take too long to answer"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalTimersFail
         expr: sum by (space) (increase(cotal_provisioner_timer_faults_total[2m])) > 0
         for: 5m

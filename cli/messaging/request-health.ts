@@ -54,10 +54,17 @@ function healthFindings({ subjects, omitted }: RequestHealth): Finding[] {
   return [...findings, warning(more, "fix the problems above, and check again")];
 }
 
-function findingOf(subject: SubjectHealth, problem: string): Finding {
-  const { deciding, waiting, oldestWaitingMs } = subject;
+export function findingOf(subject: SubjectHealth, problem: string): Finding {
+  const { deciding, answerTimes, waiting, oldestWaitingMs } = subject;
   const recipient = describeSubject(subject);
   if (problem === "stuck" || problem === "backlog") return waitingFinding(recipient, waiting, oldestWaitingMs);
+  if (problem === "slow" && answerTimes !== undefined) {
+    const { late, count, thresholdMs } = answerTimes;
+    return warning(
+      `${late} of the latest ${count} requests to ${recipient} were not answered within ${plural(thresholdMs / 1000, "second")}`,
+      "find a slow one with cotal task list, and see where its time went with cotal task show",
+    );
+  }
   if (problem !== "failing") return warning(`${recipient} has the problem "${problem}"`, "upgrade the CLI");
   return warning(
     `${deciding.failed} of the latest ${deciding.count} requests to ${recipient} have failed or expired`,
@@ -69,7 +76,7 @@ function findingOf(subject: SubjectHealth, problem: string): Finding {
 
 const listFilter = ({ kind, name }: SubjectHealth): string => (kind === "other" ? "" : ` --${kind} ${name}`);
 
-function describeSubject({ kind, name }: SubjectHealth): string {
+export function describeSubject({ kind, name }: SubjectHealth): string {
   if (kind === "other") return "other recipients";
   return kind === "agent" ? name : `the ${kind} ${name}`;
 }

@@ -2,6 +2,7 @@
 import { setting } from "../../shared/daemon/process/config.ts";
 import { BROKER_MODE, line, wholeNumber } from "../../shared/daemon/process/settings.ts";
 import { defineDaemonConfig } from "../../shared/daemon/config.ts";
+import { AnswerThresholds } from "./requests/health/thresholds.ts";
 
 /** Maximum concurrent requests per space and per caller. */
 const DEFAULT_LIMITS = { concurrency: 128, perCaller: 64 };
@@ -56,6 +57,12 @@ export const deliveryConfig = defineDaemonConfig("delivery", DEFAULT_LIMITS, {
     default: 600,
     doc: "Seconds after which the alerts and `cotal doctor` report a request that no agent has started on. Ten such requests to one recipient are reported after a fifth of that time.",
     example: "3600",
+  }),
+  requestSlowSeconds: setting({
+    env: "COTAL_DELIVERY_REQUEST_SLOW_SECONDS",
+    schema: AnswerThresholds.optional(),
+    doc: "Seconds within which requests should be answered. The alerts and `cotal doctor` report a recipient for which at least half take longer. An entry `NAME=SECONDS` is for one role or publication, and one without a name for all other recipients. By default, no time is too long.",
+    example: "120,triage=10",
   }),
   publishedFile: setting({
     env: "COTAL_DELIVERY_PUBLISHED_FILE",

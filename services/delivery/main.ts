@@ -10,8 +10,8 @@ const MIB = 2 ** 20;
 
 void runSpaceDaemon("delivery", deliveryConfig, (context) => {
   const { mode, membershipSeconds, fileMaxMib, fileQuotaMib, fileSpaceMib, fileRetentionSeconds } = context.values;
-  const { publishedFile, requestStuckSeconds } = context.values;
-  const stuckMs = requestStuckSeconds * 1000;
+  const { publishedFile, requestStuckSeconds, requestSlowSeconds } = context.values;
+  const thresholds = { stuckMs: requestStuckSeconds * 1000, answers: requestSlowSeconds ?? [] };
   const telemetry = deliveryTelemetry(context);
   const fileMetrics = fileTelemetry(context.metrics);
   const limits = {
@@ -22,7 +22,7 @@ void runSpaceDaemon("delivery", deliveryConfig, (context) => {
   };
   const files = (space: string) => ({ limits, telemetry: fileMetrics(space) });
   if (mode === "open")
-    return (scope) => openUnauthenticatedSpace(scope, files(scope.space), telemetry(scope.space).requests, stuckMs);
+    return (scope) => openUnauthenticatedSpace(scope, files(scope.space), telemetry(scope.space).requests, thresholds);
   return (scope) =>
     openSpace(
       scope,
@@ -30,7 +30,7 @@ void runSpaceDaemon("delivery", deliveryConfig, (context) => {
       membershipSeconds * 1000,
       context.values,
       files(scope.space),
-      stuckMs,
+      thresholds,
       publishedFile,
     );
 });

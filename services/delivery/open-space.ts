@@ -33,6 +33,7 @@ import type { PrincipalLimits } from "./monitor/types.ts";
 import { publicationHandlers } from "./publications/commands.ts";
 import { maintainNamesFile } from "./publications/names-file.ts";
 import { createCredentialReload } from "./reload.ts";
+import type { HealthThresholds } from "./requests/health/thresholds.ts";
 import { trackRequests } from "./requests/tracker.ts";
 import type { SpaceTelemetry } from "./telemetry/telemetry.ts";
 
@@ -42,7 +43,7 @@ export async function openSpace(
   feedIntervalMs: number,
   limits: PrincipalLimits,
   files: FileOptions,
-  stuckMs: number,
+  thresholds: HealthThresholds,
   publishedFile?: string,
 ): Promise<OpenedSpace> {
   const { space, connect } = scope;
@@ -126,7 +127,7 @@ export async function openSpace(
     me: me.principal,
     store: store.nc,
     isOpen: false,
-    stuckMs,
+    thresholds,
     takeStatus: anycast.status,
     telemetry: telemetry.requests,
     openFront: async () =>

@@ -16,13 +16,14 @@ import { type FileOptions, serveFiles } from "./files/files.ts";
 import { createMediator, readHandlers } from "./mediator/mediator.ts";
 import { openAcl } from "./mediator/read-list.ts";
 import type { RequestTelemetry } from "./requests/context.ts";
+import type { HealthThresholds } from "./requests/health/thresholds.ts";
 import { trackRequests } from "./requests/tracker.ts";
 
 export async function openUnauthenticatedSpace(
   scope: SpaceScope,
   files: FileOptions,
   telemetry: RequestTelemetry,
-  stuckMs: number,
+  thresholds: HealthThresholds,
 ): Promise<OpenedSpace> {
   const { space } = scope;
   const instance = await joinOpenSpace(scope);
@@ -30,7 +31,14 @@ export async function openUnauthenticatedSpace(
   await waitFor(scope, { ...notSetUp(space), retryIf: isUnreachable }, () => findSettings(nc, space));
   const mediator = createMediator(space, nc, openAcl);
   const me = instance.me.principal;
-  const requests = trackRequests(scope, { me, store: nc, isOpen: true, telemetry, stuckMs, openFront: async () => nc });
+  const requests = trackRequests(scope, {
+    me,
+    store: nc,
+    isOpen: true,
+    telemetry,
+    thresholds,
+    openFront: async () => nc,
+  });
   const commands = [...DELIVERY_CLUSTER.commands, ...PUBLICATIONS_CLUSTER.commands];
   // Reads use the same connection as other commands, and no caller is ever disconnected.
   await serveDelivery(scope, instance, instance.front, undefined, {

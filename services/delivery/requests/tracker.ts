@@ -19,6 +19,7 @@ import { Fairness } from "./fairness.ts";
 import { OpenRequests } from "./open-requests.ts";
 import { createRecentReads } from "./recent.ts";
 import { monitorHealth } from "./health/monitor.ts";
+import type { HealthThresholds } from "./health/thresholds.ts";
 import { createReplyIndex } from "./reply-index.ts";
 import { type RoleLimitsStore, createRoleLimitsStore } from "./role-limits.ts";
 import { createRowMemory } from "./row-memory.ts";
@@ -34,11 +35,13 @@ export type RequestTracker = {
 
 type TrackerOptions = Pick<RequestContext, "me" | "store" | "isOpen" | "takeStatus" | "telemetry"> & {
   readonly openFront: () => Promise<NatsConnection>;
-  /** A request that has waited this long is reported as stuck. */
-  readonly stuckMs: number;
+  readonly thresholds: HealthThresholds;
 };
 
-export function trackRequests(scope: SpaceScope, { openFront, stuckMs, ...options }: TrackerOptions): RequestTracker {
+export function trackRequests(
+  scope: SpaceScope,
+  { openFront, thresholds, ...options }: TrackerOptions,
+): RequestTracker {
   const { space } = scope;
   let opening: Promise<NatsConnection> | undefined;
   const front = (): Promise<NatsConnection> =>
@@ -70,7 +73,7 @@ export function trackRequests(scope: SpaceScope, { openFront, stuckMs, ...option
       onError: telemetry.onError,
     }),
   };
-  const health = monitorHealth(context, stuckMs);
+  const health = monitorHealth(context, thresholds);
   const sweep = sweepRequests(context, stopSignal(scope), health);
   // The sweep first reads the latest changes, which the health report needs too.
   const findWaiting: FindWaiting = async (minAgeMs) => ({ ...(await sweep(minAgeMs)), health: await health.report() });

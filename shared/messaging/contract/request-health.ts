@@ -9,6 +9,7 @@ export const HEALTH_LIMITS = {
   /** Whether requests are failing is decided from this many, so that earlier successes do not hide it. */
   decidingResults: 20,
   minFailures: 5,
+  minLate: 5,
   /** This many requests are a backlog once each has waited for `backlogFraction` of the time after which one is stuck. */
   backlog: 10,
   backlogFraction: 0.2,
@@ -18,7 +19,7 @@ export const HEALTH_LIMITS = {
 export const HealthSubject = z.object({ kind: z.enum(["role", "agent", "publication", "other"]), name: z.string() });
 export type HealthSubject = z.infer<typeof HealthSubject>;
 
-export const HEALTH_PROBLEMS = ["failing", "stuck", "backlog"] as const;
+export const HEALTH_PROBLEMS = ["failing", "stuck", "backlog", "slow"] as const;
 export type HealthProblem = (typeof HEALTH_PROBLEMS)[number];
 
 /** An expired request counts as failed, and a cancelled one does not count. */
@@ -31,6 +32,10 @@ export const SubjectHealth = HealthSubject.extend({
   working: z.int(),
   oldestWaitingMs: z.number(),
   deciding: Results,
+  /** Present if the operator has set a threshold: how many of the latest requests have taken longer to answer. */
+  answerTimes: z.object({ thresholdMs: z.number(), count: z.int(), late: z.int() }).optional(),
+  /** Present for an agent that no longer exists. */
+  isRetired: z.literal(true).optional(),
   /** The remaining figures cover these results. */
   latest: Results,
   perMinute: z.number(),

@@ -85,6 +85,7 @@ async function startDelivery(): Promise<DeliveryService> {
   const service = space.startDelivery(() => ({
     COTAL_HEALTH_PORT: String(port),
     COTAL_DELIVERY_REQUEST_STUCK_SECONDS: "40",
+    COTAL_DELIVERY_REQUEST_SLOW_SECONDS: "healthy=600,thorough=1",
   }));
   await service.ready();
   addresses.set(service, `127.0.0.1:${port}`);
@@ -169,4 +170,14 @@ test("alerts fire while 90 of 90 tickets fail and 40 wait at a slow role, and ag
   await expect.poll(() => alertsIn('ALERTS{alertname=~"CotalRole.+"}'), POLL).toEqual([]);
   await startDelivery();
   await expect.poll(firing, POLL).toEqual(expect.arrayContaining(expected));
+});
+
+test("an alert fires for the role whose answers take longer than its threshold, and for no other", async () => {
+  const answerLate: RequestHandler = () => sleep(1100, "solved");
+  for (const role of ["thorough", "unlimited"]) await serve(role, answerLate);
+  const sent = await Promise.all(["thorough", "unlimited", "healthy"].map((role) => send(5, role)));
+  for (const request of sent.flat()) expect(await request.result()).toMatchObject({ state: "answered" });
+
+  await expect.poll(firing, POLL).toContain("CotalRoleSlow thorough");
+  expect(await alertsIn('ALERTS{alertname="CotalRoleSlow"}')).toEqual(["CotalRoleSlow thorough"]);
 });

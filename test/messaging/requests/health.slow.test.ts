@@ -7,6 +7,7 @@ import { resolveTarget } from "../../../cli/core/connection/target.ts";
 import { createOutput } from "../../../cli/core/output/output.ts";
 import { CHECK_NAMES } from "../../../cli/spaces/doctor/check-list.ts";
 import { HEALTH } from "../../../console/server/api/health.ts";
+import { whenAborted } from "../../../shared/core/async/wait.ts";
 import { signedIn } from "../../../shared/local/signed-in.ts";
 import type { RequestHandler, RequestTarget, Session } from "../../../shared/sdk/index.ts";
 import { clientOf, issueToken, messageOf } from "../../a2a/support.ts";
@@ -20,7 +21,10 @@ let alice: Session;
 
 beforeAll(async () => {
   space = await createLocalSpace();
-  await space.up([withDaemons("workflow", "manager", "a2a")], { COTAL_DELIVERY_REQUEST_STUCK_SECONDS: "5" });
+  await space.up([withDaemons("workflow", "manager", "a2a")], {
+    COTAL_DELIVERY_REQUEST_STUCK_SECONDS: "5",
+    COTAL_DELIVERY_REQUEST_SLOW_SECONDS: "thorough=1",
+  });
   alice = await space.sessions.own({ credentials: signedIn({ actor: "alice", state: space.state }) });
 });
 afterAll(() => space.stop());
@@ -88,6 +92,18 @@ test("they name the role and the agent for which requests wait", async () => {
       expect.stringContaining("no agent has started on 2 requests to the role misspelt"),
       expect.stringContaining(`no agent has started on 1 request to ${absent.me.id}`),
     ]);
+  for (const request of sent) await request.cancel();
+  expect(await problems()).toEqual([]);
+});
+
+test("they name a role that does not answer within the operator's threshold", async () => {
+  await space.json("actor", "grant", "thorough", "--role", "thorough");
+  const credentials = signedIn({ actor: "thorough", state: space.state });
+  const holder = await space.sessions.own({ credentials, role: "thorough" });
+  holder.onRequest(({ signal }) => whenAborted(signal).then(() => "late"), { concurrency: 8 });
+  const sent = await Promise.all(Array.from({ length: 5 }, () => alice.request({ role: "thorough" }, "hello")));
+  const slow = "5 of the latest 5 requests to the role thorough were not answered within 1 second";
+  await expect.poll(() => doctor(), POLL).toMatchObject({ code: 5, messages: [slow] });
   for (const request of sent) await request.cancel();
   expect(await problems()).toEqual([]);
 });

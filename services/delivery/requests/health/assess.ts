@@ -8,6 +8,7 @@ import {
   type SubjectHealth,
 } from "../../../../shared/messaging/contract/request-health.ts";
 import { type OpenRequest, type RequestHistory, type Result, subjectKey, subjectsOf } from "./history.ts";
+import { type HealthThresholds, answerThresholdMs } from "./thresholds.ts";
 
 const MINUTE_MS = 60_000;
 const MAX_REPORTED_SUBJECTS = 50;
@@ -15,8 +16,7 @@ const MAX_CURRENCIES = 4;
 
 type Facts = { readonly subject: HealthSubject; readonly open: OpenRequest[]; results: readonly Result[] };
 
-/** A request is stuck once it has waited for `stuckMs`. */
-export function assess(history: RequestHistory, stuckMs: number, now: number): SubjectHealth[] {
+export function assess(history: RequestHistory, thresholds: HealthThresholds, now: number): SubjectHealth[] {
   const bySubject = new Map<string, Facts>();
   const factsOf = (subject: HealthSubject): Facts => {
     const facts = bySubject.get(subjectKey(subject)) ?? { subject, open: [], results: [] };
@@ -27,7 +27,7 @@ export function assess(history: RequestHistory, stuckMs: number, now: number): S
   for (const request of history.openRequests())
     for (const subject of subjectsOf(request)) factsOf(subject).open.push(request);
   for (const { subject, results } of history.results()) factsOf(subject).results = results;
-  return Array.from(bySubject.values(), (facts) => healthOf(facts, stuckMs, now));
+  return Array.from(bySubject.values(), (facts) => healthOf(facts, thresholds, now));
 }
 
 export function reportOf(all: readonly SubjectHealth[]): RequestHealth {
@@ -41,16 +41,20 @@ export function reportOf(all: readonly SubjectHealth[]): RequestHealth {
   };
 }
 
-function healthOf({ subject, open, results }: Facts, stuckMs: number, now: number): SubjectHealth {
+function healthOf(facts: Facts, thresholds: HealthThresholds, now: number): SubjectHealth {
+  const { subject, open, results } = facts;
+  const { stuckMs } = thresholds;
   const waits = open.filter(({ state }) => state === "waiting").map(({ createdAt }) => now - createdAt);
   const oldestWaitingMs = waits.reduce((longest, waitMs) => Math.max(longest, waitMs), 0);
   const longWaits = waits.filter((waitMs) => waitMs >= stuckMs * HEALTH_LIMITS.backlogFraction).length;
   const deciding = countResults(results.slice(0, HEALTH_LIMITS.decidingResults));
   const isStuck = oldestWaitingMs >= stuckMs;
+  const late = countLate(facts, answerThresholdMs(thresholds, subject), now);
   const has: Record<HealthProblem, boolean> = {
     failing: deciding.failed >= HEALTH_LIMITS.minFailures && deciding.failed * 2 >= deciding.count,
     stuck: isStuck,
     backlog: !isStuck && longWaits >= HEALTH_LIMITS.backlog,
+    slow: late !== undefined && late.late >= HEALTH_LIMITS.minLate && late.late * 2 >= late.count,
   };
   const spanMs = Math.max(MINUTE_MS, now - (results.at(-1)?.at ?? now));
   const medianQueueMs = median(results.flatMap(({ queueMs }) => queueMs ?? []));
@@ -62,12 +66,26 @@ function healthOf({ subject, open, results }: Facts, stuckMs: number, now: numbe
     working: open.length - waits.length,
     oldestWaitingMs,
     deciding,
+    ...(late !== undefined && { answerTimes: late }),
     latest: countResults(results),
     perMinute: (results.length * MINUTE_MS) / spanMs,
     ...(medianQueueMs !== undefined && { medianQueueMs }),
     ...(medianAnswerMs !== undefined && { medianAnswerMs }),
     costs: sumCosts(results),
   };
+}
+
+/** An open request counts as soon as it is late. Otherwise a role that has stopped answering would look fast. */
+function countLate(
+  { open, results }: Facts,
+  thresholdMs: number | undefined,
+  now: number,
+): SubjectHealth["answerTimes"] {
+  if (thresholdMs === undefined) return undefined;
+  const overdue = open.map(({ createdAt }) => now - createdAt).filter((ageMs) => ageMs > thresholdMs);
+  const answered = results.flatMap(({ answerMs }) => answerMs ?? []);
+  const times = [...overdue, ...answered].slice(0, HEALTH_LIMITS.decidingResults);
+  return { thresholdMs, count: times.length, late: times.filter((ms) => ms > thresholdMs).length };
 }
 
 const countResults = (results: readonly Result[]): SubjectHealth["latest"] => ({

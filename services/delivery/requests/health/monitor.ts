@@ -9,10 +9,12 @@ import { AclRow } from "../../../../shared/identity/rows/ledger.ts";
 import type { RequestHealth, SubjectHealth } from "../../../../shared/messaging/contract/request-health.ts";
 import { A2aTaskRow } from "../../../../shared/messaging/server/request-rows.ts";
 import type { RequestContext } from "../context.ts";
+import { exists } from "../lifecycles.ts";
 import type { RowObserver } from "../sweep.ts";
 import { assess, reportOf } from "./assess.ts";
 import { RequestHistory } from "./history.ts";
 import { isCallOf } from "./publications.ts";
+import type { HealthThresholds } from "./thresholds.ts";
 
 const PAGE_ROWS = 64;
 
@@ -21,7 +23,7 @@ export type HealthMonitor = RowObserver & {
   readonly report: () => Promise<RequestHealth>;
 };
 
-export function monitorHealth(context: RequestContext, stuckMs: number): HealthMonitor {
+export function monitorHealth(context: RequestContext, thresholds: HealthThresholds): HealthMonitor {
   const { telemetry, isOpen } = context;
   const records = bucketOf(context, "records");
   const history = new RequestHistory();
@@ -44,15 +46,22 @@ export function monitorHealth(context: RequestContext, stuckMs: number): HealthM
       await Promise.all([readRoles(), readPublications()]);
       if ([...publications.values()].some((each) => each !== undefined && "start" in each.to)) await readTasks();
     }
-    const subjects = assess(history, stuckMs, Date.now());
+    const subjects = assess(history, thresholds, Date.now());
     telemetry.onAssessed(subjects, history.openRequests());
     return subjects;
   };
   return {
     onRow: (key, row) => history.addRequest(key, row, Date.now()),
     onCaughtUp: async () => void (await oneAtATime(assessNow)),
-    report: async () => reportOf(await oneAtATime(assessNow)),
+    report: async () => {
+      const report = reportOf(await oneAtATime(assessNow));
+      return { ...report, subjects: await Promise.all(report.subjects.map((each) => markIfRetired(context, each))) };
+    },
   };
+}
+
+async function markIfRetired(context: RequestContext, subject: SubjectHealth): Promise<SubjectHealth> {
+  return subject.kind !== "agent" || (await exists(context, subject.name)) ? subject : { ...subject, isRetired: true };
 }
 
 /** Returns a function that passes on the rows that have changed since its last call. */

@@ -2,6 +2,7 @@
 import { expect, test } from "vitest";
 import { assess, reportOf } from "../../../../services/delivery/requests/health/assess.ts";
 import { RequestHistory } from "../../../../services/delivery/requests/health/history.ts";
+import { AnswerThresholds } from "../../../../services/delivery/requests/health/thresholds.ts";
 import { roleTelemetry } from "../../../../services/delivery/telemetry/roles.ts";
 import { createMetrics } from "../../../../shared/daemon/process/metrics.ts";
 
@@ -25,11 +26,12 @@ const waiting = (length: number, minutes: number, fields = {}) =>
 const invented = (length: number) =>
   rows(length, (index) => ({ to: { role: `invented${index}` }, end: { state: "expired", at: NOW } }));
 
-function assessed(all: ReturnType<typeof rows>) {
+function assessed(all: ReturnType<typeof rows>, slowSeconds?: string) {
   const history = new RequestHistory();
   // The sweep can pass a row again.
   for (const row of [...all, ...all]) history.addRequest(row.id, row, NOW);
-  return assess(history, 10 * MINUTE, NOW);
+  const answers = AnswerThresholds.optional().parse(slowSeconds) ?? [];
+  return assess(history, { stuckMs: 10 * MINUTE, answers }, NOW);
 }
 
 test.each([
@@ -52,6 +54,34 @@ test.each([
 ])("a role with %s has the expected problems", (_name, all, expected) => {
   expect(assessed(all).flatMap(({ problems }) => problems)).toEqual(expected);
 });
+
+const answeredIn = (length: number, seconds: number, minutesAgo = 1, fields = {}) =>
+  rows(length, () => {
+    const at = NOW - minutesAgo * MINUTE;
+    return { agent: "o.b", createdAt: at - seconds * 1000, end: { state: "answered", at }, ...fields };
+  });
+
+test.each([
+  ["no threshold", undefined, answeredIn(20, 3000), []],
+  ["five late answers", "60", answeredIn(5, 61), ["triage"]],
+  ["four late answers", "60", answeredIn(4, 61), []],
+  ["answers just in time", "60", answeredIn(20, 60), []],
+  ["late answers after many fast ones", "60", [...answeredIn(10, 61), ...answeredIn(500, 1, 2)], ["triage"]],
+  ["fast answers after many late ones", "60", [...answeredIn(11, 1), ...answeredIn(500, 61, 2)], []],
+  ["work that does not end", "60", [...waiting(10, 2, { agent: "o.b" }), ...answeredIn(500, 1, 3)], ["triage"]],
+  ["work that has just begun", "60", [...waiting(50, 0, { agent: "o.b" }), ...answeredIn(5, 61)], ["triage"]],
+  ["a longer threshold of its own", "10,triage=100", answeredIn(5, 61), []],
+  ["a shorter threshold of its own", "triage=10, 100", answeredIn(5, 61), ["triage"]],
+  ["only a publication's threshold", "shop=10", answeredIn(5, 61, 1, { publication: "shop" }), ["shop"]],
+])("with %s, the expected recipients are slow", (_name, setting, all, expected) => {
+  const slow = assessed(all, setting).filter(({ problems }) => problems.includes("slow"));
+  expect(slow.map(({ name }) => name)).toEqual(expected);
+});
+
+test.each(["0", "10s", "1.5", "604801", "triage", "triage=", "=5", "a b=5", "5,6", "a=5,a=6", "5,"])(
+  "the threshold %s is refused",
+  (setting) => expect(AnswerThresholds.safeParse(setting).success).toBe(false),
+);
 
 test("invented roles do not hide a real one, and the report counts what it leaves out", () => {
   const all = assessed([...invented(5000), ...ended(5, "failed", 1)]);
