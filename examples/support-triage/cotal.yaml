@@ -9,14 +9,12 @@ agents:
     command: [node, lead.mts]
     cwd: agents
     role: lead
-    permissions: allow
     capabilities: [com.example.orders]
   classifier:
     agent: program
     command: [node, classifier.mts]
     cwd: agents
     role: triage
-    permissions: allow
   policy:
     agent: a2a
     url: ${POLICY_URL:-http://127.0.0.1:9000}

@@ -90,6 +90,9 @@ export function parsePersonaFields(
   });
   if (fields.permissions === "allow" && fields.permissionRules?.some(({ decision }) => decision !== "allow") === true)
     warn("permissionRules", "these may not apply, because under permissions: allow a program need not ask; use ask");
+  // Later, this cannot be told from the default, which gets no warning.
+  if (fields.permissions === "ask" && fields.agent === "program")
+    warn("permissions", "ask is not enforced, because Cotal cannot make agent: program ask; remove this field");
   return { ...fields, ...a2aFields, metadata: Object.fromEntries(metadata) };
 }
 

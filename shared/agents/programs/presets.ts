@@ -41,11 +41,12 @@ export const cannotAskWarning = ({ permissions }: AgentSetup["persona"]): string
 /** Names each restriction in the persona that the preset cannot enforce. */
 export function presetWarnings({ driver, asks, passes, warnings }: Preset, setup: AgentSetup): string[] {
   const { persona } = setup;
-  // Nobody expects a server to ask for permission, so only a persona that sets a restriction gets the warning.
-  const usesDefaultRemotely = driver === "a2a" && persona.permissions === "ask" && !persona.permissionRules;
+  // Nobody expects a server or an SDK program to ask for permission, so only a persona that sets a restriction gets the warning.
+  const usesDefault =
+    (driver === "a2a" || driver === "program") && persona.permissions === "ask" && !persona.permissionRules;
   const lists = (["tools", "disallowedTools"] as const).filter((field) => persona[field] !== undefined);
   return [
-    ...(mustAsk(persona) && asks === undefined && !usesDefaultRemotely ? [cannotAskWarning(persona)] : []),
+    ...(mustAsk(persona) && asks === undefined && !usesDefault ? [cannotAskWarning(persona)] : []),
     ...(passes?.includes("tools") === true
       ? []
       : lists.map((field) => `the persona's ${field} is not enforced, because only agent: claude supports it`)),

@@ -238,6 +238,7 @@ test("a program that cannot be made to ask gets a warning, and another if it edi
     (await runners.start(name, { command: ["sleep", "600"], ...persona })).runner.status().warning;
   expect(await warningOf("typed", { agent: "terminal", permissions: "deny" })).toContain("deny is not enforced");
   expect(await warningOf("coded", { agent: "program", permissions: "deny" })).toContain("deny is not enforced");
+  expect(await warningOf("plain", { agent: "program" })).toBeUndefined();
   expect(await warningOf("free", { agent: "terminal", permissions: "allow" })).toBeUndefined();
 });
 
