@@ -1,8 +1,11 @@
 /** Creates the secret of a caller that may only use its A2A publications. */
 import { createHash } from "node:crypto";
-import { readCallerKey } from "../../shared/a2a/client.ts";
+import { readCallerKey, recordCallerSecret } from "../../shared/a2a/client.ts";
 import { actorSecretFor, newRestrictedSecret } from "../../shared/a2a/restricted-secret.ts";
+import { isCode } from "../../shared/core/broker/errors.ts";
+import { ErrorCode } from "../../shared/core/contract/errors.ts";
 import type { Call } from "../../shared/endpoints/client/caller.ts";
+import { secretFingerprint } from "../../shared/identity/contract/secret-fingerprint.ts";
 import type { Target } from "../core/connection/target.ts";
 import { asOperator } from "./publication-store.ts";
 
@@ -15,5 +18,16 @@ export const newCallerSecret = (target: Target): Promise<CallerSecret> => asOper
 export async function callerSecretVia(call: Call): Promise<CallerSecret> {
   const secret = newRestrictedSecret();
   const actorSecret = actorSecretFor(await readCallerKey(call), secret);
-  return { secret, secretDigest: createHash("sha256").update(actorSecret).digest("hex") };
+  const secretDigest = createHash("sha256").update(actorSecret).digest("hex");
+  await markAsRestricted(call, secretFingerprint(secretDigest));
+  return { secret, secretDigest };
+}
+
+/** Lets a restore keep the secret. A space of 0.8.0 cannot record that, and a restore then says that the token has ended. */
+export async function markAsRestricted(call: Call, fingerprint: string): Promise<void> {
+  try {
+    await recordCallerSecret(call, fingerprint);
+  } catch (thrown) {
+    if (!isCode(thrown, ErrorCode.PermissionDenied) && !isCode(thrown, ErrorCode.Unimplemented)) throw thrown;
+  }
 }

@@ -5,6 +5,7 @@
  * Invariants
  * 1. A UID from the backup never gets a credential again. Its gate is created in the final state `retired`.
  * 2. The digests of agent secrets are not restored. A managed agent's grant takes the first that a manager presents.
+ *    Only the A2A callers in `keptCallers` keep theirs.
  * 3. Read lists are written in their original order. A fan-out marker records the sequence of the last read list that
  *    was applied, which can be translated to the new bucket only if the order is the same.
  */
@@ -41,6 +42,8 @@ export type AuthorityOptions = {
   readonly folder: string;
   readonly manifest: Manifest;
   readonly plan: Plan;
+  /** As `owner.actor`. */
+  readonly keptCallers?: ReadonlySet<string>;
   readonly random: RandomBytes;
   /** Epoch milliseconds. */
   readonly now: () => number;
@@ -107,7 +110,7 @@ export async function writeLists({ ledger, plan, now }: AuthorityOptions): Promi
  * its old UID, and any other gets a new UID for its next sign-in.
  */
 export async function writeActors(options: AuthorityOptions): Promise<number> {
-  const { ledger, plan, random, now } = options;
+  const { ledger, plan, keptCallers, random, now } = options;
   const uids = new Map(
     plan.actors.map((row) => {
       const oldLifecycle = lifecycleOf(row);
@@ -127,6 +130,7 @@ export async function writeActors(options: AuthorityOptions): Promise<number> {
         lifecycleUid: uids.get(lifecycleOf(row)) ?? row.lifecycleUid,
         ...(parent === undefined ? {} : { parent: { ...parent, lifecycleUid: parentUid ?? parent.lifecycleUid } }),
         ...(losesSecret && { secretExpiresAt: Math.min(secretExpiresAt ?? Infinity, now()) }),
+        ...(keptCallers?.has(dotForm(row)) === true && { secretDigest, secretExpiresAt }),
         at: now(),
       };
       yield () => ledger.create("auth", actorKey.actor(row), restored);

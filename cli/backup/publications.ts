@@ -1,4 +1,4 @@
-/** Backs up and restores what a space publishes over A2A. The callers' key is left out, like every other secret. */
+/** Backs up and restores what a space publishes over A2A. */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { ALL_PUBLICATIONS, PublicationRow, publicationKey } from "../../shared/a2a/rows.ts";
 import type { Manifest } from "../../shared/backup/format.ts";
@@ -23,4 +23,13 @@ export async function restorePublications(nc: NatsConnection, folder: string, ma
   const records = bucketOf({ store: nc, space: manifest.space }, "records");
   for await (const row of readLines(folder, PUBLICATIONS_FILE, PublicationRow))
     await records.put(publicationKey(row.name), row, { ifRevision: 0 });
+}
+
+/** Every caller of a publication in the backup, as `owner.actor`. */
+export async function publishedCallers(folder: string, manifest: Manifest): Promise<Set<string>> {
+  const callers = new Set<string>();
+  if (!manifest.files.some(({ name }) => name === PUBLICATIONS_FILE)) return callers;
+  for await (const { publication } of readLines(folder, PUBLICATIONS_FILE, PublicationRow))
+    for (const caller of publication?.callers ?? []) callers.add(caller);
+  return callers;
 }

@@ -3,13 +3,13 @@
  *
  * Writes continue meanwhile, so data is saved in this order: Serving's stream, workflows, requests, consumers,
  * memberships, fan-out markers, members' copies of posts (`dlv`), posts (`chat`), direct messages, role requests (`task`), goals,
- * files, settings, read lists, ledger.
+ * files, settings, read lists, ledger, A2A callers.
  *
  * Invariants
  * 1. Consumer positions are saved before messages. A message acknowledged in between is redelivered; none is skipped.
  * 2. Markers are saved before copies, and both before posts. The backup therefore has the copies of all posts up to
  *    each marker, and later posts are fanned out after a restore.
- * 3. The ledger is saved last, so it includes revocations made during the rest of the backup.
+ * 3. The ledger is saved after all data, so it includes revocations made during the rest of the backup.
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -23,6 +23,7 @@ import { type StoredMarker, currentMarkers } from "../../shared/messaging/server
 import { SPACE_KEY } from "../../shared/messaging/contract/channel-config.ts";
 import { SpaceSettings } from "../../shared/core/contract/space-settings.ts";
 import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
+import { CALLERS_FILE, callerLines } from "./caller-tokens.ts";
 import { consumerLines } from "./consumers.ts";
 import { FILES_FILE, fileLines } from "./files.ts";
 import { sealFolder } from "./folder.ts";
@@ -115,6 +116,8 @@ export async function backUp(options: BackupOptions): Promise<Manifest> {
   // A file is uploaded before its message is sent, so saving files later includes those of every saved message.
   await write(FILES_FILE, fileLines(nc, space));
   for (const part of rows) await write(partFile(part), rowLines(nc, space, part));
+  // A secret is recorded before it is granted, so this has the record of every saved grant.
+  await write(CALLERS_FILE, callerLines(nc, space));
   for (const name of [OWNER_SECRET, DEV_PERSON]) {
     if (name === OWNER_SECRET || existsSync(join(folder, name))) files.push(await digestFile(folder, name));
   }

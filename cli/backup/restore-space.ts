@@ -51,6 +51,7 @@ import { readLines } from "../../shared/backup/lines.ts";
 import { type StreamDigest, digestMessages } from "./stream-digest.ts";
 import { type Plan, planRestore, rowOf, successor } from "../../shared/backup/plan.ts";
 import { verifyRestore } from "./verify.ts";
+import { type CallerTokens, restoreCallerTokens } from "./caller-tokens.ts";
 import { restoreFiles } from "./files.ts";
 import { restoreRoleLimits } from "./role-limits.ts";
 import { restoreServiceGrants } from "./service-grants.ts";
@@ -68,6 +69,8 @@ export type RestoreOptions = {
   /** Owner token of the space's daemons. */
   readonly systemOwner: string;
   readonly replicas: 1 | 3;
+  /** Without it, every caller's token ends. */
+  readonly callerTokens?: CallerTokens | undefined;
   readonly random: RandomBytes;
   readonly now: () => number;
   readonly onStep?: (step: string, count: number) => void;
@@ -88,7 +91,7 @@ export type RestoreReport = {
 
 /** Restores and verifies the space. Safe to run again after a failure. */
 export async function restoreSpace(options: RestoreOptions): Promise<RestoreReport> {
-  const { nc, folder, manifest, replicas, random, now, onStep = () => undefined } = options;
+  const { nc, folder, manifest, replicas, callerTokens, random, now, onStep = () => undefined } = options;
   const { space } = manifest;
   const plan = await planRestore(folder, manifest, options.systemOwner, random);
   const specs = spaceStreams(space, { replicas });
@@ -116,6 +119,7 @@ export async function restoreSpace(options: RestoreOptions): Promise<RestoreRepo
   await restoreWorkflows(nc, folder, manifest, plan);
   await restoreRequests(nc, folder, manifest, plan);
   await restorePublications(nc, folder, manifest);
+  if (callerTokens !== undefined) await restoreCallerTokens(nc, space, callerTokens);
   await restoreRoleLimits(nc, folder, manifest);
   await restoreServiceGrants(nc, folder, manifest);
   await restoreFiles(nc, folder, manifest, plan);
@@ -127,6 +131,7 @@ export async function restoreSpace(options: RestoreOptions): Promise<RestoreRepo
     folder,
     manifest,
     plan,
+    keptCallers: new Set(callerTokens?.kept),
     random,
     now,
   };

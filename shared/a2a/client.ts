@@ -67,3 +67,8 @@ export async function deletePublication(call: Call, name: string): Promise<boole
 export async function readCallerKey(call: Call): Promise<string> {
   return (await callBuiltin(call, PUBLICATIONS_CLUSTER, "publication-key", {}, { deadlineMs: DEADLINE_MS })).key;
 }
+
+/** Safe to repeat. */
+export async function recordCallerSecret(call: Call, fingerprint: string): Promise<void> {
+  await callBuiltin(call, PUBLICATIONS_CLUSTER, "publication-secret", { fingerprint }, { deadlineMs: DEADLINE_MS });
+}

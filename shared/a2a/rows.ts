@@ -1,4 +1,4 @@
-/** The rows of publications and of the callers' key, in the records bucket. */
+/** The rows of publications and of the callers' secrets, in the records bucket. */
 import { z } from "zod";
 import { recordFilter, recordKey } from "../endpoints/rows/record-kinds.ts";
 import { PublicationChange } from "./contract/publications.ts";
@@ -14,3 +14,10 @@ export const CallerKeyRow = z.looseObject({ v: z.literal(1), key: z.string() });
 export type CallerKeyRow = z.infer<typeof CallerKeyRow>;
 
 export const CALLER_KEY = recordKey("a2akey", { id: "callers" });
+
+/** Records that a secret is a restricted one, which its digest in the actor's grant does not show. */
+export const CallerSecretRow = z.looseObject({ v: z.literal(1), fingerprint: z.string() });
+export type CallerSecretRow = z.infer<typeof CallerSecretRow>;
+
+export const callerSecretKey = (fingerprint: string): string => recordKey("a2asecret", { id: fingerprint });
+export const ALL_CALLER_SECRETS = recordFilter("a2asecret");

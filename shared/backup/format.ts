@@ -8,13 +8,14 @@
  * - `consumers.jsonl`: the position of each durable consumer.
  * - `goals.jsonl`: each decision on a submission, and its result.
  * - `markers.jsonl`: the fan-out position of each member group.
- * - `files.jsonl`, `publications.jsonl`, `requests.jsonl`, `role-limits.jsonl`, `service-grants.jsonl`, `serving.jsonl`,
- *   `workflows.jsonl`: see their sources in `cli/backup`.
+ * - `a2a-callers.jsonl`, `files.jsonl`, `publications.jsonl`, `requests.jsonl`, `role-limits.jsonl`,
+ *   `service-grants.jsonl`, `serving.jsonl`, `workflows.jsonl`: see their sources in `cli/backup`.
  *
  * Invariants
  * 1. The manifest has a digest of every file, and one of its own content.
  * 2. A line has everything needed to republish its message, without `Nats-*` control headers.
- * 3. A backup contains no credentials, signing keys or sessions, so a restore cannot revive revoked ones.
+ * 3. A backup contains no credentials, signing keys or sessions, so a restore cannot revive revoked ones. The
+ *    exception is a restore that is asked to keep the tokens of A2A callers.
  */
 import { z } from "zod";
 import { canonicalDigest } from "../core/contract/canonical.ts";

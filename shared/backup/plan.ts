@@ -57,6 +57,20 @@ export function rowOf(bucket: string, line: Line): { readonly key: string; reado
   }
 }
 
+type Grants = { readonly gates: ReadonlyMap<string, GateRow["state"]>; readonly actors: readonly ActorRow[] };
+
+/** Reads the backup's actors, and the state of each gate by its key. */
+export async function readGrants(folder: string, space: string): Promise<Grants> {
+  const gates = new Map<string, GateRow["state"]>();
+  const actors: ActorRow[] = [];
+  for await (const line of readLines(folder, partFile("auth"), Line)) {
+    const { key, value } = rowOf(spaceNames(space).bucket.auth, line);
+    if (key.startsWith("gate.")) gates.set(key, GateRow.parse(value).state);
+    else if (key.startsWith("actor.")) actors.push(ActorRow.parse(value));
+  }
+  return { gates, actors };
+}
+
 export async function planRestore(
   folder: string,
   manifest: Manifest,
@@ -69,13 +83,7 @@ export async function planRestore(
     const { key, value } = rowOf(bucket.records, line);
     if (key.startsWith("lifecycle.")) heads.push(HeadRow.parse(value));
   }
-  const gates = new Map<string, GateRow["state"]>();
-  const actors: ActorRow[] = [];
-  for await (const line of readLines(folder, partFile("auth"), Line)) {
-    const { key, value } = rowOf(bucket.auth, line);
-    if (key.startsWith("gate.")) gates.set(key, GateRow.parse(value).state);
-    else if (key.startsWith("actor.")) actors.push(ActorRow.parse(value));
-  }
+  const { gates, actors } = await readGrants(folder, manifest.space);
   const readLists = new Map<string, { readonly row: AclRow; readonly seq: number }>();
   for await (const line of readLines(folder, partFile("acl"), Line)) {
     const { key, value } = rowOf(bucket.acl, line);

@@ -213,6 +213,31 @@ test("a restore ends the secrets, and applying renews them, except that of a rev
   expect(await answerOf("status", "17")).toBe("on its way");
 });
 
+test.each([
+  ["its token stays", false, "keep"],
+  ["a token that was replaced after the backup is replaced again", true, "renew"],
+])("after a restore with --keep-caller-tokens, %s", async (_title, isReplaced, action) => {
+  const [original, { token }] = [space, await secretOf("shop")];
+  const backup = join(space.root, `backup-${action}`);
+  await space.json("backup", "main", backup);
+  if (isReplaced) await team("up", "--renew", "shop");
+  const restored = await createLocalSpace();
+  original.defer(restored.stop);
+  onTestFinished(() => void (space = original));
+  space = restored;
+  await space.json("restore", backup, "--port", String(space.port), "--keep-caller-tokens");
+  const folder = "spaces/main/teams";
+  if (isReplaced) cpSync(join(original.state, folder), join(space.state, folder), { recursive: true });
+  await space.up([DAEMONS]);
+
+  expect(await team("up", "--actors-only")).toContainEqual(expect.objectContaining({ name: "shop", action }));
+  expect(await changes("up")).not.toContain("renew actor shop");
+  const { url } = (await space.json("agent", "published")).find(({ name }) => name === "sort");
+  expect(await clientOf(String(url), token).httpStatus()).toBe(isReplaced ? 401 : 200);
+  expect((await failure("secret", "shop")).includes("only that caller has it")).toBe(!isReplaced);
+  await space.json("down");
+});
+
 test("team down stops the agents, and with --prune removes the rest", async () => {
   expect(await changes("down")).toEqual(expect.arrayContaining(["stop agent helper", "leave publication status"]));
   await team("down", "--prune");

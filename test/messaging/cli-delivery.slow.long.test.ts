@@ -54,6 +54,7 @@ describe("cotal up", () => {
           "publication-changes",
           "publication-key",
           "publication-remove",
+          "publication-secret",
           "publication-set",
           "recipients",
           "records",

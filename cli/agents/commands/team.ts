@@ -12,7 +12,7 @@ import { unlessFailing } from "../../../shared/core/files.ts";
 import { trustPaths } from "../../../shared/identity/keys/folder.ts";
 import { assertUsesSignIn, isOwnSpace } from "../../../shared/local/sign-in/sign-in.ts";
 import { checkInThisShell, printLaunchFindings } from "../launch-findings.ts";
-import { SecretFolder, bearerToken } from "../team/application/secrets.ts";
+import { KEPT_SECRET, SecretFolder, bearerToken } from "../team/application/secrets.ts";
 import { type Reconciliation, type TeamOptions, reconcileAgents } from "../team/reconcile.ts";
 import { applicationTable, rightsTable } from "../team/rights.ts";
 import { type CommonOptions, type Target, resolveTarget } from "../../core/connection/target.ts";
@@ -175,6 +175,10 @@ async function printSecret(
         ? `it was revoked; to bring it back, run cotal team up --renew ${actor}`
         : "list it in the section actors, and run cotal team up";
     throw notExecuted(ErrorCode.NotFound, `the team has no secret for ${oneLine(actor)} here`, next);
+  }
+  if (stored.secret === KEPT_SECRET) {
+    const next = `use the caller's own copy, or replace the token with cotal team up --renew ${actor}`;
+    throw notExecuted(ErrorCode.NotFound, `a restore kept the token of ${actor}, so only that caller has it`, next);
   }
   const [file, token] = [secrets.fileOf(actor), bearerToken(stored)];
   if (options.path === true) out.item({ kind: "team-secret", actor, file }, file);

@@ -29,9 +29,11 @@ import {
 } from "../../../shared/local/state-folder.ts";
 import { TrustCommand, runTrust } from "../../../launcher/processes/trust-program.ts";
 import { diagnose } from "../../spaces/doctor/diagnosis.ts";
-import { Exit, UsageError, wholeNumber } from "../../core/exit.ts";
+import { Exit, UsageError, collectList, wholeNumber } from "../../core/exit.ts";
 import { printFinding } from "../../spaces/doctor/findings.ts";
+import { type CallerTokens, chooseCallerTokens } from "../caller-tokens.ts";
 import { backupConnectOptions } from "../connection.ts";
+import { printCallerTokens } from "../token-report.ts";
 import type { Output } from "../../core/output/output.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { startLocalGateway, waitForSpace } from "../../core/connection/wait-for-space.ts";
@@ -40,7 +42,16 @@ import { table } from "../../core/output/text.ts";
 import { provideBroker } from "../../spaces/provide-broker.ts";
 import { examples } from "../../core/output/help.ts";
 
-type RestoreOptions = { readonly port?: number; readonly replicas?: 1 | 3; readonly wait: boolean };
+type RestoreOptions = {
+  readonly port?: number;
+  readonly replicas?: 1 | 3;
+  readonly wait: boolean;
+  readonly keepCallerTokens?: boolean;
+  readonly exceptCallers?: readonly string[];
+};
+
+/** `callerTokens` is present with `--keep-caller-tokens`. */
+type Backup = { readonly folder: string; readonly manifest: Manifest; readonly callerTokens: CallerTokens | undefined };
 
 export function registerRestore(program: Command): void {
   const command = program
@@ -53,6 +64,8 @@ export function registerRestore(program: Command): void {
       wholeNumber("--port", 1, 65_535),
     )
     .option("--replicas <n>", "stream replicas, 1 or 3 (default: as in the backup)", parseReplicas)
+    .option("--keep-caller-tokens", "keep the tokens of A2A-only callers, even those revoked after the backup")
+    .option("--except-callers <actors>", "with --keep-caller-tokens, end these callers' tokens", collectList)
     .option("--no-wait", "do not wait for the services to open the space");
   handle<RestoreOptions>(command, restore);
 }
@@ -66,10 +79,16 @@ async function restore(invocation: Invocation<RestoreOptions>, path = ""): Promi
       next: "remove --space; a restore cannot rename a space",
     });
   }
+  const { keepCallerTokens = false, exceptCallers: except = [] } = options;
+  if (except.length > 0 && !keepCallerTokens) throw new UsageError("--except-callers needs --keep-caller-tokens");
   const state = stateOf(options);
   assertCompatibleMode(state, manifest);
   out.note("Verifying the backup.");
   await verifyFolder(folder);
+  const callerTokens = keepCallerTokens
+    ? await chooseCallerTokens(folder, manifest, { except, now: Date.now() })
+    : undefined;
+  const backup: Backup = { folder, manifest, callerTokens };
   const target = { ...resolveTarget(options), space: manifest.space };
   assertNoCaseVariant(state, manifest.space);
   mkdirSync(trustPaths(state).spaces, { recursive: true, mode: 0o700 });
@@ -80,15 +99,15 @@ async function restore(invocation: Invocation<RestoreOptions>, path = ""): Promi
     await startLocalGateway(state);
     if (options.server === undefined) recordRestoredSpace(state, manifest.space, ".");
     if (options.server !== undefined || runningStack(state) !== undefined) {
-      printReport(out, manifest, await restoreData(invocation, target.server, folder, manifest));
+      printReport(out, backup, await restoreData(invocation, target.server, backup));
       if (!options.wait) return Exit.Done;
       return await checkRestoredSpace(out, { ...target, auth: manifest.auth }, options.server === undefined);
     }
     const port = options.port ?? readSavedSettings(state)?.port ?? DEFAULT_PORT;
     await provideBroker(out);
-    const result = await withBroker(state, port, (server) => restoreData(invocation, server, folder, manifest));
+    const result = await withBroker(state, port, (server) => restoreData(invocation, server, backup));
     writeSavedSettings(state, { v: 1, port, auth: readSavedSettings(state)?.auth ?? manifest.auth });
-    printReport(out, manifest, result);
+    printReport(out, backup, result);
     out.note(`Start the space with cotal up --space ${manifest.space} --state ${state}, then run cotal doctor.`);
     return Exit.Done;
   } finally {
@@ -108,8 +127,7 @@ const TrustResult = z.union([
 async function restoreData(
   { options, out }: Invocation<RestoreOptions>,
   server: string,
-  folder: string,
-  manifest: Manifest,
+  { folder, manifest, callerTokens }: Backup,
 ): Promise<RestoreReport | undefined> {
   const { space, auth, digest } = manifest;
   const trustArgs = { state: stateOf(options), space, server, auth };
@@ -126,6 +144,7 @@ async function restoreData(
         manifest,
         systemOwner: trustResult.owner,
         replicas: options.replicas ?? manifest.replicas,
+        callerTokens,
         random: randomBytes,
         now: Date.now,
         onStep: (step, count) => out.note(`${step}: ${count}`),
@@ -180,20 +199,33 @@ function notYetServed(space: string, thrown: unknown): CotalError {
   );
 }
 
-function printReport(out: Output, { space, auth, ended, digest }: Manifest, result: RestoreReport | undefined): void {
+function printReport(out: Output, { manifest, callerTokens }: Backup, result: RestoreReport | undefined): void {
+  const { space, auth, digest } = manifest;
+  const takenAt = new Date(manifest.ended).toISOString();
   const { messages = {}, ...counts } = result ?? {};
   const rows = Object.entries({ ...messages, ...counts }).map(([name, count]): [string, string] => [
     COUNT_LABELS[name] ?? name,
     String(count),
   ]);
   out.item(
-    { kind: "restored", space, digest, takenAt: new Date(ended).toISOString(), ...result },
-    ...table([["restored", space], ["as of", new Date(ended).toISOString()], ...rows]),
+    { kind: "restored", space, digest, takenAt, ...result },
+    ...table([["restored", space], ["as of", takenAt], ...rows]),
   );
   out.note(
     `Old credentials no longer work. ${auth === "user" ? "Users must sign in again, and managed agents need new secrets." : "Mint each agent again; the first mint under its name keeps its inbox."}`,
     "Repeat any revocations made after the backup, and assign endpoint names again.",
   );
+  if (callerTokens === undefined) return;
+  if (result !== undefined)
+    return printCallerTokens(out, {
+      kind: "caller-tokens",
+      space,
+      takenAt,
+      kept: callerTokens.kept,
+      ended: callerTokens.ended,
+    });
+  const message = "an interrupted restore had already written the data, so its options decided which tokens are kept";
+  out.notice({ kind: "warning", message }, `Warning: ${message}.`);
 }
 
 const COUNT_LABELS: Readonly<Record<string, string>> = {

@@ -17,7 +17,9 @@ import {
   ALL_PUBLICATIONS,
   CALLER_KEY,
   CallerKeyRow,
+  type CallerSecretRow,
   PublicationRow,
+  callerSecretKey,
   publicationKey,
 } from "../../../shared/a2a/rows.ts";
 import type { Bucket } from "../../../shared/core/broker/storage/bucket.ts";
@@ -45,6 +47,11 @@ export function publicationHandlers(records: Bucket, onChange: () => Promise<voi
     "publication-remove": async ({ name }) => ({ existed: await replace(name, undefined) }),
     "publication-changes": ({ after }) => readChanges(records, after),
     "publication-key": async () => ({ key: await readOrCreateKey(records) }),
+    "publication-secret": async ({ fingerprint }) => {
+      const row: CallerSecretRow = { v: 1, fingerprint };
+      await records.tryCreate(callerSecretKey(fingerprint), row);
+      return {};
+    },
   });
 }
 

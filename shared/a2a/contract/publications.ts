@@ -46,7 +46,7 @@ export type PublicationChanges = z.infer<typeof PublicationChanges>;
 export const PUBLICATIONS_CLUSTER = defineBuiltinCluster({
   endpoint: EndpointName.Delivery,
   urn: "ai.cotal.publications.v1",
-  revision: 1,
+  revision: 2,
   commands: [
     write("publication-set", z.strictObject({ publication: Publication }), z.object({ isNew: z.boolean() }), {
       callers: ["operator"],
@@ -60,5 +60,9 @@ export const PUBLICATIONS_CLUSTER = defineBuiltinCluster({
     }),
     // Returns the key of the callers' restricted secrets, and first creates it if necessary.
     write("publication-key", z.strictObject({}), z.object({ key: z.string() }), { callers: ["operator", "a2a"] }),
+    // Records that a secret is a restricted one, so that a restore can keep it.
+    write("publication-secret", z.strictObject({ fingerprint: z.string().regex(ID_TOKEN) }), z.object({}), {
+      callers: ["operator"],
+    }),
   ],
 });

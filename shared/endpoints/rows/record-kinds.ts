@@ -79,6 +79,8 @@ export const RECORD_KINDS = Object.freeze({
   publication: { tokens: ["id"], ...permanent, writer: "delivery", reader: "daemon" },
   /** The key of A2A callers' restricted secrets. */
   a2akey: { tokens: ["id"], ...permanent, writer: "delivery", reader: "daemon" },
+  /** A secret that was issued as a restricted one. `id` is its fingerprint. */
+  a2asecret: { tokens: ["id"], ...permanent, writer: "delivery", reader: "daemon" },
   /** A goal's current state. It has no `spec` row, because the acceptance fact holds the request. */
   goal: {
     tokens: ["endpoint", "owner", "actor", "uid", "goalId"],

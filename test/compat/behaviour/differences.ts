@@ -24,7 +24,7 @@ const BOTH = [SIXTH_RELEASE, SEVENTH_RELEASE];
 
 const NEW_PUBLICATION_COMMANDS: Difference["edits"][number] = [
   '"recipients",',
-  '"publication-changes", "publication-key", "publication-remove", "publication-set", "recipients",',
+  '"publication-changes", "publication-key", "publication-remove", "publication-secret", "publication-set", "recipients",',
 ];
 
 const DIGESTS = 'builtinContract("provisioner").clusterDigests';

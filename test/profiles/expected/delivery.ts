@@ -44,6 +44,7 @@ const COMMANDS = [
   "publication-remove",
   "publication-changes",
   "publication-key",
+  "publication-secret",
   "request-list",
   "request-show",
   "request-status",
@@ -237,6 +238,7 @@ export function delivery(who: Who): Expected[] {
         ...pub(`$KV.cotal_records_${s}.a2atask.*.*.*`, `$KV.cotal_records_${s}.rolelimits.*`),
         ...pub(`$KV.cotal_records_${s}.erased.*.*.*`, `$JS.API.STREAM.MSG.DELETE.DM_${s}`),
         ...pub(`$KV.cotal_records_${s}.publication.*`, `$KV.cotal_records_${s}.a2akey.callers`),
+        ...pub(`$KV.cotal_records_${s}.a2asecret.*`),
         ...pub(`$JS.API.DIRECT.GET.KV_cotal_records_${s}`, `$JS.API.STREAM.MSG.GET.KV_cotal_admission_${s}`),
         // For the status of a sleeping inbox.
         ...pub(`$JS.API.STREAM.MSG.GET.KV_cotal_records_${s}`, `$JS.API.CONSUMER.CREATE.DM_${s}.*.cotal.${s}.inst.>`),

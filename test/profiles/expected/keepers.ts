@@ -109,6 +109,8 @@ export function spaceRestorer(who: Who): Expected[] {
             "a2atask",
             "publication",
             "rolelimits",
+            "a2akey",
+            "a2asecret",
           ].map((family) => kv("records", `${family}.>`)),
         ),
       ],

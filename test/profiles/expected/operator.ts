@@ -71,6 +71,7 @@ export function operator(who: Who): Expected[] {
         ...callsOf("delivery", who, "pending", "groups-show", "file-usage", "requests-waiting"),
         ...callsOf("delivery", who, "role-limits-set", "role-limits"),
         ...callsOf("delivery", who, "publication-set", "publication-remove", "publication-changes", "publication-key"),
+        ...callsOf("delivery", who, "publication-secret"),
         ...callsOf("delivery", who, "request-list", "request-show", "request-status", "request-of-task"),
         ...callsOf("delivery", who, "request-cancel", "request-retry"),
         ...calls(who, "approval-erase"),

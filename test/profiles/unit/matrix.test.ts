@@ -415,7 +415,7 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
           (what) => `pub cotal.main.ep.one.${what}-erase.<me>.*`,
         ),
         "pub cotal.main.ep.one.delivery.requests-waiting.<me>.*",
-        ...["set", "remove", "changes", "key"].map(
+        ...["set", "remove", "secret", "changes", "key"].map(
           (verb) => `pub cotal.main.ep.one.delivery.publication-${verb}.<me>.*`,
         ),
         ...["list", "show", "status", "of-task", "cancel", "retry"].map(

@@ -6,7 +6,9 @@
  * 1. A secret is stored before it is granted. After a crash between the two, the next plan issues another.
  * 2. A secret that works is replaced only with `--renew`, because programs elsewhere may use it.
  * 3. A revoked actor stays revoked without `--renew`. Once a plan has seen that, it also holds after a restore.
- * 4. The team's actor gains permissions first and loses them last, so that no child is ever left with more than it has.
+ * 4. The tokens that a restore has kept are recorded before the team's actor is renewed, because only its ended secret
+ *    shows that there was a restore.
+ * 5. The team's actor gains permissions first and loses them last, so that no child is ever left with more than it has.
  */
 import { isDeepStrictEqual } from "node:util";
 import { type ActorPermissions, normalisePermissions } from "../../../../services/auth/authority/envelope.ts";
@@ -23,10 +25,12 @@ import {
   type PublicActor,
   TakeoverLifecycleAnswer,
 } from "../../../../shared/identity/contract/shapes.ts";
-import { newCallerSecret } from "../../../a2a/caller-token.ts";
+import { markAsRestricted, newCallerSecret } from "../../../a2a/caller-token.ts";
+import { asOperator } from "../../../a2a/publication-store.ts";
 import { listActors } from "../../../identity/list-actors.ts";
 import { spaceAddress } from "../../../identity/space-address.ts";
 import { type ApplicationContext, belongsToTeam } from "./context.ts";
+import { KEPT_SECRET, type StoredSecret } from "./secrets.ts";
 import { type Step, removal } from "./steps.ts";
 
 type Wanted = Pick<Team, "personas" | "application">;
@@ -40,6 +44,7 @@ const OWN_PERMISSIONS: ActorPermissions = {
   capabilities: [CapabilityName.Spawn, CapabilityName.AssignRoles, CapabilityName.Run, CapabilityName.Approve],
 };
 const AFTER_RESTORE = "a restore ended its secret; if it was revoked after the backup, revoke it again";
+const KEPT_BY_RESTORE = "a restore kept its token; if it was revoked after the backup, revoke it again";
 
 /** Throws before any change if an actor cannot be made to match. */
 export function planActors(context: ApplicationContext, wanted: Wanted): Step[] {
@@ -55,7 +60,30 @@ export function planActors(context: ApplicationContext, wanted: Wanted): Step[] 
     const next = `to start the team again, add --renew ${own}`;
     throw notExecuted(ErrorCode.PermissionDenied, `the team's actor ${own} is revoked`, next);
   }
-  return [first, ...actors.map((actor) => planActor(context, actor))];
+  const apply = async (): Promise<void> => {
+    for (const kept of keptByRestore(context)) context.secrets.write(kept);
+    await first.apply?.();
+  };
+  return [{ ...first, apply }, ...actors.map((actor) => planActor(context, actor))];
+}
+
+/** A restore always ends the secret of the team's actor. */
+function isAfterRestore({ actors, team }: ApplicationContext): boolean {
+  const own = actors.get(teamActorName(team));
+  return own?.state === "active" && own.secretFingerprint === undefined;
+}
+
+/** The secrets that a restore has kept, and that are not in the folder. It keeps only those of callers. */
+function keptByRestore(context: ApplicationContext): StoredSecret[] {
+  const { actors, secrets, owner, target } = context;
+  if (!isAfterRestore(context)) return [];
+  return [...actors.values()].flatMap((row): StoredSecret[] => {
+    const { actor, state, kind, secretFingerprint: fingerprint } = row;
+    if (state !== "active" || kind === "managed" || fingerprint === undefined || !belongsToTeam(context, row))
+      return [];
+    if (secrets.read(actor) !== undefined || wasRevoked(context, row)) return [];
+    return [{ space: target.space, owner, actor, secret: KEPT_SECRET, kind: "caller", fingerprint }];
+  });
 }
 
 export function planActorRemovals(context: ApplicationContext, wanted: Wanted): Step[] {
@@ -112,8 +140,11 @@ function planActor(context: ApplicationContext, wanted: TeamActor): Step {
   if (renew.includes(name)) return { ...step, action: "renew", apply: issue };
   if (row.secretFingerprint === undefined) return { ...step, action: "renew", detail: AFTER_RESTORE, apply: issue };
 
-  const stored = secrets.read(name);
+  const kept = keptByRestore(context).find(({ actor }) => actor === name);
+  const stored = kept ?? secrets.read(name);
   if (stored?.fingerprint !== row.secretFingerprint) {
+    if (isAfterRestore(context))
+      return { ...step, action: "renew", detail: "its token was replaced after the backup", apply: issue };
     throw notExecuted(
       ErrorCode.FailedPrecondition,
       `the actor ${name} has a secret that is not in ${secrets.path}`,
@@ -124,9 +155,11 @@ function planActor(context: ApplicationContext, wanted: TeamActor): Step {
   const isSame = hasPermissions(row, wanted) && hasCurrentParent(context, row);
   const apply = async (): Promise<void> => {
     secrets.write({ ...stored, role, ...spaceAddress(target) });
+    // Version 0.8.0 did not record the tokens that it issued.
+    if (kind === "caller") await asOperator(target, (call) => markAsRestricted(call, stored.fingerprint));
     if (!isSame) await grant(context, wanted);
   };
-  return { ...step, action: isSame ? "keep" : "update", apply };
+  return { ...step, action: isSame ? "keep" : "update", detail: kept && KEPT_BY_RESTORE, apply };
 }
 
 function assertTeamsOwn(context: ApplicationContext, row: PublicActor): void {

@@ -3,7 +3,7 @@
  * a container can mount only its own.
  *
  * - `ACTOR/secret.json`: for `fromSecret`
- * - `ACTOR/token`: a caller's bearer token
+ * - `ACTOR/token`: a caller's bearer token, unless only the caller has it
  * - `ACTOR/ended`: why the actor has no secret
  * - `applied.json`: what the space does not list
  *
@@ -23,6 +23,12 @@ import { isInComposeContainer } from "../../../identity/space-address.ts";
 
 export const StoredSecret = SecretFile.extend({ kind: z.enum(["program", "caller"]), fingerprint: z.string() });
 export type StoredSecret = z.infer<typeof StoredSecret>;
+
+/**
+ * Stands in for a caller's secret that a restore has kept, and of which there is no copy. With it, 0.8.0 also leaves that
+ * secret alone.
+ */
+export const KEPT_SECRET = "kept-by-restore";
 
 /** `revoked` by an operator, or `removed` from the team file. `uid` is the lifecycle that ended. */
 const Ending = z.object({ reason: z.enum(["revoked", "removed"]), uid: z.string() });
@@ -59,7 +65,7 @@ export class SecretFolder {
   write(secret: StoredSecret): void {
     const { actor, kind } = secret;
     this.#writeFile(actor, "secret.json", JSON.stringify(secret));
-    if (kind === "caller") this.#writeFile(actor, "token", bearerToken(secret));
+    if (kind === "caller" && secret.secret !== KEPT_SECRET) this.#writeFile(actor, "token", bearerToken(secret));
     else rmSync(join(this.path, actor, "token"), { force: true });
     rmSync(join(this.path, actor, "ended"), { force: true });
   }
