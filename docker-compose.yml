@@ -312,7 +312,7 @@ services:
 
   manager:
     <<: *daemon
-    image: ${COTAL_IMAGE:-cotal:local}
+    image: ${COTAL_IMAGE:-${COMPOSE_PROJECT_NAME}:local}
     build:
       context: .
       args:

@@ -3,6 +3,7 @@ set -eu
 caller_directory=$PWD
 cd "$(dirname "$0")/.."
 
+is_list_adopted=''
 # In an application's repository, the scripts use the project and the files that include.yml gives `docker compose` there.
 adopt_application() {
   application=$(dirname "$PWD")
@@ -13,9 +14,14 @@ adopt_application() {
     [ -n "$name" ] || exit 1
     (umask 077 && printf '\nCOMPOSE_PROJECT_NAME=%s\n' "$name" >>.env)
   fi
-  files=docker-compose.yml:deploy/application.yml:$application/containers.yaml
+  files=docker-compose.yml:deploy/application.yml:../containers.yaml
   # Set-up adds its own overlays to the list in .env.
-  if [ "${0##*/}" = setup ]; then echo "COMPOSE_FILE=$files" >>.env; else export COMPOSE_FILE="${COMPOSE_FILE:-$files}"; fi
+  if [ "${0##*/}" = setup ]; then
+    echo "COMPOSE_FILE=$files" >>.env
+  elif [ -z "${COMPOSE_FILE:-}" ]; then
+    export COMPOSE_FILE="$files"
+    is_list_adopted=yes
+  fi
 }
 
 project=''
@@ -51,6 +57,13 @@ prefer_env_file() {
   [ -n "${COMPOSE_FILE:-}" ] || return 0
   COMPOSE_FILE=${COMPOSE_FILE%":$OVERLAY"}
   [ ! -e $OVERLAY ] || COMPOSE_FILE=$COMPOSE_FILE:$OVERLAY
+}
+
+# The restored .env may list overlays although the replaced one did not, or the other way round.
+use_restored_settings() {
+  [ -z "$is_list_adopted" ] || unset COMPOSE_FILE
+  adopt_application
+  prefer_env_file
 }
 
 # After an overlay was removed, the generated one may be invalid until it is generated again.

@@ -101,6 +101,14 @@ copy_files() {
   tar -c -C "$1" --exclude-from="$facts/own-files" . | tar -xm
 }
 
+# Usage: change_files COMMAND...
+# The Compose files that the command brings back may have another name for the manager's image.
+change_files() {
+  former_name=$(manager_image)
+  "$@"
+  [ "$(manager_image)" = "$former_name" ] || docker tag "$former_name" "$(manager_image)"
+}
+
 describe_backup() {
   backup=$PWD/$1
   [ -d "$backup" ] || fail "the upgrade's backup is missing; put it back at $backup"
@@ -129,7 +137,7 @@ delete_data() {
   quietly --profile '*' down --remove-orphans
   delete_volumes
   planner_step unpack
-  prefer_env_file
+  use_restored_settings
   # The restored settings may use the broker's volume from before deploy/grow.
   delete_volumes
 }
@@ -167,8 +175,8 @@ take_action() {
     mark-finished) mark_finished ;;
     delete-data) delete_data ;;
     restore-image-names) planner_step release restore-image-names ;;
-    check-out) check_out "$2" ;;
-    copy-files) copy_files "$2" ;;
+    check-out) change_files check_out "$2" ;;
+    copy-files) change_files copy_files "$2" ;;
     generate) generate ;;
     upgrade-containers) upgrade_containers "$2" ;;
     return-containers) return_containers ;;

@@ -21,7 +21,24 @@ begin_change() {
   trap 'exit 1' HUP INT TERM
   project=$(project_name)
   [ -n "$project" ] || fail "Compose cannot read its files"
+  adopt_manager_image
 }
+
+# Up to 0.8.0, the manager's image was cotal:local in every project. This gives it the project's own name.
+adopt_manager_image() {
+  [ "$project" != cotal ] && [ -z "$(image_id broker "$project:local")" ] || return 0
+  [ "$(manager_image)" = "$project:local" ] || return 0
+  for id in $(containers_on broker manager | head -n 1); do
+    if docker tag "$(docker inspect --format '{{.Image}}' "$id")" "$project:local" 2>/dev/null; then return 0; fi
+  done
+  # Another project may have built that image since.
+  if own_build=$(build_of "$(core_image)") && [ "$(build_of cotal:local)" = "$own_build" ]; then
+    docker tag cotal:local "$project:local"
+  fi
+}
+
+# Prints the digest of an image's source, or `none` for a version without one. Fails if the image is missing.
+build_of() { docker run --rm --pull never --network none "$1" sh -c 'cat .cotal-build || echo none' 2>/dev/null; }
 
 end_change() {
   [ $? = 0 ] || [ -z "$advice" ] || echo "$advice" >&2
@@ -75,7 +92,8 @@ describe() {
   echo "$base_files" | tr : '\n' | {
     index=0
     while read -r file; do
-      cp "$file" $facts/file-$index
+      # Like Compose, and unlike cp, cd does not follow a link to this checkout when it resolves `..`.
+      (cd "$(dirname "$file")" && cat "./${file##*/}") >$facts/file-$index
       index=$((index + 1))
     done
   }
@@ -203,6 +221,15 @@ follow_plan() {
   done 3<$facts/plan </dev/null
 }
 
+# Tells the proxy how many instances there are to be, so that those which are removed next raise no alert. The images of
+# 0.8.0 and earlier do not count them.
+announce_instances() {
+  [ -e $facts/instances.json ] || return 0
+  quietly run --rm --no-deps -T --user root --entrypoint sh spaces \
+    -c 'umask 022 && cat >/status/instances.new && mv /status/instances.new /status/instances.json' <$facts/instances.json ||
+    echo "Cannot record the numbers of instances, so CotalInstanceLost may fire for those that are removed." >&2
+}
+
 # Usage: roll_out [SELECTION...]
 # See `selector` in cli/deployment/change/units.ts.
 roll_out() {
@@ -229,16 +256,16 @@ check_machines() {
   done 3<$facts/new-machines
 }
 
-# Usage: restore_backup [--keep-paused]
+# Usage: restore_backup [--keep-paused] [--keep-caller-tokens]
 # Fills empty volumes from $backup, and starts everything. On one machine, it also works with the images of 0.5.0.
-# shellcheck disable=SC2094,SC2120 # It only reads the archives, and its option is optional.
+# shellcheck disable=SC2094,SC2120 # It only reads the archives, and its options are optional.
 restore_backup() {
   if [ -n "$(other_machines)" ]; then roll_out brokers; else docker compose up --detach --wait $(services "$BROKERS") >&2; fi
   for archive in "$backup"/manager*.tar; do
     quietly run --rm --no-deps -T --cap-add FOWNER --entrypoint tar "$(basename "$archive" .tar)" \
       -x --numeric-owner -C / <"$archive"
   done
-  step spaces restore
+  step spaces restore "$@"
   backup=''
   # The listener and the notifier start last, when they have their identities again.
   COMPOSE_PROFILES='' docker compose up --detach --wait ${scale_options:-} >&2

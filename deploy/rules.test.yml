@@ -179,6 +179,35 @@ tests:
       - eval_time: 31m
         alertname: CotalInstanceLost
 
+  - name: CotalInstanceLost, not after scaling down, but for a further loss and for another daemon or space
+    interval: 15s
+    input_series:
+      - { series: 'up{job="proxy"}', values: "1x80" }
+      - { series: 'cotal_proxy_planned_instances{job="proxy", service="delivery", space="main"}', values: "_x39 2x40" }
+      - { series: 'cotal_proxy_planned_instances{job="proxy", service="delivery", space="lab"}', values: "_x39 2x40" }
+      - { series: 'cotal_proxy_planned_instances{job="proxy", service="a2a", space="main"}', values: "_x39 1x40" }
+      - { series: 'cotal_delivery_check_state{job="delivery", instance="a", check="loop:space:main"}', values: "1x80" }
+      - { series: 'cotal_delivery_check_state{job="delivery", instance="b", check="loop:space:main"}', values: "1x60 stale" }
+      - { series: 'cotal_delivery_check_state{job="delivery", instance="c", check="loop:space:main"}', values: "1x40 stale" }
+      - { series: 'cotal_delivery_check_state{job="delivery", instance="a", check="loop:space:lab"}', values: "1x80" }
+      - { series: 'cotal_delivery_check_state{job="delivery", instance="b", check="loop:space:lab"}', values: "1x60 stale" }
+      - { series: 'cotal_a2a_check_state{job="a2a", instance="d", check="loop:space:main"}', values: "1x80" }
+      - { series: 'cotal_a2a_check_state{job="a2a", instance="e", check="loop:space:main"}', values: "1x40 stale" }
+    alert_rule_test:
+      - eval_time: 14m
+        alertname: CotalInstanceLost
+      - eval_time: 17m
+        alertname: CotalInstanceLost
+        exp_alerts:
+          - exp_labels: { severity: warning, job: delivery, space: main }
+            exp_annotations:
+              summary: "The space main has lost an instance of delivery and has 1 left"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+          - exp_labels: { severity: warning, job: delivery, space: lab }
+            exp_annotations:
+              summary: "The space lab has lost an instance of delivery and has 1 left"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+
   - name: CotalInstanceLost, not for the temporary instances of an upgrade, a rollback and an upgrade
     interval: 15s
     input_series:

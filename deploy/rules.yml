@@ -71,13 +71,18 @@ groups:
       - alert: CotalInstanceLost
         # Compose does not say how many instances there should be, so this compares with the last half hour. A number
         # counts once it has lasted five minutes, because an upgrade adds a temporary instance. While instances are
-        # replaced one by one, the last line waits for the next. The Helm chart replaces this expression.
+        # replaced one by one, the last line waits for the next. The lines before it accept a number that deploy/scale
+        # has set. The Helm chart replaces this expression.
         expr: |
           max by (job, space) (label_replace(
             count by (job, check) ({__name__=~"cotal_[a-z0-9]+_check_state", check=~"loop:space:.+"})
               < max_over_time(min_over_time(count by (job, check) ({__name__=~"cotal_[a-z0-9]+_check_state", check=~"loop:space:.+"})[5m:15s])[30m:15s]),
             "space", "$1", "check", "loop:space:(.+)"
           )) and on () up{job="proxy"}
+          unless on (job, space) (
+            count by (job, space) (label_replace({__name__=~"cotal_[a-z0-9]+_check_state", check=~"loop:space:.+"}, "space", "$1", "check", "loop:space:(.+)"))
+              >= max by (job, space) (label_replace(cotal_proxy_planned_instances, "job", "$1", "service", "(.+)"))
+          )
           unless on (job) time() - process_start_time_seconds < 60
         for: 45s
         labels: { severity: warning }

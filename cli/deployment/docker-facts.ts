@@ -31,7 +31,12 @@ export const Label = {
 const Port = z.looseObject({ target: z.int(), published: z.string().optional(), host_ip: z.string().optional() });
 export type Port = z.infer<typeof Port>;
 
-const Mount = z.looseObject({ type: z.string(), source: z.string().optional(), target: z.string() });
+const Mount = z.looseObject({
+  type: z.string(),
+  source: z.string().optional(),
+  target: z.string(),
+  volume: z.looseObject({ subpath: z.string().optional() }).optional(),
+});
 export type Mount = z.infer<typeof Mount>;
 
 const Service = z.looseObject({

@@ -37,6 +37,7 @@ function enableProfiles(checkout: Checkout, profiles: readonly string[], out: Ou
 
 async function runStep([step, ...args]: readonly string[], out: Output): Promise<void> {
   const checkout = new Checkout(CHECKOUT, process.env["HOST_CHECKOUT"]);
+  const restoreOptions = { keepsTokens: args.includes("--keep-caller-tokens") };
   switch (step) {
     case "configure":
       return configure({ checkout, out, questions: terminalQuestions() }, args);
@@ -45,9 +46,9 @@ async function runStep([step, ...args]: readonly string[], out: Output): Promise
     case "save":
       return saveBackup(checkout, BACKUP, out);
     case "unpack":
-      return unpackHostFiles(checkout, BACKUP, out);
+      return unpackHostFiles(checkout, BACKUP, restoreOptions, out);
     case "restore":
-      return restoreSpaces(BACKUP, out);
+      return restoreSpaces(checkout, BACKUP, restoreOptions, out);
     case "resume":
       return resumeWork({ keepsPaused: args.includes("--keep-paused") }, out);
     case "enable-profiles":

@@ -7,9 +7,14 @@
 import { existsSync, readFileSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
+import { parseJson } from "../../shared/core/contract/json.ts";
 import { RunningBuild, buildsQuery, runningBuilds } from "./builds.ts";
 import { Forecast, forecasts, historyQuery } from "./forecast.ts";
 import { tryRequest } from "./probe.ts";
+
+/** Written by the scripts that change the number of instances. `service` is a daemon's job in Prometheus. */
+const PlannedInstances = z.array(z.object({ service: z.string(), space: z.string(), count: z.int() }));
+export type PlannedInstances = z.infer<typeof PlannedInstances>;
 
 export const Status = z.object({
   /** `problem` completes a sentence about the service, and is absent if it works. */
@@ -30,6 +35,8 @@ export const Status = z.object({
   ),
   /** In Unix seconds. Present if backups have a maximum age. `newest` is 0 if there is none. */
   backup: z.object({ newest: z.number(), due: z.number() }).optional(),
+  /** Present for a while after a script has set the numbers. */
+  instances: PlannedInstances.optional(),
   /** These two are absent without Prometheus. */
   capacity: z.array(Forecast).optional(),
   builds: z.array(RunningBuild).optional(),
@@ -38,6 +45,8 @@ export type Status = z.infer<typeof Status>;
 
 const RENEWER_SILENCE_MS = 15_000;
 const BROKER_SILENCE_MS = 60_000;
+/** Longer than `CotalInstanceLost` looks back. The numbers then expire, because Compose alone can also change them. */
+const PLANNED_INSTANCES_MS = 45 * 60_000;
 
 const ADDRESSES: Readonly<Record<string, string>> = {
   console: "http://console:7680/livez",
@@ -79,6 +88,7 @@ export async function readStatus(monitored = MONITORED, volumes = "/status"): Pr
     services: await Promise.all(services),
     brokers: files.flatMap((name) => brokerUse(join(folder, name))),
     backup: backupTimes(join(volumes, "backup", "newest")),
+    instances: plannedInstances(join(volumes, "backup", "instances.json")),
   };
 }
 
@@ -101,6 +111,10 @@ function backupTimes(path: string): Status["backup"] {
   if (!hours) return undefined;
   const newest = existsSync(path) ? Date.parse(readFileSync(path, "utf8")) / 1000 || 0 : 0;
   return { newest, due: newest + (Number.isFinite(Number(hours)) ? Number(hours) * 3600 : 0) };
+}
+
+function plannedInstances(path: string): PlannedInstances | undefined {
+  return PlannedInstances.safeParse(parseJson(readIfRecent(path, PLANNED_INSTANCES_MS) ?? "")).data;
 }
 
 function readIfRecent(path: string, maxAgeMs: number): string | undefined {
@@ -144,7 +158,7 @@ function useSamples({ server, started = "", fileSystem, store, memory }: Status[
 
 const gaugeHeader = (name: string, help: string): string[] => [`# HELP ${name} ${help}`, `# TYPE ${name} gauge`];
 
-export function metricsText({ services, brokers, backup }: Status): string {
+export function metricsText({ services, brokers, backup, instances = [] }: Status): string {
   const gauge = (name: string, help: string, label: string, values: (readonly [string, number | undefined])[]) => [
     ...gaugeHeader(name, help),
     ...values.flatMap(([key, value]) =>
@@ -168,6 +182,11 @@ export function metricsText({ services, brokers, backup }: Status): string {
     ...brokers.flatMap(useSamples),
     ...gaugeHeader("cotal_proxy_backup_due_seconds", "When the newest backup becomes too old."),
     ...(backup === undefined ? [] : [`cotal_proxy_backup_due_seconds ${backup.due}`]),
+    ...gaugeHeader("cotal_proxy_planned_instances", "How many instances a script has recently set for a space."),
+    ...instances.map(
+      ({ service, space, count }) =>
+        `cotal_proxy_planned_instances{service=${JSON.stringify(service)},space=${JSON.stringify(space)}} ${count}`,
+    ),
     "",
   ].join("\n");
 }

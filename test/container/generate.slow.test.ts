@@ -6,7 +6,7 @@ import { expect, test } from "vitest";
 import { createOutput } from "../../cli/core/output/output.ts";
 import { scale } from "../../cli/deployment/change/scale.ts";
 import { Checkout } from "../../cli/deployment/checkout.ts";
-import { writeFact } from "../../cli/deployment/docker-facts.ts";
+import { readFact, writeFact } from "../../cli/deployment/docker-facts.ts";
 import { baseFiles, generate } from "../../cli/deployment/generate/generate.ts";
 import { managersOf } from "../../cli/deployment/setup/answers.ts";
 import { managersOverlay } from "../../cli/deployment/setup/compose-files.ts";
@@ -51,6 +51,21 @@ const portsOf = ({ ports }) =>
 test("a deployment that needs no overlay gets none", async () => {
   const { checkout } = await deployment(["deploy/broker-tls.yml"], {});
   expect(checkout.read(".env")).not.toContain("generated");
+});
+
+test("the planned instances of a space include the shared ones, every manager, and the gateways of other spaces", async () => {
+  const { checkout, scale: run } = await deployment(TEAM, {});
+  const planned = (space: string) =>
+    Object.fromEntries(
+      JSON.parse(readFact(checkout, "instances.json")).flatMap((each) =>
+        each.space === space ? [[each.service, each.count]] : [],
+      ),
+    );
+  await run("lab", "delivery=3", "a2a=2", "manager=2");
+  expect(planned("lab")).toMatchObject({ delivery: 3, a2a: 2, manager: 3, workflow: 1 });
+  expect(planned("main")).toMatchObject({ delivery: 1, a2a: 2, manager: 2, workflow: 1 });
+  await run("lab", "delivery=1");
+  expect(planned("lab")).toMatchObject({ delivery: 1 });
 });
 
 test("an added instance has what the overlays give the original, and still follows .env", async () => {

@@ -65,6 +65,7 @@ test("a program in the workspace imports the SDK and the source", STARTS, async 
 
 test.each([
   [{}, "cotal-core:local", "cotal:local", "never", ["manager", "trust"]],
+  [{ COMPOSE_PROJECT_NAME: "shop" }, "shop-core:local", "shop:local", "never", ["manager", "trust"]],
   // An .env of 0.4.0, which had one image.
   [{ COTAL_IMAGE: "mine:1" }, "mine:1", "mine:1", "missing", ["manager", "trust"]],
   [{ COTAL_CORE_IMAGE: "core:1" }, "core:1", "cotal:local", "never", ["manager", "trust"]],

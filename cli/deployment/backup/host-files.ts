@@ -1,7 +1,7 @@
 /** Archives and restores the deployment's files in the checkout: its settings, certificates, tokens and personas. */
 import { lstatSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { dirname, join } from "node:path";
+import { dirname, join, relative } from "node:path";
 import { CONTAINER_USER, type Checkout, setOwner } from "../checkout.ts";
 import { EnvFile } from "../env-file.ts";
 import { runProgram } from "../programs.ts";
@@ -10,6 +10,7 @@ import { DESCRIPTION, GENERATED } from "../description.ts";
 import { CLUSTER_KEYS } from "../generate/cluster-keys.ts";
 
 const TLS_FOLDER = "deploy/tls";
+const APPLICATION_OVERLAY = "deploy/application.yml";
 const OWN_FILES = [
   ".env",
   "tracing.env",
@@ -106,16 +107,18 @@ function differs(saved: string, current: string): boolean {
   return isFile(saved) && isFile(current) && !readFileSync(saved).equals(readFileSync(current));
 }
 
-/** Makes the paths in `.env` that led into the former checkout relative. */
+/** Makes the paths in `.env` relative that led into the former checkout, or into the application around it. */
 function relocateSettings(checkout: Checkout, formerRoot: string): void {
   if (formerRoot === checkout.hostRoot) return;
   const env = new EnvFile(checkout, ".env");
+  const isApplication = env.list("COMPOSE_FILE", ":").some((file) => file.endsWith(APPLICATION_OVERLAY));
+  const relocate = (path: string): string => {
+    if (path.startsWith(`${formerRoot}/`)) return `./${relative(formerRoot, path)}`;
+    return isApplication && path.startsWith(join(formerRoot, "../")) ? relative(formerRoot, path) : path;
+  };
   for (const name of ["COMPOSE_FILE", "NODE_EXTRA_CA_CERTS"]) {
     const paths = env.get(name)?.split(":");
-    const moved = paths?.map((path) =>
-      path.startsWith(`${formerRoot}/`) ? `.${path.slice(formerRoot.length)}` : path,
-    );
-    if (moved !== undefined) env.set(name, moved.join(":"));
+    if (paths !== undefined) env.set(name, paths.map(relocate).join(":"));
   }
   env.save();
 }

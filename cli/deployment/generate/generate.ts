@@ -33,7 +33,7 @@ import { coverNames } from "../setup/certificates.ts";
 import { Bases } from "./bases.ts";
 import { addsClientTls, brokersOf, dataVolume, layOutBrokers, outsideUrls } from "./brokers.ts";
 import { ensureClusterKeys } from "./cluster-keys.ts";
-import { layOutInstances } from "./instances.ts";
+import { layOutInstances, plannedInstances } from "./instances.ts";
 import { Layout } from "./layout.ts";
 import { layOutMachines } from "./machines.ts";
 import { machineFiles } from "./other-machines.ts";
@@ -149,6 +149,7 @@ function checkFileList(checkout: Checkout, out: Output): void {
 export async function applyDescription(checkout: Checkout, layout: Layout, out: Output): Promise<void> {
   const { description } = layout;
   listPulls(checkout, layout.base);
+  writeFact(checkout, "instances.json", JSON.stringify(plannedInstances(layout)));
   if (layout.services.length > 0 || description.growth !== undefined || checkout.has(GENERATED.overlay)) {
     checkFileList(checkout, out);
     const { overlay, machines } = await writeFiles(checkout, layout, out);

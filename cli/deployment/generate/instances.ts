@@ -4,6 +4,7 @@
  * The services of docker-compose.yml are shared: they serve every space. A space that needs more gets further services
  * beside them, so that scaling it restarts nothing, and a space that is added later is always served.
  */
+import type { PlannedInstances } from "../../../launcher/container/status.ts";
 import { ADDED_SPACES } from "../../../shared/identity/keys/added-spaces.ts";
 import { FIRST_EXCHANGE_PORT } from "../../../shared/identity/keys/exchange-port.ts";
 import { FIRST_BROKER } from "../description.ts";
@@ -34,6 +35,23 @@ export function sharedInstances(layout: Layout, name: string, space: string): nu
   if (!listOf(service.environment["COTAL_SPACES"]).some((entry) => names.includes(entry))) return 0;
   const onOtherMachines = isManager(name) ? 0 : layout.machines.length - 1;
   return (layout.description.shared[name] ?? replicasOf(service)) + onOtherMachines;
+}
+
+/** How many processes of each daemon serve each space, by the daemon's job in Prometheus. */
+export function plannedInstances(layout: Layout): PlannedInstances {
+  const jobOf = (name: string): string => (isManager(name) ? "manager" : name);
+  const shared = Object.keys(layout.base.services).filter(
+    (name) => STATELESS_SERVICES.includes(name) || isManager(name),
+  );
+  const further = layout.services.filter(({ labels }) => Label.Space in labels);
+  return Object.keys(layout.description.spaces).flatMap((space) => {
+    const counts = new Map<string, number>();
+    const add = (name: string, count: number): unknown =>
+      counts.set(jobOf(name), (counts.get(jobOf(name)) ?? 0) + count);
+    for (const name of shared) add(name, sharedInstances(layout, name, space));
+    for (const { from, environment } of further) add(from, Number((environment["COTAL_SPACES"] ?? space) === space));
+    return [...counts].map(([service, count]) => ({ service, space, count }));
+  });
 }
 
 export function layOutInstances(layout: Layout): void {

@@ -11,7 +11,7 @@ import { UsageError } from "../../core/exit.ts";
 import type { Project } from "../docker-facts.ts";
 import { type Action, type Plan, moveNames, refusal } from "./actions.ts";
 import { type Deployment, currentRelease, imageUses, isBrokerRunning, isRestoreUnfinished } from "./deployment.ts";
-import { type Release, type Upgrade, featuresMissingFrom } from "./release.ts";
+import { type Release, type ReleaseImage, type Upgrade, featuresMissingFrom } from "./release.ts";
 
 export type RollbackRequest = {
   readonly restores: boolean;
@@ -37,7 +37,7 @@ export const dataVolumes = ({ name, volumes }: Project): string[] =>
 
 export function planRollback(deployment: Deployment, request: RollbackRequest): Plan {
   const upgrade = requireUpgrade(deployment, request);
-  const { from: release } = upgrade;
+  const release = withCurrentManagerName(deployment.project, upgrade.from);
   // The operator may have upgraded further with Compose alone.
   const newer = (upgrade.stage === "done" ? currentRelease(deployment) : undefined) ?? upgrade.to;
   const hasOtherFormat = release.format !== newer.format;
@@ -70,6 +70,15 @@ function requireUpgrade({ upgrade, labels }: Deployment, request: RollbackReques
   if (deleted !== undefined)
     throw refusal(`the ${deleted.role} image of ${upgrade.from.name} has been deleted`, `load or pull ${deleted.id}`);
   return upgrade;
+}
+
+/** Up to 0.8.0, every project called the manager's image `cotal:local`. Moving that name would change other projects. */
+function withCurrentManagerName({ name: project, services }: Project, release: Release): Release {
+  const defaults = ["cotal:local", `${project}:local`];
+  const name = services["manager"]?.image ?? "";
+  const rename = (image: ReleaseImage): ReleaseImage =>
+    image.role === "manager" && defaults.includes(image.name) && defaults.includes(name) ? { ...image, name } : image;
+  return { ...release, images: release.images.map(rename) };
 }
 
 function commitOf({ name, format, commit }: Release): string {

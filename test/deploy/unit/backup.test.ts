@@ -4,6 +4,9 @@ import { readFileSync, readdirSync, rmSync, statSync } from "node:fs";
 import { describe, expect, test } from "vitest";
 import { SHIPPED_FILES, archiveHostFiles, restoreHostFiles } from "../../../cli/deployment/backup/host-files.ts";
 import { MANIFEST, seal, verify } from "../../../cli/deployment/backup/manifest.ts";
+import { mountedActors, unpackHostFiles } from "../../../cli/deployment/backup/restore.ts";
+import { createOutput } from "../../../cli/core/output/output.ts";
+import { Project } from "../../../cli/deployment/docker-facts.ts";
 import type { Checkout } from "../../../cli/deployment/checkout.ts";
 import { FILES } from "../../../cli/deployment/setup/answers.ts";
 import { checkoutWith } from "../support.ts";
@@ -38,6 +41,47 @@ describe.skipIf(process.platform !== "linux")("the host's files", () => {
     expect(Object.fromEntries(Object.keys(expected).map((file) => [file, target.read(file)]))).toEqual(expected);
     expect(statSync(target.path("deploy/forge/token")).mode & 0o777).toBe(0o600);
   });
+
+  test.each([
+    ["deploy/application.yml", "../containers.yaml", "../tls/ca.pem"],
+    // Without an application, nothing says that the folder around the checkout has moved with it.
+    ["deploy/public.yml", "/srv/shop/containers.yaml", "/srv/shop/tls/ca.pem"],
+  ])("with %s, the paths that 0.8.0 wrote become %s", async (overlay, containers, authority) => {
+    const settings = (file: string, ca: string) =>
+      `COMPOSE_FILE=docker-compose.yml:${overlay}:${file}:/srv/shop-2/own.yml\nNODE_EXTRA_CA_CERTS=${ca}\n`;
+    const source = checkoutWith(
+      { ".env": settings("/srv/shop/containers.yaml", "/srv/shop/tls/ca.pem") },
+      "/srv/shop/cotal",
+    );
+    const [archive, target] = [checkoutWith().path("host.tar"), checkoutWith({}, "/opt/copy/cotal")];
+    await archiveHostFiles(source, archive);
+    await restoreHostFiles(target, { archive, formerRoot: source.hostRoot, aside: "aside" });
+    expect(target.read(".env")).toBe(settings(containers, authority));
+  });
+
+  test("a backup without the callers' records is refused before any file is restored, if their tokens are wanted", async () => {
+    const backup = checkoutWith({ "main/backup.json": "{}", ".env": "SAVED=1\n" });
+    const pack = (name: string, entry: string) => execFileSync("tar", ["-cf", name, entry], { cwd: backup.root });
+    const sealBackup = () => (pack("spaces.tar", "main"), seal(backup.root, { checkout: "/srv/cotal", spaces: [] }));
+    const [target, out] = [checkoutWith(), { ...createOutput(false), lines: () => undefined }];
+    const unpack = () => unpackHostFiles(target, backup.root, { keepsTokens: true }, out);
+    pack("host.tar", ".env");
+    await sealBackup();
+    await expect(unpack()).rejects.toThrow("cannot keep the callers' tokens");
+    expect(target.has(".env")).toBe(false);
+    backup.write("main/a2a-callers.jsonl", "", "secret");
+    await sealBackup();
+    await unpack();
+    expect(target.read(".env")).toBe("SAVED=1\n");
+  });
+});
+
+test("the actors whose secrets a container mounts are found", () => {
+  const mount = (source: string, subpath?: string) => ({
+    volumes: [{ type: "volume", source, target: "/a", volume: { subpath } }],
+  });
+  const services = { web: mount("team-secrets", "shop"), team: mount("team-secrets"), other: mount("data", "orders") };
+  expect(mountedActors(Project.parse({ name: "shop", services }))).toEqual(["shop"]);
 });
 
 test("every overlay of the repository is known to come with Cotal", () => {

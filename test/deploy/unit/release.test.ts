@@ -196,6 +196,13 @@ describe("a rollback", () => {
     );
   });
 
+  test("gives the manager's image the project's own name, and leaves cotal:local to other projects", () => {
+    const project = projectWith();
+    Object.assign(project.services["manager"], { image: "shop:local" });
+    const tags = lines(back(upgraded("v7", "v8"), {}, { project })).filter((line) => line.startsWith("tag v7-manager"));
+    expect(tags).toEqual(["tag v7-manager shop:local"]);
+  });
+
   test("with --force does not claim that nothing is lost", () => {
     expect(lines(back(upgraded("v6", "v8"))).join()).toContain("Nothing is lost");
     expect(lines(back(upgraded("v6", "v8"), { isForced: true })).join()).not.toMatch(/Nothing is lost|check-data/);

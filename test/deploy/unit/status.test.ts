@@ -136,3 +136,12 @@ test("doctor compares the builds of the daemons that have both samples", () => {
     { message: expect.stringContaining("aa (delivery); bb (delivery); 0.6.0 or earlier (manager)") },
   ]);
 });
+
+test("the numbers of instances that a script has set are metrics, until they expire", async () => {
+  const planned = JSON.stringify([{ service: "delivery", space: "lab", count: 2 }]);
+  const sample = 'cotal_proxy_planned_instances{service="delivery",space="lab"} 2\n';
+  write("backup/instances.json", planned, 35 * 60);
+  expect(metricsText(await readStatus([], root))).toContain(sample);
+  write("backup/instances.json", planned, 50 * 60);
+  expect(metricsText(await readStatus([], root))).not.toContain(sample);
+});
