@@ -38,7 +38,7 @@ export function addListCommand(task: Command): void {
     .option("--role <role>", "sent to this role", parseRole)
     .option("--agent <actor>", "sent to this agent, or worked on by it", actorOption("--agent"))
     .option("--sender <actor>", "sent by this actor", actorOption("--sender"))
-    .option("--thread <name>", "in a thread of this name", parseThread)
+    .option("--thread <name>", "in a thread of this name, or an A2A context with this id", parseThread)
     .option("--since <time>", "sent within this time, such as 15m or 2d", lifetimeOption("--since"))
     .option("--older-than <time>", "sent longer ago than this", lifetimeOption("--older-than"))
     .option("--limit <n>", "the most requests to list", wholeNumber("--limit", 1, MAX_LIMIT), DEFAULT_LIMIT)

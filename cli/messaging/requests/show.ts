@@ -58,13 +58,13 @@ async function show(invocation: Invocation<object>, id = ""): Promise<void> {
 function describe({ id, details }: RequestTree, nameOf: NameOf): string[] {
   if (details === undefined) return [`Run ${id}`];
   const { request, text, reply, usage } = details;
-  const { state, sender, thread, createdAt, expiresAt, retryOf, retriedAs, erasedAt } = request;
+  const { state, sender, thread, contextId, createdAt, expiresAt, retryOf, retriedAs, erasedAt } = request;
   const hasAnswer = state === "answered" || state === "needs-input";
   const gone = erasedAt === undefined ? "(no longer stored)" : "(erased)";
   const facts = {
     from: nameOf(sender),
     to: recipientOf(request, nameOf),
-    thread,
+    thread: contextId ?? thread,
     sent: isoTimestamp(createdAt),
     expires: isOpenState(state) ? isoTimestamp(expiresAt) : undefined,
     erased: erasedAt === undefined ? undefined : isoTimestamp(erasedAt),

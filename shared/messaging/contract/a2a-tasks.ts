@@ -16,6 +16,8 @@ export const A2A_MESSAGE_PART = "ai.cotal.a2a.message";
 export const a2aThread = (publication: string, contextId: string): string =>
   `a2a/${canonicalDigest([publication, contextId])}`;
 
+export const isA2aThread = (thread: string): boolean => thread.startsWith("a2a/");
+
 /** The idempotency key of the request for the task's message with this `key`. */
 export const a2aRequestKey = (key: string): string => `a2a/${key}`;
 

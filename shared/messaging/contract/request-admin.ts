@@ -3,6 +3,7 @@ import { z } from "zod";
 import { PRINCIPAL_TOKEN, ROLE_TOKEN } from "../../core/contract/grammar.ts";
 import { parseDotForm } from "../../core/contract/principals.ts";
 import { defineBuiltinCluster, read, write } from "../../endpoints/contract/builtin.ts";
+import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import { A2A_TASK_ID } from "./a2a-tasks.ts";
 import { REQUEST_ID, REQUEST_LIMITS, RequestReport, RequestState, RequestTarget } from "./requests.ts";
@@ -33,6 +34,10 @@ export const RequestEntry = z.object({
   agent: z.string().optional(),
   /** Unset if the request has no thread, or has been erased. */
   thread: z.string().optional(),
+  /** The A2A context whose digest `thread` is. Only `request-show` looks it up, and only for the request that it is asked for. */
+  contextId: unlisted(z.string()),
+  /** The A2A publication through which it came. */
+  publication: unlisted(z.string()),
   createdAt: z.number(),
   startedAt: z.number().optional(),
   endedAt: z.number().optional(),
@@ -53,7 +58,7 @@ export const RequestFilter = z.strictObject({
   /** The agent that the request was sent to, or that has worked on it. */
   agent: ActorPattern.optional(),
   sender: ActorPattern.optional(),
-  /** A request without a thread has its id as its thread. */
+  /** A thread's name, or the id of an A2A context. A request without a thread has its id as its thread. */
   thread: z.string().min(1).max(REQUEST_LIMITS.nameLength).optional(),
   createdAfter: z.number().optional(),
   createdBefore: z.number().optional(),

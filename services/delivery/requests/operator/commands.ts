@@ -6,6 +6,7 @@ import type { RequestRow } from "../../../../shared/messaging/server/request-row
 import { handleRequest } from "../command.ts";
 import type { RequestContext } from "../context.ts";
 import { endRequest, settle } from "../settle.ts";
+import { createContextMatchers } from "./contexts.ts";
 import { findRequest, findTaskWork } from "./find.ts";
 import { listRequests } from "./list.ts";
 import { retryRequest } from "./retry.ts";
@@ -14,8 +15,9 @@ import { showRequest } from "./show.ts";
 const CANCELLED_BY_OPERATOR = "the operator cancelled it";
 
 export function operatorHandlers(context: RequestContext): HandlerTable {
+  const contextMatchers = createContextMatchers(context);
   return handlersOf(REQUEST_ADMIN_CLUSTER, {
-    "request-list": (args) => listRequests(context, args),
+    "request-list": (args) => listRequests(context, args, contextMatchers),
     "request-show": async ({ id }) => showRequest(context, await findRequest(context, id)),
     "request-status": async ({ id }) => reportForSender(context, await findRequest(context, id)),
     "request-of-task": ({ id }) => findTaskWork(context, id),

@@ -24,6 +24,7 @@ export async function entryOf(context: RequestContext, request: RequestRow): Pro
     to,
     agent,
     thread: erasedAt === undefined ? request.thread : undefined,
+    publication: request.publication,
     createdAt,
     startedAt,
     endedAt: end?.at,

@@ -19,6 +19,7 @@ import type {
 import { RequestRow } from "../../../../shared/messaging/server/request-rows.ts";
 import type { RequestContext } from "../context.ts";
 import { settle } from "../settle.ts";
+import type { ContextMatchers } from "./contexts.ts";
 import { entryOf, stateOf } from "./entry.ts";
 
 /** After this long, a call returns what it has found, with a cursor. */
@@ -27,17 +28,26 @@ const RANGE_ROWS = 256;
 /** The clock that dates a request is not the one that dates its row. */
 const CLOCK_SKEW_MS = 60_000;
 
-export async function listRequests(context: RequestContext, args: RequestListArgs): Promise<RequestPage> {
-  const { limit, cursor, states, createdAfter = -Infinity } = args;
+export async function listRequests(
+  context: RequestContext,
+  args: RequestListArgs,
+  contextMatchers: ContextMatchers,
+): Promise<RequestPage> {
+  const { limit, cursor, states, thread, createdAfter = -Infinity } = args;
   const stopAt = performance.now() + SEARCH_MS;
+  const isInContext = contextMatchers(thread ?? "", stopAt);
+  const isInThread = async (row: RequestRow): Promise<boolean | undefined> =>
+    thread === undefined || (row.thread ?? row.id) === thread || isInContext(row);
   const requests: RequestEntry[] = [];
   for await (const { subject, seq, timeMs, headers, data } of newestFirst(context, keyFilterOf(args), cursor)) {
     // All further rows were written, and so created, even earlier.
     if (timeMs + CLOCK_SKEW_MS < createdAfter) break;
     if (isKvTombstone(headers) || isPruned(headers)) continue;
     const stored = parseStored(subject, RequestRow, parseJson(data));
+    const isMatch = matchesNamesAndTimes(stored, args) && (await isInThread(stored));
+    if (isMatch === undefined) return { requests, cursor: seq + 1 };
     // The row of an open request may not show yet that it has been answered or has expired.
-    const request = isMatchBesidesState(stored, args) ? await settle(context, stored) : undefined;
+    const request = isMatch ? await settle(context, stored) : undefined;
     if (request !== undefined && (states?.includes(stateOf(request)) ?? true)) {
       if (requests.length === limit) return { requests, cursor: seq + 1 };
       requests.push(await entryOf(context, request));
@@ -51,14 +61,13 @@ function keyFilterOf({ sender = "*" }: RequestFilter): string {
   return parseDotForm(sender) === undefined ? `request.*.${sender}.*` : `request.${sender}.*`;
 }
 
-function isMatchBesidesState(request: RequestRow, filter: RequestFilter): boolean {
-  const { role, agent, thread, createdAfter = -Infinity, createdBefore = Infinity } = filter;
-  const { id, to, createdAt } = request;
+function matchesNamesAndTimes(request: RequestRow, filter: RequestFilter): boolean {
+  const { role, agent, createdAfter = -Infinity, createdBefore = Infinity } = filter;
+  const { to, createdAt } = request;
   const agents = [request.agent, "agent" in to ? to.agent : undefined];
   return (
     (role === undefined || ("role" in to && to.role === role)) &&
     (agent === undefined || agents.some((address) => isActor(address, agent))) &&
-    (thread === undefined || (request.thread ?? id) === thread) &&
     createdAt > createdAfter &&
     createdAt < createdBefore
   );

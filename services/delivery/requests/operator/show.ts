@@ -9,6 +9,7 @@ import { readChildren } from "../tree.ts";
 import { sumUsage } from "../usage.ts";
 import { readApprovals } from "./approvals.ts";
 import { readContent } from "./content.ts";
+import { contextIdOf } from "./contexts.ts";
 import { describeParts, entryOf, readReplyText, shortened } from "./entry.ts";
 import { whyNoRetry } from "./retry.ts";
 
@@ -25,7 +26,7 @@ export async function showRequest(context: RequestContext, stored: RequestRow): 
     readApprovals(context, [request, ...shown]),
   ]);
   return {
-    request: await entryOf(context, request),
+    request: { ...(await entryOf(context, request)), contextId: await contextIdOf(context, request) },
     root: requestIdOf(request.ancestors?.[0]?.messageId),
     text: content && shortened(describeParts(content.parts), textLength),
     reply: reply && shortened(reply, textLength),
