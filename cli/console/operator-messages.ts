@@ -1,6 +1,7 @@
 /** What the console server can ask `cotal console` to do as the operator. The server never gets that credential. */
 import { z } from "zod";
 import { RequestListArgs, RequestPage, Retried, RetryArgs } from "../../shared/messaging/contract/request-admin.ts";
+import { RequestHealth } from "../../shared/messaging/contract/request-health.ts";
 import { RequestState } from "../../shared/messaging/contract/requests.ts";
 import { Remainder } from "../../shared/spaces/contract/erasure.ts";
 import { RequestTree } from "../messaging/requests/tree-shape.ts";
@@ -13,8 +14,17 @@ const Erasure = z.object({
   neverReached: z.array(z.string()).readonly(),
 });
 
+export const SendingRun = z.object({ runId: z.string(), name: z.string() });
+export type SendingRun = z.infer<typeof SendingRun>;
+
 export const OPERATOR_REQUESTS = {
-  list: { args: RequestListArgs, result: RequestPage },
+  /** `runs` has the senders that are workflow runs, by address. A command of version 0.8.0 does not return it. */
+  list: { args: RequestListArgs, result: RequestPage.extend({ runs: z.record(z.string(), SendingRun).optional() }) },
+  /** The check `requests` of `cotal doctor`. If it has no `health`, the messages say why. */
+  health: {
+    args: z.strictObject({}),
+    result: z.object({ health: RequestHealth.optional(), messages: z.array(z.string()) }),
+  },
   tree: { args: z.strictObject({ id: z.string().max(200) }), result: RequestTree },
   /** The state is `cancelled` unless the request had already ended. */
   cancel: { args: RetryArgs.pick({ id: true }), result: z.object({ state: RequestState }) },

@@ -6,6 +6,7 @@ import { operatorCredentials, withClient } from "../core/connection/operator.ts"
 import type { Target } from "../core/connection/target.ts";
 import { countsOf } from "../messaging/commands/task-erase.ts";
 import { erase } from "../messaging/erase/erase.ts";
+import { checkRequests } from "../messaging/request-health.ts";
 import { cancelRequest, listRequests, retryRequest } from "../messaging/requests/operator.ts";
 import { readTree } from "../messaging/requests/tree.ts";
 import type { ProjectRequest } from "./messages.ts";
@@ -15,17 +16,26 @@ import {
   type OperatorRequestName,
   type OperatorResult,
 } from "./operator-messages.ts";
+import { type RunFinder, createRunFinder } from "./run-names.ts";
 
 type Handler<Name extends OperatorRequestName> = (
   call: Call,
   args: OperatorArgs<Name>,
+  findRuns: RunFinder,
 ) => Promise<OperatorResult<Name>>;
 
 /** After this long, the page offers to search further. */
 const SEARCH_MS = 4000;
 
 const HANDLERS: { readonly [Name in OperatorRequestName]: Handler<Name> } = {
-  list: (call, { limit, cursor, ...filter }) => listRequests(call, filter, { limit, cursor }, SEARCH_MS),
+  list: async (call, { limit, cursor, ...filter }, findRuns) => {
+    const page = await listRequests(call, filter, { limit, cursor }, SEARCH_MS);
+    return { ...page, runs: await findRuns(page.requests.map(({ sender }) => sender)) };
+  },
+  health: async (call) => {
+    const { health, results } = await checkRequests({ call });
+    return { health, messages: results.map(({ message }) => message) };
+  },
   tree: (call, { id }) => readTree(call, id),
   cancel: async (call, { id }) => ({ state: (await cancelRequest(call, id)).state }),
   retry: retryRequest,
@@ -37,12 +47,13 @@ const HANDLERS: { readonly [Name in OperatorRequestName]: Handler<Name> } = {
 
 export function answerAsOperator(target: Target, stopping: AbortSignal): (request: ProjectRequest) => Promise<unknown> {
   const sharedCall = operatorCalls(target, stopping);
+  const findRuns = createRunFinder(sharedCall);
   return async ({ name, args }) => {
     if (!Object.hasOwn(HANDLERS, name))
       throw notExecuted(ErrorCode.NotFound, "this cotal console is older than the console's server", "upgrade it");
     const known = name as OperatorRequestName;
     const parsed = OPERATOR_REQUESTS[known].args.parse(args);
-    const answer = (call: Call): Promise<unknown> => HANDLERS[known](call, parsed as never);
+    const answer = (call: Call): Promise<unknown> => HANDLERS[known](call, parsed as never, findRuns);
     // An erasure's calls can outlast the shared connection.
     if (known === "erase") return withClient(target, operatorCredentials(target), ({ call }) => answer(call));
     return answer(sharedCall);

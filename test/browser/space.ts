@@ -12,10 +12,15 @@ export async function linkOf(command: Running): Promise<string> {
   return String(command.items()[0]?.["link"]);
 }
 
-export async function startConsoleSpace(env: Readonly<Record<string, string>> = {}) {
+export async function startConsoleSpace(
+  env: Readonly<Record<string, string>> = {},
+  otherDaemons: readonly string[] = [],
+) {
   await using cleanup = new AsyncDisposableStack();
   const browser = cleanup.use(await launchBrowser());
-  const space = cleanup.adopt(await startManagedSpace(env, undefined, ["workflow"]), ({ stop }) => stop());
+  const space = cleanup.adopt(await startManagedSpace(env, undefined, ["workflow", ...otherDaemons]), ({ stop }) =>
+    stop(),
+  );
   // The test build has no console server, and `node` makes the command run from source.
   const link = await linkOf(startCli(["console", "--json", "--state", space.state], { node: process.execPath }));
   const url = new URL(link).origin;

@@ -42,13 +42,14 @@ const OWN_CHECKS: readonly OwnCheck[] = [
 ];
 
 export const HEALTH = {
-  me: procedure(z.object({}), async ({ session, isConnected, auth, operator }) => ({
+  me: procedure(z.object({}), async ({ session, isConnected, auth, operator, operatorReport }) => ({
     ...session.me.principal,
     id: session.me.id,
     space: session.me.space,
     names: auth === "user" && isConnected() ? await loadNames(session) : knownNames(session),
     auth,
     isConnected: isConnected(),
+    isOperator: operatorReport !== undefined,
     actsAsOperator: operator !== undefined,
   })),
   daemons: procedure(z.object({}), async ({ session }) => {

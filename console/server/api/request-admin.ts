@@ -9,7 +9,7 @@ import {
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { type Procedure, procedure } from "./procedure.ts";
 
-function askOperator<Name extends OperatorRequestName>(
+export function askOperator<Name extends OperatorRequestName>(
   name: Name,
 ): Procedure<OperatorArgs<Name>, OperatorResult<Name>> {
   const { args: argsSchema, result }: { args: z.ZodType; result: z.ZodType } = OPERATOR_REQUESTS[name];

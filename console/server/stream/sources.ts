@@ -14,6 +14,7 @@ import { CONVERSATIONS } from "../api/conversations.ts";
 import { HEALTH } from "../api/health.ts";
 import { PROGRESS } from "../api/progress.ts";
 import { REQUEST_ADMIN } from "../api/request-admin.ts";
+import { REQUEST_PROBLEMS } from "../api/request-problems.ts";
 import type { SourceContext } from "./context.ts";
 import { directSource } from "./direct.ts";
 import { channelSource, postsSource } from "./posts.ts";
@@ -47,6 +48,9 @@ const SOURCES: Readonly<Record<KindOf<Topic>, SourceFactory>> = {
   "all-requests": ({ login }) =>
     polled(2000, async () => (await REQUEST_ADMIN.requestList(login, { limit: 1 })).requests),
   "request-tree": requestTreeSource,
+  // Without `operator`, each reading runs all of doctor's checks.
+  "request-problems": ({ login }) =>
+    polled(login.operator === undefined ? 30_000 : 5000, () => REQUEST_PROBLEMS.requestProblems(login, {})),
   runs: runsSource,
   run: runSource,
   progress: progressSource,

@@ -14,6 +14,7 @@ export type Topic =
   | "people"
   | "personas"
   | "posts"
+  | "request-problems"
   | "runs"
   | "schedules"
   | `channel:${string}`

@@ -11,7 +11,8 @@ const KINDS = { dm: "Direct messages", durable: "Channel messages", role: "Reque
 
 export function Health({ me }: { me: Me }): VNode {
   const daemons = useQuery("daemons", {}, ["daemons"]);
-  const doctor = useQuery("doctor", {}, ["health"]);
+  const doctor = useQuery("doctor", {}, ["health", ...(me.isOperator ? (["request-problems"] as const) : [])]);
+  const a2aServer = doctor.data?.report.a2aServer;
   return (
     <>
       <Header
@@ -34,6 +35,9 @@ export function Health({ me }: { me: Me }): VNode {
                   detail={`${instances} registered`}
                 />
               ))}
+              {a2aServer !== undefined && (
+                <Tile name="a2a" state={doctor.error ? "unknown" : a2aServer} detail="HTTP" />
+              )}
             </div>
           )}
         </Loaded>
@@ -85,7 +89,7 @@ function Report({
         </div>
       ))}
       {checked !== undefined && <p class="muted checked">Checked: {checked.join(", ") || "nothing"}.</p>}
-      {requests !== undefined && <RequestFigures health={requests} />}
+      {requests !== undefined && <RequestFigures health={requests} me={me} />}
       {me.auth === "open" ? (
         <p class="muted">An open space does not report backlogs or role queues.</p>
       ) : (

@@ -1,27 +1,38 @@
 /** The figures of each role, agent and publication that has had requests in the last hour. */
-import type { VNode } from "preact";
+import { Fragment, type VNode } from "preact";
 import type { RequestHealth, SubjectHealth } from "../../../shared/messaging/contract/request-health.ts";
-import { Table } from "../ui/elements.tsx";
-import { capitalise, duration, money } from "../ui/format.ts";
+import type { Me } from "../data/api.ts";
+import { ProblemBadge, Table } from "../ui/elements.tsx";
+import { capitalise, duration, money, shortId } from "../ui/format.ts";
 
 const TITLE = "Roles, agents and publications";
 const COLUMNS = ["For", "Failed", "Waiting", "Working", "Per minute", "In the queue", "To the answer", "Cost"];
 
-export function RequestFigures({ health: { subjects, omitted } }: { health: RequestHealth }): VNode {
+/** Each new version of a role's holder has a new name, and would otherwise leave a row behind. */
+const isShown = ({ isRetired, problems, waiting, working }: SubjectHealth): boolean =>
+  isRetired !== true || problems.length + waiting + working > 0;
+
+export function RequestFigures({ health, me }: { health: RequestHealth; me: Me }): VNode {
+  const { omitted } = health;
+  const subjects = health.subjects.filter(isShown);
+  const retired = health.subjects.length - subjects.length;
   return (
     <>
       <h2>{TITLE}</h2>
       {subjects.length === 0 ? (
-        <p class="card muted">No request is open, or has ended in the last hour.</p>
+        <p class="card muted">
+          No request is open, or has ended in the last hour{retired > 0 && ", except at retired agents"}.
+        </p>
       ) : (
         <>
           <Table label={TITLE} columns={COLUMNS}>
             {subjects.map((subject) => (
-              <Row key={`${subject.kind} ${subject.name}`} subject={subject} />
+              <Row key={`${subject.kind} ${subject.name}`} subject={subject} me={me} />
             ))}
           </Table>
           <p class="muted">
             The figures cover up to 100 of each one's latest results in the last hour. Times are medians.
+            {retired > 0 && " Retired agents are left out."}
             {omitted.subjects > 0 && ` ${omitted.subjects} more are not shown.`}
           </p>
         </>
@@ -32,12 +43,26 @@ export function RequestFigures({ health: { subjects, omitted } }: { health: Requ
 
 const time = (ms: number | undefined): string => (ms === undefined ? "–" : duration(ms));
 
-function Row({ subject }: { subject: SubjectHealth }): VNode {
-  const { kind, name, latest, waiting, working, perMinute, medianQueueMs, medianAnswerMs, costs } = subject;
+function Row({ subject, me }: { subject: SubjectHealth; me: Me }): VNode {
+  const { kind, name, problems, latest, waiting, working, perMinute, medianQueueMs, medianAnswerMs, costs } = subject;
   return (
     <tr>
-      <td>{`${capitalise(kind)} ${name}`}</td>
-      <td class="wide">{`${latest.failed} of ${latest.count}`}</td>
+      <td>
+        {`${capitalise(kind)} ${kind === "agent" ? shortId(name, me) : name}`}
+        {problems.map((problem) => (
+          <Fragment key={problem}>
+            {" "}
+            <ProblemBadge state={problem} />
+          </Fragment>
+        ))}
+      </td>
+      <td class="wide">
+        {problems.includes("failing") ? (
+          <span class="badge bad">{`${subject.deciding.failed} of the latest ${subject.deciding.count}`}</span>
+        ) : (
+          `${latest.failed} of ${latest.count}`
+        )}
+      </td>
       <td>{waiting}</td>
       <td>{working}</td>
       <td>{perMinute.toFixed(1)}</td>

@@ -16,6 +16,8 @@ type Attention = {
   readonly approvals: Result<"approvals">;
   readonly runs: readonly ConcernRow[];
   readonly agents: readonly ConcernRow[];
+  /** The problems of roles, agents and publications. Only the operator has any. */
+  readonly requests: readonly ConcernRow[];
   /** The above, and the unread mentions and direct messages. */
   readonly count: number;
   readonly isLoading: boolean;
@@ -53,6 +55,11 @@ export function AttentionProvider({ me, approvals, children }: Props): VNode {
     async () => (hasWork ? call("agentConcerns", {}, { topics: ["agents"] }) : null),
     hasWork ? ["agents"] : [],
   );
+  const requests = useLive(
+    "",
+    async () => (me.isOperator ? call("requestProblems", {}, { topics: ["request-problems"] }) : null),
+    me.isOperator ? ["request-problems"] : [],
+  );
   const [dismissed, setDismissed] = useSaved("dismissed", NONE);
   const hidden = new Set(dismissed);
   const visible = (concerns: readonly Concern[]): ConcernRow[] =>
@@ -65,11 +72,12 @@ export function AttentionProvider({ me, approvals, children }: Props): VNode {
     approvals: (approvals.data ?? []).toSorted((a, b) => a.deadline - b.deadline),
     runs: visible([...(runs.data?.stuck ?? []), ...(runs.data?.failed ?? [])]),
     agents: visible(agents.data?.agents ?? []),
+    requests: visible(requests.data?.concerns ?? []),
   };
   const attention: Attention = {
     ...lists,
     count: [...Object.values(lists), ...activity.unread.map(({ addressed }) => addressed)].flat().length,
-    ...gapsOf({ approvals, runs, agents, posts: activity.posts, direct: activity.direct }),
+    ...gapsOf({ approvals, runs, agents, requests, posts: activity.posts, direct: activity.direct }),
     dismiss: (concerns) => setDismissed([...dismissed, ...concerns.flatMap(({ keys }) => keys)].slice(-MAX_DISMISSED)),
   };
   return (
@@ -88,9 +96,10 @@ export function Title({ section }: { section: string }): null {
 }
 
 export function SectionCount({ section }: { section: string }): VNode | null {
-  const { count, approvals } = useAttention();
+  const { count, approvals, requests } = useAttention();
   const unread = useActivity().unread.reduce((sum, conversation) => sum + conversation.count, 0);
-  const shown = { inbox: count, approvals: approvals.length, conversations: unread }[section] ?? 0;
+  const shown =
+    { inbox: count, approvals: approvals.length, conversations: unread, health: requests.length }[section] ?? 0;
   if (shown === 0) return null;
   return <span class={section === "conversations" ? "count plain" : "count"}>{shown > 99 ? "99+" : shown}</span>;
 }

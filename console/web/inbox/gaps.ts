@@ -12,6 +12,7 @@ export type Sources = {
   readonly direct: Source<{ readonly hasMore: boolean; readonly messages: readonly unknown[] }>;
   readonly runs: Source<{ readonly isComplete: boolean }>;
   readonly agents: Source<{ readonly unreachable: number }>;
+  readonly requests: Source<{ readonly gaps: readonly string[] }>;
 };
 
 /** A source that is denied is no fault, and gets a calmer colour. */
@@ -23,10 +24,11 @@ const NAMES: Readonly<Record<keyof Sources, readonly [name: string, capability?:
   direct: ["Direct messages"],
   runs: ["Runs", "run"],
   agents: ["Agents", "spawn"],
+  requests: ["Requests"],
 };
 
 export function gapsOf(sources: Sources): { gaps: Gap[]; isLoading: boolean } {
-  const { posts, direct, runs, agents } = sources;
+  const { posts, direct, runs, agents, requests } = sources;
   const gaps = Object.entries(NAMES).flatMap(([source, [name, capability]]): Gap[] => {
     const { error } = sources[source as keyof Sources];
     if (error?.code !== "permission-denied") return [];
@@ -46,6 +48,7 @@ export function gapsOf(sources: Sources): { gaps: Gap[]; isLoading: boolean } {
     (agents.data?.unreachable ?? 0) > 0,
     "Some agents could not be checked, because their manager does not answer.",
   );
+  for (const gap of requests.data?.gaps ?? []) addIf(true, `${gap.charAt(0).toUpperCase()}${gap.slice(1)}.`);
   addIf((posts.data?.unreadable ?? 0) > 0, "Some posts are unreadable, and were not checked for mentions.");
   addIf(runs.data?.isComplete === false, "More runs are stuck than are shown.");
   addIf(

@@ -14,7 +14,7 @@ import { staleQueries } from "../data/live.ts";
 import { pathOf } from "../data/router.ts";
 import { TaskBox } from "../review/task-box.tsx";
 import { SearchBox } from "../search/search.tsx";
-import { Badge, Empty, Header, useNow } from "../ui/elements.tsx";
+import { Badge, Empty, Header, ProblemBadge, useNow } from "../ui/elements.tsx";
 import { clock, duration } from "../ui/format.ts";
 import { useAttention } from "./attention.tsx";
 import { Item, counted } from "./item.tsx";
@@ -22,7 +22,7 @@ import { Item, counted } from "./item.tsx";
 const SHOWN = 10;
 
 export function Inbox({ me }: { me: Me }): VNode {
-  const { approvals, runs, agents, count, isLoading, gaps } = useAttention();
+  const { approvals, runs, agents, requests, count, isLoading, gaps } = useAttention();
   const { unread, posts, hasUnchecked, checkOlder, markAllRead } = useActivity();
   const isStale = staleQueries.use().size > 0 || !me.isConnected;
   const conversations = (kind: Unread["kind"]): VNode[] =>
@@ -43,6 +43,7 @@ export function Inbox({ me }: { me: Me }): VNode {
             {text}
           </p>
         ))}
+        <Concerns title="Problems with requests" concerns={requests} StateBadge={ProblemBadge} />
         <Section
           title="Approvals"
           items={approvals.map((item) => (
@@ -152,7 +153,9 @@ function ConversationItem({ unread, me }: { unread: Unread; me: Me }): VNode {
   );
 }
 
-function Concerns({ title, concerns }: { title: string; concerns: readonly ConcernRow[] }): VNode {
+type ConcernsProps = { title: string; concerns: readonly ConcernRow[]; StateBadge?: typeof Badge };
+
+function Concerns({ title, concerns, StateBadge = Badge }: ConcernsProps): VNode {
   const { dismiss } = useAttention();
   const ended = concerns.filter(({ hasEnded }) => hasEnded);
   const items = concerns.map((concern) => (
@@ -160,7 +163,7 @@ function Concerns({ title, concerns }: { title: string; concerns: readonly Conce
       key={concern.key}
       href={concern.path}
       title={concern.name}
-      badge={<Badge state={concern.state} />}
+      badge={<StateBadge state={concern.state} />}
       time={concern.at && clock(concern.at)}
       action={
         concern.hasEnded && (

@@ -1,13 +1,13 @@
 /** The filtered list of everyone's requests, for the operator. */
 import type { VNode } from "preact";
 import { noteOf, recipientOf } from "../../../cli/messaging/requests/describe.ts";
-import type { RequestEntry } from "../../../shared/messaging/contract/request-admin.ts";
 import type { RequestState } from "../../../shared/messaging/contract/requests.ts";
-import { type Me, call } from "../data/api.ts";
+import { type Me, type Result, call } from "../data/api.ts";
 import { useLive } from "../data/live.ts";
 import { currentUrl, navigate, pathOf } from "../data/router.ts";
 import { Badge, Choices, Empty, Header, Loaded, Search, Table, useNow } from "../ui/elements.tsx";
 import { clock, duration, shortId } from "../ui/format.ts";
+import { parentsFirst } from "./order.ts";
 import { stateLabel } from "./tree.tsx";
 
 const PAGE = 50;
@@ -76,9 +76,9 @@ export function RequestList({ me }: { me: Me }): VNode {
           </select>
         </div>
         <Loaded live={live}>
-          {({ requests }) =>
-            requests.length > 0 ? (
-              <RequestTable requests={requests} me={me} />
+          {(page) =>
+            page.requests.length > 0 ? (
+              <RequestTable page={page} me={me} />
             ) : (
               <NoRequests hasOlder={older !== undefined} />
             )
@@ -103,14 +103,18 @@ function NoRequests({ hasOlder }: { hasOlder: boolean }): VNode {
   );
 }
 
-function RequestTable({ requests, me }: { requests: RequestEntry[]; me: Me }): VNode {
+function RequestTable({ page: { requests, runs = {} }, me }: { page: Result<"requestList">; me: Me }): VNode {
   const now = useNow();
   const nameOf = (address: string): string => shortId(address, me);
+  const senderOf = (address: string): VNode | string => {
+    const run = runs[address];
+    return run === undefined ? nameOf(address) : <a href={pathOf("requests", run.runId)}>run {run.name}</a>;
+  };
   return (
     <Table label="Requests" columns={["To", "State", "Detail", "Sent", "Duration"]}>
-      {requests.map((request) => (
+      {parentsFirst(requests).map(({ request, depth }) => (
         <tr key={request.id}>
-          <td>
+          <td class={depth > 0 ? "request-child" : undefined} style={{ "--depth": depth }}>
             <a class="name" href={pathOf("requests", request.id)}>
               {recipientOf(request, nameOf)}
             </a>{" "}
@@ -121,7 +125,7 @@ function RequestTable({ requests, me }: { requests: RequestEntry[]; me: Me }): V
           </td>
           <td class="wide wrap">{noteOf(request) && <div>{noteOf(request)}</div>}</td>
           <td>
-            {clock(request.createdAt)} <small class="below">by {nameOf(request.sender)}</small>
+            {clock(request.createdAt)} <small class="below">by {senderOf(request.sender)}</small>
           </td>
           <td>{duration((request.endedAt ?? now) - request.createdAt)}</td>
         </tr>

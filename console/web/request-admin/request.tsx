@@ -20,7 +20,8 @@ const RETRIABLE: readonly string[] = ["failed", "expired", "cancelled"];
 export function RequestView({ id, me }: { id: string; me: Me }): VNode {
   const live = useQuery("requestTree", { id }, [`request-tree:${id}`]);
   const [erasure, setErasure] = useState<Erasure>();
-  const nameOf: NameOf = (address) => shortId(address, me);
+  const runs = sendingRuns(live.data?.nodes ?? []);
+  const nameOf: NameOf = (address) => runs.get(address) ?? shortId(address, me);
   return (
     <Loaded live={live}>
       {(tree) => (
@@ -46,6 +47,16 @@ export function RequestView({ id, me }: { id: string; me: Me }): VNode {
   );
 }
 
+/** The name of each run in the tree, by the address with which it sends its requests. */
+function sendingRuns(nodes: RequestTree["nodes"]): Map<string, string> {
+  return new Map(
+    nodes.flatMap(({ request, depth }, index) => {
+      const parent = nodes.slice(0, index).findLast((node) => node.depth < depth);
+      return request !== undefined && parent?.type === "run" ? [[request.sender, `run ${parent.name}`] as const] : [];
+    }),
+  );
+}
+
 const linkTo = (id: string | undefined): VNode | undefined =>
   id === undefined ? undefined : (
     <a class="mono" href={pathOf("requests", id)}>
@@ -66,10 +77,11 @@ function RunSummary({ tree: { id, nodes } }: { tree: RequestTree }): VNode {
 }
 
 function RequestSummary({ details, nameOf, onErased }: Props): VNode {
-  const { id, state, sender, thread, createdAt, endedAt, expiresAt, retryOf, retriedAs, erasedAt } = details.request;
+  const { id, state, sender, thread, contextId, createdAt, endedAt, expiresAt, retryOf, retriedAs, erasedAt } =
+    details.request;
   const facts = {
     From: nameOf(sender),
-    Thread: thread,
+    Thread: contextId ?? thread,
     Sent: clock(createdAt),
     Expires: endedAt === undefined ? clock(expiresAt) : undefined,
     Usage: describeUsage(details.usage),

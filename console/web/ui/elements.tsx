@@ -22,6 +22,11 @@ export function Badge({ state }: { state: string }): VNode {
   return <span class={`badge ${toneOf(state)}`}>{state}</span>;
 }
 
+/** For a name in the `problems` of a role, an agent or a publication. An unknown name is a problem too. */
+export function ProblemBadge({ state }: { state: string }): VNode {
+  return <span class={`badge ${toneOf(state) === "bad" ? "bad" : "warn"}`}>{state}</span>;
+}
+
 export function Header({ title, detail, children }: Parent & { title: string; detail?: ComponentChildren }): VNode {
   return (
     <header class="header">

@@ -19,9 +19,9 @@ export const connectAs = (actor: string): Promise<Session> =>
   space.openSession(signedIn({ actor, state: space.state }));
 const assertNoProblems = (): void => expect(space.problems.splice(0)).toEqual([]);
 
-export function shareSpace(env: Readonly<Record<string, string>> = {}): void {
+export function shareSpace(env: Readonly<Record<string, string>> = {}, otherDaemons: readonly string[] = []): void {
   beforeAll(async () => {
-    space = await startConsoleSpace(env);
+    space = await startConsoleSpace(env, otherDaemons);
     page = space.page;
     alice = await connectAs("alice");
   });

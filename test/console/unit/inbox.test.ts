@@ -63,6 +63,7 @@ test("a source that failed, was denied, is partial or is still loading is never 
     direct: { data: { hasMore: false, messages: [] } },
     runs: { data: { isComplete: true } },
     agents: { data: { unreachable: 0 } },
+    requests: { data: { gaps: [] } },
   };
   const texts = (change: object) => gapsOf({ ...whole, ...change }).gaps.map(({ text }) => text);
   expect(gapsOf(whole)).toEqual({ gaps: [], isLoading: false });
@@ -75,6 +76,7 @@ test("a source that failed, was denied, is partial or is still loading is never 
   expect(texts({ runs: { error: { code: "permission-denied" } } })).toEqual([
     "Runs were not checked: you lack the run capability.",
   ]);
+  expect(texts({ requests: { data: { gaps: ["it is too old"] } } })).toEqual(["It is too old."]);
   expect(texts({ posts: { data: { unreadable: 1 } } })).toEqual([expect.stringContaining("unreadable")]);
   expect(texts({ agents: { data: { unreachable: 1 } }, runs: { data: { isComplete: false } } })).toHaveLength(2);
 });

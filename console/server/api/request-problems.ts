@@ -1,0 +1,68 @@
+/** The problems of roles, agents and publications, in the words of `cotal doctor`. Only the operator can see them. */
+import { z } from "zod";
+import { REQUESTS_CHECK, describeSubject, findingOf } from "../../../cli/messaging/request-health.ts";
+import { isCode } from "../../../shared/core/broker/errors.ts";
+import { ErrorCode } from "../../../shared/core/contract/errors.ts";
+import type { RequestHealth, SubjectHealth } from "../../../shared/messaging/contract/request-health.ts";
+import type { OperatorResult } from "../../../cli/console/operator-messages.ts";
+import type { Login } from "../logins.ts";
+import type { Concern } from "./inbox.ts";
+import { procedure } from "./procedure.ts";
+import { askOperator } from "./request-admin.ts";
+
+export type RequestProblems = {
+  readonly concerns: readonly Concern[];
+  /** Why some or all of them are missing. */
+  readonly gaps: readonly string[];
+};
+
+const STATES_OF: Readonly<Record<string, string>> = {
+  failing: "failed,expired",
+  stuck: "waiting,working",
+  backlog: "waiting,working",
+};
+
+export const REQUEST_PROBLEMS = {
+  requestProblems: procedure(z.object({}), async (login): Promise<RequestProblems> => {
+    const { health, messages } = await checkRequests(login);
+    return health === undefined ? { concerns: [], gaps: messages } : problemsIn(health, login.operator !== undefined);
+  }),
+};
+
+/** A command that cannot run this check alone, such as one of version 0.8.0, has it in its full report. */
+async function checkRequests(login: Login): Promise<OperatorResult<"health">> {
+  try {
+    return await askOperator("health")(login, {});
+  } catch (thrown) {
+    const isUnsupported = isCode(thrown, ErrorCode.NotFound) || login.operator === undefined;
+    if (login.operatorReport === undefined || !isUnsupported) throw thrown;
+    const { requests: health, findings } = await login.operatorReport();
+    const messages = findings.filter(({ check }) => check === REQUESTS_CHECK).map(({ message }) => message);
+    return { health, messages: messages.length > 0 ? messages : ["requests were not checked; see Health for why"] };
+  }
+}
+
+export function problemsIn({ subjects, omitted }: RequestHealth, canListRequests: boolean): RequestProblems {
+  const concerns = subjects.flatMap((subject) =>
+    subject.problems.map((problem): Concern => ({
+      key: `requests/${subject.kind}/${subject.name}/${problem}`,
+      name: describeSubject(subject)
+        .replace(/^the role /, "Role ")
+        .replace(/^the publication /, "Publication "),
+      state: problem,
+      detail: findingOf(subject, problem).message,
+      at: undefined,
+      path: (canListRequests && listPath(subject, problem)) || "/health",
+      hasEnded: false,
+    })),
+  );
+  const more = `${omitted.withProblems} more roles, agents or publications have problems with their requests`;
+  return { concerns, gaps: omitted.withProblems > 0 ? [more] : [] };
+}
+
+/** The list of requests has no filter for a publication. */
+function listPath({ kind, name }: SubjectHealth, problem: string): string | undefined {
+  if (kind !== "role" && kind !== "agent") return undefined;
+  const state = Object.hasOwn(STATES_OF, problem) ? STATES_OF[problem] : undefined;
+  return `/requests?${new URLSearchParams({ [kind]: name, ...(state !== undefined && { state }) })}`;
+}
