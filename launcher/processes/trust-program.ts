@@ -15,7 +15,8 @@ import { programPath } from "../program-path.ts";
 import { watchStart } from "./start-limit.ts";
 
 const PROGRAM = programPath("services/trust/main");
-const IDLE_MS = 30_000;
+/** After changing an account, the program waits up to 31 seconds for open pulls to expire. */
+const IDLE_MS = 60_000;
 
 const ErrorReply = z.looseObject({
   kind: z.literal("error"),

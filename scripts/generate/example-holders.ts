@@ -1,4 +1,5 @@
 /** An example holder for each implemented profile, used by the profiles page and the permission tests. */
+import { inboxOf } from "../../shared/core/contract/broker-subjects.ts";
 import type { BuiltProfile, ScopeOf } from "../../shared/profiles/matrix.ts";
 import type { HolderScope } from "../../shared/core/contract/permission-row.ts";
 
@@ -141,6 +142,7 @@ export const EXAMPLE_HOLDERS: { readonly [Name in BuiltProfile]: ScopeOf<Name> }
   "space-restorer": holder("restore", "restorerestorerestorerest7"),
   "stream-creator": holder("trust", "trusttrusttrusttrusttrustt"),
   "stream-mover": holder("trust", "trusttrusttrusttrusttrustt"),
+  "delivery-watcher": { ...holder("trust", "trusttrusttrusttrusttrustt"), inboxes: [inboxOf("CLIENT")] },
   "request-holder": {
     ...holder("launcher", "launcherlauncherlauncherla"),
     operator: holder("operator", "operatoroperatoroperatorop").holder,

@@ -12,6 +12,7 @@
 import { existsSync, renameSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
+import { mapConcurrent } from "../../shared/core/async/map-concurrent.ts";
 import { nowSeconds } from "../../shared/core/keys/lifetimes.ts";
 import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 import { systemJwt } from "./account-jwts.ts";
@@ -20,9 +21,12 @@ import { readOrCreateKey, trustPaths } from "../../shared/identity/keys/folder.t
 import type { SigningKey } from "../../shared/core/keys/keys.ts";
 import { type BrokerTrust, ensureBrokerTrust, trustedKeys, upcomingKey } from "./broker-trust.ts";
 import { renewSpaces } from "./renewal.ts";
-import { type SignedAccount, signSpaceAccounts } from "./space-accounts.ts";
+import { type PushResult, pushSpace } from "./push/push-space.ts";
 import { listSpaces } from "./sweep.ts";
 import { type ServerFacts, assertServers, pushAccount, withSystemConnection } from "./system-account.ts";
+
+/** Each space can wait for its open pulls to expire. */
+const CONCURRENT_SPACES = 16;
 
 /** Generates the two new keys, and adds them to the operator and system JWTs. */
 export async function beginBrokerRotation(state: string): Promise<object> {
@@ -38,8 +42,9 @@ export async function finishBrokerRotation(state: string, server: string): Promi
   const { operatorKey, systemSigner } = trustPaths(state);
   const trust = await existingTrust(state);
   const [next] = upcomingKey(operatorKey, "operator");
+  let pushed: PushResult = {};
   if (next !== undefined) {
-    await pushEveryAccount(state, server, trust, next);
+    pushed = await pushEveryAccount(state, server, trust, next);
     // Servers keep the newer of two JWTs, in whole seconds, and the final system JWT must replace the one just sent.
     await sleep(1000);
     if (existsSync(nextKeyFile(systemSigner))) renameSync(nextKeyFile(systemSigner), systemSigner);
@@ -47,7 +52,7 @@ export async function finishBrokerRotation(state: string, server: string): Promi
     await ensureBrokerTrust(state);
   }
   await renewSpaces(state, nowSeconds());
-  return { kind: "broker-rotation-finished", keys: next === undefined ? 0 : 2 };
+  return { kind: "broker-rotation-finished", keys: next === undefined ? 0 : 2, ...pushed };
 }
 
 /** The next step of an incomplete rotation: restart the broker to load the trusted keys, or finish the rotation. */
@@ -71,8 +76,8 @@ function existingTrust(state: string): Promise<BrokerTrust> {
   );
 }
 
-async function pushEveryAccount(state: string, server: string, trust: BrokerTrust, next: SigningKey): Promise<void> {
-  await withSystemConnection(server, trust, async (connection) => {
+function pushEveryAccount(state: string, server: string, trust: BrokerTrust, next: SigningKey): Promise<PushResult> {
+  return withSystemConnection(server, trust, async (connection) => {
     const servers = await assertServers(connection);
     if (pendingRotationStep(trust, servers) === "restart") {
       throw notExecuted(
@@ -81,19 +86,14 @@ async function pushEveryAccount(state: string, server: string, trust: BrokerTrus
         "restart the broker as docs/operations/rotate.md describes, then run this again",
       );
     }
-    for (const { account, jwt } of await signEveryAccount(state, { ...trust, operator: next })) {
-      await pushAccount(connection, account, jwt, servers.length);
-    }
+    const paths = trustPaths(state);
+    const spaces = listSpaces(state).filter((name) => existsSync(paths.spaceTrust(name)));
+    const push = { stateDir: state, broker: { ...trust, operator: next }, server, system: connection };
+    const results = await mapConcurrent(spaces, CONCURRENT_SPACES, (space) =>
+      pushSpace({ ...push, space, confirmations: servers.length }),
+    );
+    const jwt = await systemJwt(next, trust.system, trust.systemSigner, ...upcomingKey(paths.systemSigner, "account"));
+    await pushAccount(connection, trust.system.publicKey, jwt, servers.length);
+    return results.find(({ lateDeliveries }) => lateDeliveries !== undefined) ?? {};
   });
-}
-
-async function signEveryAccount(state: string, trust: BrokerTrust): Promise<SignedAccount[]> {
-  const paths = trustPaths(state);
-  const { operator, system, systemSigner } = trust;
-  const accounts: SignedAccount[] = [];
-  for (const space of listSpaces(state).filter((name) => existsSync(paths.spaceTrust(name)))) {
-    accounts.push(...(await signSpaceAccounts(state, space, trust, nowSeconds())));
-  }
-  const jwt = await systemJwt(operator, system, systemSigner, ...upcomingKey(paths.systemSigner, "account"));
-  return [...accounts, { account: system.publicKey, jwt }];
 }

@@ -8,8 +8,8 @@ import { CotalError, ErrorCode, Outcome } from "../../shared/core/contract/error
 import { withFileLock } from "../../shared/core/keys/file-lock.ts";
 import { trustPaths } from "../../shared/identity/keys/folder.ts";
 
-/** Longer than any healthy run. A revocation waits up to ten seconds for connections to close. */
-const WAIT_MS = 20_000;
+/** Longer than any healthy run. A revocation waits up to 31 seconds for dead pulls, and ten for connections to close. */
+const WAIT_MS = 60_000;
 /** The container initialiser (`initialise.ts`) runs the trust program several times for each space. */
 const INITIALISER_WAIT_MS = 120_000;
 

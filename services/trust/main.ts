@@ -78,11 +78,10 @@ import {
   connectSystem,
   connectedClients,
   connectedUsers,
-  pushAccount,
   serverFacts,
   withSystemConnection,
 } from "./system-account.ts";
-import { signSpaceAccounts } from "./space-accounts.ts";
+import { type PushResult, pushSpace } from "./push/push-space.ts";
 import { beginBrokerRotation, finishBrokerRotation, pendingRotationStep } from "./broker-rotation.ts";
 import { resolveSyncMode, resolveWebSocket } from "./broker-settings.ts";
 import { recreateLostStreams, setUpStreams } from "./streams.ts";
@@ -179,13 +178,13 @@ async function space(options: Options): Promise<object> {
     });
     const auth = authMode(options["auth"], storedAuthMode(stateDir, name));
     ensureAuthTrust(stateDir, spaceTrust);
-    await pushSpace(stateDir, name, connection);
+    const pushed = await pushAccounts(options, name, connection);
     const isRecorded = await setUpStreams(stateDir, spaceTrust, { server, serverCount });
     await ensureCredentials(stateDir, spaceTrust, auth, now);
     publishAuth(stateDir, spaceTrust, auth, now);
     publishKeyFolders(stateDir, spaceTrust, auth);
     publishSpace(stateDir, spaceTrust, auth);
-    return { kind: "space-trust", space: name, ...(!isRecorded && { hasUnrecordedStreams: true }) };
+    return { kind: "space-trust", space: name, ...pushed, ...(!isRecorded && { hasUnrecordedStreams: true }) };
   });
 }
 
@@ -307,7 +306,12 @@ async function withExistingSpace(options: Options, run: (update: SpaceUpdate) =>
   const trust = await ensureBrokerTrust(stateDir);
   return withSystemConnection(required(options, "server"), trust, async (connection) => {
     const serverCount = (await assertServers(connection)).length;
-    return run({ state: stateDir, name, serverCount, push: () => pushSpace(stateDir, name, connection) });
+    let pushed: PushResult = {};
+    const push = async (): Promise<void> => {
+      pushed = await pushAccounts(options, name, connection);
+    };
+    const result = await run({ state: stateDir, name, serverCount, push });
+    return { ...result, ...pushed };
   });
 }
 
@@ -340,7 +344,7 @@ async function restore(options: Options): Promise<object> {
     await assertServers(connection);
     const spaceTrust = ensureSpaceTrust(stateDir, name);
     ensureAuthTrust(stateDir, spaceTrust);
-    await pushSpace(stateDir, name, connection);
+    await pushAccounts(options, name, connection);
     const credential = await mintBackupCredential(stateDir, spaceTrust, auth, "restore", now);
     return { kind: "restore-trust", space: name, phase, ...credential };
   });
@@ -364,7 +368,7 @@ async function revoke(options: Options): Promise<object> {
   const now = nowSeconds();
   addRevoked(stateDir, name, users, now);
   return withSystemConnection(required(options, "server"), trust, async (connection) => {
-    await pushSpace(stateDir, name, connection);
+    const pushed = await pushAccounts(options, name, connection);
     const stillConnected = await retry({ until: (count) => count === 0, delay: 250, timeoutMs: EVICTION_WAIT_MS }, () =>
       connectedUsers(connection, users),
     );
@@ -373,7 +377,7 @@ async function revoke(options: Options): Promise<object> {
         next: "run the command again; if they stay open, restart the broker",
       });
     }
-    return { kind: "revoked", space: name, users: users.length };
+    return { kind: "revoked", space: name, users: users.length, ...pushed };
   });
 }
 
@@ -408,9 +412,9 @@ async function servers(options: Options): Promise<object> {
   );
 }
 
-async function pushSpace(stateDir: string, name: string, connection: Parameters<typeof pushAccount>[0]): Promise<void> {
-  const accounts = await signSpaceAccounts(stateDir, name, await ensureBrokerTrust(stateDir), nowSeconds());
-  for (const { account, jwt } of accounts) await pushAccount(connection, account, jwt);
+async function pushAccounts(options: Options, space: string, system: Connection): Promise<PushResult> {
+  const [stateDir, server] = [required(options, "state"), required(options, "server")];
+  return pushSpace({ stateDir, space, broker: await ensureBrokerTrust(stateDir), server, system });
 }
 
 function text(option: string | boolean | undefined): string | undefined {

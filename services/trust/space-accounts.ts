@@ -9,13 +9,12 @@ import { type SpaceTrust, activeRevocations, ensureSpaceTrust } from "./space-tr
 
 export type SignedAccount = { readonly account: string; readonly jwt: string };
 
-/** Returns the JWTs in the order to send them. The store comes first, because the front account imports from it. */
 export async function signSpaceAccounts(
   stateDir: string,
   space: string,
   { operator, system }: Pick<BrokerTrust, "operator" | "system">,
   nowSeconds: number,
-): Promise<SignedAccount[]> {
+): Promise<Record<"store" | "front" | "auth", SignedAccount>> {
   const trust = ensureSpaceTrust(stateDir, space);
   const jwts = await spaceAccounts(operator, space, trust.keys, {
     ...accountLimits(stateDir, space),
@@ -23,10 +22,8 @@ export async function signSpaceAccounts(
     ...ensureSigners(stateDir, trust),
     revoked: activeRevocations(stateDir, space, nowSeconds),
   });
-  return (["store", "front", "auth"] as const).map((name) => ({
-    account: trust.keys[name].publicKey,
-    jwt: jwts[name],
-  }));
+  const signed = (name: keyof typeof jwts): SignedAccount => ({ account: trust.keys[name].publicKey, jwt: jwts[name] });
+  return { store: signed("store"), front: signed("front"), auth: signed("auth") };
 }
 
 /** Creates missing key folders. Returns the signing keys that the accounts must accept besides the provisioner's. */

@@ -13,7 +13,7 @@ import { nowSeconds } from "../../shared/core/keys/lifetimes.ts";
 import { retry } from "../../shared/core/async/retry.ts";
 import { sys } from "../../shared/core/contract/broker-subjects.ts";
 import { CotalError, ErrorCode } from "../../shared/core/contract/errors.ts";
-import { inboxPrefix } from "../../shared/core/contract/broker-subjects.ts";
+import { inboxOf, inboxPrefix } from "../../shared/core/contract/broker-subjects.ts";
 import { type ServerLimits, serverLimitProblems } from "../../shared/profiles/size-limits.ts";
 import { type Connection, openConnection } from "../../shared/core/broker/connection/connect.ts";
 import { createGather } from "../../shared/core/broker/cluster/gather.ts";
@@ -195,11 +195,15 @@ export async function assertServers(connection: Connection): Promise<readonly Se
 }
 
 /** Lists the connections of all accounts, or of one. Throws `unavailable` unless every server lists all of them. */
-async function listConnections(connection: Connection, account?: string): Promise<ListedConnection[]> {
+async function listConnections(
+  connection: Connection,
+  account?: string,
+  details: { readonly auth: true } | { readonly subscriptions: true } = { auth: true },
+): Promise<ListedConnection[]> {
   const { servers, gap } = await listBrokerServers(createGather(connection));
   if (gap !== undefined) throw unconfirmed(gap);
   const unanswered = new Set(servers.map(({ id }) => id));
-  const body = JSON.stringify({ auth: true, limit: 65_536, acc: account });
+  const body = JSON.stringify({ ...details, limit: 65_536, acc: account });
   const options = { strategy: "count", maxMessages: servers.length, maxWait: 3000 } as const;
   const pages: ListedConnection[][] = [];
   for await (const answer of await connection.nc.requestMany(sys.ping("CONNZ"), body, options)) {
@@ -226,6 +230,14 @@ export async function connectedClients(connection: Connection, account: string):
     return actor !== undefined && (each.jwt === undefined || actor === "operator") ? actor : [];
   });
   return [...new Set(actors)];
+}
+
+/** The prefixes of the reply inboxes to which an account's clients subscribe. */
+export async function connectedInboxes(connection: Connection, account: string): Promise<string[]> {
+  const connections = await listConnections(connection, account, { subscriptions: true });
+  const subjects = connections.flatMap(({ subscriptions_list: list = [] }) => list);
+  const prefixes = new Set(subjects.map((subject) => subject.split(".", 1)[0] ?? ""));
+  return [...prefixes].filter((prefix) => prefix.startsWith(inboxOf("")));
 }
 
 function unconfirmed(why: string): CotalError {

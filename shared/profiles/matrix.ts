@@ -62,7 +62,9 @@ import {
 } from "../identity/permissions.ts";
 import { deliveryReaderRows, deliveryRows, requestSenderRows } from "../messaging/permissions/delivery.ts";
 import {
+  type DeliveryWatcherScope,
   type RequestHolderScope,
+  deliveryWatcherRows,
   historyPurgerRows,
   provisionerRows,
   requestHolderRows,
@@ -319,6 +321,13 @@ export const PROFILES = {
     trusted: true,
     lifeSeconds: DAY,
     rows: streamMoverRows,
+  }),
+  "delivery-watcher": built<DeliveryWatcherScope>({
+    summary: "the trust program: finds the deliveries that the broker loses when it applies a changed account",
+    accounts: [Front, Store],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.OneShot,
+    rows: deliveryWatcherRows,
   }),
   "request-holder": built<RequestHolderScope>({
     summary: "the launcher: receives the operator's requests while a local space sleeps",

@@ -4,7 +4,7 @@
  * Streams: `task` holds role requests, `dlv` members' copies of posts, `epj` submissions, `epf` facts, `epw` pool
  * items, `epr` instances' status reports and `epc` contracts.
  */
-import { jsAck, jsApi, kvKey, sys } from "../core/contract/broker-subjects.ts";
+import { IMPORT_REPLIES, jsAck, jsApi, kvKey, sys } from "../core/contract/broker-subjects.ts";
 import { type BucketKey, bucketStream, recordWriterDurable, spaceNames } from "../core/contract/names.ts";
 import { recordFilter } from "../endpoints/rows/record-kinds.ts";
 import { statusReportFilter } from "../endpoints/contract/wire/status-rail.ts";
@@ -12,9 +12,9 @@ import { EndpointName } from "../endpoints/contract/wire/names.ts";
 import { callerRequestFilter } from "../endpoints/contract/wire/rail-grants.ts";
 import type { Caller } from "../core/contract/principals.ts";
 import { LIVE_QUEUE, ProbedService, spaceSubjects } from "../core/contract/subjects.ts";
-import { Account, type Row, pub, queueSub, inbox, type HolderScope } from "../core/contract/permission-row.ts";
+import { Account, type Row, pub, queueSub, sub, inbox, type HolderScope } from "../core/contract/permission-row.ts";
 import { type ServeScope, callerRows } from "../endpoints/permissions.ts";
-import { streamNamesExport } from "../core/contract/exports.ts";
+import { pulledStreams, streamNamesExport } from "../core/contract/exports.ts";
 import { SPACE_KEY } from "../messaging/contract/channel-config.ts";
 
 const { Front: front, Store: store } = Account;
@@ -113,6 +113,26 @@ export function streamMoverRows(scope: HolderScope): Row[] {
     ...[bucket.anycast, bucket.leases].map((name) =>
       pub(store, kvKey(name, ">"), "update the rows that describe the streams"),
     ),
+  ];
+}
+
+/** `inboxes` are the prefixes of clients' reply inboxes. */
+export type DeliveryWatcherScope = HolderScope & { readonly inboxes: readonly string[] };
+
+/** Grants with which the trust program finds the deliveries that the broker loses when the store account changes. */
+export function deliveryWatcherRows(scope: DeliveryWatcherScope): Row[] {
+  return [
+    inbox(front, scope),
+    inbox(store, scope),
+    pub(front, sys.ping("STATSZ"), "check that every server answers"),
+    sub(store, IMPORT_REPLIES, "see deliveries leave the store"),
+    ...scope.inboxes.map((prefix) => sub(front, `${prefix}.>`, "see deliveries reach a client")),
+    ...pulledStreams(scope.space).flatMap((stream) => [
+      sub(front, jsApi.next(stream, "*"), "see new pulls"),
+      sub(front, jsAck.stream(stream), "see new pulls"),
+      pub(store, jsApi.consumerList(stream), "count open pulls"),
+      pub(store, jsAck.stream(stream), "have a lost delivery repeated"),
+    ]),
   ];
 }
 

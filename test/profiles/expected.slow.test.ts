@@ -49,6 +49,7 @@ import { journalWriter, runJournal, workflowFront, workflowStore } from "./expec
 import { requestHolder } from "./expected/request-holder.ts";
 import { environmentBootstrap, remoteManager } from "./expected/remote-manager.ts";
 import { streamCreator } from "./expected/stream-creator.ts";
+import { deliveryWatcher } from "./expected/delivery-watcher.ts";
 import { streamMover } from "./expected/stream-mover.ts";
 
 const SPACE = "main";
@@ -411,6 +412,15 @@ describe("daemons, each with one function", () => {
     const scope = { ...freshHolder(OWNER, "trust"), space: "lab" };
     const credential = await daemonCredential(space, "stream-mover", "store", scope);
     await expectHeld(credential, only(streamMover(who(credential, "lab"))));
+  });
+
+  test("W9.14 PF.01 delivery-watcher", async () => {
+    const scope = { ...freshHolder(OWNER, "trust"), space: "lab", inboxes: ["_INBOX_watched"] };
+    for (const account of ["front", "store"] as const) {
+      const credential = await daemonCredential(space, "delivery-watcher", account, scope);
+      const expected = deliveryWatcher(who(credential, "lab")).find((one) => one.account === account);
+      await expectHeld(credential, expected ?? only([]));
+    }
   });
 
   test("W9.14 PF.01 request-holder", async () => {

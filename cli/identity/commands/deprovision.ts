@@ -20,6 +20,7 @@ import { readFullRoster } from "../../messaging/roster.ts";
 import { isOwnSpace } from "../../../shared/local/sign-in/sign-in.ts";
 import type { Target } from "../../core/connection/target.ts";
 import { plural } from "../../core/output/text.ts";
+import { warnOfLateDeliveries } from "../late-deliveries.ts";
 
 /** Includes confirming that the agents which it spawned are disconnected. */
 const COMPLETE_MS = 30_000;
@@ -45,7 +46,7 @@ async function deprovision({ options, out, target: getTarget }: Invocation<objec
     const { principal, uid, opId, users } = operation;
     out.note(`Revoked ${principal} in the ledger.`);
     if (users.length > 0) {
-      await revokeAtBroker(target, users);
+      warnOfLateDeliveries(out, await revokeAtBroker(target, users));
       out.note(`Revoked ${plural(users.length, "key")} at the broker and closed the agent's connections.`);
     }
     await complete(target, client, principal, { ...agent, uid, opId });
@@ -68,8 +69,8 @@ async function resolveAgent(target: Target, client: CommandClient, who: string):
   );
 }
 
-async function revokeAtBroker({ state, space, server }: Target, users: readonly string[]): Promise<void> {
-  await runTrust(TrustCommand.Revoke, { state, space, server, users: users.join(",") });
+function revokeAtBroker({ state, space, server }: Target, users: readonly string[]): Promise<unknown> {
+  return runTrust(TrustCommand.Revoke, { state, space, server, users: users.join(",") });
 }
 
 /** Deletes the agent's data. An operator that has just revoked itself is disconnected, and needs a new credential. */

@@ -8,6 +8,7 @@ import { type Invocation, handle } from "../../program.ts";
 import { withConnectAdvice } from "../../core/connection/connect.ts";
 import { isUserSpace } from "../../../shared/local/sign-in/sign-in.ts";
 import { plural } from "../../core/output/text.ts";
+import { warnOfLateDeliveries } from "../late-deliveries.ts";
 
 export function registerKeys(program: Command): void {
   const keys = program
@@ -74,18 +75,19 @@ async function finishBroker({ target: getTarget, out }: Invocation<object>): Pro
   const target = getTarget();
   const { state, server } = target;
   const result = await withConnectAdvice(target, () => runTrust(TrustCommand.FinishBroker, { state, server }));
+  warnOfLateDeliveries(out, result);
   const { keys } = TrustResult.parse(result);
   const text = keys === 0 ? "No broker key is waiting to be installed." : "Signed every account with the new key.";
   out.item({ kind: "broker-rotation-finished", keys }, text);
   if (keys > 0) out.note(`Now ${brokerRestartHint(state)}. Until then, the broker still accepts the old keys.`);
 }
 
-async function runKeyCommand({ target: getTarget }: Invocation<object>, command: TrustCommand) {
+async function runKeyCommand({ target: getTarget, out }: Invocation<object>, command: TrustCommand) {
   const target = getTarget();
   assertSpaceExists(target);
   const { state, space, server } = target;
-  const { keys, switched } = TrustResult.parse(
-    await withConnectAdvice(target, () => runTrust(command, { state, space, server })),
-  );
+  const result = await withConnectAdvice(target, () => runTrust(command, { state, space, server }));
+  warnOfLateDeliveries(out, result);
+  const { keys, switched } = TrustResult.parse(result);
   return { target, count: keys, switched };
 }

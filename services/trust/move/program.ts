@@ -68,12 +68,10 @@ async function importSpaces(): Promise<void> {
 
 async function pushStoreAccount(space: string): Promise<void> {
   const trust = await ensureBrokerTrust(state);
-  const accounts = await withTrustLock(state, () => signSpaceAccounts(state, space, trust, nowSeconds()));
-  const store = ensureSpaceTrust(state, space).keys.store.publicKey;
+  const { store } = await withTrustLock(state, () => signSpaceAccounts(state, space, trust, nowSeconds()));
   await withSystemConnection(server, trust, async (connection) => {
     await assertServers(connection);
-    for (const { account, jwt } of accounts)
-      if (account === store) await pushAccount(connection, account, jwt, REPLICAS);
+    await pushAccount(connection, store.account, store.jwt, REPLICAS);
   });
 }
 

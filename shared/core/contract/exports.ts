@@ -38,6 +38,12 @@ export const SYSTEM_EXPORT = { name: "servers", subject: sys.ping("STATSZ") } as
 export const streamNamesExport = (space: string) =>
   ({ name: "stream-names", subject: jsApi.streamNames, localSubject: `_STORE.${space}.stream.names` }) as const;
 
+/** The streams that clients pull from: direct messages, members' copies of posts, role requests, and facts about submissions. */
+export function pulledStreams(space: string): string[] {
+  const { dm, dlv, task, epf } = spaceNames(space);
+  return [dm, dlv, task, epf];
+}
+
 /** Returns the private services through which clients reach a store's streams. */
 export function storeExports(space: string): StoreExport[] {
   const subjects = spaceSubjects(space);
@@ -55,17 +61,15 @@ export function storeExports(space: string): StoreExport[] {
     ["xfer-chunks", objectChunks("*", "*")],
     ["xfer-meta", objectMeta("*", "*")],
   ];
-  // Direct messages, members' copies of posts, role requests, and facts about submissions.
-  const pulledStreams = [names.dm, names.dlv, names.task, names.epf];
   return [
     ...storedSubjects.map(([name, subject]) => ({ name, subject, why: "captured publishes" })),
-    ...pulledStreams.map((stream) => ({
+    ...pulledStreams(space).map((stream) => ({
       name: `next-${stream}`,
       subject: jsApi.next(stream, "*"),
       why: "pulls of a member's or endpoint's own durable",
       isBatched: stream !== names.epf,
     })),
-    ...pulledStreams.map((stream) => ({
+    ...pulledStreams(space).map((stream) => ({
       name: `ack-${stream}`,
       subject: jsAck.stream(stream),
       why: "acks of those pulls",

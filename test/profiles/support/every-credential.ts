@@ -138,6 +138,8 @@ export async function mintProfileCredentials(space: TestSpace, profile: BuiltPro
     case "run-pruner":
     case "space-restorer":
       return daemon(profile, lab);
+    case "delivery-watcher":
+      return daemon(profile, { ...lab, inboxes: ["_INBOX_watched"] });
     case "request-holder":
       return daemon(profile, { ...lab, operator: freshHolder(OWNER, "operator").holder });
     case "run-journal":

@@ -238,7 +238,9 @@ describe("W9.16 W9.17 W9.19 untrusted profiles", () => {
   test("W9.15 the inbox is the holder's own, with UID and nonce", () => {
     for (const name of BUILT) {
       const { holder, inboxNonce } = EXAMPLE_HOLDERS[name];
-      const inboxes = rowsOf(name).filter(({ subject }) => subject.startsWith("_INBOX"));
+      // Only the trust program has this profile, which holds the account's keys anyway. It names each watched inbox.
+      const watched = name === "delivery-watcher" ? ["_INBOX_CLIENT.>"] : [];
+      const inboxes = rowsOf(name).filter(({ subject }) => subject.startsWith("_INBOX") && !watched.includes(subject));
       expect(inboxes.length).toBe(PROFILES[name].accounts.length);
       expect(new Set(inboxes.map(({ op, subject }) => `${op} ${subject}`))).toEqual(
         new Set([`sub _INBOX_${holder.uid}_${inboxNonce}.>`]),
@@ -812,6 +814,7 @@ describe("PF.02 credential lifetimes", () => {
       "channel-purger",
       "channel-writer",
       "daemon-entrant",
+      "delivery-watcher",
       "deployer",
       "deprovisioner",
       "dm-reader",
