@@ -31,6 +31,7 @@ import { listActors } from "../../../identity/list-actors.ts";
 import { spaceAddress } from "../../../identity/space-address.ts";
 import { type ApplicationContext, belongsToTeam } from "./context.ts";
 import { KEPT_SECRET, type StoredSecret } from "./secrets.ts";
+import { createWorkFinder, surplusActors } from "./open-work.ts";
 import { type Step, removal } from "./steps.ts";
 
 type Wanted = Pick<Team, "personas" | "application">;
@@ -87,16 +88,14 @@ function keptByRestore(context: ApplicationContext): StoredSecret[] {
 }
 
 export function planActorRemovals(context: ApplicationContext, wanted: Wanted): Step[] {
-  const isWanted = (name: string): boolean => wanted.application.actors.some((actor) => actor.name === name);
-  return [...context.actors.values()]
-    .filter((row) => row.state === "active" && row.kind !== "managed" && belongsToTeam(context, row))
-    .filter((row) => !isWanted(row.actor))
-    .map((row) =>
-      removal("actor", row.actor, context.prune, async () => {
-        context.secrets.end(row.actor, { reason: "removed", uid: row.lifecycleUid });
-        await revoke(context, row.actor);
-      }),
-    );
+  const work = createWorkFinder(context, wanted);
+  return surplusActors(context, wanted).map((row) => {
+    const remove = async (): Promise<void> => {
+      context.secrets.end(row.actor, { reason: "removed", uid: row.lifecycleUid });
+      await revoke(context, row.actor);
+    };
+    return removal("actor", row.actor, context.prune, remove, () => work.ofActor(row));
+  });
 }
 
 /** Takes from the team's actor what neither the file nor any of its remaining children needs. */

@@ -41,7 +41,7 @@ async function apply(reconciliation: Reconciliation, context: ApplicationContext
   await assertRolesAreHeld(context, team);
   const revoked = actorSteps.filter(({ action }) => action === "skip").map((step) => step.name);
   const laterSteps: Step[] = [
-    ...(await planPublications(context, application.publications, workflows, revoked)),
+    ...(await planPublications(context, team, workflows, revoked)),
     ...(await planSchedules(context, application.schedules, workflows, revoked)),
   ];
   const removals = planActorRemovals(context, team);
@@ -59,7 +59,7 @@ async function apply(reconciliation: Reconciliation, context: ApplicationContext
 async function endWithoutTeamActor(reconciliation: Reconciliation, context: ApplicationContext): Promise<void> {
   const { out, team } = reconciliation;
   await reconcileAgents(reconciliation);
-  const publications = await planPublications(context, [], loadWorkflows(out, team.application), []);
+  const publications = await planPublications(context, team, loadWorkflows(out, team.application), []);
   await runSteps(out, [...publications, ...planActorRemovals(context, team)], true);
   if (context.actors.has(teamActorName(context.team)))
     out.note("The team's actor is revoked, so its schedules stay. See them with: cotal run schedule list");

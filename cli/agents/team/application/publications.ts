@@ -16,17 +16,19 @@ import { DEFAULT_CALLS_PER_MINUTE } from "../../../a2a/commands.ts";
 import { listActors } from "../../../identity/list-actors.ts";
 import { nameLabel } from "../plan.ts";
 import type { ApplicationContext } from "./context.ts";
+import { createWorkFinder } from "./open-work.ts";
 import { type Step, removal } from "./steps.ts";
 import type { Workflows } from "./workflows.ts";
 
 /** `skipped` names the actors that stay revoked. */
 export async function planPublications(
   context: ApplicationContext,
-  wanted: readonly TeamPublication[],
+  file: Pick<Team, "personas" | "application">,
   workflows: Workflows,
   skipped: readonly string[],
 ): Promise<Step[]> {
   const { target, prune } = context;
+  const wanted = file.application.publications;
   const team = nameLabel(context.team);
   const existing = await listPublications(target);
   const steps = wanted.map((entry): Step => {
@@ -47,9 +49,13 @@ export async function planPublications(
     const detail = hasNoCaller ? "nobody can call it, because its callers are revoked" : undefined;
     return { type: "publication", name, action: isSame ? "keep" : change, detail, apply };
   });
+  const work = createWorkFinder(context, file);
   const surplus = existing
     .filter((each) => each.team === team && wanted.every(({ name }) => name !== each.name))
-    .map(({ name }) => removal("publication", name, prune, async () => void (await removePublication(target, name))));
+    .map((publication) => {
+      const remove = async (): Promise<void> => void (await removePublication(target, publication.name));
+      return removal("publication", publication.name, prune, remove, () => work.ofPublication(publication));
+    });
   return [...steps, ...surplus];
 }
 
