@@ -113,6 +113,7 @@ function down(invocation: Invocation<TeamOptions>, file = invocation.options.fil
   const team = {
     name,
     personas: [],
+    urlVariables: new Map(),
     channels: [],
     roles: new Map(),
     callerLimits: new Map(),

@@ -40,6 +40,7 @@ import { managersOfRepository } from "./repositories.ts";
 import { workspaceHandlers } from "./workspace.ts";
 import { asksForSandbox } from "../../../shared/agents/sandbox/manager-support.ts";
 import type { Persona } from "../../../shared/agents/files/persona.ts";
+import { variableDigest } from "../../../shared/agents/programs/variables.ts";
 import { loadDefinition } from "../personas/catalog.ts";
 import { assertKeepsSandbox } from "../sandbox/spawn-check.ts";
 import { awaitSlot } from "./await-slot.ts";
@@ -125,6 +126,13 @@ function agentHandlers(context: RoutingContext): HandlerTable {
       return { models: modelsOf(personas) };
     },
     "resolve-cwd": async ({ cwd }) => ({ cwd: directoryInWorkspace(context.workspace ?? refuseExecution(), cwd) }),
+    "compare-variables": async ({ key, variables }) => {
+      if (context.workspace === undefined) refuseExecution();
+      const different = variables.filter(
+        ({ name, digest }) => variableDigest(key, name, process.env[name] ?? "") !== digest,
+      );
+      return { different: different.map(({ name }) => name) };
+    },
     // Another manager forwards an operation for this one to run.
     peer: (request) => runHostOperation((name, args) => fleet.call(context.executor.instanceId, name, args), request),
   });

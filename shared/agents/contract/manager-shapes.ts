@@ -385,6 +385,15 @@ export const StatusAnswer = z.object({
 });
 export type StatusAnswer = z.infer<typeof StatusAnswer>;
 
+const hex256 = z.string().regex(/^[0-9a-f]{64}$/);
+/** Each `digest` is the HMAC-SHA256 of `NAME=VALUE` with `key`, which is new for each call. */
+export const CompareVariablesArgs = z.strictObject({
+  key: hex256,
+  variables: z.array(z.strictObject({ name: line, digest: hex256 })).max(1000),
+});
+/** The variables that have another value in the manager's environment, or none. */
+export const CompareVariablesAnswer = z.object({ different: z.array(z.string()) });
+
 export const ModelsAnswer = z.object({ models: z.array(z.object({ agent: z.string(), model: z.string() })) });
 /** Input and output of `resolve-cwd`, which resolves a directory within the manager's workspace. */
 export const CwdShape = z.strictObject({ cwd: z.string().min(1).max(4096) });

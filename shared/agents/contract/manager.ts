@@ -34,7 +34,7 @@ export function refusePersonaPath(args: unknown): void {
 export const MANAGER_CLUSTER = defineBuiltinCluster({
   endpoint: EndpointName.Manager,
   urn: "ai.cotal.manager.v1",
-  revision: 5,
+  revision: 6,
   commands: [
     {
       name: "spawn",
@@ -73,6 +73,8 @@ export const MANAGER_CLUSTER = defineBuiltinCluster({
     read("status", shape.NoArgs, shape.StatusAnswer, { callers: ["cap:spawn", "operator", "pinned-spawner"] }),
     read("models", shape.NoArgs, shape.ModelsAnswer, { callers: ["cap:spawn", "pinned-spawner"] }),
     read("resolve-cwd", shape.CwdShape, shape.CwdShape, { callers: ["cap:spawn", "pinned-spawner"] }),
+    // Only for the operator, because it tests guesses of the manager's secrets.
+    read("compare-variables", shape.CompareVariablesArgs, shape.CompareVariablesAnswer, { callers: ["operator"] }),
     // The specification's names for `status`, and for `personas` with a name.
     read("slots", shape.NoArgs, shape.StatusAnswer, { callers: ["cap:spawn"] }),
     read("resolve-agent", shape.ResolveAgentArgs, shape.PersonasAnswer, {

@@ -56,6 +56,8 @@ export function serversWithCommand(given: unknown, warn: (problem: string) => vo
   return kept.length === 0 ? undefined : (Object.fromEntries(kept) as object);
 }
 
+export const variablesIn = (value: string): string[] => Array.from(value.matchAll(REFERENCE), ([, name = ""]) => name);
+
 /** Replaces each `${NAME}` and `${NAME:-default}` in a value of a server's `env`. */
 export const expandVariables = (value: string, valueOf: (name: string, fallback?: string) => string): string =>
   value.replaceAll(REFERENCE, (_, name: string, fallback?: string) => valueOf(name, fallback));

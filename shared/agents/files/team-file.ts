@@ -3,6 +3,7 @@ import { existsSync } from "node:fs";
 import { dirname, isAbsolute, join } from "node:path";
 import { z } from "zod";
 import { readTextFile } from "../../core/text-file.ts";
+import { isObject } from "../../core/contract/json.ts";
 import { ROLE_TOKEN, SPACE_TOKEN } from "../../core/contract/grammar.ts";
 import {
   MAX_PERSONA_BYTES,
@@ -12,7 +13,7 @@ import {
   parsePersonaFields,
 } from "./persona-file.ts";
 import { type Persona, PersonaFields, type PresetName, defaultAgentName } from "./persona.ts";
-import { expandVariables } from "./mcp-servers.ts";
+import { expandVariables, variablesIn } from "./mcp-servers.ts";
 import { APPLICATION_SECTIONS, type Application, parseApplication } from "./team-application.ts";
 import { type ChannelSettings, parseChannels } from "./team-channels.ts";
 import { type TeamCommand, parseCommands } from "./team-commands.ts";
@@ -46,6 +47,8 @@ export type Team = {
   readonly personas: readonly Persona[];
   /** By the persona's name. */
   readonly rights: ReadonlyMap<string, readonly Right[]>;
+  /** By the persona's name: the variables of this process that its `url` was made from. */
+  readonly urlVariables: ReadonlyMap<string, readonly string[]>;
   readonly channels: readonly ChannelSettings[];
   /** By the name of the persona that holds the role. */
   readonly roles: ReadonlyMap<string, TeamRole>;
@@ -151,6 +154,7 @@ export function readTeamFile(file: string): Team {
     callerLimits: parseCallerLimits(yaml, heldRoles),
     application,
     rights: new Map(agents.map(({ persona, rights }) => [persona.name, rights])),
+    urlVariables: new Map(names.map((name) => [name, urlVariablesOf(team.agents[name])])),
     channels: settings,
     warnings: [...new Set(yaml.warnings)],
     rightsWarnings: agents.flatMap(({ warning }) => warning ?? []),
@@ -248,6 +252,9 @@ function withExpandedUrl(entry: Readonly<Record<string, unknown>>, yaml: YamlFil
   };
   return { ...entry, url: expandVariables(url, valueOf) };
 }
+
+const urlVariablesOf = (entry: unknown): string[] =>
+  isObject(entry) && typeof entry["url"] === "string" ? variablesIn(entry["url"]) : [];
 
 function warnOfIgnored(
   yaml: YamlFile,

@@ -77,7 +77,7 @@ export function operator(who: Who): Expected[] {
         ...calls(who, "approval-erase"),
         ...callsOf("delivery", who, "request-erase"),
         ...callsOf("workflow", who, "run-erase"),
-        ...callsOf("manager", who, "agent-erase"),
+        ...callsOf("manager", who, "agent-erase", "compare-variables"),
         ...callsOf("a2a", who, "status"),
         ...sub(`cotal.${s}.live.manager.${dot(who)}.>`, `cotal.${s}.live.delivery.${dot(who)}.>`),
         ...pub(`cotal.${s}.live.manager.${dot(who)}`, `cotal.${s}.live.delivery.${dot(who)}`),
