@@ -7,7 +7,9 @@
  *    Duplicates share kind, sender and a non-empty id (§4).
  * 3. Unacknowledged messages and outstanding pulls together stay within `capacity`.
  */
+import type { ConsumerInfo } from "@nats-io/jetstream";
 import type { Msg, NatsConnection } from "@nats-io/transport-node";
+import { apiRequest } from "../../../core/broker/api.ts";
 import { shortAckSubject } from "../../../core/contract/ack-subject.ts";
 import { AckBody, jsApi, nakBody, parseAck } from "../../../core/contract/broker-subjects.ts";
 import { digestOf } from "../../../core/contract/canonical.ts";
@@ -26,6 +28,7 @@ import type { Call } from "../../../endpoints/client/caller.ts";
 import { messageKey } from "../../contract/handled.ts";
 import { readWire } from "../read-wire.ts";
 import { createLossDetector } from "./lost-deliveries.ts";
+import { createStrandedDeliveries } from "./stranded-deliveries.ts";
 
 /** What a reader receives: direct messages, role requests, or (`durable`) stored copies of channel posts. */
 export type DurableRail = "dm" | "role" | "durable";
@@ -110,6 +113,21 @@ export function createDurableReader(options: DurableOptions): DurableReader {
     },
   });
 
+  // Only a cluster has inboxes with one replica.
+  const stranded =
+    rail === "role" || nc.info?.cluster === undefined
+      ? undefined
+      : createStrandedDeliveries({
+          ...options,
+          lookUp: async () => {
+            const subject = jsApi.consumerInfo(options.stream, options.durable);
+            return (await apiRequest(nc, subject, `inspect consumer ${options.durable}`)) as unknown as ConsumerInfo;
+          },
+          openPulls: (): number => loop.outstanding(),
+          ownSequences: holds.sequences,
+          nak: (subject) => publish(subject, nakBody(0)),
+        });
+
   // Reads a large backlog of copies in pages from the delivery service. Pulls pause meanwhile.
   const catchUp =
     options.copies &&
@@ -135,6 +153,7 @@ export function createDurableReader(options: DurableOptions): DurableReader {
     }
     backlog = ack.pending;
     losses?.onDelivery(reply, ack);
+    stranded?.onDelivery(ack);
     catchUp?.onPulled(ack, holds.size());
     if (ack.deliveryCount > 1) events.count("redelivered");
     const read = options.copies?.read(message) ?? readWire(message);
@@ -190,6 +209,7 @@ export function createDurableReader(options: DurableOptions): DurableReader {
     onMessage: receive,
     onState: options.onState,
     onLost: (count) => events.count("pullsLost", count),
+    onOutcome: (outcome) => (outcome === "answered" ? stranded?.onResponse() : stranded?.onDisturbance()),
     now: options.now,
   });
   loop.kick();
@@ -206,6 +226,7 @@ export function createDurableReader(options: DurableOptions): DurableReader {
     state: loop.state,
     stopPulling: async () => {
       stopping = true;
+      stranded?.stop();
       await Promise.all([loop.stop(), catchUp?.stop()]);
     },
     nakAll: () => {
@@ -214,6 +235,7 @@ export function createDurableReader(options: DurableOptions): DurableReader {
     },
     stop: () => {
       loop.close();
+      stranded?.stop();
       void catchUp?.stop();
       holds.stop();
       flush();

@@ -52,6 +52,8 @@ export type PullOptions = {
   readonly onMessage: (message: Msg) => number | undefined;
   readonly onState: (state: PullState, before: PullState) => void;
   readonly onLost: (count: number) => void;
+  /** Told whether the durable has answered a pull, or the pull was refused, lost or abandoned at a reconnect. */
+  readonly onOutcome?: (outcome: "answered" | "disturbed") => void;
   /** Monotonic milliseconds. */
   readonly now: () => number;
 };
@@ -170,6 +172,7 @@ export function createPullLoop(options: PullOptions): PullLoop {
     responseCount += 1;
     options.absence.reset();
     setState("ok");
+    options.onOutcome?.("answered");
   };
   const markSilent = (sign: AbsenceSign): void => {
     if (state !== "missing") setState(options.absence.isMissing(sign) ? "missing" : "unknown");
@@ -247,7 +250,9 @@ export function createPullLoop(options: PullOptions): PullLoop {
       // The durable was deleted, has a new leader or has too many pulls. The next pull shows which.
       pause(RETRY_MS);
       window = 1;
+      options.onOutcome?.("disturbed");
     } else {
+      options.onOutcome?.("disturbed");
       onNoResponders();
     }
   };
@@ -264,6 +269,7 @@ export function createPullLoop(options: PullOptions): PullLoop {
       // The broker may be overloaded, and still hold those pulls.
       window = 1;
       options.onLost(lost);
+      options.onOutcome?.("disturbed");
       void countUnanswered();
     }
     sendPulls();
@@ -296,6 +302,7 @@ export function createPullLoop(options: PullOptions): PullLoop {
       unansweredCount = 0;
       noRespondersSince = undefined;
       options.absence.reset();
+      options.onOutcome?.("disturbed");
       resume();
     },
     state: () => state,

@@ -76,6 +76,8 @@ export type Holds = {
   /** Merges a redelivery. Returns false if the message is not held. */
   readonly mergeRedelivery: (identity: Identity, receipt: AckSubject) => boolean;
   readonly size: () => number;
+  /** The stream sequences of the held messages, and of those that were NAKed with a delay that is not over. */
+  readonly sequences: () => Set<number>;
   readonly nakAll: () => void;
   /** Stops renewing. */
   readonly stop: () => void;
@@ -101,6 +103,7 @@ type Reply = { readonly seq: number; subject: string };
 
 type HoldOperations = {
   readonly settle: (held: HeldMessage, body: string, acked: boolean) => void;
+  readonly nak: (held: HeldMessage, delayMs: number) => void;
   readonly drop: (held: HeldMessage) => void;
   readonly isAlive: (held: HeldMessage) => boolean;
   readonly renew: (held: HeldMessage) => void;
@@ -129,7 +132,7 @@ class MessageHold implements Hold {
     this.#operations.settle(this.#copy, AckBody.Ack, true);
   }
   nak(delayMs: number): void {
-    this.#operations.settle(this.#copy, nakBody(delayMs), false);
+    this.#operations.nak(this.#copy, delayMs);
   }
   settled(): boolean {
     return this.#copy.settled;
@@ -158,6 +161,8 @@ const SAFE_FRACTION = 0.9;
 
 export function createHolds(options: HoldsOptions): Holds {
   const byIdentity = new TransientMap<string, HeldMessage>();
+  /** When the delay of each delayed NAK ends, by stream sequence. */
+  const delayedUntil = new Map<number, number>();
   const renewEveryMs = options.ackWaitMs / RENEWALS;
 
   const settle = (held: HeldMessage, body: string, acked: boolean): void => {
@@ -166,6 +171,14 @@ export function createHolds(options: HoldsOptions): Holds {
     byIdentity.delete(held.identity.same);
     for (const { subject } of held.replies) options.publish(subject, body);
     options.onSettled(held.identity, acked);
+  };
+  const nak = (held: HeldMessage, delayMs: number): void => {
+    if (delayMs > 0 && !held.settled)
+      for (const { seq } of held.replies) delayedUntil.set(seq, options.now() + delayMs);
+    settle(held, nakBody(delayMs), false);
+  };
+  const forgetEndedDelays = (): void => {
+    for (const [seq, until] of delayedUntil) if (until <= options.now()) delayedUntil.delete(seq);
   };
   const drop = (held: HeldMessage): void => {
     if (held.settled) return;
@@ -184,6 +197,7 @@ export function createHolds(options: HoldsOptions): Holds {
     for (const { subject } of held.replies) publish(subject, AckBody.Progress);
   };
   const renew = (): void => {
+    forgetEndedDelays();
     const time = options.now();
     for (const held of byIdentity.values()) {
       if (held.unshown) {
@@ -216,6 +230,7 @@ export function createHolds(options: HoldsOptions): Holds {
 
   const operations: HoldOperations = {
     settle,
+    nak,
     drop,
     isAlive,
     renew: (held) => restartAckWait(held, options.publishNow),
@@ -246,6 +261,11 @@ export function createHolds(options: HoldsOptions): Holds {
       return true;
     },
     size: () => byIdentity.size,
+    sequences: () => {
+      forgetEndedDelays();
+      const held = [...byIdentity.values()].flatMap(({ replies }) => replies.map(({ seq }) => seq));
+      return new Set([...held, ...delayedUntil.keys()]);
+    },
     nakAll: () => {
       for (const held of byIdentity.values()) settle(held, nakBody(0), false);
     },
