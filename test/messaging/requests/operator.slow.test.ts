@@ -1,10 +1,12 @@
 /** The operator lists, shows, cancels and retries every sender's requests. */
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { listRequests, retryRequest, showRequest } from "../../../cli/messaging/requests/operator.ts";
+import { createContextMatchers } from "../../../services/delivery/requests/operator/contexts.ts";
 import { whenAborted } from "../../../shared/core/async/wait.ts";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
-import { RequestRow, requestKey, retryIdFor } from "../../../shared/messaging/server/request-rows.ts";
+import { a2aThread } from "../../../shared/messaging/contract/a2a-tasks.ts";
+import { RequestRow, a2aTaskKey, requestKey, retryIdFor } from "../../../shared/messaging/server/request-rows.ts";
 import type { RequestHandler, Session } from "../../../shared/sdk/index.ts";
 import { type TestSpace, startSpace } from "../../support/spaces/space.ts";
 
@@ -200,4 +202,29 @@ test("a request's details have its descendants, and only the first can be retrie
     { to: leaf.role, parent: descendants[0].id, state: "failed", reason: "the database is down" },
   ]);
   await expect(retry(descendants[1].id)).rejects.toMatchObject({ next: `retry ${id} instead` });
+});
+
+test("a search for an A2A context that runs out of time has no answer, and the next one continues it", async () => {
+  const { nc, close } = await space.openStore("main");
+  onTestFinished(close);
+  const context = { store: nc, space: "main" };
+  const sender = { ...alice.me.principal, uid: "u" };
+  for (const [index, contextId] of ["first", "second", "wanted"].entries()) {
+    const id = String(index).repeat(32);
+    const task = {
+      id,
+      publication: "help",
+      contextId,
+      work: { requestId: "r" },
+      messages: [],
+      history: [],
+      lastMessageAt: 0,
+    };
+    await bucketOf(context, "records").put(a2aTaskKey(sender, id), { v: 1, sender, task }, { ifRevision: undefined });
+  }
+  const matchers = createContextMatchers(context);
+  // Each of these has time for one task.
+  const match = (contextId: string) => matchers("wanted", 0)({ sender, thread: a2aThread("help", contextId) });
+  for (let task = 0; task < 3; task += 1) expect(await match("wanted")).toBeUndefined();
+  expect([await match("wanted"), await match("first")]).toEqual([true, false]);
 });
