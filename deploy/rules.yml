@@ -396,7 +396,7 @@ groups:
           summary: "At least half of the latest requests to {{ with $labels.publication }}the publication {{ . }}{{ else }}the role {{ $labels.role }}{{ end }} in {{ $labels.space }} have failed or expired"
           runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalRoleStuck
-        expr: max by (space, role, publication) (cotal_delivery_role_problems{reason=~"stuck|backlog"}) > 0
+        expr: max by (space, role, publication) (cotal_delivery_role_problems{reason=~"stuck|backlog|stalled"}) > 0
         for: 1m
         keep_firing_for: 1m
         labels: { severity: warning }

@@ -16,6 +16,8 @@ const MAX_WAIT_MS = 10 * 60_000;
 const DEADLINE = { deadlineMs: 8000 };
 const WAITING_ADVICE =
   "check with cotal who and cotal ps that an agent is there and has capacity; cotal task list --status waiting shows the requests";
+const HELD_ADVICE =
+  "the role's limits for each caller hold them back; see them, or raise the hourly one, with cotal task limits";
 
 export type RequestCheck = {
   readonly results: readonly (Finding | Note)[];
@@ -55,9 +57,18 @@ function healthFindings({ subjects, omitted }: RequestHealth): Finding[] {
 }
 
 export function findingOf(subject: SubjectHealth, problem: string): Finding {
-  const { deciding, answerTimes, waiting, oldestWaitingMs } = subject;
+  const { deciding, answerTimes, waiting, oldestWaitingMs, held, stalled } = subject;
   const recipient = describeSubject(subject);
-  if (problem === "stuck" || problem === "backlog") return waitingFinding(recipient, waiting, oldestWaitingMs);
+  if (problem === "stuck" || problem === "backlog") {
+    const finding = waitingFinding(recipient, waiting, oldestWaitingMs);
+    return held === waiting ? { ...finding, next: HELD_ADVICE } : finding;
+  }
+  if (problem === "stalled" && stalled !== undefined) {
+    return warning(
+      `an agent has shown no progress on ${plural(stalled.count, "request")} to ${recipient} for ${formatAge(stalled.afterMs)}`,
+      `find the agent with cotal task list --status working${subject.kind === "publication" ? "" : listFilter(subject)}, and restart it if it hangs`,
+    );
+  }
   if (problem === "slow" && answerTimes !== undefined) {
     const { late, count, thresholdMs } = answerTimes;
     return warning(

@@ -55,7 +55,7 @@ export const deliveryConfig = defineDaemonConfig("delivery", DEFAULT_LIMITS, {
     env: "COTAL_DELIVERY_REQUEST_STUCK_SECONDS",
     schema: wholeNumber(1, 7 * 86_400),
     default: 600,
-    doc: "Seconds after which the alerts and `cotal doctor` report a request that no agent has started on. Ten such requests to one recipient are reported after a fifth of that time.",
+    doc: "Seconds after which the alerts and `cotal doctor` report a request that no agent has started on. Ten such requests to one recipient are reported after a fifth of that time, and work without progress after six times as long.",
     example: "3600",
   }),
   requestSlowSeconds: setting({

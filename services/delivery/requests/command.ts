@@ -8,17 +8,17 @@ import type {
 } from "../../../shared/messaging/contract/requests.ts";
 import type { RequestRow } from "../../../shared/messaging/server/request-rows.ts";
 import { handleA2aTask } from "./a2a-tasks.ts";
-import { type RequestContext, readRequest } from "./context.ts";
-import { createRequest } from "./create.ts";
+import { type RequestContext, changeRequest, readRequest } from "./context.ts";
+import { createRequest, unfinishedSend } from "./create.ts";
+import { observeAndAdvance } from "./holder.ts";
 import { lifecycleOf } from "./lifecycles.ts";
 import { handleAsRecipient } from "./recipient.ts";
 import { readReply } from "./replies.ts";
 import { reportOf, resultOf, unknownRequest } from "./report.ts";
 import { endRequest, settle } from "./settle.ts";
-import { advance } from "./threads.ts";
 import { readChildren } from "./tree.ts";
 
-const HELD = "it waits for your earlier requests, or for the role's limit on your requests in an hour";
+const HELD = "it waits for your turn at the role, or for the role's limit on your requests in an hour";
 
 export async function handleRequest(
   context: RequestContext,
@@ -27,7 +27,10 @@ export async function handleRequest(
 ): Promise<RequestCommandAnswer> {
   if (args.op === "task-get" || args.op === "task-put" || args.op === "task-list")
     return handleA2aTask(context, args, { ...caller.principal, uid: lifecycleOf(context, caller) });
-  if (args.op === "send") return reportWithReply(context, await createRequest(context, args, caller));
+  if (args.op === "send") {
+    const sent = await createRequest(context, args, caller);
+    return reportWithReply(context, sent).catch((cause: unknown) => Promise.reject(unfinishedSend(sent, cause)));
+  }
   if ("messageId" in args) return handleAsRecipient(context, args, caller);
 
   let request = (await readRequest(context, caller.principal, args.id))?.value;
@@ -36,7 +39,8 @@ export async function handleRequest(
     // An answer that has already arrived stands.
     request = await endRequest(context, await settle(context, request), { state: "cancelled", at: Date.now() });
   }
-  return reportWithReply(context, await advance(context, request));
+  if (args.handOver === true) request = (await changeRequest(context, request, () => ({ isHandedOver: true }))).row;
+  return reportWithReply(context, await observeAndAdvance(context, request));
 }
 
 async function reportWithReply(context: RequestContext, request: RequestRow): Promise<RequestReport> {

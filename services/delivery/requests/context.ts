@@ -6,7 +6,12 @@ import { type Principal, parseDotForm } from "../../../shared/core/contract/prin
 import type { A2aTask } from "../../../shared/messaging/contract/a2a-tasks.ts";
 import type { AclRow } from "../../../shared/identity/rows/ledger.ts";
 import { type RequestRef, requestIdOf } from "../../../shared/messaging/contract/requests.ts";
-import { RequestRow, requestKey, requestTtlSeconds } from "../../../shared/messaging/server/request-rows.ts";
+import {
+  RequestRow,
+  replacedIdFor,
+  requestKey,
+  requestTtlSeconds,
+} from "../../../shared/messaging/server/request-rows.ts";
 import type { Anycast } from "../anycast/anycast.ts";
 import type { KeyedQueue } from "../keyed-queue.ts";
 import type { Fairness } from "./fairness.ts";
@@ -41,6 +46,8 @@ export type RequestContext = {
   readonly front: () => Promise<NatsConnection>;
   /** An open space has no ledger, so nobody's role or existence can be checked. */
   readonly isOpen: boolean;
+  /** A request that has waited this long is reported as stuck. */
+  readonly stuckMs: number;
   readonly takeStatus?: Anycast["status"];
   readonly replies: ReplyIndex;
   /** Sequences that are lower than those of all messages that are stored from now on. */
@@ -85,11 +92,13 @@ export async function writeRequest(
   remember(context, key, { value: row, revision });
 }
 
-/** Returns undefined if a later actor of the sender's name has replaced the row. */
+/** Also finds a request whose id a later actor of its sender's name has taken. See `replaced.ts`. */
 export async function readRequestByRef(context: RequestContext, ref: RequestRef): Promise<RequestRow | undefined> {
   const [sender, id] = [parseDotForm(ref.sender), requestIdOf(ref.messageId)];
-  const stored = sender === undefined || id === undefined ? undefined : await readRequest(context, sender, id);
-  return stored?.value.messageId === ref.messageId ? stored.value : undefined;
+  if (sender === undefined || id === undefined) return undefined;
+  const current = (await readRequest(context, sender, id))?.value;
+  if (current === undefined || current.messageId === ref.messageId) return current;
+  return (await readRequest(context, sender, replacedIdFor(ref.messageId)))?.value;
 }
 
 /** Returns the open request as this process last saw it. Act on it only by a change that checks the row again. */

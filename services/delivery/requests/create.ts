@@ -3,7 +3,14 @@ import { randomBytes } from "node:crypto";
 import { retry } from "../../../shared/core/async/retry.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
 import { canonicalDigest } from "../../../shared/core/contract/canonical.ts";
-import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
+import {
+  CotalError,
+  ErrorCode,
+  Outcome,
+  badRequest,
+  notExecuted,
+  toCotalError,
+} from "../../../shared/core/contract/errors.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
 import type { AnswerJsonSchema } from "../../../shared/messaging/contract/answer-schema.ts";
 import { type Part, checkParts } from "../../../shared/messaging/contract/parts.ts";
@@ -28,6 +35,7 @@ import {
 } from "./context.ts";
 import { confirmPublication } from "./health/publications.ts";
 import { currentLifecycle, lifecycleOf } from "./lifecycles.ts";
+import { keepReplaced } from "./replaced.ts";
 import { assertCallerIsKnown, starterOf } from "./run-starter.ts";
 import { assertUsable } from "./schema-checks.ts";
 import { sendRouted } from "./send.ts";
@@ -50,9 +58,20 @@ export async function createRequest(
   if (args.jsonSchema !== undefined) await assertUsable(caller.principal, args.jsonSchema);
   const policy = { retryIf: (error: unknown) => isCode(error, ErrorCode.Conflict), attempts: MAX_WRITE_ATTEMPTS };
   const stored = await retry(policy, (conflicts) => store(context, args, caller, conflicts === 0));
-  return stored.isChanged && stored.row.route !== undefined
-    ? sendRouted(context, stored)
-    : advance(context, stored.row);
+  const isRouted = stored.isChanged && stored.row.route !== undefined;
+  return (isRouted ? sendRouted(context, stored) : advance(context, stored.row)).catch((cause: unknown) => {
+    throw unfinishedSend(stored.row, cause);
+  });
+}
+
+/** The sweep sends a stored request, so the caller must not be told that nothing was executed. */
+export function unfinishedSend({ id }: RequestRow, cause: unknown): CotalError {
+  const { code, message } = toCotalError(cause);
+  return new CotalError(code === ErrorCode.Conflict ? ErrorCode.Unavailable : code, `${id} is stored, but ${message}`, {
+    outcome: Outcome.Unknown,
+    next: "send it again with the same idempotency key",
+    cause,
+  });
 }
 
 /** Checks the parts, and takes the JSON Schema out of them. */
@@ -78,19 +97,30 @@ async function store(
   // If nothing else precedes the write, its conflict is the cheapest way to find a repeat.
   const isWrittenAtOnce = parent === undefined && limits === undefined;
   const existing = isFirstAttempt && isWrittenAtOnce ? undefined : await readRequest(context, draft.sender, draft.id);
-  if (existing?.value.sender.uid === draft.sender.uid) {
-    if (existing.value.digest === draft.digest) return { row: existing.value, isChanged: false };
-    throw badRequest(`the idempotency key belongs to ${draft.id}, which is a different request`, "use a new key");
-  }
+  if (existing?.value.sender.uid === draft.sender.uid) return repeatOf(existing.value, draft);
 
-  if (limits !== undefined) assertCallerIsKnown(draft.sender, draft.caller);
-  let request = draft;
-  if (parent !== undefined) request = await addChild(context, await readParent(context, parent), draft);
-  const hasRecipient = "role" in to || draft.recipientUid !== undefined;
-  if (isWrittenAtOnce && thread === undefined && hasRecipient) request = { ...draft, route: to };
-  const write = (): Promise<void> => writeRequest(context, request, existing?.revision);
-  await (limits === undefined ? write() : context.fairness.admit(request, limits, write));
-  return { row: request, isChanged: true };
+  try {
+    if (limits !== undefined) assertCallerIsKnown(draft.sender, draft.caller);
+    let request = draft;
+    if (parent !== undefined) request = await addChild(context, await readParent(context, parent), draft);
+    const hasRecipient = "role" in to || draft.recipientUid !== undefined;
+    if (isWrittenAtOnce && thread === undefined && hasRecipient) request = { ...draft, route: to };
+    if (existing !== undefined) request = { ...request, replaces: await keepReplaced(context, existing.value) };
+    const write = (): Promise<void> => writeRequest(context, request, existing?.revision);
+    await (limits === undefined ? write() : context.fairness.admit(request, limits, write));
+    return { row: request, isChanged: true };
+  } catch (thrown) {
+    if (!isCode(thrown, ErrorCode.FailedPrecondition)) throw thrown;
+    // A call with the same key may have been accepted meanwhile, and even be the cause of this refusal.
+    const accepted = (await readRequest(context, draft.sender, draft.id))?.value;
+    if (accepted?.sender.uid !== draft.sender.uid) throw thrown;
+    return repeatOf(accepted, draft);
+  }
+}
+
+function repeatOf(stored: RequestRow, draft: RequestRow): Changed {
+  if (stored.digest === draft.digest) return { row: stored, isChanged: false };
+  throw badRequest(`the idempotency key belongs to ${draft.id}, which is a different request`, "use a new key");
 }
 
 async function newRequest(context: RequestContext, args: NewRequest, caller: Caller): Promise<RequestRow> {

@@ -3,7 +3,10 @@
  *
  * A role's queue is first in, first out. So a request is **held** in its row, unsent, while two of its caller's requests
  * wait in that queue. It is **released** when an agent starts on one of those, or one ends, and then queues behind the
- * other callers. A holder's inbox, to which follow-ups go, counts as a queue of its own.
+ * other callers.
+ *
+ * A holder's inbox, to which follow-ups go, counts as a queue of its own. A holder reads it before the role's queue, so a
+ * follow-up is also held until the requests that other callers had in the role's queue before it have been taken.
  *
  * Invariants
  * 1. The requests' rows are the only state. After a crash, the next sweep releases whatever is due.
@@ -82,7 +85,7 @@ export class Fairness {
       other.key !== key && isSameTarget(other.heldFor, route) && other.createdAt < request.createdAt;
     return this.#decide(request, (share) => {
       const isNext = ![...share.open.values()].some(isBefore);
-      return store(isNext && hasHourlyRoom(share, limits) && countQueued(share, route) < MAX_QUEUED);
+      return store(isNext && hasHourlyRoom(share, limits) && this.#hasRoom(share, route, request.dueAt));
     });
   }
 
@@ -147,28 +150,46 @@ export class Fairness {
     const { open, readLimits, advance } = this.#options;
     const [limits] = await Promise.all([readLimits(role), this.#catchUp(CATCH_UP_MS)]);
     const tried = new Set<string>();
-    for (;;) {
-      const share = open.shares.get(shareKey);
-      const next = share && oldestDue(share, limits);
-      if (next === undefined || tried.has(next.key)) return;
-      tried.add(next.key);
-      await advance(next);
-    }
+    const releaseShare = async (key: string): Promise<void> => {
+      for (;;) {
+        const share = open.shares.get(key);
+        const next = share && this.#oldestDue(share, limits);
+        if (next === undefined || tried.has(next.key)) return;
+        tried.add(next.key);
+        await advance(next);
+      }
+    };
+    await releaseShare(shareKey);
+    // Other callers' follow-ups may have waited for this caller's request to leave the role's queue.
+    const followUps = [...(open.lines.get(role)?.heldFollowUps.values() ?? [])];
+    for (const key of new Set(followUps.flatMap(({ share }) => share?.key ?? []))) await releaseShare(key);
   }
-}
 
-/** Without limits, as after they have been removed, every held request is due. */
-function oldestDue(share: CallerShare, limits: CallerLimits | undefined): OpenRequest | undefined {
-  if (limits !== undefined && !hasHourlyRoom(share, limits)) return undefined;
-  const oldestByRoute = new Map<string, { readonly route: RequestTarget; readonly request: OpenRequest }>();
-  for (const request of share.open.values()) {
-    const { heldFor: route, createdAt } = request;
-    if (route === undefined) continue;
-    const oldest = oldestByRoute.get(nameOf(route))?.request;
-    if (oldest === undefined || createdAt < oldest.createdAt) oldestByRoute.set(nameOf(route), { route, request });
+  /** Without limits, as after they have been removed, every held request is due. */
+  #oldestDue(share: CallerShare, limits: CallerLimits | undefined): OpenRequest | undefined {
+    if (limits !== undefined && !hasHourlyRoom(share, limits)) return undefined;
+    const oldestByRoute = new Map<string, { readonly route: RequestTarget; readonly request: OpenRequest }>();
+    for (const request of share.open.values()) {
+      const { heldFor: route, createdAt } = request;
+      if (route === undefined) continue;
+      const oldest = oldestByRoute.get(nameOf(route))?.request;
+      if (oldest === undefined || createdAt < oldest.createdAt) oldestByRoute.set(nameOf(route), { route, request });
+    }
+    const due = [...oldestByRoute.values()].filter(
+      ({ route, request }) => !limits || this.#hasRoom(share, route, request.dueAt),
+    );
+    return due.map(({ request }) => request).toSorted((a, b) => a.createdAt - b.createdAt)[0];
   }
-  const due = [...oldestByRoute.values()].filter(({ route }) => !limits || countQueued(share, route) < MAX_QUEUED);
-  return due.map(({ request }) => request).toSorted((a, b) => a.createdAt - b.createdAt)[0];
+
+  /** Whether the caller may have one more request on this route. `dueAt` says since when that request has waited. */
+  #hasRoom(share: CallerShare, route: RequestTarget, dueAt = Date.now()): boolean {
+    if (countQueued(share, route) >= MAX_QUEUED) return false;
+    if ("role" in route) return true;
+    const inLineSince = Math.max(dueAt, share.followUpStartedAt);
+    const isAhead = ({ share: other, queuedAt = Infinity }: OpenRequest): boolean =>
+      other !== share && queuedAt <= inLineSince;
+    return ![...(this.#options.open.lines.get(share.role)?.queued.values() ?? [])].some(isAhead);
+  }
 }
 
 function hasHourlyRoom({ releases }: CallerShare, { maxRequestsPerHour }: CallerLimits): boolean {

@@ -11,6 +11,7 @@ import type { RequestRow } from "../../../shared/messaging/server/request-rows.t
 import { type RequestContext, changeRequest } from "./context.ts";
 import { hasOtherHolder } from "./lifecycles.ts";
 import { isInRoleQueue } from "./position.ts";
+import { withReceiver } from "./state.ts";
 
 /** `uid` tells the holder from a later actor of its name. */
 export type Holder = { readonly address: string; readonly uid: string | undefined };
@@ -44,8 +45,11 @@ export async function moveRequest(
       after: { ...current.after, task: lastSeq },
       seq: undefined,
       recipientUid: undefined,
+      dueAt: Date.now(),
       agent: undefined,
       agentUid: undefined,
+      stoppedAt: undefined,
+      ...withReceiver(current, from.address),
       ...(current.previousAgent === from.address && { isPreviousAgentGone: true }),
     };
   });

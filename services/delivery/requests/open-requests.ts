@@ -10,15 +10,23 @@ import { dotForm } from "../../../shared/core/contract/principals.ts";
 import { recordFilter } from "../../../shared/endpoints/rows/record-kinds.ts";
 import type { RequestTarget } from "../../../shared/messaging/contract/requests.ts";
 import { RequestRow } from "../../../shared/messaging/server/request-rows.ts";
+import { isDelivered } from "./state.ts";
 
-export type OpenRequest = Pick<RequestRow, "id" | "sender" | "createdAt" | "heldFor"> & {
+export type OpenRequest = Pick<RequestRow, "id" | "sender" | "createdAt" | "dueAt" | "heldFor"> & {
   readonly key: string;
   readonly revision: number;
   readonly isCallersOwn: boolean;
+  readonly isChild: boolean;
+  readonly isDelivered: boolean;
   /** Set from when the request is sent until an agent starts on it. */
   readonly waitsFor: RequestTarget | undefined;
+  /** When a role with limits got it, while no holder has taken it from the role's queue. */
+  readonly queuedAt: number | undefined;
   readonly share: CallerShare | undefined;
 };
+
+/** What decides the order between a role's queue and the follow-ups that go past it, to a holder's inbox. */
+export type RoleLine = { readonly queued: Map<string, OpenRequest>; readonly heldFollowUps: Map<string, OpenRequest> };
 
 /** One caller's requests to one role. The caller of a child is that of its tree's root. */
 export type CallerShare = {
@@ -27,6 +35,8 @@ export type CallerShare = {
   readonly open: Map<string, OpenRequest>;
   /** The `releasedAt` of open and ended requests, by key. `prune` removes those from over an hour ago. */
   readonly releases: Map<string, number>;
+  /** When one of its follow-ups last left a holder's inbox, which made room for the next. */
+  followUpStartedAt: number;
 };
 
 export type RowListener = (key: string, row: RequestRow | undefined) => void;
@@ -48,6 +58,8 @@ export class OpenRequests {
   /** By key. The sweep moves a request that it has checked to the end. */
   readonly byKey = new Map<string, OpenRequest>();
   readonly shares = new Map<string, CallerShare>();
+  /** By role. */
+  readonly lines = new Map<string, RoleLine>();
   /** Gets every changed row that `catchUp` reads. */
   onRow: RowListener | undefined;
 
@@ -93,8 +105,8 @@ export class OpenRequests {
 
   record(key: string, { value, revision }: Row<RequestRow>): void {
     if (revision <= (this.byKey.get(key)?.revision ?? this.#endedRevisions.get(key) ?? 0)) return;
-    const { id, sender, createdAt, heldFor, releasedAt = 0, agent, route, end } = value;
-    if (releasedAt > Date.now() - HOUR_MS) this.shareOf(value)?.releases.set(key, releasedAt);
+    const { id, sender, createdAt, dueAt, heldFor, releasedAt, agent, route, end, ancestors, receivedBy } = value;
+    if (releasedAt !== undefined && releasedAt > Date.now() - HOUR_MS) this.#recordRelease(key, value, releasedAt);
     if (end !== undefined) {
       this.#endedRevisions.set(key, revision);
       return this.#remove(key);
@@ -102,10 +114,32 @@ export class OpenRequests {
     const share = this.shareOf(value);
     // A later actor of the sender's name can have used the key for another role.
     if (this.byKey.get(key)?.share !== share) this.#remove(key);
-    const waitsFor = agent === undefined ? route : undefined;
-    // A process of an earlier release sends a held request without clearing `heldFor`.
-    const waiting = { waitsFor, heldFor: route === undefined ? heldFor : undefined };
-    this.#put({ key, revision, id, sender, createdAt, share, isCallersOwn: isCallersOwn(value), ...waiting });
+    const waitsFor = agent === undefined && !isDelivered(value) ? route : undefined;
+    const isQueued = waitsFor !== undefined && "role" in waitsFor && receivedBy === undefined;
+    this.#put({
+      key,
+      revision,
+      id,
+      sender,
+      createdAt,
+      dueAt,
+      share,
+      isCallersOwn: isCallersOwn(value),
+      isChild: ancestors !== undefined,
+      isDelivered: isDelivered(value),
+      waitsFor,
+      queuedAt: isQueued ? releasedAt : undefined,
+      // A process of an earlier release sends a held request without clearing `heldFor`.
+      heldFor: route === undefined ? heldFor : undefined,
+    });
+  }
+
+  #recordRelease(key: string, request: RequestRow, releasedAt: number): void {
+    const { route, end, startedAt = end?.at ?? 0 } = request;
+    const share = this.shareOf(request);
+    if (share === undefined) return;
+    share.releases.set(key, releasedAt);
+    if (route !== undefined && "agent" in route) share.followUpStartedAt = Math.max(share.followUpStartedAt, startedAt);
   }
 
   /** Returns undefined for a request to an agent by name. */
@@ -113,7 +147,13 @@ export class OpenRequests {
     const { to } = request;
     if ("agent" in to) return undefined;
     const key = shareKeyOf(request);
-    const share = this.shares.get(key) ?? { key, role: to.role, open: new Map(), releases: new Map() };
+    const share = this.shares.get(key) ?? {
+      key,
+      role: to.role,
+      open: new Map(),
+      releases: new Map(),
+      followUpStartedAt: 0,
+    };
     this.shares.set(key, share);
     return share;
   }
@@ -125,6 +165,8 @@ export class OpenRequests {
       for (const [request, at] of releases) if (at <= cutoff) releases.delete(request);
       if (open.size + releases.size === 0) this.shares.delete(key);
     }
+    for (const [role, { queued, heldFollowUps }] of this.lines)
+      if (queued.size + heldFollowUps.size === 0) this.lines.delete(role);
   }
 
   /** Call it if an open request's row no longer exists. */
@@ -134,12 +176,30 @@ export class OpenRequests {
   }
 
   #put(request: OpenRequest): void {
-    this.byKey.set(request.key, request);
-    request.share?.open.set(request.key, request);
+    const { key, share, queuedAt, heldFor } = request;
+    this.#leaveLine(key);
+    this.byKey.set(key, request);
+    if (share === undefined) return;
+    share.open.set(key, request);
+    if (queuedAt !== undefined) this.#lineOf(share.role).queued.set(key, request);
+    if (heldFor !== undefined && "agent" in heldFor) this.#lineOf(share.role).heldFollowUps.set(key, request);
   }
 
   #remove(key: string): void {
+    this.#leaveLine(key);
     this.byKey.get(key)?.share?.open.delete(key);
     this.byKey.delete(key);
+  }
+
+  #lineOf(role: string): RoleLine {
+    const line = this.lines.get(role) ?? { queued: new Map(), heldFollowUps: new Map() };
+    this.lines.set(role, line);
+    return line;
+  }
+
+  #leaveLine(key: string): void {
+    const line = this.lines.get(this.byKey.get(key)?.share?.role ?? "");
+    line?.queued.delete(key);
+    line?.heldFollowUps.delete(key);
   }
 }

@@ -2,7 +2,7 @@
 import { type StreamPosition, entriesAfter } from "../../../shared/core/broker/storage/leader.ts";
 import { Header } from "../../../shared/core/contract/headers.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
-import { principal } from "../../../shared/core/contract/principals.ts";
+import { dotForm, principal } from "../../../shared/core/contract/principals.ts";
 import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import type { RequestTarget } from "../../../shared/messaging/contract/requests.ts";
 import type { RequestRow } from "../../../shared/messaging/server/request-rows.ts";
@@ -29,6 +29,14 @@ export async function isInRoleQueue(context: RequestContext, request: RequestRow
   if (route === undefined || "agent" in route) return false;
   if (unsent !== undefined) return true;
   return (await findMessage(context, positionOf(context, request, route), storedIdOf(request))) !== undefined;
+}
+
+/** Returns the holder that has last taken the request from its role's queue, if that is still known. */
+export async function takerOf(context: RequestContext, request: RequestRow): Promise<string | undefined> {
+  const { route, sender, seq, messageId } = request;
+  if (route === undefined || "agent" in route || seq === undefined) return undefined;
+  const take = await context.takeStatus?.(dotForm(sender), { seq, id: messageId });
+  return take?.state === "taken" ? take.taker.id : undefined;
 }
 
 /** Returns the message's sequence. */

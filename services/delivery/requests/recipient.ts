@@ -20,19 +20,21 @@ import { moveRequest } from "./move.ts";
 import { endOf, mayAnswer, readReply } from "./replies.ts";
 import { reportOf, unknownRequest } from "./report.ts";
 import { markSent } from "./send.ts";
-import { announceStart, endRequest, whyUnneeded } from "./settle.ts";
+import { announceStart, endRequest, followAncestors } from "./settle.ts";
+import { withReceiver } from "./state.ts";
 import { advance } from "./threads.ts";
 import { withUsage } from "./usage.ts";
 
 type RecipientArgs = Extract<RequestArgs, { messageId: string }>;
-type Agent = { readonly agent: string; readonly agentUid: string | undefined };
+type Agent = Pick<RequestRow, "agentUid" | "hasAgentPresence"> & { readonly agent: string };
 
 export async function handleAsRecipient(
   context: RequestContext,
   args: RecipientArgs,
   caller: Caller,
 ): Promise<RequestReport> {
-  const me = { agent: dotForm(caller.principal), agentUid: context.isOpen ? undefined : caller.uid };
+  const agentUid = context.isOpen ? undefined : caller.uid;
+  const me = { agent: dotForm(caller.principal), agentUid, hasAgentPresence: args.hasPresence };
   const request = (await tryShortForm(context, args, me)) ?? (await checkOrBegin(context, args, me));
   return args.op === "check" && args.handBack === true ? handBack(context, request, caller) : reportOf(request);
 }
@@ -51,11 +53,11 @@ async function tryShortForm(context: RequestContext, args: RecipientArgs, me: Ag
 async function beginFirst(context: RequestContext, request: RequestRow, me: Agent): Promise<RequestRow | undefined> {
   const { route, recipientUid, expiresAt } = request;
   if (route === undefined || Date.now() >= expiresAt) return undefined;
-  const [isRecipient, unneeded] = await Promise.all([
+  const [isRecipient, { unneeded }] = await Promise.all([
     "role" in route
       ? holdsRole(context, me.agent, route.role, me.agentUid)
       : route.agent === me.agent && recipientUid === me.agentUid && exists(context, me.agent, me.agentUid),
-    whyUnneeded(context, request),
+    followAncestors(context, request, Date.now()),
   ]);
   if (!isRecipient || unneeded !== undefined) return undefined;
   const isUntouched = ({ agent, moves }: RequestRow): boolean => agent === undefined && moves === undefined;
@@ -88,8 +90,25 @@ async function checkOrBegin(context: RequestContext, args: RecipientArgs, me: Ag
   }
   const request = await advance(context, { ...stored, ...asReceived(stored) });
   const hasBegun = request.agent === me.agent && request.agentUid === me.agentUid;
-  if (op === "check" || request.end !== undefined || hasBegun) return request;
-  return (await begin(context, request, me, () => true)).row;
+  if (request.end !== undefined) return stored.end === undefined ? request : noteLateWork(context, request, me);
+  if (hasBegun) return noteActivity(context, request, args);
+  return op === "check" ? request : (await begin(context, request, me, () => true)).row;
+}
+
+/** A program can log the request's text for as long as its handler runs, and an erasure must know how long that was. */
+async function noteLateWork(context: RequestContext, request: RequestRow, { agent }: Agent): Promise<RequestRow> {
+  if (request.agent === agent && request.end?.replySeq !== undefined) return request;
+  return (await annotateRequest(context, request, () => ({ workedUntil: Date.now() }))).row;
+}
+
+/** A client that does not send `idleMs` shows its progress by any call. */
+async function noteActivity(context: RequestContext, request: RequestRow, args: RecipientArgs): Promise<RequestRow> {
+  const { agent, stoppedAt, startedAt = 0, activeAt: storedAt = startedAt } = request;
+  const activeAt = Date.now() - (args.idleMs ?? 0);
+  const isBack = stoppedAt !== undefined && (args.op === "begin" || args.idleMs !== undefined);
+  if (!isBack && activeAt - storedAt < context.stuckMs) return request;
+  const change = { activeAt, ...(isBack && { stoppedAt: undefined }) };
+  return (await changeRequest(context, request, (current) => (current.agent === agent ? change : undefined))).row;
 }
 
 /** The recipient has the message, even if the row does not show yet that it was sent. After a move, it may have the old one. */
@@ -102,8 +121,14 @@ async function begin(
   mayBegin: (current: RequestRow) => boolean,
 ): Promise<Changed> {
   const now = Date.now();
+  const started = (current: RequestRow): Partial<RequestRow> => ({
+    ...me,
+    ...asReceived(current),
+    ...withReceiver(current, current.agent),
+    ...(current.startedAt === undefined ? { startedAt: now } : { activeAt: now, stoppedAt: undefined }),
+  });
   const changed = await changeRequest(context, request, (current) =>
-    mayBegin(current) ? { ...me, startedAt: current.startedAt ?? now, ...asReceived(current) } : undefined,
+    mayBegin(current) ? started(current) : undefined,
   );
   const { row, isChanged } = changed;
   if (!isChanged) return changed;

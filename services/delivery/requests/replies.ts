@@ -13,6 +13,7 @@ import type { RequestEnd, RequestRow } from "../../../shared/messaging/server/re
 import type { RequestContext } from "./context.ts";
 import { holdsRole } from "./lifecycles.ts";
 import { isOldRunnersFailure } from "./old-runners.ts";
+import { takerOf } from "./position.ts";
 import { mismatchOf } from "./schema-checks.ts";
 
 export type Reply = { readonly entry: StoredEntry; readonly message: CotalMessage };
@@ -36,12 +37,11 @@ export async function readReply(
 
 /** Whether the request was sent to this actor, or to its role. */
 export async function mayAnswer(context: RequestContext, request: RequestRow, address: string): Promise<boolean> {
-  const { route = request.to, agent, seq, sender, messageId } = request;
+  const { route = request.to, agent } = request;
   if ("agent" in route) return route.agent === address;
   if (agent === address || (await holdsRole(context, address, route.role))) return true;
   // A holder may have been retired since it answered.
-  const take = seq === undefined ? undefined : await context.takeStatus?.(dotForm(sender), { seq, id: messageId });
-  return take?.state === "taken" && take.taker.id === address;
+  return (await takerOf(context, request)) === address;
 }
 
 export const usageIn = ({ message }: Reply): Usage | undefined =>
@@ -49,7 +49,7 @@ export const usageIn = ({ message }: Reply): Usage | undefined =>
 
 /** Returns undefined for a reply that only reports progress. Checking an answer can be slow, so call `mayAnswer` first. */
 export async function endOf(request: RequestRow, { entry, message }: Reply): Promise<RequestEnd | undefined> {
-  const { schema, previousAgent, isPreviousAgentGone = false } = request;
+  const { schema } = request;
   const at = entry.timeMs;
   const part = message.parts.find(({ kind }) => kind === REPLY_PART) ?? {
     kind: REPLY_PART,
@@ -63,16 +63,27 @@ export async function endOf(request: RequestRow, { entry, message }: Reply): Pro
     return { state: "failed", at, reason: "the reply is too large or nested too deeply; send it as a file" };
   }
 
-  const hasChangedAgent = isPreviousAgentGone || (previousAgent !== undefined && previousAgent !== message.from.id);
   const end = {
     state,
     at,
     replySeq: entry.seq,
-    conversationLost: declared.conversationLost ?? hasChangedAgent,
+    conversationLost: declared.conversationLost ?? hasLostConversation(request, message.from.id, declared),
+    conversationId: declared.conversationId,
     ...(isFromSharedConversation(message.parts) && { sharedConversation: true }),
   };
   if (state !== "answered" || schema === undefined) return end;
   const mismatch = await mismatchOf(request, structuredAnswerIn(message.parts));
   if (mismatch === undefined) return end;
   return { ...end, state: "failed", reason: `the answer does not match the schema: ${mismatch}` };
+}
+
+function hasLostConversation(request: RequestRow, agent: string, { conversationId }: ReplyPart): boolean {
+  const differ = (earlier: string | undefined, now: string | undefined): boolean =>
+    earlier !== undefined && now !== undefined && earlier !== now;
+  return (
+    request.isPreviousAgentGone === true ||
+    differ(request.previousAgent, agent) ||
+    differ(request.previousAgentUid, request.agentUid) ||
+    differ(request.previousConversationId, conversationId)
+  );
 }

@@ -3,17 +3,20 @@ import { type CotalError, ErrorCode, notExecuted } from "../../../shared/core/co
 import type { RequestReport } from "../../../shared/messaging/contract/requests.ts";
 import type { RequestRow } from "../../../shared/messaging/server/request-rows.ts";
 import type { Reply } from "./replies.ts";
+import { stateOf } from "./state.ts";
 import { sumUsage } from "./usage.ts";
 
-export function reportOf({ id, to, thread = id, expiresAt, schema, agent, end, retriedAs }: RequestRow): RequestReport {
+export function reportOf(request: RequestRow): RequestReport {
+  const { id, to, thread = id, expiresAt, schema, agent, end, retriedAs } = request;
+  const state = stateOf(request);
   return {
     id,
-    state: end?.state ?? (agent === undefined ? "waiting" : "working"),
+    state,
     to,
     thread,
     expiresAt,
     hasSchema: schema !== undefined,
-    ...(agent !== undefined && { agent }),
+    ...(agent !== undefined && state !== "waiting" && { agent }),
     ...(end !== undefined && { endedAt: end.at, conversationLost: end.conversationLost === true }),
     ...(end?.reason !== undefined && { reason: end.reason }),
     ...(retriedAs !== undefined && { retriedAs }),

@@ -15,22 +15,19 @@ import type { RequestRow, ThreadRow } from "../../../shared/messaging/server/req
 import { type Changed, type RequestContext, changeRequest } from "./context.ts";
 import { isSameTarget } from "./fairness.ts";
 import { exists, holdsRole } from "./lifecycles.ts";
+import { isAvailable } from "./presence.ts";
 import { findMessage, positionOf, storedIdOf } from "./position.ts";
-import { SENDER_RETIRED, endRequest, removeFromRoleQueue } from "./settle.ts";
+import { removeFromRoleQueue } from "./settle.ts";
 
 type ChosenRoute = Partial<RequestRow> & { readonly route: RequestTarget };
 
-/** Does nothing if the message has been sent. */
+/** Call it after `settle`. Does nothing if the message has been sent. */
 export async function sendRequest(
   context: RequestContext,
   request: RequestRow,
   thread?: ThreadRow,
 ): Promise<RequestRow> {
   if (request.unsent === undefined) return request;
-  // A request can wait in its thread until after its sender has been revoked.
-  if (!(await exists(context, dotForm(request.sender), request.sender.uid))) {
-    return endRequest(context, request, { state: "cancelled", at: Date.now(), reason: SENDER_RETIRED });
-  }
   const routed = await storeRoute(context, request, await chooseRoute(context, request, thread));
   return sendRouted(context, routed, thread);
 }
@@ -38,11 +35,14 @@ export async function sendRequest(
 /** Holds the request instead, if it has to wait for its caller's turn. */
 async function storeRoute(context: RequestContext, request: RequestRow, chosen: ChosenRoute): Promise<Changed> {
   const { fairness } = context;
+  const now = Date.now();
   const store = (fields: Partial<RequestRow>): Promise<Changed> =>
-    changeRequest(context, request, ({ route }) => (route === undefined ? { ...chosen, ...fields } : undefined));
+    changeRequest(context, request, ({ route, dueAt = now }) =>
+      route === undefined ? { ...chosen, dueAt, ...fields } : undefined,
+    );
   const hold = (): Promise<Changed> =>
-    changeRequest(context, request, ({ route, heldFor }) =>
-      route === undefined && !isSameTarget(heldFor, chosen.route) ? { heldFor: chosen.route } : undefined,
+    changeRequest(context, request, ({ route, heldFor, dueAt = now }) =>
+      route === undefined && !isSameTarget(heldFor, chosen.route) ? { heldFor: chosen.route, dueAt } : undefined,
     );
   const limits = request.route === undefined ? await fairness.limitsOf(request.to) : undefined;
   if (limits === undefined) return store({ heldFor: undefined });
@@ -85,12 +85,17 @@ export const markSent = ({ to, unsent, content = unsent }: RequestRow): Partial<
 });
 
 /** A follow-up to a role goes directly to the holder that has the conversation. */
-async function chooseRoute(context: RequestContext, { to }: RequestRow, thread?: ThreadRow): Promise<ChosenRoute> {
-  const { agent, agentUid, conversation } = thread ?? {};
-  const chosen = { route: to, conversation, previousAgent: agent };
+async function chooseRoute(context: RequestContext, request: RequestRow, thread?: ThreadRow): Promise<ChosenRoute> {
+  const { to, isThreadInherited } = request;
+  const { agent, agentUid, conversation, conversationId, isConversationErased } = thread ?? {};
+  const previous = { previousAgent: agent, previousAgentUid: agentUid, previousConversationId: conversationId };
+  const chosen = { route: to, conversation, ...previous, isPreviousAgentGone: isConversationErased };
   if (agent === undefined) return chosen;
   if (!(await exists(context, agent, agentUid))) return { ...chosen, isPreviousAgentGone: true };
   if ("agent" in to || thread?.isAgentAbsent === true) return chosen;
+  // The sender of such a child has asked for any holder, so it must not wait for this one.
+  if (isThreadInherited === true && (thread?.isAgentPlainClient === true || !(await isAvailable(context, agent))))
+    return chosen;
   const hasRole = await holdsRole(context, agent, to.role, agentUid);
   return hasRole ? { ...chosen, route: { agent }, recipientUid: agentUid } : chosen;
 }
@@ -103,10 +108,11 @@ function messageOf(
   conversation = request.messageId,
 ): CotalMessage {
   const { id, messageId, createdAt, sender, thread, expiresAt, previousAgent, traceparent, tracestate } = request;
-  const { schema, jsonSchema } = request;
+  const { schema, jsonSchema, ownExpiresAt } = request;
   const terms: RequestPart = {
     kind: REQUEST_PART,
     expiresAt,
+    ownExpiresAt,
     schema: jsonSchema === undefined ? schema : fieldsOf(jsonSchema),
     jsonSchema,
     conversation,

@@ -14,13 +14,14 @@ import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import { readDelivery } from "../../../shared/messaging/contract/message.ts";
 import type { RequestUpdate } from "../../../shared/messaging/contract/requests.ts";
 import type { RequestEnd, RequestRow } from "../../../shared/messaging/server/request-rows.ts";
-import { type RequestContext, changeRequest, readRequestByRef } from "./context.ts";
+import { type RequestContext, changeRequest } from "./context.ts";
 import { currentLifecycle, exists } from "./lifecycles.ts";
 import { holderOf, moveRequest } from "./move.ts";
 import { isInRoleQueue } from "./position.ts";
 import { type Reply, endOf, mayAnswer, readReply, usageIn } from "./replies.ts";
 import { resultOf } from "./report.ts";
-import { readChildren } from "./tree.ts";
+import { isAnswered, isGivenUp, withReceiver } from "./state.ts";
+import { readAncestors, readChildren } from "./tree.ts";
 import { withUsage } from "./usage.ts";
 
 /** A search over this many sequences is recorded, so that another process need not repeat it. */
@@ -36,14 +37,16 @@ export const SENDER_RETIRED = "its sender was retired";
  * Ends the request if it has been answered in time, has expired, can no longer be answered, or is no longer needed. If its
  * holder has been retired and the role has another, it makes the request unsent instead.
  */
-export async function settle(context: RequestContext, request: RequestRow): Promise<RequestRow> {
-  if (request.end !== undefined) return request;
+export async function settle(context: RequestContext, stored: RequestRow): Promise<RequestRow> {
+  if (stored.end !== undefined) return stored;
   // These are read first, so that the search finds every reply from before.
-  const [unanswerable, unneeded] = await Promise.all([
-    whyUnanswerable(context, request),
-    whyUnneeded(context, request),
+  const now = Date.now();
+  const [unanswerable, { request, unneeded }] = await Promise.all([
+    whyUnanswerable(context, stored),
+    followAncestors(context, stored, now),
   ]);
-  const hasExpired = Date.now() >= request.expiresAt;
+  if (request.end !== undefined) return request;
+  const hasExpired = now >= request.expiresAt;
   const isUnsent = request.route === undefined;
   const { seqs, searchedTo } = isUnsent ? { seqs: [], searchedTo: 0 } : await context.replies(request);
   for (const seq of seqs) {
@@ -59,6 +62,7 @@ export async function settle(context: RequestContext, request: RequestRow): Prom
   if (unanswerable !== undefined) {
     const holder = holderOf(request);
     const moved = holder && (await moveRequest(context, request, holder));
+    if (moved !== undefined) await settleDescendants(context, moved);
     return moved ?? endRequest(context, request, { state: "failed", at, reason: unanswerable });
   }
   if (request.unsent !== undefined || searchedTo - request.after.dm < LONG_SEARCH) return request;
@@ -75,25 +79,41 @@ async function whyUnanswerable(context: RequestContext, request: RequestRow): Pr
   return (await isInRoleQueue(context, request)) ? undefined : AGENT_RETIRED;
 }
 
-/** A request reads its ancestors itself, so that no agent can start on it once one of them has been given up. */
-export async function whyUnneeded(
-  context: RequestContext,
-  { ancestors = [], sender, caller }: RequestRow,
-): Promise<string | undefined> {
-  const rows = await Promise.all(ancestors.map((ancestor) => readRequestByRef(context, ancestor)));
-  const givenUp = rows.find((row) => row !== undefined && isGivenUp(row));
-  if (givenUp !== undefined) return `the request that it was made for has ended as ${givenUp.end?.state}`;
-  // An agent that has answered a request may leave its children running, even if it is retired afterwards.
-  const hasParentEnded = rows.at(-1)?.end !== undefined;
-  if (hasParentEnded) return undefined;
-  // The workflow host takes some seconds to notice that a run's starter has been revoked.
-  const parties = caller === undefined ? [sender] : [sender, caller];
-  const existing = await Promise.all(parties.map((party) => exists(context, dotForm(party), party.uid)));
-  return existing.includes(false) ? SENDER_RETIRED : undefined;
+/** `unneeded` says why the request is to be cancelled. */
+type Need = { readonly request: RequestRow; readonly unneeded: string | undefined };
+
+/**
+ * Applies what has become of the request's ancestors and its sender. A request reads its ancestors itself, so that no agent
+ * can start on it once one of them has been given up.
+ */
+export async function followAncestors(context: RequestContext, stored: RequestRow, now: number): Promise<Need> {
+  const [ancestors, hasSender] = await Promise.all([readAncestors(context, stored), senderExists(context, stored)]);
+  let parent = ancestors.at(-1);
+  // The parent's answer may be stored, but unread. It would save the request from its deadline, or its sender's retirement.
+  if (parent !== undefined && (!hasSender || now >= parent.expiresAt)) parent = await settle(context, parent);
+  const givenUp = [...ancestors, parent].find((row) => row !== undefined && isGivenUp(row));
+  if (givenUp !== undefined)
+    return { request: stored, unneeded: `the request that it was made for has ended as ${givenUp.end?.state}` };
+
+  const inherit = (current: RequestRow): Partial<RequestRow> | undefined => parent && inheritedChange(current, parent);
+  const request = inherit(stored) === undefined ? stored : (await changeRequest(context, stored, inherit)).row;
+  return { request, unneeded: hasSender || request.isHandedOver === true ? undefined : SENDER_RETIRED };
 }
 
-const isGivenUp = ({ end }: RequestRow): boolean =>
-  end?.state === "cancelled" || end?.state === "expired" || end?.state === "failed";
+/** The child of an answered request is handed over, and gets its own deadline. Its children then get that one too. */
+function inheritedChange(child: RequestRow, parent: RequestRow): Partial<RequestRow> | undefined {
+  const { expiresAt, ownExpiresAt = expiresAt, isHandedOver } = child;
+  if (isAnswered(parent)) return isHandedOver === true ? undefined : { isHandedOver: true, expiresAt: ownExpiresAt };
+  const inherited = Math.min(ownExpiresAt, parent.expiresAt);
+  return inherited > expiresAt ? { expiresAt: inherited } : undefined;
+}
+
+/** The workflow host takes some seconds to notice that a run's starter has been revoked, so the starter counts too. */
+async function senderExists(context: RequestContext, { sender, caller }: RequestRow): Promise<boolean> {
+  const parties = caller === undefined ? [sender] : [sender, caller];
+  const existing = await Promise.all(parties.map((party) => exists(context, dotForm(party), party.uid)));
+  return !existing.includes(false);
+}
 
 /** `reply` is the one that ends the request. */
 export async function endRequest(
@@ -106,6 +126,7 @@ export async function endRequest(
   const mayCarryResult = reply !== undefined && canAnnounceResult(context, request, reply);
   const { row, isChanged } = await changeRequest(context, request, (current) => ({
     ...agent,
+    ...(agent !== undefined && agent.agent !== current.agent && withReceiver(current, current.agent)),
     ...(reply && withUsage(current, reply.message.from.id, usageIn(reply))),
     end,
     unsent: undefined,

@@ -8,6 +8,7 @@ import { pollInterval } from "../../../shared/core/async/timings.ts";
 import type { WaitingRequests } from "../../../shared/messaging/contract/requests.ts";
 import type { RequestRow } from "../../../shared/messaging/server/request-rows.ts";
 import { type RequestContext, readRequest } from "./context.ts";
+import { observeAndAdvance } from "./holder.ts";
 import type { OpenRequest } from "./open-requests.ts";
 import { advance } from "./threads.ts";
 
@@ -17,6 +18,10 @@ const MIN_AGE_MS = pollInterval(2000);
 const CONCURRENCY = 4;
 /** With more open requests than this, each is checked less often. */
 const MAX_CHECKS = 500;
+/** Nobody waits for these, and they can stay open for a week. */
+const MAX_DELIVERED_CHECKS = 20;
+/** Before doctor reports children as waiting, this many are checked, because they may have been delivered since the last round. */
+const MAX_DOCTOR_CHECKS = 50;
 const MAX_RECIPIENTS = 20;
 
 export type FindWaiting = (minAgeMs: number) => Promise<WaitingRequests>;
@@ -41,7 +46,7 @@ export function sweepRequests(context: RequestContext, signal: AbortSignal, obse
     if (signal.aborted || request === undefined) return;
     open.byKey.delete(key);
     open.byKey.set(key, request);
-    await advanceOpen(context, request);
+    await advanceOpen(context, request, observeAndAdvance);
   };
 
   void repeat({ delay: INTERVAL_MS, signal, onError }, async () => {
@@ -50,7 +55,11 @@ export function sweepRequests(context: RequestContext, signal: AbortSignal, obse
     fairness.releaseAll();
     await observer?.onCaughtUp().catch(onError);
     const createdBy = Date.now() - MIN_AGE_MS;
-    const due = [...open.byKey.values()].filter(({ createdAt }) => createdAt <= createdBy).slice(0, MAX_CHECKS);
+    const old = [...open.byKey.values()].filter(({ createdAt }) => createdAt <= createdBy);
+    const due = [
+      ...old.filter(({ isDelivered }) => !isDelivered).slice(0, MAX_CHECKS),
+      ...old.filter(({ isDelivered }) => isDelivered).slice(0, MAX_DELIVERED_CHECKS),
+    ];
     await mapConcurrent(due, CONCURRENCY, ({ key }) => check(key));
     const now = Date.now();
     const oldest = [...open.byKey.values()].reduce((earliest, { createdAt }) => Math.min(earliest, createdAt), now);
@@ -58,14 +67,21 @@ export function sweepRequests(context: RequestContext, signal: AbortSignal, obse
   });
   return async (minAgeMs) => {
     await open.catchUp();
+    const children = [...open.byKey.values()].filter(({ isChild, waitsFor }) => isChild && waitsFor !== undefined);
+    await mapConcurrent(children.slice(0, MAX_DOCTOR_CHECKS), CONCURRENCY, ({ key }) => check(key));
+    await open.catchUp();
     return countWaiting([...open.byKey.values()], minAgeMs);
   };
 }
 
-export async function advanceOpen(context: RequestContext, { key, sender, id }: OpenRequest): Promise<void> {
+export async function advanceOpen(
+  context: RequestContext,
+  { key, sender, id }: OpenRequest,
+  step = advance,
+): Promise<void> {
   const stored = await readRequest(context, sender, id);
   if (stored === undefined) context.open.forget(key);
-  else await advance(context, stored.value);
+  else await step(context, stored.value);
 }
 
 function countWaiting(open: readonly OpenRequest[], minAgeMs: number): WaitingRequests {

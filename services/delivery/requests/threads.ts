@@ -12,11 +12,13 @@ import {
   type RequestRow,
   THREAD_TTL_SECONDS,
   ThreadRow,
+  requestKey,
   threadKey,
 } from "../../../shared/messaging/server/request-rows.ts";
 import { MAX_WRITE_ATTEMPTS, type RequestContext, changeRequest, readRequest } from "./context.ts";
 import { sendRequest } from "./send.ts";
 import { endRequest, settle } from "./settle.ts";
+import { isAnswered, isDelivered } from "./state.ts";
 
 /** Takes every step that is due for a request and its thread. Any process may call it at any time. */
 export async function advance(context: RequestContext, stored: RequestRow): Promise<RequestRow> {
@@ -51,11 +53,22 @@ function joinThread(context: RequestContext, request: RequestRow, maxOpen: numbe
     const stored = await records.read(key, ThreadRow);
     const thread = stored?.value.sender.uid === request.sender.uid ? stored.value : await newThread(context, request);
     if (thread.queue.includes(request.id)) return true;
-    if (thread.queue.length >= maxOpen) return false;
-    const joined = { ...thread, queue: [...thread.queue, request.id] };
+    const queue = thread.queue.length < maxOpen ? thread.queue : await withoutEnded(context, thread);
+    if (queue.length >= maxOpen) return false;
+    const joined = { ...thread, queue: [...queue, request.id] };
     await records.put(key, joined, { ifRevision: stored?.revision, ttlSeconds: THREAD_TTL_SECONDS });
     return true;
   });
+}
+
+/** Requests that end while they wait stay in the queue until they are first. The first stays, because `sendNext` reads its end. */
+async function withoutEnded(context: RequestContext, { sender, queue }: ThreadRow): Promise<string[]> {
+  const open: string[] = [];
+  for (const [index, id] of queue.entries()) {
+    const isKnownOpen = index === 0 || context.open.byKey.has(requestKey(sender, id));
+    if (isKnownOpen || (await readRequest(context, sender, id))?.value.end === undefined) open.push(id);
+  }
+  return open;
 }
 
 /** A thread that is named after a request continues that request. */
@@ -66,7 +79,7 @@ async function newThread(
   // An agent that is first asked as a role's holder, and then by name, continues the same conversation.
   if (isThreadInherited === true) return { v: 1, sender, conversation: thread, queue: [] };
   const first = REQUEST_ID.test(thread) ? (await readRequest(context, sender, thread))?.value : undefined;
-  const isOwn = first?.sender.uid === sender.uid;
+  const isOwn = first?.sender.uid === sender.uid && first.erasedAt === undefined;
   const continues = isOwn && first.thread === undefined && canonicalJson(first.to) === canonicalJson(to);
   if (!continues) return { v: 1, sender, conversation: messageId, queue: [] };
   await changeRequest(context, first, () => ({ hasFollowUp: true }));
@@ -81,16 +94,28 @@ async function sendNext(context: RequestContext, member: RequestRow): Promise<vo
     const [firstId, ...queue] = thread?.value.queue ?? [];
     if (thread === undefined || firstId === undefined) return;
     const stored = await readRequest(context, member.sender, firstId);
-    const first = stored && (await sendRequest(context, await settle(context, stored.value), thread.value));
-    if (first !== undefined && first.end === undefined) return;
-    const shortened = { ...thread.value, ...(first && conversationAfter(first)), queue };
+    // A later actor of the sender's name can have used the id for a request of another thread.
+    const own = stored?.value.sender.uid === thread.value.sender.uid ? stored.value : undefined;
+    const first = own && (await sendRequest(context, await settle(context, own), thread.value));
+    if (first !== undefined && first.end === undefined && !isDelivered(first)) return;
+    const shortened = { ...thread.value, ...(first && conversationAfter(first, thread.value)), queue };
     // After a conflict, the next round reads the thread again.
     await records.tryPut(key, shortened, { ifRevision: thread.revision, ttlSeconds: THREAD_TTL_SECONDS });
   }
 }
 
-function conversationAfter({ end, agent, agentUid, route }: RequestRow): Partial<ThreadRow> {
-  if (end?.state === "answered" || end?.state === "needs-input") return { agent, agentUid, isAgentAbsent: false };
+function conversationAfter(request: RequestRow, thread: ThreadRow): Partial<ThreadRow> {
+  const { end, agent, agentUid, route, startedAt, conversation, messageId } = request;
+  if (isAnswered(request)) {
+    return {
+      agent,
+      agentUid,
+      isAgentAbsent: false,
+      isAgentPlainClient: startedAt === undefined || undefined,
+      conversationId: end?.conversationId,
+      ...((conversation ?? messageId) === thread.conversation && { isConversationErased: undefined }),
+    };
+  }
   const wasIgnored = end?.state === "expired" && route !== undefined && agent === undefined;
   return wasIgnored ? { isAgentAbsent: true } : {};
 }

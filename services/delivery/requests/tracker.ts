@@ -58,6 +58,7 @@ export function trackRequests(
   const context: RequestContext = {
     ...options,
     space,
+    stuckMs: thresholds.stuckMs,
     front,
     replies: createReplyIndex(store, space, connectionChanges),
     recentSequences: () => sequences.get(String(connectionChanges())),

@@ -6,7 +6,7 @@
  */
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
-import { dotForm, parseDotForm } from "../../../shared/core/contract/principals.ts";
+import { type Principal, dotForm, parseDotForm } from "../../../shared/core/contract/principals.ts";
 import { REQUEST_LIMITS } from "../../../shared/messaging/contract/requests.ts";
 import { type RequestRow, inheritedThread } from "../../../shared/messaging/server/request-rows.ts";
 import {
@@ -50,7 +50,7 @@ export async function addChild(context: RequestContext, parent: RequestRow, chil
     ...child,
     ancestors,
     caller: parent.caller,
-    expiresAt: Math.min(child.expiresAt, parent.expiresAt),
+    ...(parent.expiresAt < child.expiresAt && { expiresAt: parent.expiresAt, ownExpiresAt: child.expiresAt }),
     ...(child.traceparent === undefined && { traceparent: parent.traceparent, tracestate: parent.tracestate }),
     ...(child.thread === undefined && { thread: inheritedThread(parent), isThreadInherited: true }),
   };
@@ -76,10 +76,25 @@ function assertBelowLimit({ telemetry }: RequestContext, limit: TreeLimit, count
 }
 
 export async function readChildren(context: RequestContext, parent: RequestRow): Promise<RequestRow[]> {
-  const rows = await mapConcurrent(parent.children ?? [], CONCURRENT_READS, async ({ sender, id }) => {
-    const principal = parseDotForm(sender);
-    return principal && (await readRequest(context, principal, id))?.value;
-  });
+  const rows = await mapConcurrent(parent.children ?? [], CONCURRENT_READS, ({ sender, id }) =>
+    readWithReplaced(context, parseDotForm(sender), id),
+  );
   // The idempotency key of a send that did not finish can have been used for another request since.
-  return rows.flatMap((row) => (row?.ancestors?.at(-1)?.messageId === parent.messageId ? row : []));
+  return rows.flat().filter(({ ancestors }) => ancestors?.at(-1)?.messageId === parent.messageId);
 }
+
+/** Returns the request, and those that earlier actors of its sender's name have sent with the same idempotency key. */
+async function readWithReplaced(
+  context: RequestContext,
+  sender: Principal | undefined,
+  id: string | undefined,
+): Promise<RequestRow[]> {
+  const row = sender === undefined || id === undefined ? undefined : (await readRequest(context, sender, id))?.value;
+  return row === undefined ? [] : [row, ...(await readWithReplaced(context, sender, row.replaces))];
+}
+
+/** From the tree's root to the parent. A row that has expired is undefined. */
+export const readAncestors = (context: RequestContext, { ancestors = [] }: RequestRow): Promise<Ancestors> =>
+  Promise.all(ancestors.map((ancestor) => readRequestByRef(context, ancestor)));
+
+export type Ancestors = readonly (RequestRow | undefined)[];

@@ -67,7 +67,7 @@ function register(metrics: Metrics) {
     }),
     problems: metrics.gauge({
       name: `${prefix}role_problems`,
-      help: "Roles, agents or publications that cotal doctor reports, by reason: failing, stuck, backlog or slow. Every process reports those of the whole space.",
+      help: "Roles, agents or publications that cotal doctor reports, by reason: failing, stuck, backlog, stalled or slow. Every process reports those of the whole space.",
       labels: [...LABELS, "reason"],
     }),
   };

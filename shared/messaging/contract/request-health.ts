@@ -13,13 +13,15 @@ export const HEALTH_LIMITS = {
   /** This many requests are a backlog once each has waited for `backlogFraction` of the time after which one is stuck. */
   backlog: 10,
   backlogFraction: 0.2,
+  /** Work is stalled once it has shown no progress for this many times the time after which a request is stuck. */
+  stalledFactor: 6,
 } as const;
 
 /** `other` stands for the recipients that are too many to be counted one by one. */
 export const HealthSubject = z.object({ kind: z.enum(["role", "agent", "publication", "other"]), name: z.string() });
 export type HealthSubject = z.infer<typeof HealthSubject>;
 
-export const HEALTH_PROBLEMS = ["failing", "stuck", "backlog", "slow"] as const;
+export const HEALTH_PROBLEMS = ["failing", "stuck", "backlog", "stalled", "slow"] as const;
 export type HealthProblem = (typeof HEALTH_PROBLEMS)[number];
 
 /** An expired request counts as failed, and a cancelled one does not count. */
@@ -31,6 +33,10 @@ export const SubjectHealth = HealthSubject.extend({
   waiting: z.int(),
   working: z.int(),
   oldestWaitingMs: z.number(),
+  /** How many of the waiting requests are held back by the role's limits for each caller. */
+  held: z.int().optional(),
+  /** The working requests that have shown no progress for `afterMs`. */
+  stalled: z.object({ count: z.int(), afterMs: z.number() }).optional(),
   deciding: Results,
   /** Present if the operator has set a threshold: how many of the latest requests have taken longer to answer. */
   answerTimes: z.object({ thresholdMs: z.number(), count: z.int(), late: z.int() }).optional(),

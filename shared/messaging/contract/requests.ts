@@ -64,7 +64,7 @@ export type RequestTarget = { readonly role: string } | { readonly agent: string
 
 export const END_STATES = ["answered", "needs-input", "failed", "cancelled", "expired"] as const;
 export const RequestState = z.enum(["waiting", "working", ...END_STATES]);
-/** A request is `waiting` until an agent starts on it, and then `working`. The other states are final. */
+/** A request is `working` while an agent has started on it and is still there, and otherwise `waiting`. The other states are final. */
 export type RequestState = z.infer<typeof RequestState>;
 
 export const isOpenState = (state: RequestState): boolean => state === "waiting" || state === "working";
@@ -101,7 +101,12 @@ export type SendRequestArgs = z.infer<typeof SendRequestArgs>;
 
 export const RequestArgs = z.union([
   SendRequestArgs,
-  z.object({ op: z.enum(["status", "cancel"]), id: RequestId }),
+  z.object({
+    op: z.enum(["status", "cancel"]),
+    id: RequestId,
+    /** With `status`: the sender waits for it no longer, but the work is still to be done. */
+    handOver: unlisted(z.boolean()),
+  }),
   /** For the recipient. `begin` also records that it works on the request. Neither returns the answer. */
   z.object({
     op: z.enum(["begin", "check"]),
@@ -115,6 +120,10 @@ export const RequestArgs = z.union([
     isFirstDelivery: unlisted(z.boolean()),
     /** With `check`, after such a delivery: the sequence of the recipient's only reply. It saves the search for that. */
     replySeq: unlisted(z.int().min(1)),
+    /** With `begin`: the recipient publishes its presence. */
+    hasPresence: unlisted(z.boolean()),
+    /** With `check`: the recipient is still working on the request, and last made progress this long ago. */
+    idleMs: unlisted(z.int().min(0)),
   }),
 ]);
 export type RequestArgs = z.infer<typeof RequestArgs>;
@@ -154,6 +163,8 @@ export const REQUEST_PART = "ai.cotal.request";
 export const RequestPart = z.object({
   kind: z.literal(REQUEST_PART),
   expiresAt: z.number(),
+  /** For a child: the later deadline that it gets if its parent is answered first. */
+  ownExpiresAt: z.number().optional(),
   schema: AnswerSchema.optional(),
   jsonSchema: AnswerJsonSchema.optional(),
   /** The same for all requests of a thread, but not for a later actor that has the same name and thread. */
@@ -178,6 +189,8 @@ export const ReplyPart = z.object({
   kind: z.literal(REPLY_PART),
   state: z.enum(["working", "answered", "needs-input", "failed"]),
   conversationLost: z.boolean().optional(),
+  /** Names the conversation that has answered. If a thread's next reply has another, the conversation was lost. */
+  conversationId: z.string().max(64).optional().catch(undefined),
   /** What the agent has used for the request, without the requests that it made. An invalid value counts as unreported. */
   usage: ReportedUsage.optional().catch(undefined),
 });

@@ -20,6 +20,8 @@ export const RequestEnd = z.looseObject({
   reason: z.string().optional(),
   conversationLost: z.boolean().optional(),
   sharedConversation: z.boolean().optional(),
+  /** See `ReplyPart`. */
+  conversationId: z.string().optional(),
 });
 export type RequestEnd = z.infer<typeof RequestEnd>;
 
@@ -56,6 +58,12 @@ export const RequestRow = z.looseObject({
   digest: z.string(),
   createdAt: z.number(),
   expiresAt: z.number(),
+  /** For a child that has inherited an earlier deadline: its own, which applies once it is handed over. */
+  ownExpiresAt: z.number().optional(),
+  /** Set once nobody waits for it, because the work that it was made for has been answered. */
+  isHandedOver: z.boolean().optional(),
+  /** Set if it is handed over, and a client that does not say when it starts has acknowledged its message. */
+  isAcknowledged: z.boolean().optional(),
   /** The request's message and its answer have higher sequences than these. */
   after: z.object({ dm: z.int(), task: z.int() }),
   /** The content, until its message is stored. */
@@ -72,13 +80,17 @@ export const RequestRow = z.looseObject({
   moves: z.int().optional(),
   /** Where the message goes. It is stored before the message is sent, so that a repeat goes to the same subject. */
   route: RequestTarget.optional(),
+  /** Since when it waits for an agent, if that is later than `createdAt`: after its thread's earlier requests, or a move. */
+  dueAt: z.number().optional(),
   /** While it waits for its caller's turn at a role with limits for each caller: the route that it would have. */
   heldFor: RequestTarget.optional(),
   /** When it got its caller's turn. */
   releasedAt: z.number().optional(),
   /** The agent that had the thread's conversation when the route was chosen. */
   previousAgent: z.string().optional(),
-  /** Set if that agent had been retired by then, so that an agent of its name is another one. */
+  previousAgentUid: z.string().optional(),
+  previousConversationId: z.string().optional(),
+  /** Set if no agent has that conversation any more, because it was erased or its agent was retired. */
   isPreviousAgentGone: z.boolean().optional(),
   /** The message's sequence in the role queue or among the direct messages, if known. */
   seq: z.int().optional(),
@@ -86,6 +98,16 @@ export const RequestRow = z.looseObject({
   agentUid: z.string().optional(),
   /** When an agent first started on it. Unset if the agent has replied without `begin`. */
   startedAt: z.number().optional(),
+  /** Set if `agent` publishes its presence, so that its absence shows that it has stopped. */
+  hasAgentPresence: z.boolean().optional(),
+  /** Set while `agent` is offline or retired. The request is then `waiting` again. */
+  stoppedAt: z.number().optional(),
+  /** When `agent` last showed progress. It is stored only every few minutes. */
+  activeAt: z.number().optional(),
+  /** The agents other than `agent` that have received it, so that an erasure reaches them. */
+  receivedBy: z.array(z.string()).optional(),
+  /** Set if an agent was still working on it after it had ended. */
+  workedUntil: z.number().optional(),
   end: RequestEnd.optional(),
   /** The requests for which this one was made, from the tree's root to the parent. */
   ancestors: z.array(RequestRef).optional(),
@@ -98,6 +120,8 @@ export const RequestRow = z.looseObject({
   /** The ids of the request that this one repeats for the operator, and of the one that repeats this one. */
   retryOf: z.string().optional(),
   retriedAs: z.string().optional(),
+  /** The id under which the row is kept that an earlier actor of the sender's name had under this one's id. */
+  replaces: z.string().optional(),
   /** The A2A publication through which it came. */
   publication: z.string().optional(),
   /** What each agent that has worked on the request has reported, by its address. */
@@ -117,6 +141,12 @@ export const ThreadRow = z.looseObject({
   agentUid: z.string().optional(),
   /** Set if that agent has let a request expire without starting on it. */
   isAgentAbsent: z.boolean().optional(),
+  /** Set if that agent answered without saying that it had started. It may not read its direct messages. */
+  isAgentPlainClient: z.boolean().optional(),
+  /** See `ReplyPart`. */
+  conversationId: z.string().optional(),
+  /** Set from an erasure until the new conversation has its first answer. */
+  isConversationErased: z.boolean().optional(),
 });
 export type ThreadRow = z.infer<typeof ThreadRow>;
 
@@ -124,6 +154,9 @@ export { requestIdFor } from "../contract/request-id.ts";
 
 /** No idempotency key leads to this id. */
 export const retryIdFor = ({ messageId }: RequestRow): string => `req_${shortDigest({ retryOf: messageId })}`;
+
+/** The id of the request with this message, once a later actor of its sender's name has used the same idempotency key. */
+export const replacedIdFor = (messageId: string): string => `req_${shortDigest({ replaced: messageId })}`;
 
 export const requestKey = ({ owner, actor }: Principal, id: string): string =>
   recordKey("request", { owner, actor, id });

@@ -250,6 +250,7 @@ function buildSession(deps: SessionDeps): {
     me: principal,
     call,
     isUp,
+    isPresent: () => isPresent,
     random,
     acceptFrom: options.acceptFrom ?? ["*"],
     session: () => session,

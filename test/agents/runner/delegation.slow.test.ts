@@ -388,6 +388,27 @@ describe.each(["request", "workflow"])("for a %s", (kind) => {
   });
 });
 
+test("a runner that dies just after it has answered does not cancel what it has handed over", async () => {
+  const [lead, caller, shipping] = await Promise.all([startLead({}, { thanksMs: 200 }), client(), client()]);
+  const { answer } = await CALLERS.request(lead, caller.session);
+  const turn = await lead.nextTurn();
+  await call(lead, "cotal_dm", { to: shipping.name, text: "send it" });
+  const file = join(lead.dir, "turns.json");
+  const beforeAnswer = readOptional(file);
+  await lead.tool("cotal_yield", { status: "done", note: "It is on its way." });
+  turn.end();
+  expect(await answer()).toBe("It is on its way.");
+  process.kill(lead.runner.identity.pid, "SIGKILL");
+  await lead.runner.exited;
+  writeFileSync(file, beforeAnswer);
+
+  await lead.restart();
+
+  await expect.poll(() => JSON.parse(readOptional(file)).parents, POLL).toEqual([]);
+  await expectNoOtherTurn(lead, caller.session);
+  expect((await shipping.session.requests.begin(await shipping.next())).signal.aborted).toBe(false);
+});
+
 test("an agent that is retired while it waits fails its request, frees the thread and stops the peer", async () => {
   const [lead, caller, billing] = await Promise.all([startLead({ role: "retiring" }), client(), client()]);
   const send = (text: string) => caller.session.request({ role: "retiring" }, text, { thread: "t" });

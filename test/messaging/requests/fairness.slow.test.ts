@@ -105,6 +105,61 @@ test("follow-ups, which go to a holder directly, also wait for their caller's tu
   await expect.poll(() => started.length, POLL).toBe(21);
 });
 
+test("a new caller waits behind at most two follow-ups, although its holder reads those first", async () => {
+  const { to, started, serve } = await newRole({});
+  const [flooder, other] = [await actor(), await actor()];
+  const inThread = (n: number) => ({ thread: `t${n % 6}` });
+  let blocked = Promise.resolve();
+  serve(() => blocked.then(() => sleep(30, "done")));
+  await Promise.all((await sendMany(flooder, to, 6, inThread)).map((each) => each.result()));
+  const unblock = deferred<void>();
+  blocked = unblock.promise;
+  started.length = 0;
+
+  await sendMany(flooder, to, 60, inThread);
+  await expect.poll(() => started.length, POLL).toBe(1);
+  const request = await other.request(to, "other");
+  unblock.resolve();
+
+  await request.result();
+  // One had started before, and the second delivery service can let one more through.
+  expect(started.indexOf("other")).toBeLessThanOrEqual(4);
+  await expect.poll(() => started.length, POLL).toBe(61);
+});
+
+test("a follow-up does not wait for a request that a client has taken without saying that it has started", async () => {
+  const { role, to, holder } = await newRole({});
+  const [caller, other] = [await actor(), await actor()];
+  holder.onItem(
+    async ({ text, from, id }) => void (text !== "slow" && (await holder.dm(from.id, role, { replyTo: id }))),
+  );
+  await (await caller.request(to, "first", { thread: "t" })).result();
+  const slow = await other.request(to, "slow");
+  expect(await (await caller.request(to, "second", { thread: "t" })).result()).toMatchObject({ state: "answered" });
+  expect(await slow.status()).toMatchObject({ state: "waiting" });
+});
+
+test("two calls with one key both get the request, even if it takes the caller's last place", async () => {
+  const { to } = await newRole({ maxOpenRequests: 1 });
+  const caller = await actor();
+  for (let round = 0; round < 10; round += 1) {
+    const send = () => caller.request(to, "hello", { idempotencyKey: `key ${round}` });
+    const [first, second] = await Promise.all([send(), send()]);
+    expect(second.id).toBe(first.id);
+    await first.cancel();
+  }
+});
+
+test("a repeat whose file is over the caller's limit is not reported as not executed", async () => {
+  const { to } = await newRole({ maxFileMiB: 1 });
+  const caller = await actor();
+  const files = [{ name: "a", content: "x".repeat(700_000) }];
+  const send = (idempotencyKey: string) => caller.request(to, "see the file", { files, idempotencyKey });
+  const { id } = await send("first");
+  await expect(send("first")).rejects.toMatchObject({ outcome: "unknown", message: expect.stringContaining(id) });
+  await expect(send("second")).rejects.toMatchObject({ outcome: "not-executed" });
+});
+
 test("the requests that one agent makes for two callers wait for each caller's turn, and are not refused", async () => {
   const [lead, peer] = [await newRole(), await newRole({ maxOpenRequests: 1 })];
   const children = [];

@@ -241,13 +241,16 @@ describe("a thread", () => {
     expect(await ask(first.role, "five", { thread })).toMatchObject({ text: "second", conversationLost: false });
   });
 
-  test("fails the request after its hundredth open one", async () => {
+  test("fails the request after its hundredth open one, and does not count a cancelled one", async () => {
     const send = () => alice.request({ role: "absent" }, "x", { thread: "full" });
     const requests = await Promise.all(Array.from({ length: 101 }, send));
     expect([await requests[99].status(), await requests[100].status()]).toMatchObject([
       { state: "waiting" },
       { state: "failed" },
     ]);
+    await requests[50].cancel();
+    requests.push(await send());
+    expect(await requests.at(-1).status()).toMatchObject({ state: "waiting" });
     for (const request of requests.toReversed()) await request.cancel();
   });
 });
@@ -387,6 +390,25 @@ test("a request that expires while the delivery service is down does not run, an
   const results = await Promise.all(sent.map((request) => request.result()));
   expect(results.map(({ state }) => state)).toEqual(["expired", "expired", "answered"]);
   expect(handled).toEqual(["running", "lasts"]);
+});
+
+test("work that is handed over runs after its parent's deadline, even if the delivery service is down when it arrives", async () => {
+  const [lead, worker] = [await holder(undefined), await holder(undefined)];
+  const request = await alice.request(lead.agent, "refund", { timeoutMs: 4000 });
+  const [parent] = await take(lead.session, 1);
+  const child = await lead.session.request(worker.agent, "do it", { parent });
+  await lead.session.dm(alice.me.id, "handed over", { replyTo: parent.id });
+  const { state, expiresAt } = await request.result();
+  expect(state).toBe("answered");
+  await space.delivery.kill("SIGKILL");
+  await sleep(expiresAt - Date.now());
+
+  worker.session.onRequest(() => "done");
+  await sleep(1000);
+  space.delivery.restart();
+  await space.delivery.ready();
+
+  expect(await child.result()).toMatchObject({ state: "answered", text: "done" });
 });
 
 test("a wait outlasts the loss of a delivery service and a restart of the broker", async () => {

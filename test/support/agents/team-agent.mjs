@@ -57,6 +57,10 @@ async function respond(call, message) {
   renameSync(`${file}.new`, file);
 
   const { name, parts, ending } = work.plan;
+  if (ending === "handOver") {
+    await call("cotal_yield", { status: "done" });
+    return `${name} is handed over`;
+  }
   if (Object.keys(work.results).length < parts.length) return "Still waiting for the others.";
   if (ending === "fail") await call("cotal_yield", { status: "blocked", note: `${name} cannot be done` });
   if (ending !== "answer") return "";
@@ -64,7 +68,7 @@ async function respond(call, message) {
 }
 
 const runner = openPeer(process.stdin, process.stdout, {
-  initialize: () => ({ protocolVersion: 1, agentCapabilities: { loadSession: true } }),
+  initialize: () => ({ protocolVersion: 1, agentCapabilities: { loadSession: !process.argv.includes("--forgetful") } }),
   "session/new": open,
   "session/load": open,
   "session/cancel": () => undefined,

@@ -14,18 +14,21 @@ import type {
   RequestEraseAnswer,
   RequestEraseArgs,
 } from "../../../../shared/spaces/contract/erasure.ts";
-import { type RequestContext, readRequest } from "../context.ts";
+import { type RequestContext, annotateRequest, readRequest, readRequestByRef } from "../context.ts";
+import { holderOf } from "../move.ts";
+import { takerOf } from "../position.ts";
 import { endRequest } from "../settle.ts";
+import { withReceiver } from "../state.ts";
 import { advance } from "../threads.ts";
 import { readChildren } from "../tree.ts";
 import { buryExpiredRequests } from "./expired-rows.ts";
 import { lastDirectMessage, watchForLateReplies } from "./late-replies.ts";
 import { type MessageFilter, removeAllFiles, removeMessages } from "./messages.ts";
-import { relatedWork, remaindersOf, sharedFile, unusedEndpoints } from "./remainders.ts";
+import { othersRequests, relatedWork, remaindersOf, sentForOthers, sharedFile, unusedEndpoints } from "./remainders.ts";
 import { type Selection, select } from "./select.ts";
 import { ERASED, buryRequest, buryTask, restartConversation } from "./tombstones.ts";
 import type { Delivery } from "../../../../shared/messaging/contract/message.ts";
-import { requestIdOf } from "../../../../shared/messaging/contract/requests.ts";
+import { type RequestRef, requestIdOf } from "../../../../shared/messaging/contract/requests.ts";
 
 /** A page ends with the tree that reaches this size. */
 const PAGE_REQUESTS = 500;
@@ -67,9 +70,11 @@ export async function eraseRequests(
   for (const [selection, roots] of rootsOf) {
     answer.remaining.push(...(await remaindersOf(context, selection, roots)));
     if ("id" in target) answer.remaining.push(...(await relatedWork(context, await readAgain(context, roots))));
+    else if ("caller" in target && roots.some(({ ancestors }) => ancestors !== undefined))
+      answer.remaining.push(sentForOthers(selection.sender));
   }
   answer.isKnown ||= requests.length + answer.removed.messages > 0;
-  return { ...answer, requests: requests.map(describe) };
+  return { ...answer, requests: (await readAgain(context, requests)).map(describe) };
 }
 
 /** The steps that are taken once for each sender, before its first page. */
@@ -113,6 +118,9 @@ async function bury(context: RequestContext, requests: readonly RequestRow[]): P
   const buried = await mapConcurrent(requests, CONCURRENCY, async (request) => {
     if (request.erasedAt !== undefined) return false;
     await watchForLateReplies(context, request, lastSeq);
+    // A client that neither says that it has started nor replies is known only from its take.
+    const taker = request.agent === undefined ? await takerOf(context, request) : undefined;
+    if (taker !== undefined) await annotateRequest(context, request, (current) => withReceiver(current, taker));
     // A tombstone no longer names its thread, so the request leaves that first.
     await restartConversation(context, request);
     await advance(context, request);
@@ -134,7 +142,10 @@ async function removeContent(
     const { isEverything = false, hasThread } = selections.find(isOwn) ?? {};
     const own = requests.filter(isOwn);
     if (own.length === 0 && hasThread === undefined) continue;
+    const others = new Map<string, RequestRef>();
     const isErased: MessageFilter = (delivery) => {
+      const other = isEverything && delivery !== undefined ? othersRequestOf(sender, delivery) : undefined;
+      if (other !== undefined && !messageIds.has(other.messageId)) others.set(other.messageId, other);
       if (isEverything || delivery === undefined) return isEverything;
       const { id, replyTo = id } = delivery.message;
       return messageIds.has(id) || messageIds.has(replyTo) || isInThread(sender, delivery, hasThread);
@@ -149,14 +160,28 @@ async function removeContent(
     removed.messages += removal.messages;
     removed.files += removal.files;
     if (removal.sharedFiles > 0) remaining.push(sharedFile(sender));
+    if (others.size > 0) remaining.push(othersRequests(sender, others.size));
+    await mapConcurrent([...others.values()], CONCURRENCY, (ref) => failIfOpen(context, ref, sender));
   }
+}
+
+/** Returns the request of another sender that this message is, or that `actor` answers with it. */
+function othersRequestOf(actor: Principal, { from, target, message }: Delivery): RequestRef | undefined {
+  const [sender, messageId = ""] = from === dotForm(actor) ? [target, message.replyTo] : [from, message.id];
+  return requestIdOf(messageId) === undefined ? undefined : { sender, messageId };
 }
 
 /** Another sender's request to this one can have a thread of the same name. */
 function isInThread(sender: Principal, delivery: Delivery, hasThread: Selection["hasThread"]): boolean {
-  const { from, message } = delivery;
-  const isOthersRequest = requestIdOf(from === dotForm(sender) ? message.replyTo : message.id) !== undefined;
-  return !isOthersRequest && hasThread?.(message.contextId) === true;
+  return othersRequestOf(sender, delivery) === undefined && hasThread?.(delivery.message.contextId) === true;
+}
+
+/** Its message or its answer has been removed, so its sender would wait until the deadline. */
+async function failIfOpen(context: RequestContext, ref: RequestRef, recipient: Principal): Promise<void> {
+  const request = await readRequestByRef(context, ref);
+  if (request === undefined || request.end !== undefined || holderOf(request)?.address !== dotForm(recipient)) return;
+  const end = { state: "failed", at: Date.now(), reason: "its recipient's messages were erased" } as const;
+  await advance(context, await endRequest(context, request, end));
 }
 
 async function readAgain(context: RequestContext, requests: readonly RequestRow[]): Promise<RequestRow[]> {
@@ -166,13 +191,14 @@ async function readAgain(context: RequestContext, requests: readonly RequestRow[
 
 function describe(request: RequestRow): ErasedRequest {
   const { sender, messageId, conversation = messageId, route, agent, usage = {}, createdAt, startedAt, end } = request;
+  const { receivedBy = [], workedUntil = 0 } = request;
   const recipient = route !== undefined && "agent" in route ? route.agent : undefined;
   return {
     sender: dotForm(sender),
     messageId,
     conversation,
-    agents: [...new Set([recipient, agent, ...Object.keys(usage)])].filter((each) => each !== undefined),
+    agents: [...new Set([recipient, agent, ...receivedBy, ...Object.keys(usage)])].filter((each) => each !== undefined),
     startedAt: startedAt ?? createdAt,
-    endedAt: end?.at ?? createdAt,
+    endedAt: Math.max(end?.at ?? createdAt, workedUntil),
   };
 }

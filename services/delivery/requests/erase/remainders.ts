@@ -33,6 +33,22 @@ export const sharedFile = (sender: Principal): Remainder =>
     "erase that one too",
   );
 
+export const sentForOthers = (sender: Principal): Remainder =>
+  kept(
+    "parent",
+    sender,
+    `${sender.actor} sent some of these for other senders' requests, which can have the same text, and get no answer to those that were open`,
+    "erase those requests, or let their senders ask again",
+  );
+
+export const othersRequests = (recipient: Principal, count: number): Remainder =>
+  kept(
+    "other-requests",
+    recipient,
+    `The requests of other senders to ${recipient.actor} (${count}) have lost their messages or answers, and the open ones have failed`,
+    "erase those requests, or let their senders ask again",
+  );
+
 /** `roots` are the selected requests, without those that were made for them. */
 export async function remaindersOf(
   context: RequestContext,
@@ -63,7 +79,7 @@ export async function relatedWork(context: RequestContext, roots: readonly Reque
   for (const request of roots) {
     const { id, sender, ancestors } = request;
     if (ancestors !== undefined || isRunActor(sender.actor)) {
-      const message = `${id} was sent for another request or a run, which can have the same text`;
+      const message = `${id} was sent for another request or a run, which can have the same text, and gets no answer if it still waited for one`;
       remainders.push(kept("parent", sender, message, "erase that request, or the A2A task or caller of that run"));
     } else if (await hasKeptSibling(context, request)) {
       const message = `${id} is part of a thread, whose other requests can repeat its text`;

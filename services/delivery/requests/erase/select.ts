@@ -86,13 +86,14 @@ async function selectThread(context: RequestContext, sender: Principal, name: st
   };
 }
 
-/** Adds the requests that the operator has sent again with the same content, and their originals. */
+/** Adds the requests that the operator has sent again, their originals, and earlier actors' requests that had the same id. */
 async function withRetries(context: RequestContext, sender: Principal, first: readonly string[]): Promise<Set<string>> {
   const ids = new Set(first);
   // The loop also visits the ids that it adds.
   for (const id of ids) {
     const request = REQUEST_ID.test(id) ? (await readRequest(context, sender, id))?.value : undefined;
-    for (const other of [request?.retryOf, request?.retriedAs]) if (other !== undefined) ids.add(other);
+    for (const other of [request?.retryOf, request?.retriedAs, request?.replaces])
+      if (other !== undefined) ids.add(other);
   }
   return ids;
 }

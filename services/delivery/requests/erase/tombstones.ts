@@ -17,6 +17,7 @@ import {
   threadKey,
 } from "../../../../shared/messaging/server/request-rows.ts";
 import { MAX_WRITE_ATTEMPTS, type RequestContext, annotateRequest } from "../context.ts";
+import { isAnswered } from "../state.ts";
 
 export const ERASED = "it was erased";
 
@@ -39,12 +40,15 @@ const KEPT_FIELDS: ReadonlySet<string> = new Set([
   "files",
   "agent",
   "agentUid",
+  "receivedBy",
+  "workedUntil",
   "ancestors",
   "children",
   "descendants",
   "usage",
   "retryOf",
   "retriedAs",
+  "replaces",
 ] satisfies (keyof RequestRow)[]);
 
 /** Stands for a thread's name or an A2A context's id, which can be a customer's address. */
@@ -75,7 +79,8 @@ export async function restartConversation(context: RequestContext, request: Requ
   await retryOnConflict(MAX_WRITE_ATTEMPTS, async () => {
     const stored = await records.read(key, ThreadRow);
     if (stored?.value.conversation !== (request.conversation ?? request.messageId)) return;
-    const restarted = { ...stored.value, conversation: randomUUID() };
+    const isConversationErased = stored.value.agent !== undefined || isAnswered(request);
+    const restarted = { ...stored.value, conversation: randomUUID(), isConversationErased };
     await records.put(key, restarted, { ifRevision: stored.revision, ttlSeconds: THREAD_TTL_SECONDS });
   });
 }

@@ -44,7 +44,10 @@ export function reportOf(all: readonly SubjectHealth[]): RequestHealth {
 function healthOf(facts: Facts, thresholds: HealthThresholds, now: number): SubjectHealth {
   const { subject, open, results } = facts;
   const { stuckMs } = thresholds;
-  const waits = open.filter(({ state }) => state === "waiting").map(({ createdAt }) => now - createdAt);
+  const idleMsOf = ({ idleSince = now }: OpenRequest): number => now - idleSince;
+  const waits = open.filter(({ state }) => state === "waiting").map(idleMsOf);
+  const stalledMs = stuckMs * HEALTH_LIMITS.stalledFactor;
+  const stalled = open.filter((request) => request.state === "working" && idleMsOf(request) >= stalledMs).length;
   const oldestWaitingMs = waits.reduce((longest, waitMs) => Math.max(longest, waitMs), 0);
   const longWaits = waits.filter((waitMs) => waitMs >= stuckMs * HEALTH_LIMITS.backlogFraction).length;
   const deciding = countResults(results.slice(0, HEALTH_LIMITS.decidingResults));
@@ -54,6 +57,7 @@ function healthOf(facts: Facts, thresholds: HealthThresholds, now: number): Subj
     failing: deciding.failed >= HEALTH_LIMITS.minFailures && deciding.failed * 2 >= deciding.count,
     stuck: isStuck,
     backlog: !isStuck && longWaits >= HEALTH_LIMITS.backlog,
+    stalled: stalled > 0,
     slow: late !== undefined && late.late >= HEALTH_LIMITS.minLate && late.late * 2 >= late.count,
   };
   const spanMs = Math.max(MINUTE_MS, now - (results.at(-1)?.at ?? now));
@@ -65,6 +69,8 @@ function healthOf(facts: Facts, thresholds: HealthThresholds, now: number): Subj
     waiting: waits.length,
     working: open.length - waits.length,
     oldestWaitingMs,
+    held: open.filter(({ isHeld }) => isHeld).length,
+    ...(stalled > 0 && { stalled: { count: stalled, afterMs: stalledMs } }),
     deciding,
     ...(late !== undefined && { answerTimes: late }),
     latest: countResults(results),

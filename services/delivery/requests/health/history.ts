@@ -6,10 +6,13 @@
  * 2. Recipients that callers invent cannot take the room of those that have worked on a request.
  */
 import { canonicalJson } from "../../../../shared/core/contract/canonical.ts";
+import { parseDotForm } from "../../../../shared/core/contract/principals.ts";
+import { PERSON_ACTOR } from "../../../../shared/identity/contract/people.ts";
 import { HEALTH_LIMITS, type HealthSubject } from "../../../../shared/messaging/contract/request-health.ts";
 import type { RequestTarget } from "../../../../shared/messaging/contract/requests.ts";
 import type { RequestUsage } from "../../../../shared/messaging/contract/usage.ts";
 import type { A2aTaskRow, RequestRow } from "../../../../shared/messaging/server/request-rows.ts";
+import { isDelivered, stateOf } from "../state.ts";
 import { sumUsage } from "../usage.ts";
 
 const MAX_SUBJECTS = 2000;
@@ -19,6 +22,10 @@ const OTHER: HealthSubject = { kind: "other", name: "" };
 
 export type OpenRequest = Pick<RequestRow, "to" | "publication" | "createdAt"> & {
   readonly state: "waiting" | "working";
+  /** Since when it has waited for an agent, or has shown no progress. Undefined if it waits for a person or a child. */
+  readonly idleSince: number | undefined;
+  /** Whether it waits for its caller's turn. */
+  readonly isHeld: boolean;
 };
 
 export type Result = {
@@ -29,7 +36,13 @@ export type Result = {
   readonly costs: RequestUsage["costs"];
 };
 
-type OpenEntry = OpenRequest & { readonly thread: string; readonly isRouted: boolean; readonly expiresAt: number };
+type OpenEntry = OpenRequest &
+  Pick<RequestRow, "messageId" | "expiresAt"> & {
+    readonly thread: string;
+    readonly isRouted: boolean;
+    /** The id of its parent's message. */
+    readonly parent: string | undefined;
+  };
 type SubjectResults = { readonly subject: HealthSubject; readonly byKey: Map<string, Result> };
 
 export const subjectKey = ({ kind, name }: HealthSubject): string => `${kind} ${name}`;
@@ -54,9 +67,11 @@ export class RequestHistory {
 
   /** `row` is undefined if it has been removed. */
   addRequest(key: string, row: RequestRow | undefined, now: number): void {
-    if (row !== undefined && row.end === undefined) return void this.#open.set(key, openEntryOf(row));
     this.#open.delete(key);
-    if (row?.end === undefined || row.end.state === "cancelled" || isOld(row.end.at, now)) return;
+    // Work that was handed over needs no answer, so it is neither stuck without one, nor fails when it expires.
+    if (row === undefined || isDelivered(row)) return;
+    if (row.end === undefined) return void this.#open.set(key, openEntryOf(row));
+    if (row.end.state === "cancelled" || isOld(row.end.at, now)) return;
     const answerMs = answerMsOf(row);
     const { costs } = sumUsage([row]);
     const result = { at: row.end.at, isFailed: answerMs === undefined, queueMs: queueMsOf(row), answerMs, costs };
@@ -76,7 +91,10 @@ export class RequestHistory {
   /** Leaves out a request that waits for an earlier one of its thread, which says nothing about its recipient. */
   openRequests(): OpenRequest[] {
     const threads = new Set<string>();
+    const parents = new Set(Array.from(this.#open.values(), ({ parent }) => parent));
+    const waitsForChild = ({ state, messageId }: OpenEntry): boolean => state === "working" && parents.has(messageId);
     return [...this.#open.values()]
+      .map((entry) => (waitsForChild(entry) ? { ...entry, idleSince: undefined } : entry))
       .toSorted((a, b) => a.createdAt - b.createdAt)
       .filter(({ thread, isRouted }) => {
         const isFirst = !threads.has(thread);
@@ -117,13 +135,20 @@ export class RequestHistory {
 const isOld = (at: number, now: number): boolean => now - at > HEALTH_LIMITS.windowMs;
 
 function openEntryOf(row: RequestRow): OpenEntry {
-  const { id, sender, to, publication, createdAt, expiresAt, agent, route } = row;
+  const { id, sender, to, publication, createdAt, expiresAt, route, heldFor, messageId, ancestors } = row;
+  const isWorking = stateOf(row) === "working";
+  const waitingSince = row.stoppedAt ?? row.dueAt ?? createdAt;
+  const isForPerson = "agent" in to && parseDotForm(to.agent)?.actor === PERSON_ACTOR;
   return {
+    messageId,
+    parent: ancestors?.at(-1)?.messageId,
+    idleSince: isForPerson ? undefined : isWorking ? (row.activeAt ?? row.startedAt) : waitingSince,
+    isHeld: route === undefined && heldFor !== undefined,
     to,
     publication,
     createdAt,
     expiresAt,
-    state: agent === undefined ? "waiting" : "working",
+    state: isWorking ? "working" : "waiting",
     // The follow-ups of a request without a thread have its id as their thread.
     thread: canonicalJson([sender.owner, sender.actor, to, row.thread ?? id]),
     isRouted: route !== undefined,

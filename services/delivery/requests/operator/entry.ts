@@ -7,9 +7,7 @@ import { type RequestState, requestIdOf } from "../../../../shared/messaging/con
 import type { RequestRow } from "../../../../shared/messaging/server/request-rows.ts";
 import type { RequestContext } from "../context.ts";
 import { readReply } from "../replies.ts";
-
-export const stateOf = ({ end, agent }: RequestRow): RequestState =>
-  end?.state ?? (agent === undefined ? "waiting" : "working");
+import { stateOf } from "../state.ts";
 
 export const shortened = (text: string, length: number): string =>
   text.length > length ? `${text.slice(0, length - 1).toWellFormed()}…` : text;

@@ -20,7 +20,8 @@ import { RequestRow } from "../../../../shared/messaging/server/request-rows.ts"
 import type { RequestContext } from "../context.ts";
 import { settle } from "../settle.ts";
 import type { ContextMatchers } from "./contexts.ts";
-import { entryOf, stateOf } from "./entry.ts";
+import { stateOf } from "../state.ts";
+import { entryOf } from "./entry.ts";
 
 /** After this long, a call returns what it has found, with a cursor. */
 const SEARCH_MS = 2000;

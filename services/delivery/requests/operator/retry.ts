@@ -23,7 +23,8 @@ import { currentLifecycle, exists } from "../lifecycles.ts";
 import { settle } from "../settle.ts";
 import { advance } from "../threads.ts";
 import { type Content, readContent } from "./content.ts";
-import { entryOf, stateOf } from "./entry.ts";
+import { stateOf } from "../state.ts";
+import { entryOf } from "./entry.ts";
 import { findRequest } from "./find.ts";
 
 const SEND_AGAIN = "ask its sender to send it again";

@@ -1,6 +1,6 @@
 /** Opens a conversation for each thread, closes those that are idle, and reopens them when they are needed. */
 import type { ThreadState } from "../turns/store.ts";
-import { THREAD_LIMITS, maxConcurrentTurns, recallThread } from "../turns/threads.ts";
+import { THREAD_LIMITS, maxConcurrentTurns, recallThread, threadsWithParents } from "../turns/threads.ts";
 import type { AcpProgram } from "./acp-program.ts";
 import { type AcpConversation, driveConversation } from "./acp-prompts.ts";
 import type { HeldConversation } from "./driver.ts";
@@ -83,13 +83,15 @@ export class ThreadConversations {
   }
 
   #closeExcess(): void {
-    const { conversations, context } = this.#program;
+    const { conversations, context, store } = this.#program;
     const limit = conversations.offersReopening
       ? Math.max(THREAD_LIMITS.open, maxConcurrentTurns(context))
       : THREAD_LIMITS.openIfNotReopenable;
-    for (const entry of this.#open.values()) {
-      if (this.#open.size > limit && !entry.isInUse && !entry.conversation.worksInBackground()) this.#close(entry);
-    }
+    if (this.#open.size <= limit) return;
+    const mustStay = conversations.offersReopening ? new Set() : threadsWithParents(store.state);
+    const counted = [...this.#open.values()].filter(({ memory }) => !mustStay.has(memory.thread));
+    const idle = counted.filter(({ isInUse, conversation }) => !isInUse && !conversation.worksInBackground());
+    for (const entry of idle.slice(0, Math.max(0, counted.length - limit))) this.#close(entry);
   }
 
   #close(entry: OpenThread): void {

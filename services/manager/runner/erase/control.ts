@@ -31,8 +31,8 @@ export function eraseControl(context: TurnContext, running: RunningTurns, driver
       queue.finish(
         queue.all().filter((input) => input.kind !== "workflow" && isSelected(selection, tagsOfInput(input))),
       );
-      for (const thread of selection.threads) driver.closeThread?.(thread);
-      eraseState(store.state, selection);
+      const busyThreads = running.all().map(({ thread }) => thread);
+      for (const thread of eraseState(store.state, selection, busyThreads)) driver.closeThread?.(thread);
       store.save();
     }
     const work = eraseOwnFiles(context, selection, agent);

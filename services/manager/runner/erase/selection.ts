@@ -14,6 +14,7 @@ type Input = {
   readonly from: string;
   readonly request?: Request | undefined;
   readonly replyFor?: { readonly child: string } | undefined;
+  readonly answers?: string | undefined;
 };
 
 export const EraseSelection = z.object({
@@ -45,8 +46,8 @@ export function tagsOfRequest(request: Request | undefined): string[] {
   return [request?.from, requestIdOf(request?.id)].flatMap((name) => (name === undefined ? [] : tagOf(name)));
 }
 
-export function tagsOfInput({ from, request, replyFor }: Input): string[] {
-  const child = replyFor === undefined ? [] : [tagOf(replyFor.child)];
+export function tagsOfInput({ from, request, replyFor, answers = replyFor?.child }: Input): string[] {
+  const child = answers === undefined ? [] : [tagOf(answers)];
   return [...new Set([tagOf(from), ...tagsOfRequest(request), ...child])];
 }
 

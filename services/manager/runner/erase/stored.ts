@@ -68,8 +68,18 @@ function eraseTranscript(path: string, selection: EraseSelection, agent: string)
 const pathsIn = (folder: string, matches: (name: string) => boolean): string[] =>
   (existsSync(folder) ? readdirSync(folder) : []).filter(matches).map((name) => join(folder, name));
 
-/** Removes the work's messages and conversations from the state of the agent's turns. The caller saves it. */
-export function eraseState(state: StoredState, selection: EraseSelection): void {
+/**
+ * Removes the work's messages and conversations from the state of the agent's turns. The caller saves it. Returns the
+ * conversations that are to be closed.
+ *
+ * A conversation stays if other work has started in it, as a running turn in `busyThreads` or as a parent, because that work
+ * would fail without it. The thread's later requests get a new conversation from the delivery service.
+ */
+export function eraseState(
+  state: StoredState,
+  selection: EraseSelection,
+  busyThreads: readonly (string | undefined)[] = [],
+): string[] {
   const parents = state.parents.filter(({ from, request }) =>
     isSelected(selection, [tagOf(from), ...tagsOfRequest(request)]),
   );
@@ -79,7 +89,10 @@ export function eraseState(state: StoredState, selection: EraseSelection): void 
   state.parents = state.parents.filter((parent) => !parents.includes(parent));
   state.unread = state.unread.filter((input) => !unread.includes(input));
   state.delegations = state.delegations.filter(({ request }) => !isSelected(selection, tagsOfRequest(request)));
-  state.threads = state.threads?.filter(({ thread }) => !selection.threads.includes(thread));
+  const needed = [...busyThreads, ...state.parents.map(({ thread }) => thread)];
+  const forgotten = selection.threads.filter((thread) => !needed.includes(thread));
+  state.threads = state.threads?.filter(({ thread }) => !forgotten.includes(thread));
   // Its title is that of a tool call, and it only improves the prompt of a retry.
   state.hungCall = undefined;
+  return forgotten;
 }

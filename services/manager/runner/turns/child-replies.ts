@@ -52,10 +52,11 @@ export function matchChild({ parents, launch }: TurnContext, item: InboxItem): R
   return replyFields(found.parent, found.child);
 }
 
-/** Waits until the child ends or the runner stops. */
+/** Waits until the child ends, its parent is closed or the runner stops. */
 export async function followChild(context: TurnContext, parent: Parent, child: Child): Promise<void> {
-  const { session, stopping, timings } = context;
+  const { session, parents, timings } = context;
   if (!isRequest(child)) return;
+  const stopping = AbortSignal.any([context.stopping, parents.closingOf(parent)]);
   const retryIf = (thrown: unknown): boolean => child.isAwaited && !isCode(thrown, ErrorCode.NotFound);
   let status: RequestStatus;
   try {

@@ -9,7 +9,7 @@ import { termsOf } from "../../../../shared/messaging/client/requests/work.ts";
 import { ROLE_OFFERS } from "../../../../shared/messaging/contract/accept-from.ts";
 import { AUTOMATIC_PART, isFromSharedConversation } from "../../../../shared/messaging/contract/parts.ts";
 import { filesIn, isControlPart } from "../../../../shared/messaging/contract/request-status.ts";
-import { ReplyPart } from "../../../../shared/messaging/contract/requests.ts";
+import { ReplyPart, requestIdOf } from "../../../../shared/messaging/contract/requests.ts";
 import { matchChild } from "./child-replies.ts";
 import { keyOf } from "./message-key.ts";
 import { NOT_NEEDED } from "./parents.ts";
@@ -81,6 +81,7 @@ export function admit(context: TurnContext, item: InboxItem): void {
     from: item.from.id,
     lines,
     exchange,
+    answers: requestIdOf(item.replyTo),
     thread:
       classified.kind === "quiet-post" || classified.kind === "post"
         ? undefined

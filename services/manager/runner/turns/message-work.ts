@@ -16,6 +16,8 @@ import { TrackedAnswer } from "./tracked-answer.ts";
 
 type Context = RunnerContext & { readonly session: Session };
 
+const PROGRESS_MS = 1000;
+
 /** Unlike `requests.begin`, this does not record that the agent works on the request. */
 export async function hasRequestEnded({ call }: Session, { id, from }: ReceivedMessage): Promise<boolean> {
   try {
@@ -37,6 +39,7 @@ export class MessageWork {
   readonly #input: Input;
   readonly #preparing = new AbortController();
   #work: RequestWork | undefined;
+  #progress: NodeJS.Timeout | undefined;
   #fileError: string | undefined;
   #isInPassage = false;
 
@@ -60,12 +63,15 @@ export class MessageWork {
         id: request.id,
         from: { id: request.from },
         expiresAt: request.tracked.expiresAt,
+        ownExpiresAt: request.tracked.ownExpiresAt,
       });
       if (this.#work.signal.aborted) {
         onUnneeded();
         return undefined;
       }
       this.#work.signal.addEventListener("abort", onUnneeded);
+      // The runner has its own limits for a turn that hangs, so a running turn always counts as progress.
+      this.#progress = setInterval(() => this.#work?.write(""), PROGRESS_MS);
     }
     const { signal } = this.#preparing;
     try {
@@ -121,6 +127,7 @@ export class MessageWork {
     // If this fails and no reply follows, the request's result says that its usage is unreported.
     if (usage !== undefined)
       callRequestCommand(session.call, { op: "check", sender, messageId, usage }).catch(() => undefined);
+    clearInterval(this.#progress);
     this.#work?.end();
     this.answer?.cleanUp();
   }

@@ -45,7 +45,12 @@ const isInProgress = ({ queue, parents }: TurnContext, { key, hasWaited }: Paren
 /** After a crash in its first turn, a role request can go to another holder. */
 async function isStillMine({ session }: TurnContext, { id, from }: Request): Promise<boolean> {
   try {
-    const { state, agent } = await callRequestCommand(session.call, { op: "check", sender: from, messageId: id });
+    const { state, agent } = await callRequestCommand(session.call, {
+      op: "check",
+      sender: from,
+      messageId: id,
+      idleMs: 0,
+    });
     return isOpenState(state) && (agent ?? session.me.id) === session.me.id;
   } catch (thrown) {
     if (isCode(thrown, ErrorCode.NotFound)) return false;

@@ -8,7 +8,9 @@
  * 2. Each child's end reaches the model as an input, also if no reply comes. A parent holds no slot between its turns.
  * 3. Parents are stored before the tool call that adds a child returns, so they continue after a restart.
  */
-import { toCotalError } from "../../../../shared/core/contract/errors.ts";
+import { setMaxListeners } from "node:events";
+import { isUnreachable, toCotalError } from "../../../../shared/core/contract/errors.ts";
+import { callRequestCommand } from "../../../../shared/messaging/client/requests/link.ts";
 import { REQUEST_ID } from "../../../../shared/messaging/contract/requests.ts";
 import type { Session } from "../../../../shared/sdk/session/types.ts";
 import type { RunnerContext } from "../context.ts";
@@ -33,8 +35,24 @@ export const isRequest = ({ id }: Child): boolean => REQUEST_ID.test(id);
 export const joinText = (earlier = "", later = ""): string =>
   later.includes(earlier) ? later : `${earlier}\n\n${later}`.trim();
 
+/**
+ * A runner that stops just after its reply still has the parent, and must not cancel what the answer has handed over. If the
+ * state is unknown, the child stays too: the delivery service cancels it once its parent has been given up.
+ */
+export async function mayBeHandedOver(session: Session, { request }: Parent, { isMessage }: Child): Promise<boolean> {
+  if (request === undefined || !isMessage) return false;
+  try {
+    const args = { op: "check", sender: request.from, messageId: request.id } as const;
+    const { state, agent } = await callRequestCommand(session.call, args);
+    return agent === session.me.id && (state === "answered" || state === "needs-input");
+  } catch (thrown) {
+    return isUnreachable(thrown);
+  }
+}
+
 export class Parents {
   readonly #context: Context;
+  readonly #closings = new WeakMap<Parent, AbortController>();
 
   constructor(context: Context) {
     this.#context = context;
@@ -83,6 +101,14 @@ export class Parents {
     store.state.unneededChildren = store.state.unneededChildren.filter((id) => id !== child.id);
     store.save();
     return parent;
+  }
+
+  /** Aborted when the parent is closed. */
+  closingOf(parent: Parent): AbortSignal {
+    const closing = this.#closings.get(parent) ?? new AbortController();
+    this.#closings.set(parent, closing);
+    setMaxListeners(0, closing.signal);
+    return closing.signal;
   }
 
   repliesTo(key: string): Input[] {
@@ -141,15 +167,31 @@ export class Parents {
     store.state.parents = store.state.parents.filter((other) => other !== parent);
     for (const child of parent.children) {
       const staysSent = end === "answered" && child.isMessage;
-      if (child.isAwaited && !staysSent) void this.cancel(child);
+      if (child.isAwaited) void (staysSent ? this.#handOver(parent, child) : this.#abandon(parent, child));
       // After a workflow's turn, a reply to a message is an ordinary message to the agent.
       if (!staysSent || parent.request !== undefined) pushBounded(store.state.unneededChildren, child.id, MAX_UNNEEDED);
       child.isAwaited = false;
     }
+    this.#closings.get(parent)?.abort();
     const unread = this.repliesTo(key);
     for (const { from } of unread) transcript.add("runner", `Set aside the reply from ${from}: ${NOT_NEEDED}`);
     queue.finish(unread);
     store.saveSoon();
+  }
+
+  async #abandon(parent: Parent, child: Child): Promise<void> {
+    if (!(await mayBeHandedOver(this.#context.session, parent, child))) await this.cancel(child);
+  }
+
+  /** The delivery service learns this from the answer to a request, but does not know a workflow's turn. Never rejects. */
+  async #handOver({ request }: Parent, child: Child): Promise<void> {
+    const { session, transcript } = this.#context;
+    if (request !== undefined || !isRequest(child)) return;
+    try {
+      await callRequestCommand(session.call, { op: "status", id: child.id, handOver: true });
+    } catch (thrown) {
+      transcript.add("runner", `Cannot hand over its request ${child.id}: ${toCotalError(thrown).message}`);
+    }
   }
 
   /** Never rejects. If it fails, the child ends at its deadline or with its parent. */

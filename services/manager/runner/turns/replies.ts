@@ -51,6 +51,7 @@ export function requestOf(item: InboxItem, me: Session["me"], exchange?: Exchang
   if (isNotice || isReply || isAutomatic || isEcho || !isAddressed(item, me.name)) return undefined;
   const tracked = terms && {
     expiresAt: terms.expiresAt,
+    ownExpiresAt: terms.ownExpiresAt,
     schema: terms.schema,
     jsonSchema: terms.jsonSchema,
     isFollowUp: terms.isFollowUp,
@@ -87,8 +88,12 @@ export function matchDelegation(delegations: readonly Delegation[], item: InboxI
 /** The part with which a reply states the result of a tracked request. */
 export function stateParts({ tracked }: Request, state: ReplyPart["state"]): ReplyPart[] {
   if (tracked === undefined) return [];
-  const { conversationLost, usage } = tracked;
-  return [{ kind: REPLY_PART, state, ...(conversationLost === true && { conversationLost }), ...(usage && { usage }) }];
+  const { conversationLost, conversationId, usage } = tracked;
+  const conversation = {
+    ...(conversationLost === true && { conversationLost }),
+    ...(conversationId && { conversationId }),
+  };
+  return [{ kind: REPLY_PART, state, ...conversation, ...(usage && { usage }) }];
 }
 
 /** Answers a mention in its channel if the agent may post there, and anything else by direct message. */

@@ -10,9 +10,9 @@ import { leaveRole } from "../../../../shared/sdk/session/leave-role.ts";
 import { AgentFile } from "../files.ts";
 import { readInbox } from "./intake.ts";
 import { keyOf } from "./message-key.ts";
-import { isRequest } from "./parents.ts";
+import { isRequest, mayBeHandedOver } from "./parents.ts";
 import { requestOf, sendNotice, sendRefusal } from "./replies.ts";
-import { type Request, type Store, openStore } from "./store.ts";
+import { type Child, type Parent, type Request, type Store, openStore } from "./store.ts";
 
 /** The inbox counts as empty after this long without a message. */
 const SILENCE_MS = 400;
@@ -53,9 +53,12 @@ export async function declineUnreadMessages(session: Session, store: Store, caus
   }
   for (const { key, request, replyFor } of state.unread.splice(0))
     if (replyFor === undefined) notifySender(key, request);
-  for (const child of parents.flatMap(({ children }) => children)) {
-    if (child.isAwaited && isRequest(child))
-      sends.push(waitAtMost(session.requests.get(child.id).cancel().then(ignore, ignore), MAX_READ_MS));
+  const cancel = async (parent: Parent, child: Child): Promise<void> => {
+    if (!(await mayBeHandedOver(session, parent, child))) await session.requests.get(child.id).cancel();
+  };
+  for (const parent of parents) {
+    const open = parent.children.filter((child) => child.isAwaited && isRequest(child));
+    sends.push(...open.map((child) => waitAtMost(cancel(parent, child).catch(ignore), MAX_READ_MS)));
   }
   for (const channel of unjoined?.channels.filter(isConcrete) ?? []) {
     const range = { sinceMs: unjoined?.sinceMs ?? 0, limit: MAX_UNJOINED_POSTS };

@@ -24,10 +24,12 @@ export type Request = {
 
 export type TrackedRequest = Pick<
   RequestPart,
-  "schema" | "jsonSchema" | "isFollowUp" | "traceparent" | "tracestate"
+  "ownExpiresAt" | "schema" | "jsonSchema" | "isFollowUp" | "traceparent" | "tracestate"
 > & {
   /** Absent if an earlier release has received the request. */
   readonly expiresAt?: number;
+  /** The `conversationId` of the conversation in which its latest turn ended. */
+  conversationId?: string | undefined;
   /** What its turns have used so far. */
   usage?: ReportedUsage;
   /** Whether its first turn lacked the thread's earlier conversation. */
@@ -104,6 +106,8 @@ export type Input = {
   readonly request?: Request | undefined;
   /** For a reply: the key of the `Parent` that it continues, and the id of the `Child` that it ends. */
   readonly replyFor?: { readonly parent: string; readonly child: string } | undefined;
+  /** For a reply to a tracked request: that request's id, so that an erasure finds the reply. */
+  readonly answers?: string | undefined;
   readonly exchange?: Exchange | undefined;
   /** Names its conversation, unless that is the agent's main one. See `threads.ts`. */
   readonly thread?: string | undefined;
@@ -148,6 +152,8 @@ export type ConversationState = {
   instructed?: string | undefined;
   /** The id of the conversation in which a turn has last ended. */
   answeredIn?: string | undefined;
+  /** Random, and changed whenever the conversation starts again. A program may use its own ids twice. */
+  conversationId?: string | undefined;
 };
 
 /** `cost` is the total that the program had reported when the conversation was closed. */

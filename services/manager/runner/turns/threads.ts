@@ -5,14 +5,14 @@
  * Channel posts have no thread, and go to the main conversation,
  * because their senders read each other's text anyway.
  */
-import { createHash } from "node:crypto";
+import { createHash, randomUUID } from "node:crypto";
 import { type Persona, hasThreads } from "../../../../shared/agents/files/persona.ts";
 import type { InboxItem } from "../../../../shared/messaging/client/inbox/item.ts";
 import { termsOf } from "../../../../shared/messaging/client/requests/work.ts";
 import type { Session } from "../../../../shared/sdk/session/types.ts";
 import type { AgentCommand, RunnerInput } from "../control/protocol.ts";
 import { answeredId, chosenContext } from "./replies.ts";
-import { type Exchange, type Store, type ThreadState, pushBounded } from "./store.ts";
+import { type Exchange, type Store, type StoredState, type ThreadState, pushBounded } from "./store.ts";
 
 export const THREAD_LIMITS = {
   /** Open conversations, unless `maxConcurrentTurns` is higher. Some programs start a process for each. */
@@ -74,6 +74,22 @@ export function recallThread(store: Store, thread: string, inUse?: ThreadState):
   const index = threads.findIndex((each) => each.thread === thread);
   const [stored] = index === -1 ? [] : threads.splice(index, 1);
   const memory = inUse ?? stored ?? { thread };
-  pushBounded(threads, memory, THREAD_LIMITS.remembered);
+  threads.push(memory);
+  if (threads.length <= THREAD_LIMITS.remembered) return memory;
+  const waiting = threadsWithParents(store.state);
+  const forgettable = threads.filter((each) => !waiting.has(each.thread));
+  const forgotten = new Set(forgettable.slice(0, -THREAD_LIMITS.remembered));
+  store.state.threads = threads.filter((each) => !forgotten.has(each));
   return memory;
+}
+
+/** Their conversations do not count against `THREAD_LIMITS`, because work that waits for a peer fails without its own. */
+export const threadsWithParents = ({ parents }: StoredState): ReadonlySet<string | undefined> =>
+  new Set(parents.map(({ thread }) => thread));
+
+/** Call when a turn has ended. Returns the id by which the delivery service notices that a thread's conversation has changed. */
+export function noteConversation(store: Store, thread: string | undefined, isNew: boolean): string {
+  const memory = thread === undefined ? store.state : recallThread(store, thread);
+  if (isNew || memory.conversationId === undefined) memory.conversationId = randomUUID();
+  return memory.conversationId;
 }

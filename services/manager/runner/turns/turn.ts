@@ -41,6 +41,7 @@ import { DEFAULT_TIMEOUT_MS, stallError, watchTurn } from "./watch-turn.ts";
 import { postponementMs } from "./postponements.ts";
 import { type Steering, createSteering } from "./steering.ts";
 import type { Exchange, Input, Request, Store } from "./store.ts";
+import { noteConversation } from "./threads.ts";
 import { textOf } from "./tracked-answer.ts";
 import { startCounting } from "./turn-usage.ts";
 import type { WorkflowTurns } from "./workflow.ts";
@@ -185,6 +186,10 @@ export class Turn {
     const blameSuspects = queue.suspects.beginTurn();
     const isBlamed = queue.suspects.isBlamed(this.key);
     const prompted = await this.#prompt();
+    if (prompted.ended === "normally" && prompted.isNewConversation !== undefined) {
+      const conversationId = noteConversation(store, this.thread, prompted.isNewConversation);
+      if (this.request?.tracked !== undefined) this.request.tracked.conversationId = conversationId;
+    }
     const isOwnError = isBlamed && prompted.ended === "with-error" && prompted.isUncertain === true;
     const result = isOwnError ? { ...prompted, outage: undefined, isUncertain: undefined } : prompted;
     // A program can end its turn while one of its questions is still being sent.

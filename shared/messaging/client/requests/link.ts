@@ -1,6 +1,7 @@
 /** How a session exchanges commands and updates about requests, whether it has sent or received them. */
 import type { Msg, NatsConnection } from "@nats-io/transport-node";
 import pLimit from "p-limit";
+import { CotalError, ErrorCode, Outcome, toCotalError } from "../../../core/contract/errors.ts";
 import { encodeJson, parseJson } from "../../../core/contract/json.ts";
 import { type Principal, parseDotForm } from "../../../core/contract/principals.ts";
 import { spaceSubjects } from "../../../core/contract/subjects.ts";
@@ -17,6 +18,8 @@ export type UpdateListener = (update: RequestUpdate, from: string) => void;
 export type RequestLink = {
   /** Aborted when the session ends. */
   readonly closing: AbortSignal;
+  /** Whether the session publishes its presence. */
+  readonly isPresent: () => boolean;
   /** Repeats the command while the delivery service is unavailable. By default it gives up after a restart's time. */
   readonly command: (args: RequestArgs, patience?: Patience) => Promise<RequestReport>;
   readonly send: (to: string, update: RequestUpdate) => void;
@@ -34,6 +37,7 @@ type LinkOptions = {
   readonly me: Principal;
   readonly call: Call;
   readonly isUp: () => boolean;
+  readonly isPresent: () => boolean;
   readonly closing: AbortSignal;
 };
 
@@ -45,7 +49,26 @@ export async function callRequestCommand(call: Call, args: RequestArgs): Promise
   return RequestReport.parse(data);
 }
 
-export function createRequestLink({ nc, space, me, call, isUp, closing }: LinkOptions): RequestLink {
+/** If it gives up, the last attempt's `not-executed` does not hold for an earlier attempt whose reply was lost. */
+async function repeatCommand(attempt: () => Promise<RequestReport>, patience: Patience): Promise<RequestReport> {
+  let mayHaveRun = false;
+  const noteOutcome = (thrown: unknown): never => {
+    mayHaveRun ||= toCotalError(thrown).outcome !== Outcome.NotExecuted;
+    throw thrown;
+  };
+  try {
+    return await retryTransient(() => attempt().catch(noteOutcome), patience.signal, patience.limitMs);
+  } catch (thrown) {
+    const { code, message, next, details, outcome } = toCotalError(thrown);
+    // Only a refusal by the service itself shows that it has no such request.
+    const isRefusal =
+      code === ErrorCode.FailedPrecondition || code === ErrorCode.BadRequest || code === ErrorCode.NotFound;
+    if (!mayHaveRun || isRefusal || outcome !== Outcome.NotExecuted) throw thrown;
+    throw new CotalError(code, message, { outcome: Outcome.Unknown, ...(next && { next }), details, cause: thrown });
+  }
+}
+
+export function createRequestLink({ nc, space, me, call, isUp, isPresent, closing }: LinkOptions): RequestLink {
   const subjects = spaceSubjects(space);
   const filter = subjects.requestUpdatesTo(me);
   const prefix = filter.slice(0, -1);
@@ -65,8 +88,9 @@ export function createRequestLink({ nc, space, me, call, isUp, closing }: LinkOp
 
   return {
     closing,
-    command: (args, { signal, limitMs } = { signal: closing, limitMs: RESTART_MS }) =>
-      retryTransient(() => limit(callRequestCommand, call, args), signal, limitMs),
+    isPresent,
+    command: (args, patience = { signal: closing, limitMs: RESTART_MS }) =>
+      repeatCommand(() => limit(callRequestCommand, call, args), patience),
     send: (to, update) => {
       const recipient = parseDotForm(to);
       if (recipient === undefined || !isUp() || !isUsable()) return;

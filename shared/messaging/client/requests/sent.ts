@@ -1,5 +1,12 @@
 /** Implements `session.request` and `session.requests.get`. */
-import { badRequest } from "../../../core/contract/errors.ts";
+import {
+  CotalError,
+  ErrorCode,
+  Outcome,
+  badRequest,
+  isUnreachable,
+  toCotalError,
+} from "../../../core/contract/errors.ts";
 import { isObject } from "../../../core/contract/json.ts";
 import { type RandomBytes, dotForm, generateNonce } from "../../../core/contract/principals.ts";
 import { RESTART_MS } from "../../../endpoints/client/restart-wait.ts";
@@ -56,7 +63,10 @@ export function createRequestSender({ session, link, follow, random }: SenderOpt
   const sendNow = async (target: RequestTarget, content: Content, options: RequestOptions): Promise<SentRequest> => {
     const { thread, schema, timeoutMs, files = [], idempotencyKey: key = generateNonce(random) } = options;
     const [parts, jsonSchema] = [partsOf(content), jsonSchemaIn(options)];
-    const to = await retryTransient(() => resolveTarget(session(), target), link.closing, RESTART_MS);
+    const id = requestIdFor(session().me.principal, key);
+    const checkKey = (thrown: unknown): Promise<never> =>
+      options.idempotencyKey === undefined ? Promise.reject(thrown) : throwUnlessSentBefore(link, id, thrown);
+    const to = await retryTransient(() => resolveTarget(session(), target), link.closing, RESTART_MS).catch(checkKey);
     const [{ name }, parent] = [session().me, refOf(options.parent)];
     const { publication } = options;
     const trace = { traceparent: options.traceparent, tracestate: options.tracestate };
@@ -73,8 +83,8 @@ export function createRequestSender({ session, link, follow, random }: SenderOpt
       publication,
       ...trace,
     });
-    const uploaded = await uploadAll(session(), files, to);
-    const headStart = collectUpdates(link, requestIdFor(session().me.principal, key));
+    const uploaded = await uploadAll(session(), files, to).catch(checkKey);
+    const headStart = collectUpdates(link, id);
     try {
       const report = await sendWithJsonSchema(link.command, { ...args, parts: [...parts, ...uploaded] }, jsonSchema);
       return open(report.id, headStart.sent(report));
@@ -95,6 +105,19 @@ export function createRequestSender({ session, link, follow, random }: SenderOpt
     });
   };
   return { send, get: (id) => open(id) };
+}
+
+/** A repeat can fail before it is sent, as when its agent has gone or its files are over a limit. The first call may still run. */
+async function throwUnlessSentBefore(link: RequestLink, id: string, thrown: unknown): Promise<never> {
+  const { code, message, outcome } = toCotalError(thrown);
+  if (outcome !== Outcome.NotExecuted || code === ErrorCode.BadRequest || isUnreachable(thrown)) throw thrown;
+  const earlier = await link.command({ op: "status", id }).catch(() => undefined);
+  if (earlier === undefined) throw thrown;
+  throw new CotalError(code, `${message}, but an earlier call with this idempotency key has sent ${id}`, {
+    outcome: Outcome.Unknown,
+    next: "get that request with session.requests.get, or cotal task status",
+    cause: thrown,
+  });
 }
 
 function refOf(parent: ReceivedMessage | undefined): RequestRef | undefined {

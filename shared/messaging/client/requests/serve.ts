@@ -88,7 +88,11 @@ async function answer(
     jsonSchema: terms?.jsonSchema,
     traceparent: terms?.traceparent,
     tracestate: terms?.tracestate,
-    ask: askFor(server.session, item, countWaiting),
+    ask: askFor(server.session, item, (change) => {
+      // A peer's answer counts as progress.
+      work.write("");
+      countWaiting(change);
+    }),
   };
   let replySeq: number | undefined;
   try {

@@ -17,6 +17,7 @@ type Dependencies = {
   readonly me: Principal;
   readonly call: Call;
   readonly isUp: () => boolean;
+  readonly isPresent: () => boolean;
   readonly random: RandomBytes;
   readonly acceptFrom: readonly string[];
   readonly session: () => Session;

@@ -1,5 +1,6 @@
 /** A recipient's work on one request: it learns of a cancellation, and streams its answer. */
 import { deferred } from "../../../core/async/deferred.ts";
+import { retry } from "../../../core/async/retry.ts";
 import { waitAtMost } from "../../../core/async/wait.ts";
 import { isCode } from "../../../core/broker/errors.ts";
 import { ErrorCode, notExecuted } from "../../../core/contract/errors.ts";
@@ -13,7 +14,7 @@ import type { RequestLink } from "./link.ts";
 export type RequestWork = {
   /** Aborted when nobody needs the answer any more. Check it before you start, because that can already be so. */
   readonly signal: AbortSignal;
-  /** Shows the sender more of the answer. It never waits, and the text is not stored. */
+  /** Shows the sender more of the answer. It never waits, and the text is not stored. Even `""` tells `cotal doctor` that you make progress. */
   readonly write: (text: string) => void;
   /** Makes the next text replace what was written so far. */
   readonly restart: () => void;
@@ -29,6 +30,8 @@ export type ReceivedMessage = {
   readonly parts?: readonly Part[];
   /** The deadline in epoch milliseconds, if you have not kept the parts. */
   readonly expiresAt?: number | undefined;
+  /** The same for the later deadline that a child gets if its parent is answered first. */
+  readonly ownExpiresAt?: number | undefined;
   readonly deliveries?: number;
 };
 
@@ -50,10 +53,14 @@ export function termsOf({
   return RequestPart.safeParse(parts.find(({ kind }) => kind === REQUEST_PART)).data;
 }
 
-/** Never rejects. If the state cannot be read, the work goes ahead until its deadline, because a reply needs only the broker. */
+/**
+ * Never rejects. If the state cannot be read, the work goes ahead until its deadline, because a reply needs only the broker.
+ * A child that is past its parent's deadline may have been handed over, so it waits for the service instead.
+ */
 export async function beginWork(link: RequestLink, message: ReceivedMessage): Promise<OwnWork> {
   const { id: messageId, from, parts = [], deliveries } = message;
-  const { expiresAt = termsOf({ id: messageId, parts })?.expiresAt ?? Infinity } = message;
+  const terms = termsOf({ id: messageId, parts });
+  const { expiresAt = terms?.expiresAt ?? Infinity, ownExpiresAt = terms?.ownExpiresAt ?? expiresAt } = message;
   const isFirstDelivery = deliveries === 1;
   const unneeded = new AbortController();
   const untracked: OwnWork = { signal: unneeded.signal, write: ignore, restart: ignore, end: ignore };
@@ -61,24 +68,30 @@ export async function beginWork(link: RequestLink, message: ReceivedMessage): Pr
   if (id === undefined) return untracked;
 
   let op: "begin" | "check" = "begin";
+  let activeAt = performance.now();
   const endAs = (state: RequestState): void =>
     unneeded.abort(notExecuted(ErrorCode.Cancelled, `the request has ended as ${state}`));
   const readState = async (hints?: { isFirstDelivery: true }): Promise<RequestState | "untracked" | "unknown"> => {
     // While the service is unavailable, it is not waited for beyond the deadline.
-    const patience = { signal: link.closing, limitMs: Math.min(RESTART_MS, Math.max(0, expiresAt - Date.now())) };
+    const patience = { signal: link.closing, limitMs: Math.min(RESTART_MS, Math.max(0, ownExpiresAt - Date.now())) };
+    const own =
+      op === "begin" ? { hasPresence: link.isPresent() } : { idleMs: Math.round(performance.now() - activeAt) };
     try {
-      const { state } = await link.command({ op, sender: from.id, messageId, ...hints }, patience);
+      const { state } = await link.command({ op, sender: from.id, messageId, ...own, ...hints }, patience);
       op = "check";
       if (!isOpenState(state)) endAs(state);
       return state;
     } catch (error) {
       // Only now does this machine's clock decide, because it may differ from the service's.
-      if (Date.now() >= expiresAt) endAs("expired");
+      if (Date.now() >= ownExpiresAt) endAs("expired");
       // A credential from an earlier version allows neither this command nor updates.
       return isCode(error, ErrorCode.PermissionDenied) || isCode(error, ErrorCode.NotFound) ? "untracked" : "unknown";
     }
   };
-  const state = await readState(isFirstDelivery ? { isFirstDelivery } : undefined);
+  const isDecided = (read: string): boolean => read !== "unknown" || unneeded.signal.aborted || Date.now() < expiresAt;
+  const state = await retry<string>({ until: isDecided, delay: POLL_MS, signal: link.closing }, (retries) =>
+    readState(isFirstDelivery && retries === 0 ? { isFirstDelivery } : undefined),
+  );
   if (state === "untracked" || unneeded.signal.aborted) return untracked;
 
   let hasEnded = false;
@@ -99,7 +112,10 @@ export async function beginWork(link: RequestLink, message: ReceivedMessage): Pr
   void watch();
   return {
     signal: unneeded.signal,
-    write: (text) => (hasEnded || unneeded.signal.aborted ? undefined : draft.write(text)),
+    write: (text) => {
+      activeAt = performance.now();
+      if (!hasEnded && !unneeded.signal.aborted) draft.write(text);
+    },
     restart: () => draft.restart(),
     end: (onlyReplySeq) => {
       if (hasEnded) return;

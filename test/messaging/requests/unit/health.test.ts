@@ -13,14 +13,16 @@ let count = 0;
 const rows = (length: number, fields: (index: number) => object) =>
   Array.from({ length }, (_, index) => ({
     id: `req_${(count += 1)}`,
+    messageId: `message ${count}`,
     sender: { owner: "o", actor: "a", uid: "u" },
     to: { role: "triage" },
     createdAt: NOW,
     expiresAt: NOW + 60 * MINUTE,
     ...fields(index),
   }));
-const ended = (length: number, state: string, minutesAgo: number) =>
-  rows(length, () => ({ agent: "o.b", end: { state, at: NOW - minutesAgo * MINUTE } }));
+const ended = (length: number, state: string, minutes: number) =>
+  rows(length, () => ({ agent: "o.b", end: { state, at: minutesAgo(minutes) } }));
+const minutesAgo = (minutes: number) => NOW - minutes * MINUTE;
 const waiting = (length: number, minutes: number, fields = {}) =>
   rows(length, () => ({ createdAt: NOW - minutes * MINUTE, ...fields }));
 const invented = (length: number) =>
@@ -46,6 +48,26 @@ test.each([
   ["forty that wait", waiting(40, 6), ["backlog"]],
   ["one that waits long", waiting(1, 10), ["stuck"]],
   ["long work", waiting(40, 30, { agent: "o.b" }), []],
+  ["work without progress", waiting(1, 61, { agent: "o.b", startedAt: minutesAgo(61) }), ["stalled"]],
+  [
+    "long work with progress",
+    waiting(1, 300, { agent: "o.b", startedAt: minutesAgo(300), activeAt: minutesAgo(9) }),
+    [],
+  ],
+  [
+    "work that waits for a person",
+    [
+      ...waiting(1, 300, { agent: "o.b", startedAt: minutesAgo(300), messageId: "parent" }),
+      ...waiting(1, 300, { to: { agent: "local.cli" }, ancestors: [{ sender: "o.a", messageId: "parent" }] }),
+    ],
+    [],
+  ],
+  ["work whose agent has stopped", waiting(1, 30, { agent: "o.b", stoppedAt: minutesAgo(10) }), ["stuck"]],
+  ["long work whose agent is restarting", waiting(1, 30, { agent: "o.b", stoppedAt: minutesAgo(1) }), []],
+  ["a follow-up that has just become due", waiting(1, 30, { thread: "t", dueAt: minutesAgo(1) }), []],
+  ["handed-over work that nobody has taken", waiting(1, 30, { isHandedOver: true }), ["stuck"]],
+  ["acknowledged notices", waiting(10, 30, { isHandedOver: true, isAcknowledged: true }), []],
+  ["expired notices", rows(10, () => ({ isAcknowledged: true, end: { state: "expired", at: NOW } })), []],
   [
     "follow-ups of long work",
     [...waiting(1, 30, { agent: "o.b", thread: "t" }), ...waiting(20, 20, { thread: "t" })],

@@ -1,0 +1,80 @@
+/**
+ * Finds out what a request's holder has not said: that it has stopped, or that it has taken the message without `begin`.
+ * This costs reads, so only the sweep and a sender's `status` do it.
+ */
+import { deleteMessage } from "../../../shared/core/broker/storage/delete.ts";
+import { leaderGet } from "../../../shared/core/broker/storage/leader.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
+import { parseDotForm } from "../../../shared/core/contract/principals.ts";
+import { readInbox } from "../../../shared/messaging/server/inbox-state.ts";
+import type { RequestRow } from "../../../shared/messaging/server/request-rows.ts";
+import { type RequestContext, changeRequest } from "./context.ts";
+import { exists } from "./lifecycles.ts";
+import { holderOf, moveRequest } from "./move.ts";
+import { takerOf } from "./position.ts";
+import { isOnline } from "./presence.ts";
+import { isDelivered, withReceiver } from "./state.ts";
+import { advance } from "./threads.ts";
+
+/** As long as the role's queue would wait before it offers a started request to another holder. */
+const RESTART_MS = 60_000;
+
+export async function observeAndAdvance(context: RequestContext, stored: RequestRow): Promise<RequestRow> {
+  const request = await advance(context, stored);
+  if (request.end !== undefined || request.seq === undefined) return request;
+  const observed = await (request.agent === undefined ? noteReceipt(context, request) : noteStop(context, request));
+  return (await leaveOfflineHolder(context, observed)) ?? observed;
+}
+
+async function noteStop(context: RequestContext, request: RequestRow): Promise<RequestRow> {
+  const { agent = "", agentUid, hasAgentPresence, stoppedAt } = request;
+  if (stoppedAt !== undefined) return request;
+  const isThere = (await exists(context, agent, agentUid)) && (!hasAgentPresence || (await isOnline(context, agent)));
+  if (isThere) return request;
+  const isSameWork = (current: RequestRow): boolean => current.agent === agent && current.agentUid === agentUid;
+  const stop = (current: RequestRow) =>
+    isSameWork(current) ? { stoppedAt: current.stoppedAt ?? Date.now() } : undefined;
+  return (await changeRequest(context, request, stop)).row;
+}
+
+/** Only two kinds of request need this: one that is handed over, and one that other callers' follow-ups wait behind. */
+async function noteReceipt(context: RequestContext, request: RequestRow): Promise<RequestRow> {
+  const { isHandedOver, releasedAt, receivedBy, moves } = request;
+  const mayBeTaken = receivedBy === undefined && (isHandedOver === true || releasedAt !== undefined);
+  const [taker, isAcknowledged] = await Promise.all([
+    mayBeTaken ? takerOf(context, request) : undefined,
+    isHandedOver === true && !isDelivered(request) && hasAcknowledged(context, request),
+  ]);
+  if (taker === undefined && !isAcknowledged) return request;
+  const { row } = await changeRequest(context, request, (current) =>
+    current.moves === moves
+      ? { ...withReceiver(current, taker), ...(isAcknowledged && { isAcknowledged }) }
+      : undefined,
+  );
+  context.fairness.releaseAfter(row);
+  return row;
+}
+
+async function hasAcknowledged(context: RequestContext, request: RequestRow): Promise<boolean> {
+  const { route, seq = 0, recipientUid: uid } = request;
+  if (route === undefined) return false;
+  if ("role" in route) return (await leaderGet(context.store, spaceNames(context.space).task, seq)) === undefined;
+  const principal = parseDotForm(route.agent);
+  const inbox = principal && uid !== undefined ? await readInbox(context, { principal, uid }, "dm") : undefined;
+  return inbox !== undefined && seq <= inbox.floorSeq;
+}
+
+/** A child that names no thread does not wait for its thread's holder. Returns undefined if the request stays. */
+async function leaveOfflineHolder(context: RequestContext, request: RequestRow): Promise<RequestRow | undefined> {
+  const { isThreadInherited, to, route, agent, stoppedAt = Infinity, seq } = request;
+  const holder = holderOf(request);
+  const isInInbox = "role" in to && route !== undefined && "agent" in route && !isDelivered(request);
+  const isUnattended = agent === undefined || Date.now() - stoppedAt > RESTART_MS;
+  if (isThreadInherited !== true || !isInInbox || !isUnattended || holder === undefined) return undefined;
+  if (await isOnline(context, holder.address)) return undefined;
+  const moved = await moveRequest(context, request, holder);
+  if (moved === undefined || moved.moves === request.moves) return undefined;
+  // Otherwise the holder would do the work too when it returns.
+  if (seq !== undefined) await deleteMessage(context.store, spaceNames(context.space).dm, seq);
+  return advance(context, moved);
+}

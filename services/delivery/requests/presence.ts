@@ -1,0 +1,25 @@
+/** Reads from an agent's presence whether it can be working. It never decides what an agent may do. */
+import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
+import { type RosterEntry, readPresence } from "../../../shared/messaging/contract/presence.ts";
+import type { RequestContext } from "./context.ts";
+
+/** An agent that waits for a person in one turn still takes other requests afterwards. */
+const WAITS_FOR_PERSON: readonly (string | undefined)[] = ["approval", "input"];
+
+/** Returns undefined if the agent is offline. The broker removes an old record, so the agent's clock does not matter. */
+async function presenceOf(context: RequestContext, address: string): Promise<RosterEntry | undefined> {
+  const row = await bucketOf(context, "presence").get(address);
+  const record = row && readPresence(address, row.value, Date.now(), Infinity);
+  return record?.ok === true && record.entry.live ? record.entry : undefined;
+}
+
+export const isOnline = async (context: RequestContext, address: string): Promise<boolean> =>
+  (await presenceOf(context, address)) !== undefined;
+
+/** Whether the agent is online, and not paused. */
+export async function isAvailable(context: RequestContext, address: string): Promise<boolean> {
+  const presence = await presenceOf(context, address);
+  return (
+    presence !== undefined && (presence.status !== "waiting" || WAITS_FOR_PERSON.includes(presence.condition?.code))
+  );
+}
