@@ -25,6 +25,7 @@ export const MAIN_FILES: ReadonlySet<string> = new Set([
   "test/compat/projects.slow.test.ts",
   "test/compat/surface.slow.test.ts",
   "test/cluster/week.slow.test.ts",
+  "test/messaging/requests/histories/histories.slow.test.ts",
   // These are too slow for `npm test`, and cover code that most changes depend on.
   "test/agents/runner/delegation.slow.test.ts",
   "test/changes/task/unit/do.slow.test.ts",

@@ -24,6 +24,8 @@ export const FIFTH_RELEASE = "92cbe911";
 export const SIXTH_RELEASE = "d07077f6";
 /** Adds requests, threads, files and A2A. */
 export const SEVENTH_RELEASE = "ebe3e48a";
+/** Adds children, limits for each caller, draining and erasing. */
+export const EIGHTH_RELEASE = "7d086193";
 export const RELEASES = [
   FIRST_RELEASE,
   SECOND_RELEASE,

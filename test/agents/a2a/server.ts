@@ -19,7 +19,8 @@ type Intercept = (request: IncomingMessage, body: string, response: ServerRespon
 /** Returns the answer to the command `relay`. */
 type Relay = (argument: string, metadata: Record<string, string>) => Promise<string>;
 
-export async function startA2aServer({ streaming = true, cardUrl = "http://localhost:1/rpc" } = {}) {
+/** `executor` replaces the commands. */
+export async function startA2aServer({ streaming = true, cardUrl = "http://localhost:1/rpc", executor = null } = {}) {
   const seen = { executions: [] as string[], cancels: 0, authorizations: [] as (string | undefined)[] };
   const contexts = new Map<string, string>();
   const released = deferred<void>();
@@ -93,7 +94,7 @@ export async function startA2aServer({ streaming = true, cardUrl = "http://local
   const listen = async (port: number) => {
     contexts.clear();
     transport = new JsonRpcTransportHandler(
-      new DefaultRequestHandler(card, new InMemoryTaskStore(), { execute, cancelTask }),
+      new DefaultRequestHandler(card, new InMemoryTaskStore(), executor ?? { execute, cancelTask }),
     );
     await once(http.listen(port, "127.0.0.1"), "listening");
   };

@@ -19,13 +19,17 @@ export function canRunInProcess(args: readonly string[]): boolean {
   return isShort && !args.some((arg) => NEEDS_PROCESS.has(arg));
 }
 
-export async function runInProcess(args: readonly string[]): Promise<{ code: number; out: string; err: string }> {
+/** `module` is the `cli/run.ts` of the version to run. */
+export async function runInProcess(
+  args: readonly string[],
+  module = "../../../cli/run.ts",
+): Promise<{ code: number; out: string; err: string }> {
   if (!isCapturing) {
     capture(process.stdout, "out");
     capture(process.stderr, "err");
     isCapturing = true;
   }
-  const { run } = await import("../../../cli/run.ts");
+  const { run } = await import(module);
   const texts = { out: "", err: "" };
   const code = await output.run(texts, () => run(args));
   return { code, ...texts };

@@ -77,7 +77,7 @@ function localSpaceOf(fixture: Fixture, port: number) {
 type Recorded = { readonly launcher: { pid: number }; readonly children: { name: string; process: { pid: number } }[] };
 
 /** The pid that the launcher's record names now; 0 if it names none. */
-function recordedPid(state: string, name: string): number {
+export function recordedPid(state: string, name: string): number {
   const path = join(state, "run", "plane.json");
   if (!existsSync(path)) return 0;
   const record = JSON.parse(readFileSync(path, "utf8")) as Recorded;

@@ -1,0 +1,78 @@
+/** What every kind of holder does with a request. Each kind supplies the means that it has. */
+import { setTimeout as sleep } from "node:timers/promises";
+import type { Holder, Item, Model, Tool, Visit } from "./model.ts";
+
+export type Target = { readonly role: string } | { readonly agent: string };
+export type PeerResult = { readonly state: string; readonly text: string };
+export type Ending = { readonly state: "answered" | "needs-input" | "failed"; readonly text: string };
+
+export type Means = {
+  /** Names what the holder remembers earlier requests by. */
+  readonly conversation?: string;
+  /** Resolves if the holder is interrupted, and obeys that. */
+  readonly interrupted?: Promise<void>;
+  /** Returns undefined if the peer's reply will start another turn, which must then call `resume`. */
+  readonly ask?: (to: Target, text: string, tool: Tool, resume: Resume) => Promise<PeerResult | undefined>;
+  readonly handOver?: (to: Target, text: string) => Promise<unknown>;
+  readonly log?: (text: string) => Promise<unknown>;
+};
+
+export type Resume = (result: PeerResult) => Ending;
+
+export const FAILURE = "it cannot be done";
+/** Lets a queue build up behind a holder. */
+const WORK_MS = 40;
+
+/** Returns undefined if the holder gives no answer now. */
+export async function handle(model: Model, holder: Holder, text: string, means: Means): Promise<Ending | undefined> {
+  const item = model.itemIn(text);
+  const visit = model.addVisit(item, holder, means.conversation);
+  const log = () => ((item.parent ?? item).isErased ? undefined : means.log?.(text));
+  await log();
+  if (holder.hang !== undefined) {
+    visit.isHanging = true;
+    const isInterrupted = await Promise.race([holder.hang.promise, means.interrupted?.then(() => true) ?? NEVER]);
+    visit.isHanging = false;
+    if (isInterrupted) return undefined;
+    await log();
+  }
+  await sleep(WORK_MS);
+
+  const { plan } = item;
+  if (plan.action === "fail") return { state: "failed", text: FAILURE };
+  if (plan.action === "askCustomer") return conclude(item, visit, "which order?", "needs-input");
+  if (plan.action === "answer" || means.ask === undefined) return conclude(item, visit, "done");
+  return involvePeer(model, item, visit, means);
+}
+
+const NEVER = new Promise<never>(() => undefined);
+
+function conclude(item: Item, visit: Visit, remark: string, state: Ending["state"] = "answered"): Ending {
+  visit.answer = `${item.marker} ${visit.order}: ${remark}`;
+  return { state, text: visit.answer };
+}
+
+async function involvePeer(model: Model, item: Item, visit: Visit, means: Means): Promise<Ending | undefined> {
+  const { action, tool, peer } = item.plan;
+  const isFirst = item.child === undefined;
+  const child = model.childOf(item);
+  const peers = model.holdersOf("peer", "online", "stopped");
+  const isByName = tool === "cotal_dm" || (tool === "cotal_request" && peer !== undefined);
+  if (isFirst && isByName) child.recipient = peers[(peer ?? 0) % peers.length];
+  const to = child.recipient === undefined ? { role: model.roleName("peer") } : { agent: child.recipient.name };
+  const resume: Resume = ({ state, text }) => conclude(item, visit, `the peer has ${state}: ${text}`);
+  try {
+    if (action === "handOver" && means.handOver !== undefined) {
+      await means.handOver(to, child.marker);
+      child.isSent = true;
+      return conclude(item, visit, "handed over");
+    }
+    const result = await means.ask(to, child.marker, tool, resume);
+    return result && resume(result);
+  } catch (error) {
+    return conclude(item, visit, `the peer has refused: ${error.message}`);
+  }
+}
+
+/** Whether the holder of this child's parent has said that it does not wait for it. */
+export const isHandedOver = ({ parent, isSent }: Item): boolean => parent !== undefined && isSent === true;
