@@ -63,6 +63,8 @@ function joinThread(context: RequestContext, request: RequestRow, maxOpen: numbe
 
 /** Requests that end while they wait stay in the queue until they are first. The first stays, because `sendNext` reads its end. */
 async function withoutEnded(context: RequestContext, { sender, queue }: ThreadRow): Promise<string[]> {
+  if (queue.length === 1) return queue;
+  await context.open.catchUp();
   const open: string[] = [];
   for (const [index, id] of queue.entries()) {
     const isKnownOpen = index === 0 || context.open.byKey.has(requestKey(sender, id));

@@ -103,8 +103,14 @@ async function eraseFromAgent(agent: Agent, selection: EraseSelection, address: 
   eraseState(store.state, selection);
   if (agent.record.launches > 0) store.save();
   const work = eraseFiles(directory, selection, address);
-  if (work.entries > 0)
-    replaceFile(join(directory, AgentFile.Status), JSON.stringify({ ...readStatus(directory), warning: undefined }));
+  if (work.entries === 0) return work;
+  // Each of these can quote an error or the program's output.
+  const status = readStatus(directory);
+  const failure = status.failure && { ...status.failure, message: "it crashed, and its output was erased" };
+  replaceFile(
+    join(directory, AgentFile.Status),
+    JSON.stringify({ ...status, warning: undefined, reason: undefined, failure }),
+  );
   return work;
 }
 
@@ -127,8 +133,16 @@ function eraseEnded({ files }: HostContext, ended: EndedAgent, selection: EraseS
     const left = info.worktree === undefined ? remaining : [...remaining, worktree(agent, info.name)];
     return [{ agent, agentId, work: { ...work, entries: ended.log.length }, remaining: left }];
   }
-  if (work.entries > 0) files.replaceEnded({ ...ended, log: rewritten });
+  if (work.entries > 0) files.replaceEnded({ ...withoutQuotedOutput(ended), log: rewritten });
   return work.isInvolved ? [{ agent, agentId, work, remaining }] : [];
+}
+
+/** The reason of a crash ends with the program's last output. */
+function withoutQuotedOutput(ended: EndedAgent): EndedAgent {
+  const { end, info } = ended;
+  if (end.state !== "escalated") return ended;
+  const reason = "it crashed too often, and its output was erased";
+  return { ...ended, end: { ...end, reason }, info: { ...info, ended: info.ended && { ...info.ended, reason } } };
 }
 
 const outside = (kind: string, where: string, message: string, next: string): Remainder => ({

@@ -1,13 +1,13 @@
 /** Combinations of features in which a request has broken one of its rules. `histories` generates many more. */
-import { mkdirSync, writeFileSync } from "node:fs";
+import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { deferred } from "../../../shared/core/async/deferred.ts";
 import { signedIn } from "../../../shared/local/signed-in.ts";
+import { launcherPaths } from "../../../shared/local/state-folder.ts";
 import type { Session } from "../../../shared/sdk/index.ts";
 import { bundledChild } from "../../support/programs/bundled-child.ts";
-import { sourceFile } from "../../support/programs/programs.ts";
 import { THREAD_AGENT } from "../../support/agents/thread-agent.ts";
 import { type ManagedSpace, startManagedSpace } from "../../support/spaces/managed-space.ts";
 import { newBackup, runErase, searchFolder } from "../erase/markers.ts";
@@ -41,6 +41,12 @@ async function spawn(command: string[], ...fields: string[]): Promise<string> {
 
 const spawnLead = (...flags: string[]) =>
   spawn([...TEAM_AGENT, ...flags], "agent: acp", "conversations: per-thread", "maxConcurrentTurns: 8");
+
+/** Its handler logs the text, and never returns. */
+async function spawnLoggingProgram(...fields: string[]): Promise<string> {
+  const program = await bundledChild(join(import.meta.dirname, "logging-program.ts"));
+  return spawn([process.execPath, program], "agent: program", ...fields);
+}
 
 /** A request on which the lead asks one peer. */
 const planFor = (part: object, ending = "answer", name = "ticket"): string =>
@@ -258,14 +264,7 @@ describe("an erasure", () => {
   });
 
   test("reaches the log of a program that was drained before it answered", async () => {
-    const source = join(space.root, "logging.ts");
-    writeFileSync(
-      source,
-      `import { connect, managedAgent } from ${JSON.stringify(sourceFile("shared/sdk/index"))};
-      const session = await connect(managedAgent());
-      session.onRequest(({ text }) => (console.log(text), new Promise(() => undefined)));`,
-    );
-    const role = await spawn([process.execPath, await bundledChild(source)], "agent: program");
+    const role = await spawnLoggingProgram();
     const request = await shop.request({ role }, "drainedx-text", { thread: "drained" });
     const log = async () => (await space.run("logs", role)).out;
     await expect.poll(log, POLL).toContain("drainedx-text");
@@ -279,6 +278,18 @@ describe("an erasure", () => {
     expect(remaining).toContainEqual(
       expect.objectContaining({ kind: "program", where: expect.stringContaining(role) }),
     );
+  });
+
+  test("reaches the output that a crashed program's status quotes", async () => {
+    const role = await spawnLoggingProgram("supervise: { maxRestarts: 0 }");
+    await shop.request({ role }, "crash crashedx-text", { thread: "crashed" });
+    const listing = async () => (await space.run("ps", "--all", "--json")).out;
+    await expect.poll(listing, POLL).toMatch(/"ended":.*crashedx-text/);
+
+    await eraseThread("crashed");
+
+    expect(await listing()).not.toContain("crashedx-text");
+    expect(searchFolder(launcherPaths(space.state).managed("main"), "crashedx")).toEqual([]);
   });
 
   test("names a client that has taken a request without answering it", async () => {

@@ -133,8 +133,9 @@ test("a role request fails with its children if its holder is revoked after taki
   (await holder.requests.begin(parent)).end();
   await holder.request({ role: "triage" }, "hold taken", { parent });
   await expect.poll(() => promptCount("hold taken"), POLL).toBe(1);
-  await holder.drain();
   expect(await request.status()).toMatchObject({ state: "working" });
+  await holder.drain();
+  await expect.poll(request.status, POLL).toMatchObject({ state: "waiting" });
   await space.json("actor", "revoke", "taker");
   expect(await request.result()).toMatchObject({ state: "failed", text: matching(/retired/), usage: { requests: 2 } });
   for (const name of ["one", "two"])

@@ -8,7 +8,7 @@ import { type EraseSelection, type ErasedWork, isSelected, tagOf, tagsOfInput, t
 import { eraseFiles, eraseState } from "./stored.ts";
 
 /** The subjects of the warnings that can quote an error or a tool call. */
-const QUOTING_WARNINGS = ["turn", "unasked"];
+const QUOTING_WARNINGS = ["turn", "unasked", "postponed"];
 
 /** This is all that an SDK program's runner stores. */
 export function eraseOwnFiles({ dir, transcript, status }: RunnerContext, selection: EraseSelection, agent: string) {

@@ -26,6 +26,7 @@ export type Send = {
 
 const CALLERS = ["ann", "bob"];
 const SHORT_TIMEOUT_MS = 2500;
+const FINAL_FOLLOW_UPS = 2;
 const FINAL_ERASURES = 2;
 let count = 0;
 
@@ -34,6 +35,7 @@ export class History {
   readonly model = new Model(`h${(count += 1)}`);
   readonly holders: Holders;
   readonly callers: Caller[] = [];
+  #isOver = false;
 
   constructor(space: HistorySpace) {
     this.space = space;
@@ -138,6 +140,7 @@ export class History {
     for (const holder of model.holdersOf("desk", "stopped")) await holders.connect(holder);
     for (const role of ["desk", "peer"] as const)
       if (model.holdersOf(role, "online").length === 0) await holders.add(role, "sdk");
+    await this.#continueThreads();
     await rules.checkPeerRoleServes(model);
     for (const holder of model.holdersOf("peer", "stopped")) await holders.connect(holder);
     await rules.checkAllEnd(this);
@@ -150,10 +153,21 @@ export class History {
       const item = model.items.find(({ request, isErased }) => request !== undefined && !isErased);
       if (item !== undefined) await this.eraseThread(item);
     }
-    await rules.checkErased(this);
+    await rules.checkErased(model, this.space.searchFiles);
   }
 
-  #isOver = false;
+  /** Whatever has happened to a thread, it must still work. */
+  async #continueThreads(): Promise<void> {
+    const inThreads = this.model.items.filter(
+      ({ thread, recipient }) => thread !== undefined && recipient === undefined,
+    );
+    const latest = new Map(inThreads.map((item) => [`${item.caller.name} ${item.thread}`, item]));
+    this.model.step = Infinity;
+    for (const { caller, thread, plan } of [...latest.values()].slice(0, FINAL_FOLLOW_UPS)) {
+      const sender = this.callers.findIndex(({ name }) => name === caller.name);
+      await this.send(this.addItem({ caller: sender, thread, plan }));
+    }
+  }
 
   async stop(): Promise<void> {
     this.#isOver = true;

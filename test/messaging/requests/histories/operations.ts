@@ -27,6 +27,12 @@ const isShort = fc.constantFrom(false, false, true);
 
 const accepted = (model: Model): Item[] => model.items.filter(({ request, isRevoked }) => request && !isRevoked);
 const present = (model: Model): Holder[] => model.holders.filter(({ state }) => state !== "retired");
+/** Removing an idle holder shows little, so those with unfinished work go first. */
+function removable(model: Model): Holder[] {
+  const visits = model.openItems().flatMap((item) => [...item.visits, ...(item.child?.visits ?? [])]);
+  const busy = present(model).filter((holder) => visits.some((visit) => visit.holder === holder && !visit.answer));
+  return busy.length > 0 ? busy : present(model);
+}
 const online = (model: Model): Holder[] => model.holders.filter(({ state }) => state === "online");
 const retriable = (model: Model): Item[] =>
   accepted(model).filter(
@@ -137,9 +143,9 @@ export const OPERATIONS: Record<string, Operation> = {
     args: { role: fc.constantFrom("desk", "peer"), at: index },
     run: (history, { role, at }) => history.holders.add(role, pick([...KINDS[role]], at)),
   },
-  drain: onOneOf(present, (history, holder) => retire(history, holder, { isDrained: true })),
-  despawn: onOneOf(present, (history, holder) => retire(history, holder)),
-  replace: onOneOf(present, async (history, holder) => {
+  drain: onOneOf(removable, (history, holder) => retire(history, holder, { isDrained: true })),
+  despawn: onOneOf(removable, (history, holder) => retire(history, holder)),
+  replace: onOneOf(removable, async (history, holder) => {
     await history.holders.retire(holder);
     await history.holders.add(holder.role, holder.kind, holder.name);
   }),

@@ -184,15 +184,13 @@ function checkTurn(model: Model, item: Item): void {
 }
 
 /** Rule 6. */
-export async function checkErased({ model, space }: History): Promise<void> {
+export async function checkErased(model: Model, search: () => Promise<string[]>): Promise<void> {
   const erased = model.items.filter(({ erasedAt }) => erasedAt !== undefined);
   if (erased.length === 0) return;
   const isErased = (found: string): boolean =>
     erased.some(({ marker }) => found.startsWith(marker.replace("text", "")));
   // A reply that comes after the erasure is removed within seconds.
-  await model.eventually(6, "erased text is still stored", async () =>
-    (await space.findMarkers()).filter(isErased).join(", "),
-  );
+  await model.eventually(6, "erased text is still stored", async () => (await search()).filter(isErased).join(", "));
 }
 
 const warningsOf = async ({ model, space }: History): Promise<string[]> =>

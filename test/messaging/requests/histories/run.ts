@@ -6,6 +6,7 @@ import { History, type Team } from "./history.ts";
 import { KINDS } from "./holders.ts";
 import type { Model } from "./model.ts";
 import { Command, OPERATIONS, commandOf, limit } from "./operations.ts";
+import { checkErased } from "./rules.ts";
 import { type HistorySpace, startHistorySpace } from "./space.ts";
 import type { HistoryVersion } from "./version.ts";
 
@@ -16,9 +17,9 @@ export type Outcome = { readonly seed: number; readonly script: Script; readonly
 const REPLAY_VARIABLE = "COTAL_TEST_HISTORY";
 
 /** A history mostly waits. */
-const CONCURRENCY = 6;
+const CONCURRENCY = 8;
 /** Each backup is searched whole, so a space must stay small. */
-const HISTORIES_PER_SPACE = 50;
+const HISTORIES_PER_SPACE = 40;
 const MAX_STEPS = 14;
 const SHRINK_MS = 120_000;
 
@@ -33,7 +34,8 @@ const holdersOf = (kinds: readonly string[], counts: number[]) =>
 
 const team = fc.record({
   desk: holdersOf(KINDS.desk, [1, 1, 2]),
-  peer: holdersOf(KINDS.peer, [0, 1, 1, 2]),
+  // A reader differs most from the other kinds.
+  peer: holdersOf([...KINDS.peer, "reader", "reader"], [0, 1, 1, 1, 2]),
   limit: fc.oneof(fc.constant(undefined), limit),
   hanging: fc.constantFrom(undefined, "desk", "peer"),
 });
@@ -75,21 +77,33 @@ function scriptOf(seed: number): Script {
 export const seedsFrom = (first: number, count: number): number[] =>
   Array.from({ length: count }, (_, at) => first + at);
 
+/** Runs several scripts at a time. One backup then shows for all of them whether erased text is still stored. */
+async function runScripts(space: HistorySpace, scripts: readonly Script[]): Promise<Model[]> {
+  const models = await pLimit(CONCURRENCY).map(scripts, (script) => runScript(space, script));
+  await Promise.all(models.map((model) => checkErased(model, space.searchBackup)));
+  return models;
+}
+
 export async function runSeeds(version: HistoryVersion, given: readonly number[]): Promise<Outcome[]> {
   const replayed = process.env[REPLAY_VARIABLE];
-  const seeds = replayed === undefined ? given : [0];
+  const seeds = replayed === undefined ? [...given] : [0];
   const outcomes: Outcome[] = [];
-  for (let start = 0; start < seeds.length; start += HISTORIES_PER_SPACE) {
+  while (seeds.length > 0) {
+    const batch = seeds.splice(0, HISTORIES_PER_SPACE);
+    const scripts = batch.map((seed) => (replayed === undefined ? scriptOf(seed) : JSON.parse(replayed)));
     const space = await startHistorySpace(version);
-    await pLimit(CONCURRENCY).map(seeds.slice(start, start + HISTORIES_PER_SPACE), async (seed) => {
-      const script = replayed === undefined ? scriptOf(seed) : JSON.parse(replayed);
-      const outcome = { seed, script, model: await runScript(space, script) };
-      if (outcome.model.violations.length > 0) console.log(describeFailure(outcome));
-      outcomes.push(outcome);
-    });
+    const models = await runScripts(space, scripts);
     await space.stop();
+    const ended = batch.map((seed, at) => ({ seed, script: scripts[at], model: models[at] }));
+    const failed = ended.filter(({ model }) => model.violations.length > 0);
+    console.log(
+      [`Seeds ${batch[0]} to ${batch.at(-1)}: ${failed.length} break a rule.`, ...failed.map(describeFailure)].join(
+        "\n",
+      ),
+    );
+    outcomes.push(...ended);
   }
-  return outcomes.toSorted((a, b) => a.seed - b.seed);
+  return outcomes;
 }
 
 /** Fails with the first history that breaks a rule, made as short as possible. */
@@ -112,7 +126,7 @@ async function shorten(version: HistoryVersion, failed: Outcome): Promise<Outcom
   const { fault } = failed.model.violations[0];
   const deadline = Date.now() + SHRINK_MS;
   const tryAll = async (scripts: Script[]) => {
-    const models = await Promise.all(scripts.map((script) => runScript(space, script)));
+    const models = await runScripts(space, scripts);
     return models.map((model) => (model.violations.some((each) => each.fault === fault) ? model : undefined));
   };
   let shortest = failed;

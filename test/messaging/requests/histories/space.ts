@@ -38,7 +38,9 @@ export async function startHistorySpace(version: HistoryVersion) {
   const operate = async (...args: string[]) => {
     for (let attempt = 1; ; attempt += 1) {
       const result = await run(...args);
-      if (!TEMPORARY_EXITS.includes(result.code) || attempt === MAX_ATTEMPTS) return result;
+      // The broker refuses a login that takes over two seconds, as it can on a busy machine.
+      const isTemporary = TEMPORARY_EXITS.includes(result.code) || result.items[0]?.code === "unauthenticated";
+      if (!isTemporary || attempt === MAX_ATTEMPTS) return result;
       await sleep(500);
     }
   };
@@ -77,7 +79,7 @@ export async function startHistorySpace(version: HistoryVersion) {
     await mustOperate("backup", "main", folder);
     const found = searchFolder(folder, ANY_ITEM);
     rmSync(folder, { recursive: true });
-    return [...found.map((each) => `${each} of a backup`), ...searchDaemonsFiles(state)];
+    return found.map((each) => `${each} of a backup`);
   };
 
   return {
@@ -92,8 +94,9 @@ export async function startHistorySpace(version: HistoryVersion) {
     restartDelivery: shareNextRun(restartDelivery),
     /** Returns the messages of doctor's findings about requests. */
     doctor: shareNextRun(doctor),
-    /** Returns every marker that is stored, each with its place. */
-    findMarkers: shareNextRun(backup),
+    /** These two return every marker that is stored, each with its place. */
+    searchBackup: shareNextRun(backup),
+    searchFiles: shareNextRun(async () => searchDaemonsFiles(state)),
     stop: async () => {
       await owner.close();
       await cli.run("down");
@@ -132,7 +135,7 @@ function shareNextRun<T>(task: () => Promise<T>): () => Promise<T> {
     await previous;
     next = undefined;
     const result = task();
-    previous = result.catch(() => undefined).then(() => sleep(1000));
+    previous = result.catch(() => undefined).then(() => sleep(2000));
     return result;
   };
   return () => (next ??= start());
