@@ -388,6 +388,24 @@ describe.each(["request", "workflow"])("for a %s", (kind) => {
   });
 });
 
+test("a question is not sent if its turn is cancelled while the peer's name is looked up", async () => {
+  const [lead, caller, billing] = await Promise.all([startLead({}), client(), client()]);
+  await billing.session.close();
+  const { answer } = await CALLERS.request(lead, caller.session);
+  await lead.nextTurn();
+  process.kill(space.delivery.pid(), "SIGSTOP");
+  onTestFinished(() => void process.kill(space.delivery.pid(), "SIGCONT"));
+  const asking = call(lead, "cotal_dm", { to: billing.name, text: "refund" });
+  // The runner answers a later call on the same connection only after it has started on this one.
+  await lead.tool("cotal_inbox", {});
+  await lead.runner.call("interrupt", {});
+  await isIdle(lead);
+  process.kill(space.delivery.pid(), "SIGCONT");
+
+  expect(await asking).toMatchObject({ message: expect.stringContaining("nothing was sent") });
+  expect(await answer()).toMatch(/^failed/);
+});
+
 test("a runner that dies just after it has answered does not cancel what it has handed over", async () => {
   const [lead, caller, shipping] = await Promise.all([startLead({}, { thanksMs: 200 }), client(), client()]);
   const { answer } = await CALLERS.request(lead, caller.session);

@@ -37,10 +37,18 @@ export function toolAgent(host: ToolHost, permissions: AgentPermissions): Agent 
       afterWaiting: (id, waitedMs) => (countWait(host, id, waitedMs) ? WAIT_BY_ENDING : undefined),
     },
     permissions,
-    // A model that gets an error may answer without its peer, so the lookup outlasts a restart of the delivery service.
-    resolveRecipient: async (who) =>
-      dotForm(await retryTransient(() => resolveRecipient(host.session, who), host.stopping, RESTART_MS)),
+    resolveRecipient: (who) => resolveInTurn(host, who),
   };
+}
+
+async function resolveInTurn(host: ToolHost, who: string): Promise<string> {
+  const turn = host.turn();
+  // A model that gets an error may answer without its peer, so the lookup outlasts a restart of the delivery service.
+  const recipient = await retryTransient(() => resolveRecipient(host.session, who), host.stopping, RESTART_MS);
+  if (turn === undefined || host.turn() === turn) return dotForm(recipient);
+  // The message would belong to no request, or to the next turn's. Neither a cancellation nor an erasure would reach it.
+  host.transcript.add("runner", "Did not send a message, because its turn ended while the recipient was looked up");
+  throw notExecuted(ErrorCode.Cancelled, "your turn has ended, so nothing was sent");
 }
 
 function filteredReads({ session, accepts }: ToolHost): Pick<Session, "history" | "roster"> {

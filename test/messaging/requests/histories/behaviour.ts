@@ -28,15 +28,17 @@ export async function handle(model: Model, holder: Holder, text: string, means: 
   const item = model.itemIn(text);
   const visit = model.addVisit(item, holder, means.conversation);
   const log = () => ((item.parent ?? item).isErased ? undefined : means.log?.(text));
+  const isInterruptedBefore = (wait: Promise<void>) =>
+    Promise.race([wait, means.interrupted?.then(() => true) ?? wait]);
   await log();
   if (holder.hang !== undefined) {
     visit.isHanging = true;
-    const isInterrupted = await Promise.race([holder.hang.promise, means.interrupted?.then(() => true) ?? NEVER]);
+    const isInterrupted = await isInterruptedBefore(holder.hang.promise);
     visit.isHanging = false;
     if (isInterrupted) return undefined;
     await log();
   }
-  await sleep(WORK_MS);
+  if (await isInterruptedBefore(sleep(WORK_MS))) return undefined;
 
   const { plan } = item;
   if (plan.action === "fail") return { state: "failed", text: FAILURE };
@@ -44,8 +46,6 @@ export async function handle(model: Model, holder: Holder, text: string, means: 
   if (plan.action === "answer" || means.ask === undefined) return conclude(item, visit, "done");
   return involvePeer(model, item, visit, means);
 }
-
-const NEVER = new Promise<never>(() => undefined);
 
 function conclude(item: Item, visit: Visit, remark: string, state: Ending["state"] = "answered"): Ending {
   visit.answer = `${item.marker} ${visit.order}: ${remark}`;

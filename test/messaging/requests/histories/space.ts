@@ -108,21 +108,23 @@ export async function startHistorySpace(version: HistoryVersion) {
 const ANY_ITEM = String.raw`h\d+q\d+x`;
 
 /** The broker's own files keep deleted bytes, as the manual says. */
-function searchDaemonsFiles(state: string): string[] {
-  const files = readdirSync(state, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile());
-  return files.flatMap(({ parentPath, name }) => {
-    const path = join(parentPath, name);
-    if (path.includes("/jetstream/")) return [];
-    const markers = readIfPresent(path).match(new RegExp(`${ANY_ITEM}-[a-z]+`, "g")) ?? [];
+function searchDaemonsFiles(state: string, folder = state): string[] {
+  return unlessRemoved(() => readdirSync(folder, { withFileTypes: true })).flatMap((entry) => {
+    const path = join(folder, entry.name);
+    if (entry.isDirectory()) return entry.name === "jetstream" ? [] : searchDaemonsFiles(state, path);
+    if (!entry.isFile()) return [];
+    const markers = unlessRemoved(
+      () => readFileSync(path, "latin1").match(new RegExp(`${ANY_ITEM}-[a-z]+`, "g")) ?? [],
+    );
     return [...new Set(markers)].map((marker) => `${marker} in ${relative(state, path)}`);
   });
 }
 
-function readIfPresent(path: string): string {
+function unlessRemoved<T>(read: () => T[]): T[] {
   try {
-    return readFileSync(path, "latin1");
+    return read();
   } catch (error) {
-    if (error.code === "ENOENT") return "";
+    if (error.code === "ENOENT") return [];
     throw error;
   }
 }
