@@ -16,6 +16,7 @@ WORKDIR /app
 COPY package.json package-lock.json ./
 # For the SDK, for scripts that import the source, and for what a bundle cannot contain, such as prebuilt addons.
 RUN --mount=type=cache,target=/tmp/npm npm ci --cache /tmp/npm --omit=dev --ignore-scripts --no-audit --no-fund --loglevel=error
+RUN --mount=source=scripts/build/prune-packages.sh,target=/mnt/prune.sh sh /mnt/prune.sh node_modules
 
 FROM $NODE_IMAGE AS tools
 WORKDIR /app
@@ -62,15 +63,14 @@ RUN node launcher/container/warm-cache.ts
 
 FROM $NODE_IMAGE AS core
 # deploy/setup creates certificates.
-RUN apt-get update -qq && apt-get install -qq --no-install-recommends openssl >/dev/null && \
-    rm -rf /var/lib/apt/lists/* && \
+RUN --mount=source=scripts/build/install-packages.sh,target=/mnt/install.sh sh /mnt/install.sh openssl && \
     ln -s "$(command -v node)" /usr/local/bin/cotal-node
 
 FROM $MANAGER_BASE_IMAGE AS manager
 USER root
 # Agents and their worktrees need Git. They run under the ids of services/manager/host/user-ids.ts.
-RUN apt-get update -qq && apt-get install -qq --no-install-recommends ca-certificates git git-lfs nftables >/dev/null && \
-    rm -rf /var/lib/apt/lists/* && \
+RUN --mount=source=scripts/build/install-packages.sh,target=/mnt/install.sh \
+    sh /mnt/install.sh ca-certificates git git-lfs nftables && \
     git config --system safe.directory '*' && git config --system user.email agent@cotal.invalid && \
     for id in $(seq 20000 26999); do \
       if [ $id -lt 22000 ]; then home=/managed/.homes/$((20000 + id % 1000)); else home=/; fi; \
@@ -87,7 +87,7 @@ ENV PATH=$PATH:/opt/cotal-node/bin
 ARG APT_PACKAGES=""
 RUN [ -z "$APT_PACKAGES" ] || \
     { apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -qq --no-install-recommends $APT_PACKAGES && \
-      rm -rf /var/lib/apt/lists/*; }
+      apt-get clean && rm -rf /var/lib/apt/lists/*; }
 ARG NPM_PACKAGES=""
 RUN --mount=type=cache,target=/tmp/npm [ -z "$NPM_PACKAGES" ] || \
     npm install --global --cache /tmp/npm --no-audit --no-fund --loglevel=error $NPM_PACKAGES

@@ -52,6 +52,26 @@ test("programs that are started by their source paths run the build, with its co
   expect(stdout).toEqual(programs.map(({ result }) => result));
 });
 
+test("the manager's image adds at most 200 MB to its base", STARTS, async () => {
+  const base = process.env["COTAL_NODE_IMAGE"] ?? "node:24-bookworm-slim";
+  // A build does not list its base among the images.
+  if ((await inImage({ reject: false })`docker image inspect ${base}`).failed) await inImage`docker pull ${base}`;
+  const bytes = async (image: string): Promise<number> => {
+    const { stdout } = await inImage`docker history --human=false --format {{.Size}} ${image}`;
+    return stdout.reduce((sum, size) => sum + Number(size), 0);
+  };
+  expect((await bytes(IMAGE)) - (await bytes(base))).toBeLessThan(200e6);
+});
+
+test("every dependency still loads after its unused files are deleted, and so do Git's programs", STARTS, async () => {
+  const program = `for (const name of process.argv.slice(1)) await import(name); console.log("loaded")`;
+  const names = Object.keys(manifest.dependencies);
+  const { stdout } = await inImage`docker ${RUN} ${IMAGE} node --input-type=module -e ${program} ${names}`;
+  expect(stdout).toEqual(["loaded"]);
+  const git = "cd /tmp && git init -q a && git clone -q file:///tmp/a b && git lfs version && perl -MFile::Copy -e 1";
+  expect((await inImage`docker ${RUN} ${IMAGE} sh -c ${git}`).stdout).toEqual([matching(/^git-lfs/)]);
+});
+
 test("only root can change the build and its caches", STARTS, async () => {
   const writable = "find /app/dist ! -type l ( ! -user root -o -perm /022 )".split(" ");
   expect((await inImage`docker ${RUN} ${IMAGE} ${writable}`).stdout).toEqual([]);

@@ -1,0 +1,14 @@
+#!/bin/sh
+# Usage: prune-packages.sh NODE_MODULES
+# Deletes the files of the image's packages that Node never loads, which are over half of them. Licences stay.
+set -eu
+cd "$1"
+# Node runs no TypeScript inside node_modules.
+find . -type f \( -name '*.map' -o -name '*.ts' -o -name '*.mts' -o -name '*.cts' -o -name '*.md' \) \
+  ! -iname '*licen[cs]e*' ! -iname '*notice*' ! -iname 'copying*' -delete
+# Copies for bundlers and browsers.
+rm -rf @opentelemetry/*/build/esm @opentelemetry/*/build/esnext protobufjs/dist @vue/*/dist/*.global* @vue/*/dist/*.esm-browser*
+# The data of a package's own tests, and addons for other systems and for the Bare runtime.
+rm -rf bintrees/test bare-*/prebuilds
+find . -type f -path '*/prebuilds/*' \( -name '*.bare' -o ! -path '*/prebuilds/linux*' \) -delete
+find . -type d -empty -delete
