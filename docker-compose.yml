@@ -358,6 +358,7 @@ services:
 
   proxy:
     <<: [*image, *tight]
+    extends: { file: deploy/images.yml, service: "proxy${COTAL_A2A_PUBLISH:+-tls}" }
     command: [node, launcher/container/proxy.ts, "auth-edge:7480", "auth-edge:7481", "serving:7580", "a2a:7880"]
     restart: unless-stopped
     environment:

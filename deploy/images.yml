@@ -50,3 +50,15 @@ services:
       COTAL_BROKER_CLIENT_PING: ${COTAL_BROKER_CLIENT_PING:-}
   broker-ping: *broker-settings
   broker-sync-ping: *broker-settings
+
+  # With COTAL_A2A_PUBLISH, the proxy gets a public port, and the certificate of deploy/public.yml. That overlay is not
+  # required, because it also opens the token exchange, which needs an identity provider.
+  proxy: &proxy
+    extends: { service: "policy${COTAL_IMAGE:+-manager}${COTAL_CORE_IMAGE:+-core}" }
+  proxy-tls:
+    <<: *proxy
+    ports: ["${COTAL_A2A_PUBLISH:-127.0.0.1:7843}:7843"]
+    volumes: ["./tls:/tls:ro"]
+    environment:
+      COTAL_A2A_TLS_CERT: /tls/fullchain.pem
+      COTAL_A2A_TLS_KEY: /tls/privkey.pem

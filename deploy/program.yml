@@ -25,3 +25,8 @@ services:
     healthcheck: { test: [CMD, test, -e, /tmp/ready], interval: 15s, start_period: 60s, start_interval: 1s }
     depends_on:
       team-secrets: { condition: service_completed_successfully }
+
+  # The same, but it cannot take all of the machine's memory or CPU.
+  limited-program:
+    extends: { service: program }
+    deploy: { resources: { limits: { cpus: "${COTAL_PROGRAM_CPUS:-1}", memory: "${COTAL_PROGRAM_MEMORY:-512m}" } } }

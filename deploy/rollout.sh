@@ -146,6 +146,34 @@ describe_machines() {
   done
 }
 
+# Usage: can_publish MACHINE IMAGE PORT
+can_publish() { docker_on "$1" run --rm --pull never --no-healthcheck --publish "$3" "$2" true >/dev/null 2>&1; }
+
+# Usage: check_ports IMAGE
+# Fails if a port in $facts/ports is not free. Otherwise a container would be removed, and its replacement could not start.
+# See cli/deployment/change/ports.ts.
+check_ports() {
+  [ -s $facts/ports ] || return 0
+  is_refused=''
+  while read -r machine service port setting rival <&3; do
+    if [ "$rival" != - ]; then
+      problem="$rival publishes it too"
+    elif can_publish "$machine" "$1" "$port"; then
+      continue
+    elif can_publish "$machine" "$1" 127.0.0.1::9464; then
+      problem="it is taken, or the machine lacks that address"
+    else
+      echo "Docker cannot start a container that tries the port ${port%:*}, so it is not checked." >&2
+      continue
+    fi
+    [ "$machine" = broker ] || service="$service on the machine $machine"
+    [ "$setting" = - ] || problem="$problem. To use another, set $setting in .env"
+    echo "$service needs the port ${port%:*}, but $problem." >&2
+    is_refused=yes
+  done 3<$facts/ports
+  [ -z "$is_refused" ] || fail "free or change those ports, and run this command again"
+}
+
 # The following functions act on $service of $machine.
 
 # `up --no-deps` would store another hash, so that the next `docker compose up` replaced the container again.
@@ -230,11 +258,18 @@ announce_instances() {
     echo "Cannot record the numbers of instances, so CotalInstanceLost may fire for those that are removed." >&2
 }
 
+# Usage: plan_rollout [SELECTION...]
+plan_rollout() {
+  describe_machines
+  rm -f $facts/ports
+  step_without_service plan "$@"
+  check_ports "$(core_image)"
+}
+
 # Usage: roll_out [SELECTION...]
 # See `selector` in cli/deployment/change/units.ts.
 roll_out() {
-  describe_machines
-  step_without_service plan "$@"
+  plan_rollout "$@"
   follow_plan
   # Those of a script that was killed.
   [ $# -gt 0 ] || stop_substitutes

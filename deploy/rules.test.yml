@@ -841,6 +841,21 @@ tests:
               summary: "The public exchange's certificate for main expires within 14 days"
               runbook: docs/operations/monitoring.md#respond-to-an-alert
 
+  - name: CotalA2aCertificateEnds, until it is renewed
+    interval: 15s
+    input_series:
+      - { series: 'cotal_proxy_a2a_certificate_end_seconds{job="proxy"}', values: "1202400x4 1216800x4" }
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: CotalA2aCertificateEnds
+        exp_alerts:
+          - exp_labels: { severity: warning, job: proxy }
+            exp_annotations:
+              summary: "The A2A port's certificate expires within 14 days"
+              runbook: docs/operations/monitoring.md#respond-to-an-alert
+      - eval_time: 2m
+        alertname: CotalA2aCertificateEnds
+
   - name: CotalSubmissionsStalled
     interval: 15s
     input_series:

@@ -333,6 +333,12 @@ groups:
         annotations:
           summary: "The public exchange's certificate for {{ $labels.space }} expires within 14 days"
           runbook: docs/operations/monitoring.md#respond-to-an-alert
+      - alert: CotalA2aCertificateEnds
+        expr: min by (job) (cotal_proxy_a2a_certificate_end_seconds) - time() < 14 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "The A2A port's certificate expires within 14 days"
+          runbook: docs/operations/monitoring.md#respond-to-an-alert
       - alert: CotalRunTakeovers
         # One crash moves many runs at once, so this counts minutes instead of runs. Each occasion counts as about two.
         expr: count_over_time((sum by (space) (increase(cotal_workflow_takeovers_total[2m])) > 0)[30m:1m]) > 5

@@ -28,7 +28,12 @@ export const Label = {
   ConfigHash: "com.docker.compose.config-hash",
 } as const;
 
-const Port = z.looseObject({ target: z.int(), published: z.string().optional(), host_ip: z.string().optional() });
+const Port = z.looseObject({
+  target: z.int(),
+  published: z.string().optional(),
+  host_ip: z.string().optional(),
+  protocol: z.string().optional(),
+});
 export type Port = z.infer<typeof Port>;
 
 const Mount = z.looseObject({
@@ -72,6 +77,12 @@ export const Container = z.object({
   RestartCount: z.int(),
   Config: z.object({ Image: z.string(), Labels: z.record(z.string(), z.string()) }),
   Mounts: z.array(z.object({ Type: z.string(), Source: z.string(), Destination: z.string() })),
+  /** The host ports that it holds now, by its own port and protocol, such as `7880/tcp`. */
+  NetworkSettings: z
+    .object({
+      Ports: z.record(z.string(), z.array(z.object({ HostIp: z.string(), HostPort: z.string() })).nullable()).nullish(),
+    })
+    .nullish(),
   State: z.object({
     Status: z.string(),
     ExitCode: z.int(),

@@ -1,7 +1,7 @@
 /**
  * Gives a scaled Compose service one host port, since Docker publishes a port for only one container. For each argument
  * `SERVICE:PORT` it listens on PORT, and passes connections to the service's containers in turn. A2A calls are
- * relayed one by one instead, so that they outlast a container.
+ * relayed one by one instead, so that they outlast a container. With a certificate, it also takes them over TLS.
  *
  * A running container cannot publish another port, so the first exchange's port also serves `/exchange/PORT/…`, the
  * exchanges of further spaces, and `/status`. That and `/metrics` on port 9464 report what `status.ts` finds.
@@ -11,15 +11,18 @@ import type { Server } from "node:net";
 import { pipeline } from "node:stream";
 import { A2A_PORT } from "../../shared/a2a/contract/server.ts";
 import { FIRST_EXCHANGE_PORT, LAST_EXCHANGE_PORT } from "../../shared/identity/keys/exchange-port.ts";
+import { plainA2aServer, tlsA2aServer } from "./a2a-listener.ts";
 import { relayA2a } from "./a2a-relay.ts";
 import { connector, forwardingServer } from "./forward.ts";
-import { metricsText, readStatus, readStatusForDoctor } from "./status.ts";
+import { type Status, metricsText, readStatus, readStatusForDoctor } from "./status.ts";
 import { startWatchdogs } from "./watchdog.ts";
 
 const MAX_CONNECTIONS = 4096;
-/** The time in which a call must arrive. Its reply may take much longer. */
-const A2A_REQUEST_MS = 10_000;
+const A2A_TLS_PORT = 7843;
 const METRICS_PORT = 9464;
+
+let a2aCertificateEnd: number | undefined;
+const withCertificate = (status: Status): Status => ({ ...status, a2aCertificateEnd });
 
 async function respond(response: ServerResponse, type: string, body: Promise<string>): Promise<void> {
   try {
@@ -36,7 +39,11 @@ function routeExchanges(host: string): RequestListener {
   return (request, response) => {
     const { method, headers, url = "/" } = request;
     if (url === "/status")
-      return void respond(response, "application/json", readStatusForDoctor().then(JSON.stringify));
+      return void respond(
+        response,
+        "application/json",
+        readStatusForDoctor().then(withCertificate).then(JSON.stringify),
+      );
     const [, digits = FIRST_EXCHANGE_PORT, path = url] = /^\/exchange\/(\d{4})(\/.*)$/.exec(url) ?? [];
     const port = Number(digits);
     if (port < FIRST_EXCHANGE_PORT || port > LAST_EXCHANGE_PORT) return void response.writeHead(404).end();
@@ -50,28 +57,34 @@ function routeExchanges(host: string): RequestListener {
   };
 }
 
-function serverFor(host: string, port: number): Server {
-  if (port === FIRST_EXCHANGE_PORT) return createServer(routeExchanges(host));
-  if (port !== A2A_PORT) return forwardingServer(host, port);
+function listen(server: Server, port: number): void {
+  server.maxConnections = MAX_CONNECTIONS;
+  server.listen(port);
+}
+
+function serveA2a(host: string): void {
   const connectTo = connector(host);
-  return createServer(
-    { requestTimeout: A2A_REQUEST_MS, connectionsCheckingInterval: 1000 },
-    relayA2a(() => connectTo(port)),
-  );
+  const relay = relayA2a(() => connectTo(A2A_PORT));
+  listen(plainA2aServer(relay), A2A_PORT);
+  const { COTAL_A2A_TLS_CERT: cert, COTAL_A2A_TLS_KEY: key = "" } = process.env;
+  if (cert)
+    listen(
+      tlsA2aServer(relay, { cert, key }, (end) => (a2aCertificateEnd = end)),
+      A2A_TLS_PORT,
+    );
 }
 
 const routes = process.argv.slice(2);
 for (const route of routes) {
   const [host = "", digits] = route.split(":");
   const port = Number(digits);
-  const server = serverFor(host, port);
-  server.maxConnections = MAX_CONNECTIONS;
-  server.listen(port);
+  if (port === A2A_PORT) serveA2a(host);
+  else listen(port === FIRST_EXCHANGE_PORT ? createServer(routeExchanges(host)) : forwardingServer(host, port), port);
 }
 // Without routes the process exits at once, which `warm-cache.ts` relies on.
 if (routes.length > 0) {
   createServer((_request, response) => {
-    void respond(response, "text/plain; version=0.0.4", readStatus().then(metricsText));
+    void respond(response, "text/plain; version=0.0.4", readStatus().then(withCertificate).then(metricsText));
   }).listen(METRICS_PORT);
   startWatchdogs();
 }

@@ -35,6 +35,8 @@ export const Status = z.object({
   ),
   /** In Unix seconds. Present if backups have a maximum age. `newest` is 0 if there is none. */
   backup: z.object({ newest: z.number(), due: z.number() }).optional(),
+  /** In Unix seconds. Present if the proxy serves A2A calls over TLS. */
+  a2aCertificateEnd: z.number().optional(),
   /** Present for a while after a script has set the numbers. */
   instances: PlannedInstances.optional(),
   /** These two are absent without Prometheus. */
@@ -158,7 +160,7 @@ function useSamples({ server, started = "", fileSystem, store, memory }: Status[
 
 const gaugeHeader = (name: string, help: string): string[] => [`# HELP ${name} ${help}`, `# TYPE ${name} gauge`];
 
-export function metricsText({ services, brokers, backup, instances = [] }: Status): string {
+export function metricsText({ services, brokers, backup, instances = [], a2aCertificateEnd }: Status): string {
   const gauge = (name: string, help: string, label: string, values: (readonly [string, number | undefined])[]) => [
     ...gaugeHeader(name, help),
     ...values.flatMap(([key, value]) =>
@@ -182,6 +184,8 @@ export function metricsText({ services, brokers, backup, instances = [] }: Statu
     ...brokers.flatMap(useSamples),
     ...gaugeHeader("cotal_proxy_backup_due_seconds", "When the newest backup becomes too old."),
     ...(backup === undefined ? [] : [`cotal_proxy_backup_due_seconds ${backup.due}`]),
+    ...gaugeHeader("cotal_proxy_a2a_certificate_end_seconds", "When the certificate of the A2A port expires."),
+    ...(a2aCertificateEnd === undefined ? [] : [`cotal_proxy_a2a_certificate_end_seconds ${a2aCertificateEnd}`]),
     ...gaugeHeader("cotal_proxy_planned_instances", "How many instances a script has recently set for a space."),
     ...instances.map(
       ({ service, space, count }) =>

@@ -23,7 +23,9 @@ export function checkAlerts({ list, sandbox }: Cluster): void {
   const ofCompose = names(parse(readFileSync("deploy/rules.yml", "utf8")) as RuleFile);
   assert.deepEqual(
     names(spec),
-    ofCompose.filter((name) => !["CotalBrokerCertificateEnds", "CotalBackupOld"].includes(name ?? "")),
+    ofCompose.filter(
+      (name) => !["CotalBrokerCertificateEnds", "CotalA2aCertificateEnds", "CotalBackupOld"].includes(name ?? ""),
+    ),
   );
   for (const { expr, annotations } of rulesOf(spec)) {
     assert(expr.includes(OWN) && !expr.replaceAll(`{${OWN},`, "").includes("{"), `not limited to the release: ${expr}`);

@@ -53,6 +53,48 @@ test("a deployment that needs no overlay gets none", async () => {
   expect(checkout.read(".env")).not.toContain("generated");
 });
 
+test.each([[[]], [["deploy/public.yml"]]])(
+  "with %j, only COTAL_A2A_PUBLISH gives the proxy a public port and the key",
+  async (overlays) => {
+    const { checkout, services } = await deployment(overlays, {});
+    const key = expect.objectContaining({ source: checkout.path("deploy/tls"), read_only: true });
+    const [plain, tls] = [services().proxy, services({ COTAL_A2A_PUBLISH: "0.0.0.0:443" }).proxy];
+    expect(portsOf(plain)).toEqual(["127.0.0.1:7480", "127.0.0.1:7580", "127.0.0.1:7880"]);
+    expect(plain.volumes).not.toContainEqual(key);
+    expect(portsOf(tls).toSorted()).toEqual(["0.0.0.0:443", ...portsOf(plain)]);
+    expect(tls.volumes).toContainEqual(key);
+    expect([plain, tls, services({ COTAL_IMAGE: "mine:1" }).proxy].map((proxy) => proxy.pull_policy)).toEqual([
+      "never",
+      "never",
+      "missing",
+    ]);
+  },
+);
+
+test("limited-program differs from program only in its limits, which a setting or the service can change", async () => {
+  const extending = (service: string, more = {}) => ({ extends: { file: "deploy/program.yml", service }, ...more });
+  const larger = { deploy: { resources: { limits: { memory: "2g" } } } };
+  const own = {
+    free: extending("program"),
+    limited: extending("limited-program"),
+    larger: extending("limited-program", larger),
+  };
+  const { services } = await deployment(
+    ["deploy/application.yml", "own.yml"],
+    {},
+    { "own.yml": JSON.stringify({ services: own }) },
+  );
+  const limitsOf = ({ deploy }) => [Number(deploy.resources.limits.cpus), deploy.resources.limits.memory / 2 ** 20];
+  const { free, limited } = services();
+  expect({ ...limited, deploy: undefined }).toEqual(free);
+  expect(limitsOf(limited)).toEqual([1, 512]);
+  const changed = services({ COTAL_PROGRAM_CPUS: "0.5", COTAL_PROGRAM_MEMORY: "128m" });
+  expect([changed.limited, changed.larger].map(limitsOf)).toEqual([
+    [0.5, 128],
+    [0.5, 2048],
+  ]);
+});
+
 test("the planned instances of a space include the shared ones, every manager, and the gateways of other spaces", async () => {
   const { checkout, scale: run } = await deployment(TEAM, {});
   const planned = (space: string) =>

@@ -16,6 +16,7 @@ import {
   writeFact,
 } from "../docker-facts.ts";
 import { type Instance, type Unit, planRollout } from "./plan.ts";
+import { type NeededPort, neededPorts, writeNeededPorts } from "./ports.ts";
 
 /** The services that the brokers need in order to start. */
 const BROKER_KINDS = ["trust", "renewer", "keys", FIRST_BROKER];
@@ -96,6 +97,12 @@ function selector([scope, ...names]: readonly string[]): (unit: Selectable) => b
   return () => true;
 }
 
+function portsOn(checkout: Checkout, machine: string, units: readonly Unit[]): NeededPort[] {
+  const { services } = readProject(checkout, `${machine}.json`);
+  const needed = neededPorts(services, parseContainers(readFact(checkout, `${machine}.containers`)));
+  return needed.filter(({ service }) => units.some((unit) => unit.machine === machine && unit.service === service));
+}
+
 export function writePlan(checkout: Checkout, args: readonly string[]): void {
   const machines = parseRows(readFact(checkout, "machine-names")).flat();
   const units = machines.flatMap((machine) => unitsOn(checkout, machine)).filter(selector(args));
@@ -103,4 +110,5 @@ export function writePlan(checkout: Checkout, args: readonly string[]): void {
     action.filter((field) => field !== undefined),
   );
   writeFact(checkout, "plan", formatRows(rows));
+  writeNeededPorts(checkout, new Map(machines.map((machine) => [machine, portsOn(checkout, machine, units)])));
 }

@@ -5,7 +5,8 @@ import { parseJson } from "../../../shared/core/contract/json.ts";
 import { UsageError } from "../../core/exit.ts";
 import type { Output } from "../../core/output/output.ts";
 import type { Checkout } from "../checkout.ts";
-import { readDescription, saveDescription } from "../description.ts";
+import { neededPorts, writeNeededPorts } from "../change/ports.ts";
+import { FIRST_BROKER, readDescription, saveDescription } from "../description.ts";
 import {
   Label,
   formatRows,
@@ -133,6 +134,12 @@ function restoreImageNames(checkout: Checkout): void {
   env.save();
 }
 
+/** The other machines' files are generated later. The rollout checks their ports before it replaces anything. */
+function listPorts(checkout: Checkout, { project }: Deployment): void {
+  const ports = neededPorts(project.services, parseContainers(readFact(checkout, "containers.json")));
+  writeNeededPorts(checkout, new Map([[FIRST_BROKER, ports]]));
+}
+
 /** The scripts pass an empty argument for one that is absent. */
 function plan(checkout: Checkout, [name, ...args]: readonly string[]): readonly Action[] {
   const deployment = readDeployment(checkout);
@@ -148,6 +155,7 @@ function plan(checkout: Checkout, [name, ...args]: readonly string[]): readonly 
     case "tags":
       return planTags(deployment, first ?? "cotal");
     case "images":
+      listPorts(checkout, deployment);
       return planImages(deployment, first);
     case "upgrade":
       return stage(planUpgrade(deployment, first), second !== undefined);

@@ -41,7 +41,10 @@ export async function readComposeStatus(target: Target): Promise<Status> {
   );
 }
 
-export function statusFindings({ state }: Pick<Target, "state">, { services, brokers, backup }: Status): Finding[] {
+export function statusFindings(
+  { state }: Pick<Target, "state">,
+  { services, brokers, backup, a2aCertificateEnd }: Status,
+): Finding[] {
   const findings = services.flatMap(({ service, problem }): Finding[] => {
     const next = containerAdvice(service, state) ?? "read its log";
     return problem === undefined ? [] : [{ check: service, level: "error", message: `${service} ${problem}`, next }];
@@ -51,7 +54,7 @@ export function statusFindings({ state }: Pick<Target, "state">, { services, bro
     memory: "raise COTAL_BROKER_MEMORY and COTAL_BROKER_GOMEMLIMIT",
   };
   for (const broker of brokers) {
-    findings.push(...certificateFindings(broker));
+    findings.push(...certificateFindings("broker", `server ${broker.server}`, broker.certificateEnd));
     for (const kind of ["disk", "memory"] as const) {
       const ratio = broker[kind] ?? 0;
       if (ratio < WARNING_RATIO) continue;
@@ -60,7 +63,7 @@ export function statusFindings({ state }: Pick<Target, "state">, { services, bro
       findings.push({ check: `broker ${kind}`, level, message, next: advice[kind] });
     }
   }
-  return [...findings, ...backupFindings(backup)];
+  return [...findings, ...certificateFindings("a2a", "the A2A port", a2aCertificateEnd), ...backupFindings(backup)];
 }
 
 function backupFindings(backup: Status["backup"]): Finding[] {
@@ -73,10 +76,16 @@ function backupFindings(backup: Status["backup"]): Finding[] {
   return [{ check: "backup", level: "warning", message, next }];
 }
 
-function certificateFindings({ server, certificateEnd = Infinity }: Status["brokers"][number]): Finding[] {
+const RENEWAL = {
+  broker: "replace deploy/tls/broker.pem and broker.key, and run docker compose restart broker",
+  a2a: "replace deploy/tls/fullchain.pem and privkey.pem",
+};
+
+function certificateFindings(kind: keyof typeof RENEWAL, holder: string, certificateEnd = Infinity): Finding[] {
   const endsAt = certificateEnd * 1000;
   if (endsAt - Date.now() > CERTIFICATE_WARNING_MS) return [];
-  const message = `the certificate of server ${server} is valid until ${new Date(endsAt).toISOString()}`;
-  const next = "replace deploy/tls/broker.pem and broker.key, and run docker compose restart broker";
-  return [{ check: "broker certificate", level: endsAt > Date.now() ? "warning" : "error", message, next }];
+  const message = `the certificate of ${holder} is valid until ${new Date(endsAt).toISOString()}`;
+  return [
+    { check: `${kind} certificate`, level: endsAt > Date.now() ? "warning" : "error", message, next: RENEWAL[kind] },
+  ];
 }

@@ -41,7 +41,9 @@ test.each(Object.entries(ALIASES))("%s is read if %s is unset", (alias, name) =>
 });
 
 test("A.05 .env.example lists exactly the variables that compose files read", () => {
-  const read = found(/\$\{(COTAL_[A-Z0-9_]+)/g, compose).filter((name) => !(name in ALIASES));
+  const read = found(/\$\{(COTAL_[A-Z0-9_]+)/g, compose + textOf("deploy", "program.yml")).filter(
+    (name) => !(name in ALIASES),
+  );
   const documented = found(/^#?(COTAL_[A-Z0-9_]+)=/gm, textOf(".env.example"));
   expect(overlays.length).toBe(9);
   expect(documented.toSorted()).toEqual(read.toSorted());
@@ -104,9 +106,9 @@ describe("A.05 container configuration", () => {
 
   test("every mounted file exists, and every volume and network is declared", () => {
     const declared = found(/^ {2}([a-z0-9-]+):(?: [{&*].*)?$/gm, compose);
-    // The operator's own certificate.
+    // The operator's own certificate. In images.yml, paths start in deploy/.
     const files = found(/(?:- |\[|")(\.\/[^:\s"]+):\//g, compose).filter(
-      (file) => !["./deploy/tls", "./deploy/forge"].includes(file),
+      (file) => !["./deploy/tls", "./tls", "./deploy/forge"].includes(file),
     );
     expect(files.length).toBeGreaterThan(6);
     expect(files.filter((file) => !existsSync(join(ROOT, file)))).toEqual([]);

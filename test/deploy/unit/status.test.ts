@@ -145,3 +145,13 @@ test("the numbers of instances that a script has set are metrics, until they exp
   write("backup/instances.json", planned, 50 * 60);
   expect(metricsText(await readStatus([], root))).not.toContain(sample);
 });
+
+test.for([
+  [30, []],
+  [3, ["warning"]],
+  [-1, ["error"]],
+] as const)("the A2A port's certificate, with %s days left", ([days, levels]) => {
+  const status = { services: [], brokers: [], a2aCertificateEnd: Math.floor(Date.now() / 1000) + days * 86_400 };
+  expect(statusFindings({ state: root }, status).map(({ level }) => level)).toEqual(levels);
+  expect(metricsText(status)).toContain(`cotal_proxy_a2a_certificate_end_seconds ${status.a2aCertificateEnd}\n`);
+});

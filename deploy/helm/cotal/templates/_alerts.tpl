@@ -38,6 +38,7 @@ CotalServiceDown: |-
 
 {{/* Kubernetes has no source for this. Use the alerts of what issues the certificate. */}}
 CotalBrokerCertificateEnds: ""
+CotalA2aCertificateEnds: ""
 
 {{/* Only deploy/backup records its backups. */}}
 CotalBackupOld: ""
