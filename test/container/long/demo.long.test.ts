@@ -1,20 +1,28 @@
 /** Follows the README's section on Compose. */
+import { existsSync, rmSync } from "node:fs";
+import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { checkout, codeBlocks } from "../../support/programs/documented.ts";
+import { blockWith, checkout, codeBlocks } from "../../support/programs/documented.ts";
 import { composeProject, removeImages } from "../support/compose.ts";
 
-test("the README's team answers under Compose, also after a restart", { timeout: 1_800_000 }, async () => {
+test("the README's team answers with only Docker, also after a restart", { timeout: 1_800_000 }, async () => {
   const blocks = codeBlocks("README.md").map(({ text }) => text);
-  const commands = blocks.find((text) => text.includes("deploy/connect cotal team up"));
+  const commands = blocks.find((text) => text.includes("cli team up"));
   const answer = blocks.find((text) => text.includes("orders says"));
   await removeImages();
   const copy = checkout();
   const project = await composeProject({ root: copy.root });
   onTestFinished(() => project.down().finally(copy.remove), 300_000);
 
+  const installation = join(copy.root, "node_modules");
+  rmSync(installation);
+
   const printed = await project.shell(`{ ${commands}\n} 2>&1`);
   expect(printed).toContain(answer);
   expect(printed).not.toContain("Warning");
+  expect(commands.split("\n").filter((line) => !line.startsWith("docker "))).toEqual([]);
+  expect(existsSync(installation)).toBe(false);
+  expect(await project.shell(blockWith("operations/deploy.md", ":/app/examples/demo"))).toContain("Unchanged");
 
   await project.compose("stop");
   expect(await project.shell(commands)).toContain(answer);
