@@ -105,7 +105,7 @@ export class History {
   /** `target` are the arguments of `cotal task erase`, and `items` what they select. */
   async erase(items: Item[], ...target: string[]): Promise<void> {
     for (const item of items) item.isErased = true;
-    const { code, text } = await this.space.operate("task", "erase", ...target, "--yes");
+    const { code, text } = await this.space.erase(...target);
     if (code !== 0 && code !== 5) return this.model.report(6, "an erasure does not finish", text);
     for (const item of items) item.erasedAt ??= this.model.tick();
   }

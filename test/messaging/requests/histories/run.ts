@@ -17,9 +17,9 @@ export type Outcome = { readonly seed: number; readonly script: Script; readonly
 const REPLAY_VARIABLE = "COTAL_TEST_HISTORY";
 
 /** A history mostly waits. */
-const CONCURRENCY = 8;
+const CONCURRENCY = 10;
 /** Each backup is searched whole, so a space must stay small. */
-const HISTORIES_PER_SPACE = 40;
+const HISTORIES_PER_SPACE = 50;
 const MAX_STEPS = 14;
 const SHRINK_MS = 120_000;
 

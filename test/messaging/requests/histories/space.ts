@@ -59,9 +59,19 @@ export async function startHistorySpace(version: HistoryVersion) {
     });
   const owner = await connect("cli");
 
+  let nextKill = Promise.withResolvers<undefined>();
+  /** The command would wait ten minutes for a service that has died, so an operator would run it again. */
+  const erase = async (...target: string[]) => {
+    for (;;) {
+      const result = await Promise.race([operate("task", "erase", ...target, "--yes"), nextKill.promise]);
+      if (result !== undefined) return result;
+    }
+  };
   const restartDelivery = async () => {
     const killed = recordedPid(state, "delivery");
     if (killed > 0) process.kill(killed, "SIGKILL");
+    nextKill.resolve(undefined);
+    nextKill = Promise.withResolvers();
     const isBack = async () =>
       ![0, killed].includes(recordedPid(state, "delivery")) && (await run("task", "limits")).code === 0;
     while (!(await isBack())) await sleep(200);
@@ -87,6 +97,7 @@ export async function startHistorySpace(version: HistoryVersion) {
     home,
     operate,
     mustOperate,
+    erase,
     connect,
     agents: version.sdk.agentsOf(owner),
     writePersona: (name: string, fields: string[]) =>
