@@ -40,6 +40,7 @@ export const RELEASE_FILES: ReadonlySet<string> = new Set([
   "test/compat/rollback.slow.long.test.ts",
   "test/cluster/soak.solo.long.test.ts",
   "test/fuzz/fuzz.long.test.ts",
+  "test/messaging/requests/histories/release.slow.long.test.ts",
 ]);
 
 export const isMain = (file: string): boolean => MAIN_FILES.has(file) || QUICK.includes(projectOf(file));

@@ -2,6 +2,7 @@
 import fc from "fast-check";
 import pLimit from "p-limit";
 import { expect } from "vitest";
+import { withTimeout } from "../../../../shared/core/async/wait.ts";
 import { History, type Team } from "./history.ts";
 import { KINDS } from "./holders.ts";
 import type { Model } from "./model.ts";
@@ -17,10 +18,13 @@ export type Outcome = { readonly seed: number; readonly script: Script; readonly
 const REPLAY_VARIABLE = "COTAL_TEST_HISTORY";
 
 /** A history mostly waits. */
-const CONCURRENCY = 10;
+const CONCURRENCY = 8;
+/** While one space waits for its last histories, the other uses the processor. */
+const SPACES = 2;
 /** Each backup is searched whole, so a space must stay small. */
 const HISTORIES_PER_SPACE = 50;
 const MAX_STEPS = 14;
+const HISTORY_MS = 300_000;
 const SHRINK_MS = 120_000;
 
 const NAMES = Object.keys(OPERATIONS);
@@ -55,10 +59,13 @@ function stepsOf(seed: number) {
 async function runScript(space: HistorySpace, script: Script): Promise<Model> {
   const history = new History(space);
   const commands = script.steps.map((step, place) => new Command(step, place));
-  try {
+  const run = async () => {
     await history.start(script.team);
     await fc.asyncModelRun(() => ({ model: history.model, real: history }), commands);
     await history.finish();
+  };
+  try {
+    await withTimeout(run(), HISTORY_MS, () => new Error(`it hangs in step ${history.model.step}`));
   } catch (error) {
     history.model.report(0, "an operation fails", error.stack.split("\n").slice(0, 3).join(" "));
   }
@@ -84,25 +91,26 @@ async function runScripts(space: HistorySpace, scripts: readonly Script[]): Prom
   return models;
 }
 
+/** They take about two minutes. */
+export const FIXED_SEEDS = seedsFrom(1, 24);
+
 export async function runSeeds(version: HistoryVersion, given: readonly number[]): Promise<Outcome[]> {
+  const seeds = process.env[REPLAY_VARIABLE] === undefined ? [...given] : [0];
+  const batches: number[][] = [];
+  while (seeds.length > 0) batches.push(seeds.splice(0, HISTORIES_PER_SPACE));
+  return (await pLimit(SPACES).map(batches, (batch) => runInNewSpace(version, batch))).flat();
+}
+
+async function runInNewSpace(version: HistoryVersion, seeds: readonly number[]): Promise<Outcome[]> {
   const replayed = process.env[REPLAY_VARIABLE];
-  const seeds = replayed === undefined ? [...given] : [0];
-  const outcomes: Outcome[] = [];
-  while (seeds.length > 0) {
-    const batch = seeds.splice(0, HISTORIES_PER_SPACE);
-    const scripts = batch.map((seed) => (replayed === undefined ? scriptOf(seed) : JSON.parse(replayed)));
-    const space = await startHistorySpace(version);
-    const models = await runScripts(space, scripts);
-    await space.stop();
-    const ended = batch.map((seed, at) => ({ seed, script: scripts[at], model: models[at] }));
-    const failed = ended.filter(({ model }) => model.violations.length > 0);
-    console.log(
-      [`Seeds ${batch[0]} to ${batch.at(-1)}: ${failed.length} break a rule.`, ...failed.map(describeFailure)].join(
-        "\n",
-      ),
-    );
-    outcomes.push(...ended);
-  }
+  const scripts = seeds.map((seed) => (replayed === undefined ? scriptOf(seed) : JSON.parse(replayed)));
+  const space = await startHistorySpace(version);
+  const models = await runScripts(space, scripts);
+  await space.stop();
+  const outcomes = seeds.map((seed, at) => ({ seed, script: scripts[at], model: models[at] }));
+  const failed = outcomes.filter(({ model }) => model.violations.length > 0);
+  const summary = `Seeds ${seeds[0]} to ${seeds.at(-1)}: ${failed.length} break a rule.`;
+  console.log([summary, ...failed.map(describeFailure)].join("\n"));
   return outcomes;
 }
 

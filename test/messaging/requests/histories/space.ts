@@ -59,22 +59,22 @@ export async function startHistorySpace(version: HistoryVersion) {
     });
   const owner = await connect("cli");
 
-  let nextKill = Promise.withResolvers<undefined>();
+  let nextRestart = Promise.withResolvers<undefined>();
   /** The command would wait ten minutes for a service that has died, so an operator would run it again. */
   const erase = async (...target: string[]) => {
     for (;;) {
-      const result = await Promise.race([operate("task", "erase", ...target, "--yes"), nextKill.promise]);
+      const result = await Promise.race([operate("task", "erase", ...target, "--yes"), nextRestart.promise]);
       if (result !== undefined) return result;
     }
   };
   const restartDelivery = async () => {
     const killed = recordedPid(state, "delivery");
     if (killed > 0) process.kill(killed, "SIGKILL");
-    nextKill.resolve(undefined);
-    nextKill = Promise.withResolvers();
     const isBack = async () =>
       ![0, killed].includes(recordedPid(state, "delivery")) && (await run("task", "limits")).code === 0;
     while (!(await isBack())) await sleep(200);
+    nextRestart.resolve(undefined);
+    nextRestart = Promise.withResolvers();
   };
   const doctor = async (): Promise<string[]> => {
     for (;;) {

@@ -2,21 +2,19 @@
 import { expect, test } from "vitest";
 import { EIGHTH_RELEASE, hasRelease } from "../../../compat/release.ts";
 import { achievementsOf, lossesIn } from "./rules.ts";
-import { runSeeds, seedsFrom } from "./run.ts";
+import { FIXED_SEEDS, runSeeds } from "./run.ts";
 import { buildVersion } from "./version.ts";
-
-const SEEDS = seedsFrom(1, 50);
 
 test.runIf(hasRelease)(
   "work that the previous release delivers or answers is still delivered or answered",
-  { tags: "long", timeout: 3_600_000 },
+  { timeout: 3_600_000 },
   async () => {
-    const released = await runSeeds(await buildVersion(EIGHTH_RELEASE), SEEDS);
-    const current = await runSeeds(await buildVersion(), SEEDS);
+    const released = await runSeeds(await buildVersion(EIGHTH_RELEASE), FIXED_SEEDS);
+    const current = await runSeeds(await buildVersion(), FIXED_SEEDS);
 
     const compared = released.flatMap(({ model }) => achievementsOf(model));
     console.log(`The release has delivered or answered ${compared.length} requests that no operation gave up.`);
-    expect(compared.length).toBeGreaterThan(SEEDS.length);
+    expect(compared.length).toBeGreaterThan(FIXED_SEEDS.length);
     const losses = released.flatMap(({ seed, model }, at) =>
       lossesIn(current[at].model, achievementsOf(model)).map((loss) => `seed ${seed}: ${loss}`),
     );
