@@ -1,0 +1,2 @@
+name: steady
+include: [cotal/include.yml]
