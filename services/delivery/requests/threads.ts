@@ -109,13 +109,15 @@ async function sendNext(context: RequestContext, member: RequestRow): Promise<vo
 function conversationAfter(request: RequestRow, thread: ThreadRow): Partial<ThreadRow> {
   const { end, agent, agentUid, route, startedAt, conversation, messageId } = request;
   if (isAnswered(request)) {
+    // A row of version 0.7.0 does not name its thread's conversation.
+    const answeredIn = conversation ?? (request.thread === undefined ? messageId : thread.conversation);
     return {
       agent,
       agentUid,
       isAgentAbsent: false,
       isAgentPlainClient: startedAt === undefined || undefined,
       conversationId: end?.conversationId,
-      ...((conversation ?? messageId) === thread.conversation && { isConversationErased: undefined }),
+      isConversationErased: answeredIn !== thread.conversation || undefined,
     };
   }
   const wasIgnored = end?.state === "expired" && route !== undefined && agent === undefined;

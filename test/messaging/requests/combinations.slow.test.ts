@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { deferred } from "../../../shared/core/async/deferred.ts";
+import { whenAborted } from "../../../shared/core/async/wait.ts";
 import { signedIn } from "../../../shared/local/signed-in.ts";
 import { launcherPaths } from "../../../shared/local/state-folder.ts";
 import type { Session } from "../../../shared/sdk/index.ts";
@@ -321,6 +322,20 @@ describe("an erasure", () => {
     expect([await isLost(), await isLost()]).toEqual([false, false]);
     await eraseThread("lost");
     expect([await isLost(), await isLost()]).toEqual([true, false]);
+  });
+
+  test("of an open request gives the one that waits behind it a new conversation", async () => {
+    const role = newName("desk");
+    const conversations: string[] = [];
+    (await holderOf(role)).onRequest(({ text, conversation, signal }) => {
+      conversations.push(conversation);
+      return text === "next" ? "done" : whenAborted(signal).then(() => "late");
+    });
+    const open = await shop.request({ role }, "open", { thread: "behind" });
+    const next = await shop.request({ role }, "next", { thread: "behind" });
+    await expect.poll(() => conversations, POLL).toHaveLength(1);
+    await Promise.all([open.result(), runErase(space, open.id), next.result()]);
+    expect(new Set(conversations).size).toBe(2);
   });
 
   test("of a caller ends the requests that others have sent to it, and says so", async () => {

@@ -33,6 +33,8 @@ import { type RequestRef, requestIdOf } from "../../../../shared/messaging/contr
 /** A page ends with the tree that reaches this size. */
 const PAGE_REQUESTS = 500;
 const PAGE_ROWS = 256;
+/** A handler that outlives its request says so every five seconds, so it can have run somewhat longer than is stored. */
+const LATE_WORK_MS = 10_000;
 const CONCURRENCY = 8;
 
 /** `nextRevision` is set if the sender has further rows. */
@@ -105,6 +107,8 @@ async function cancelTrees(context: RequestContext, requests: readonly RequestRo
   const ended: RequestRow[] = [];
   // The newest comes first, so that the end of a request does not start the next one of its thread.
   for (const request of requests.toSorted((a, b) => b.createdAt - a.createdAt)) {
+    // Otherwise its end would send the thread's next request into the conversation that has its text.
+    if (request.end === undefined) await restartConversation(context, request);
     const end = { state: "cancelled", at: Date.now(), reason: ERASED } as const;
     const row = request.end === undefined ? await endRequest(context, request, end) : request;
     ended.push(row, ...(await cancelTrees(context, await readChildren(context, row))));
@@ -199,6 +203,6 @@ function describe(request: RequestRow): ErasedRequest {
     conversation,
     agents: [...new Set([recipient, agent, ...receivedBy, ...Object.keys(usage)])].filter((each) => each !== undefined),
     startedAt: startedAt ?? createdAt,
-    endedAt: Math.max(end?.at ?? createdAt, workedUntil),
+    endedAt: Math.max(end?.at ?? createdAt, workedUntil + LATE_WORK_MS),
   };
 }

@@ -3,7 +3,7 @@ import { dotForm } from "../../../../shared/core/contract/principals.ts";
 import { type Part, textOfParts } from "../../../../shared/messaging/contract/parts.ts";
 import { REQUEST_ADMIN_LIMITS, type RequestEntry } from "../../../../shared/messaging/contract/request-admin.ts";
 import { isControlPart } from "../../../../shared/messaging/contract/request-status.ts";
-import { type RequestState, requestIdOf } from "../../../../shared/messaging/contract/requests.ts";
+import { requestIdOf } from "../../../../shared/messaging/contract/requests.ts";
 import type { RequestRow } from "../../../../shared/messaging/server/request-rows.ts";
 import type { RequestContext } from "../context.ts";
 import { readReply } from "../replies.ts";

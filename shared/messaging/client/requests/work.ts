@@ -40,6 +40,8 @@ export type OwnWork = Omit<RequestWork, "end"> & { readonly end: (onlyReplySeq?:
 
 /** The state is read at least this often, in case an update was lost. */
 const POLL_MS = 5000;
+/** Work that goes on after its request has ended can still log the text. These checks tell an erasure for how long. */
+const MAX_LATE_CHECKS = 720;
 
 /** Returns the terms of a message that `session.request` has sent, and undefined for any other message. */
 export function termsOf({
@@ -102,7 +104,7 @@ export async function beginWork(link: RequestLink, message: ReceivedMessage): Pr
     if (kind === "changed") woken.resolve();
   });
   const watch = async (): Promise<void> => {
-    while (!unneeded.signal.aborted) {
+    for (let lateChecks = 0; lateChecks < MAX_LATE_CHECKS; lateChecks += Number(unneeded.signal.aborted)) {
       await waitAtMost(woken.promise, POLL_MS);
       woken = deferred();
       if (hasEnded || link.closing.aborted) return;

@@ -8,7 +8,7 @@ import type { Holder, Model, Tool } from "./model.ts";
 type Conversation = {
   /** What continues the work when a peer replies, by the id of the question. */
   readonly waiting: Map<string, Resume>;
-  call?: (tool: string, args: object) => Promise<any>;
+  call?: (tool: string, args: object) => Promise<Record<string, string>>;
   interrupt?: () => void;
 };
 

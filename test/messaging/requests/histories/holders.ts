@@ -4,6 +4,7 @@ import { once } from "node:events";
 import { type Socket, createServer } from "node:net";
 import { join } from "node:path";
 import { openPeer } from "../../../../services/manager/runner/scripted/json-rpc.ts";
+import type { Session } from "../../../../shared/sdk/index.ts";
 import { playA2aAgent } from "./a2a-agent.ts";
 import { playAcpAgent } from "./acp-agent.ts";
 import { handle, isHandedOver } from "./behaviour.ts";
@@ -25,7 +26,7 @@ export const isManaged = ({ kind }: Holder): boolean => !["sdk", "inbox", "reade
 export class Holders {
   readonly #space: HistorySpace;
   readonly #model: Model;
-  readonly #sessions = new Map<Holder, any>();
+  readonly #sessions = new Map<Holder, Session>();
   readonly #cleanUps: (() => unknown)[] = [];
 
   constructor(space: HistorySpace, model: Model) {

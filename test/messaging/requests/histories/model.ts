@@ -1,5 +1,6 @@
 /** What a history has done and observed. `rules.ts` checks it. */
 import { setTimeout as sleep } from "node:timers/promises";
+import type { RequestStatus, SentRequest, Session } from "../../../../shared/sdk/index.ts";
 
 export type Role = "desk" | "peer";
 export type Tool = "cotal_request" | "cotal_dm" | "cotal_anycast";
@@ -9,7 +10,7 @@ export type Plan =
   | { readonly action: "answer" | "askCustomer" | "fail" }
   | { readonly action: "ask" | "handOver"; readonly tool: Tool; readonly peer?: number };
 
-export type Caller = { readonly name: string; readonly session: any };
+export type Caller = { readonly name: string; readonly session: Session };
 
 export type Holder = {
   readonly name: string;
@@ -47,7 +48,7 @@ export type Item = {
   child?: Item;
   /** For a child: a tool or the SDK has confirmed it. */
   isSent?: boolean;
-  request?: any;
+  request?: SentRequest;
   /** The value of the model's clock when it was accepted, and whether the role had limits then. */
   acceptedAt?: number;
   hadLimits?: boolean;
@@ -56,7 +57,7 @@ export type Item = {
   /** Set if it has a short timeout. */
   expiresAt?: number;
   /** The first result that its caller has seen. */
-  end?: any;
+  end?: RequestStatus;
   isRefused?: boolean;
   isCancelled?: boolean;
   isRevoked?: boolean;
@@ -157,5 +158,6 @@ export class Model {
   }
 }
 
-export const isAnswer = (end: any): boolean => end?.state === "answered" || end?.state === "needs-input";
+export const isAnswer = (end: RequestStatus | undefined): boolean =>
+  end?.state === "answered" || end?.state === "needs-input";
 export const rootOf = (item: Item): Item => item.parent ?? item;

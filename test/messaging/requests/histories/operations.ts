@@ -10,7 +10,7 @@ type Operation = {
   readonly args: Record<string, fc.Arbitrary<unknown>>;
   /** Whether it can run now. */
   readonly check?: (model: Model) => boolean;
-  readonly run: (history: History, args: any) => Promise<unknown> | void;
+  readonly run: (history: History, args) => Promise<unknown> | void;
 };
 
 /** Selects one of the candidates that exist when the operation runs. */

@@ -13,7 +13,7 @@ test.runIf(hasRelease)(
     const current = await runSeeds(await buildVersion(), FIXED_SEEDS);
 
     const compared = released.flatMap(({ model }) => achievementsOf(model));
-    console.log(`The release has delivered or answered ${compared.length} requests that no operation gave up.`);
+    console.log(`The release has delivered or answered a request ${compared.length} times.`);
     expect(compared.length).toBeGreaterThan(FIXED_SEEDS.length);
     const losses = released.flatMap(({ seed, model }, at) =>
       lossesIn(current[at].model, achievementsOf(model)).map((loss) => `seed ${seed}: ${loss}`),

@@ -117,12 +117,9 @@ async function runInNewSpace(version: HistoryVersion, seeds: readonly number[]):
 /** Fails with the first history that breaks a rule, made as short as possible. */
 export async function expectRulesHold(version: HistoryVersion, outcomes: readonly Outcome[]): Promise<void> {
   const failed = outcomes.filter(({ model }) => model.violations.length > 0);
-  const mustShorten = failed.length > 0 && process.env[REPLAY_VARIABLE] === undefined;
-  const message = mustShorten ? describeFailure(await shorten(version, failed[0])) : undefined;
-  expect(
-    failed.map(({ seed }) => seed),
-    message,
-  ).toEqual([]);
+  if (failed.length > 0 && process.env[REPLAY_VARIABLE] === undefined)
+    throw new Error(describeFailure(await shorten(version, failed[0])));
+  expect(failed.map(({ seed }) => seed)).toEqual([]);
 }
 
 /**
