@@ -368,7 +368,7 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
       [
         "pub $SYS.REQ.SERVER.PING.STATSZ",
         "pub _STORE.main.stream.names",
-        ...["status", "remote-list", "remote-remove", "move-tasks"].map(
+        ...["status", "remote-list", "remote-remove", "move-tasks", "compare-variables"].map(
           (command) => `pub cotal.main.ep.one.manager.${command}.<me>.*`,
         ),
         ...["platform-assign", "platform-register", "environment-admit", "authority-revoke"].map(
