@@ -1,7 +1,7 @@
 /** Generates a history for each seed, runs several at once in shared spaces, and shortens one that breaks a rule. */
 import fc from "fast-check";
-import pLimit from "p-limit";
 import { expect } from "vitest";
+import { mapConcurrent } from "../../../../shared/core/async/map-concurrent.ts";
 import { withTimeout } from "../../../../shared/core/async/wait.ts";
 import { History, type Team } from "./history.ts";
 import { KINDS } from "./holders.ts";
@@ -86,7 +86,7 @@ export const seedsFrom = (first: number, count: number): number[] =>
 
 /** Runs several scripts at a time. One backup then shows for all of them whether erased text is still stored. */
 async function runScripts(space: HistorySpace, scripts: readonly Script[]): Promise<Model[]> {
-  const models = await pLimit(CONCURRENCY).map(scripts, (script) => runScript(space, script));
+  const models = await mapConcurrent(scripts, CONCURRENCY, (script) => runScript(space, script));
   await Promise.all(models.map((model) => checkErased(model, space.searchBackup)));
   return models;
 }
@@ -98,7 +98,7 @@ export async function runSeeds(version: HistoryVersion, given: readonly number[]
   const seeds = process.env[REPLAY_VARIABLE] === undefined ? [...given] : [0];
   const batches: number[][] = [];
   while (seeds.length > 0) batches.push(seeds.splice(0, HISTORIES_PER_SPACE));
-  return (await pLimit(SPACES).map(batches, (batch) => runInNewSpace(version, batch))).flat();
+  return (await mapConcurrent(batches, SPACES, (batch) => runInNewSpace(version, batch))).flat();
 }
 
 async function runInNewSpace(version: HistoryVersion, seeds: readonly number[]): Promise<Outcome[]> {
