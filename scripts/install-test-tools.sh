@@ -79,7 +79,7 @@ if runs '^test/container/long/machines\.' && [[ -z ${SSHD_BIN:-} ]]; then
   provide SSHD_BIN "$1/ssh/bin/sshd"
 fi
 
-if runs '^test/messaging/requests/alerts\.' && ! has "${PROMETHEUS_BIN:-prometheus}"; then
+if runs '^test/requests/alerts\.' && ! has "${PROMETHEUS_BIN:-prometheus}"; then
   # Installing Debian's package would start a server on this machine, and conda-forge's version is too old for the rules.
   as_root apt-get -qq -o DPkg::Lock::Timeout=120 update
   (cd "$1" && apt-get -qq download prometheus && dpkg --extract prometheus_*.deb prometheus)

@@ -19,7 +19,7 @@ import {
   ThreadRow,
   a2aTaskTtlSeconds,
   requestTtlSeconds,
-} from "../../shared/messaging/server/request-rows.ts";
+} from "../../shared/requests/rows.ts";
 
 export const REQUESTS_FILE = "requests.jsonl";
 

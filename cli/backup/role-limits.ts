@@ -7,7 +7,7 @@ import { bucketOf, parseStored } from "../../shared/core/broker/storage/bucket.t
 import { parseJson } from "../../shared/core/contract/json.ts";
 import { spaceNames } from "../../shared/core/contract/names.ts";
 import { recordFilter } from "../../shared/endpoints/rows/record-kinds.ts";
-import { RoleLimitsRow, roleLimitsKey } from "../../shared/messaging/server/request-rows.ts";
+import { RoleLimitsRow, roleLimitsKey } from "../../shared/requests/rows.ts";
 
 export const ROLE_LIMITS_FILE = "role-limits.jsonl";
 

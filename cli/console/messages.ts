@@ -4,7 +4,7 @@
  */
 import { z } from "zod";
 import { PendingAnswer } from "../../shared/messaging/contract/delivery-status-shapes.ts";
-import { RequestHealth } from "../../shared/messaging/contract/request-health.ts";
+import { RequestHealth } from "../../shared/requests/contract/health.ts";
 import { ExchangeAnswer } from "../../shared/identity/contract/exchange.ts";
 import { ErrorCode } from "../../shared/core/contract/errors.ts";
 

@@ -1,10 +1,10 @@
 /** What the console server can ask `cotal console` to do as the operator. The server never gets that credential. */
 import { z } from "zod";
-import { RequestListArgs, RequestPage, Retried, RetryArgs } from "../../shared/messaging/contract/request-admin.ts";
-import { RequestHealth } from "../../shared/messaging/contract/request-health.ts";
-import { RequestState } from "../../shared/messaging/contract/requests.ts";
+import { RequestListArgs, RequestPage, Retried, RetryArgs } from "../../shared/requests/contract/admin.ts";
+import { RequestHealth } from "../../shared/requests/contract/health.ts";
+import { RequestState } from "../../shared/requests/contract/requests.ts";
 import { Remainder } from "../../shared/spaces/contract/erasure.ts";
-import { RequestTree } from "../messaging/requests/tree-shape.ts";
+import { RequestTree } from "../requests/operator/tree-shape.ts";
 
 /** An `ErasureReport`, whose `removed` has texts such as "2 files". */
 const Erasure = z.object({

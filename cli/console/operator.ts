@@ -4,11 +4,11 @@ import type { Call } from "../../shared/endpoints/client/caller.ts";
 import { operatorCalls } from "../a2a/operator-calls.ts";
 import { operatorCredentials, withClient } from "../core/connection/operator.ts";
 import type { Target } from "../core/connection/target.ts";
-import { countsOf } from "../messaging/commands/task-erase.ts";
-import { erase } from "../messaging/erase/erase.ts";
-import { checkRequests } from "../messaging/request-health.ts";
-import { cancelRequest, listRequests, retryRequest } from "../messaging/requests/operator.ts";
-import { readTree } from "../messaging/requests/tree.ts";
+import { countsOf } from "../requests/commands/task-erase.ts";
+import { erase } from "../requests/erase/erase.ts";
+import { checkRequests } from "../requests/doctor.ts";
+import { cancelRequest, listRequests, retryRequest } from "../requests/operator/connection.ts";
+import { readTree } from "../requests/operator/tree.ts";
 import type { ProjectRequest } from "./messages.ts";
 import {
   OPERATOR_REQUESTS,

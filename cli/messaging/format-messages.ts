@@ -6,7 +6,7 @@
 import type { InboxItem } from "../../shared/messaging/client/inbox/item.ts";
 import { describeNotice, peerLabel } from "../../shared/messaging/client/publish/peer-label.ts";
 import { MessageKind } from "../../shared/messaging/contract/message.ts";
-import { isControlPart } from "../../shared/messaging/contract/request-status.ts";
+import { isControlPart } from "../../shared/requests/contract/status.ts";
 import type { Item, Output, WriteResult } from "../core/output/output.ts";
 import { indented, oneLine } from "../core/output/text.ts";
 import type { Names } from "../../shared/identity/contract/people.ts";

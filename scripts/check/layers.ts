@@ -8,7 +8,8 @@
  * 4. The CLI imports nothing from the manager. What both need is in `shared/agents` and `shared/changes`.
  * 5. The programs in `workflows` are interpreted, so they import only each other, and nothing else imports them.
  * 6. The package's exports, which are also those of `cotal-client`, import only `shared` and the client's packages.
- * 7. Code that only one program uses is in that program's folder, except for a `contract`, `rows` or `permissions`.
+ * 7. Code that only one program uses is in that program's folder, except for a `contract`, `rows` or `permissions`,
+ *    and for the general helpers in `shared/core/async`.
  */
 import { isBuiltin } from "node:module";
 import { BUILT_IN_IMPORT, SHARED_FILES } from "../../shared/workflows/client/built-in.ts";
@@ -21,6 +22,7 @@ const FEATURES = [
   "endpoints",
   "identity",
   "messaging",
+  "requests",
   "checkpoints",
   "actions",
   "pools",
@@ -56,6 +58,7 @@ const EXCEPTIONS: Readonly<Record<string, string>> = {
   "shared/endpoints/client/builtin-digests.ts": "every caller needs the digests of the core daemons' commands",
   "shared/endpoints/server/answer.ts": "any request may present a capability handle",
   "shared/identity/contract/exchange.ts": "the token exchange also accepts the grant of an attach session",
+  "shared/messaging/contract/delivery.ts": "the delivery service's released cluster also has the commands of requests",
   "shared/actions/server/facts.ts": "a goal can be an item of a pool",
 };
 
@@ -177,7 +180,7 @@ function codeOfOneProgram(graph: ReadonlyMap<string, readonly string[]>): string
     for (const file of reached) programsByFile.set(file, [...(programsByFile.get(file) ?? []), program]);
   }
   return [...graph.keys()]
-    .filter((file) => isShared(file) && !isPure(file))
+    .filter((file) => isShared(file) && !isPure(file) && !file.startsWith("shared/core/async/"))
     .flatMap((file) => {
       const [program, ...others] = programsByFile.get(file) ?? [];
       if (program === undefined || program === "exports" || others.length > 0) return [];

@@ -4,11 +4,12 @@ import { execaSync } from "execa";
 /** Source whose tests are not, or not only, in the folder of the same name. */
 const AFFECTED: readonly (readonly [source: RegExp, folders: readonly string[]])[] = [
   [/^services\/(?:auth|trust)\//, ["identity"]],
-  [/^services\/delivery\//, ["messaging"]],
+  [/^services\/delivery\//, ["messaging", "requests"]],
   [/^services\/provisioner\//, ["spaces", "endpoints", "actions", "checkpoints", "pools"]],
   [/^(?:services\/manager\/changes|workflows)\//, ["changes"]],
   [/^services\/manager\/(?!changes\/)/, ["agents"]],
   [/^services\/manager\/runner\/|^shared\/agents\/programs\//, ["agent-programs"]],
+  [/^services\/manager\/runner\//, ["requests"]],
   [/^services\/workflow\//, ["workflows"]],
   [/^services\/serving\//, ["serving"]],
   [/^services\/a2a\/|^services\/delivery\/publications\//, ["a2a"]],

@@ -29,6 +29,7 @@ export const END_TO_END: Readonly<Record<string, EndToEndTest>> = {
   messaging: features("a post and a direct message have their mentions, with and without a file"),
   pools: { file: "test/pools/pools.test.ts", title: "workers share the items, each within its concurrency" },
   profiles: { file: "test/profiles/expected.slow.test.ts", title: "service, minted for one registered instance" },
+  requests: { file: "test/requests/histories/histories.slow.test.ts", title: "requests keep their rules" },
   sdk: installed("a JavaScript program sends and receives"),
   serving: installed("the Serving guide's example starts one workflow run"),
   spaces: { file: "test/spaces/doctor.test.ts", title: "finds missing and changed durables" },

@@ -25,7 +25,6 @@ export const MAIN_FILES: ReadonlySet<string> = new Set([
   "test/compat/projects.slow.test.ts",
   "test/compat/surface.slow.test.ts",
   "test/cluster/week.slow.test.ts",
-  "test/messaging/requests/histories/histories.slow.test.ts",
   // These are too slow for `npm test`, and cover code that most changes depend on.
   "test/agents/runner/delegation.slow.test.ts",
   "test/changes/task/unit/do.slow.test.ts",
@@ -40,7 +39,7 @@ export const RELEASE_FILES: ReadonlySet<string> = new Set([
   "test/compat/rollback.slow.long.test.ts",
   "test/cluster/soak.solo.long.test.ts",
   "test/fuzz/fuzz.long.test.ts",
-  "test/messaging/requests/histories/release.slow.long.test.ts",
+  "test/requests/histories/release.slow.long.test.ts",
 ]);
 
 export const isMain = (file: string): boolean => MAIN_FILES.has(file) || QUICK.includes(projectOf(file));

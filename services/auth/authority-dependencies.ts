@@ -16,7 +16,7 @@ import { Account } from "../../shared/core/contract/permission-row.ts";
 import type { Holder } from "../../shared/identity/server/lifecycle/daemon-lifecycle.ts";
 import { resolveCapabilities } from "../../shared/identity/server/capabilities.ts";
 import type { LedgerStore } from "../../shared/identity/server/store.ts";
-import { createKeyedTaskQueue } from "../../shared/identity/server/keyed-queue.ts";
+import { createKeyedQueue } from "../../shared/core/async/keyed-queue.ts";
 import { type Principal, generateNonce } from "../../shared/core/contract/principals.ts";
 import type { ConnectionLimits } from "../../shared/core/contract/space-settings.ts";
 import type { ActorRow } from "../../shared/identity/rows/actors.ts";
@@ -110,7 +110,7 @@ export function createAuthorityDeps(source: AuthoritySource): AuthorityDeps {
     waitForCopySweep: checkSweptViaDelivery(source.calls),
     endConnections: disconnectViaDelivery(source.calls),
     evictAndVerify: evictViaDelivery(source.calls, createConnectionCheck(source.front)),
-    lifecycleQueue: createKeyedTaskQueue(),
+    lifecycleQueue: createKeyedQueue(),
     removeResources: (principal, uid) => cleanUpLifecycle(source, principal, uid),
     settleObligation: settleObligation(source.ledger, { store: store.nc, writer: source.writer, space }),
     withdrawPoolItems: withdrawPoolItems({ store: store.nc, space }, (args) => askToWithdraw(source, args)),

@@ -13,8 +13,8 @@ import type { SpaceScope } from "../../shared/daemon/scope.ts";
 import { READS_CLUSTER } from "../../shared/spaces/contract/reads.ts";
 import type { DeliveryCommand, ReadCommand } from "../../shared/endpoints/client/builtin-digests.ts";
 import { FILES_CLUSTER, MAX_CHUNK_TEXT } from "../../shared/messaging/contract/files.ts";
-import { REQUEST_ADMIN_CLUSTER } from "../../shared/messaging/contract/request-admin.ts";
-import { REQUEST_LIMITS } from "../../shared/messaging/contract/requests.ts";
+import { REQUEST_ADMIN_CLUSTER } from "../../shared/requests/contract/admin.ts";
+import { REQUEST_LIMITS } from "../../shared/requests/contract/requests.ts";
 import { REQUEST_ERASURE_CLUSTER } from "../../shared/spaces/contract/erasure.ts";
 
 const commandSet = (...names: (DeliveryCommand | ReadCommand)[]): ReadonlySet<string> => new Set(names);

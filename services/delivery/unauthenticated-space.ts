@@ -4,7 +4,7 @@
  */
 import { PUBLICATIONS_CLUSTER } from "../../shared/a2a/contract/publications.ts";
 import { DELIVERY_CLUSTER } from "../../shared/messaging/contract/delivery.ts";
-import { RequestArgs, WaitingRequestsArgs } from "../../shared/messaging/contract/requests.ts";
+import { RequestArgs, WaitingRequestsArgs } from "../../shared/requests/contract/requests.ts";
 import { CotalError, ErrorCode, Outcome, isUnreachable } from "../../shared/core/contract/errors.ts";
 import { joinOpenSpace, summarise } from "../../shared/daemon/join.ts";
 import type { OpenedSpace } from "../../shared/daemon/run.ts";

@@ -6,7 +6,7 @@ import type { Connection } from "../core/broker/connection/connect.ts";
 import type { BuiltProfile } from "../profiles/matrix.ts";
 import { createBootstrapRecorder } from "../identity/server/credentials/bootstrap.ts";
 import { recordRootCredential } from "../identity/server/credentials/record.ts";
-import { createKeyedTaskQueue } from "../identity/server/keyed-queue.ts";
+import { createKeyedQueue } from "../core/async/keyed-queue.ts";
 import { type Holder, activateSelf } from "../identity/server/lifecycle/daemon-lifecycle.ts";
 import { beginNextEpoch } from "../identity/server/lifecycle/epoch.ts";
 import type { LedgerStore } from "../identity/server/store.ts";
@@ -103,7 +103,7 @@ export function taskConnector(
 ): TaskConnector {
   // One key, and so one ledger row, per kind of task. Writes to that row are queued to avoid compare-and-set conflicts.
   const users = new Map<string, SigningKey>();
-  const enqueue = createKeyedTaskQueue();
+  const enqueue = createKeyedQueue();
   return async (name, profile, args) => {
     const user = users.get(name) ?? newKey("user");
     users.set(name, user);

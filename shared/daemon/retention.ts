@@ -5,7 +5,7 @@ import { bucketOf } from "../core/broker/storage/bucket.ts";
 import { pollInterval } from "../core/async/timings.ts";
 import { repeat } from "../core/async/retry.ts";
 import { alignedDelay } from "../core/async/wait.ts";
-import { createKeyedTaskQueue } from "../identity/server/keyed-queue.ts";
+import { createKeyedQueue } from "../core/async/keyed-queue.ts";
 import { NO_WORK_LIMITS, WORK_LIMITS_KEY, WorkLimits } from "../spaces/contract/retention.ts";
 import { CotalError, ErrorCode, Outcome } from "../core/contract/errors.ts";
 import { upToEntries } from "../core/cache-limit.ts";
@@ -59,7 +59,7 @@ export type Quota = <T>(owner: string, limit: number | null, create: () => Promi
 export function createQuota({ of, next, count }: QuotaRule): Quota {
   const owners = new LRUCache<string, { used: number }>({ ...upToEntries(10_000), ttl: 60_000 });
   const creating = new Set<{ readonly owner: string; readonly created: Promise<unknown> }>();
-  const enqueue = createKeyedTaskQueue();
+  const enqueue = createKeyedQueue();
   return async (owner, limit, create) => {
     if (limit === null) {
       owners.delete(owner);

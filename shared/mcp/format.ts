@@ -8,8 +8,8 @@ import { keepStart } from "../core/contract/shorten.ts";
 import type { InboxItem } from "../messaging/client/inbox/item.ts";
 import { describeNotice, peerLabel } from "../messaging/client/publish/peer-label.ts";
 import type { CotalError } from "../core/contract/errors.ts";
-import { isControlPart } from "../messaging/contract/request-status.ts";
-import { ReplyPart } from "../messaging/contract/requests.ts";
+import { isControlPart } from "../requests/contract/status.ts";
+import { ReplyPart } from "../requests/contract/requests.ts";
 import { adviseTools } from "./advice.ts";
 
 /** Maximum size of a tool result, not counting a final summary line. */

@@ -1,6 +1,6 @@
 /** Types shared by the MCP tools: a tool's definition, and the connected agent that it acts as. */
 import { z } from "zod";
-import type { RequestTarget } from "../messaging/contract/requests.ts";
+import type { RequestTarget } from "../requests/contract/requests.ts";
 import type { Sent, Session } from "../sdk/session/types.ts";
 import type { BatchInbox } from "./inbox.ts";
 

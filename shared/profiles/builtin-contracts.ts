@@ -28,9 +28,9 @@ import { IDENTITY_RETENTION_CLUSTER, RETENTION_CLUSTER } from "../spaces/contrac
 import { type BuiltinCluster } from "../endpoints/contract/builtin.ts";
 import { PUBLICATIONS_CLUSTER } from "../a2a/contract/publications.ts";
 import { A2A_CLUSTER } from "../a2a/contract/server.ts";
-import { ROLE_LIMITS_CLUSTER } from "../messaging/contract/caller-limits.ts";
+import { ROLE_LIMITS_CLUSTER } from "../requests/contract/caller-limits.ts";
 import { FILES_CLUSTER } from "../messaging/contract/files.ts";
-import { REQUEST_ADMIN_CLUSTER } from "../messaging/contract/request-admin.ts";
+import { REQUEST_ADMIN_CLUSTER } from "../requests/contract/admin.ts";
 import {
   AGENT_ERASURE_CLUSTER,
   APPROVAL_ERASURE_CLUSTER,

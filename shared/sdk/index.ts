@@ -89,7 +89,7 @@ export type { FileTransferOptions, FileUploadOptions, Files } from "../messaging
 export { type ArtifactPart, type Part, text, verifyArtifact } from "../messaging/contract/parts.ts";
 export type { RosterEntry, RosterSkill } from "../messaging/contract/presence.ts";
 export type { AnycastStatus } from "../messaging/contract/anycast.ts";
-export type { TakeCause } from "../messaging/client/tasks/take-causes.ts";
+export type { TakeCause } from "../messaging/client/takes/take-causes.ts";
 export type { LivenessGrade } from "../messaging/contract/liveness.ts";
 export type { SpaceSettings } from "../core/contract/space-settings.ts";
 export { DEFAULT_LIMITS, type Limits } from "../messaging/client/limits.ts";
@@ -104,11 +104,11 @@ export type {
   Requests,
   SentRequest,
   ServeOptions,
-} from "../messaging/client/requests/types.ts";
-export type { ReceivedMessage, RequestWork } from "../messaging/client/requests/work.ts";
-export type { TextChange } from "../messaging/client/requests/drafts.ts";
-export type { RequestUsage } from "../messaging/contract/usage.ts";
-export type { AnswerPart, PartDetails } from "../messaging/contract/answer-parts.ts";
-export type { AnswerJsonSchema, AnswerSchema } from "../messaging/contract/answer-schema.ts";
-export type { RequestStatus } from "../messaging/contract/request-status.ts";
-export type { RequestState, RequestTarget } from "../messaging/contract/requests.ts";
+} from "../requests/client/types.ts";
+export type { ReceivedMessage, RequestWork } from "../requests/client/work.ts";
+export type { TextChange } from "../requests/client/drafts.ts";
+export type { RequestUsage } from "../requests/contract/usage.ts";
+export type { AnswerPart, PartDetails } from "../requests/contract/answer-parts.ts";
+export type { AnswerJsonSchema, AnswerSchema } from "../requests/contract/answer-schema.ts";
+export type { RequestStatus } from "../requests/contract/status.ts";
+export type { RequestState, RequestTarget } from "../requests/contract/requests.ts";

@@ -3,7 +3,7 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { REQUEST_TOOL } from "../../shared/mcp/request-tool.ts";
-import { PYDANTIC, TRIAGE, ZOD_TICKET } from "../messaging/support/json-schemas.ts";
+import { PYDANTIC, TRIAGE, ZOD_TICKET } from "../requests/support/json-schemas.ts";
 import { promptsIn } from "../support/agents/thread-agent.ts";
 import { matching } from "../support/programs/cli.ts";
 import { type ManagedSpace, startManagedSpace } from "../support/spaces/managed-space.ts";

@@ -28,11 +28,11 @@ import { ANCHOR_CLUSTER } from "../../shared/delegation/contract/anchor-commands
 import { TRAIT_CLUSTER } from "../../shared/delegation/contract/traits.ts";
 import { DELEGATION_CLUSTER, HANDLE_CHECK_CLUSTER } from "../../shared/delegation/contract/commands.ts";
 import { AUTHORITY_CLUSTER } from "../../shared/identity/contract/authorities.ts";
-import { ROLE_LIMITS_CLUSTER } from "../../shared/messaging/contract/caller-limits.ts";
+import { ROLE_LIMITS_CLUSTER } from "../../shared/requests/contract/caller-limits.ts";
 import { POOLS_CLUSTER } from "../../shared/pools/contract/commands.ts";
 import { SERVICE_AUTHORITY_CLUSTER, SERVICE_CLUSTER } from "../../shared/user-services/contract.ts";
 import { TRANSFER_BUCKET_CLUSTER } from "../../shared/agents/contract/transfer.ts";
-import { REQUEST_ADMIN_CLUSTER } from "../../shared/messaging/contract/request-admin.ts";
+import { REQUEST_ADMIN_CLUSTER } from "../../shared/requests/contract/admin.ts";
 import { PUBLICATIONS_CLUSTER } from "../../shared/a2a/contract/publications.ts";
 import { IDENTITY_RETENTION_CLUSTER, RETENTION_CLUSTER } from "../../shared/spaces/contract/retention.ts";
 import { connectToBroker } from "../support/endpoints/desk.ts";

@@ -6,7 +6,7 @@ import { divideFile } from "../../services/manager/changes/evidence/lines/javasc
 import { reportParser } from "../../services/manager/changes/evidence/lines/report-formats.ts";
 import { testParser } from "../../services/manager/changes/evidence/by-name/formats/index.ts";
 import { parseClaimRule, satisfiesRule } from "../../services/auth/edge/claim-rules.ts";
-import { parseAnswer } from "../../services/manager/runner/turns/answers.ts";
+import { parseAnswer } from "../../services/manager/runner/answers/answers.ts";
 import { nextTick } from "../../shared/workflows/cron.ts";
 import { parsePersona } from "../../shared/agents/files/persona-file.ts";
 import { readTeamFile } from "../../shared/agents/files/team-file.ts";

@@ -17,7 +17,7 @@ import { type WriteCrashPoint, createWriter } from "../../shared/core/broker/sto
 import { bindAuthority } from "../../shared/identity/server/authorities.ts";
 import { brokerLedgerStore } from "../../shared/identity/server/broker-store.ts";
 import { registrationLedger } from "../../shared/identity/server/instances/registration.ts";
-import { createKeyedTaskQueue } from "../../shared/identity/server/keyed-queue.ts";
+import { createKeyedQueue } from "../../shared/core/async/keyed-queue.ts";
 import { spaceNames } from "../../shared/core/contract/names.ts";
 import { dotForm, generateLifecycleUid, type Caller } from "../../shared/core/contract/principals.ts";
 import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
@@ -66,7 +66,7 @@ function openDaemons(crashAt?: WriteCrashPoint, now = Date.now): ServiceContext 
     barrier: () => Promise.resolve(),
     gatePage: () => expect.unreachable(),
     sentinel: ({ userKey }) => userKey,
-    lifecycleQueue: createKeyedTaskQueue(),
+    lifecycleQueue: createKeyedQueue(),
   };
   return {
     ...base,

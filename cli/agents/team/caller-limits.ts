@@ -4,12 +4,12 @@ import { isCode } from "../../../shared/core/broker/errors.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { watchRestarts } from "../../../shared/endpoints/client/restart-wait.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
-import type { CallerLimits, RoleLimits } from "../../../shared/messaging/contract/caller-limits.ts";
+import type { CallerLimits, RoleLimits } from "../../../shared/requests/contract/caller-limits.ts";
 import { operatorCredentials, withClient } from "../../core/connection/operator.ts";
 import type { Target } from "../../core/connection/target.ts";
 import type { Output } from "../../core/output/output.ts";
-import { canActAsOperator } from "../../messaging/requests/operator.ts";
-import { describeLimits, listRoleLimits, storeRoleLimits } from "../../messaging/role-limits.ts";
+import { canActAsOperator } from "../../requests/operator/connection.ts";
+import { describeLimits, listRoleLimits, storeRoleLimits } from "../../requests/limits.ts";
 import type { WantedAgents } from "./plan.ts";
 
 /** Also removes the limits that the team has set earlier, and no longer has. Anyone but the operator gets a warning. */

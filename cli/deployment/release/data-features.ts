@@ -28,7 +28,7 @@ import {
 import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import { ObligationRow } from "../../../shared/identity/rows/obligations.ts";
 import { poolOfRoute } from "../../../shared/pools/contract/subjects.ts";
-import { A2aTaskRow, RequestRow, RoleLimitsRow } from "../../../shared/messaging/server/request-rows.ts";
+import { A2aTaskRow, RequestRow, RoleLimitsRow } from "../../../shared/requests/rows.ts";
 import { CallerPolicyRow, isPassedOn } from "../../../shared/user-services/rows.ts";
 import { ProgramRow, RunRow, ScheduleRow, workflowKey } from "../../../shared/workflows/rows/runs.ts";
 import { readPublicationFiles } from "../../a2a/publication-files.ts";

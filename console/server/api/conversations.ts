@@ -14,7 +14,7 @@ import { isCode } from "../../../shared/core/broker/errors.ts";
 import { concreteChannel } from "../../../shared/core/contract/channels.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
-import { dataIn, filesIn, isControlPart } from "../../../shared/messaging/contract/request-status.ts";
+import { dataIn, filesIn, isControlPart } from "../../../shared/requests/contract/status.ts";
 import type { ArtifactPart } from "../../../shared/messaging/contract/parts.ts";
 import { extractMentions } from "../../../shared/messaging/client/publish/compose.ts";
 import { procedure } from "./procedure.ts";

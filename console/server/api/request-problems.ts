@@ -1,9 +1,9 @@
 /** The problems of roles, agents and publications, in the words of `cotal doctor`. Only the operator can see them. */
 import { z } from "zod";
-import { REQUESTS_CHECK, describeSubject, findingOf } from "../../../cli/messaging/request-health.ts";
+import { REQUESTS_CHECK, describeSubject, findingOf } from "../../../cli/requests/doctor.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
-import type { RequestHealth, SubjectHealth } from "../../../shared/messaging/contract/request-health.ts";
+import type { RequestHealth, SubjectHealth } from "../../../shared/requests/contract/health.ts";
 import type { OperatorResult } from "../../../cli/console/operator-messages.ts";
 import type { Login } from "../logins.ts";
 import type { Concern } from "./inbox.ts";

@@ -1,7 +1,7 @@
 /** The console's procedures for requests to agents and roles. */
 import { z } from "zod";
 import { ArtifactPart, text } from "../../../shared/messaging/contract/parts.ts";
-import { RequestTarget } from "../../../shared/messaging/contract/requests.ts";
+import { RequestTarget } from "../../../shared/requests/contract/requests.ts";
 import { type RequestView, draftsOf } from "../stream/request.ts";
 import { procedure } from "./procedure.ts";
 

@@ -1,7 +1,7 @@
 /** Follows one of the user's requests: its state, and its answer as it is written. */
 import { repeat } from "../../../shared/core/async/retry.ts";
-import type { RequestStatus } from "../../../shared/messaging/contract/request-status.ts";
-import { isOpenState } from "../../../shared/messaging/contract/requests.ts";
+import type { RequestStatus } from "../../../shared/requests/contract/status.ts";
+import { isOpenState } from "../../../shared/requests/contract/requests.ts";
 import type { Login } from "../logins.ts";
 import type { SourceContext } from "./context.ts";
 import type { Reading, Source } from "./watcher.ts";

@@ -1,6 +1,6 @@
 /** The figures of each role, agent and publication that has had requests in the last hour. */
 import { Fragment, type VNode } from "preact";
-import type { RequestHealth, SubjectHealth } from "../../../shared/messaging/contract/request-health.ts";
+import type { RequestHealth, SubjectHealth } from "../../../shared/requests/contract/health.ts";
 import type { Me } from "../data/api.ts";
 import { ProblemBadge, Table } from "../ui/elements.tsx";
 import { capitalise, duration, money, shortId } from "../ui/format.ts";

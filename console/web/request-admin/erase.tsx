@@ -1,6 +1,6 @@
 /** Erases a request after a confirmation, and shows what that did not reach. */
 import type { VNode } from "preact";
-import type { RequestEntry } from "../../../shared/messaging/contract/request-admin.ts";
+import type { RequestEntry } from "../../../shared/requests/contract/admin.ts";
 import { type Result, call } from "../data/api.ts";
 import { capitalise } from "../ui/format.ts";
 import { DialogButton } from "../ui/forms.tsx";

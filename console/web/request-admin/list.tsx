@@ -1,7 +1,7 @@
 /** The filtered list of everyone's requests, for the operator. */
 import type { VNode } from "preact";
-import { noteOf, recipientOf } from "../../../cli/messaging/requests/describe.ts";
-import type { RequestState } from "../../../shared/messaging/contract/requests.ts";
+import { noteOf, recipientOf } from "../../../cli/requests/operator/describe.ts";
+import type { RequestState } from "../../../shared/requests/contract/requests.ts";
 import { type Me, type Result, call } from "../data/api.ts";
 import { useLive } from "../data/live.ts";
 import { currentUrl, navigate, pathOf } from "../data/router.ts";

@@ -1,5 +1,5 @@
 /** Orders a page of requests so that each child follows its parent. */
-import type { RequestEntry } from "../../../shared/messaging/contract/request-admin.ts";
+import type { RequestEntry } from "../../../shared/requests/contract/admin.ts";
 
 type Entry = Pick<RequestEntry, "id" | "parent" | "createdAt">;
 export type Placed<T> = { readonly request: T; readonly depth: number };

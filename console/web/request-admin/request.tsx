@@ -1,8 +1,8 @@
 /** One request or run in its tree, with the operator's actions. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { type NameOf, describeUsage, recipientOf } from "../../../cli/messaging/requests/describe.ts";
-import type { RequestTree } from "../../../cli/messaging/requests/tree-shape.ts";
+import { type NameOf, describeUsage, recipientOf } from "../../../cli/requests/operator/describe.ts";
+import type { RequestTree } from "../../../cli/requests/operator/tree-shape.ts";
 import { type Me, call } from "../data/api.ts";
 import { useQuery } from "../data/live.ts";
 import { navigate, pathOf } from "../data/router.ts";

@@ -16,7 +16,7 @@ import { z } from "zod";
 import { ErrorCode, isUnreachable, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { LEGACY_VERSION, VERSION } from "./card.ts";
-import { CALLER_LIMIT } from "../../../shared/messaging/contract/caller-limits.ts";
+import { CALLER_LIMIT } from "../../../shared/requests/contract/caller-limits.ts";
 import { FILE_LIMIT } from "../../../shared/messaging/contract/files.ts";
 import type { CallContext } from "../tasks/context.ts";
 import { operationsOf } from "../tasks/operations.ts";

@@ -1,6 +1,6 @@
 /** The state of a task, in one form for requests and runs. */
-import type { StoredA2aTask } from "../../../shared/messaging/contract/a2a-tasks.ts";
-import type { AnswerPart } from "../../../shared/messaging/contract/answer-parts.ts";
+import type { StoredA2aTask } from "../../../shared/requests/contract/a2a-tasks.ts";
+import type { AnswerPart } from "../../../shared/requests/contract/answer-parts.ts";
 import type { ArtifactPart } from "../../../shared/messaging/contract/parts.ts";
 import type { RunStep } from "../../../shared/workflows/contract/shapes.ts";
 

@@ -2,7 +2,7 @@
 import { Artifact, Message, Part, Role, type Task, TaskState, type TaskStatus } from "@a2a-js/sdk";
 import { detailsOf } from "../../../shared/a2a/contract/part-details.ts";
 import { type Json, digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
-import type { AnswerPart } from "../../../shared/messaging/contract/answer-parts.ts";
+import type { AnswerPart } from "../../../shared/requests/contract/answer-parts.ts";
 import type { ArtifactPart } from "../../../shared/messaging/contract/parts.ts";
 import type { CallContext } from "./context.ts";
 import { type Progress, type Snapshot, type State, isInProgress } from "./progress.ts";

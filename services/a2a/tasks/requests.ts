@@ -4,16 +4,16 @@ import { ContentTypeNotSupportedError } from "@a2a-js/sdk/errors";
 import { detailsOf } from "../../../shared/a2a/contract/part-details.ts";
 import { A2A_PARENT_KEY } from "../../../shared/agents/contract/a2a-parent.ts";
 import type { Json } from "../../../shared/core/contract/canonical.ts";
-import { uploadAll } from "../../../shared/messaging/client/requests/files.ts";
+import { uploadAll } from "../../../shared/requests/client/files.ts";
 import {
   A2A_MESSAGE_PART,
   type A2aTask,
   a2aRequestKey,
   a2aThread,
-} from "../../../shared/messaging/contract/a2a-tasks.ts";
+} from "../../../shared/requests/contract/a2a-tasks.ts";
 import { type Part, text } from "../../../shared/messaging/contract/parts.ts";
-import type { RequestStatus } from "../../../shared/messaging/contract/request-status.ts";
-import type { RequestState, RequestTarget } from "../../../shared/messaging/contract/requests.ts";
+import type { RequestStatus } from "../../../shared/requests/contract/status.ts";
+import type { RequestState, RequestTarget } from "../../../shared/requests/contract/requests.ts";
 import type { Session } from "../../../shared/sdk/session/types.ts";
 import type { CallContext } from "./context.ts";
 import { childRefusal, parentOf } from "./parent.ts";

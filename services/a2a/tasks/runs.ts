@@ -4,7 +4,7 @@ import { ContentTypeNotSupportedError, RequestMalformedError } from "@a2a-js/sdk
 import { choicesIn } from "../../../shared/checkpoints/contract/choices.ts";
 import { eachPage } from "../../../shared/core/async/each-page.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
-import type { A2aTask } from "../../../shared/messaging/contract/a2a-tasks.ts";
+import type { A2aTask } from "../../../shared/requests/contract/a2a-tasks.ts";
 import { runsOf } from "../../../shared/workflows/client/runs.ts";
 import { type Run, type RunStep, isActive } from "../../../shared/workflows/contract/shapes.ts";
 import { takesAnswer } from "../../../shared/workflows/contract/waiting.ts";

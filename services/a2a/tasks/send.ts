@@ -14,7 +14,7 @@ import { unlessConflict } from "../../../shared/core/broker/storage/write.ts";
 import { canonicalDigest, digestHex, nonJsonPath } from "../../../shared/core/contract/canonical.ts";
 import { encodeJson } from "../../../shared/core/contract/json.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
-import { A2A_TASK_LIMITS, type A2aTask, type TaskMessage } from "../../../shared/messaging/contract/a2a-tasks.ts";
+import { A2A_TASK_LIMITS, type A2aTask, type TaskMessage } from "../../../shared/requests/contract/a2a-tasks.ts";
 import { runsOf } from "../../../shared/workflows/client/runs.ts";
 import type { CallContext } from "./context.ts";
 import { parentOf } from "./parent.ts";

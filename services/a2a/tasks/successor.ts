@@ -1,6 +1,6 @@
 /** Moves a task on to the retry of its request, or to the fork of its failed run. */
 import { unlessConflict } from "../../../shared/core/broker/storage/write.ts";
-import type { StoredA2aTask } from "../../../shared/messaging/contract/a2a-tasks.ts";
+import type { StoredA2aTask } from "../../../shared/requests/contract/a2a-tasks.ts";
 import { runsOf } from "../../../shared/workflows/client/runs.ts";
 import { type CallContext, withRetries } from "./context.ts";
 import { ignoreNotFound, putTask } from "./task-store.ts";

@@ -10,7 +10,7 @@ import {
   A2aTaskPage,
   type A2aTaskSummary,
   StoredA2aTask,
-} from "../../../shared/messaging/contract/a2a-tasks.ts";
+} from "../../../shared/requests/contract/a2a-tasks.ts";
 import { type CallContext, withRetries } from "./context.ts";
 
 async function command({ session }: CallContext, args: A2aTaskArgs): Promise<unknown> {

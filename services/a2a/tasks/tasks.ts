@@ -8,7 +8,7 @@ import { TaskNotCancelableError, TaskNotFoundError } from "@a2a-js/sdk/errors";
 import { isCode, retryOnConflict } from "../../../shared/core/broker/errors.ts";
 import { unlessConflict } from "../../../shared/core/broker/storage/write.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
-import type { A2aTask } from "../../../shared/messaging/contract/a2a-tasks.ts";
+import type { A2aTask } from "../../../shared/requests/contract/a2a-tasks.ts";
 import { runsOf } from "../../../shared/workflows/client/runs.ts";
 import { type CallContext, withRetries } from "./context.ts";
 import { type Progress, type Snapshot, hasEnded } from "./progress.ts";

@@ -8,7 +8,7 @@ import { assertNotTakenOver, requireGrantedActor, enrol, verifyAgentSecret } fro
 import { ownManagers } from "./managers.ts";
 import type { AuthorityDeps } from "./dependencies.ts";
 import { createRecordConnect } from "./record-connect.ts";
-import { createKeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
+import { createKeyedQueue } from "../../../shared/core/async/keyed-queue.ts";
 import { chooseView } from "./views.ts";
 import { fenced } from "./fence.ts";
 
@@ -20,7 +20,7 @@ export function createAuthority(
   deps: AuthorityDeps,
   read?: AuthorityDeps["ledger"]["read"],
 ): Authority & ActorAdministration {
-  const enqueue = createKeyedTaskQueue();
+  const enqueue = createKeyedQueue();
   return {
     readActor: (who) => readActor(deps.ledger, who),
     // Concurrent enrolments of one actor would only conflict, so queue them.

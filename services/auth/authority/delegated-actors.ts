@@ -16,7 +16,7 @@ import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { type FollowedRow, type Follower, follow } from "../../../shared/core/broker/storage/follow.ts";
 import { upToEntries } from "../../../shared/core/cache-limit.ts";
 import { ActorRow, actorKey } from "../../../shared/identity/rows/actors.ts";
-import { createKeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
+import { createKeyedQueue } from "../../../shared/core/async/keyed-queue.ts";
 import { LEDGER_CONCURRENCY } from "../../../shared/identity/server/store.ts";
 
 export type DelegatedActors = (owner: string) => Promise<ActorRow[]>;
@@ -36,7 +36,7 @@ export function createDelegatedActors(store: NatsConnection, space: string): Del
   const bucket = bucketOf({ store, space }, "auth");
   const indexes = new LRUCache<string, OwnerIndex>(upToEntries(MAX_OWNERS));
   // Without the queue, one request could forget a key just after another has seen a new grant for it.
-  const enqueue = createKeyedTaskQueue();
+  const enqueue = createKeyedQueue();
 
   const createIndex = (owner: string): OwnerIndex => {
     const keys = new Set<string>();

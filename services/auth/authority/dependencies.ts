@@ -3,7 +3,7 @@ import { SYSTEM_CLOCK, retry } from "../../../shared/core/async/retry.ts";
 import type { PrincipalConnections } from "../../../shared/core/broker/cluster/principal-connections.ts";
 import { isConflict } from "../../../shared/core/broker/errors.ts";
 import type { LedgerStore } from "../../../shared/identity/server/store.ts";
-import type { KeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
+import type { KeyedQueue } from "../../../shared/core/async/keyed-queue.ts";
 import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
 import type { Principal, RandomBytes } from "../../../shared/core/contract/principals.ts";
 import type { Executor } from "../ledger/takeover-stage.ts";
@@ -63,7 +63,7 @@ export type AuthorityDeps = {
   /** Closes the current connections of a principal that may reconnect. Returns true if that is confirmed. */
   readonly endConnections: (who: Principal) => Promise<boolean>;
   /** Serialises retirements and takeovers per lifecycle UID within this process. */
-  readonly lifecycleQueue: KeyedTaskQueue;
+  readonly lifecycleQueue: KeyedQueue;
   /** Keeps trying to finish a retirement in the background. Without it, only the next primary does that. */
   readonly retireLater?: (lifecycle: Principal & { readonly uid: string }) => Promise<void>;
   /** Deletes a retired lifecycle's resources. Idempotent. */

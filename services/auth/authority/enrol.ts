@@ -40,7 +40,7 @@ import { delegationViolation, readActor } from "./actor-reads.ts";
 import type { EnrolOptions, EnrolledActor, SignIn } from "./authority-type.ts";
 import { normalisePermissions } from "./envelope.ts";
 import { type AuthorityDeps, assertPrimary, isNotPrimary, retryLedgerConflicts } from "./dependencies.ts";
-import type { KeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
+import type { KeyedQueue } from "../../../shared/core/async/keyed-queue.ts";
 import type { ForwardedSignIn } from "./remote-primary.ts";
 import { withDeveloperCapabilities } from "./developer.ts";
 import { limitLifetime } from "../../../shared/core/keys/lifetimes.ts";
@@ -53,7 +53,7 @@ const RESERVED_PREFIXES = ["chat_", "svc_"] as const;
 /** `enqueue` serialises actor creation per owner. */
 export async function enrol(
   deps: AuthorityDeps,
-  enqueue: KeyedTaskQueue,
+  enqueue: KeyedQueue,
   who: Principal,
   signIn: SignIn,
   options: EnrolOptions = {},
@@ -76,7 +76,7 @@ export async function enrol(
 /** Creates the actor row and lifecycle on behalf of another auth process, which has authenticated the caller. */
 export async function enrolForwarded(
   deps: AuthorityDeps,
-  enqueue: KeyedTaskQueue,
+  enqueue: KeyedQueue,
   who: Principal,
   signIn: ForwardedSignIn,
 ): Promise<void> {

@@ -13,7 +13,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type Call, callBuiltin } from "../../../shared/endpoints/client/caller.ts";
 import { type RetryPolicy, retry } from "../../../shared/core/async/retry.ts";
 import { isNoRespondersError } from "../../../shared/endpoints/client/call-errors.ts";
-import { createKeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
+import { createKeyedQueue } from "../../../shared/core/async/keyed-queue.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { dotForm, principal, type Caller } from "../../../shared/core/contract/principals.ts";
 import type { ChatOpenArgs, EnrolArgs } from "../../../shared/identity/contract/shapes.ts";
@@ -85,7 +85,7 @@ export type ForwardingHandlers = {
 };
 
 export function createForwardingHandlers(deps: ChatDeps): ForwardingHandlers {
-  const enqueue = createKeyedTaskQueue();
+  const enqueue = createKeyedQueue();
   const assertAuthCaller = async ({ principal: who }: Caller): Promise<void> => {
     await assertPrimary(deps);
     if (deps.isReservedOwner(who.owner) && who.actor === EndpointName.Auth) return;

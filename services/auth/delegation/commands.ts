@@ -12,7 +12,7 @@ import { fullIdOf, leafOf, parseChain } from "../../../shared/delegation/contrac
 import { MAX_SESSION_SECONDS } from "../../../shared/delegation/contract/sessions.ts";
 import { type HandlerTable, handlersOf } from "../../../shared/endpoints/server/handlers.ts";
 import { createBuckets } from "../../../shared/endpoints/server/token-buckets.ts";
-import { createKeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
+import { createKeyedQueue } from "../../../shared/core/async/keyed-queue.ts";
 import { restrictTo } from "../managed/commands.ts";
 import { assertPrimary } from "../authority/dependencies.ts";
 import type { DelegationDeps } from "./dependencies.ts";
@@ -36,7 +36,7 @@ export function startDelegation(scope: SpaceScope, deps: DelegationDeps): Handle
   const forEdge = restrictTo(deps, EndpointName.Auth);
   const keyFor = createHandleKeys(deps);
   const sessionKeyFor = createSessionKeys(deps);
-  const enqueueOffer = createKeyedTaskQueue();
+  const enqueueOffer = createKeyedQueue();
   const admit = rateLimiter(deps);
   return handlersOf(DELEGATION_CLUSTER, {
     // Registers the manager's key as a trust anchor, so that the manager can sign grants for attach sessions.

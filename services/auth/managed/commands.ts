@@ -7,7 +7,7 @@
  */
 import { setMaxListeners } from "node:events";
 import { nowSeconds } from "../../../shared/core/keys/lifetimes.ts";
-import { createKeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
+import { createKeyedQueue } from "../../../shared/core/async/keyed-queue.ts";
 import { recordLogin } from "../../../shared/identity/server/instances/login.ts";
 import type { AUTH_CLUSTER } from "../../../shared/identity/contract/commands.ts";
 import { dotForm, type Caller } from "../../../shared/core/contract/principals.ts";
@@ -90,7 +90,7 @@ export type ManagedHandlers = ReturnType<typeof managedCommands>["handlers"];
 
 /** Returns a function that runs a daemon's requests, one at a time per key, and rejects any other caller. */
 export function restrictTo(deps: AuthorityDeps, daemon: EndpointName) {
-  const enqueue = createKeyedTaskQueue();
+  const enqueue = createKeyedQueue();
   return async <T>({ principal: who }: Caller, key: string, run: () => Promise<T>): Promise<T> => {
     if (!deps.isReservedOwner(who.owner) || who.actor !== daemon) {
       throw denied(`${dotForm(who)} is not this space's ${daemon} daemon`, "send your request to that daemon");

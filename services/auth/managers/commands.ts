@@ -10,7 +10,7 @@ import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts"
 import { type Call, callBuiltin } from "../../../shared/endpoints/client/caller.ts";
 import { PROVISIONER_CLUSTER } from "../../../shared/spaces/contract/provisioner.ts";
 import { revokeAuthority } from "./operations.ts";
-import { createKeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
+import { createKeyedQueue } from "../../../shared/core/async/keyed-queue.ts";
 import { readLogin } from "../../../shared/identity/server/instances/login.ts";
 import { instanceReplacedError } from "../../../shared/identity/server/instances/keys.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
@@ -72,7 +72,7 @@ export function startAuthorities(
     if (!deps.isReservedOwner(principal.owner)) throw denied("only the operator may do this", "ask the operator");
     return assertPrimary(deps).then(run);
   };
-  const enqueue = createKeyedTaskQueue();
+  const enqueue = createKeyedQueue();
   const logged = ({ kind }: RegistrationStep, registration: Registration): Registration => {
     const { instanceId, owner, epoch } = registration;
     if (kind === "activate") log.info("A remote manager has registered", { instanceId, owner, epoch });

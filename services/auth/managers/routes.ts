@@ -10,7 +10,7 @@ import { hash } from "node:crypto";
 import pLimit from "p-limit";
 import { addBuiltinEndpoint } from "../../../shared/endpoints/client/builtin-digests.ts";
 import type { Call } from "../../../shared/endpoints/client/caller.ts";
-import { createKeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
+import { createKeyedQueue } from "../../../shared/core/async/keyed-queue.ts";
 import type { LedgerStore } from "../../../shared/identity/server/store.ts";
 import { instancePrincipal } from "../../../shared/identity/rows/endpoints.ts";
 import { hasAuthorityEnded } from "../../../shared/identity/rows/authorities.ts";
@@ -57,7 +57,7 @@ const MAX_FORWARDED = 8;
 
 export function registrationRoutes(options: RegistrationRouteOptions, listener: ListenerKind): HttpRoute[] {
   addBuiltinEndpoint(EndpointName.Auth, AUTHORITY_CLUSTER);
-  const [inFlight, enqueue, limit] = [createInFlight(MAX_REQUESTS), createKeyedTaskQueue(), pLimit(MAX_FORWARDED)];
+  const [inFlight, enqueue, limit] = [createInFlight(MAX_REQUESTS), createKeyedQueue(), pLimit(MAX_FORWARDED)];
   const register = async (authenticate: Authenticate, body: unknown): Promise<{ answer: RouteResponse }> => {
     const args = await authenticate(options, body).catch(errorResponse);
     if ("status" in args) return { answer: args };

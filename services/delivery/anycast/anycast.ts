@@ -7,7 +7,7 @@ import type { DELIVERY_CLUSTER } from "../../../shared/messaging/contract/delive
 import type { Handlers } from "../../../shared/endpoints/server/serve.ts";
 import { createNotices, noticeSubject } from "./notices.ts";
 import { type RailEvent, serveTakes } from "./rail.ts";
-import { type Requests, createRequests } from "./requests.ts";
+import { type Requests, createRequests } from "./takes.ts";
 import { brokerAnycastStore } from "./store.ts";
 import { type AnycastSweepResult, startAnycastSweep, sweepAnycast } from "./sweep.ts";
 import { type Untaken, createUntakenWatch } from "./untaken.ts";

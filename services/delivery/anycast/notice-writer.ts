@@ -16,7 +16,7 @@ import { digestOf } from "../../../shared/core/contract/canonical.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { Header } from "../../../shared/core/contract/headers.ts";
 import { countConnectionChanges } from "../connection-count.ts";
-import { createKeyedQueue } from "../keyed-queue.ts";
+import { createKeyedQueue } from "../../../shared/core/async/keyed-queue.ts";
 
 /** A direct message that tells a request's sender who took the request. */
 export type Notice = {

@@ -25,7 +25,7 @@ import {
 } from "../../../shared/core/contract/subjects.ts";
 import { type TakeReply, TakeRequest } from "../../../shared/messaging/contract/anycast.ts";
 import { createConcurrencySlots } from "../../../shared/endpoints/server/concurrency-slots.ts";
-import { type Requests, rejectedTake } from "./requests.ts";
+import { type Requests, rejectedTake } from "./takes.ts";
 
 export type RailEvent =
   | { readonly kind: "answered"; readonly result: string; readonly milliseconds: number }

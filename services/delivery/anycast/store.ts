@@ -25,7 +25,7 @@ import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { roleDurable, spaceNames } from "../../../shared/core/contract/names.ts";
 import { parseSubject } from "../../../shared/core/contract/subjects.ts";
 import { readDelivery } from "../../../shared/messaging/contract/message.ts";
-import { shareReads } from "../shared-reads.ts";
+import { shareReads } from "../../../shared/core/async/shared-reads.ts";
 import { type NoticeWriter, createNoticeWriter } from "./notice-writer.ts";
 import { AnycastRow, type StoredRequest } from "./row.ts";
 

@@ -13,7 +13,7 @@ import { isCode } from "../../../shared/core/broker/errors.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { epochToken, parseAnycastKey } from "../../../shared/messaging/contract/anycast.ts";
 import type { Notices } from "./notices.ts";
-import type { Requests } from "./requests.ts";
+import type { Requests } from "./takes.ts";
 import type { AnycastStore, ScannedRequestRow } from "./store.ts";
 
 const SWEEP_EVERY_MS = 10 * 60_000;

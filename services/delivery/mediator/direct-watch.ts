@@ -7,7 +7,7 @@ import { readInbox } from "../../../shared/messaging/server/inbox-state.ts";
 import { type StreamPosition, entriesAfter } from "../../../shared/core/broker/storage/leader.ts";
 import { isReplyWatch } from "../../../shared/messaging/contract/direct-watch.ts";
 import { readDelivery } from "../../../shared/messaging/contract/message.ts";
-import { requestIdOf } from "../../../shared/messaging/contract/requests.ts";
+import { requestIdOf } from "../../../shared/requests/contract/requests.ts";
 import type { Mediator } from "./dependencies.ts";
 
 const PAGE_MESSAGES = 200;

@@ -8,14 +8,8 @@ import {
   type A2aTaskPage,
   A2aTaskSummary,
   type StoredA2aTask,
-} from "../../../shared/messaging/contract/a2a-tasks.ts";
-import {
-  A2aTaskRow,
-  type Sender,
-  a2aTaskKey,
-  a2aTaskTtlSeconds,
-  a2aTasksOf,
-} from "../../../shared/messaging/server/request-rows.ts";
+} from "../../../shared/requests/contract/a2a-tasks.ts";
+import { A2aTaskRow, type Sender, a2aTaskKey, a2aTaskTtlSeconds, a2aTasksOf } from "../../../shared/requests/rows.ts";
 import type { RequestContext } from "./context.ts";
 import { confirmPublication } from "./health/publications.ts";
 

@@ -5,8 +5,8 @@ import type {
   RequestCommandAnswer,
   RequestCommandArgs,
   RequestReport,
-} from "../../../shared/messaging/contract/requests.ts";
-import type { RequestRow } from "../../../shared/messaging/server/request-rows.ts";
+} from "../../../shared/requests/contract/requests.ts";
+import type { RequestRow } from "../../../shared/requests/rows.ts";
 import { handleA2aTask } from "./a2a-tasks.ts";
 import { type RequestContext, changeRequest, readRequest } from "./context.ts";
 import { createRequest, unfinishedSend } from "./create.ts";

@@ -3,17 +3,12 @@ import type { NatsConnection } from "@nats-io/transport-node";
 import { type Row, bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { retryOnConflict } from "../../../shared/core/broker/errors.ts";
 import { type Principal, parseDotForm } from "../../../shared/core/contract/principals.ts";
-import type { A2aTask } from "../../../shared/messaging/contract/a2a-tasks.ts";
+import type { A2aTask } from "../../../shared/requests/contract/a2a-tasks.ts";
 import type { AclRow } from "../../../shared/identity/rows/ledger.ts";
-import { type RequestRef, requestIdOf } from "../../../shared/messaging/contract/requests.ts";
-import {
-  RequestRow,
-  replacedIdFor,
-  requestKey,
-  requestTtlSeconds,
-} from "../../../shared/messaging/server/request-rows.ts";
+import { type RequestRef, requestIdOf } from "../../../shared/requests/contract/requests.ts";
+import { RequestRow, replacedIdFor, requestKey, requestTtlSeconds } from "../../../shared/requests/rows.ts";
 import type { Anycast } from "../anycast/anycast.ts";
-import type { KeyedQueue } from "../keyed-queue.ts";
+import type { KeyedQueue } from "../../../shared/core/async/keyed-queue.ts";
 import type { Fairness } from "./fairness.ts";
 import type { OpenRequests } from "./open-requests.ts";
 import type { HealthTelemetry } from "./health/telemetry.ts";

@@ -12,10 +12,10 @@ import {
   toCotalError,
 } from "../../../shared/core/contract/errors.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
-import type { AnswerJsonSchema } from "../../../shared/messaging/contract/answer-schema.ts";
+import type { AnswerJsonSchema } from "../../../shared/requests/contract/answer-schema.ts";
 import { type Part, checkParts } from "../../../shared/messaging/contract/parts.ts";
-import { requestIdFor } from "../../../shared/messaging/contract/request-id.ts";
-import { filesIn, isControlPart } from "../../../shared/messaging/contract/request-status.ts";
+import { requestIdFor } from "../../../shared/requests/contract/id.ts";
+import { filesIn, isControlPart } from "../../../shared/requests/contract/status.ts";
 import {
   JsonSchemaPart,
   OWN_PART_REFUSAL,
@@ -23,8 +23,8 @@ import {
   type RequestRef,
   type SendRequestArgs,
   checkRequestSize,
-} from "../../../shared/messaging/contract/requests.ts";
-import { NO_ANSWER_MATCHES, type RequestRow } from "../../../shared/messaging/server/request-rows.ts";
+} from "../../../shared/requests/contract/requests.ts";
+import { NO_ANSWER_MATCHES, type RequestRow } from "../../../shared/requests/rows.ts";
 import {
   type Changed,
   MAX_WRITE_ATTEMPTS,

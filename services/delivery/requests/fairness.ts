@@ -15,10 +15,10 @@
  */
 import { waitAtMost } from "../../../shared/core/async/wait.ts";
 import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
-import { CALLER_LIMIT, type CallerLimits } from "../../../shared/messaging/contract/caller-limits.ts";
-import type { RequestTarget } from "../../../shared/messaging/contract/requests.ts";
-import { type RequestRow, requestKey } from "../../../shared/messaging/server/request-rows.ts";
-import { createKeyedQueue } from "../keyed-queue.ts";
+import { CALLER_LIMIT, type CallerLimits } from "../../../shared/requests/contract/caller-limits.ts";
+import type { RequestTarget } from "../../../shared/requests/contract/requests.ts";
+import { type RequestRow, requestKey } from "../../../shared/requests/rows.ts";
+import { createKeyedQueue } from "../../../shared/core/async/keyed-queue.ts";
 import {
   type CallerShare,
   HOUR_MS,

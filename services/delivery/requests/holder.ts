@@ -7,7 +7,7 @@ import { leaderGet } from "../../../shared/core/broker/storage/leader.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { parseDotForm } from "../../../shared/core/contract/principals.ts";
 import { readInbox } from "../../../shared/messaging/server/inbox-state.ts";
-import type { RequestRow } from "../../../shared/messaging/server/request-rows.ts";
+import type { RequestRow } from "../../../shared/requests/rows.ts";
 import { type RequestContext, changeRequest } from "./context.ts";
 import { exists } from "./lifecycles.ts";
 import { holderOf, moveRequest } from "./move.ts";

@@ -7,7 +7,7 @@
  */
 import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
-import type { RequestRow } from "../../../shared/messaging/server/request-rows.ts";
+import type { RequestRow } from "../../../shared/requests/rows.ts";
 import { type RequestContext, changeRequest } from "./context.ts";
 import { hasOtherHolder } from "./lifecycles.ts";
 import { isInRoleQueue } from "./position.ts";

@@ -8,8 +8,8 @@ import type { Bucket, Row } from "../../../shared/core/broker/storage/bucket.ts"
 import { upToEntries } from "../../../shared/core/cache-limit.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
 import { recordFilter } from "../../../shared/endpoints/rows/record-kinds.ts";
-import type { RequestTarget } from "../../../shared/messaging/contract/requests.ts";
-import { RequestRow } from "../../../shared/messaging/server/request-rows.ts";
+import type { RequestTarget } from "../../../shared/requests/contract/requests.ts";
+import { RequestRow } from "../../../shared/requests/rows.ts";
 import { isDelivered } from "./state.ts";
 
 export type OpenRequest = Pick<RequestRow, "id" | "sender" | "createdAt" | "dueAt" | "heldFor"> & {

@@ -4,8 +4,8 @@ import { Header } from "../../../shared/core/contract/headers.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { dotForm, principal } from "../../../shared/core/contract/principals.ts";
 import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
-import type { RequestTarget } from "../../../shared/messaging/contract/requests.ts";
-import type { RequestRow } from "../../../shared/messaging/server/request-rows.ts";
+import type { RequestTarget } from "../../../shared/requests/contract/requests.ts";
+import type { RequestRow } from "../../../shared/requests/rows.ts";
 import type { RequestContext } from "./context.ts";
 
 export function positionOf(

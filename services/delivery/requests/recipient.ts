@@ -5,8 +5,8 @@
  * counts only if its compare-and-set succeeds on the row that it has judged. Otherwise the general form runs.
  */
 import { type Caller, dotForm } from "../../../shared/core/contract/principals.ts";
-import type { RequestArgs, RequestReport } from "../../../shared/messaging/contract/requests.ts";
-import type { RequestRow } from "../../../shared/messaging/server/request-rows.ts";
+import type { RequestArgs, RequestReport } from "../../../shared/requests/contract/requests.ts";
+import type { RequestRow } from "../../../shared/requests/rows.ts";
 import {
   type Changed,
   type RequestContext,

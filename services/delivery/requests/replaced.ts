@@ -4,7 +4,7 @@
  * earlier message, and its recipient would not learn that the request has ended.
  */
 import { unlessConflict } from "../../../shared/core/broker/storage/write.ts";
-import { type RequestRow, replacedIdFor } from "../../../shared/messaging/server/request-rows.ts";
+import { type RequestRow, replacedIdFor } from "../../../shared/requests/rows.ts";
 import { type RequestContext, writeRequest } from "./context.ts";
 import { SENDER_RETIRED, endRequest, settle } from "./settle.ts";
 

@@ -6,13 +6,13 @@ import { dotForm } from "../../../shared/core/contract/principals.ts";
 import { DEFAULT_LIMITS } from "../../../shared/core/contract/space-settings.ts";
 import { type CotalMessage, readDelivery } from "../../../shared/messaging/contract/message.ts";
 import { isFromSharedConversation } from "../../../shared/messaging/contract/parts.ts";
-import { structuredAnswerIn } from "../../../shared/messaging/contract/request-status.ts";
-import { REPLY_PART, ReplyPart } from "../../../shared/messaging/contract/requests.ts";
-import type { Usage } from "../../../shared/messaging/contract/usage.ts";
-import type { RequestEnd, RequestRow } from "../../../shared/messaging/server/request-rows.ts";
+import { structuredAnswerIn } from "../../../shared/requests/contract/status.ts";
+import { REPLY_PART, ReplyPart } from "../../../shared/requests/contract/requests.ts";
+import type { Usage } from "../../../shared/requests/contract/usage.ts";
+import type { RequestEnd, RequestRow } from "../../../shared/requests/rows.ts";
 import type { RequestContext } from "./context.ts";
 import { holdsRole } from "./lifecycles.ts";
-import { isOldRunnersFailure } from "./old-runners.ts";
+import { isOldRunnersFailure } from "./compat.ts";
 import { takerOf } from "./position.ts";
 import { mismatchOf } from "./schema-checks.ts";
 

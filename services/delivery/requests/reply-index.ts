@@ -12,8 +12,8 @@ import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import { readDelivery } from "../../../shared/messaging/contract/message.ts";
-import { requestIdOf } from "../../../shared/messaging/contract/requests.ts";
-import type { RequestRow } from "../../../shared/messaging/server/request-rows.ts";
+import { requestIdOf } from "../../../shared/requests/contract/requests.ts";
+import type { RequestRow } from "../../../shared/requests/rows.ts";
 
 /** Returns the sequences of the messages that name the request in `replyTo`, in order, and how far it has searched. */
 export type ReplyIndex = (request: RequestRow) => Promise<{ readonly seqs: number[]; readonly searchedTo: number }>;

@@ -1,7 +1,7 @@
 /** What the parties of a request are told about it. */
 import { type CotalError, ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
-import type { RequestReport } from "../../../shared/messaging/contract/requests.ts";
-import type { RequestRow } from "../../../shared/messaging/server/request-rows.ts";
+import type { RequestReport } from "../../../shared/requests/contract/requests.ts";
+import type { RequestRow } from "../../../shared/requests/rows.ts";
 import type { Reply } from "./replies.ts";
 import { stateOf } from "./state.ts";
 import { sumUsage } from "./usage.ts";

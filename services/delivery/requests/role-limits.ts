@@ -2,9 +2,9 @@
 import type { Bucket } from "../../../shared/core/broker/storage/bucket.ts";
 import { recordFilter } from "../../../shared/endpoints/rows/record-kinds.ts";
 import { type HandlerTable, handlersOf } from "../../../shared/endpoints/server/serve.ts";
-import { type CallerLimits, ROLE_LIMITS_CLUSTER } from "../../../shared/messaging/contract/caller-limits.ts";
-import { RoleLimitsRow, roleLimitsKey } from "../../../shared/messaging/server/request-rows.ts";
-import { createRecentReads } from "./recent.ts";
+import { type CallerLimits, ROLE_LIMITS_CLUSTER } from "../../../shared/requests/contract/caller-limits.ts";
+import { RoleLimitsRow, roleLimitsKey } from "../../../shared/requests/rows.ts";
+import { createRecentReads } from "../../../shared/core/async/recent-reads.ts";
 
 export type ReadCallerLimits = (role: string) => Promise<CallerLimits | undefined>;
 

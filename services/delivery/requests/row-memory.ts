@@ -6,7 +6,7 @@
  */
 import { LRUCache } from "lru-cache";
 import type { Row } from "../../../shared/core/broker/storage/bucket.ts";
-import type { RequestRow } from "../../../shared/messaging/server/request-rows.ts";
+import type { RequestRow } from "../../../shared/requests/rows.ts";
 
 export type RowMemory = {
   readonly get: (key: string) => Row<RequestRow> | undefined;

@@ -3,7 +3,7 @@ import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { ID_TOKEN } from "../../../shared/core/contract/grammar.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { isRunActor, runActor } from "../../../shared/identity/rows/runs.ts";
-import type { Sender } from "../../../shared/messaging/server/request-rows.ts";
+import type { Sender } from "../../../shared/requests/rows.ts";
 import { Admission, admissionKey } from "../../../shared/workflows/rows/records.ts";
 import type { RequestContext } from "./context.ts";
 

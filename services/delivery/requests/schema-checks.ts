@@ -7,9 +7,9 @@
 import { setTimeout as delay } from "node:timers/promises";
 import pLimit from "p-limit";
 import { type Principal, dotForm } from "../../../shared/core/contract/principals.ts";
-import { type AnswerJsonSchema, schemaMismatch } from "../../../shared/messaging/contract/answer-schema.ts";
-import type { RequestRow } from "../../../shared/messaging/server/request-rows.ts";
-import { createKeyedQueue } from "../keyed-queue.ts";
+import { type AnswerJsonSchema, schemaMismatch } from "../../../shared/requests/contract/answer-schema.ts";
+import type { RequestRow } from "../../../shared/requests/rows.ts";
+import { createKeyedQueue } from "../../../shared/core/async/keyed-queue.ts";
 
 /** A check that is faster than this costs no more than the rest of its request. */
 const SLOW_MS = 5;
@@ -21,7 +21,7 @@ const inSendersOrder = createKeyedQueue();
 let resumesAt = 0;
 
 /** The validator is slow to load, and many spaces never need it. */
-const loadChecks = () => import("../../../shared/messaging/contract/answer-check.ts");
+const loadChecks = () => import("../../../shared/requests/contract/answer-check.ts");
 
 export function runPaced<T>(sender: Principal, check: () => T): Promise<T> {
   const run = async (): Promise<T> => {

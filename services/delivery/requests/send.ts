@@ -7,11 +7,11 @@
 import { createWriter } from "../../../shared/core/broker/storage/write.ts";
 import { encodeJson } from "../../../shared/core/contract/json.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
-import { fieldsOf } from "../../../shared/messaging/contract/json-schema-fields.ts";
+import { fieldsOf } from "../../../shared/requests/contract/json-schema-fields.ts";
 import type { CotalMessage } from "../../../shared/messaging/contract/message.ts";
 import type { Part } from "../../../shared/messaging/contract/parts.ts";
-import { REQUEST_PART, type RequestPart, type RequestTarget } from "../../../shared/messaging/contract/requests.ts";
-import type { RequestRow, ThreadRow } from "../../../shared/messaging/server/request-rows.ts";
+import { REQUEST_PART, type RequestPart, type RequestTarget } from "../../../shared/requests/contract/requests.ts";
+import type { RequestRow, ThreadRow } from "../../../shared/requests/rows.ts";
 import { type Changed, type RequestContext, changeRequest } from "./context.ts";
 import { isSameTarget } from "./fairness.ts";
 import { exists, holdsRole } from "./lifecycles.ts";

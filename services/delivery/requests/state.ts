@@ -1,6 +1,6 @@
 /** Reads a request's state from its row. */
-import type { RequestState } from "../../../shared/messaging/contract/requests.ts";
-import type { RequestRow } from "../../../shared/messaging/server/request-rows.ts";
+import type { RequestState } from "../../../shared/requests/contract/requests.ts";
+import type { RequestRow } from "../../../shared/requests/rows.ts";
 
 export function stateOf({ end, agent, stoppedAt }: RequestRow): RequestState {
   return end?.state ?? (agent === undefined || stoppedAt !== undefined ? "waiting" : "working");

@@ -5,8 +5,8 @@
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { repeat } from "../../../shared/core/async/retry.ts";
 import { pollInterval } from "../../../shared/core/async/timings.ts";
-import type { WaitingRequests } from "../../../shared/messaging/contract/requests.ts";
-import type { RequestRow } from "../../../shared/messaging/server/request-rows.ts";
+import type { WaitingRequests } from "../../../shared/requests/contract/requests.ts";
+import type { RequestRow } from "../../../shared/requests/rows.ts";
 import { type RequestContext, readRequest } from "./context.ts";
 import { observeAndAdvance } from "./holder.ts";
 import type { OpenRequest } from "./open-requests.ts";

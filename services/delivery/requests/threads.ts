@@ -7,14 +7,14 @@
 import { retryOnConflict } from "../../../shared/core/broker/errors.ts";
 import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { canonicalJson } from "../../../shared/core/contract/canonical.ts";
-import { REQUEST_ID, REQUEST_LIMITS } from "../../../shared/messaging/contract/requests.ts";
+import { REQUEST_ID, REQUEST_LIMITS } from "../../../shared/requests/contract/requests.ts";
 import {
   type RequestRow,
   THREAD_TTL_SECONDS,
   ThreadRow,
   requestKey,
   threadKey,
-} from "../../../shared/messaging/server/request-rows.ts";
+} from "../../../shared/requests/rows.ts";
 import { MAX_WRITE_ATTEMPTS, type RequestContext, changeRequest, readRequest } from "./context.ts";
 import { sendRequest } from "./send.ts";
 import { endRequest, settle } from "./settle.ts";

@@ -7,8 +7,8 @@
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { type Principal, dotForm, parseDotForm } from "../../../shared/core/contract/principals.ts";
-import { REQUEST_LIMITS } from "../../../shared/messaging/contract/requests.ts";
-import { type RequestRow, inheritedThread } from "../../../shared/messaging/server/request-rows.ts";
+import { REQUEST_LIMITS } from "../../../shared/requests/contract/requests.ts";
+import { type RequestRow, inheritedThread } from "../../../shared/requests/rows.ts";
 import {
   type RequestContext,
   type TreeLimit,

@@ -1,6 +1,6 @@
 /** Records what agents report for a request, and adds it up over the request's tree. */
-import type { RequestUsage, Usage } from "../../../shared/messaging/contract/usage.ts";
-import type { RequestRow } from "../../../shared/messaging/server/request-rows.ts";
+import type { RequestUsage, Usage } from "../../../shared/requests/contract/usage.ts";
+import type { RequestRow } from "../../../shared/requests/rows.ts";
 
 /** A report is the agent's total for the request, so it replaces that agent's earlier one. */
 export const withUsage = (request: RequestRow, agent: string, usage: Usage | undefined): Partial<RequestRow> =>

@@ -6,9 +6,9 @@
  * 2. The alerts use the gauges, which come from stored rows. They thus need no counter to have been scraped at 0.
  */
 import { type Metrics, OTHER, boundValues } from "../../../shared/daemon/process/metrics.ts";
-import { HEALTH_PROBLEMS, type SubjectHealth } from "../../../shared/messaging/contract/request-health.ts";
-import { END_STATES, type RequestTarget } from "../../../shared/messaging/contract/requests.ts";
-import type { RequestRow } from "../../../shared/messaging/server/request-rows.ts";
+import { HEALTH_PROBLEMS, type SubjectHealth } from "../../../shared/requests/contract/health.ts";
+import { END_STATES, type RequestTarget } from "../../../shared/requests/contract/requests.ts";
+import type { RequestRow } from "../../../shared/requests/rows.ts";
 import type { RequestTelemetry } from "../requests/context.ts";
 import { type OpenRequest, answerMsOf, queueMsOf } from "../requests/health/history.ts";
 import { sumUsage } from "../requests/usage.ts";

@@ -12,7 +12,7 @@ import type { WorktreeRef } from "../../../shared/changes/contract/workspace.ts"
 import { pollInterval } from "../../../shared/core/async/timings.ts";
 import { pause, waitAtMost } from "../../../shared/core/async/wait.ts";
 import { toCotalError } from "../../../shared/core/contract/errors.ts";
-import { createKeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
+import { createKeyedQueue } from "../../../shared/core/async/keyed-queue.ts";
 import type { Problem } from "../changes/forge/remotes.ts";
 import type { Job } from "../changes/jobs.ts";
 import { isTransient } from "../errors.ts";
@@ -31,7 +31,7 @@ const RETRY_MS = pollInterval(2000);
 export class AssignmentHosting {
   readonly #host: AssignmentHost;
   /** Restores a group, or leaves it, one at a time. */
-  readonly #exclusively = createKeyedTaskQueue();
+  readonly #exclusively = createKeyedQueue();
   /** The tokens for which this process has restored the worktrees. */
   readonly #restored = new Set<string>();
   /** The takeovers that are under way, and why the last one failed, by token. */

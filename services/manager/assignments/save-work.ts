@@ -13,7 +13,7 @@ import { isDeepStrictEqual } from "node:util";
 import { retry } from "../../../shared/core/async/retry.ts";
 import { isConflict, isStoreFull } from "../../../shared/core/broker/errors.ts";
 import { type CotalError, toCotalError } from "../../../shared/core/contract/errors.ts";
-import { createKeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
+import { createKeyedQueue } from "../../../shared/core/async/keyed-queue.ts";
 import { usesLfs } from "../changes/forge/upstream.ts";
 import type { WorktreeRecord } from "../changes/worktrees/records.ts";
 import { snapshotProblem, snapshotWork } from "../changes/worktrees/saved-edits.ts";
@@ -33,7 +33,7 @@ const LFS_POINTER = "^oid sha256:[0-9a-f]{64}$";
 export type Scope = "commits" | "files";
 type Work = Pick<StoredWorktree, "tip" | "pack" | "problem">;
 
-const oneAtATime = createKeyedTaskQueue();
+const oneAtATime = createKeyedQueue();
 
 /** Repeats a request to the store for as long as that is unavailable. */
 export function despiteOutages<T>(signal: AbortSignal, request: () => Promise<T>): Promise<T> {

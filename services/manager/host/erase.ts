@@ -12,7 +12,7 @@ import { liveRunner } from "../runner/control/handle.ts";
 import { type EraseSelection, type ErasedWork, tagOf } from "../runner/erase/selection.ts";
 import { eraseEntries, eraseFiles, eraseState } from "../runner/erase/stored.ts";
 import { AgentFile, readStatus, replaceFile } from "../runner/files.ts";
-import { openStore } from "../runner/turns/store.ts";
+import { openStore } from "../runner/store.ts";
 import type { AgentRecord, EndedAgent } from "./agent-files.ts";
 import type { Agent } from "./agent.ts";
 import type { HostedAgents } from "./agents.ts";

@@ -2,7 +2,7 @@
 import pLimit from "p-limit";
 import { addBuiltinEndpoint } from "../../../shared/endpoints/client/builtin-digests.ts";
 import type { Call } from "../../../shared/endpoints/client/caller.ts";
-import { createKeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
+import { createKeyedQueue } from "../../../shared/core/async/keyed-queue.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { AuthorityRow } from "../../../shared/identity/rows/authorities.ts";
 import {
@@ -22,7 +22,7 @@ const CONCURRENCY = 16;
 
 export function authorityClient(call: Call): Authorities {
   addBuiltinEndpoint(EndpointName.Auth, AUTHORITY_CLUSTER);
-  const [limit, enqueue] = [pLimit(CONCURRENCY), createKeyedTaskQueue()];
+  const [limit, enqueue] = [pLimit(CONCURRENCY), createKeyedQueue()];
   const check: Authorities["check"] = async (args) =>
     AuthorityRow.parse((await call(EndpointName.Auth, "manager-check", args)).data);
   return {

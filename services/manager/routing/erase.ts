@@ -2,11 +2,11 @@
 import { isCode } from "../../../shared/core/broker/errors.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { AUTHORITIES, isInForce } from "../../../shared/identity/rows/authorities.ts";
-import { requestIdOf } from "../../../shared/messaging/contract/requests.ts";
+import { requestIdOf } from "../../../shared/requests/contract/requests.ts";
 import type { AgentEraseAnswer, AgentEraseArgs, Remainder } from "../../../shared/spaces/contract/erasure.ts";
 import { type EraseSelection, tagOf } from "../runner/erase/selection.ts";
-import { messageKey } from "../runner/turns/message-key.ts";
-import { threadKeyOf } from "../runner/turns/threads.ts";
+import { messageKey } from "../runner/inbox/message-key.ts";
+import { threadKeyOf } from "../runner/inbox/threads.ts";
 import type { RoutingContext } from "./access.ts";
 import { ALL_OWNERS } from "./fleet.ts";
 

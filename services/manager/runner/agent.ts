@@ -9,31 +9,31 @@ import { jsonLine } from "../../../shared/mcp/format.ts";
 import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { joinChannels, rememberChannels } from "./channels.ts";
 import type { Controls, RunnerContext } from "./context.ts";
-import type { AcpHooks } from "./drivers/acp.ts";
+import type { AcpHooks } from "./drivers/acp/driver.ts";
 import type { Child } from "./drivers/child.ts";
 import type { Driver } from "./drivers/driver.ts";
-import { type TerminalDriver, openTerminal } from "./drivers/terminal.ts";
+import { type TerminalDriver, openTerminal } from "./drivers/terminal/driver.ts";
 import { isOwnTool } from "./drivers/vendors.ts";
 import { AgentFile } from "./files.ts";
 import { standbyControl } from "./standby.ts";
 import { openToolSocket } from "./tools/socket.ts";
 import { notAcceptedError, senderFilter } from "../../../shared/messaging/contract/accept-from.ts";
-import { requestIdOf } from "../../../shared/messaging/contract/requests.ts";
-import { drainControl } from "./turns/drain.ts";
-import { createExchanges } from "./turns/exchanges.ts";
-import { admit, readInbox } from "./turns/intake.ts";
-import { hasRequestEnded } from "./turns/message-work.ts";
-import { watchParents } from "./turns/parent-checks.ts";
-import { Parents } from "./turns/parents.ts";
-import { type Permissions, createPermissions } from "./turns/permissions.ts";
-import { Heading } from "./turns/prompts.ts";
+import { requestIdOf } from "../../../shared/requests/contract/requests.ts";
+import { drainControl } from "./inbox/drain.ts";
+import { createExchanges } from "./peers/exchanges.ts";
+import { admit, readInbox } from "./inbox/intake.ts";
+import { hasRequestEnded } from "./work/message-work.ts";
+import { watchParents } from "./peers/parent-checks.ts";
+import { Parents } from "./peers/parents.ts";
+import { type Permissions, createPermissions } from "./permissions/permissions.ts";
+import { Heading } from "./prompts/prompts.ts";
 import { InputQueue } from "./turns/queue.ts";
-import { declineUnreadMessages } from "./turns/retire.ts";
+import { declineUnreadMessages } from "./inbox/retire.ts";
 import { Scheduler } from "./turns/scheduler.ts";
-import { type Store, openStore } from "./turns/store.ts";
-import { maxConcurrentTurns, threadOf } from "./turns/threads.ts";
+import { type Store, openStore } from "./store.ts";
+import { maxConcurrentTurns, threadOf } from "./inbox/threads.ts";
 import type { Turn, TurnContext } from "./turns/turn.ts";
-import { createWorkflowTurns, workflowKey } from "./turns/workflow.ts";
+import { createWorkflowTurns, workflowKey } from "./work/open-workflow-turns.ts";
 import { eraseControl } from "./erase/control.ts";
 
 const MAX_PROMPT_LENGTH = 64 * 1024;
@@ -122,7 +122,7 @@ async function openDriver(
   const { a2a } = runner.command;
   if (a2a !== undefined) return (await import("./drivers/a2a/driver.ts")).openA2a(runner, a2a, store, permit);
   if (child === undefined) return openTerminal(runner);
-  return (await import("./drivers/acp.ts")).openAcp(runner, child, store, hooks);
+  return (await import("./drivers/acp/driver.ts")).openAcp(runner, child, store, hooks);
 }
 
 /** Joins the channels at once, so that mentions are kept, but stays offline until the agent can take a turn. */

@@ -3,7 +3,7 @@ import type { Session } from "../../../shared/sdk/session/types.ts";
 import { channelPattern } from "../../../shared/core/contract/channels.ts";
 import { toCotalError } from "../../../shared/core/contract/errors.ts";
 import type { RunnerContext } from "./context.ts";
-import { type Store, pushBounded } from "./turns/store.ts";
+import { type Store, pushBounded } from "./store.ts";
 
 const MAX_CHANGES = 256;
 

@@ -19,7 +19,7 @@ export const AgentFile = {
   Access: "access.json",
   /** A copy for an SDK program that has its own user. That user can change it, so the runner never reads it. */
   ProgramAccess: "program-access.json",
-  /** The state that lets the agent continue its turns after a restart (`turns/store.ts`). */
+  /** The state that lets the agent continue its turns after a restart (`store.ts`). */
   Turns: "turns.json",
   /** Holds the results of workflow turns. */
   Results: "results",

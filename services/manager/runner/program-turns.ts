@@ -8,10 +8,10 @@ import type { RunnerContext } from "./context.ts";
 import type { Commands, TurnOutcome, TurnResult, WorkflowTurn } from "./control/protocol.ts";
 import { AgentFile, readJson } from "./files.ts";
 import { fitAnswer } from "./long-text.ts";
-import { parseAnswer } from "./turns/answers.ts";
+import { parseAnswer } from "./answers/answers.ts";
 import { InputQueue } from "./turns/queue.ts";
-import { openStore } from "./turns/store.ts";
-import { createWorkflowTurns, workflowKey } from "./turns/workflow.ts";
+import { openStore } from "./store.ts";
+import { createWorkflowTurns, workflowKey } from "./work/open-workflow-turns.ts";
 import { tagOf } from "./erase/selection.ts";
 
 export type ProgramTurns = Pick<Commands, "turn" | "cancelTurn" | "turn-yield">;

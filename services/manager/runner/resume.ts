@@ -9,7 +9,7 @@ import type { RunnerContext } from "./context.ts";
 import type { Launch } from "./control/protocol.ts";
 import { AgentFile, readOptional, replaceFile } from "./files.ts";
 import { readTranscript } from "./transcript.ts";
-import type { Store } from "./turns/store.ts";
+import type { Store } from "./store.ts";
 
 /** About 16,000 tokens. */
 const MAX_HISTORY_LENGTH = 64_000;

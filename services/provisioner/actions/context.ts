@@ -23,7 +23,7 @@ import { type SubmissionRef, noticeSubject } from "../../../shared/actions/contr
 import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 import { AclRow, HeadRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import { CommitLog } from "../endpoints/commit-log.ts";
-import { batchReads } from "./batch-reads.ts";
+import { batchReads } from "../../../shared/core/async/batch-reads.ts";
 import { type Contracts, createContracts } from "./contracts.ts";
 import type { JournalHooks } from "./telemetry.ts";
 import { hasRedeemedHandle } from "../../../shared/delegation/server/handle-access.ts";

@@ -18,7 +18,7 @@ import { endpointToken, type EndpointName } from "../../../shared/endpoints/cont
 import { dataSubject } from "../../../shared/endpoints/contract/wire/data-subjects.ts";
 import { RegistrationSpec } from "../../../shared/endpoints/rows/instances.ts";
 import { readArgs } from "../../../shared/endpoints/server/payloads.ts";
-import { batchReads } from "./batch-reads.ts";
+import { batchReads } from "../../../shared/core/async/batch-reads.ts";
 import { type Descriptor, PROTOCOL_VERSION } from "../../../shared/endpoints/contract/schema/descriptor.ts";
 import { describeClusters } from "../../../shared/endpoints/contract/schema/registered.ts";
 

@@ -9,7 +9,7 @@ import { type SigningKey, newKey } from "../../../shared/core/keys/keys.ts";
 import { nowSeconds } from "../../../shared/core/keys/lifetimes.ts";
 import { keyIdOf } from "../../../shared/delegation/client/artifacts.ts";
 import { addAnchor, readAnchor } from "../../../shared/delegation/server/anchors.ts";
-import { createKeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
+import { createKeyedQueue } from "../../../shared/core/async/keyed-queue.ts";
 import type { LedgerStore } from "../../../shared/identity/server/store.ts";
 
 export type ReceiptKeys = { readonly principal: Principal; readonly keyFor: (endpoint: string) => Promise<SigningKey> };
@@ -20,7 +20,7 @@ const MARGIN_SECONDS = 3600;
 const MAX_KEYS = 256;
 
 export function receiptKeys(anchors: LedgerStore, principal: Principal): ReceiptKeys {
-  const [keys, enqueue] = [new LRUCache<string, SigningKey>({ max: MAX_KEYS }), createKeyedTaskQueue()];
+  const [keys, enqueue] = [new LRUCache<string, SigningKey>({ max: MAX_KEYS }), createKeyedQueue()];
   const keyFor = async (endpoint: string): Promise<SigningKey> => {
     const [cached, now] = [keys.get(endpoint), nowSeconds()];
     const anchor = cached && (await readAnchor(anchors, keyIdOf(cached.publicKey)));

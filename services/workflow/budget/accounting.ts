@@ -5,7 +5,7 @@
  * another host, counts nothing twice.
  */
 import type { AgentInfo } from "../../../shared/agents/contract/manager-shapes.ts";
-import type { RequestUsage } from "../../../shared/messaging/contract/usage.ts";
+import type { RequestUsage } from "../../../shared/requests/contract/usage.ts";
 import {
   type Budget,
   type BudgetStatus,

@@ -6,8 +6,8 @@
  */
 import { pause } from "../../../shared/core/async/wait.ts";
 import { parseDotForm } from "../../../shared/core/contract/principals.ts";
-import type { RequestReport } from "../../../shared/messaging/contract/requests.ts";
-import type { RequestUsage } from "../../../shared/messaging/contract/usage.ts";
+import type { RequestReport } from "../../../shared/requests/contract/requests.ts";
+import type { RequestUsage } from "../../../shared/requests/contract/usage.ts";
 import type { LoadedRun } from "../driver/loaded-run.ts";
 import { countRequest, unreportedMeasures } from "./accounting.ts";
 import { changeBudget, readBudget } from "./store.ts";

@@ -15,7 +15,7 @@ import { parseJson } from "../../../shared/core/contract/json.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { type Caller, dotForm } from "../../../shared/core/contract/principals.ts";
 import { LifecycleRef, isRunActor, runActor } from "../../../shared/identity/rows/runs.ts";
-import { REQUEST_LIMITS } from "../../../shared/messaging/contract/requests.ts";
+import { REQUEST_LIMITS } from "../../../shared/requests/contract/requests.ts";
 import {
   type Remainder,
   type RunEraseAnswer,

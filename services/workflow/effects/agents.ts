@@ -25,7 +25,7 @@ import { canonicalDigest, digestHex, digestOf } from "../../../shared/core/contr
 import { concreteChannel, containedIn } from "../../../shared/core/contract/channels.ts";
 import { ErrorCode, badRequest, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
-import { fieldsOf } from "../../../shared/messaging/contract/json-schema-fields.ts";
+import { fieldsOf } from "../../../shared/requests/contract/json-schema-fields.ts";
 import { chargeAgent, inspectAgent, trackSpawned } from "../budget/agents.ts";
 import { checkAdmission } from "../driver/admission.ts";
 import { saveAgentUsage, saveStepUsage } from "../store/usage.ts";

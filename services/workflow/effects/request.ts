@@ -6,11 +6,11 @@ import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { readRoster } from "../../../shared/messaging/client/presence/roster.ts";
 import { resolveName } from "../../../shared/messaging/client/publish/recipient.ts";
 import { createReads } from "../../../shared/messaging/client/reads.ts";
-import { sendWithJsonSchema } from "../../../shared/messaging/client/requests/json-schema.ts";
-import { callRequestCommand } from "../../../shared/messaging/client/requests/link.ts";
-import { isCallerLimit } from "../../../shared/messaging/contract/caller-limits.ts";
+import { sendWithJsonSchema } from "../../../shared/requests/client/json-schema.ts";
+import { callRequestCommand } from "../../../shared/requests/client/link.ts";
+import { isCallerLimit } from "../../../shared/requests/contract/caller-limits.ts";
 import { text } from "../../../shared/messaging/contract/parts.ts";
-import { statusOfReport } from "../../../shared/messaging/contract/request-status.ts";
+import { statusOfReport } from "../../../shared/requests/contract/status.ts";
 import {
   REQUEST_LIMITS,
   type RequestArgs,
@@ -18,8 +18,8 @@ import {
   type RequestTarget,
   checkRequestSize,
   isOpenState,
-} from "../../../shared/messaging/contract/requests.ts";
-import { requestIdFor, requestKey } from "../../../shared/messaging/server/request-rows.ts";
+} from "../../../shared/requests/contract/requests.ts";
+import { requestIdFor, requestKey } from "../../../shared/requests/rows.ts";
 import { failure } from "../../../shared/workflows/language/engine/outcomes.ts";
 import { LIMITS } from "../../../shared/workflows/language/limits.ts";
 import type { EffectOutcome, EffectRequest } from "../../../shared/workflows/language/types.ts";

@@ -1,6 +1,6 @@
 /** Copies a part's media type and metadata between A2A's form and Cotal's. */
 import { isObject } from "../../core/contract/json.ts";
-import type { PartDetails } from "../../messaging/contract/answer-parts.ts";
+import type { PartDetails } from "../../requests/contract/answer-parts.ts";
 
 /** Leaves out what is empty or has the wrong type. */
 export function detailsOf(part: object): PartDetails {

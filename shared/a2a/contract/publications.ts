@@ -3,7 +3,7 @@ import { z } from "zod";
 import { ID_TOKEN } from "../../core/contract/grammar.ts";
 import { defineBuiltinCluster, read, write } from "../../endpoints/contract/builtin.ts";
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
-import { RequestTarget } from "../../messaging/contract/requests.ts";
+import { RequestTarget } from "../../requests/contract/requests.ts";
 
 const MAX_TEAM_LENGTH = 256;
 

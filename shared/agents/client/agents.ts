@@ -15,8 +15,8 @@ import { assertSandboxKnown } from "../sandbox/manager-support.ts";
 import { CHUNK_BYTES } from "../contract/transfer.ts";
 import { MAX_UPLOAD_BYTES } from "../contract/upload-limits.ts";
 import { UploadAnswer, UploadedFile } from "../contract/uploads.ts";
-import { jsonSchemaIn } from "../../messaging/client/requests/json-schema.ts";
-import { fieldsOf } from "../../messaging/contract/json-schema-fields.ts";
+import { jsonSchemaIn } from "../../requests/client/json-schema.ts";
+import { fieldsOf } from "../../requests/contract/json-schema-fields.ts";
 import { type AgentGoalOptions, type ManagerCalls, type Transport, checked, managerCalls } from "./manager-calls.ts";
 import { type ServingOptions, waitUntilServing } from "./serving.ts";
 

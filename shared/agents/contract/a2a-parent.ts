@@ -1,5 +1,5 @@
 /** The value with which an A2A server's call to a publication becomes a child of the request that the server works on. */
-import { RequestRef } from "../../messaging/contract/requests.ts";
+import { RequestRef } from "../../requests/contract/requests.ts";
 
 /** The message of a request, as `session.request` takes it for `parent`. */
 export type ParentMessage = { readonly id: string; readonly from: { readonly id: string } };

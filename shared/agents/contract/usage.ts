@@ -1,5 +1,5 @@
 /** The tokens and money that an agent program reports for its model. */
-import { Usage } from "../../messaging/contract/usage.ts";
+import { Usage } from "../../requests/contract/usage.ts";
 
 export { Usage };
 

@@ -27,7 +27,7 @@ import {
   rightsBeyondTeamFile,
   rightsIn,
 } from "./team-rights.ts";
-import type { CallerLimits } from "../../messaging/contract/caller-limits.ts";
+import type { CallerLimits } from "../../requests/contract/caller-limits.ts";
 import { type TeamRole, parseCallerLimits, parseRoles } from "./team-roles.ts";
 import {
   type FieldPath,

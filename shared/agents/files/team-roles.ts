@@ -1,7 +1,7 @@
 /** The section `roles` of a team file: how many agents hold a role, and its limits for each caller. See docs/reference/team-files.md. */
 import { z } from "zod";
 import { isObject } from "../../core/contract/json.ts";
-import { type CallerLimits, DEFAULT_CALLER_LIMITS, MAX_OPEN_REQUESTS } from "../../messaging/contract/caller-limits.ts";
+import { type CallerLimits, DEFAULT_CALLER_LIMITS, MAX_OPEN_REQUESTS } from "../../requests/contract/caller-limits.ts";
 import { Duration, MAX_TEXT_LENGTH, type Persona, wholeNumber } from "./persona.ts";
 import { Fields, type YamlFile, parseKnownFields } from "./yaml-file.ts";
 

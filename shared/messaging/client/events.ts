@@ -9,7 +9,7 @@
  * 3. Events are limited under load: drops are aggregated and rejections are rate-limited. Counters stay exact.
  * 4. Exceptions from a listener are ignored. A slow event iterator loses its oldest events.
  */
-import type { TakeCause } from "./tasks/take-causes.ts";
+import type { TakeCause } from "./takes/take-causes.ts";
 import type { CotalError } from "../../core/contract/errors.ts";
 import type { RejectReason } from "../contract/message.ts";
 

@@ -3,7 +3,12 @@ import { z } from "zod";
 import { AnycastStatus } from "./anycast.ts";
 import { defineBuiltinCluster, read, write } from "../../endpoints/contract/builtin.ts";
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
-import { RequestCommandArgs, RequestCommandAnswer, WaitingRequests, WaitingRequestsArgs } from "./requests.ts";
+import {
+  RequestCommandArgs,
+  RequestCommandAnswer,
+  WaitingRequests,
+  WaitingRequestsArgs,
+} from "../../requests/contract/requests.ts";
 import * as shape from "./delivery-shapes.ts";
 import * as statusShape from "./delivery-status-shapes.ts";
 

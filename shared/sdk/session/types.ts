@@ -29,8 +29,8 @@ import type {
   Requests,
   SentRequest,
   ServeOptions,
-} from "../../messaging/client/requests/types.ts";
-import type { RequestTarget } from "../../messaging/contract/requests.ts";
+} from "../../requests/client/types.ts";
+import type { RequestTarget } from "../../requests/contract/requests.ts";
 import type { Goals } from "../../actions/client/types.ts";
 
 /** The result of a send. The message is stored in `stream` at sequence `seq`, but may not have been read yet. */

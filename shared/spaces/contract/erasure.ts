@@ -9,8 +9,8 @@ import { ID_TOKEN } from "../../core/contract/grammar.ts";
 import { parseDotForm } from "../../core/contract/principals.ts";
 import { defineBuiltinCluster, write } from "../../endpoints/contract/builtin.ts";
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
-import { A2A_TASK_ID } from "../../messaging/contract/a2a-tasks.ts";
-import { REQUEST_ID, REQUEST_LIMITS } from "../../messaging/contract/requests.ts";
+import { A2A_TASK_ID } from "../../requests/contract/a2a-tasks.ts";
+import { REQUEST_ID, REQUEST_LIMITS } from "../../requests/contract/requests.ts";
 
 const count = z.int().nonnegative();
 const Address = z.string().refine((text) => parseDotForm(text) !== undefined, "not in the form owner.actor");

@@ -5,7 +5,7 @@
  * escalation, the order of turns, and the worktree and handoff rules. The host stores entries and performs effects.
  * Codes such as L4002 are defined in `codes.ts`.
  */
-import type { RequestTarget } from "../../messaging/contract/requests.ts";
+import type { RequestTarget } from "../../requests/contract/requests.ts";
 import type { Json } from "../../core/contract/canonical.ts";
 
 export type JsonRecord = { [key: string]: Json };

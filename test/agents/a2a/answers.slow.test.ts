@@ -1,6 +1,6 @@
 /** What the sender gets from an A2A agent. The events have the shapes that the named frameworks send. */
 import { expect, test } from "vitest";
-import { TRIAGE } from "../../messaging/support/json-schemas.ts";
+import { TRIAGE } from "../../requests/support/json-schemas.ts";
 import { matching } from "../../support/programs/cli.ts";
 import { POLL, useScriptedMembers } from "./scripted-member.ts";
 import { type Call, agentMessage, artifactUpdate, cardOf, statusUpdate, taskOf } from "./scripted-server.ts";

@@ -1,7 +1,7 @@
 /** Kills real runners and agent programs during a turn. The test restarts them, as a manager would. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { adoptRunner, notifyRetired } from "../../../services/manager/runner/control/handle.ts";
-import { openStore } from "../../../services/manager/runner/turns/store.ts";
+import { openStore } from "../../../services/manager/runner/store.ts";
 import type { InboxItem, Session } from "../../../shared/sdk/index.ts";
 import { isAlive, signalProcess } from "../../../shared/daemon/process/process-identity.ts";
 import { OWNER, type Runners, type TestAgent, runnersOf } from "../../support/agents/runners.ts";

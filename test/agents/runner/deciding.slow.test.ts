@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { countCost, openUsageMeter } from "../../../services/manager/runner/drivers/acp-usage.ts";
+import { countCost, openUsageMeter } from "../../../services/manager/runner/drivers/acp/usage.ts";
 import { readStatus } from "../../../services/manager/runner/files.ts";
 import { openStatus } from "../../../services/manager/runner/status.ts";
 import { OWNER, type Runners, type TestAgent, runnersOf } from "../../support/agents/runners.ts";

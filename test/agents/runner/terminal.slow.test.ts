@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, test } from "vitest";
 import { readOptional } from "../../../services/manager/runner/files.ts";
-import { openStore } from "../../../services/manager/runner/turns/store.ts";
+import { openStore } from "../../../services/manager/runner/store.ts";
 import { pause } from "../../../shared/core/async/wait.ts";
 import type { Persona } from "../../../shared/agents/files/persona.ts";
 import type { Session } from "../../../shared/sdk/index.ts";

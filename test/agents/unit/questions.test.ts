@@ -1,7 +1,7 @@
 /** The questions of an agent, as Claude Code's and Codex's adapters send them. */
 import { expect, test } from "vitest";
-import { questionsInForm } from "../../../services/manager/runner/drivers/acp-elicitation.ts";
-import { withQuestions } from "../../../services/manager/runner/turns/questions.ts";
+import { questionsInForm } from "../../../services/manager/runner/drivers/acp/elicitation.ts";
+import { withQuestions } from "../../../services/manager/runner/answers/questions.ts";
 
 const oneOf = [{ const: "Red", title: "Red", description: "Warm" }, { const: "Blue" }];
 const choices = [{ label: "Red", description: "Warm" }, { label: "Blue" }];

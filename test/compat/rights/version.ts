@@ -12,7 +12,7 @@ const MODULES = [
   "shared/agents/**/persona-file.ts",
   "services/auth/{authority,plane}/authority.ts",
   "services/auth/managed/{runs,agents}.ts",
-  "services/manager/runner/turns/rules.ts",
+  "services/manager/runner/{permissions,turns}/rules.ts",
   "test/support/**/{authority-dependencies,plane-dependencies,plane-parts,memory-ledger}.ts",
 ];
 

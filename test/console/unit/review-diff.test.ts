@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { noteOf, placeOf, quoteOf } from "../../../console/web/review/comments.ts";
 import { reveal } from "../../../console/web/review/hidden.ts";
 import { type Line, parseChange, parseToolCall } from "../../../console/web/review/patch.ts";
-import { describeChange } from "../../../services/manager/runner/turns/tool-call-text.ts";
+import { describeChange } from "../../../services/manager/runner/permissions/tool-call-text.ts";
 import { GIT_DIFF } from "../../../shared/changes/contract/workspace.ts";
 import { MAX_LONG_NOTE_LENGTH, denialWith, fullNoteOf } from "../../../shared/checkpoints/contract/long-note.ts";
 import { CheckpointResponse, MAX_CHECKPOINT_BYTES } from "../../../shared/checkpoints/contract/shapes.ts";

@@ -119,7 +119,7 @@ const dashboard = JSON.parse(
 
 /** Queries that are empty in a healthy space without tasks. They must still be valid. */
 const FAULTS_ONLY = /_(?:faults|crashes|takeovers|failed_calls|restarts)_total|_workflow_task|result!="ok"|== 0/;
-/** Queries about requests. test/messaging/requests/alerts.long.test.ts gives each of them a value. */
+/** Queries about requests. test/requests/alerts.long.test.ts gives each of them a value. */
 const REQUESTS_ONLY = /_delivery_role_/;
 /** Shows zero in place of "No data", which would also hide a wrong name or label. */
 const FALLBACK = " or on () vector(0)";

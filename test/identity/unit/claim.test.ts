@@ -7,7 +7,7 @@ import {
   maintainClaim,
 } from "../../../services/auth/authority/claim.ts";
 import { GONE, LIVE, type Liveness } from "../../../services/auth/authority/liveness.ts";
-import { createKeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
+import { createKeyedQueue } from "../../../shared/core/async/keyed-queue.ts";
 import { createLogLimiter } from "../../../shared/daemon/process/rate-limited-log.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { rootCredentialId } from "../../../shared/identity/server/credentials/root.ts";
@@ -316,7 +316,7 @@ describe("losing the claim", () => {
 
 describe("per-key serialisation", () => {
   test("runs one key's tasks in order and different keys concurrently", async () => {
-    const inTurn = createKeyedTaskQueue();
+    const inTurn = createKeyedQueue();
     const seen: string[] = [];
     const slow = (what: string) => async () => {
       seen.push(`${what} begins`);
@@ -331,7 +331,7 @@ describe("per-key serialisation", () => {
   });
 
   test("a failure does not affect the next task", async () => {
-    const inTurn = createKeyedTaskQueue();
+    const inTurn = createKeyedQueue();
     const failed = inTurn("a", () => Promise.reject(new Error("no")));
     const next = inTurn("a", () => Promise.resolve("yes"));
     await expect(failed).rejects.toThrow("no");

@@ -5,7 +5,7 @@
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { createNotices, noticeSubject } from "../../../services/delivery/anycast/notices.ts";
-import { type Requests, createRequests } from "../../../services/delivery/anycast/requests.ts";
+import { type Requests, createRequests } from "../../../services/delivery/anycast/takes.ts";
 import { type AnycastStore, brokerAnycastStore } from "../../../services/delivery/anycast/store.ts";
 import { ROW_RETENTION_MS, sweepAnycast } from "../../../services/delivery/anycast/sweep.ts";
 import { type WriteCrashPoint, createWriter } from "../../../shared/core/broker/storage/write.ts";

@@ -1,6 +1,6 @@
 /** `ask` reports only confirmed delivery service availability, and a silent service does not block it. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { createDeliveryOutageCheck } from "../../../shared/messaging/client/tasks/delivery-availability.ts";
+import { createDeliveryOutageCheck } from "../../../shared/messaging/client/takes/delivery-availability.ts";
 import type { LivenessGrade, ResponderState } from "../../../shared/messaging/contract/liveness.ts";
 
 beforeEach(() => void vi.useFakeTimers());

@@ -6,9 +6,9 @@ import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { createEvents, type SessionEvent } from "../../../shared/messaging/client/events.ts";
 import { type AckSubject, type Hold, createHolds } from "../../../shared/messaging/client/inbox/unacknowledged.ts";
 import { Lane, createMailbox } from "../../../shared/messaging/client/inbox/mailbox.ts";
-import type { TakeCause } from "../../../shared/messaging/client/tasks/take-causes.ts";
-import type { TakeOutcome } from "../../../shared/messaging/client/tasks/take-rail.ts";
-import { type Taker, createTaker } from "../../../shared/messaging/client/tasks/takes.ts";
+import type { TakeCause } from "../../../shared/messaging/client/takes/take-causes.ts";
+import type { TakeOutcome } from "../../../shared/messaging/client/takes/take-rail.ts";
+import { type Taker, createTaker } from "../../../shared/messaging/client/takes/takes.ts";
 import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
 import type { TakeCode, TakeRequest } from "../../../shared/messaging/contract/anycast.ts";
 

@@ -106,7 +106,7 @@ test.each([
   ["shared/pools/client/worker.ts", ["test/pools/"]],
   ["shared/pools/contract.ts", ["test/compat/", "test/pools/"]],
   ["services/manager/changes/land.ts", ["test/changes/"]],
-  ["services/manager/runner/main.ts", ["test/agent-programs/", "test/agents/"]],
+  ["services/manager/runner/main.ts", ["test/agent-programs/", "test/agents/", "test/requests/"]],
   ["Dockerfile", ["test/container/", "test/deploy/"]],
   ["test/support/messaging/fanout.ts", ["test/messaging/"]],
   ["test/pools/crash.slow.test.ts", ["test/pools/crash.slow.test.ts"]],

@@ -1,7 +1,7 @@
 /** The authority's dependencies with an in-memory ledger, a fixed clock and seeded randomness. */
 import { createHash } from "node:crypto";
 import type { LedgerStore } from "../../../shared/identity/server/store.ts";
-import { createKeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
+import { createKeyedQueue } from "../../../shared/core/async/keyed-queue.ts";
 import { actorKey } from "../../../shared/identity/rows/actors.ts";
 import { asDelegatedActor } from "../../../services/auth/authority/delegated-actors.ts";
 import { GONE, LIVE, type Liveness } from "../../../services/auth/authority/liveness.ts";
@@ -70,7 +70,7 @@ export function memoryAuthorityDeps(ledger: LedgerStore, over: Partial<Authority
     evictAndVerify: () => Promise.resolve({ kind: "none" }),
     waitForCopySweep: () => Promise.resolve(true),
     endConnections: () => Promise.resolve(true),
-    lifecycleQueue: createKeyedTaskQueue(),
+    lifecycleQueue: createKeyedQueue(),
     removeResources: async (p, uid) => {
       removed.push(`${p.owner}.${p.actor}.${uid}`);
     },

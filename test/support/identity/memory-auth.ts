@@ -2,7 +2,7 @@
  * A space's real authority, exchange and keys on an in-memory ledger. Tests can inspect writes, inject ledger faults
  * and move the clock.
  */
-import { createKeyedTaskQueue } from "../../../shared/identity/server/keyed-queue.ts";
+import { createKeyedQueue } from "../../../shared/core/async/keyed-queue.ts";
 import { randomBytes } from "node:crypto";
 import {
   type ConnectLimits,
@@ -111,7 +111,7 @@ export function memoryAuth(options: MemoryAuthOptions = {}): MemoryAuth {
     waitForCopySweep: () => Promise.resolve(true),
     endConnections: () => Promise.resolve(true),
     evictAndVerify: () => Promise.resolve({ kind: "none" }),
-    lifecycleQueue: createKeyedTaskQueue(),
+    lifecycleQueue: createKeyedQueue(),
     removeResources: () => Promise.resolve(),
     frontiers: () => Promise.resolve({}),
     maxReplyRowBytes: () => 100_000,

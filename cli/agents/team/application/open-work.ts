@@ -11,11 +11,11 @@ import { callBuiltin } from "../../../../shared/endpoints/client/caller.ts";
 import { EndpointName } from "../../../../shared/endpoints/contract/wire/names.ts";
 import type { PublicActor } from "../../../../shared/identity/contract/shapes.ts";
 import { runActor } from "../../../../shared/identity/rows/runs.ts";
-import type { RequestEntry } from "../../../../shared/messaging/contract/request-admin.ts";
+import type { RequestEntry } from "../../../../shared/requests/contract/admin.ts";
 import { WORKFLOW_CLUSTER } from "../../../../shared/workflows/contract/commands.ts";
 import type { RunSummary } from "../../../../shared/workflows/contract/shapes.ts";
 import { listActors } from "../../../identity/list-actors.ts";
-import { listRequests } from "../../../messaging/requests/operator.ts";
+import { listRequests } from "../../../requests/operator/connection.ts";
 import { type ApplicationContext, belongsToTeam } from "./context.ts";
 import type { OpenWork, WorkItem } from "./steps.ts";
 

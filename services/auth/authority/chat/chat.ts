@@ -1,7 +1,7 @@
 /** The operations behind the chat routes. A chat session is a temporary actor delegated from a user's own grant. */
 import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
 import type { ChatHolderRow, ChatSession } from "../../../../shared/identity/rows/chat-sessions.ts";
-import { createKeyedTaskQueue } from "../../../../shared/identity/server/keyed-queue.ts";
+import { createKeyedQueue } from "../../../../shared/core/async/keyed-queue.ts";
 import { type ChatBearer, type ChatSigner, chatBearer } from "./bearer.ts";
 import { openChat } from "./open.ts";
 import { type ChatDeps, type ChatHolderKey, readHolder } from "./dependencies.ts";
@@ -24,7 +24,7 @@ function openOrForward(deps: ChatDeps, request: OpenChatInput): Promise<ChatSess
 }
 
 export function createChat(deps: ChatDeps, signer: ChatSigner): Chat {
-  const enqueue = createKeyedTaskQueue();
+  const enqueue = createKeyedQueue();
   return {
     // Concurrent opens would conflict on the owner's quota row, so queue them.
     open: (request) => enqueue(request.owner, () => openOrForward(deps, request)),

@@ -8,7 +8,7 @@
 import { mapConcurrent } from "../../../../shared/core/async/map-concurrent.ts";
 import { bucketOf } from "../../../../shared/core/broker/storage/bucket.ts";
 import { type Principal, dotForm } from "../../../../shared/core/contract/principals.ts";
-import { RequestRow, requestsOf } from "../../../../shared/messaging/server/request-rows.ts";
+import { RequestRow, requestsOf } from "../../../../shared/requests/rows.ts";
 import type {
   ErasedRequest,
   RequestEraseAnswer,
@@ -28,7 +28,7 @@ import { othersRequests, relatedWork, remaindersOf, sentForOthers, sharedFile, u
 import { type Selection, select } from "./select.ts";
 import { ERASED, buryRequest, buryTask, restartConversation } from "./tombstones.ts";
 import type { Delivery } from "../../../../shared/messaging/contract/message.ts";
-import { type RequestRef, requestIdOf } from "../../../../shared/messaging/contract/requests.ts";
+import { type RequestRef, requestIdOf } from "../../../../shared/requests/contract/requests.ts";
 
 /** A page ends with the tree that reaches this size. */
 const PAGE_REQUESTS = 500;

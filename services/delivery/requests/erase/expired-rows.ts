@@ -5,8 +5,8 @@
 import { unlessConflict } from "../../../../shared/core/broker/storage/write.ts";
 import { type Principal, dotForm, parseDotForm } from "../../../../shared/core/contract/principals.ts";
 import type { Delivery } from "../../../../shared/messaging/contract/message.ts";
-import { INHERITED_THREAD, requestIdOf } from "../../../../shared/messaging/contract/requests.ts";
-import { type RequestRow, inheritedThread } from "../../../../shared/messaging/server/request-rows.ts";
+import { INHERITED_THREAD, requestIdOf } from "../../../../shared/requests/contract/requests.ts";
+import { type RequestRow, inheritedThread } from "../../../../shared/requests/rows.ts";
 import { type RequestContext, readRequest, writeRequest } from "../context.ts";
 import { currentLifecycle } from "../lifecycles.ts";
 import { messagesOf, ownMessageId } from "./messages.ts";

@@ -10,8 +10,8 @@ import { streamState } from "../../../../shared/core/broker/streams/ensure.ts";
 import { spaceNames } from "../../../../shared/core/contract/names.ts";
 import { type Principal, dotForm } from "../../../../shared/core/contract/principals.ts";
 import { recordFilter, recordKey } from "../../../../shared/endpoints/rows/record-kinds.ts";
-import { REQUEST_LIMITS } from "../../../../shared/messaging/contract/requests.ts";
-import type { RequestRow } from "../../../../shared/messaging/server/request-rows.ts";
+import { REQUEST_LIMITS } from "../../../../shared/requests/contract/requests.ts";
+import type { RequestRow } from "../../../../shared/requests/rows.ts";
 import type { RequestContext } from "../context.ts";
 import { type MessageFilter, messagesOf, ownMessageId, removeMessages } from "./messages.ts";
 

@@ -12,8 +12,8 @@ import { type Principal, dotForm } from "../../../../shared/core/contract/princi
 import { spaceSubjects } from "../../../../shared/core/contract/subjects.ts";
 import { type StoredFile, fileIdOfIndex } from "../../../../shared/messaging/contract/file-store.ts";
 import { type Delivery, readDelivery } from "../../../../shared/messaging/contract/message.ts";
-import { filesIn } from "../../../../shared/messaging/contract/request-status.ts";
-import { RequestRow, requestsOf } from "../../../../shared/messaging/server/request-rows.ts";
+import { filesIn } from "../../../../shared/requests/contract/status.ts";
+import { RequestRow, requestsOf } from "../../../../shared/requests/rows.ts";
 import { FileStore } from "../../files/store.ts";
 import type { RequestContext } from "../context.ts";
 

@@ -5,7 +5,7 @@ import { spaceNames } from "../../../../shared/core/contract/names.ts";
 import { type Principal, dotForm } from "../../../../shared/core/contract/principals.ts";
 import { spaceSubjects } from "../../../../shared/core/contract/subjects.ts";
 import { isRunActor } from "../../../../shared/identity/rows/runs.ts";
-import { RequestRow, requestsOf } from "../../../../shared/messaging/server/request-rows.ts";
+import { RequestRow, requestsOf } from "../../../../shared/requests/rows.ts";
 import type { Remainder } from "../../../../shared/spaces/contract/erasure.ts";
 import type { RequestContext } from "../context.ts";
 import { filesOf } from "./messages.ts";

@@ -15,7 +15,7 @@ import {
   a2aTaskKey,
   a2aTaskTtlSeconds,
   threadKey,
-} from "../../../../shared/messaging/server/request-rows.ts";
+} from "../../../../shared/requests/rows.ts";
 import { MAX_WRITE_ATTEMPTS, type RequestContext, annotateRequest } from "../context.ts";
 import { isAnswered } from "../state.ts";
 

@@ -6,7 +6,7 @@ import {
   type HealthSubject,
   type RequestHealth,
   type SubjectHealth,
-} from "../../../../shared/messaging/contract/request-health.ts";
+} from "../../../../shared/requests/contract/health.ts";
 import { type OpenRequest, type RequestHistory, type Result, subjectKey, subjectsOf } from "./history.ts";
 import { type HealthThresholds, answerThresholdMs } from "./thresholds.ts";
 

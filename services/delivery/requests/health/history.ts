@@ -8,10 +8,10 @@
 import { canonicalJson } from "../../../../shared/core/contract/canonical.ts";
 import { parseDotForm } from "../../../../shared/core/contract/principals.ts";
 import { PERSON_ACTOR } from "../../../../shared/identity/contract/people.ts";
-import { HEALTH_LIMITS, type HealthSubject } from "../../../../shared/messaging/contract/request-health.ts";
-import type { RequestTarget } from "../../../../shared/messaging/contract/requests.ts";
-import type { RequestUsage } from "../../../../shared/messaging/contract/usage.ts";
-import type { A2aTaskRow, RequestRow } from "../../../../shared/messaging/server/request-rows.ts";
+import { HEALTH_LIMITS, type HealthSubject } from "../../../../shared/requests/contract/health.ts";
+import type { RequestTarget } from "../../../../shared/requests/contract/requests.ts";
+import type { RequestUsage } from "../../../../shared/requests/contract/usage.ts";
+import type { A2aTaskRow, RequestRow } from "../../../../shared/requests/rows.ts";
 import { isDelivered, stateOf } from "../state.ts";
 import { sumUsage } from "../usage.ts";
 

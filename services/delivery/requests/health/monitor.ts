@@ -6,8 +6,8 @@ import { ALL_PUBLICATIONS, PublicationRow } from "../../../../shared/a2a/rows.ts
 import { type Bucket, bucketOf } from "../../../../shared/core/broker/storage/bucket.ts";
 import { recordFilter } from "../../../../shared/endpoints/rows/record-kinds.ts";
 import { AclRow } from "../../../../shared/identity/rows/ledger.ts";
-import type { RequestHealth, SubjectHealth } from "../../../../shared/messaging/contract/request-health.ts";
-import { A2aTaskRow } from "../../../../shared/messaging/server/request-rows.ts";
+import type { RequestHealth, SubjectHealth } from "../../../../shared/requests/contract/health.ts";
+import { A2aTaskRow } from "../../../../shared/requests/rows.ts";
 import type { RequestContext } from "../context.ts";
 import { exists } from "../lifecycles.ts";
 import type { RowObserver } from "../sweep.ts";

@@ -4,7 +4,7 @@ import { PublicationRow, publicationKey } from "../../../../shared/a2a/rows.ts";
 import { bucketOf } from "../../../../shared/core/broker/storage/bucket.ts";
 import { canonicalJson } from "../../../../shared/core/contract/canonical.ts";
 import { type Principal, dotForm } from "../../../../shared/core/contract/principals.ts";
-import type { RequestTarget } from "../../../../shared/messaging/contract/requests.ts";
+import type { RequestTarget } from "../../../../shared/requests/contract/requests.ts";
 import type { RequestContext } from "../context.ts";
 
 /** What the caller has used: a recipient, or a workflow. */

@@ -1,6 +1,6 @@
 /** What the health monitor reports for the metrics. */
 import type { Publication } from "../../../../shared/a2a/contract/publications.ts";
-import type { SubjectHealth } from "../../../../shared/messaging/contract/request-health.ts";
+import type { SubjectHealth } from "../../../../shared/requests/contract/health.ts";
 import type { OpenRequest } from "./history.ts";
 
 export type HealthTelemetry = {

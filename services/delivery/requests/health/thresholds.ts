@@ -2,7 +2,7 @@
 import { z } from "zod";
 import { ROLE_TOKEN } from "../../../../shared/core/contract/grammar.ts";
 import { list } from "../../../../shared/daemon/process/settings.ts";
-import type { HealthSubject } from "../../../../shared/messaging/contract/request-health.ts";
+import type { HealthSubject } from "../../../../shared/requests/contract/health.ts";
 
 /** `name` is a role's or a publication's. The entry without one covers all other recipients. */
 export type AnswerThreshold = { readonly name: string | undefined; readonly ms: number };

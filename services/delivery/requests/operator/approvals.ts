@@ -10,8 +10,8 @@ import {
   type ApprovalEntry,
   REQUEST_ADMIN_LIMITS,
   type RequestDetails,
-} from "../../../../shared/messaging/contract/request-admin.ts";
-import type { RequestRow } from "../../../../shared/messaging/server/request-rows.ts";
+} from "../../../../shared/requests/contract/admin.ts";
+import type { RequestRow } from "../../../../shared/requests/rows.ts";
 import type { RequestContext } from "../context.ts";
 import { shortened } from "./entry.ts";
 

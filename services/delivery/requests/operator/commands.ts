@@ -1,8 +1,8 @@
 /** The operator's commands for every sender's requests. The broker lets nobody else call them. */
 import { type HandlerTable, handlersOf } from "../../../../shared/endpoints/server/serve.ts";
-import { REQUEST_ADMIN_CLUSTER } from "../../../../shared/messaging/contract/request-admin.ts";
-import { RequestReport } from "../../../../shared/messaging/contract/requests.ts";
-import type { RequestRow } from "../../../../shared/messaging/server/request-rows.ts";
+import { REQUEST_ADMIN_CLUSTER } from "../../../../shared/requests/contract/admin.ts";
+import { RequestReport } from "../../../../shared/requests/contract/requests.ts";
+import type { RequestRow } from "../../../../shared/requests/rows.ts";
 import { handleRequest } from "../command.ts";
 import type { RequestContext } from "../context.ts";
 import { endRequest, settle } from "../settle.ts";

@@ -2,8 +2,8 @@
 import { leaderGet } from "../../../../shared/core/broker/storage/leader.ts";
 import { readDelivery } from "../../../../shared/messaging/contract/message.ts";
 import type { Part } from "../../../../shared/messaging/contract/parts.ts";
-import { isControlPart } from "../../../../shared/messaging/contract/request-status.ts";
-import type { RequestRow } from "../../../../shared/messaging/server/request-rows.ts";
+import { isControlPart } from "../../../../shared/requests/contract/status.ts";
+import type { RequestRow } from "../../../../shared/requests/rows.ts";
 import type { RequestContext } from "../context.ts";
 import { findMessage, positionOf, storedIdOf } from "../position.ts";
 

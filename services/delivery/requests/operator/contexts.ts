@@ -10,8 +10,8 @@ import { digestOf } from "../../../../shared/core/contract/canonical.ts";
 import { parseJson } from "../../../../shared/core/contract/json.ts";
 import { recordFilter } from "../../../../shared/endpoints/rows/record-kinds.ts";
 import { isRunActor, runActor } from "../../../../shared/identity/rows/runs.ts";
-import { type A2aTask, a2aThread, isA2aThread } from "../../../../shared/messaging/contract/a2a-tasks.ts";
-import { A2aTaskRow, type RequestRow, a2aTasksOf } from "../../../../shared/messaging/server/request-rows.ts";
+import { type A2aTask, a2aThread, isA2aThread } from "../../../../shared/requests/contract/a2a-tasks.ts";
+import { A2aTaskRow, type RequestRow, a2aTasksOf } from "../../../../shared/requests/rows.ts";
 import type { RequestContext } from "../context.ts";
 
 const PAGE_ROWS = 256;

@@ -1,10 +1,10 @@
 /** Describes a request for the operator. */
 import { dotForm } from "../../../../shared/core/contract/principals.ts";
 import { type Part, textOfParts } from "../../../../shared/messaging/contract/parts.ts";
-import { REQUEST_ADMIN_LIMITS, type RequestEntry } from "../../../../shared/messaging/contract/request-admin.ts";
-import { isControlPart } from "../../../../shared/messaging/contract/request-status.ts";
-import { requestIdOf } from "../../../../shared/messaging/contract/requests.ts";
-import type { RequestRow } from "../../../../shared/messaging/server/request-rows.ts";
+import { REQUEST_ADMIN_LIMITS, type RequestEntry } from "../../../../shared/requests/contract/admin.ts";
+import { isControlPart } from "../../../../shared/requests/contract/status.ts";
+import { requestIdOf } from "../../../../shared/requests/contract/requests.ts";
+import type { RequestRow } from "../../../../shared/requests/rows.ts";
 import type { RequestContext } from "../context.ts";
 import { readReply } from "../replies.ts";
 import { stateOf } from "../state.ts";

@@ -3,8 +3,8 @@ import type { z } from "zod";
 import { bucketOf, parseStored } from "../../../../shared/core/broker/storage/bucket.ts";
 import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
 import { parseJson } from "../../../../shared/core/contract/json.ts";
-import type { TaskWork } from "../../../../shared/messaging/contract/request-admin.ts";
-import { A2aTaskRow, RequestRow } from "../../../../shared/messaging/server/request-rows.ts";
+import type { TaskWork } from "../../../../shared/requests/contract/admin.ts";
+import { A2aTaskRow, RequestRow } from "../../../../shared/requests/rows.ts";
 import type { RequestContext } from "../context.ts";
 
 export const findRequest = (context: RequestContext, id: string): Promise<RequestRow> =>

@@ -15,8 +15,8 @@ import type {
   RequestFilter,
   RequestListArgs,
   RequestPage,
-} from "../../../../shared/messaging/contract/request-admin.ts";
-import { RequestRow } from "../../../../shared/messaging/server/request-rows.ts";
+} from "../../../../shared/requests/contract/admin.ts";
+import { RequestRow } from "../../../../shared/requests/rows.ts";
 import type { RequestContext } from "../context.ts";
 import { settle } from "../settle.ts";
 import type { ContextMatchers } from "./contexts.ts";

@@ -13,10 +13,10 @@ import { unlessConflict } from "../../../../shared/core/broker/storage/write.ts"
 import { type CotalError, ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
 import { dotForm } from "../../../../shared/core/contract/principals.ts";
 import { isRunActor } from "../../../../shared/identity/rows/runs.ts";
-import type { Retried } from "../../../../shared/messaging/contract/request-admin.ts";
-import { filesIn } from "../../../../shared/messaging/contract/request-status.ts";
-import { REQUEST_LIMITS, isOpenState, requestIdOf } from "../../../../shared/messaging/contract/requests.ts";
-import { type RequestRow, retryIdFor } from "../../../../shared/messaging/server/request-rows.ts";
+import type { Retried } from "../../../../shared/requests/contract/admin.ts";
+import { filesIn } from "../../../../shared/requests/contract/status.ts";
+import { REQUEST_LIMITS, isOpenState, requestIdOf } from "../../../../shared/requests/contract/requests.ts";
+import { type RequestRow, retryIdFor } from "../../../../shared/requests/rows.ts";
 import { FileStore } from "../../files/store.ts";
 import { type RequestContext, annotateRequest, readRequest, writeRequest } from "../context.ts";
 import { currentLifecycle, exists } from "../lifecycles.ts";

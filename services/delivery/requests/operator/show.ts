@@ -1,8 +1,8 @@
 /** Describes one request with its descendants, and the approvals that their agents have asked for. */
 import { mapConcurrent } from "../../../../shared/core/async/map-concurrent.ts";
-import { REQUEST_ADMIN_LIMITS, type RequestDetails } from "../../../../shared/messaging/contract/request-admin.ts";
-import { requestIdOf } from "../../../../shared/messaging/contract/requests.ts";
-import type { RequestRow } from "../../../../shared/messaging/server/request-rows.ts";
+import { REQUEST_ADMIN_LIMITS, type RequestDetails } from "../../../../shared/requests/contract/admin.ts";
+import { requestIdOf } from "../../../../shared/requests/contract/requests.ts";
+import type { RequestRow } from "../../../../shared/requests/rows.ts";
 import type { RequestContext } from "../context.ts";
 import { settle } from "../settle.ts";
 import { readChildren } from "../tree.ts";

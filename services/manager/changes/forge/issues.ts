@@ -9,7 +9,7 @@ import type { LabelsAnswer, LabelsArgs } from "../../../../shared/changes/contra
 import type { Forge } from "../../../../shared/changes/forge/forge.ts";
 import type { Patience } from "../../../../shared/changes/forge/http.ts";
 import { readAddedLabels } from "../../../../shared/changes/forge/label-events.ts";
-import { createKeyedTaskQueue } from "../../../../shared/identity/server/keyed-queue.ts";
+import { createKeyedQueue } from "../../../../shared/core/async/keyed-queue.ts";
 import type { Tools } from "../worktrees/checkouts.ts";
 import { noForgeError, requireTarget } from "./access.ts";
 import { closedDependencies } from "./closed-issues.ts";
@@ -19,7 +19,7 @@ import { refusal } from "./settings.ts";
 /** The result of a step must fit in a run's journal. */
 const MAX_ISSUES_BYTES = 200_000;
 
-const oneAtATime = createKeyedTaskQueue();
+const oneAtATime = createKeyedQueue();
 
 export async function workspaceForge(tools: Tools, patience: Patience): Promise<Forge> {
   const { remotes, workspace } = tools;

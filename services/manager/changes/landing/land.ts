@@ -11,7 +11,7 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { pause } from "../../../../shared/core/async/wait.ts";
-import { createKeyedTaskQueue } from "../../../../shared/identity/server/keyed-queue.ts";
+import { createKeyedQueue } from "../../../../shared/core/async/keyed-queue.ts";
 import type { LandArgs, LandResult } from "../../../../shared/changes/contract/workspace.ts";
 import { digestHex, digestOf } from "../../../../shared/core/contract/canonical.ts";
 import { badRequest } from "../../../../shared/core/contract/errors.ts";
@@ -52,7 +52,7 @@ export type LandRequest = LandArgs &
 type Target = { readonly repository: string; readonly target: string };
 type Candidate = Pick<Landing, "as" | "tests">;
 
-const oneAtATime = createKeyedTaskQueue();
+const oneAtATime = createKeyedQueue();
 
 const notLanded = (reason: LandResult["reason"], detail: string, paths?: readonly string[]): LandResult => {
   const conflicts = paths && fitPaths(paths);

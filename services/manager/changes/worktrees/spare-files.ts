@@ -23,7 +23,7 @@ import { nodeProgram } from "../../../../shared/core/node-program.ts";
 import { shellScript } from "../../../../shared/core/scripts.ts";
 import type { Log } from "../../../../shared/daemon/process/log.ts";
 import { writePrivateInSharedFolder } from "../../../../shared/identity/keys/folder.ts";
-import { createKeyedTaskQueue } from "../../../../shared/identity/server/keyed-queue.ts";
+import { createKeyedQueue } from "../../../../shared/core/async/keyed-queue.ts";
 import type { ReuseRequest, WantedFile } from "../../runner/reuse/main.ts";
 import { ownGitDirectory } from "../../sandbox/repository.ts";
 import type { Git } from "../processes/git.ts";
@@ -62,7 +62,7 @@ export class SpareFiles {
   readonly #git: Git;
   readonly #settings: SpareSettings;
   readonly #directory: string;
-  readonly #oneAtATime = createKeyedTaskQueue();
+  readonly #oneAtATime = createKeyedQueue();
   /** When Git had written each large checkout. After a restart that is unknown, so its files are not kept. */
   readonly #writtenAt = new Map<string, number>();
 

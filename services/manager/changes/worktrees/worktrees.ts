@@ -12,7 +12,7 @@
 import { existsSync, readdirSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
 import type { Log } from "../../../../shared/daemon/process/log.ts";
-import { createKeyedTaskQueue } from "../../../../shared/identity/server/keyed-queue.ts";
+import { createKeyedQueue } from "../../../../shared/core/async/keyed-queue.ts";
 import type { DiffArgs, RemovedWorktree } from "../../../../shared/changes/contract/workspace.ts";
 import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
 import type { SpawnGoal } from "../../../../shared/agents/rows.ts";
@@ -81,7 +81,7 @@ export class Worktrees {
   readonly tools: Tools;
   readonly records: WorktreeRecords;
   /** Runs the tasks for one worktree's path one at a time. */
-  readonly exclusively = createKeyedTaskQueue();
+  readonly exclusively = createKeyedQueue();
   /** Set by the code that hosts agents. */
   hasAgent: (path: string) => boolean = () => false;
   readonly #log: Log;

@@ -41,7 +41,7 @@ import { runnerProgram } from "../../../../shared/agents/programs/manager-progra
 import type { AttachFrame, Commands, Launch, RunnerInput, RunnerStatus } from "./protocol.ts";
 import { fromFailure, request } from "./socket.ts";
 
-export { notifyRetired } from "../turns/retire.ts";
+export { notifyRetired } from "../inbox/retire.ts";
 
 type Result<Op extends keyof Commands> = Awaited<ReturnType<Commands[Op]>>;
 

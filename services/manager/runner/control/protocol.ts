@@ -17,7 +17,7 @@ import type { McpServer } from "../../../../shared/agents/files/mcp-servers.ts";
 import type { ProjectInstructions } from "../../../../shared/agents/programs/presets/preset.ts";
 import type { A2aServer } from "../../../../shared/agents/programs/a2a-server.ts";
 import type { Sandbox } from "../../sandbox/place.ts";
-import type { AnswerJsonSchema } from "../../../../shared/messaging/contract/answer-schema.ts";
+import type { AnswerJsonSchema } from "../../../../shared/requests/contract/answer-schema.ts";
 import type { EraseSelection, ErasedWork } from "../erase/selection.ts";
 
 export type OsUser = { readonly uid: number; readonly gid: number; readonly home: string };

@@ -4,13 +4,13 @@ import type { AgentQuestion } from "../../../../shared/agents/contract/questions
 import type { PromptFormat } from "../../../../shared/agents/files/persona.ts";
 import type { Json } from "../../../../shared/core/contract/canonical.ts";
 import type { TraceContext } from "../../../../shared/endpoints/contract/wire/envelope.ts";
-import type { FileToSend } from "../../../../shared/messaging/client/requests/types.ts";
-import type { ReceivedMessage } from "../../../../shared/messaging/client/requests/work.ts";
-import type { ListedPart } from "../../../../shared/messaging/contract/answer-parts.ts";
+import type { FileToSend } from "../../../../shared/requests/client/types.ts";
+import type { ReceivedMessage } from "../../../../shared/requests/client/work.ts";
+import type { ListedPart } from "../../../../shared/requests/contract/answer-parts.ts";
 import type { Part } from "../../../../shared/messaging/contract/parts.ts";
 import type { PresenceCondition, RosterSkill } from "../../../../shared/messaging/contract/presence.ts";
 import type { AttachedFile } from "../control/protocol.ts";
-import type { AnswerJsonSchema } from "../../../../shared/messaging/contract/answer-schema.ts";
+import type { AnswerJsonSchema } from "../../../../shared/requests/contract/answer-schema.ts";
 
 export type ConditionCode = PresenceCondition["code"];
 

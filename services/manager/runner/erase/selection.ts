@@ -6,7 +6,7 @@
  */
 import { createHash } from "node:crypto";
 import { z } from "zod";
-import { requestIdOf } from "../../../../shared/messaging/contract/requests.ts";
+import { requestIdOf } from "../../../../shared/requests/contract/requests.ts";
 
 /** The fields of a request and an input that tags are made from. */
 type Request = { readonly id: string; readonly from: string };
@@ -19,7 +19,7 @@ type Input = {
 
 export const EraseSelection = z.object({
   tags: z.array(z.string()),
-  /** The conversations to forget. See `../turns/threads.ts`. */
+  /** The conversations to forget. See `../inbox/threads.ts`. */
   threads: z.array(z.string()),
   /** The keys of the requests' inputs. Runners of version 0.7.0 named received files after them. */
   keys: z.array(z.string()),

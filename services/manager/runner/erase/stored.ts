@@ -7,8 +7,8 @@ import { existsSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { TranscriptEntry } from "../control/protocol.ts";
 import { AgentFile, parseOwn, readJson, readOptional, replaceFile } from "../files.ts";
-import type { StoredState } from "../turns/store.ts";
-import { isReceivedFor } from "../turns/received-names.ts";
+import type { StoredState } from "../store.ts";
+import { isReceivedFor } from "../prompts/received-names.ts";
 import { type EraseSelection, type ErasedWork, isSelected, tagOf, tagsOfInput, tagsOfRequest } from "./selection.ts";
 
 const ERASED_TEXT = "[erased]";

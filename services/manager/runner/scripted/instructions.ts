@@ -1,5 +1,5 @@
 /** The two sentences of a persona's instructions that the scripted agent follows. The team of `cotal init --demo` has them. */
-import type { RequestState } from "../../../../shared/messaging/contract/requests.ts";
+import type { RequestState } from "../../../../shared/requests/contract/requests.ts";
 import type { CallTool } from "./json-rpc.ts";
 
 const FIXED_ANSWER = /^Answer each request with "(.+)"\.?$/m;

@@ -92,7 +92,7 @@ async function editFile(sessionId: string, { file, apply }: Edit): Promise<EditO
 }
 
 /**
- * A prompt ends with a heading (see `../turns/prompts.ts`) and the JSON lines of the message that the turn is for.
+ * A prompt ends with a heading (see `../prompts/prompts.ts`) and the JSON lines of the message that the turn is for.
  * Under the heading "Channel posts", they need no answer.
  */
 async function takeTurn({

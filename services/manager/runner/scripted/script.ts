@@ -1,6 +1,6 @@
 /** What the scripted agent does in place of a language model. It runs no command, and writes files only for `cotal do`. */
-import type { AnswerJsonSchema } from "../../../../shared/messaging/contract/answer-schema.ts";
-import { sampleAnswer } from "../../../../shared/messaging/contract/sample-answer.ts";
+import type { AnswerJsonSchema } from "../../../../shared/requests/contract/answer-schema.ts";
+import { sampleAnswer } from "../../../../shared/requests/contract/sample-answer.ts";
 import { type Edit, appendLine, dictatedEdits } from "./edits.ts";
 import { followInstructions } from "./instructions.ts";
 import type { CallTool } from "./json-rpc.ts";

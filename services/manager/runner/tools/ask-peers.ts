@@ -1,6 +1,6 @@
 /**
  * Sends the model's questions to its peers. In a turn for a tracked request or a workflow, each question is a request
- * and a child of that work. See `../turns/parents.ts`. A workflow's turn waits for a plain message only if the persona
+ * and a child of that work. See `../peers/parents.ts`. A workflow's turn waits for a plain message only if the persona
  * says so, because the workflows of 0.7.0 also use such messages to tell peers that never reply.
  */
 import { isDeepStrictEqual } from "node:util";
@@ -8,24 +8,24 @@ import { isCode } from "../../../../shared/core/broker/errors.ts";
 import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
 import type { SentByTool } from "../../../../shared/mcp/tool.ts";
 import type { Content } from "../../../../shared/messaging/client/publish/compose.ts";
-import { type ChildKeys, createChildKeys } from "../../../../shared/messaging/client/requests/child-keys.ts";
-import { destinationOf } from "../../../../shared/messaging/client/requests/files.ts";
-import type { RequestOptions, SentRequest } from "../../../../shared/messaging/client/requests/types.ts";
+import { type ChildKeys, createChildKeys } from "../../../../shared/requests/client/child-keys.ts";
+import { destinationOf } from "../../../../shared/requests/client/files.ts";
+import type { RequestOptions, SentRequest } from "../../../../shared/requests/client/types.ts";
 import { notAcceptedError } from "../../../../shared/messaging/contract/accept-from.ts";
-import type { RequestStatus } from "../../../../shared/messaging/contract/request-status.ts";
+import type { RequestStatus } from "../../../../shared/requests/contract/status.ts";
 import {
   INHERITED_THREAD,
   REQUEST_ID,
   REQUEST_LIMITS,
   type RequestTarget,
   isOpenState,
-} from "../../../../shared/messaging/contract/requests.ts";
-import { requestIdFor } from "../../../../shared/messaging/server/request-rows.ts";
+} from "../../../../shared/requests/contract/requests.ts";
+import { requestIdFor } from "../../../../shared/requests/rows.ts";
 import type { Session } from "../../../../shared/sdk/session/types.ts";
-import { followChild, noteReply, noticeKey } from "../turns/child-replies.ts";
-import { messageKey } from "../turns/message-key.ts";
-import { isPerson } from "../turns/replies.ts";
-import type { Child, Parent } from "../turns/store.ts";
+import { followChild, noteReply, noticeKey } from "../peers/child-replies.ts";
+import { messageKey } from "../inbox/message-key.ts";
+import { isPerson } from "../answers/replies.ts";
+import type { Child, Parent } from "../store.ts";
 import type { Turn } from "../turns/turn.ts";
 import { recordQuestion, sendMessage, whileSending } from "./messages.ts";
 import type { ToolHost } from "./tool-host.ts";

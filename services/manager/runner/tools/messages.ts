@@ -11,11 +11,11 @@ import {
   extractMentions,
 } from "../../../../shared/messaging/client/publish/compose.ts";
 import { type Part, text } from "../../../../shared/messaging/contract/parts.ts";
-import type { RequestTarget } from "../../../../shared/messaging/contract/requests.ts";
+import type { RequestTarget } from "../../../../shared/requests/contract/requests.ts";
 import type { Sent, Session } from "../../../../shared/sdk/session/types.ts";
-import { contextIdOf, exchangeParts, stateParts } from "../turns/replies.ts";
-import type { Delegation, Request } from "../turns/store.ts";
-import { rememberThread } from "../turns/threads.ts";
+import { contextIdOf, exchangeParts, stateParts } from "../answers/replies.ts";
+import type { Delegation, Request } from "../store.ts";
+import { rememberThread } from "../inbox/threads.ts";
 import type { Turn } from "../turns/turn.ts";
 import type { ToolHost } from "./tool-host.ts";
 

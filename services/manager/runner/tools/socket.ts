@@ -5,8 +5,8 @@ import { deferred } from "../../../../shared/core/async/deferred.ts";
 import type { RunnerContext } from "../context.ts";
 import { listen } from "../control/socket.ts";
 import { agentSocketPath } from "../files.ts";
-import { baseInstructions, promptFormatOf } from "../turns/prompts.ts";
-import { THREAD_LIMITS } from "../turns/threads.ts";
+import { baseInstructions, promptFormatOf } from "../prompts/prompts.ts";
+import { THREAD_LIMITS } from "../inbox/threads.ts";
 import { toolAgent } from "./tool-agent.ts";
 import type { ToolHost } from "./tool-host.ts";
 

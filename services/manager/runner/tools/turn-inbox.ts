@@ -7,7 +7,7 @@ import { waitAtMost } from "../../../../shared/core/async/wait.ts";
 import { MAX_RESULT_BYTES } from "../../../../shared/mcp/format.ts";
 import type { BatchInbox } from "../../../../shared/mcp/inbox.ts";
 import { fitting, isPost } from "../turns/queue.ts";
-import type { Input } from "../turns/store.ts";
+import type { Input } from "../store.ts";
 import type { Turn } from "../turns/turn.ts";
 import type { ToolHost } from "./tool-host.ts";
 import { countWait } from "./waits.ts";

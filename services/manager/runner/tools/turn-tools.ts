@@ -5,10 +5,10 @@ import { QUESTION_LIMITS } from "../../../../shared/agents/contract/questions.ts
 import { ErrorCode, badRequest, notExecuted } from "../../../../shared/core/contract/errors.ts";
 import type { TurnOutcome, WorkflowTurn } from "../control/protocol.ts";
 import { fitAnswer } from "../long-text.ts";
-import { parseAnswer } from "../turns/answers.ts";
-import { questionsIn, withQuestions } from "../turns/questions.ts";
-import type { Child } from "../turns/store.ts";
-import { workflowKey } from "../turns/workflow.ts";
+import { parseAnswer } from "../answers/answers.ts";
+import { questionsIn, withQuestions } from "../answers/questions.ts";
+import type { Child } from "../store.ts";
+import { workflowKey } from "../work/open-workflow-turns.ts";
 import type { ToolHost } from "./tool-host.ts";
 
 /** What waits for the turn. Only a workflow's turn has an `id`. */

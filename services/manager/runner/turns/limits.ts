@@ -1,6 +1,6 @@
 /** Limits on turns per hour and tokens per day, over sliding windows that survive a restart. */
 import { type Persona, DEFAULT_TURNS_PER_HOUR } from "../../../../shared/agents/files/persona.ts";
-import type { StoredState, Usage } from "./store.ts";
+import type { StoredState, Usage } from "../store.ts";
 
 const HOUR_MS = 3_600_000;
 const BUCKETS_PER_WINDOW = 60;

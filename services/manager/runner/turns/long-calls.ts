@@ -4,7 +4,7 @@ import type { RunnerContext } from "../context.ts";
 import type { LongToolCall } from "../control/protocol.ts";
 import type { RunningCall } from "../drivers/driver.ts";
 import { formatDuration } from "./stall.ts";
-import type { Store } from "./store.ts";
+import type { Store } from "../store.ts";
 
 const CHECK_MS = 1000;
 const MINUTE_MS = 60_000;

@@ -4,7 +4,7 @@
  * Invariant: an input is blamed only after a turn that began after its failure has succeeded. Until then, its failures
  * do not count, so a real outage loses no message. After a restart, nothing is blamed.
  */
-import type { Input } from "./store.ts";
+import type { Input } from "../store.ts";
 
 const MAX_SUSPECTS = 512;
 

@@ -6,7 +6,7 @@ import { backoffDelay } from "../../../../shared/core/async/backoff.ts";
 import type { RunnerContext } from "../context.ts";
 import type { ConditionCode } from "../drivers/driver.ts";
 import type { InputQueue } from "./queue.ts";
-import type { Input } from "./store.ts";
+import type { Input } from "../store.ts";
 
 const TEMPORARY: ReadonlySet<ConditionCode | undefined> = new Set(["server", "overloaded", "rate_limit"]);
 /** With the default timings, these take about a quarter of an hour. */

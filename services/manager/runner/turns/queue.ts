@@ -10,8 +10,8 @@
 import { EventEmitter } from "node:events";
 import type { InboxItem } from "../../../../shared/messaging/client/inbox/item.ts";
 import { OutageSuspects } from "./outage-suspects.ts";
-import { isPerson } from "./replies.ts";
-import { type Input, type Store, pushBounded } from "./store.ts";
+import { isPerson } from "../answers/replies.ts";
+import { type Input, type Store, pushBounded } from "../store.ts";
 
 /** Acknowledges or returns the broker's delivery of an input. */
 export type Acknowledger = Pick<InboxItem, "ack" | "nak">;

@@ -3,8 +3,8 @@ import { hasThreads } from "../../../../shared/agents/files/persona.ts";
 import type { AgentActivity } from "../../../../shared/agents/contract/activity.ts";
 import type { Driver, HeldConversation } from "../drivers/driver.ts";
 import { isPost } from "./queue.ts";
-import type { Input } from "./store.ts";
-import { maxConcurrentTurns, takesRoleRequests } from "./threads.ts";
+import type { Input } from "../store.ts";
+import { maxConcurrentTurns, takesRoleRequests } from "../inbox/threads.ts";
 import { Turn, type TurnContext } from "./turn.ts";
 
 /** Undefined stands for the main conversation. */

@@ -16,9 +16,9 @@ import { FallbackOffer } from "./fallback-offer.ts";
 import { reachedLimit } from "./limits.ts";
 import { Postponements } from "./postponements.ts";
 import { type InputQueue, isPost } from "./queue.ts";
-import type { Input } from "./store.ts";
+import type { Input } from "../store.ts";
 import { RunningTurns } from "./running-turns.ts";
-import { takesRoleRequests } from "./threads.ts";
+import { takesRoleRequests } from "../inbox/threads.ts";
 import type { Turn, TurnContext, TurnError } from "./turn.ts";
 
 /** Why no turn may start, and until when. */

@@ -7,10 +7,10 @@
 import { waitAtMost } from "../../../../shared/core/async/wait.ts";
 import type { RunnerContext } from "../context.ts";
 import type { Driver } from "../drivers/driver.ts";
-import { type Reader, writePrompt } from "./prompt-format.ts";
-import { Heading, readable } from "./prompts.ts";
+import { type Reader, writePrompt } from "../prompts/prompt-format.ts";
+import { Heading, readable } from "../prompts/prompts.ts";
 import { type InputQueue, isFromPerson } from "./queue.ts";
-import type { Input } from "./store.ts";
+import type { Input } from "../store.ts";
 
 type Context = Pick<RunnerContext, "launch" | "timings" | "transcript"> & {
   readonly queue: InputQueue;

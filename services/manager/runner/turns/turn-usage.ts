@@ -3,8 +3,8 @@ import { type Usage, totalUsage, unreportedCost } from "../../../../shared/agent
 import type { RunnerContext } from "../context.ts";
 import type { Driver, PromptResult } from "../drivers/driver.ts";
 import { countTurn } from "./limits.ts";
-import type { Request, Store, TrackedRequest } from "./store.ts";
-import type { WorkflowTurns } from "./workflow.ts";
+import type { Request, Store, TrackedRequest } from "../store.ts";
+import type { WorkflowTurns } from "../work/open-workflow-turns.ts";
 
 type Context = RunnerContext & { readonly store: Store; readonly workflows: WorkflowTurns };
 type Work = { readonly workKey: string; readonly request: Request | undefined };

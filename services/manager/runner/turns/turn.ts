@@ -18,13 +18,13 @@ import type { RunnerContext } from "../context.ts";
 import type { TurnOutcome } from "../control/protocol.ts";
 import type { Driver, PromptResult } from "../drivers/driver.ts";
 import type { SenderFilter } from "../../../../shared/messaging/contract/accept-from.ts";
-import { type AddedMessage, type AddedMessages, createAddedMessages } from "./added-messages.ts";
-import { type Exchanges, nextInExchange } from "./exchanges.ts";
-import { type TurnEnd, answerRequest, answerSteered } from "./final-text.ts";
-import { MessageWork } from "./message-work.ts";
-import { type Parents, joinText } from "./parents.ts";
-import type { Permissions } from "./permissions.ts";
-import { type Reader, type Section, writePrompt } from "./prompt-format.ts";
+import { type AddedMessage, type AddedMessages, createAddedMessages } from "../work/added-messages.ts";
+import { type Exchanges, nextInExchange } from "../peers/exchanges.ts";
+import { type TurnEnd, answerRequest, answerSteered } from "../work/final-text.ts";
+import { MessageWork } from "../work/message-work.ts";
+import { type Parents, joinText } from "../peers/parents.ts";
+import type { Permissions } from "../permissions/permissions.ts";
+import { type Reader, type Section, writePrompt } from "../prompts/prompt-format.ts";
 import {
   Heading,
   hungCallLine,
@@ -33,18 +33,18 @@ import {
   readable,
   textRequestHeading,
   withFields,
-} from "./prompts.ts";
-import { questionsIn, withQuestions } from "./questions.ts";
+} from "../prompts/prompts.ts";
+import { questionsIn, withQuestions } from "../answers/questions.ts";
 import { type InputQueue, isFromPerson, isPost } from "./queue.ts";
-import { contextIdOf, isPerson, sendAutomatic, sendRefusal } from "./replies.ts";
+import { contextIdOf, isPerson, sendAutomatic, sendRefusal } from "../answers/replies.ts";
 import { DEFAULT_TIMEOUT_MS, stallError, watchTurn } from "./watch-turn.ts";
 import { postponementMs } from "./postponements.ts";
 import { type Steering, createSteering } from "./steering.ts";
-import type { Exchange, Input, Request, Store } from "./store.ts";
-import { noteConversation } from "./threads.ts";
-import { textOf } from "./tracked-answer.ts";
+import type { Exchange, Input, Request, Store } from "../store.ts";
+import { noteConversation } from "../inbox/threads.ts";
+import { textOf } from "../work/tracked-answer.ts";
 import { startCounting } from "./turn-usage.ts";
-import type { WorkflowTurns } from "./workflow.ts";
+import type { WorkflowTurns } from "../work/open-workflow-turns.ts";
 import { tagOf, tagsOfInput, tagsOfRequest } from "../erase/selection.ts";
 
 export type TurnContext = RunnerContext & {

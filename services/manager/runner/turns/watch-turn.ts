@@ -4,7 +4,7 @@ import type { RunnerContext } from "../context.ts";
 import type { Driver, PromptResult } from "../drivers/driver.ts";
 import { watchForLongCalls } from "./long-calls.ts";
 import { DEFAULT_STALL_MS, formatDuration, watchForStall } from "./stall.ts";
-import type { Store } from "./store.ts";
+import type { Store } from "../store.ts";
 
 type WatchedTurn = {
   /** Of its inputs. */

@@ -11,7 +11,7 @@
  */
 import { recordRootCredential } from "./record.ts";
 import { mapConcurrent } from "../../../core/async/map-concurrent.ts";
-import { createKeyedTaskQueue } from "../keyed-queue.ts";
+import { createKeyedQueue } from "../../../core/async/keyed-queue.ts";
 import { LEDGER_CONCURRENCY, type LedgerStore, createOrRead, readRow } from "../store.ts";
 import { CotalError } from "../../../core/contract/errors.ts";
 import { dotForm, principal } from "../../../core/contract/principals.ts";
@@ -34,7 +34,7 @@ export function createBootstrapRecorder(
   return async (read) => {
     const skipped: SkippedCredential[] = [];
     // A principal's credentials are recorded in order, because each rewrites its gate and head.
-    const enqueue = createKeyedTaskQueue();
+    const enqueue = createKeyedQueue();
     await mapConcurrent(readList(read, skipped), LEDGER_CONCURRENCY, async (credential) => {
       if (credential.expires <= nowSeconds() || recorded.has(credential.credentialId)) return;
       const name = `${credential.owner}.${credential.actor}`;

@@ -22,13 +22,13 @@ import type { InFlightMessages } from "./in-flight.ts";
 import type { Identity } from "../../../identity/client/identity.ts";
 import type { InboxItem } from "./item.ts";
 import { Lane, type Mailbox } from "./mailbox.ts";
-import { createNoticeVerifier } from "../tasks/notices.ts";
+import { createNoticeVerifier } from "../takes/notices.ts";
 import { ensureOpenInbox, ensureOpenRole } from "../open-mode.ts";
 import type { PullState } from "./pull.ts";
 import type { Seen } from "./seen.ts";
 import type { ListenOptions } from "../../../sdk/session/types.ts";
-import { createTakeRail } from "../tasks/take-rail.ts";
-import { type Taker, createTaker } from "../tasks/takes.ts";
+import { createTakeRail } from "../takes/take-rail.ts";
+import { type Taker, createTaker } from "../takes/takes.ts";
 import type { Limits } from "../limits.ts";
 
 export type InboxConsumersOptions = {

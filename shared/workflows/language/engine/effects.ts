@@ -3,7 +3,7 @@
  * of the program, and `step.deliver` returns or throws a journal entry's outcome to the program.
  */
 import { isObject } from "../../../core/contract/json.ts";
-import { answerMismatch } from "../../../messaging/contract/answer-check.ts";
+import { answerMismatch } from "../../../requests/contract/answer-check.ts";
 import { spawnProblem } from "../library/spawn-options.ts";
 import { DEFAULT_CHECKPOINT_MS } from "../pins.ts";
 import { type Eventual, after } from "../runtime/eventual.ts";

@@ -4,7 +4,7 @@
  * Invariant: the `ask` has been stopped before its entry gets a `hold`, and the checkpoint is created only after that.
  */
 import { isObject } from "../../../core/contract/json.ts";
-import { answerMismatch } from "../../../messaging/contract/answer-check.ts";
+import { answerMismatch } from "../../../requests/contract/answer-check.ts";
 import { DEFAULT_CHECKPOINT_MS } from "../pins.ts";
 import { Halt } from "../runtime/meter.ts";
 import type { EffectRequest } from "../types.ts";

@@ -7,9 +7,9 @@ import { containedIn, isChannel, isChannelPattern } from "../../../core/contract
 import { COMMAND_TOKEN, NOT_ONE_LINE, ROLE_TOKEN } from "../../../core/contract/grammar.ts";
 import { isObject } from "../../../core/contract/json.ts";
 import { EndpointName } from "../../../endpoints/contract/wire/names.ts";
-import { jsonSchemaProblem } from "../../../messaging/contract/answer-check.ts";
-import { AnswerJsonSchema } from "../../../messaging/contract/answer-schema.ts";
-import { REQUEST_LIMITS } from "../../../messaging/contract/requests.ts";
+import { jsonSchemaProblem } from "../../../requests/contract/answer-check.ts";
+import { AnswerJsonSchema } from "../../../requests/contract/answer-schema.ts";
+import { REQUEST_LIMITS } from "../../../requests/contract/requests.ts";
 import type { Code } from "../codes.ts";
 import { LIMITS } from "../limits.ts";
 import type { Context } from "../runtime/values.ts";

@@ -3,7 +3,7 @@ import { z } from "zod";
 import type { Json } from "../../../core/contract/canonical.ts";
 import { badRequest } from "../../../core/contract/errors.ts";
 import { isObject } from "../../../core/contract/json.ts";
-import { sampleAnswer } from "../../../messaging/contract/sample-answer.ts";
+import { sampleAnswer } from "../../../requests/contract/sample-answer.ts";
 import { Duration } from "../library/duration.ts";
 import { AnswerFields, describeInvalid } from "../library/signatures.ts";
 import { stepNameOf } from "../library/step-name.ts";

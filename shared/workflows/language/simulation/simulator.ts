@@ -2,7 +2,7 @@
 import { chosen, listChoices } from "../../../checkpoints/contract/choices.ts";
 import type { Json } from "../../../core/contract/canonical.ts";
 import { isObject } from "../../../core/contract/json.ts";
-import { answerMismatch } from "../../../messaging/contract/answer-check.ts";
+import { answerMismatch } from "../../../requests/contract/answer-check.ts";
 import { type Completion, childErrorFields, enforcedSchema, failure, schemaMismatch } from "../engine/outcomes.ts";
 import { awaitsTurn } from "../engine/replies.ts";
 import type { StepTable } from "../library/step-table.ts";

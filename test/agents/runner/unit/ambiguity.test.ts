@@ -1,6 +1,6 @@
 /** Which words around an object keep it from answering an `ask`. */
 import { expect, test } from "vitest";
-import { answerInText } from "../../../../services/manager/runner/turns/text-answer.ts";
+import { answerInText } from "../../../../services/manager/runner/answers/text-answer.ts";
 
 const AMBIGUOUS = { status: "unanswered", note: expect.stringContaining("ambiguous") };
 const schemaOf = (text: string) => ({ [/\{"(\w+)"/.exec(text)[1]]: "boolean" });

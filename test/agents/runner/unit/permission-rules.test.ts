@@ -7,9 +7,9 @@ import { afterAll, expect, test } from "vitest";
 import { colourDiff } from "../../../../cli/core/output/diff.ts";
 import { parseDefinedPersona } from "../../../../shared/agents/files/defined-persona.ts";
 import { createRedactor } from "../../../../services/manager/runner/secrets/redact.ts";
-import { applyRules } from "../../../../services/manager/runner/turns/rules.ts";
-import { describeToolCall, headingOf } from "../../../../services/manager/runner/turns/tool-call-text.ts";
-import { readToolCall } from "../../../../services/manager/runner/turns/tool-call.ts";
+import { applyRules } from "../../../../services/manager/runner/permissions/rules.ts";
+import { describeToolCall, headingOf } from "../../../../services/manager/runner/permissions/tool-call-text.ts";
+import { readToolCall } from "../../../../services/manager/runner/permissions/tool-call.ts";
 import { formatPersona, parsePersona } from "../../../../shared/agents/files/persona-file.ts";
 
 const root = realpathSync(mkdtempSync(join(tmpdir(), "cotal-rules-")));

@@ -3,8 +3,8 @@ import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync } from "node:
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
-import { findPreapproval } from "../../../../services/manager/runner/turns/preapproved.ts";
-import { readToolCall } from "../../../../services/manager/runner/turns/tool-call.ts";
+import { findPreapproval } from "../../../../services/manager/runner/permissions/preapproved.ts";
+import { readToolCall } from "../../../../services/manager/runner/permissions/tool-call.ts";
 import { parseDefinedPersona } from "../../../../shared/agents/files/defined-persona.ts";
 import { parsePersona } from "../../../../shared/agents/files/persona-file.ts";
 import { withFallback } from "../../../../shared/agents/programs/fallback.ts";

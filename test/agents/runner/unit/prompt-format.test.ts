@@ -1,8 +1,8 @@
 /** How messages are written for a model, and that their senders cannot pass for anybody else. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { writePrompt } from "../../../../services/manager/runner/turns/prompt-format.ts";
-import { quote } from "../../../../services/manager/runner/turns/quote.ts";
+import { writePrompt } from "../../../../services/manager/runner/prompts/prompt-format.ts";
+import { quote } from "../../../../services/manager/runner/prompts/quote.ts";
 import { parsePersona } from "../../../../shared/agents/files/persona-file.ts";
 import { jsonLine, textLines } from "../../../../shared/mcp/format.ts";
 

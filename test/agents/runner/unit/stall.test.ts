@@ -1,6 +1,6 @@
 /** When an agent's silence counts as a stall, and which tool calls count as work. */
 import { expect, onTestFinished, test, vi } from "vitest";
-import { collectUpdates } from "../../../../services/manager/runner/drivers/acp-updates.ts";
+import { collectUpdates } from "../../../../services/manager/runner/drivers/acp/updates.ts";
 import { isWork } from "../../../../services/manager/runner/drivers/vendors.ts";
 import { watchForStall } from "../../../../services/manager/runner/turns/stall.ts";
 

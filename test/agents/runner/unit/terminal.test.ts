@@ -3,9 +3,9 @@ import { mkdtempSync, readFileSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { TerminalInput } from "../../../../services/manager/runner/drivers/terminal-input.ts";
-import { CURSOR, findQuestion } from "../../../../services/manager/runner/drivers/terminal-questions.ts";
-import { MAX_PROMPT_FILES, typedForm } from "../../../../services/manager/runner/drivers/terminal-text.ts";
+import { TerminalInput } from "../../../../services/manager/runner/drivers/terminal/input.ts";
+import { CURSOR, findQuestion } from "../../../../services/manager/runner/drivers/terminal/questions.ts";
+import { MAX_PROMPT_FILES, typedForm } from "../../../../services/manager/runner/drivers/terminal/text.ts";
 import { jsonLine } from "../../../../shared/mcp/format.ts";
 
 /** In these screens, ¦ is the cursor. Those with a program's name are shortened from that program. */

@@ -1,8 +1,8 @@
 /** Which object in a model's text is its answer. */
 import { describe, expect, test } from "vitest";
-import { describeAnswer, describeLastAttempt } from "../../../../services/manager/runner/turns/schema-text.ts";
-import { answerInText } from "../../../../services/manager/runner/turns/text-answer.ts";
-import { PYDANTIC, TRIAGE } from "../../../messaging/support/json-schemas.ts";
+import { describeAnswer, describeLastAttempt } from "../../../../services/manager/runner/prompts/schema-text.ts";
+import { answerInText } from "../../../../services/manager/runner/answers/text-answer.ts";
+import { PYDANTIC, TRIAGE } from "../../../requests/support/json-schemas.ts";
 
 const CATEGORY = { schema: { category: "string" } };
 const VERDICT = { schema: { approved: "boolean", feedback: "string" } };

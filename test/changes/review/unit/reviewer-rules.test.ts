@@ -4,7 +4,7 @@ import { realpathSync } from "node:fs";
 import { expect, test } from "vitest";
 import { reviewingPersona } from "../../../../services/manager/changes/isolation/reviewer-copy.ts";
 import { loadDefinition } from "../../../../services/manager/personas/catalog.ts";
-import { applyRules } from "../../../../services/manager/runner/turns/rules.ts";
+import { applyRules } from "../../../../services/manager/runner/permissions/rules.ts";
 
 const cwd = realpathSync(tmpdir());
 const { persona } = loadDefinition("reviewer", "---\nagent: scripted\n---\nReview.\n");

@@ -5,7 +5,7 @@ import { finalLines, liveLines } from "../../../../cli/changes/progress/lines.ts
 import { obstacleToMessages } from "../../../../cli/changes/progress/messages.ts";
 import { stagesOf } from "../../../../cli/changes/progress/stages.ts";
 import { describeStep } from "../../../../cli/changes/progress/step-text.ts";
-import { trackRecentWork } from "../../../../services/manager/runner/drivers/acp-recent-work.ts";
+import { trackRecentWork } from "../../../../services/manager/runner/drivers/acp/recent-work.ts";
 import { createRedactor } from "../../../../services/manager/runner/secrets/redact.ts";
 import { readWorkflow } from "../../../../shared/workflows/client/read-workflow.ts";
 import { compile } from "../../../../shared/changes/language/program.ts";

@@ -5,7 +5,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { createNotices } from "../../../../services/delivery/anycast/notices.ts";
-import { type Requests, createRequests } from "../../../../services/delivery/anycast/requests.ts";
+import { type Requests, createRequests } from "../../../../services/delivery/anycast/takes.ts";
 import {
   type AnycastRow,
   MAX_PENDING_NOTICES,

@@ -1,7 +1,7 @@
 /** The option `jsonSchema` of `ask` and `cotal.request`, in the engine and in simulations. */
 import { expect, test } from "vitest";
 import { check } from "../../../../shared/changes/language/program.ts";
-import { TRIAGE } from "../../../messaging/support/json-schemas.ts";
+import { TRIAGE } from "../../../requests/support/json-schemas.ts";
 import { TestHost, evaluate, outcomeOf } from "../../support/workflow-engine.ts";
 
 const program = (options: string, jsonSchema: object = TRIAGE): string =>

@@ -11,7 +11,7 @@ import type { TeamCommand } from "../../../../../shared/agents/files/team-comman
 import { digestHex, digestOf } from "../../../../../shared/core/contract/canonical.ts";
 import { ErrorCode, toCotalError } from "../../../../../shared/core/contract/errors.ts";
 import { shellScript } from "../../../../../shared/core/scripts.ts";
-import { createKeyedTaskQueue } from "../../../../../shared/identity/server/keyed-queue.ts";
+import { createKeyedQueue } from "../../../../../shared/core/async/keyed-queue.ts";
 import type { Copy } from "../../../sandbox/worktree.ts";
 import { type Tools, discardChanges } from "../../worktrees/checkouts.ts";
 import type { Preparation } from "../../worktrees/records.ts";
@@ -43,7 +43,7 @@ const SEARCHED_CHARACTERS = 1_000_000;
 const ENDS_WITH_SEMICOLON = /;\r?$/m;
 const BREAK_FILES = "services/manager/changes/evidence/observe/scripts/break-files.sh";
 
-const oneAtATime = createKeyedTaskQueue();
+const oneAtATime = createKeyedQueue();
 
 /**
  * A requirement gets no reaction if the check does not work in the copy or rejects the edit itself, if there are too

@@ -6,9 +6,9 @@
  */
 import { repeat } from "../../../../../shared/core/async/retry.ts";
 import { pollInterval } from "../../../../../shared/core/async/timings.ts";
-import type { ReceivedMessage } from "../../../../../shared/messaging/client/requests/work.ts";
+import type { ReceivedMessage } from "../../../../../shared/requests/client/work.ts";
 import type { RunnerContext } from "../../context.ts";
-import type { SentMessage, Store } from "../../turns/store.ts";
+import type { SentMessage, Store } from "../../store.ts";
 import type { ServerConnection } from "./connection.ts";
 import { ServerOutage } from "./http.ts";
 

@@ -4,9 +4,9 @@ import type { A2aServer } from "../../../../../shared/agents/programs/a2a-server
 import { pause } from "../../../../../shared/core/async/wait.ts";
 import type { RunnerContext } from "../../context.ts";
 import { fitAnswer, isTooLong } from "../../long-text.ts";
-import type { Permissions } from "../../turns/permissions.ts";
-import type { ConversationState, SentMessage, Store } from "../../turns/store.ts";
-import { recallThread } from "../../turns/threads.ts";
+import type { Permissions } from "../../permissions/permissions.ts";
+import type { ConversationState, SentMessage, Store } from "../../store.ts";
+import { recallThread } from "../../inbox/threads.ts";
 import type { Driver, OutputListener, PlainMessage, PromptResult } from "../driver.ts";
 import { cancelAbandonedTasks, cancelTask } from "./cancellations.ts";
 import { type Confirmation, toolCallOf } from "./confirmations.ts";

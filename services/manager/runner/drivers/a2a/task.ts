@@ -7,14 +7,14 @@
 import { randomUUID } from "node:crypto";
 import { type Part, Role, type SendMessageRequest, type Task, TaskState } from "@a2a-js/sdk";
 import type { RequestOptions } from "@a2a-js/sdk/client";
-import { JSON_SCHEMA_KEY } from "../../../../../shared/messaging/contract/answer-schema.ts";
+import { JSON_SCHEMA_KEY } from "../../../../../shared/requests/contract/answer-schema.ts";
 import { TaskNotFoundError } from "@a2a-js/sdk/errors";
 import { traceHeadersOf } from "../../../../../shared/a2a/contract/trace.ts";
 import { A2A_PARENT_KEY, encodeParent } from "../../../../../shared/agents/contract/a2a-parent.ts";
 import type { A2aServer } from "../../../../../shared/agents/programs/a2a-server.ts";
 import { backoffDelay } from "../../../../../shared/core/async/backoff.ts";
 import { pause } from "../../../../../shared/core/async/wait.ts";
-import { type ConversationState, type SentMessage, type Store, pushBounded } from "../../turns/store.ts";
+import { type ConversationState, type SentMessage, type Store, pushBounded } from "../../store.ts";
 import type { PlainMessage } from "../driver.ts";
 import { artifactDigest } from "./artifact-digest.ts";
 import { type Confirmation, confirmationsIn, decisionPart, isApproval } from "./confirmations.ts";

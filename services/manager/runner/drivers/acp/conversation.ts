@@ -1,0 +1,183 @@
+/**
+ * Opens an ACP agent's conversations, and replaces one that no longer works.
+ *
+ * Invariant: a conversation gets no prompt before its mode is set, whether it is new or reopened.
+ */
+import {
+  type ClientContext,
+  type NewSessionRequest,
+  type NewSessionResponse,
+  PROTOCOL_VERSION,
+  type SessionConfigOption,
+} from "@agentclientprotocol/sdk";
+import type { PromptFormat } from "../../../../../shared/agents/files/persona.ts";
+import { isObject } from "../../../../../shared/core/contract/json.ts";
+import type { RunnerContext } from "../../context.ts";
+import { cannotAskWarning } from "../../../../../shared/agents/programs/presets.ts";
+import { mustAsk, at } from "../../../../../shared/agents/programs/presets/preset.ts";
+import { promptFormatOf } from "../../prompts/prompts.ts";
+import type { ConversationState, Store } from "../../store.ts";
+import { sharesToolServer } from "../../inbox/threads.ts";
+import type { UsageMeter } from "./usage.ts";
+import { explainError } from "../vendors.ts";
+import { sandboxOf } from "../../../../../shared/agents/sandbox/settings.ts";
+
+export type Conversations = {
+  /** Whether the program accepts messages during a prompt. */
+  readonly canSteer: boolean;
+  readonly takesImages: boolean;
+  readonly promptFormat: PromptFormat;
+  /** Whether the repository's instructions are in its system prompt, which outlasts the shortening of a conversation. */
+  readonly takesSystemPrompt: boolean;
+  /** Whether the program says that it can reopen conversations, and has not failed to. */
+  readonly canReopen: () => boolean;
+  readonly offersReopening: boolean;
+  /** Reopens the conversation if possible, and otherwise starts one. Returns its session id. */
+  readonly open: (memory: ConversationState, sessionId?: string, thread?: string) => Promise<string>;
+  /** Frees what the agent program holds for a conversation. Never rejects. */
+  readonly close: (sessionId: string) => Promise<void>;
+  /** Call when the agent reports a change of mode. Returns it to the mode in which it asks. */
+  readonly keepAsking: (sessionId: string, mode: string) => Promise<void>;
+};
+
+type Opened = Omit<NewSessionResponse, "sessionId">;
+
+/** The session id that the agent had before this runner started, unless it is to start afresh. */
+export function storedConversation({ launch, command }: RunnerContext, { state }: Store): string | undefined {
+  if (launch.fresh === true) state.conversation = state.threads = undefined;
+  return state.conversation?.preset === command.preset ? state.conversation.sessionId : undefined;
+}
+
+export async function initialize(
+  context: RunnerContext,
+  agent: ClientContext,
+  usage: UsageMeter,
+): Promise<Conversations> {
+  const { launch, command, preset, transcript, status } = context;
+  const {
+    agentCapabilities,
+    agentInfo,
+    _meta: meta,
+  } = await agent.request("initialize", {
+    protocolVersion: PROTOCOL_VERSION,
+    clientCapabilities: {
+      ...(preset.clientMeta !== undefined && { _meta: preset.clientMeta }),
+      ...(launch.persona.questionTool === true && { elicitation: { form: {} } }),
+    },
+  });
+  const { resume, close } = agentCapabilities?.sessionCapabilities ?? {};
+  const prepare = async (sessionId: string, opened: Opened): Promise<string> => {
+    await selectMode(context, agent, sessionId, opened);
+    await selectModel(context, agent, sessionId, opened.configOptions ?? []);
+    return sessionId;
+  };
+  const takesSystemPrompt = isObject(at(agentCapabilities, "sessionCapabilities", "systemPrompt"));
+  const text = takesSystemPrompt ? (launch.project?.text ?? "") : "";
+  const systemPrompt: Pick<NewSessionRequest, "systemPrompt"> =
+    text === "" ? {} : { systemPrompt: { mode: "append", content: [{ type: "text", text }] } };
+  let canReopen = Boolean(resume) || agentCapabilities?.loadSession === true;
+  return {
+    takesSystemPrompt,
+    offersReopening: canReopen,
+    canReopen: () => canReopen,
+    canSteer: at(meta, "steering", "supported") === true,
+    // The vendors' programs introduce themselves. A script that stands in for one may parse its prompts.
+    promptFormat: promptFormatOf(launch, agentInfo ? preset : { driver: "acp" }),
+    takesImages: agentCapabilities?.promptCapabilities?.image === true,
+    open: async (memory, sessionId, thread) => {
+      // The tools must know whose turn a call belongs to.
+      const toolArgs =
+        thread === undefined || sharesToolServer(command) ? command.mcp.args : [...command.mcp.args, thread];
+      const params: NewSessionRequest = {
+        cwd: launch.cwd,
+        ...systemPrompt,
+        mcpServers: [
+          { name: command.env["COTAL_MCP_NAME"] ?? "cotal", env: [], ...command.mcp, args: toolArgs },
+          ...(command.servers ?? []).map(({ name, command: file, args }) => ({ name, command: file, args, env: [] })),
+        ],
+        _meta: preset.sessionMeta?.({ ...launch, env: command.env }) ?? {},
+      };
+      if (sessionId !== undefined) {
+        try {
+          const reopened = await agent.request(resume ? "session/resume" : "session/load", { ...params, sessionId });
+          transcript.add("runner", "Reopened the conversation");
+          await usage.reopened(sessionId);
+          return await prepare(sessionId, reopened ?? {});
+        } catch (error) {
+          canReopen = false;
+          transcript.add("runner", `Cannot reopen the conversation: ${explainError(error).message}`);
+          status.warn("conversation", "its conversation could not be reopened, so it started a new one");
+        }
+      }
+      const created = await agent.request("session/new", params);
+      // A restarted program may use an id again.
+      if (memory.answeredIn === created.sessionId) memory.answeredIn = memory.instructed = undefined;
+      usage.created(created.sessionId);
+      return prepare(created.sessionId, created);
+    },
+    close: async (sessionId) => {
+      // The conversation may have ended already.
+      if (close) await agent.request("session/close", { sessionId }).catch(() => undefined);
+    },
+    keepAsking: async (sessionId, mode) => {
+      const modeId = preset.asks?.mode;
+      // An agent that only plans changes nothing.
+      if (modeId === undefined || !mustAsk(launch.persona) || mode === modeId || mode === "plan") return;
+      await agent.request("session/set_mode", { sessionId, modeId });
+    },
+  };
+}
+
+async function selectMode(
+  { launch: { persona }, preset: { asks }, status }: RunnerContext,
+  agent: ClientContext,
+  sessionId: string,
+  { modes }: Opened,
+): Promise<void> {
+  const inSandbox = sandboxOf(persona) === undefined ? undefined : asks?.whenSandboxed;
+  const modeId = mustAsk(persona) ? asks?.mode : (inSandbox ?? asks?.whenAllowed?.[modes?.currentModeId ?? ""]);
+  if (modeId === undefined) return;
+  if (modes?.availableModes.some(({ id }) => id === modeId) === true) {
+    await agent.request("session/set_mode", { sessionId, modeId });
+  } else if (mustAsk(persona)) status.warn("mode", cannotAskWarning(persona));
+}
+
+async function selectModel(
+  { launch: { persona }, preset, status }: RunnerContext,
+  agent: ClientContext,
+  sessionId: string,
+  initial: readonly SessionConfigOption[],
+): Promise<void> {
+  let options = initial;
+  const model = preset.passes?.includes("model") === true ? undefined : persona.model;
+  for (const [field, category, value] of [
+    ["model", "model", model],
+    ["variant", "thought_level", persona.variant],
+  ] as const) {
+    if (value === undefined) continue;
+    const option = options.find((each) => each.category === category);
+    const name = field === "model" ? "model" : "effort";
+    if (option === undefined) {
+      status.warn(
+        field,
+        `the persona's ${field} is ignored: this agent has no such option, so it uses its own ${name}`,
+      );
+      continue;
+    }
+    const set = await agent
+      .request("session/set_config_option", { sessionId, configId: option.id, value })
+      .catch((error: unknown) => {
+        throw new Error(`it refuses the ${name} ${value}${offeredBy(option)}: ${explainError(error).message}`);
+      });
+    // The efforts depend on the model.
+    options = set?.configOptions ?? options;
+  }
+}
+
+function offeredBy(option: SessionConfigOption): string {
+  if (option.type !== "select") return "";
+  const values = option.options
+    .flatMap((each) => ("options" in each ? each.options : [each]))
+    .map(({ value }) => value);
+  return ` (it offers ${values.join(", ")})`;
+}

@@ -1,0 +1,22 @@
+/** What the conversations of one ACP agent program share. */
+import type { ClientContext, ToolCallUpdate } from "@agentclientprotocol/sdk";
+import type { RunnerContext } from "../../context.ts";
+import type { Store } from "../../store.ts";
+import type { Conversations } from "./conversation.ts";
+import type { UsageMeter } from "./usage.ts";
+import type { Decision } from "../driver.ts";
+import type { SuppliedText } from "../supplied-text.ts";
+import type { Explained } from "../vendors.ts";
+
+export type AcpProgram = {
+  readonly context: RunnerContext;
+  readonly store: Store;
+  readonly agent: ClientContext;
+  readonly conversations: Conversations;
+  readonly usage: UsageMeter;
+  /** What a conversation's first prompt starts with. */
+  readonly instructions: string;
+  readonly permit: (toolCall: ToolCallUpdate, thread?: string) => Promise<Decision>;
+  readonly readable: (error: Explained) => Explained;
+  readonly explain: (error: unknown, supplied?: SuppliedText) => Promise<Explained>;
+};

@@ -1,0 +1,157 @@
+/** Collects the updates of one ACP turn into transcript entries, a final text and a token count. */
+import { setTimeout as delay } from "node:timers/promises";
+import type { SessionUpdate, ToolCallUpdate } from "@agentclientprotocol/sdk";
+import type { AgentActivity } from "../../../../../shared/agents/contract/activity.ts";
+import { isObject } from "../../../../../shared/core/contract/json.ts";
+import type { RunnerContext } from "../../context.ts";
+import { collectText } from "../../long-text.ts";
+import { mustAsk, at } from "../../../../../shared/agents/programs/presets/preset.ts";
+import { CHANGES_FILES } from "../../permissions/rules.ts";
+import { diffsOf } from "../../permissions/tool-call.ts";
+import { fileOf } from "./files.ts";
+import { trackRecentWork } from "./recent-work.ts";
+import { outputOf, recordPlan, recordResult, streamedOutputOf, textRecorder } from "./transcript.ts";
+import type { Activity, OutputListener, RunningCall } from "../driver.ts";
+import { isWork, tokensOf } from "../vendors.ts";
+
+const MAX_INPUT_LENGTH = 500;
+const INPUT_WAIT_MS = 2000;
+
+/** Tool calls divide what the agent writes into passages. `text` is the last passage that is not blank. */
+export type Collected = {
+  readonly text: string;
+  readonly isTruncated?: boolean;
+  /** When `text` was written, on the clock of `performance.now()`. */
+  readonly writtenAt: number;
+  readonly tokens: number | undefined;
+  readonly usedTools: boolean;
+  /** Whether the last passage is blank. */
+  readonly endedSilently: boolean;
+};
+
+export type TurnUpdates = {
+  readonly add: (update: SessionUpdate) => void;
+  /** Notes a permission request. Fills in the call's fields from earlier updates, as it may give only its id. */
+  readonly asked: (toolCall: ToolCallUpdate) => Promise<ToolCallUpdate>;
+  readonly activity: () => Activity;
+  readonly runningCalls: () => RunningCall[];
+  readonly recentWork: () => AgentActivity;
+  /** Returns what has been collected since the last call. */
+  readonly finish: () => Collected;
+};
+
+/** `onWork` is called when a tool call ends that was for more than messages. */
+export function collectUpdates(
+  { transcript, status, command, launch: { persona, cwd } }: RunnerContext,
+  onWork: () => void,
+  listener?: OutputListener,
+): TurnUpdates {
+  const counts = { updates: 0, outputs: 0 };
+  const ended = new Set<string>();
+  const running = new Map<string, ToolCallUpdate>();
+  /** OpenCode sends the diff of an edit only in its request. */
+  const requested = new Map<string, ToolCallUpdate["content"]>();
+  const outputs = new Map<string, ReturnType<typeof collectText>>();
+  const passage = collectText();
+  const recent = trackRecentWork(transcript, cwd);
+  const recorder = textRecorder(transcript, recent.setText);
+  const nothing: Collected = { text: "", writtenAt: 0, tokens: undefined, usedTools: false, endedSilently: true };
+  let collected = nothing;
+  let chunkAt = 0;
+  let messageId: string | undefined;
+  let files = 0;
+  let hasAsked = false;
+  const complete = (call: ToolCallUpdate): ToolCallUpdate => ({ ...running.get(call.toolCallId), ...call });
+  const endPassage = (): void => {
+    const isTruncated = passage.isTooLong();
+    const text = passage.take();
+    messageId = undefined;
+    recorder.end();
+    listener?.endPassage();
+    const isBlank = text.trim() === "";
+    collected = {
+      ...collected,
+      endedSilently: isBlank,
+      ...(isBlank ? {} : { text: text.trim(), isTruncated, writtenAt: chunkAt }),
+    };
+  };
+  const trackTool = (update: ToolCallUpdate): void => {
+    const call = complete(update);
+    const title = call.title ?? "Tool call";
+    if (!running.has(call.toolCallId)) {
+      counts.outputs += 1;
+      endPassage();
+      transcript.add("tool", title);
+    }
+    collected = { ...collected, usedTools: true };
+    running.set(call.toolCallId, call);
+    recent.setCall(call);
+    const output = outputs.get(call.toolCallId) ?? collectText();
+    outputs.set(call.toolCallId, output);
+    output.add(streamedOutputOf(update));
+    if (call.status !== "completed" && call.status !== "failed") return;
+    running.delete(call.toolCallId);
+    outputs.delete(call.toolCallId);
+    ended.add(call.toolCallId);
+    if (isWork(call)) onWork();
+    // Most agents report the input only after they have announced the call.
+    const input = JSON.stringify(transcript.redactValue(call.rawInput)) ?? "";
+    transcript.add("tool", `${title}: ${call.status} ${transcript.clean(input, MAX_INPUT_LENGTH)}`);
+    const content = (diffsOf(call).length > 0 ? call.content : requested.get(call.toolCallId)) ?? [];
+    requested.delete(call.toolCallId);
+    recordResult(transcript, { ...call, content }, output.take() || outputOf(update));
+    // Agents do not all give a request the id of its call, so any request in the turn counts.
+    if (call.status === "completed" && CHANGES_FILES.includes(call.kind) && mustAsk(persona) && !hasAsked) {
+      status.warn("unasked", `it changed a file without asking: ${transcript.clean(title, MAX_INPUT_LENGTH)}`);
+    }
+  };
+  // Some programs send a further update for a call that has ended.
+  const unfinished = (): ToolCallUpdate[] => [...running.values()].filter(({ toolCallId }) => !ended.has(toolCallId));
+  return {
+    runningCalls: () => unfinished().map((call) => ({ id: call.toolCallId, title: recent.describe(call).title })),
+    activity: () => ({ ...counts, isInTool: unfinished().length > 0 }),
+    recentWork: recent.read,
+    add: (update) => {
+      counts.updates += 1;
+      if (update.sessionUpdate === "tool_call") ended.delete(update.toolCallId);
+      if (update.sessionUpdate === "tool_call" || update.sessionUpdate === "tool_call_update") trackTool(update);
+      if (update.sessionUpdate === "plan") recordPlan(transcript, update.entries);
+      if (update.sessionUpdate !== "agent_message_chunk") return;
+      if (update.content.type === "text" && update.content.text !== "") {
+        const text = (messageId !== undefined && update.messageId !== messageId ? "\n\n" : "") + update.content.text;
+        messageId = update.messageId ?? undefined;
+        counts.outputs += 1;
+        passage.add(text);
+        recorder.add(text);
+        listener?.text(text);
+        chunkAt = performance.now();
+      }
+      if (update.content.type !== "text" && listener?.file !== undefined) {
+        const file = fileOf(update.content, (files += 1));
+        if (file === undefined) transcript.add("runner", `Its ${update.content.type} is not sent with the answer`);
+        else listener.file(file);
+      }
+      const used = tokensOf(update);
+      if (used !== undefined) collected = { ...collected, tokens: (collected.tokens ?? 0) + used };
+    },
+    asked: async (call) => {
+      hasAsked = true;
+      if (diffsOf(call).length > 0) requested.set(call.toolCallId, call.content);
+      const announced = (): unknown => running.get(call.toolCallId)?.rawInput;
+      // OpenCode's request leaves out the directory of a command, and can overtake the update that has it.
+      if (command.preset === "opencode" && call.kind === "execute") {
+        const isComplete = (): boolean => at(announced(), "command") === at(call.rawInput, "command");
+        for (let waited = 0; !isComplete() && waited < INPUT_WAIT_MS; waited += 10) await delay(10);
+        if (!isComplete()) return complete(call);
+      }
+      const [earlier, own] = [announced(), call.rawInput];
+      return complete(isObject(earlier) && isObject(own) ? { ...call, rawInput: { ...earlier, ...own } } : call);
+    },
+    finish: () => {
+      endPassage();
+      const result = collected;
+      collected = nothing;
+      return result;
+    },
+  };
+}

@@ -1,0 +1,157 @@
+/** Reads the agent's inbox into its queue, and applies the persona's `acceptFrom`, `muted` and `quiet`. */
+import { hasThreads, sharesByDefault } from "../../../../shared/agents/files/persona.ts";
+import type { InboxItem } from "../../../../shared/messaging/client/inbox/item.ts";
+import type { Session } from "../../../../shared/sdk/session/types.ts";
+import { messageLines } from "../../../../shared/mcp/format.ts";
+import { covers } from "../../../../shared/core/contract/channels.ts";
+import { toCotalError } from "../../../../shared/core/contract/errors.ts";
+import { termsOf } from "../../../../shared/requests/client/work.ts";
+import { ROLE_OFFERS } from "../../../../shared/messaging/contract/accept-from.ts";
+import { AUTOMATIC_PART, isFromSharedConversation } from "../../../../shared/messaging/contract/parts.ts";
+import { filesIn, isControlPart } from "../../../../shared/requests/contract/status.ts";
+import { ReplyPart, requestIdOf } from "../../../../shared/requests/contract/requests.ts";
+import { matchChild } from "../peers/child-replies.ts";
+import { keyOf } from "./message-key.ts";
+import { NOT_NEEDED } from "../peers/parents.ts";
+import { Heading, delegatedReplyHeading, requestHeading } from "../prompts/prompts.ts";
+import { answeredId, isAddressed, matchDelegation, requestOf, sendRefusal } from "../answers/replies.ts";
+import type { Exchange, Input } from "../store.ts";
+import { threadOfMessage } from "./threads.ts";
+import type { TurnContext } from "../turns/turn.ts";
+
+/** A session holds at most 192 unacknowledged posts. These limits leave room for posts that mention the agent. */
+const MAX_QUIET_POSTS = 30;
+const MAX_POSTS = 120;
+/** Limits queued mentions, because live channels have no backpressure. */
+const MAX_MENTIONS = 500;
+const OVERFLOW_DELAY_MS = 30_000;
+
+/** Passes posts and direct messages to `receive` until the session ends or the returned function is called. */
+export function readInbox(
+  session: Session,
+  receive: (item: InboxItem) => Promise<void> | void,
+  onError: (message: string) => void,
+): () => void {
+  const open = (): ReturnType<Session["inbox"]> => session.inbox({ autoAck: false, role: false });
+  let inbox = open();
+  const read = async (): Promise<void> => {
+    for (;;) {
+      const next = await inbox.next().catch((thrown: unknown) => onError(toCotalError(thrown).message));
+      // A deleted consumer ends the iterator. The provisioner creates it again when it repairs a rolled-back stream.
+      if (next === undefined) inbox = open();
+      else if (next.done === true) return;
+      else await receive(next.value);
+    }
+  };
+  void read();
+  return () => void inbox.return?.();
+}
+
+export function admit(context: TurnContext, item: InboxItem): void {
+  const { queue, launch } = context;
+  const isMuted = item.kind === "chat" && covers(launch.persona.muted ?? [], item.channel);
+  if (isMuted || item.historical || (item.kind === "dm" && item.notice !== undefined)) return item.ack();
+  if (isProgressReport(item)) return item.ack();
+  if (!context.accepts(item.from.id)) return refuse(context, item);
+  warnOfSharedPeer(context, item);
+  const key = keyOf(item);
+  if (queue.mergeRedelivery(key, item)) return;
+  if (item.kind === "dm" && context.store.state.unneededChildren.includes(answeredId(item) ?? "")) {
+    context.transcript.add("runner", `Set aside the reply from ${item.from.id}: ${NOT_NEEDED}`);
+    return item.ack();
+  }
+  const exchange = context.exchanges.of(item);
+  const childsReply = matchChild(context, item);
+  const classified = childsReply ?? classify(context, item, exchange);
+  const files = isAddressed(item, context.session.me.name) ? filesIn(item.parts) : [];
+  // The prompt of a tracked request lists its files and schema apart from its text.
+  const parts =
+    termsOf(item) === undefined
+      ? item.parts
+      : item.parts.filter((part) => part.kind !== "artifact" && !isControlPart(part));
+  // The model knows its question by the request's id, and not by the id of the request's message.
+  const shown = {
+    ...item,
+    parts,
+    ...(item.replyTo !== undefined && { replyTo: childsReply?.replyFor?.child ?? item.replyTo }),
+  };
+  const lines = [...messageLines(shown, context.session.me.principal.owner)];
+  const input: Input = {
+    key,
+    from: item.from.id,
+    lines,
+    exchange,
+    answers: requestIdOf(item.replyTo),
+    thread:
+      classified.kind === "quiet-post" || classified.kind === "post"
+        ? undefined
+        : threadOfMessage(context, item, exchange),
+    ...(files.length > 0 && { files }),
+    ...(getsParts(context, item) && { parts: item.parts.filter((part) => !isControlPart(part)) }),
+    ...classified,
+  };
+  if (item.kind === "chat") {
+    const sameKind = queue.all().filter(({ kind }) => kind === input.kind);
+    if (input.kind === "quiet-post" && sameKind.length >= MAX_QUIET_POSTS) queue.finish(sameKind.slice(0, 1));
+    else if (sameKind.length >= (input.kind === "post" ? MAX_POSTS : MAX_MENTIONS)) return item.nak(OVERFLOW_DELAY_MS);
+  }
+  queue.add(input, item);
+}
+
+const getsParts = ({ launch }: TurnContext, item: InboxItem): boolean =>
+  launch.persona.messageParts === "intact" && (item.kind !== "dm" || item.notice === undefined);
+
+/** A turn for such a reply would be taken for the turn that has the peer's answer. */
+const isProgressReport = ({ parts, replyTo }: InboxItem): boolean =>
+  replyTo !== undefined && parts.some((part) => ReplyPart.safeParse(part).data?.state === "working");
+
+/** An agent with threads keeps its senders apart only if the peers that it asks do so too. */
+function warnOfSharedPeer({ launch, session, status, transcript }: TurnContext, { from, parts }: InboxItem): void {
+  if (!hasThreads(launch.persona) || !parts.some(({ kind }) => kind === AUTOMATIC_PART)) return;
+  const subject = `peer ${from.id}`;
+  if (!isFromSharedConversation(parts)) return status.warn(subject, undefined);
+  const peer = from.id.replace(`${session.me.principal.owner}.`, "");
+  const next =
+    "set conversations in the peer's persona to per-thread, or to shared to accept that; its next reply ends this warning";
+  const warning = `its peer ${peer} has one conversation, so an answer can reveal another sender's text (${next})`;
+  if (status.get().warning?.includes(warning) !== true) transcript.add("runner", `Warning: ${warning}`);
+  status.warn(subject, warning);
+}
+
+function classify(
+  { session, store, launch }: TurnContext,
+  item: InboxItem,
+  exchange: Exchange | undefined,
+): Pick<Input, "kind" | "heading" | "request" | "thread"> {
+  if (item.kind === "chat" && covers(launch.persona.quiet ?? [], item.channel)) {
+    return { kind: "quiet-post", heading: Heading.Posts };
+  }
+  const received = requestOf(item, session.me, exchange);
+  const mayBeFromAgent = received?.tracked !== undefined || exchange !== undefined;
+  const sharesConversation = mayBeFromAgent && sharesByDefault(launch.persona);
+  const request = received && { ...received, ...(sharesConversation && { sharesConversation }) };
+  const heading = requestHeading(request?.tracked);
+  if (item.kind === "ask") return { kind: "role-request", heading, request };
+  const delegated = matchDelegation(store.state.delegations, item);
+  if (delegated !== undefined) {
+    const { request: original, thread } = delegated;
+    return {
+      kind: "reply",
+      heading: delegatedReplyHeading(original.from),
+      request: original,
+      ...(thread !== undefined && { thread }),
+    };
+  }
+  if (request !== undefined) return { kind: "request", heading, request };
+  return isAddressed(item, session.me.name)
+    ? { kind: "reply", heading: Heading.Reply }
+    : { kind: "post", heading: Heading.Posts };
+}
+
+function refuse({ session, transcript, exchanges }: TurnContext, item: InboxItem): void {
+  if (item.kind === "ask" && item.deliveries < ROLE_OFFERS) return item.nak(0);
+  const request = requestOf(item, session.me, exchanges.of(item));
+  if (request === undefined) return item.ack();
+  transcript.add("runner", `Refused a message from ${item.from.id}, who is not in acceptFrom`);
+  sendRefusal(session, request, "you are not in its acceptFrom list").then(item.ack, () => item.nak(OVERFLOW_DELAY_MS));
+}

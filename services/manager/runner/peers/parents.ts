@@ -1,0 +1,208 @@
+/**
+ * Keeps a tracked request or a workflow's turn open while the peers that the agent asked for it have not replied. Such
+ * work is a parent, and each question is its child.
+ *
+ * Invariants
+ * 1. The final text of a turn ends its parent only if the model has read how each child ended. Only an explicit outcome,
+ *    such as `cotal_yield`, ends it earlier.
+ * 2. Each child's end reaches the model as an input, also if no reply comes. A parent holds no slot between its turns.
+ * 3. Parents are stored before the tool call that adds a child returns, so they continue after a restart.
+ */
+import { setMaxListeners } from "node:events";
+import { isUnreachable, toCotalError } from "../../../../shared/core/contract/errors.ts";
+import { callRequestCommand } from "../../../../shared/requests/client/link.ts";
+import { REQUEST_ID } from "../../../../shared/requests/contract/requests.ts";
+import type { Session } from "../../../../shared/sdk/session/types.ts";
+import type { RunnerContext } from "../context.ts";
+import type { TurnEnd } from "../work/final-text.ts";
+import type { InputQueue } from "../turns/queue.ts";
+import { type Child, type Input, type Parent, type Store, pushBounded } from "../store.ts";
+
+type Context = Pick<RunnerContext, "transcript"> & {
+  readonly session: Session;
+  readonly store: Store;
+  readonly queue: InputQueue;
+};
+
+/** Why a parent has ended. `answered` includes a question for its sender. */
+export type ParentEnd = "answered" | "given-up";
+
+const MAX_UNNEEDED = 2000;
+
+/** A child that is a plain message has no state in the delivery service. */
+export const isRequest = ({ id }: Child): boolean => REQUEST_ID.test(id);
+
+export const joinText = (earlier = "", later = ""): string =>
+  later.includes(earlier) ? later : `${earlier}\n\n${later}`.trim();
+
+/**
+ * A runner that stops just after its reply still has the parent, and must not cancel what the answer has handed over. If the
+ * state is unknown, the child stays too: the delivery service cancels it once its parent has been given up.
+ */
+export async function mayBeHandedOver(session: Session, { request }: Parent, { isMessage }: Child): Promise<boolean> {
+  if (request === undefined || !isMessage) return false;
+  try {
+    const args = { op: "check", sender: request.from, messageId: request.id } as const;
+    const { state, agent } = await callRequestCommand(session.call, args);
+    return agent === session.me.id && (state === "answered" || state === "needs-input");
+  } catch (thrown) {
+    return isUnreachable(thrown);
+  }
+}
+
+export class Parents {
+  readonly #context: Context;
+  readonly #closings = new WeakMap<Parent, AbortController>();
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  all(): readonly Parent[] {
+    return this.#context.store.state.parents;
+  }
+
+  get(key: string | undefined): Parent | undefined {
+    return this.all().find((parent) => parent.key === key);
+  }
+
+  /** The open parent that an input belongs to. A reply to a post or to thanks has no child, but names the request. */
+  of({ key, replyFor, request }: Input): Parent | undefined {
+    const hasSameRequest = (parent: Parent): boolean =>
+      request !== undefined && parent.request?.id === request.id && parent.from === request.from;
+    return this.get(replyFor?.parent ?? key) ?? this.all().find(hasSameRequest);
+  }
+
+  findChild(matches: (child: Child) => boolean): { readonly parent: Parent; readonly child: Child } | undefined {
+    for (const parent of this.all()) {
+      const child = parent.children.find(matches);
+      if (child !== undefined) return { parent, child };
+    }
+    return undefined;
+  }
+
+  /**
+   * Call before a child is sent. If the runner dies before `addChild`, the child's replies then start no turn. A repeated
+   * turn that asks again gets the result from the delivery service.
+   */
+  expectChild(id: string): void {
+    const { store } = this.#context;
+    if (this.findChild((child) => child.id === id) !== undefined) return;
+    pushBounded(store.state.unneededChildren, id, MAX_UNNEEDED);
+    store.save();
+  }
+
+  /** Returns undefined if an earlier attempt at the turn has added this child. */
+  addChild(work: Omit<Parent, "children">, child: Child): Parent | undefined {
+    const { store } = this.#context;
+    const parent = this.get(work.key) ?? { ...work, children: [] };
+    if (parent.children.some(({ id }) => id === child.id)) return undefined;
+    if (parent.children.push(child) === 1) store.state.parents.push(parent);
+    store.state.unneededChildren = store.state.unneededChildren.filter((id) => id !== child.id);
+    store.save();
+    return parent;
+  }
+
+  /** Aborted when the parent is closed. */
+  closingOf(parent: Parent): AbortSignal {
+    const closing = this.#closings.get(parent) ?? new AbortController();
+    this.#closings.set(parent, closing);
+    setMaxListeners(0, closing.signal);
+    return closing.signal;
+  }
+
+  repliesTo(key: string): Input[] {
+    return this.#context.queue.all().filter(({ replyFor }) => replyFor?.parent === key);
+  }
+
+  /** The children whose ends, or further replies, the model has yet to read, apart from the inputs in `read`. */
+  outstanding(key: string, read: readonly Input[]): Child[] {
+    const isRead = (input: Input): boolean => read.some((each) => each.key === input.key);
+    const unread = this.repliesTo(key).filter((input) => !isRead(input));
+    const hasReplyIn = (inputs: readonly Input[], { id }: Child): boolean =>
+      inputs.some(({ replyFor }) => replyFor?.child === id);
+    const { children = [] } = this.get(key) ?? {};
+    return children.filter((child) => hasReplyIn(unread, child) || (child.isAwaited && !hasReplyIn(read, child)));
+  }
+
+  /** Call when a turn has ended without an outcome. Returns whether a later turn continues its parent. */
+  waitsAfter(key: string, read: readonly Input[], finalText: string): boolean {
+    const [parent, outstanding] = [this.get(key), this.outstanding(key, read)];
+    if (parent === undefined) return false;
+    for (const child of parent.children) child.isAwaited &&= outstanding.includes(child);
+    if (outstanding.length === 0) return false;
+    // Nothing shows whether such a turn gave the answer and thanked a peer, or asked that peer again.
+    const mayHaveAnswered = outstanding.every(({ mayBeThanks, isAwaited }) => mayBeThanks || !isAwaited);
+    parent.keptText = mayHaveAnswered ? joinText(parent.keptText, finalText) : undefined;
+    parent.hasWaited = true;
+    return true;
+  }
+
+  /** Call when a turn has ended. Returns true if its model saw only a reply, and not the work that the reply is for. */
+  hasLostConversation(key: string, { isNewConversation }: TurnEnd): boolean {
+    const parent = this.get(key);
+    if (parent === undefined || isNewConversation === undefined) return false;
+    const isLost = isNewConversation && parent.hasWaited === true && parent.isInConversation === true;
+    parent.isInConversation = true;
+    return isLost;
+  }
+
+  takeKeptText(key: string): string | undefined {
+    const parent = this.get(key);
+    const text = parent?.keptText;
+    if (parent !== undefined) parent.keptText = undefined;
+    return text;
+  }
+
+  /** Whether a reply is still to come, for a parent whose first turn has ended. */
+  isWaiting(key: string): boolean {
+    return this.get(key)?.hasWaited === true && this.outstanding(key, []).length > 0;
+  }
+
+  /** Cancels the children that nobody needs any more, and discards their unread replies. */
+  close(key: string, end: ParentEnd): void {
+    const { store, queue, transcript } = this.#context;
+    const parent = this.get(key);
+    if (parent === undefined) return;
+    store.state.parents = store.state.parents.filter((other) => other !== parent);
+    for (const child of parent.children) {
+      const staysSent = end === "answered" && child.isMessage;
+      if (child.isAwaited) void (staysSent ? this.#handOver(parent, child) : this.#abandon(parent, child));
+      // After a workflow's turn, a reply to a message is an ordinary message to the agent.
+      if (!staysSent || parent.request !== undefined) pushBounded(store.state.unneededChildren, child.id, MAX_UNNEEDED);
+      child.isAwaited = false;
+    }
+    this.#closings.get(parent)?.abort();
+    const unread = this.repliesTo(key);
+    for (const { from } of unread) transcript.add("runner", `Set aside the reply from ${from}: ${NOT_NEEDED}`);
+    queue.finish(unread);
+    store.saveSoon();
+  }
+
+  async #abandon(parent: Parent, child: Child): Promise<void> {
+    if (!(await mayBeHandedOver(this.#context.session, parent, child))) await this.cancel(child);
+  }
+
+  /** The delivery service learns this from the answer to a request, but does not know a workflow's turn. Never rejects. */
+  async #handOver({ request }: Parent, child: Child): Promise<void> {
+    const { session, transcript } = this.#context;
+    if (request !== undefined || !isRequest(child)) return;
+    try {
+      await callRequestCommand(session.call, { op: "status", id: child.id, handOver: true });
+    } catch (thrown) {
+      transcript.add("runner", `Cannot hand over its request ${child.id}: ${toCotalError(thrown).message}`);
+    }
+  }
+
+  /** Never rejects. If it fails, the child ends at its deadline or with its parent. */
+  async cancel(child: Child): Promise<void> {
+    const { session, transcript } = this.#context;
+    try {
+      if (isRequest(child)) await session.requests.get(child.id).cancel();
+    } catch (thrown) {
+      transcript.add("runner", `Cannot cancel its request ${child.id}: ${toCotalError(thrown).message}`);
+    }
+  }
+}
+
+export const NOT_NEEDED = "the work that it was asked for has ended";

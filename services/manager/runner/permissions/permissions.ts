@@ -1,0 +1,169 @@
+/**
+ * Applies the persona's `permissionRules` and `permissions` to tool calls. Open requests appear in the runner's status.
+ * The manager turns each into an approval for the agent's owner, and passes the answer to `decide`.
+ */
+import { randomUUID, scryptSync } from "node:crypto";
+import type { ToolCallUpdate } from "@agentclientprotocol/sdk";
+import type { RunnerContext } from "../context.ts";
+import type { Commands, PermissionRequest } from "../control/protocol.ts";
+import type { Decision } from "../drivers/driver.ts";
+import { findPreapproval } from "./preapproved.ts";
+import { denialLine } from "../prompts/prompts.ts";
+import { realPath } from "./rule-paths.ts";
+import { applyRules } from "./rules.ts";
+import { type Store, pushBounded } from "../store.ts";
+import { describeToolCall, headingOf, titleOf } from "./tool-call-text.ts";
+import { type CallFacts, readToolCall } from "./tool-call.ts";
+import { readsAttachedFiles } from "../prompts/attached-files.ts";
+
+const MAX_OPEN = 16;
+const MAX_TITLE_LENGTH = 2000;
+/** What fits in one approval. A larger call is denied, because a person must see all that they approve. */
+const MAX_CALL_BYTES = 60_000;
+
+export type Permissions = {
+  /** With `needsPerson`, the persona can deny the call, but only a person can allow it. */
+  readonly request: (
+    toolCall: ToolCallUpdate,
+    thread?: string,
+    options?: { readonly needsPerson: boolean },
+  ) => Promise<Decision>;
+  readonly decide: Commands["decide"];
+  /** Both apply to one conversation: that of the thread, or the main one. */
+  readonly withdrawAll: (thread?: string) => void;
+  readonly isWaiting: (thread?: string) => boolean;
+};
+
+type Shown = Omit<PermissionRequest, "id" | "expiresAt">;
+/** `name` is the call's title in the transcript. `exact` is set if the answer can be "always". */
+type Question = {
+  readonly name: string;
+  readonly shown: Shown;
+  readonly exact: ExactCommand | undefined;
+  readonly thread: string | undefined;
+};
+type OpenRequest = Question & {
+  readonly request: PermissionRequest;
+  readonly settle: (decision: Decision, how: string) => void;
+};
+
+const fits = (shown: Shown): boolean => Buffer.byteLength(JSON.stringify(shown)) <= MAX_CALL_BYTES;
+
+/** Returns the id of the request that a conversation's turn is for. */
+type RequestOf = (thread: string | undefined) => string | undefined;
+
+export function createPermissions(context: RunnerContext, store: Store, requestOf?: RequestOf): Permissions {
+  const { launch, status, transcript, timings } = context;
+  const { permissions: policy, permissionRules: rules = [] } = launch.persona;
+  const cwd = realPath("/", launch.cwd) ?? launch.cwd;
+  if (policy === "allow" && rules.some(({ decision }) => decision !== "allow")) {
+    status.warn("rules", "its permissionRules may not apply, because under permissions: allow it need not ask");
+  }
+  const open = new Map<string, OpenRequest>();
+  const openIn = (thread?: string): OpenRequest[] => [...open.values()].filter((each) => each.thread === thread);
+  const publish = (): void => {
+    status.set({ permissions: Array.from(open.values(), ({ request }) => request) });
+  };
+  const ask = (question: Question): Promise<Decision> =>
+    new Promise((resolve) => {
+      const [forRequest, expiresAt] = [requestOf?.(question.thread), Date.now() + timings.approvalMs];
+      const request = { id: randomUUID(), ...question.shown, ...(forRequest && { forRequest }), expiresAt };
+      const timer = setTimeout(() => settle({ allow: false }, "Denied because nobody answered"), timings.approvalMs);
+      const settle: OpenRequest["settle"] = (decision, how) => {
+        clearTimeout(timer);
+        open.delete(request.id);
+        transcript.ofThread(question.thread).add("permission", `${how}: ${question.name}`);
+        publish();
+        resolve(decision);
+      };
+      open.set(request.id, { ...question, request, settle });
+      const approval = { id: request.id, expiresAt: request.expiresAt };
+      const text = `Waiting for approval (see cotal approvals): ${question.name}`;
+      transcript.ofThread(question.thread).add("permission", text, { approval });
+      publish();
+    });
+  return {
+    request: async (call, thread, options) => {
+      const name = transcript.clean(titleOf(call), MAX_TITLE_LENGTH) || "a tool call";
+      const decided = (allow: boolean, how: string): Decision => {
+        transcript.ofThread(thread).add("permission", `${how}: ${name}`);
+        return { allow };
+      };
+      const facts = readToolCall(call, context.command.preset, cwd);
+      const byRules = applyRules(rules, facts, cwd);
+      const isDenied = byRules === "deny" || (byRules === undefined && policy === "deny");
+      const ruled = options?.needsPerson === true && !isDenied ? "ask" : byRules;
+      if (ruled === "deny") return decided(false, "Denied by a rule");
+      if (ruled === "allow") return decided(true, "Allowed by a rule");
+      if (ruled === undefined && readsAttachedFiles(context, facts))
+        return decided(true, "Allowed for an attached file");
+      if (policy === "deny" && ruled !== "ask") return decided(false, "Denied by the persona");
+      if (policy === "allow" && ruled === undefined) return decided(true, "Allowed by the persona");
+      const preapproval = ruled === undefined ? findPreapproval(context, facts, cwd) : undefined;
+      if (preapproval === "check") return decided(true, "Allowed as one of the project's checks");
+      if (preapproval === "own-rule") return decided(true, "Allowed by your rules for Claude Code");
+      const exact = ruled === undefined ? exactCommand(facts, cwd) : undefined;
+      if (exact !== undefined && isAlwaysAllowed(store, exact)) return decided(true, "Allowed by an earlier approval");
+      if (openIn(thread).length >= MAX_OPEN) return decided(false, "Denied: too many open approvals");
+
+      const title = headingOf(call, facts, name);
+      const detail = describeToolCall(call, facts, title, transcript);
+      if (detail === undefined || !fits({ title, detail })) {
+        return decided(false, `Denied because an approval can show at most ${MAX_CALL_BYTES} bytes`);
+      }
+      const details =
+        facts.command === undefined
+          ? undefined
+          : { command: transcript.redactWords(facts.command), ...(exact === undefined ? { once: true } : {}) };
+      return ask({
+        name,
+        exact,
+        thread,
+        shown: fits({ title, detail, details }) ? { title, detail, details } : { title, detail },
+      });
+    },
+    decide: ({ id, allow, by, always, note = "" }) => {
+      const found = open.get(id);
+      if (found === undefined) return;
+      const { exact, name, settle } = found;
+      const who = by === undefined ? "" : ` by ${by}`;
+      if (!allow) {
+        if (note.trim() === "") return settle({ allow }, `Denied${who}`);
+        return settle({ allow, note: denialLine(name, by, note) }, `Denied${who} (${note})`);
+      }
+      if (always !== true) return settle({ allow }, `Approved${who}`);
+      if (exact === undefined) return settle({ allow }, `Approved${who}, only once, as it cannot be remembered`);
+      allowAlways(store, exact);
+      settle({ allow }, `Approved${who}, for good`);
+    },
+    isWaiting: (thread) => openIn(thread).length > 0,
+    withdrawAll: (thread) => {
+      for (const { settle } of openIn(thread)) settle({ allow: undefined }, "Withdrawn");
+    },
+  };
+}
+
+function exactCommand({ command, directory: given }: CallFacts, cwd: string): ExactCommand | undefined {
+  const directory = given === undefined ? undefined : realPath(cwd, given);
+  return command === undefined || directory === undefined ? undefined : { command, directory };
+}
+
+/** How many commands a person can approve for good. */
+const MAX_COMMANDS = 1000;
+
+/** `directory` has its links resolved. */
+type ExactCommand = { readonly command: string; readonly directory: string };
+
+/** A command can hold a password, so only a slow hash is stored. */
+const hashOf = ({ command, directory }: ExactCommand, salt: string): string =>
+  scryptSync(JSON.stringify([directory, command]), salt, 24).toString("base64url");
+
+function isAlwaysAllowed({ state: { always } }: Store, exact: ExactCommand): boolean {
+  return always?.hashes.includes(hashOf(exact, always.salt)) === true;
+}
+
+function allowAlways(store: Store, exact: ExactCommand): void {
+  const { salt, hashes } = (store.state.always ??= { salt: randomUUID(), hashes: [] });
+  pushBounded(hashes, hashOf(exact, salt), MAX_COMMANDS);
+  store.save();
+}

@@ -1,0 +1,69 @@
+/** Shows the files of a workflow turn to the agent. They are copied outside its worktree, so they are never committed. */
+import { readFileSync } from "node:fs";
+import { basename, dirname, join } from "node:path";
+import { keepEnd } from "../../../../shared/core/contract/shorten.ts";
+import { decodeText } from "../../../../shared/core/text-file.ts";
+import type { RunnerContext } from "../context.ts";
+import type { AttachedFile, WorkflowTurn } from "../control/protocol.ts";
+import { readableDirectory, replaceFile } from "../files.ts";
+import { realPath } from "../permissions/rule-paths.ts";
+import type { CallFacts } from "../permissions/tool-call.ts";
+
+type Place = Pick<RunnerContext, "dir" | "launch">;
+
+const PREFIX = "attached-";
+const MAX_TEXT_LENGTH = 20_000;
+/** Anthropic's API refuses an image of more than 5 MB as base64. */
+const MAX_IMAGE_BYTES = 3.5 * 2 ** 20;
+/** The first bytes, in hex, of the formats that the model providers accept. */
+const IMAGE_SIGNATURES = {
+  "image/png": /^89504e470d0a1a0a/,
+  "image/jpeg": /^ffd8ff/,
+  "image/gif": /^474946383[79]61/,
+  "image/webp": /^52494646.{8}57454250/,
+};
+
+export function attachFiles({ dir, launch }: Place, { files = [] }: WorkflowTurn): AttachedFile[] {
+  return files.map(({ name, sha256, source }) => {
+    const bytes = readFileSync(source);
+    const path = replaceFile(join(readableDirectory(dir, launch), attachedName(sha256, name)), bytes, launch.user);
+    return describeFile(name, path, bytes);
+  });
+}
+
+/** The agent may read a file with such a name without asking. */
+export const attachedName = (id: string, name: string): string =>
+  `${PREFIX}${id.slice(0, 12)}-${name.replace(/[^\w.-]+/g, "_").slice(-100)}`;
+
+export function describeFile(name: string, path: string, bytes: Buffer): AttachedFile {
+  const start = bytes.toString("hex", 0, 12);
+  const [imageType] = Object.entries(IMAGE_SIGNATURES).find(([, signature]) => signature.test(start)) ?? [];
+  if (imageType === undefined) return { name, path, text: textOf(bytes) };
+  return bytes.length > MAX_IMAGE_BYTES ? { name, path } : { name, path, imageType };
+}
+
+/** Some programs cannot read outside their directory, so the prompt has the end of a log, where its error usually is. */
+function textOf(bytes: Buffer): string | undefined {
+  let text: string;
+  try {
+    text = decodeText(bytes, "the file");
+  } catch {
+    // A log can mix encodings.
+    text = bytes.toString();
+  }
+  if (text.includes("\0")) return undefined;
+  const omitted = text.length - MAX_TEXT_LENGTH;
+  if (omitted <= 0) return text;
+  return `[The first ${omitted} characters are only in the file.]\n${keepEnd(text, MAX_TEXT_LENGTH)}`;
+}
+
+export function readsAttachedFiles({ dir, launch }: Place, { kind, paths, hidesPaths }: CallFacts): boolean {
+  const isAttached = (path = ""): boolean =>
+    basename(path).startsWith(PREFIX) && dirname(path) === realPath("/", readableDirectory(dir, launch));
+  return (
+    kind === "read" &&
+    hidesPaths !== true &&
+    paths.length > 0 &&
+    paths.every((path) => !path.split("/").includes("..") && isAttached(realPath(launch.cwd, path)))
+  );
+}

@@ -1,0 +1,243 @@
+/** The state that a runner saves to disk, so that the agent can continue after a restart. Every list is bounded. */
+import { join } from "node:path";
+import type { Usage as ReportedUsage } from "../../../shared/agents/contract/usage.ts";
+import type { ReceivedMessage } from "../../../shared/requests/client/work.ts";
+import type { ArtifactPart, Part } from "../../../shared/messaging/contract/parts.ts";
+import type { RequestPart, RequestTarget } from "../../../shared/requests/contract/requests.ts";
+import { AgentFile, readJson, replaceFile } from "./files.ts";
+
+/** A message whose sender (principal `from`, display `name`) expects an answer. `channel` is set for a mention. */
+export type Request = {
+  readonly id: string;
+  readonly from: string;
+  readonly name: string;
+  readonly channel?: string | undefined;
+  /** To send with the answer. */
+  readonly contextId?: string | undefined;
+  /** Set if the answer continues an exchange. */
+  readonly exchange?: Exchange | undefined;
+  /** Set if the answer is to say that it comes from a conversation that all senders share. */
+  readonly sharesConversation?: boolean | undefined;
+  /** Set if the delivery service records the result, which the answer must then state. */
+  readonly tracked?: TrackedRequest | undefined;
+};
+
+export type TrackedRequest = Pick<
+  RequestPart,
+  "ownExpiresAt" | "schema" | "jsonSchema" | "isFollowUp" | "traceparent" | "tracestate"
+> & {
+  /** Absent if an earlier release has received the request. */
+  readonly expiresAt?: number;
+  /** The `conversationId` of the conversation in which its latest turn ended. */
+  conversationId?: string | undefined;
+  /** What its turns have used so far. */
+  usage?: ReportedUsage;
+  /** Whether its first turn lacked the thread's earlier conversation. */
+  conversationLost?: boolean;
+  /** Why each earlier answer did not match the schema. */
+  mismatches?: string[];
+};
+
+/** A message that the agent sent while it worked on `request`. `to` is set for a direct message without a reply yet. */
+export type Delegation = {
+  readonly id: string;
+  to: string | undefined;
+  readonly at: number;
+  readonly request: Request;
+  readonly thread?: string | undefined;
+  /** Set if no further reply is needed to answer `request`. */
+  isAnswered?: boolean;
+};
+
+/** A question that the agent has sent a peer for a `Parent`. */
+export type Child = {
+  /** The id of a request, or of a plain message if the agent's credential cannot send requests. */
+  readonly id: string;
+  readonly to: RequestTarget;
+  readonly at: number;
+  /** Set if the model sent it as a message. The peer then gets it even if the parent is answered first. */
+  readonly isMessage: boolean;
+  /** Set for a message to a peer whose answer the model has read. It can be a further question, or only thanks. */
+  readonly mayBeThanks: boolean;
+  /** True until the model has read how the child ended. */
+  isAwaited: boolean;
+  /** Its first reply. */
+  reply?: { readonly id: string; readonly from: string; readonly needsInput: boolean };
+};
+
+/** A tracked request or a workflow's turn, for which the agent has asked peers. See `peers/parents.ts`. */
+export type Parent = {
+  /** The key of the input with which it arrived. */
+  readonly key: string;
+  readonly from: string;
+  /** Absent for a workflow's turn. */
+  readonly request?: Request | undefined;
+  readonly thread?: string | undefined;
+  readonly children: Child[];
+  /** Set once a turn for it has ended, so that only replies can continue it. */
+  hasWaited?: boolean;
+  /** Set once the program has ended a turn for it normally. Before that, its conversation still counts as new. */
+  isInConversation?: boolean;
+  /** The final text of turns that waited only because of `Child.mayBeThanks`. It starts the answer. */
+  keptText?: string | undefined;
+};
+
+/** The turn that a message among agents follows from, and its distance from it. See `peers/exchanges.ts`. */
+export type Exchange = { readonly id: string; readonly hops: number };
+
+/** The turns without work that an agent has spent on an exchange. Its messages wait `until` then. */
+export type ExchangeCount = {
+  readonly id: string;
+  turns: number;
+  holds: number;
+  until: number;
+  isReported?: boolean | undefined;
+};
+
+/** Something for the model to read. */
+export type Input = {
+  readonly key: string;
+  /** A `quiet-post` is from one of the persona's `quiet` channels. It is included in a turn, but never starts one. */
+  readonly kind: "request" | "role-request" | "reply" | "post" | "quiet-post" | "workflow";
+  readonly from: string;
+  readonly heading: string;
+  readonly lines: readonly string[];
+  /** What the turn's final text answers. */
+  readonly request?: Request | undefined;
+  /** For a reply: the key of the `Parent` that it continues, and the id of the `Child` that it ends. */
+  readonly replyFor?: { readonly parent: string; readonly child: string } | undefined;
+  /** For a reply to a tracked request: that request's id, so that an erasure finds the reply. */
+  readonly answers?: string | undefined;
+  readonly exchange?: Exchange | undefined;
+  /** Names its conversation, unless that is the agent's main one. See `inbox/threads.ts`. */
+  readonly thread?: string | undefined;
+  /** The parts that `lines` describe. Set only for an agent that gets them intact. */
+  readonly parts?: readonly Part[] | undefined;
+  /** To download before its turn. */
+  readonly files?: readonly ArtifactPart[] | undefined;
+};
+
+/** Amounts by the epoch millisecond at which they stop counting, oldest first. */
+export type Usage = [expiresAt: number, amount: number][];
+
+/** A message for an A2A server, and the task that it has started. `key` is its input's. */
+export type SentMessage = {
+  readonly key: string;
+  messageId: string;
+  sends: number;
+  /** Set if the message is for a task that waited for input. It describes that task as it was before. */
+  continues?:
+    | {
+        readonly taskId: string;
+        readonly questionId: string;
+        /** The digests of its artifacts. */
+        readonly artifacts: readonly string[];
+        /** Set if the message is the decision on a tool call, which the input's own task asked for. */
+        readonly isDecision?: boolean;
+      }
+    | undefined;
+  taskId?: string | undefined;
+  isNewConversation?: boolean;
+  /** Set for a tracked request. */
+  readonly request?: ReceivedMessage | undefined;
+  /** Absent once the task has ended. An `unneeded` task has yet to be cancelled. */
+  task?: "open" | "unneeded" | undefined;
+};
+
+export type ConversationState = {
+  /** An A2A server's ids of the conversation and of its last task. */
+  remote?: { readonly contextId: string; readonly taskId?: string | undefined } | undefined;
+  conversation?: { readonly preset: string; readonly sessionId: string } | undefined;
+  /** A digest of the conversation's id and the instructions that it was given. */
+  instructed?: string | undefined;
+  /** The id of the conversation in which a turn has last ended. */
+  answeredIn?: string | undefined;
+  /** Random, and changed whenever the conversation starts again. A program may use its own ids twice. */
+  conversationId?: string | undefined;
+};
+
+/** `cost` is the total that the program had reported when the conversation was closed. */
+export type ThreadState = ConversationState & { readonly thread: string; cost?: number | undefined };
+
+export type StoredState = ConversationState & {
+  sentMessages?: SentMessage[] | undefined;
+  /** The most recently used comes last. */
+  threads?: ThreadState[] | undefined;
+  /** The latest messages that the agent has sent, with their threads, so that a reply returns to the same conversation. */
+  sentFrom?: [messageId: string, thread: string | null][];
+  /** The value of `Launch.fallback.switches` for which `conversation` was opened. */
+  switches?: number;
+  /** The commands that need no more approval. */
+  always?: { readonly salt: string; readonly hashes: string[] };
+  /** The reason, if someone paused the agent. */
+  paused?: string | undefined;
+  /** Whether a message was given up after errors, and no turn has succeeded since. */
+  isFailing?: boolean | undefined;
+  /** The keys of inputs that failed before the latest successful turn. If they fail again, the agent is not at fault. */
+  failedBeforeSuccess?: readonly string[] | undefined;
+  /** The latest long tool call that did not end, and the keys of its turn's inputs. Their retry names it. */
+  hungCall?: { readonly keys: readonly string[]; readonly title: string } | undefined;
+  /** Channels that were joined (true) or left (false) since the spawn. */
+  channels: [channel: string, joined: boolean][];
+  /** Unacknowledged messages, saved so that the next runner need not wait for the broker to redeliver them. */
+  unread: Input[];
+  /** Keys of the latest finished inputs, to recognise those redeliveries. */
+  handled: string[];
+  /** The same for posts, which are listed apart so that a busy channel cannot displace the other keys. */
+  handledPosts: string[];
+  /** Failed turns per input. A failed turn with several inputs records 0 for each, since any could be the cause. */
+  failures: [key: string, count: number][];
+  delegations: Delegation[];
+  /** Each stays until it ends, so its deadline bounds this list. */
+  parents: Parent[];
+  /** The ids of the latest children whose replies are no longer needed, and of those that are being sent. */
+  unneededChildren: string[];
+  exchanges: ExchangeCount[];
+  /** The files of stored workflow results. */
+  results: string[];
+  /** What each unfinished workflow turn has used, so that its result includes the attempts of earlier runners. */
+  used: [key: string, usage: ReportedUsage][];
+  /** Recent usage, counted against the persona's `maxTurnsPerHour` and `maxTokensPerDay`. */
+  turns: Usage;
+  tokens: Usage;
+};
+
+export type Store = {
+  readonly state: StoredState;
+  readonly save: () => void;
+  /** Saves after a short delay, so that the write does not hold up a prompt. */
+  readonly saveSoon: () => void;
+};
+
+const SAVE_DELAY_MS = 10;
+
+export function openStore(dir: string): Store {
+  const empty = {
+    channels: [],
+    unread: [],
+    handled: [],
+    handledPosts: [],
+    failures: [],
+    delegations: [],
+    parents: [],
+    unneededChildren: [],
+    exchanges: [],
+    results: [],
+    used: [],
+    turns: [],
+    tokens: [],
+  };
+  const state: StoredState = { ...empty, ...readJson<StoredState>(dir, AgentFile.Turns) };
+  let timer: NodeJS.Timeout | undefined;
+  const save = (): void => {
+    clearTimeout(timer);
+    timer = undefined;
+    replaceFile(join(dir, AgentFile.Turns), JSON.stringify(state));
+  };
+  return { state, save, saveSoon: () => void (timer ??= setTimeout(save, SAVE_DELAY_MS)) };
+}
+
+/** Appends to a list, and returns the oldest entries that no longer fit. */
+export function pushBounded<T>(list: T[], entry: T, limit: number): T[] {
+  return list.splice(0, Math.max(0, list.push(entry) - limit));
+}

@@ -1,0 +1,57 @@
+/** Assembles the parts of a session that send and answer requests. */
+import { setMaxListeners } from "node:events";
+import type { NatsConnection } from "@nats-io/transport-node";
+import type { Principal, RandomBytes } from "../../core/contract/principals.ts";
+import type { Call } from "../../endpoints/client/caller.ts";
+import type { Session } from "../../sdk/session/types.ts";
+import { createFollower } from "./follow.ts";
+import { createRequestLink } from "./link.ts";
+import { warnOfUnsetRole } from "./role-warning.ts";
+import { createRequestSender } from "./sent.ts";
+import { serveRequests } from "./serve.ts";
+import { type OwnWork, type ReceivedMessage, beginWork } from "./work.ts";
+
+type Dependencies = {
+  readonly nc: NatsConnection;
+  readonly space: string;
+  readonly me: Principal;
+  readonly call: Call;
+  readonly isUp: () => boolean;
+  readonly isPresent: () => boolean;
+  readonly random: RandomBytes;
+  readonly acceptFrom: readonly string[];
+  readonly session: () => Session;
+  readonly onItem: Session["onItem"];
+  readonly leavingRole: () => Promise<void> | undefined;
+  /** The actor's role, if the session has connected without it. */
+  readonly unsetRole: string | undefined;
+};
+
+export type SessionRequests = {
+  readonly api: Pick<Session, "request" | "requests" | "onRequest">;
+  readonly reconnected: () => void;
+  readonly close: () => void;
+};
+
+export function createSessionRequests(dependencies: Dependencies): SessionRequests {
+  const { session, onItem, call, random, acceptFrom, leavingRole, me, unsetRole } = dependencies;
+  const closed = new AbortController();
+  const closing = closed.signal;
+  // Every call that waits for a retry listens to it.
+  setMaxListeners(0, closing);
+  const link = createRequestLink({ ...dependencies, closing });
+  const sender = createRequestSender({ session, link, random, follow: createFollower(link, call) });
+  const begin = (message: ReceivedMessage): Promise<OwnWork> => beginWork(link, message);
+  return {
+    api: {
+      request: sender.send,
+      requests: { get: sender.get, begin },
+      onRequest: (handler, options) => {
+        if (unsetRole !== undefined) warnOfUnsetRole(me.actor, unsetRole);
+        return serveRequests({ session: session(), onItem, closing, acceptFrom, leavingRole, begin }, handler, options);
+      },
+    },
+    reconnected: () => link.recheck(),
+    close: () => closed.abort(),
+  };
+}

@@ -1,0 +1,134 @@
+/** A recipient's work on one request: it learns of a cancellation, and streams its answer. */
+import { deferred } from "../../core/async/deferred.ts";
+import { retry } from "../../core/async/retry.ts";
+import { waitAtMost } from "../../core/async/wait.ts";
+import { isCode } from "../../core/broker/errors.ts";
+import { ErrorCode, notExecuted } from "../../core/contract/errors.ts";
+import { RESTART_MS } from "../../endpoints/client/restart-wait.ts";
+import type { Part } from "../../messaging/contract/parts.ts";
+import { REQUEST_PART, RequestPart, type RequestState, isOpenState, requestIdOf } from "../contract/requests.ts";
+import { DraftWriter } from "./drafts.ts";
+import type { RequestLink } from "./link.ts";
+
+/** The result of `session.requests.begin`. */
+export type RequestWork = {
+  /** Aborted when nobody needs the answer any more. Check it before you start, because that can already be so. */
+  readonly signal: AbortSignal;
+  /** Shows the sender more of the answer. It never waits, and the text is not stored. Even `""` tells `cotal doctor` that you make progress. */
+  readonly write: (text: string) => void;
+  /** Makes the next text replace what was written so far. */
+  readonly restart: () => void;
+  /** Call it when you have replied or given up. */
+  readonly end: () => void;
+};
+
+/** Identifies a received message. An item of the inbox will do. */
+export type ReceivedMessage = {
+  readonly id: string;
+  readonly from: { readonly id: string };
+  /** They give the request's deadline, which then also holds while the delivery service is down. */
+  readonly parts?: readonly Part[];
+  /** The deadline in epoch milliseconds, if you have not kept the parts. */
+  readonly expiresAt?: number | undefined;
+  /** The same for the later deadline that a child gets if its parent is answered first. */
+  readonly ownExpiresAt?: number | undefined;
+  readonly deliveries?: number;
+};
+
+/** `end` also takes the stream sequence of the reply, from a caller that knows that it has sent no other. */
+export type OwnWork = Omit<RequestWork, "end"> & { readonly end: (onlyReplySeq?: number) => void };
+
+/** The state is read at least this often, in case an update was lost. */
+const POLL_MS = 5000;
+/** Work that goes on after its request has ended can still log the text. These checks tell an erasure for how long. */
+const MAX_LATE_CHECKS = 720;
+
+/** Returns the terms of a message that `session.request` has sent, and undefined for any other message. */
+export function termsOf({
+  id,
+  parts,
+}: {
+  readonly id: string;
+  readonly parts: readonly Part[];
+}): RequestPart | undefined {
+  if (requestIdOf(id) === undefined) return undefined;
+  return RequestPart.safeParse(parts.find(({ kind }) => kind === REQUEST_PART)).data;
+}
+
+/**
+ * Never rejects. If the state cannot be read, the work goes ahead until its deadline, because a reply needs only the broker.
+ * A child that is past its parent's deadline may have been handed over, so it waits for the service instead.
+ */
+export async function beginWork(link: RequestLink, message: ReceivedMessage): Promise<OwnWork> {
+  const { id: messageId, from, parts = [], deliveries } = message;
+  const terms = termsOf({ id: messageId, parts });
+  const { expiresAt = terms?.expiresAt ?? Infinity, ownExpiresAt = terms?.ownExpiresAt ?? expiresAt } = message;
+  const isFirstDelivery = deliveries === 1;
+  const unneeded = new AbortController();
+  const untracked: OwnWork = { signal: unneeded.signal, write: ignore, restart: ignore, end: ignore };
+  const id = requestIdOf(messageId);
+  if (id === undefined) return untracked;
+
+  let op: "begin" | "check" = "begin";
+  let activeAt = performance.now();
+  const endAs = (state: RequestState): void =>
+    unneeded.abort(notExecuted(ErrorCode.Cancelled, `the request has ended as ${state}`));
+  const readState = async (hints?: { isFirstDelivery: true }): Promise<RequestState | "untracked" | "unknown"> => {
+    // While the service is unavailable, it is not waited for beyond the deadline.
+    const patience = { signal: link.closing, limitMs: Math.min(RESTART_MS, Math.max(0, ownExpiresAt - Date.now())) };
+    const own =
+      op === "begin" ? { hasPresence: link.isPresent() } : { idleMs: Math.round(performance.now() - activeAt) };
+    try {
+      const { state } = await link.command({ op, sender: from.id, messageId, ...own, ...hints }, patience);
+      op = "check";
+      if (!isOpenState(state)) endAs(state);
+      return state;
+    } catch (error) {
+      // Only now does this machine's clock decide, because it may differ from the service's.
+      if (Date.now() >= ownExpiresAt) endAs("expired");
+      // A credential from an earlier version allows neither this command nor updates.
+      return isCode(error, ErrorCode.PermissionDenied) || isCode(error, ErrorCode.NotFound) ? "untracked" : "unknown";
+    }
+  };
+  const isDecided = (read: string): boolean => read !== "unknown" || unneeded.signal.aborted || Date.now() < expiresAt;
+  const state = await retry<string>({ until: isDecided, delay: POLL_MS, signal: link.closing }, (retries) =>
+    readState(isFirstDelivery && retries === 0 ? { isFirstDelivery } : undefined),
+  );
+  if (state === "untracked" || unneeded.signal.aborted) return untracked;
+
+  let hasEnded = false;
+  let woken = deferred<void>();
+  const draft = new DraftWriter(id, (update) => link.send(from.id, update));
+  const stopListening = link.listen(id, ({ kind }, sender) => {
+    if (kind === "resend" && sender === from.id) draft.resend();
+    if (kind === "changed") woken.resolve();
+  });
+  const watch = async (): Promise<void> => {
+    for (let lateChecks = 0; lateChecks < MAX_LATE_CHECKS; lateChecks += Number(unneeded.signal.aborted)) {
+      await waitAtMost(woken.promise, POLL_MS);
+      woken = deferred();
+      if (hasEnded || link.closing.aborted) return;
+      await readState();
+    }
+  };
+  void watch();
+  return {
+    signal: unneeded.signal,
+    write: (text) => {
+      activeAt = performance.now();
+      if (!hasEnded && !unneeded.signal.aborted) draft.write(text);
+    },
+    restart: () => draft.restart(),
+    end: (onlyReplySeq) => {
+      if (hasEnded) return;
+      hasEnded = true;
+      stopListening();
+      woken.resolve();
+      // This makes the service read the reply now. Otherwise the sender's next read or the service's sweep does.
+      const hints = isFirstDelivery && typeof onlyReplySeq === "number" ? { replySeq: onlyReplySeq } : {};
+      link.command({ op: "check", sender: from.id, messageId, ...hints }).catch(ignore);
+    },
+  };
+}
+
+const ignore = (): void => undefined;

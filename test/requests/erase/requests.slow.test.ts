@@ -1,0 +1,168 @@
+/** Erasing the requests of SDK programs, in a space without a manager or a workflow host. */
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { deferred } from "../../../shared/core/async/deferred.ts";
+import { pause, whenAborted } from "../../../shared/core/async/wait.ts";
+import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
+import { RequestRow, requestKey } from "../../../shared/requests/rows.ts";
+import type { RequestHandler, Session } from "../../../shared/sdk/index.ts";
+import { type LocalSpace, startLocalSpace } from "../../support/spaces/local-space.ts";
+import { take } from "../../support/spaces/sessions.ts";
+import { runErase, searchStreams } from "./markers.ts";
+import { REMOVAL_MS } from "../../../shared/core/broker/storage/remove.ts";
+
+const POLL = { timeout: 60_000, interval: 500 };
+let space: LocalSpace;
+let count = 0;
+
+beforeAll(async () => {
+  space = await startLocalSpace("--auth", "static");
+});
+afterAll(() => space.stop());
+
+async function member(handler?: RequestHandler) {
+  const [actor, role] = [`actor${(count += 1)}`, `role${count}`];
+  const session = await space.sessions.minted({ actor, role });
+  onTestFinished(() => session.close());
+  if (handler !== undefined) session.onRequest(handler, { concurrency: 8 });
+  return { session, actor, role: { role }, agent: { agent: session.me.id } };
+}
+
+const erase = (...args: string[]) => runErase(space, ...args);
+
+async function openRecords() {
+  const { nc, close } = await space.openStore("main");
+  onTestFinished(close);
+  return bucketOf({ store: nc, space: "main" }, "records");
+}
+
+const file = (content: string) => ({ name: "note.txt", content: Buffer.from(content) });
+const answerOf = async (from: Session, ...args: Parameters<Session["request"]>) =>
+  (await from.request(...args)).result();
+
+test("an open request and its child are cancelled, and repeating its key runs nothing", async () => {
+  const [started, stopped] = [deferred<void>(), deferred<void>()];
+  let calls = 0;
+  const worker = await member(async ({ signal }) => {
+    started.resolve();
+    await whenAborted(signal);
+    stopped.resolve();
+    return "stopped";
+  });
+  const lead = await member(({ text, ask }) => ((calls += 1), ask(worker.role, text, { thread: "openx-child" })));
+  const { session } = await member();
+  const send = () => session.request(lead.role, "openx-text", { idempotencyKey: "one", thread: "openx-thread" });
+  const request = await send();
+  await started.promise;
+  expect(await erase(request.id)).toMatchObject({ code: 5, removed: { requests: 2 }, kinds: ["program", "program"] });
+  await stopped.promise;
+  expect(await (await send()).result()).toMatchObject({ id: request.id, state: "cancelled", text: "it was erased" });
+  expect(calls).toBe(1);
+  await expect.poll(() => searchStreams(space, "openx"), POLL).toEqual([]);
+  const row = await (await openRecords()).read(requestKey(session.me.principal, request.id), RequestRow);
+  expect(row.value.erasedAt).toBeGreaterThan(0);
+});
+
+test("a reply that arrives after the erasure is removed with its file, also by a restarted delivery service", async () => {
+  const [caller, agent] = [await member(), await member()];
+  const request = await caller.session.request(agent.agent, "latex-question");
+  const [item] = await take(agent.session, 1);
+  await erase(request.id);
+  const delivery = space.pid("delivery");
+  const attached = await agent.session.files.upload(Buffer.from("latex-file"), {
+    name: "note.txt",
+    to: { kind: "dm", to: caller.session.me.id },
+  });
+  process.kill(delivery, "SIGSTOP");
+  await agent.session.dm(caller.session.me.id, [{ kind: "text", text: "latex-reply" }, attached], { replyTo: item.id });
+  await agent.session.dm(caller.session.me.id, "keptx-message");
+  expect(await searchStreams(space, "latex")).toHaveLength(2);
+  process.kill(delivery, "SIGKILL");
+  await expect.poll(() => searchStreams(space, "latex"), POLL).toEqual([]);
+  expect(await searchStreams(space, "keptx")).toHaveLength(1);
+});
+
+test("a request that nobody has taken is erased without a copy, and the next one of its thread is sent", async () => {
+  const [caller, holder] = [await member(), await member()];
+  const first = await caller.session.request(holder.role, "queuedx-text", {
+    thread: "t",
+    files: [file("queuedx-file")],
+  });
+  const second = await caller.session.request(holder.role, "second", { thread: "t" });
+  expect(await erase(first.id)).toMatchObject({ code: 5, removed: { files: 1 }, kinds: ["thread"] });
+  expect(await searchStreams(space, "queuedx")).toEqual([]);
+  expect(await take(holder.session, 1)).toMatchObject([{ text: "second" }]);
+  await second.cancel();
+
+  const alone = await caller.session.request((await member()).role, "queuedx-alone");
+  expect(await erase(alone.id)).toMatchObject({ code: 0, state: "erased", remaining: [] });
+});
+
+test("a file stays while another thread has the same content, and an erased thread gets a new conversation", async () => {
+  const agent = await member(({ conversation }) => ({ text: conversation, files: [file("termsx-file")] }));
+  const { session, actor } = await member();
+  const ask = (thread: string) => answerOf(session, agent.role, "terms", { thread });
+  const [first, other] = [await ask("a"), await ask("b")];
+  expect((await erase("--caller", actor, "--thread", "a")).kinds).toContain("shared-file");
+  expect(Buffer.concat(await Array.fromAsync(session.files.download(other.files[0]))).toString()).toBe("termsx-file");
+  expect((await erase("--caller", actor, "--thread", "b")).kinds).not.toContain("shared-file");
+  expect(await searchStreams(space, "termsx")).toEqual([]);
+  expect((await ask("a")).text).not.toBe(first.text);
+});
+
+test("the messages of requests whose rows have expired are found by their thread, also those of children", async () => {
+  const peer = await member(({ text }) => text);
+  const lead = await member(({ text, ask }) => ask(peer.agent, text).then((child) => child.text));
+  const { session, actor } = await member();
+  for (const name of ["oldx", "otherx"])
+    await answerOf(session, lead.role, `${name}-text`, { thread: `${name}-thread` });
+  const records = await openRecords();
+  for (const { me } of [session, lead.session]) await records.pruneMatching(`request.${me.id}.*`);
+  await pause(2 * REMOVAL_MS, undefined);
+  const other = await searchStreams(space, "otherx");
+
+  const report = await erase("--caller", actor, "--thread", "oldx-thread");
+  expect(report).toMatchObject({ code: 5, removed: { requests: 2, messages: 3 } });
+  expect(report.kinds).toContain("expired-requests");
+  expect(await searchStreams(space, "oldx")).toEqual([]);
+  expect(await searchStreams(space, "otherx")).toEqual(other);
+});
+
+test("a caller with several pages of requests is erased, although the delivery service dies meanwhile", async () => {
+  const agent = await member(({ text }) => text);
+  const { session, actor } = await member();
+  const ids: string[] = [];
+  for (let sent = 0; sent < 520; sent += 40) {
+    const answers = await Promise.all(Array.from({ length: 40 }, () => answerOf(session, agent.agent, "manyx-text")));
+    ids.push(...answers.map(({ id }) => id));
+  }
+  const records = await openRecords();
+  const running = space.start("task", "erase", "--caller", actor, "--yes");
+  const hasBegun = async () => (await records.page({ filter: `erased.${session.me.id}.*`, limit: 1 })).rows.length > 0;
+  await expect.poll(hasBegun, { timeout: 60_000, interval: 5 }).toBe(true);
+  process.kill(space.pid("delivery"), "SIGKILL");
+  running.process.kill("SIGKILL");
+  expect(await searchStreams(space, "manyx")).not.toEqual([]);
+
+  await expect.poll(() => erase("--caller", actor), POLL).toMatchObject({ code: 5, state: "copies-remain" });
+  expect(await searchStreams(space, "manyx")).toEqual([]);
+  const rows = await records.list(`request.${session.me.id}.*`, RequestRow);
+  expect(rows.filter(({ value }) => value.erasedAt !== undefined)).toHaveLength(ids.length);
+}, 180_000);
+
+test("a misspelt name or a missing confirmation erases nothing", async () => {
+  const { session, actor, role } = await member();
+  const request = await session.request(role, "stays", { thread: "known" });
+  for (const args of [["--caller", "nobody"], ["--caller", actor, "--thread", "unknown"], [`req_${"0".repeat(24)}`]])
+    expect(await erase(...args)).toMatchObject({ kind: "error", code: "not-found" });
+  for (const args of [[request.id], ["--caller", actor, "--thread", "", "--yes"], ["--thread", "known", "--yes"]])
+    expect((await space.run("task", "erase", ...args)).code).toBe(2);
+  expect((await request.status()).state).toBe("waiting");
+});
+
+test("a request is erased together with the operator's retry of it", async () => {
+  const agent = await member(() => Promise.reject(new Error("retryx-reason")));
+  const { id } = await answerOf((await member()).session, agent.role, "retryx-text");
+  await space.json("task", "retry", id);
+  expect(await erase(id)).toMatchObject({ removed: { requests: 2 } });
+  await expect.poll(() => searchStreams(space, "retryx"), POLL).toEqual([]);
+});
