@@ -2,12 +2,11 @@
 import { createHash } from "node:crypto";
 import { readCallerKey, recordCallerSecret } from "../../shared/a2a/client.ts";
 import { actorSecretFor, newRestrictedSecret } from "../../shared/a2a/restricted-secret.ts";
-import { isCode } from "../../shared/core/broker/errors.ts";
-import { ErrorCode } from "../../shared/core/contract/errors.ts";
 import type { Call } from "../../shared/endpoints/client/caller.ts";
 import { secretFingerprint } from "../../shared/identity/contract/secret-fingerprint.ts";
 import type { Target } from "../core/connection/target.ts";
 import { asOperator } from "./publication-store.ts";
+import { isUnknownCommand } from "../../shared/core/compat.ts";
 
 /** `secretDigest` is for the auth service's `actor-grant`. The caller's bearer token is `OWNER.ACTOR.${secret}`. */
 export type CallerSecret = { readonly secret: string; readonly secretDigest: string };
@@ -28,6 +27,6 @@ export async function markAsRestricted(call: Call, fingerprint: string): Promise
   try {
     await recordCallerSecret(call, fingerprint);
   } catch (thrown) {
-    if (!isCode(thrown, ErrorCode.PermissionDenied) && !isCode(thrown, ErrorCode.Unimplemented)) throw thrown;
+    if (!isUnknownCommand(thrown)) throw thrown;
   }
 }

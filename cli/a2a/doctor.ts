@@ -3,7 +3,6 @@
  * or share a conversation.
  */
 import { webhookPaths } from "../../launcher/stack/notifier.ts";
-import { isCode } from "../../shared/core/broker/errors.ts";
 import { ErrorCode, isUnreachable, toCotalError } from "../../shared/core/contract/errors.ts";
 import { deploysDaemon } from "../../shared/core/keys/deployment.ts";
 import { eachPage } from "../../shared/core/async/each-page.ts";
@@ -19,6 +18,7 @@ import { isHeld } from "../webhooks/files.ts";
 import { type Located, readAllPublications } from "./publications.ts";
 import { askServer, launcherStartsServer } from "./server-status.ts";
 import { type Problem, agentsWithSeveralCallers, sharedConversationProblems } from "./shared-conversations.ts";
+import { isDeniedToOlderCredential } from "../../shared/core/compat.ts";
 
 export const PUBLICATIONS_CHECK = "publications";
 
@@ -61,7 +61,7 @@ async function readWhatCanBeRead(
   try {
     return { located: await readAllPublications(target, call), hasStore: true };
   } catch (thrown) {
-    if (!isCode(thrown, ErrorCode.PermissionDenied) && !isUnreachable(thrown)) throw thrown;
+    if (!isDeniedToOlderCredential(thrown) && !isUnreachable(thrown)) throw thrown;
     return { located: await readAllPublications(target), hasStore: false };
   }
 }

@@ -9,8 +9,7 @@ import { type Site, serveSite } from "../../services/a2a/http/routes.ts";
 import { type SignIn, shareSessions } from "../../services/a2a/sessions.ts";
 import { storedPublications } from "../../services/a2a/stored-publications.ts";
 import { A2A_PATH } from "../../shared/a2a/contract/server.ts";
-import { isCode } from "../../shared/core/broker/errors.ts";
-import { ErrorCode, toCotalError } from "../../shared/core/contract/errors.ts";
+import { toCotalError } from "../../shared/core/contract/errors.ts";
 import { exchangeUrl, readLogin } from "../../shared/local/sign-in/login-file.ts";
 import { exchangeAt } from "../../shared/local/sign-in/sign-in.ts";
 import { openSession } from "../core/connection/session.ts";
@@ -19,10 +18,11 @@ import type { Output } from "../core/output/output.ts";
 import type { ClientProcess } from "../webhooks/process.ts";
 import { hasOperatorCredentials, operatorCalls } from "./operator-calls.ts";
 import { readPublicationFile } from "./publication-files.ts";
+import { isDeniedToOlderCredential } from "../../shared/core/compat.ts";
 
 /** The credential of an earlier release may not read them, and that release stores none. */
 function ignoreDenial(thrown: unknown): undefined {
-  if (!isCode(thrown, ErrorCode.PermissionDenied)) throw thrown;
+  if (!isDeniedToOlderCredential(thrown)) throw thrown;
   return undefined;
 }
 

@@ -5,7 +5,7 @@
 import { deletePublication, readPublications, storePublication } from "../../shared/a2a/client.ts";
 import type { Publication } from "../../shared/a2a/contract/publications.ts";
 import { waitAtMost } from "../../shared/core/async/wait.ts";
-import { type CotalError, ErrorCode, toCotalError } from "../../shared/core/contract/errors.ts";
+import { type CotalError, toCotalError } from "../../shared/core/contract/errors.ts";
 import type { Call } from "../../shared/endpoints/client/caller.ts";
 import { operatorCredentials, withClient } from "../core/connection/operator.ts";
 import type { Target } from "../core/connection/target.ts";
@@ -13,6 +13,7 @@ import { hasOperatorCredentials } from "./operator-calls.ts";
 import { readPublicationFiles, removePublicationFile, writePublicationFile } from "./publication-files.ts";
 import { asOperator } from "./publication-store.ts";
 import { askServer } from "./server-status.ts";
+import { isDeniedToOlderCredential } from "../../shared/core/compat.ts";
 
 const LISTING_MS = 3000;
 
@@ -33,10 +34,8 @@ async function trySpace<T>(target: Target, use: (call: Call) => Promise<T>): Pro
     });
     return { value };
   } catch (thrown) {
-    const failure = toCotalError(thrown);
-    // The credential of an earlier release may not call these commands.
-    if (isConnected && failure.code !== ErrorCode.PermissionDenied) throw thrown;
-    return { failure };
+    if (isConnected && !isDeniedToOlderCredential(thrown)) throw thrown;
+    return { failure: toCotalError(thrown) };
   }
 }
 

@@ -16,6 +16,7 @@ import { runningStack } from "../../shared/local/stack-record.ts";
 import { launcherPaths } from "../../shared/local/state-folder.ts";
 import { operatorCredentials, withClient } from "../core/connection/operator.ts";
 import type { Target } from "../core/connection/target.ts";
+import { isDeniedToOlderCredential } from "../../shared/core/compat.ts";
 
 const DAEMON = "a2a";
 const DEADLINE_MS = 10_000;
@@ -61,8 +62,7 @@ export async function serverState(target: Target): Promise<"up" | "down" | "unus
     await withClient(target, operatorCredentials(target), ({ call }) => askServer(target, call, undefined));
     return "up";
   } catch (thrown) {
-    // The credential of an earlier release may not ask.
-    if (toCotalError(thrown).code === ErrorCode.PermissionDenied) return undefined;
+    if (isDeniedToOlderCredential(thrown)) return undefined;
     if (launcherStartsServer(target) !== true) return deploysDaemon(DAEMON, target.state) ? "down" : undefined;
     return runningStack(target.state)?.onDemand?.includes(DAEMON) === true ? "unused" : "down";
   }

@@ -3,7 +3,7 @@ import { existsSync, readdirSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import type { Command } from "commander";
 import { storedAgents } from "../../shared/local/stored-agents.ts";
-import { predatesProjects, runningStack } from "../../shared/local/stack-record.ts";
+import { runningStack } from "../../shared/local/stack-record.ts";
 import { findProject, realPath } from "../../shared/local/project.ts";
 import { launcherPaths } from "../../shared/local/state-folder.ts";
 import { readPersonaFile } from "../../shared/agents/files/persona-file.ts";
@@ -24,6 +24,7 @@ import { enterProject } from "../core/connection/project-space.ts";
 import { type CommonOptions, type Target, choosesSpace } from "../core/connection/target.ts";
 import { type Output, createOutput } from "../core/output/output.ts";
 import type { Invocation } from "../program.ts";
+import { predatesProjects } from "../../shared/local/compat.ts";
 
 const ASK_TIMEOUT_MS = 3000;
 

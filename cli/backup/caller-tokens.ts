@@ -25,6 +25,7 @@ import { dotForm } from "../../shared/core/contract/principals.ts";
 import { secretFingerprint } from "../../shared/identity/contract/secret-fingerprint.ts";
 import type { ActorRow } from "../../shared/identity/rows/actors.ts";
 import { publishedCallers } from "./publications.ts";
+import { predatesFile } from "../../shared/backup/compat.ts";
 
 export const CALLERS_FILE = "a2a-callers.jsonl";
 
@@ -60,7 +61,7 @@ export async function chooseCallerTokens(
   manifest: Manifest,
   { except, now }: { readonly except: readonly string[]; readonly now: number },
 ): Promise<CallerTokens> {
-  if (!manifest.files.some(({ name }) => name === CALLERS_FILE)) throw tokensNotInBackup();
+  if (predatesFile(manifest, CALLERS_FILE)) throw tokensNotInBackup();
   const { actors } = await readGrants(folder, manifest.space);
   const unknown = except.find((name) => !actors.some((row) => hasName(row, name)));
   if (unknown !== undefined)

@@ -6,7 +6,6 @@
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { mapConcurrent } from "../../shared/core/async/map-concurrent.ts";
-import { ownStartSeq } from "../../shared/core/broker/consumers/durable-state.ts";
 import { consumersOf } from "../../shared/core/broker/consumers/list.ts";
 import { kvKeyOf } from "../../shared/core/contract/broker-subjects.ts";
 import { parseJson } from "../../shared/core/contract/json.ts";
@@ -19,6 +18,7 @@ import { type InboxState, readInbox } from "../../shared/messaging/server/inbox-
 import type { ConsumerLine, Content } from "../../shared/backup/format.ts";
 import { retryWhileLeaderless } from "../../shared/backup/messages.ts";
 import { currentRows } from "../../shared/backup/stored-rows.ts";
+import { wokeBeforeItsStart } from "./compat.ts";
 
 const CONCURRENCY = 32;
 
@@ -70,8 +70,7 @@ async function inboxOwners(nc: NatsConnection, space: string): Promise<Lifecycle
 
 function consumerLine(part: Content, state: InboxState): ConsumerLine {
   const { name, startSeq, floorSeq, deliveredSeq, unacked } = state;
-  // Version 0.6.0 could wake an inbox before its start, among the messages of an earlier actor with the same name.
-  const lowest = !state.isAsleep && ownStartSeq(state) < startSeq ? startSeq : 1;
+  const lowest = wokeBeforeItsStart(state) ? startSeq : 1;
   // Resume after the ack floor, or else at the configured start. A stream that lost its newest messages can leave the
   // consumer below that start; then resume at its first unacknowledged message.
   const next = Math.max(lowest, floorSeq > 0 ? floorSeq + 1 : Math.min(startSeq, deliveredSeq - unacked + 1));

@@ -25,6 +25,7 @@ import {
   fileSubjects,
 } from "../../shared/messaging/contract/file-store.ts";
 import { verificationFailed } from "./verify.ts";
+import { predatesFile } from "../../shared/backup/compat.ts";
 
 export const FILES_FILE = "files.jsonl";
 
@@ -61,9 +62,9 @@ async function* entriesUpTo(
   }
 }
 
-/** Fills the empty stream, and reads it back. Does nothing for a backup of an earlier version. */
+/** Fills the empty stream, and reads it back. */
 export async function restoreFiles(nc: NatsConnection, folder: string, manifest: Manifest, plan: Plan): Promise<void> {
-  if (!manifest.files.some(({ name }) => name === FILES_FILE)) return;
+  if (predatesFile(manifest, FILES_FILE)) return;
   const { space } = manifest;
   const { files: stream } = spaceNames(space);
   const subjects = fileSubjects(space);

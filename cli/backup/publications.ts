@@ -7,6 +7,7 @@ import { currentRows } from "../../shared/backup/stored-rows.ts";
 import { bucketOf, parseStored } from "../../shared/core/broker/storage/bucket.ts";
 import { parseJson } from "../../shared/core/contract/json.ts";
 import { spaceNames } from "../../shared/core/contract/names.ts";
+import { predatesFile } from "../../shared/backup/compat.ts";
 
 export const PUBLICATIONS_FILE = "publications.jsonl";
 
@@ -17,9 +18,8 @@ export async function* publicationLines(nc: NatsConnection, space: string): Asyn
   }
 }
 
-/** Does nothing for a backup of an earlier version. */
 export async function restorePublications(nc: NatsConnection, folder: string, manifest: Manifest): Promise<void> {
-  if (!manifest.files.some(({ name }) => name === PUBLICATIONS_FILE)) return;
+  if (predatesFile(manifest, PUBLICATIONS_FILE)) return;
   const records = bucketOf({ store: nc, space: manifest.space }, "records");
   for await (const row of readLines(folder, PUBLICATIONS_FILE, PublicationRow))
     await records.put(publicationKey(row.name), row, { ifRevision: 0 });
@@ -28,7 +28,7 @@ export async function restorePublications(nc: NatsConnection, folder: string, ma
 /** Every caller of a publication in the backup, as `owner.actor`. */
 export async function publishedCallers(folder: string, manifest: Manifest): Promise<Set<string>> {
   const callers = new Set<string>();
-  if (!manifest.files.some(({ name }) => name === PUBLICATIONS_FILE)) return callers;
+  if (predatesFile(manifest, PUBLICATIONS_FILE)) return callers;
   for await (const { publication } of readLines(folder, PUBLICATIONS_FILE, PublicationRow))
     for (const caller of publication?.callers ?? []) callers.add(caller);
   return callers;

@@ -20,6 +20,7 @@ import {
   a2aTaskTtlSeconds,
   requestTtlSeconds,
 } from "../../shared/requests/rows.ts";
+import { predatesFile } from "../../shared/backup/compat.ts";
 
 export const REQUESTS_FILE = "requests.jsonl";
 
@@ -57,14 +58,14 @@ function restoredRow(value: unknown, plan: Plan): { row: object; ttlSeconds: num
   return { row, ttlSeconds: THREAD_TTL_SECONDS };
 }
 
-/** Gives each row to the new lifecycles of its parties. Does nothing for a backup of an earlier version. */
+/** Gives each row to the new lifecycles of its parties. */
 export async function restoreRequests(
   nc: NatsConnection,
   folder: string,
   manifest: Manifest,
   plan: Plan,
 ): Promise<void> {
-  if (!manifest.files.some(({ name }) => name === REQUESTS_FILE)) return;
+  if (predatesFile(manifest, REQUESTS_FILE)) return;
   const records = bucketOf({ store: nc, space: manifest.space }, "records");
   for await (const { subject, data } of readLines(folder, REQUESTS_FILE, Line)) {
     const [key, value] = [kvKeyOf(records.name, subject), parseJson(Buffer.from(data, "base64"))];

@@ -8,6 +8,7 @@ import { parseJson } from "../../shared/core/contract/json.ts";
 import { spaceNames } from "../../shared/core/contract/names.ts";
 import { recordFilter } from "../../shared/endpoints/rows/record-kinds.ts";
 import { RoleLimitsRow, roleLimitsKey } from "../../shared/requests/rows.ts";
+import { predatesFile } from "../../shared/backup/compat.ts";
 
 export const ROLE_LIMITS_FILE = "role-limits.jsonl";
 
@@ -18,9 +19,8 @@ export async function* roleLimitLines(nc: NatsConnection, space: string): AsyncG
   }
 }
 
-/** Does nothing for a backup of an earlier version. */
 export async function restoreRoleLimits(nc: NatsConnection, folder: string, manifest: Manifest): Promise<void> {
-  if (!manifest.files.some(({ name }) => name === ROLE_LIMITS_FILE)) return;
+  if (predatesFile(manifest, ROLE_LIMITS_FILE)) return;
   const records = bucketOf({ store: nc, space: manifest.space }, "records");
   for await (const row of readLines(folder, ROLE_LIMITS_FILE, RoleLimitsRow))
     await records.put(roleLimitsKey(row.role), row, { ifRevision: 0 });

@@ -8,6 +8,7 @@ import { parseJson } from "../../shared/core/contract/json.ts";
 import { spaceNames } from "../../shared/core/contract/names.ts";
 import { recordFilter, recordKey } from "../../shared/endpoints/rows/record-kinds.ts";
 import { GrantHistoryRow } from "../../shared/user-services/rows.ts";
+import { predatesFile } from "../../shared/backup/compat.ts";
 
 export const SERVICE_GRANTS_FILE = "service-grants.jsonl";
 
@@ -17,9 +18,8 @@ export async function* serviceGrantLines(nc: NatsConnection, space: string): Asy
     yield parseStored(subject, GrantHistoryRow, parseJson(data));
 }
 
-/** Does nothing for a backup of an earlier version. */
 export async function restoreServiceGrants(nc: NatsConnection, folder: string, manifest: Manifest): Promise<void> {
-  if (!manifest.files.some(({ name }) => name === SERVICE_GRANTS_FILE)) return;
+  if (predatesFile(manifest, SERVICE_GRANTS_FILE)) return;
   const records = bucketOf({ store: nc, space: manifest.space }, "records");
   for await (const row of readLines(folder, SERVICE_GRANTS_FILE, GrantHistoryRow)) {
     const key = recordKey("servicegrants", { endpoint: row.endpoint, uid: row.grantee.uid });

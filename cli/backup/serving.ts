@@ -7,31 +7,27 @@
  * 3. Callers' keys are restored but invalid, because they belong to lifecycles that the restore retires.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { isCode } from "../../shared/core/broker/errors.ts";
 import { streamState } from "../../shared/core/broker/streams/ensure.ts";
 import { type RestoredMessage, recreateStream } from "./recreate-stream.ts";
 import type { StreamSpec } from "../../shared/core/broker/streams/resources.ts";
-import { ErrorCode } from "../../shared/core/contract/errors.ts";
 import { Header } from "../../shared/core/contract/headers.ts";
 import { spaceNames } from "../../shared/core/contract/names.ts";
 import { servingSubjects } from "../../shared/serving/contract/subjects.ts";
 import { Line, type Manifest } from "../../shared/backup/format.ts";
 import { readLines } from "../../shared/backup/lines.ts";
-import { lineOf, retryWhileLeaderless, storedMessages } from "../../shared/backup/messages.ts";
+import { lineOf, storedMessages } from "../../shared/backup/messages.ts";
 import { digestMessages } from "./stream-digest.ts";
 import { verificationFailed } from "./verify.ts";
+import { lastSeqOfAddedStream } from "./compat.ts";
 
 export const SERVING_FILE = "serving.jsonl";
 
 export async function* servingLines(nc: NatsConnection, space: string): AsyncGenerator<Line> {
   const { srv: stream } = spaceNames(space);
-  const state = await retryWhileLeaderless(() => streamState(nc, stream)).catch((error: unknown) => {
-    // A space that an earlier version still runs has no such stream.
-    if (!isCode(error, ErrorCode.NotFound)) throw error;
-  });
+  const lastSeq = await lastSeqOfAddedStream(nc, stream);
   // Lines are held back until their atomic batch is complete (invariant 1).
   const batch: Line[] = [];
-  for await (const entry of storedMessages(nc, stream, 1, state?.lastSeq ?? 0)) {
+  for await (const entry of storedMessages(nc, stream, 1, lastSeq)) {
     batch.push(lineOf(entry));
     const isMidBatch = entry.headers?.has(Header.BatchId) === true && !entry.headers.has(Header.BatchCommit);
     if (!isMidBatch) yield* batch.splice(0);

@@ -8,12 +8,10 @@
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { z } from "zod";
-import { isCode } from "../../shared/core/broker/errors.ts";
 import { leaderNext } from "../../shared/core/broker/storage/leader.ts";
 import { createWriter } from "../../shared/core/broker/storage/write.ts";
 import { streamState } from "../../shared/core/broker/streams/ensure.ts";
 import { kvKey, kvKeyOf } from "../../shared/core/contract/broker-subjects.ts";
-import { ErrorCode } from "../../shared/core/contract/errors.ts";
 import { encodeJson, parseJson } from "../../shared/core/contract/json.ts";
 import { bucketStream, spaceNames } from "../../shared/core/contract/names.ts";
 import { recordFilter } from "../../shared/endpoints/rows/record-kinds.ts";
@@ -30,6 +28,8 @@ import { readLines } from "../../shared/backup/lines.ts";
 import { lineOf, retryWhileLeaderless, storedMessages } from "../../shared/backup/messages.ts";
 import type { Plan } from "../../shared/backup/plan.ts";
 import { isPruned } from "../../shared/core/broker/storage/stored-headers.ts";
+import { predatesFile } from "../../shared/backup/compat.ts";
+import { lastSeqOfAddedStream } from "./compat.ts";
 
 export const WORKFLOWS_FILE = "workflows.jsonl";
 
@@ -38,7 +38,7 @@ const FixedAssignment = z.object({ location: z.object({ source: z.never().option
 
 export async function* workflowLines(nc: NatsConnection, space: string): AsyncGenerator<Line> {
   const { bucket, wfj: journalStream } = spaceNames(space);
-  if (!(await hasWorkflows(nc, bucket.workflow))) return;
+  if ((await lastSeqOfAddedStream(nc, bucketStream(bucket.workflow))) === 0) return;
   for (const filter of workflowKey.families) yield* rowLines(nc, bucket.workflow, filter);
   for (const kind of RUN_RECORD_KINDS) yield* rowLines(nc, bucket.records, runRecordKey(kind, ">"));
   yield* rowLines(nc, bucket.admission, ">");
@@ -49,16 +49,6 @@ export async function* workflowLines(nc: NatsConnection, space: string): AsyncGe
   // These follow the journal, so that they have the work of all its steps. A pack is written before the row that names
   // it, and removed after, so a scan in the order of writing finds the pack of each row that it finds.
   yield* rowLines(nc, bucket.records, recordFilter("taskwork"));
-}
-
-/** A space that an earlier version is still serving has no such bucket. */
-async function hasWorkflows(nc: NatsConnection, bucket: string): Promise<boolean> {
-  try {
-    return (await retryWhileLeaderless(() => streamState(nc, bucketStream(bucket)))).lastSeq > 0;
-  } catch (error) {
-    if (isCode(error, ErrorCode.NotFound)) return false;
-    throw error;
-  }
 }
 
 /** A row that changes during the scan is saved again, and the restore keeps its last value. */
@@ -77,7 +67,7 @@ export async function restoreWorkflows(
   manifest: Manifest,
   plan: Plan,
 ): Promise<void> {
-  if (!manifest.files.some(({ name }) => name === WORKFLOWS_FILE)) return;
+  if (predatesFile(manifest, WORKFLOWS_FILE)) return;
   const { bucket, wfj: journalStream } = spaceNames(manifest.space);
   const { append } = createWriter({ nc });
   const newUids = new Map([...plan.enrolled.values()].map(({ previousUid, uid }) => [previousUid, uid]));

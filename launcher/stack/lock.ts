@@ -11,6 +11,7 @@ import { retry } from "../../shared/core/async/retry.ts";
 import { tryLock } from "../../shared/core/keys/file-lock.ts";
 import { runningStack } from "../../shared/local/stack-record.ts";
 import { launcherPaths } from "../../shared/local/state-folder.ts";
+import { mayRunWithoutLock } from "./compat.ts";
 
 /** Outlasts `isLocked`, which has to take a file lock for a moment. */
 const FILE_WAIT_MS = 250;
@@ -20,8 +21,7 @@ export type Lock = { readonly release: () => Promise<void> };
 /** Locks an existing directory, or `file` off Linux. Returns `undefined` if another process holds the lock. */
 export async function takeLock(state: string, file = launcherPaths(state).launcherLock): Promise<Lock | undefined> {
   if (process.platform !== "linux") {
-    // The launcher of an earlier version holds no lock.
-    if (runningStack(state) !== undefined) return undefined;
+    if (mayRunWithoutLock(state)) return undefined;
     const release = await retry({ until: Boolean, delay: 25, timeoutMs: FILE_WAIT_MS }, () => tryLock(file));
     return release && { release: () => Promise.resolve(release()) };
   }

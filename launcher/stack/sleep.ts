@@ -21,6 +21,7 @@ import { knownSpaces, launcherPaths } from "../../shared/local/state-folder.ts";
 import type { Report } from "./events.ts";
 import { maySleep } from "./open-work.ts";
 import type { OtherSpaces } from "../../shared/local/stack-record.ts";
+import { assumeRecentUse } from "./compat.ts";
 
 /** What the launcher does to a space. Tests replace these. */
 export type SpaceActions = {
@@ -166,8 +167,7 @@ export function holdOtherSpaces(
   rmSync(asleepFile(own), { force: true });
   unmarkClosed(state, own);
   for (const space of others()) {
-    // A space of an earlier version may have been used a minute ago.
-    if (lastUsedAt(state, space) === undefined) recordUse(state, space);
+    assumeRecentUse(state, space);
     const sleeps = existsSync(asleepFile(space)) && isUnused(state, space) && maySleep(state, space);
     if (!sleeps) rmSync(asleepFile(space), { force: true });
     markClosed(state, space);

@@ -38,7 +38,6 @@ import {
   LOOPBACK,
   launcherPaths,
   prepareState,
-  readSavedSettings,
   sweepState,
   writeSavedSettings,
 } from "../../shared/local/state-folder.ts";
@@ -58,6 +57,7 @@ import { waitForRegistration } from "./registration.ts";
 import { renewUntilStopped } from "./renewal.ts";
 import { LOST_STREAMS_ADVICE } from "../../shared/spaces/contract/lost-streams.ts";
 import { startPageExchange } from "./page-exchange.ts";
+import { mayHaveServedSleepingSpaces } from "./compat.ts";
 
 export type StackOptions = {
   /** Path of the state directory. */
@@ -257,7 +257,7 @@ async function bringUp(options: StackOptions, children: Supervised[], recorder: 
   }
   void trust.close();
   if (!isOpen) void renewUntilStopped(options);
-  if (readSavedSettings(state)?.tracksSleep !== true) forgetSleep(state);
+  if (mayHaveServedSleepingSpaces(state)) forgetSleep(state);
   writeSavedSettings(state, { v: 1, port, auth, ...(isOpen ? { spaces } : { tracksSleep: true }) });
   const openOtherSpaces = isOpen ? undefined : holdOtherSpaces(options, space, spaceActions(options, server, recorder));
   while (loading.size < daemons.length) loadNext();

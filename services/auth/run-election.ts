@@ -36,7 +36,7 @@ import { notPrimary } from "./authority/dependencies.ts";
 import { type PruneDeps, checkEvidence, startEvidencePruning } from "./authority/prune-natkeys.ts";
 import { type ScannerConnection, type Scanners, openScanners } from "./authority/scanners.ts";
 import type { EvidenceTelemetry } from "./telemetry/evidence.ts";
-import { upgradeDeveloperGrant } from "./authority/developer.ts";
+import { upgradeDeveloperGrant } from "./compat.ts";
 import { fenced } from "./authority/fence.ts";
 import { scanWithLeaderReads } from "../../shared/identity/server/scan.ts";
 import { type MonitorOptions, startInboxMonitor } from "./inboxes/start.ts";

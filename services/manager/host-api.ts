@@ -11,9 +11,7 @@ import { RepositoriesArgs, ServedRepository } from "../../shared/changes/contrac
 import { SteerAnswer, SteerArgs } from "../../shared/agents/contract/activity.ts";
 import * as shape from "../../shared/agents/contract/manager-shapes.ts";
 import * as workspace from "../../shared/changes/contract/workspace.ts";
-import { type CotalError, ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
-import { olderDaemonError } from "../../shared/endpoints/client/builtin-digests.ts";
-import { addedFields, usedFields } from "../../shared/endpoints/contract/schema/added.ts";
+import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 import { SpawnGoal } from "../../shared/agents/rows.ts";
 import { AttachAnswer } from "../../shared/agents/contract/attach.ts";
 import { HandleHolder } from "../../shared/delegation/contract/handles.ts";
@@ -61,7 +59,7 @@ export type SlotRequest = z.infer<typeof SlotRequest>;
  * A job performs one step in a manager's workspace. Without `mayCreate`, the step's worktree must exist. `runActor` is
  * the caller, if that is a workflow run.
  */
-const JobRequest = z.object({
+export const JobRequest = z.object({
   owner: text,
   step: Step,
   mayCreate: z.boolean(),
@@ -89,16 +87,6 @@ export function worktreeOf(step: Step): workspace.WorktreeRef | undefined {
   if (isAboutForge(step)) return undefined;
   const { worktree, run } = step.kind === "land" || step.kind === "try-tests" ? step.args.change : step.args;
   return worktree === undefined ? undefined : { worktree, run };
-}
-
-/** `peer` has no digest per operation, so an older manager reports an added argument of a step as a Zod error. */
-export function explainPeerError(error: CotalError, manager: string, args: unknown): CotalError {
-  const step = JobRequest.safeParse(args).data?.step;
-  if (step === undefined || error.code !== ErrorCode.Internal || !error.message.includes("unrecognized_keys"))
-    return error;
-  const { input } = workspace.WORKSPACE_CLUSTER.commands.find(({ name }) => name === step.kind) ?? {};
-  const used = usedFields(addedFields(input), step.args);
-  return used.length === 0 ? error : olderDaemonError(`manager ${manager}`, step.kind, used);
 }
 
 /** Marks an operation that may wait for up to `WAIT_MS` before it returns. */

@@ -50,6 +50,7 @@ import { withdrawPoolItems } from "../../shared/pools/server.ts";
 import { readAuthGeneration } from "./endpoints/remote-ledger.ts";
 import { withdrawItems } from "./pools/retired-targets.ts";
 import { spreadGroups } from "./messaging/spread-groups.ts";
+import { recordedOrAllStreams } from "./compat.ts";
 
 export type ProvisionerOptions = RecordWriterHooks & {
   /** Reports repairs of consumer positions after the broker lost messages. */
@@ -86,8 +87,7 @@ export async function openSpace(scope: SpaceScope, options: ProvisionerOptions):
     await credential("provisioner", identity.store, { instanceId: me.uid, epoch: 0 }),
   );
   if (options.onBrokerHealth) void watchBrokerHealth(store, options.onBrokerHealth, stopSignal(scope));
-  // A key folder without a record is from an earlier version. Only the trust program can tell which streams are new.
-  const recorded = readStreamRecord(keyFolder("provisioner", scope.keysPattern, space).path) ?? streamNames(space);
+  const recorded = recordedOrAllStreams(keyFolder("provisioner", scope.keysPattern, space).path, space);
   const history = { recorded, onLost: options.onLostStreams };
   // Set up first: `identity.begin`, which records this process's credentials and returns its epoch, may call the auth
   // service, which cannot answer until the streams and settings exist.

@@ -6,7 +6,7 @@
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { bucketOf } from "../../shared/core/broker/storage/bucket.ts";
-import { findSettings, parseSettings } from "../../shared/daemon/space-settings.ts";
+import { parseSettings } from "../../shared/daemon/space-settings.ts";
 import { type EnsureStreamsResult, ensureStreams, verifyStreams } from "../../shared/core/broker/streams/ensure.ts";
 import { spaceStreams } from "../../shared/core/broker/streams/resources.ts";
 import type { Writer } from "../../shared/core/broker/storage/write.ts";
@@ -15,7 +15,8 @@ import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 import { OPEN_OWNER, dotForm, parseDotForm } from "../../shared/core/contract/principals.ts";
 import { DEFAULTS_KEY, SPACE_KEY } from "../../shared/messaging/contract/channel-config.ts";
 import { type AuthMode, DEFAULT_LIMITS, type SpaceSettings } from "../../shared/core/contract/space-settings.ts";
-import { describeLoss, streamsOfVersion } from "../../shared/spaces/stream-record.ts";
+import { describeLoss } from "../../shared/spaces/stream-record.ts";
+import { inferStreams } from "./compat.ts";
 
 export type SetupOptions = {
   readonly space: string;
@@ -58,11 +59,6 @@ export async function setUpStreams(
     specs.filter(({ name }) => !known.includes(name)),
   );
   return { created: added.created, drift: [...drift, ...added.drift] };
-}
-
-/** Without a record, the settings show that a set-up was completed, because they are written after the streams. */
-async function inferStreams(nc: NatsConnection, space: string): Promise<string[]> {
-  return (await findSettings(nc, space)) === undefined ? [] : streamsOfVersion(space, "0.1.0");
 }
 
 /** Creates the settings and channel defaults. Later calls only update the list of daemons. */

@@ -3,7 +3,7 @@
  *
  * Invariant: each is generated once. Later runs change nothing, and reject damaged files.
  */
-import { existsSync, lstatSync, readlinkSync } from "node:fs";
+import { lstatSync, readlinkSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { AuthFile, type AuthSpaceFile, bearerIssuer } from "../../shared/identity/keys/auth-folder.ts";
 import { bearerSigner, newBearerJwk } from "../../shared/identity/keys/bearer.ts";
@@ -20,11 +20,6 @@ import { assertSentinelOf, sentinelUser } from "../../shared/identity/keys/senti
 import { curveKeyFromSeed, newCurveKey } from "../../shared/core/keys/xkey.ts";
 import type { KeyedAuthMode } from "../../shared/identity/keys/space-file.ts";
 import type { SpaceTrust } from "./space-trust.ts";
-
-/** False for a static space that an earlier version created, until its accounts are next updated. */
-export function hasAuthTrust(state: string, space: string): boolean {
-  return existsSync(join(trustPaths(state).auth(space), AuthFile.AuthSigner));
-}
 
 /** Reads or creates the keys. Returns the auth account's callout configuration. */
 export function ensureAuthTrust(state: string, trust: SpaceTrust) {

@@ -11,7 +11,7 @@ import { KeyFile } from "../../shared/identity/keys/daemon-folder.ts";
 import { DAEMON_NAMES, type DaemonName, daemonsFor, hasSigningKeys } from "../../shared/identity/keys/daemons.ts";
 import { ensureFileText, readOrCreateKey, readOrCreateUid, trustPaths } from "../../shared/identity/keys/folder.ts";
 import type { DaemonSpaceFile } from "../../shared/identity/keys/space-file.ts";
-import { hasAuthTrust } from "./auth-trust.ts";
+import { hasAuthTrust } from "./compat.ts";
 import type { SpaceTrust } from "./space-trust.ts";
 
 /** A space's daemons that have signing keys. Works before its `space.json` files are written. */

@@ -54,7 +54,7 @@ import { isBeingRemoved, trustPaths } from "../../shared/identity/keys/folder.ts
 import { storedAuthMode } from "../../shared/identity/keys/space-file.ts";
 import { ensureBrokerTrust } from "./broker-trust.ts";
 import { serverConfigText } from "./server-config.ts";
-import { ensureAuthTrust, hasAuthTrust, publishAuth } from "./auth-trust.ts";
+import { ensureAuthTrust, publishAuth } from "./auth-trust.ts";
 import { setAccountLimits } from "./account-limits.ts";
 import {
   assertNoUnfinishedRestore,
@@ -87,6 +87,7 @@ import { resolveSyncMode, resolveWebSocket } from "./broker-settings.ts";
 import { recreateLostStreams, setUpStreams } from "./streams.ts";
 import { recordStreams, streamNames } from "../../shared/spaces/stream-record.ts";
 import { readMembership, removeMember } from "./membership.ts";
+import { hasAuthTrust } from "./compat.ts";
 
 const MAX_PAYLOAD = 1_048_576;
 const EVICTION_WAIT_MS = 10_000;

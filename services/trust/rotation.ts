@@ -27,7 +27,7 @@ import {
   writePrivate,
 } from "../../shared/identity/keys/folder.ts";
 import { newCurveKey } from "../../shared/core/keys/xkey.ts";
-import { hasAuthTrust } from "./auth-trust.ts";
+import { hasAuthTrust } from "./compat.ts";
 
 const FormerSigners = z.array(
   z.strictObject({

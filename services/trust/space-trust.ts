@@ -11,9 +11,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import { AuthFile } from "../../shared/identity/keys/auth-folder.ts";
-import { permissionsOf } from "../../shared/profiles/permissions.ts";
 import { Account } from "../../shared/core/contract/permission-row.ts";
-import { profileRows } from "../../shared/profiles/matrix.ts";
 import { generateLifecycleUid, generateNonce, principal } from "../../shared/core/contract/principals.ts";
 import { DEFAULT_LIMITS } from "../../shared/core/contract/space-settings.ts";
 import { type SpaceKeys } from "./account-jwts.ts";
@@ -38,7 +36,8 @@ import { newKey, type SigningKey } from "../../shared/core/keys/keys.ts";
 import { systemOwner } from "../../shared/identity/keys/owner.ts";
 import { limitLifetime, CredentialLifetime } from "../../shared/core/keys/lifetimes.ts";
 import { jsonObject } from "../../shared/core/keys/nats-jwt.ts";
-import { type CredentialView, publishSubjects } from "../../shared/identity/keys/user-jwt.ts";
+import type { CredentialView } from "../../shared/identity/keys/user-jwt.ts";
+import { allowsEveryCommand } from "./compat.ts";
 
 export type SpaceTrust = {
   readonly space: string;
@@ -119,20 +118,6 @@ export async function ensureOperatorCredential(
   const entry = { ...holder.principal, uid, credentialId: user.publicKey, expires };
   appendIssued(state, trust.space, auth, nowSeconds, entry);
   writePrivate(path, formatCreds(jwt, user));
-}
-
-/** False for an operator credential from an earlier version, which had fewer commands. */
-function allowsEveryCommand(path: string): boolean {
-  const { jwt, view } = readCredsFile(path);
-  const allowed = publishSubjects(jwt);
-  const scope = {
-    space: view.space,
-    holder: { principal: view.principal, uid: view.uid },
-    inboxNonce: view.inboxNonce,
-  };
-  return permissionsOf(profileRows("operator", scope), Account.Front).pub.allow.every((subject) =>
-    allowed.includes(subject),
-  );
 }
 
 /** `issued.json` is in the key folder of the daemon that writes the ledger. */

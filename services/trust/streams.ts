@@ -8,26 +8,18 @@
  * 2. Set-up creates nothing while a recorded stream is missing.
  * 3. If a cluster's replica count is unknown here, the provisioner creates the streams, and the next run records them.
  */
-import { existsSync } from "node:fs";
-import { join } from "node:path";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { retry } from "../../shared/core/async/retry.ts";
 import { ensureStreams } from "../../shared/core/broker/streams/ensure.ts";
 import { spaceStreams } from "../../shared/core/broker/streams/resources.ts";
 import { isUnreachable } from "../../shared/core/contract/errors.ts";
-import { KeyFile } from "../../shared/identity/keys/daemon-folder.ts";
 import { trustPaths } from "../../shared/identity/keys/folder.ts";
 import { storedAuthMode } from "../../shared/identity/keys/space-file.ts";
 import { type Recreated, existingReplicas, recreateStreams } from "../../shared/spaces/recreate-streams.ts";
-import {
-  findMissingStreams,
-  readStreamRecord,
-  recordStreams,
-  streamNames,
-  streamsOfVersion,
-} from "../../shared/spaces/stream-record.ts";
+import { findMissingStreams, readStreamRecord, recordStreams, streamNames } from "../../shared/spaces/stream-record.ts";
 import type { SpaceTrust } from "./space-trust.ts";
 import { withStoreConnection } from "./store-connection.ts";
+import { streamsWithoutRecord } from "./compat.ts";
 
 const SINGLE_WAIT_MS = 15_000;
 /** A new cluster elects a leader for itself and for each stream, which takes long on a busy machine. */
@@ -61,13 +53,6 @@ export async function setUpStreams(state: string, trust: SpaceTrust, broker: Bro
 
 export function recreateLostStreams(trust: SpaceTrust, broker: Broker, names: readonly string[]): Promise<Recreated> {
   return withStore(broker, trust, (nc) => recreateStreams(nc, trust.space, names, configuredReplicas(broker) ?? 3));
-}
-
-/** A space that an earlier version published has had that version's streams, whatever the broker has now. */
-function streamsWithoutRecord(state: string, space: string): string[] {
-  if (storedAuthMode(state, space) === undefined) return [];
-  const hasGatewayKeys = existsSync(join(trustPaths(state).keys("serving", space), KeyFile.Space));
-  return streamsOfVersion(space, hasGatewayKeys ? "0.2.0" : "0.1.0");
 }
 
 /** Reads the setting as the provisioner does. */

@@ -45,6 +45,7 @@ import { type Plan, successor } from "./plan.ts";
 import { itemKey, poolOfRoute, poolSubjects } from "../pools/contract/subjects.ts";
 import { WorkFact } from "../pools/rows.ts";
 import { isPruned } from "../core/broker/storage/stored-headers.ts";
+import { predatesFile } from "./compat.ts";
 
 export const GOALS = "goals.jsonl";
 
@@ -94,8 +95,7 @@ async function readEnd(facts: FactReader, ref: SubmissionRef, decision: Decision
 }
 
 export async function restoreGoals(facts: FactWriter, folder: string, manifest: Manifest, plan: Plan): Promise<void> {
-  // Backups from earlier versions have no such file.
-  if (!manifest.files.some(({ name }) => name === GOALS)) return;
+  if (predatesFile(manifest, GOALS)) return;
   const writes = async function* (): AsyncGenerator<() => Promise<unknown>> {
     for await (const line of readLines(folder, GOALS, GoalLine)) yield () => restoreGoal(facts, plan, line);
   };

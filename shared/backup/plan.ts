@@ -17,6 +17,7 @@ import { AclRow, GateRow, HeadRow, ledgerKey } from "../identity/rows/ledger.ts"
 import { CONSUMERS, ConsumerLine, Line, type Manifest, damagedBackup, partFile } from "./format.ts";
 import { startsAfterRetirements } from "./inbox-starts.ts";
 import { readLines } from "./lines.ts";
+import { stateWithoutGrant } from "./compat.ts";
 
 export type Enrolment = {
   readonly principal: Principal;
@@ -98,8 +99,6 @@ export async function planRestore(
     if (part === "task") roles.push(name);
   }
   const grants = new Map(actors.map((row) => [lifecycleKey(row, row.lifecycleUid), row]));
-  // A static credential from an earlier version has no stored grant.
-  const stateWithoutGrant = manifest.auth === "static" ? "active" : "revoked";
   const starts = await startsAfterRetirements(folder, manifest.space);
   const enrolled = new Map<string, Enrolment>();
   for (const head of heads) {
@@ -113,7 +112,7 @@ export async function planRestore(
       head.owner !== daemonOwner &&
       !CHAT_ACTOR.test(head.actor) &&
       gates.get(ledgerKey.gate(previousUid)) === "open" &&
-      (grants.get(oldLifecycle)?.state ?? stateWithoutGrant) === "active";
+      (grants.get(oldLifecycle)?.state ?? stateWithoutGrant(manifest)) === "active";
     // `durables` says that the lifecycle has an inbox.
     if (!isActive || list?.row.durables !== true || dmNext === undefined || dlvNext === undefined) continue;
     const principal = { owner: head.owner, actor: head.actor };

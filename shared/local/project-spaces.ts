@@ -19,7 +19,7 @@ import { addsProjectSpaces, runningStack } from "./stack-record.ts";
 import { checkoutAround, sameDirectoryIn } from "./checkouts.ts";
 import { findProject, realPath, searchPath } from "./project.ts";
 import { DEFAULT_SPACE, knownSpaces, launcherPaths } from "./state-folder.ts";
-import { storedAgents } from "./stored-agents.ts";
+import { earlierProject } from "./compat.ts";
 
 export type ProjectSpace = { readonly space: string; readonly record: ProjectRecord };
 
@@ -178,12 +178,6 @@ function hasDefaultSpace(state: string, project: string): boolean {
 
 function isNamedAfter(space: string, project: string): boolean {
   return [space, space.replace(/-\d+$/, "")].includes(spaceNameFor(project));
-}
-
-/** A space from an earlier version, or from a backup, has no record. It stays with the project of its agents, if any. */
-function earlierProject(state: string, space: string, here: string): string {
-  const projects = storedAgents(state, space).flatMap(({ cwd }) => (existsSync(cwd) && findProject(cwd)) || []);
-  return projects.includes(here) ? here : (projects[0] ?? here);
 }
 
 function newRecord(directory: string): ProjectRecord {

@@ -16,9 +16,10 @@ import { agentExchange } from "../identity/client/agent-exchange.ts";
 import type { ExchangeAt } from "../identity/client/exchange.ts";
 import type { AgentCredentials, UserCredentials } from "../identity/client/identity.ts";
 import { emitWarning } from "../core/process-warning.ts";
-import { SecretFile, SpaceAddress } from "./sign-in/secret-file.ts";
+import { SecretFile } from "./sign-in/secret-file.ts";
 import { type LoginLocation, exchangeUrl, readLogin } from "./sign-in/login-file.ts";
 import { isOwnSpace, userCredentials } from "./sign-in/sign-in.ts";
+import { predatesSpaceAddress } from "./compat.ts";
 
 /** Options of `signedIn`. */
 export type SignedInOptions = {
@@ -63,9 +64,8 @@ export function withSecret(file: string, options: SecretOptions = {}): AgentCred
   const location = { state: options.state ?? defaultState(process.env), space: stored.space };
   const exchange = options.exchange === undefined ? exchangeOfState(location) : exchangeAtUrl(options.exchange);
   if (exchange !== undefined) return credentialsOf(stored, exchange);
-  const isOfEarlierRelease = Object.keys(SpaceAddress.parse(stored)).length === 0;
-  if (!isOfEarlierRelease) return credentialsOf(stored, exchangeOfFile(stored, file));
-  // The programs of those releases may start before their state directory is mounted or restored.
+  if (!predatesSpaceAddress(stored)) return credentialsOf(stored, exchangeOfFile(stored, file));
+  // The programs of earlier releases may start before their state directory is mounted or restored.
   emitWarning(`Waiting for space ${stored.space} to appear in ${location.state}`, {
     code: "COTAL_SPACE_NOT_FOUND",
     detail: FIND_EXCHANGE,

@@ -78,11 +78,6 @@ export function runningStack(state: string): StackRecord | undefined {
   return record !== undefined && isAlive(record.launcher) ? record : undefined;
 }
 
-/** Whether an earlier version started the manager, which then has one workspace for all spaces. */
-export function predatesProjects({ manager, daemons }: StackRecord): boolean {
-  return manager === undefined && daemons?.includes("manager") === true;
-}
-
 export function liveChildren(record: StackRecord): ChildRecord[] {
   return record.children.filter((child) => isAlive(child.process));
 }

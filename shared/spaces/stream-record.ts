@@ -7,9 +7,9 @@ import type { NatsConnection } from "@nats-io/transport-node";
 import { z } from "zod";
 import { verifyStreams } from "../core/broker/streams/ensure.ts";
 import { spaceStreams } from "../core/broker/streams/resources.ts";
-import { bucketStream, spaceNames } from "../core/contract/names.ts";
 import { readTrustJson, writePrivate } from "../identity/keys/folder.ts";
 import { LOST_STREAMS_ADVICE } from "./contract/lost-streams.ts";
+import { streamsOfVersion } from "./compat.ts";
 
 const FILE = "streams.json";
 const StreamRecord = z.looseObject({ streams: z.array(z.string()) });
@@ -26,16 +26,6 @@ export function recordStreams(folder: string, names: readonly string[]): void {
 }
 
 export const streamNames = (space: string): string[] => spaceStreams(space, { replicas: 1 }).map(({ name }) => name);
-
-/** The streams that a version without a record created. Versions 0.2.0 to 0.5.0 have the same ones. */
-export function streamsOfVersion(space: string, version: "0.1.0" | "0.2.0"): string[] {
-  const { chat, dm, task, dlv, epj, epf, epe, epr, eptRequest, ept, epw, epc, wfj, srv, bucket } = spaceNames(space);
-  const messaging = [bucket.presence, bucket.channels, bucket.membership, bucket.anycast, bucket.acl, bucket.members];
-  const identity = [bucket.auth, bucket.sessions, bucket.issued, bucket.accepted];
-  const buckets = [...messaging, ...identity, bucket.records, bucket.admission, bucket.leases].map(bucketStream);
-  const first = [chat, dm, task, dlv, epj, epf, epe, epr, eptRequest, ept, epw, epc, wfj, ...buckets];
-  return version === "0.1.0" ? first : [...first, srv, bucketStream(bucket.workflow)];
-}
 
 /** Names the space's streams that the broker does not have. Throws if it cannot tell. */
 export async function findMissingStreams(nc: NatsConnection, space: string): Promise<string[]> {

@@ -1,7 +1,5 @@
 /** Applies the limits that a team file's roles have for each caller, as `cotal task limits` would. */
 import { isDeepStrictEqual } from "node:util";
-import { isCode } from "../../../shared/core/broker/errors.ts";
-import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { watchRestarts } from "../../../shared/endpoints/client/restart-wait.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import type { CallerLimits, RoleLimits } from "../../../shared/requests/contract/caller-limits.ts";
@@ -11,6 +9,7 @@ import type { Output } from "../../core/output/output.ts";
 import { canActAsOperator } from "../../requests/operator/connection.ts";
 import { describeLimits, listRoleLimits, storeRoleLimits } from "../../requests/limits.ts";
 import type { WantedAgents } from "./plan.ts";
+import { isUnknownCommand } from "../../../shared/core/compat.ts";
 
 /** Also removes the limits that the team has set earlier, and no longer has. Anyone but the operator gets a warning. */
 export async function applyCallerLimits(
@@ -37,9 +36,6 @@ export async function applyCallerLimits(
     }
   });
 }
-
-const isUnknownCommand = (error: unknown): boolean =>
-  isCode(error, ErrorCode.PermissionDenied) || isCode(error, ErrorCode.Unimplemented);
 
 function planLimits(
   stored: readonly RoleLimits[],

@@ -6,6 +6,7 @@ import type { Session } from "../../../shared/sdk/session/types.ts";
 import { runsOf } from "../../../shared/workflows/client/runs.ts";
 import type { Run } from "../../../shared/workflows/contract/shapes.ts";
 import { type Board, PlanClient } from "./board.ts";
+import { isPlanOfFile } from "../compat.ts";
 
 /** Each has to be read with its program, so the search is limited. */
 const MAX_PLANS = 50;
@@ -51,7 +52,7 @@ export async function latestPlanSince(
   return undefined;
 }
 
-/** Returns the tasks that earlier plans from the same file have finished. A plan of 0.4.0 is known by its goal. */
+/** Returns the tasks that earlier plans from the same file have finished. */
 export async function finishedTasks(
   session: Session,
   project: string | undefined,
@@ -59,7 +60,7 @@ export async function finishedTasks(
 ): Promise<FinishedTask[]> {
   const finished: FinishedTask[] = [];
   for await (const { run, input } of earlierPlans(session, project)) {
-    const isSameFile = input.file === undefined ? input.task === goal : input.file === file;
+    const isSameFile = isPlanOfFile(input, file, goal);
     // The workspaces of different repositories can have the same path.
     const { repository: its = repository } = input.taskInput ?? {};
     if (isSameFile && isSameRepository(its ?? "", repository ?? ""))

@@ -1,15 +1,10 @@
 /** `cotal do --continue`: finds an earlier task, and what a follow-up takes over from it. */
-import { existsSync } from "node:fs";
-import { join } from "node:path";
 import { z } from "zod";
-import { launcherPaths } from "../../../shared/local/state-folder.ts";
 import { type Agents, agentsOf } from "../../../shared/sdk/agents/agents.ts";
 import { Feedback, IssueRef } from "../../../shared/changes/contract/forge.ts";
 import { Change, ChangeRef, LandResult, type WorktreeInfo } from "../../../shared/changes/contract/workspace.ts";
 import { isSameRepository } from "../../../shared/changes/forge/repository-name.ts";
-import { readPersonaFile } from "../../../shared/agents/files/persona-file.ts";
 import { MODEL_SETTING } from "../../../shared/agents/files/team-do.ts";
-import { sandboxOf } from "../../../shared/agents/sandbox/settings.ts";
 import { pause } from "../../../shared/core/async/wait.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
@@ -18,7 +13,6 @@ import { readAllSteps, runsOf } from "../../../shared/workflows/client/runs.ts";
 import type { Run, RunStep } from "../../../shared/workflows/contract/shapes.ts";
 import { isLocal } from "../../agents/team/personas.ts";
 import { warn } from "../../core/connection/project-notices.ts";
-import type { Target } from "../../core/connection/target.ts";
 import { UsageError } from "../../core/exit.ts";
 import { latestPlanSince } from "../plan/earlier-plans.ts";
 import { confirmDespite } from "./confirm.ts";
@@ -27,6 +21,7 @@ import { chooseTaskRepository } from "./repository.ts";
 import { type Context, type TaskOptions, WORKFLOW } from "./task.ts";
 import { TurnFiles } from "../../../shared/agents/contract/uploads.ts";
 import { queryGit } from "../../core/git.ts";
+import { storedChoices } from "../compat.ts";
 
 const ModelSetting = z.string().regex(MODEL_SETTING).optional();
 
@@ -182,16 +177,8 @@ async function checkForLaterPlan(context: Context, task: Run | undefined): Promi
   if (!isWanted) throw refusal(message, next);
 }
 
-/** Earlier releases recorded only the names of stored personas, which contain the options. */
-function storedChoices({ state, space }: Target, { coder, reviewer, check, checkLabel }: Input): Chosen {
-  const file = join(launcherPaths(state).installedPersonas(space), `${coder}.md`);
-  const isSandboxed = existsSync(file) && sandboxOf(readPersonaFile(file).persona) !== undefined;
-  const command = check?.startsWith("do-check-") === true ? checkLabel : check;
-  return { coder, reviewer, check: command ?? undefined, sandbox: false, isSandboxed };
-}
-
 export function optionsOf({ session, target }: Context, { run, input }: Task, given: TaskOptions): TaskOptions {
-  const before = input.chosen ?? storedChoices(target, input);
+  const before: Chosen = input.chosen ?? storedChoices(target, input);
   const { check = before.check, permissions = before.permissions, fallback = before.fallback } = given;
   // Another actor, such as an agent, could have put anything in its run's input.
   const flag = check !== given.check ? "--check" : permissions === "allow" && !given.permissions ? "--permissions" : "";

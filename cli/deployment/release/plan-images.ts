@@ -10,6 +10,7 @@ import {
   releaseRepository,
 } from "./deployment.ts";
 import { type Release, tagOf } from "./release.ts";
+import { isKeptByEarlierRelease } from "./compat.ts";
 
 /** A Compose overlay that sends each build to its `buildTag`. */
 export function buildOverlay({ project }: Deployment): { services: Record<string, { image: string }> } {
@@ -65,12 +66,11 @@ export function planTags(deployment: Deployment, repository: string): Action[] {
   ];
 }
 
-/** Version 0.6.0 kept images in `PROJECT-kept`. */
 export function planCleanUp({ project, imageIds }: Deployment, kept: readonly Release[]): Action[] {
   const repository = releaseRepository(project);
   const wanted = kept.flatMap((release) => release.images.map((image) => tagOf(repository, release, image)));
   return [...imageIds.keys()]
-    .filter((name) => name.startsWith(`${repository}:`) || name.startsWith(`${project.name}-kept:`))
+    .filter((name) => name.startsWith(`${repository}:`) || isKeptByEarlierRelease(project, name))
     .filter((name) => !wanted.includes(name) && name !== plannerTag(repository))
     .map((name) => ["untag", name]);
 }

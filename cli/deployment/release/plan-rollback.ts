@@ -11,7 +11,8 @@ import { UsageError } from "../../core/exit.ts";
 import type { Project } from "../docker-facts.ts";
 import { type Action, type Plan, moveNames, refusal } from "./actions.ts";
 import { type Deployment, currentRelease, imageUses, isBrokerRunning, isRestoreUnfinished } from "./deployment.ts";
-import { type Release, type ReleaseImage, type Upgrade, featuresMissingFrom } from "./release.ts";
+import { type Release, type Upgrade, featuresMissingFrom } from "./release.ts";
+import { commitOfEarlierRelease, hasDescription, withCurrentManagerName } from "./compat.ts";
 
 export type RollbackRequest = {
   readonly restores: boolean;
@@ -26,8 +27,6 @@ export type RollbackRequest = {
 };
 
 const MANUAL = "see docs/operations/upgrade.md#go-back";
-/** Version 0.5.0, the only release that can restore a deployment's backup and has no format. */
-const FIFTH_RELEASE = "92cbe911";
 
 /** What a backup has, and the keys, which a restore generates again. Prometheus's history and other volumes stay. */
 const DATA_VOLUME = /^(?:state|desk|key-copy|(?:keys|broker|cluster)-.*|(?:managed|workspace)(?:-.*)?)$/;
@@ -72,17 +71,9 @@ function requireUpgrade({ upgrade, labels }: Deployment, request: RollbackReques
   return upgrade;
 }
 
-/** Up to 0.8.0, every project called the manager's image `cotal:local`. Moving that name would change other projects. */
-function withCurrentManagerName({ name: project, services }: Project, release: Release): Release {
-  const defaults = ["cotal:local", `${project}:local`];
-  const name = services["manager"]?.image ?? "";
-  const rename = (image: ReleaseImage): ReleaseImage =>
-    image.role === "manager" && defaults.includes(image.name) && defaults.includes(name) ? { ...image, name } : image;
-  return { ...release, images: release.images.map(rename) };
-}
-
-function commitOf({ name, format, commit }: Release): string {
-  if (format === 0) return FIFTH_RELEASE;
+function commitOf(release: Release): string {
+  const { name } = release;
+  const commit = commitOfEarlierRelease(release) ?? release.commit;
   if (commit !== undefined && !commit.endsWith("-dirty")) return commit;
   throw new UsageError(`${name} needs its own Compose files, but its images name no commit`, {
     next: "name its commit, or a copy of its files, with --to",
@@ -140,6 +131,6 @@ function planDeletion(deployment: Deployment, upgrade: Upgrade, request: Rollbac
 }
 
 function planRestore({ from, scale }: Upgrade): Action[] {
-  if (from.format > 0) return [["generate"], ["restore-backup"]];
+  if (hasDescription(from)) return [["generate"], ["restore-backup"]];
   return [["restore-backup", ...Object.entries(scale).map(([service, count]) => `--scale=${service}=${count}`)]];
 }

@@ -25,6 +25,7 @@ import { buildOverlay, planBuild, planCleanUp, planImages, planTags } from "./pl
 import { type RollbackRequest, dataVolumes, planRollback } from "./plan-rollback.ts";
 import { planUpgrade } from "./plan-upgrade.ts";
 import { Release, UPGRADE_FILE, Upgrade } from "./release.ts";
+import { hasDescription } from "./compat.ts";
 
 /** `deploy/upgrade` creates it before it has an image in which to run a step. */
 const ATTEMPT_FILE = ".cotal/upgrade-attempt";
@@ -100,8 +101,7 @@ function store(checkout: Checkout, { release, upgrade, isHeld }: Staged): void {
   if (upgrade === undefined) rmSync(checkout.path(UPGRADE_FILE), { force: true });
   else checkout.write(UPGRADE_FILE, `${JSON.stringify(upgrade, undefined, 2)}\n`, "public");
   const heldImage = isHeld ? release.core : undefined;
-  // Version 0.5.0 expects only the answers of deploy/setup in that file.
-  if (release.format > 0) saveDescription(checkout, { ...readDescription(checkout), release, heldImage });
+  if (hasDescription(release)) saveDescription(checkout, { ...readDescription(checkout), release, heldImage });
   for (const path of [ATTEMPT_FILE, ...EARLIER_RECORDS]) rmSync(checkout.path(path), { recursive: true, force: true });
 }
 

@@ -15,12 +15,11 @@ import type { Output } from "../../core/output/output.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { oneLine, plural, table } from "../../core/output/text.ts";
 import { examples } from "../../core/output/help.ts";
-import { isCode } from "../../../shared/core/broker/errors.ts";
 import { RETENTION_CLUSTER, WorkLimits, type WorkLimitsChange } from "../../../shared/spaces/contract/retention.ts";
-import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { addBuiltinEndpoint } from "../../../shared/endpoints/client/builtin-digests.ts";
 import type { CommandName } from "../../../shared/endpoints/contract/schema/declare.ts";
+import { isDeniedToOlderCredential } from "../../../shared/core/compat.ts";
 
 type SetOptions = { readonly age?: string; readonly count?: string; readonly dryRun?: boolean };
 
@@ -60,8 +59,7 @@ async function showLimits({ options, out, target: getTarget }: Invocation<object
   await withClient(target, await adminCredentials(target, options, out), async (client) => {
     const history = await client.ask("limits-show", {}, LimitsAnswer);
     const work = await changeWorkLimits(client, {}).catch((error: unknown) => {
-      // An operator's credential from an earlier version lacks this permission.
-      if (!isCode(error, ErrorCode.PermissionDenied)) throw error;
+      if (!isDeniedToOlderCredential(error)) throw error;
       out.note(
         "This credential cannot show the limits on work and agents. Use the one in the space's state directory.",
       );

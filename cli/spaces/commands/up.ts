@@ -10,7 +10,7 @@ import { type BackgroundOptions, startInBackground } from "../../../launcher/sta
 import type { StackEvent, StackInfo, Report } from "../../../launcher/stack/events.ts";
 import { isLocked } from "../../../launcher/stack/lock.ts";
 import { MAX_START_MS } from "../../../launcher/processes/start-limit.ts";
-import { predatesProjects, runningStack } from "../../../shared/local/stack-record.ts";
+import { runningStack } from "../../../shared/local/stack-record.ts";
 import { alreadyRunningError } from "../../../launcher/stack/stack.ts";
 import { wakeSpace } from "../../../shared/local/wake.ts";
 import { spaceOfDirectory } from "../../../shared/local/project-spaces.ts";
@@ -32,6 +32,7 @@ import { DEFAULT_SPACE, spaceOf, stateOf } from "../../core/connection/target.ts
 import { oneLine } from "../../core/output/text.ts";
 import { provideBroker } from "../provide-broker.ts";
 import { examples } from "../../core/output/help.ts";
+import { predatesProjects } from "../../../shared/local/compat.ts";
 
 /** How long to wait for a process that holds the lock but is not starting the services, such as a restore. */
 const JOIN_TIMEOUT_MS = 60_000;

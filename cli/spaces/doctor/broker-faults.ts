@@ -10,9 +10,7 @@ import { createGather } from "../../../shared/core/broker/cluster/gather.ts";
 import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
 import { isUnreachable } from "../../../shared/core/contract/errors.ts";
 import { streamNamesExport } from "../../../shared/core/contract/exports.ts";
-import { readCredsFile } from "../../../shared/identity/keys/creds.ts";
 import { trustPaths } from "../../../shared/identity/keys/folder.ts";
-import { publishSubjects } from "../../../shared/identity/keys/user-jwt.ts";
 import {
   ADVISED_RAFT_GROUPS,
   type ClusterHealth,
@@ -25,7 +23,7 @@ import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes
 import { describeLoss, streamNames } from "../../../shared/spaces/stream-record.ts";
 import { connectAs } from "../../core/connection/operator.ts";
 import type { Target } from "../../core/connection/target.ts";
-import { spaceNames } from "../../../shared/core/contract/names.ts";
+import { mayListStreams, mayPredateStream } from "../compat.ts";
 
 export const BROKER_CHECK = "broker servers";
 
@@ -46,8 +44,7 @@ const Names = z.looseObject({ total: z.int(), streams: z.array(z.string()).nulla
 export async function findBrokerFaults(target: Target): Promise<BrokerFaults | undefined> {
   const file = trustPaths(target.state).operatorCreds(target.space);
   if (!existsSync(file)) return undefined;
-  if (!publishSubjects(readCredsFile(file).jwt).includes(streamNamesExport(target.space).localSubject))
-    return undefined;
+  if (!mayListStreams(file, target.space)) return undefined;
   const { connection } = await connectAs(target, { kind: "static", file });
   try {
     const gather = createGather(connection);
@@ -108,8 +105,7 @@ async function lostStreamFindings(connection: Connection, space: string): Promis
   try {
     const present = await listStreams(connection, space);
     const lost = streamNames(space).filter((name) => !present.includes(name));
-    // Versions up to 0.6.0 have no stream for files. If a later one has lost only that, its provisioner reports it.
-    const isIntact = lost.every((name) => name === spaceNames(space).files);
+    const isIntact = lost.every((name) => mayPredateStream(space, name));
     return isIntact ? [] : [{ check: "store shape", level: "error", ...describeLoss(space, lost) }];
   } catch (thrown) {
     // No answer is not a loss. The provisioner's checks report streams that are unavailable.

@@ -61,6 +61,7 @@ import { BUILDS_CHECK, buildFindings } from "./mixed-builds.ts";
 import { ROLLOUT_CHECK, rolloutFindings } from "./unfinished-rollout.ts";
 import { WEBSOCKET_CHECK, websocketFindings } from "./websocket.ts";
 import { BROKER_CHECK, type BrokerFaults, findBrokerFaults } from "./broker-faults.ts";
+import { isDeniedToOlderCredential } from "../../../shared/core/compat.ts";
 
 export type Diagnosis = {
   readonly findings: readonly Finding[];
@@ -291,8 +292,7 @@ async function runCheck(
       const next = "the broker's fault can cause this, so repair that first, and then check again";
       return { found: [{ ...asFinding(name, thrown), next }], ran: false };
     }
-    if (!mayBeDenied || !isCode(thrown, ErrorCode.PermissionDenied))
-      return { found: [asFinding(name, thrown)], ran: false };
+    if (!mayBeDenied || !isDeniedToOlderCredential(thrown)) return { found: [asFinding(name, thrown)], ran: false };
     const message = `${name} could not be checked, because the operator's credential is from an earlier version`;
     return { found: [{ check: name, level: "note", message, next: operatorRenewalAdvice(target) }], ran: false };
   }

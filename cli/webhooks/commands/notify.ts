@@ -22,13 +22,14 @@ import { printFinding } from "../../spaces/doctor/findings.ts";
 import { notificationFindings, startNotifierAdvice } from "../doctor.ts";
 import { chooseSecret, isHeld, signInTarget, takeLock } from "../files.ts";
 import { WebhookSettings, activeDestinations, destinationsOf, readWebhook } from "../notify/destinations.ts";
-import { EVENT_TYPES, isOriginalType, sendsDeclinedAsFailed, testEvent } from "../notify/events.ts";
+import { EVENT_TYPES, sendsDeclinedAsFailed, testEvent } from "../notify/events.ts";
 import { runNotifier } from "../notify/notifier.ts";
 import { newId, readOutbox } from "../notify/outbox.ts";
 import { startClientProcess } from "../process.ts";
 import { issueIdentity, needsOwnIdentity } from "../identity.ts";
 import { OWN_ACTOR } from "../../../shared/local/sign-in/sign-in.ts";
 import { CapabilityName } from "../../../shared/endpoints/contract/wire/capabilities.ts";
+import { isOriginalType } from "../compat.ts";
 
 type SetOptions = {
   readonly event?: string[];

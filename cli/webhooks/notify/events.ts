@@ -14,16 +14,7 @@ import { redactText } from "../../../shared/daemon/process/redact.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import type { RunSummary, Schedule } from "../../../shared/workflows/contract/shapes.ts";
 import { agentLabel } from "../../../shared/agents/contract/persona-label.ts";
-
-/** Version 0.6.0 takes a file for damaged if it finds another type where it expects one of these. */
-const ORIGINAL_TYPES = [
-  "approval.requested",
-  "run.completed",
-  "run.failed",
-  "run.declined",
-  "run.paused",
-  "agent.paused",
-] as const;
+import { ORIGINAL_TYPES } from "../compat.ts";
 
 export const EVENT_TYPES = [
   ...ORIGINAL_TYPES,
@@ -35,8 +26,6 @@ export const EVENT_TYPES = [
   "agent.retired",
   "manager.stuck",
 ] as const;
-
-export const isOriginalType = (type: string): boolean => ORIGINAL_TYPES.some((original) => original === type);
 
 export const Event = z.object({
   type: z.enum([...EVENT_TYPES, "test"]),

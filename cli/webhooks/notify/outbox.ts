@@ -16,7 +16,8 @@ import { toCotalError } from "../../../shared/core/contract/errors.ts";
 import { writePrivate } from "../../../shared/identity/keys/folder.ts";
 import { readStored } from "../files.ts";
 import type { Destination, Failure } from "./destinations.ts";
-import { Event, chosenEvent, isOriginalType } from "./events.ts";
+import { Event, chosenEvent } from "./events.ts";
+import { isOriginalType } from "../compat.ts";
 
 /** `addedType` overrides the event's type, which is then `test`, so that version 0.6.0 can read the file. */
 const Queued = z.object({ id: z.string(), queuedAt: z.number(), event: Event, addedType: z.string().optional() });

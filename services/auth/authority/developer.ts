@@ -9,12 +9,7 @@ import {
   MAX_CAPABILITIES,
   sortedCapabilities,
 } from "../../../shared/endpoints/contract/wire/capabilities.ts";
-import { type ActorRow, actorKey } from "../../../shared/identity/rows/actors.ts";
-import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
-import { readActor } from "./actor-reads.ts";
-import { type AuthorityDeps, retryLedgerConflicts } from "./dependencies.ts";
-
-const UPGRADE_DONE = ledgerKey.stage("upgrade-developer-capabilities");
+import type { ActorRow } from "../../../shared/identity/rows/actors.ts";
 
 /** Adds the capabilities if `row` is the developer's and they all fit. Returns any other row unchanged. */
 export function withDeveloperCapabilities(developer: Principal | undefined, row: ActorRow): ActorRow {
@@ -23,19 +18,4 @@ export function withDeveloperCapabilities(developer: Principal | undefined, row:
   const { Spawn, Run, Approve, AssignRoles } = CapabilityName;
   const capabilities = sortedCapabilities([...row.capabilities, Spawn, Run, Approve, AssignRoles]);
   return capabilities.length > MAX_CAPABILITIES ? row : { ...row, capabilities };
-}
-
-/** Adds the capabilities to a grant from an earlier version, once per space. */
-export async function upgradeDeveloperGrant(deps: AuthorityDeps): Promise<void> {
-  const { ledger, developer } = deps;
-  if (developer === undefined) return;
-  await retryLedgerConflicts(deps, async () => {
-    if ((await ledger.read("auth", UPGRADE_DONE)).kind === "value") return;
-    const found = await readActor(ledger, developer);
-    if (found?.value.state === "active") {
-      const row = withDeveloperCapabilities(developer, found.value);
-      await ledger.cas("auth", actorKey.actor(developer), row, found.revision);
-    }
-    await ledger.create("auth", UPGRADE_DONE, { v: 1, at: deps.now() });
-  });
 }

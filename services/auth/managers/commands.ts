@@ -5,7 +5,6 @@
 import { nowSeconds } from "../../../shared/core/keys/lifetimes.ts";
 import { repeat } from "../../../shared/core/async/retry.ts";
 import { pollInterval } from "../../../shared/core/async/timings.ts";
-import { isCode } from "../../../shared/core/broker/errors.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { type Call, callBuiltin } from "../../../shared/endpoints/client/caller.ts";
 import { PROVISIONER_CLUSTER } from "../../../shared/spaces/contract/provisioner.ts";
@@ -46,6 +45,7 @@ import {
   registerPlatform,
 } from "./registration.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
+import { isRefusedByOlderProvisioner } from "../compat.ts";
 
 type CheckDeps = AuthorityDeps & { readonly authority: Pick<Authority, "check"> };
 
@@ -129,8 +129,7 @@ async function registerWithProvisioner(call: Call | undefined, instanceId: strin
   try {
     return (await callBuiltin(call, PROVISIONER_CLUSTER, "register", args)).registrationRevision;
   } catch (thrown) {
-    // An older provisioner refuses. The manager works without the record, and gets it when it next starts.
-    if (isCode(thrown, ErrorCode.PermissionDenied)) return 0;
+    if (isRefusedByOlderProvisioner(thrown)) return 0;
     throw thrown;
   }
 }

@@ -17,13 +17,14 @@ import { Waits } from "./waits/waits.ts";
 import { worktreeRecords } from "./worktrees/records.ts";
 import { giveUp } from "./worktrees/resources/give-up.ts";
 import { Reservations } from "./worktrees/resources/reservations.ts";
-import { adoptEarlierTeardown, teardownPolicy } from "./worktrees/resources/teardown-policy.ts";
+import { teardownPolicy } from "./worktrees/resources/teardown-policy.ts";
 import { Teardowns } from "./worktrees/resources/teardown.ts";
 import { type SpareSettings, SpareFiles } from "./worktrees/spare-files.ts";
 import { Worktrees } from "./worktrees/worktrees.ts";
 import { type Copy, withSandboxes } from "../sandbox/worktree.ts";
 import { commandFiles, installedCommandFile } from "../../../shared/agents/files/command-files.ts";
 import { Clones } from "./isolation/clones.ts";
+import { adoptEarlierTeardown } from "./compat.ts";
 
 export type WorkspaceSettings = ForgeSettings & {
   readonly data: string;

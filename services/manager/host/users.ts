@@ -12,7 +12,6 @@
  *
  * Invariant: an id is reused only after all its processes have been killed and its home directory has been removed.
  */
-import { execFileSync } from "node:child_process";
 import { randomInt } from "node:crypto";
 import {
   chmodSync,
@@ -32,6 +31,7 @@ import type { OsUser } from "../runner/control/protocol.ts";
 import { killListed, killUser, removeTree } from "./leftovers.ts";
 import { CLONE_IDS, TASK_UIDS, WORKSPACE_ID, WORKSPACE_UIDS, idsOf } from "./user-ids.ts";
 import { removeTemporaryFiles, setTemporaryFilesAside } from "./temporary-files.ts";
+import { takeOverEarlierHome } from "../compat.ts";
 
 const SLOTS = idsOf(WORKSPACE_UIDS);
 /** Others may open a path that they know, but not list the directory. */
@@ -71,8 +71,7 @@ export function agentUsers(homes: string): AgentUsers {
       const uid = cloneId === undefined ? slot : taskUidOf(slot);
       const home = join(homes, String(slot));
       mkdirSync(home, { recursive: true, mode: 0o700 });
-      // An earlier release gave a task's agent the slot's own id. `chown` changes the directory itself last.
-      if (uid !== slot && ownerOf(home) === slot) execFileSync("chown", ["-hR", `--from=${slot}`, String(uid), home]);
+      if (uid !== slot) takeOverEarlierHome(home, slot, uid);
       chownSync(home, uid, uid);
       for (const parent of [dirname(directory), dirname(dirname(directory))]) chmodSync(parent, ENTER_ONLY);
       return { uid, gid: cloneId ?? WORKSPACE_ID, home };

@@ -16,7 +16,6 @@ import {
   type HostResult,
   type Operation,
   WAIT_MS,
-  explainPeerError,
   mayWait,
   parseHostResult,
 } from "../host-api.ts";
@@ -24,6 +23,7 @@ import type { HostContext } from "../host/context.ts";
 import { MANAGER_CLUSTER } from "../../../shared/agents/contract/manager.ts";
 import { AUTHORITIES, type AuthorityRow, isInForce } from "../../../shared/identity/rows/authorities.ts";
 import type { SharedState } from "../shared-state.ts";
+import { explainPeerError } from "./compat.ts";
 
 export type Gathered<T> = {
   readonly answers: { readonly manager: string; readonly result: T }[];

@@ -33,10 +33,10 @@ import { type RoutingContext, locate } from "./access.ts";
 import { place, placedWorktree, readPlacement } from "./placement.ts";
 import { noManagerError, removedRemote, resolveManager } from "./remotes.ts";
 import { assertOneRepository, managersOfRun } from "./repositories.ts";
-import { asksForSandbox } from "../../../shared/agents/sandbox/manager-support.ts";
 import { assignmentOfCaller, assignmentOfWorktree, onAssignedManager, reservedManager } from "../assignments/routes.ts";
 import type { Assignment } from "../assignments/rows.ts";
 import { takeStoredTurn } from "../assignments/turns.ts";
+import { keepingSandbox } from "./compat.ts";
 
 const RETRY_MS = 250;
 /** How long a cancellation waits for the agent's manager. */
@@ -181,7 +181,7 @@ async function chooseManager(
   const { owner } = goal.caller.principal;
   const only = wanted ?? (await managersOfRun(context, goal.caller));
   const { answers: offers, failures } = await context.fleet.gather("offer", goal, { owner, only });
-  const answers = await keepingSandbox(context, goal, offers);
+  const answers = await keepingSandbox(context.state, goal, offers);
   if (only === undefined && goal.args.worktree !== undefined && !answers.some(({ result }) => result.hasRun))
     await assertOneRepository(
       context,
@@ -213,23 +213,6 @@ async function chooseManager(
     throw silent;
   const message = `no reachable manager can start ${personaLabel(goal.args.persona)}, and ${silent.message}`;
   throw agentError("down", { code: ErrorCode.Unavailable, message, next: "check cotal persona list and cotal doctor" });
-}
-
-/** Leaves out the managers that would start a sandboxed persona without its sandbox. Older ones do not report on it. */
-async function keepingSandbox<Offer extends { readonly result: HostResult<"offer"> }>(
-  { state }: RoutingContext,
-  { args, caller }: SpawnGoal,
-  offers: readonly Offer[],
-): Promise<readonly Offer[]> {
-  const sandboxed = offers.filter(({ result }) => result.sandbox === true);
-  if (sandboxed.length > 0) return sandboxed;
-  if (offers.length === 0 || offers.some(({ result }) => result.sandbox === false)) return offers;
-  const stored = (await state.personas(caller.principal.owner).read())?.personas.find(
-    ({ name }) => name === args.persona,
-  );
-  if (![args.definition, stored].some((each) => asksForSandbox(each?.text ?? ""))) return offers;
-  const message = `${personaLabel(args.persona)} needs a sandbox, which managers of earlier releases ignore`;
-  throw notExecuted(ErrorCode.FailedPrecondition, message, "upgrade the manager that should run it");
 }
 
 export const noCapacityError = (): CotalError =>

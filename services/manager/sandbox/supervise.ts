@@ -7,14 +7,14 @@ import type { RunnerContext } from "../runner/context.ts";
 import { signalGroup } from "../runner/drivers/child.ts";
 import { agentSocketPath } from "../runner/files.ts";
 import { shareLogin } from "./login.ts";
+import { wasSandboxIgnored } from "../compat.ts";
 
 const MAX_REPORTED_HOSTS = 10;
 
 /** Call in the runner before it starts the program. */
 export async function superviseSandbox(context: RunnerContext): Promise<void> {
   const { dir, launch, command, status, transcript } = context;
-  // A manager of an earlier release keeps the field as text, and has not wrapped the command.
-  if (!/^(?:false|no|off)$/i.test(launch.persona.metadata["sandbox"] ?? "false")) {
+  if (wasSandboxIgnored(launch.persona)) {
     throw notExecuted(
       ErrorCode.FailedPrecondition,
       `${launch.access.name} was spawned by a manager that ignores sandbox`,

@@ -11,7 +11,7 @@ import { isUnreachable } from "../../../shared/core/contract/errors.ts";
 import { inboxOwnerOf, readInbox } from "../../../shared/messaging/server/inbox-state.ts";
 import { provisionerRestartCommand } from "../../../shared/core/keys/deployment.ts";
 import { consumersOf } from "../../../shared/core/broker/consumers/list.ts";
-import { type Drift, consumerDrift, isOldBatchLimit } from "../../../shared/core/broker/streams/ensure.ts";
+import { type Drift, consumerDrift } from "../../../shared/core/broker/streams/ensure.ts";
 import { isStartDrift } from "../../../shared/messaging/server/lifecycle-durables.ts";
 import { dotForm, parseDotForm } from "../../../shared/core/contract/principals.ts";
 import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
@@ -26,6 +26,7 @@ import {
   dmConsumer,
   roleConsumer,
 } from "../../../shared/core/broker/consumers/durables.ts";
+import { isOldBatchLimit } from "../../../shared/core/compat.ts";
 
 const PAGE = 500;
 const GATE_CONCURRENCY = 64;

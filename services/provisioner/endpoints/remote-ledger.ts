@@ -3,7 +3,6 @@
  * the provisioner asks it to store what registering an endpoint needs. In a static space it writes those rows itself.
  */
 import type { RegistrationLedger } from "../../../shared/identity/server/instances/types.ts";
-import { isCode } from "../../../shared/core/broker/errors.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { RegistrationStepAnswer, type RegistrationStepArgs } from "../../../shared/identity/contract/shapes.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
@@ -14,6 +13,7 @@ import type { InstanceLogin } from "../../../shared/identity/rows/logins.ts";
 import { addBuiltinEndpoint, type AuthCommand } from "../../../shared/endpoints/client/builtin-digests.ts";
 import { SERVICE_AUTHORITY_CLUSTER, StepAnswer, type StepArgs } from "../../../shared/user-services/contract.ts";
 import type { CommandName } from "../../../shared/endpoints/contract/schema/declare.ts";
+import { isRefusedByOlderAuthService } from "../compat.ts";
 
 /** Long enough for a takeover, which waits for pending logins before it counts connections. */
 const DEADLINE_MS = 20_000;
@@ -59,8 +59,7 @@ export async function readAuthGeneration(send: OneShotCall): Promise<number | un
     return RegistrationStepAnswer.parse(answer).generation ?? 0;
   } catch (thrown) {
     if (isNoRespondersError(thrown)) return undefined;
-    // Up to version 0.7.0, the auth service of a static space refuses every step.
-    if (isCode(thrown, ErrorCode.FailedPrecondition)) return 0;
+    if (isRefusedByOlderAuthService(thrown)) return 0;
     throw thrown;
   }
 }

@@ -14,7 +14,6 @@ import {
   resolvePins,
 } from "../../../shared/workflows/language/index.ts";
 import { stepNameOf } from "../../../shared/workflows/language/library/step-name.ts";
-import { LANGUAGE_VERSION } from "../../../shared/workflows/language/pins.ts";
 import type { LifecycleRef } from "../../../shared/identity/rows/runs.ts";
 import { MAX_DEPTH, isBounded, nonJsonPath } from "../../../shared/core/contract/canonical.ts";
 import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
@@ -42,6 +41,7 @@ import { requireRun } from "./access.ts";
 import { assertSafeFork } from "./fork-check.ts";
 import { readMarks } from "./source-marks.ts";
 import { failedTaskOf, handOverTask } from "./task-forks.ts";
+import { languageInFingerprint } from "../compat.ts";
 
 export const DEFAULT_NAME = "workflow";
 
@@ -71,13 +71,12 @@ export async function startRun(host: HostContext, request: NewRun): Promise<Star
   const startId = key && derivedId([startedBy, schedule ?? null, key]);
   let runId = encodeToken(randomBytes(RUN_ID_LENGTH), RUN_ID_LENGTH);
   if (startId !== undefined) {
-    // Keys that earlier releases bound have no language in their fingerprint.
     const content = [
       programHash,
       input,
       seed ?? null,
       fork?.from ?? null,
-      ...(language === LANGUAGE_VERSION ? [] : [language]),
+      ...languageInFingerprint(language),
       ...(budget === undefined ? [] : [budget]),
     ];
     runId = await bindKey(host, startId, { runId, fingerprint: derivedId(content), ttlSeconds: keyTtlSeconds(key) });

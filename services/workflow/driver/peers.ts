@@ -11,6 +11,7 @@ import { LEASE_TTL_MS } from "../../../shared/core/broker/leases/lease.ts";
 import { hostPingSubject, hostReplySubject } from "../../../shared/workflows/rows/records.ts";
 import type { RunRow } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
+import { canAnswerPing } from "../compat.ts";
 
 /** Ten seconds. Leaving a dead broker takes up to seven. */
 const MAX_SILENCE_MS = (LEASE_TTL_MS * 4) / 3;
@@ -36,8 +37,7 @@ export function watchPeers(
   const request = createRequester(nc, hostReplySubject(space, id));
   nc.subscribe(hostPingSubject(space, id), {
     callback: (error, message) => {
-      // Hosts up to version 0.5 name their inbox.
-      if (error === null && message.reply?.startsWith(hostPingSubject(space, "")) === true) message.respond();
+      if (error === null && canAnswerPing(space, message.reply)) message.respond();
     },
   });
 

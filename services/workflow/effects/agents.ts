@@ -23,7 +23,7 @@ import {
 import { AGENT_USAGE, Usage } from "../../../shared/agents/contract/usage.ts";
 import { canonicalDigest, digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
 import { concreteChannel, containedIn } from "../../../shared/core/contract/channels.ts";
-import { ErrorCode, badRequest, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { ErrorCode, badRequest } from "../../../shared/core/contract/errors.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { fieldsOf } from "../../../shared/requests/contract/json-schema-fields.ts";
 import { chargeAgent, inspectAgent, trackSpawned } from "../budget/agents.ts";
@@ -39,6 +39,7 @@ import { channelDenied } from "./post.ts";
 import { chatPosition } from "./wait/start-position.ts";
 import { adoptWorktree } from "./workspace.ts";
 import { cancelStart, startAgent } from "./start-agent.ts";
+import { ignoreEarlierWorktree, oldestSpawnCommand } from "../compat.ts";
 
 const endpoint = EndpointName.Manager;
 const DESPAWN_CONCURRENCY = 8;
@@ -82,12 +83,8 @@ export const spawn: Effect<"spawn"> = {
     const { persona, worktree, role } = request.input;
     const args = CustomSpawnArgs.safeParse(spawnArgs(run, request));
     if (!args.success) return failedStep({ code: ErrorCode.BadRequest, message: z.prettifyError(args.error) });
-    // A worktree that an earlier release created cannot be adopted, so the fork gets a new one, as it did then.
-    await adoptWorktree(run, worktree).catch((thrown: unknown) => {
-      if (toCotalError(thrown).code !== ErrorCode.NotFound) throw thrown;
-    });
-    // Managers of earlier releases serve only `spawn`.
-    const command = (args.data.cwd ?? args.data.definition) === undefined ? "spawn" : "spawn-custom";
+    await adoptWorktree(run, worktree).catch(ignoreEarlierWorktree);
+    const command = oldestSpawnCommand(args.data);
     const goal = await startAgent(run, { requestId: request.requestId, command, args: args.data });
     if (goal.status === "waiting") return goal;
     const handle = { agent: args.data.name, persona, ...(worktree && { worktree }), ...(role && { role }) };

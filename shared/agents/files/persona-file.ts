@@ -13,6 +13,7 @@ import { type FieldPath, type YamlFile, omitEmpty, similarName } from "./yaml-fi
 import { workerEndpointsOf } from "../../pools/contract/subjects.ts";
 import { ruleProblem } from "./rules/problems.ts";
 import { sandboxOf } from "../sandbox/settings.ts";
+import { separateUnknownPromptFormat } from "../compat.ts";
 
 export const MAX_PERSONA_BYTES = 64 * 1024;
 
@@ -69,12 +70,7 @@ export function parsePersonaFields(
 ): PersonaFields & A2aFields & Pick<Persona, "metadata"> {
   const a2aFields = given["agent"] === "a2a" ? yaml.parse(A2aFields, given, path) : {};
   const warn = (key: string, problem: string): void => void yaml.warnings.push(yaml.describe([...path, key], problem));
-  const metadata: [string, string][] = [];
-  // Earlier releases take any `promptFormat` for metadata, so another value must not be an error.
-  const { promptFormat, ...withoutFormat } = given;
-  const isFormatValid = PersonaFields.shape.promptFormat.safeParse(promptFormat).success;
-  if (!isFormatValid) warn("promptFormat", "this field has no effect; expected text or json");
-  if (!isFormatValid && typeof promptFormat === "string") metadata.push(["promptFormat", promptFormat]);
+  const { remaining, metadata } = separateUnknownPromptFormat(given, warn);
   for (const [key, value] of Object.entries(given)) {
     if (FIELD_NAMES.includes(key) || Object.hasOwn(a2aFields, key)) continue;
     if (typeof value === "string") metadata.push([key, value]);
@@ -83,7 +79,7 @@ export function parsePersonaFields(
     const hint = similar === undefined ? IGNORED_FIELDS.get(key) : `did you mean ${similar}?`;
     warn(key, `this field has no effect${hint === undefined ? "" : `; ${hint}`}`);
   }
-  const fields = yaml.parse(PersonaFields, convertSubagentFields(isFormatValid ? given : withoutFormat, warn), path);
+  const fields = yaml.parse(PersonaFields, convertSubagentFields(remaining, warn), path);
   fields.permissionRules?.forEach((rule, index, rules) => {
     const problem = ruleProblem(rule, rules);
     if (problem !== undefined) yaml.warnings.push(yaml.describe([...path, "permissionRules", index], problem));

@@ -23,7 +23,6 @@ import {
 } from "../../core/contract/principals.ts";
 import { inboxOf, inboxPrefix } from "../../core/contract/broker-subjects.ts";
 import { isStrict } from "../../core/strict.ts";
-import { subscribeSubjects } from "../keys/user-jwt.ts";
 import { spaceToken } from "../../core/contract/subjects.ts";
 import { roleDurable } from "../../core/contract/names.ts";
 import type { LinkSecret } from "../contract/join-link.ts";
@@ -32,6 +31,7 @@ import type { AgentView, AskedView } from "../contract/exchange.ts";
 import { type Credential, parseCreds, readCredsFile } from "../keys/creds.ts";
 import type { AgentSecret } from "./agent-secret.ts";
 import type { ExchangeAt, ExchangedBearer } from "./exchange.ts";
+import { permitsKeyInbox } from "../compat.ts";
 
 /** Credentials that need no sign-in. */
 export type LocalCredentials =
@@ -173,10 +173,10 @@ function fromCredential(options: IdentityOptions, source: Extract<Credentials, {
       "mint a credential with the role that you want to serve",
     );
   }
-  // §10 names the inbox after the key, which credentials from earlier versions do not permit. A session cannot change
-  // its inbox, so one that may outlive a renewal of its file, and so of its key, uses the inbox of its lifecycle.
+  // §10 names the inbox after the key. A session cannot change its inbox, so one that may outlive a renewal of its file,
+  // and so of its key, uses the inbox of its lifecycle.
   const keyInbox = inboxOf(view.userKey);
-  const usesKeyInbox = ("text" in source || isStrict()) && subscribeSubjects(jwt).includes(`${keyInbox}.>`);
+  const usesKeyInbox = ("text" in source || isStrict()) && permitsKeyInbox(jwt, keyInbox);
   return {
     mode: "auth",
     space: view.space,

@@ -11,7 +11,7 @@ import { type Connection, type ConnectionStatus, openConnection } from "../../co
 import type { CotalError } from "../../core/contract/errors.ts";
 import { type Principal, dotForm } from "../../core/contract/principals.ts";
 import { DEFAULT_LIMITS as SPACE_LIMITS } from "../../core/contract/space-settings.ts";
-import { ProbedService, spaceSubjects, isHandledSubject } from "../../core/contract/subjects.ts";
+import { ProbedService, spaceSubjects } from "../../core/contract/subjects.ts";
 import type { LivenessGrade } from "../../messaging/contract/liveness.ts";
 import type { RosterEntry } from "../../messaging/contract/presence.ts";
 import { createSentRequests } from "../../messaging/client/takes/sent-requests.ts";
@@ -60,9 +60,7 @@ import { rememberConnection } from "./connection-of.ts";
 import { rememberLeaveRole } from "./leave-role.ts";
 import { linkToRunner } from "./runner-link.ts";
 import { CLUSTER_PUBLISH_TIMEOUT_MS, type Limits, resolveLimits } from "../../messaging/client/limits.ts";
-import { PermissionViolationError } from "@nats-io/transport-node";
-import type { DeliveryCommand, ReadCommand } from "../../endpoints/client/builtin-digests.ts";
-import { EndpointName, parseRequestSubject } from "../../endpoints/contract/wire/grammar.ts";
+import { isOptionalDenial } from "../../messaging/compat.ts";
 
 /**
  * Authenticates, connects to a space and returns the session. Throws a `CotalError` on failure.
@@ -435,15 +433,4 @@ function emitStatus(events: Events, status: ConnectionStatus): void {
     default:
       return events.emit(status);
   }
-}
-
-const OPTIONAL_COMMANDS: readonly string[] = ["recipients", "durable-page"] satisfies (ReadCommand | DeliveryCommand)[];
-
-/** The session can do without these requests, and a credential from an older version does not allow them. */
-function isOptionalDenial({ cause }: CotalError): boolean {
-  if (!(cause instanceof PermissionViolationError)) return false;
-  // A handled report, which tells the delivery service which posts were received live.
-  if (isHandledSubject(cause.subject)) return true;
-  const request = parseRequestSubject(cause.subject);
-  return request?.endpoint === EndpointName.Delivery && OPTIONAL_COMMANDS.includes(request.command);
 }

@@ -1,7 +1,7 @@
 /** The SDK for workflow runs and their schedules. */
 import type { z } from "zod";
 import { retry } from "../../core/async/retry.ts";
-import { CotalError, ErrorCode, badRequest, malformedReply, toCotalError } from "../../core/contract/errors.ts";
+import { CotalError, ErrorCode, badRequest, malformedReply } from "../../core/contract/errors.ts";
 import { assertExactJson } from "../../core/contract/exact-json.ts";
 import type { CommandName } from "../../endpoints/contract/schema/declare.ts";
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
@@ -16,6 +16,7 @@ import { mayRetryCall } from "../../endpoints/client/retry.ts";
 import { compressSource } from "../source-encoding.ts";
 import { startOnce } from "./start-once.ts";
 import type { FollowOptions, RunEvent, Runs } from "./types.ts";
+import { languageUnlessDefault, refusesCompressedSource } from "../compat.ts";
 
 const DEADLINE_MS = 30_000;
 /**
@@ -54,8 +55,7 @@ export function runsOf(session: { readonly call: Call }): Runs {
     if (language !== "1" && language !== "2")
       throw badRequest(`the language ${JSON.stringify(language)} is unknown`, 'use "1" or "2"');
     const options = {
-      // Hosts of earlier releases would refuse even the default.
-      ...(language !== "1" && { language }),
+      ...languageUnlessDefault(language),
       ...(budget !== undefined && { budget: typeof budget === "string" ? parseBudget(budget) : checkBudget(budget) }),
     };
     return call(command, { ...args, ...options }, reply, deadlineMs);
@@ -99,8 +99,7 @@ async function compressIfLarge<Reply>(args: object, send: (args: object) => Prom
   const compressed = compressSource(args);
   if (compressed === undefined) return send(args);
   return send(compressed).catch((thrown: unknown) => {
-    // Hosts up to 0.6.0 take only plain text.
-    if (toCotalError(thrown).code === ErrorCode.ContractMismatch) return send(args);
+    if (refusesCompressedSource(thrown)) return send(args);
     throw thrown;
   });
 }

@@ -4,7 +4,7 @@ import { managedCommands } from "../../../services/auth/managed/commands.ts";
 import type { RunDeps } from "../../../services/auth/managed/runs.ts";
 import { createAuthority } from "../../../services/auth/authority/authority.ts";
 import type { AuthorityDeps } from "../../../services/auth/authority/dependencies.ts";
-import { upgradeDeveloperGrant } from "../../../services/auth/authority/developer.ts";
+import { upgradeDeveloperGrant } from "../../../services/auth/compat.ts";
 import { resumeRetirements } from "../../../services/auth/authority/operations.ts";
 import type { AgentEnrolArgs, AgentRef, RunAdmitArgs } from "../../../shared/identity/contract/managed-identities.ts";
 import { DEFAULT_LIMITS } from "../../../shared/core/contract/space-settings.ts";

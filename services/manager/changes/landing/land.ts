@@ -28,6 +28,7 @@ import { withTemporaryCheckout } from "../worktrees/temporary.ts";
 import type { Worktrees } from "../worktrees/worktrees.ts";
 import type { Job } from "../jobs.ts";
 import { importCommit } from "../isolation/transfer.ts";
+import { pushedByEarlierRelease } from "../compat.ts";
 
 /** How often landing starts again because something else moved the target meanwhile. */
 const MAX_ATTEMPTS = 5;
@@ -106,19 +107,17 @@ async function needsOfCheckout(
   return checkout === undefined ? undefined : findCheckoutNeeds(git, checkout, change);
 }
 
-/** With `parents`, the result is one commit on them. An earlier release stored what it pushed as `landing`. */
+/** With `parents`, the result is one commit on them. */
 async function commitToPush(
   git: Git,
   record: WorktreeRecord,
   request: LandRequest,
   parents?: string[],
 ): Promise<string> {
-  const { repository, landing, published } = record;
   const { base, commit } = request.change;
-  const earlier =
-    published === undefined && landing?.commit === commit && landing.isRebased === false ? landing.as : undefined;
+  const earlier = pushedByEarlierRelease(record, commit);
   return (
-    (earlier && (await git.commitOf(repository, earlier))) ??
+    (earlier && (await git.commitOf(record.repository, earlier))) ??
     signed(git, record, request, parents ?? base, await squashed(git, record, { ...request, parents }))
   );
 }

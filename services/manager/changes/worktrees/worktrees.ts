@@ -34,6 +34,7 @@ import { hasOwnDirectory } from "../../sandbox/repository.ts";
 import { ensureReviewerCopy, removeReviewerCopy, reviewerCopyOf } from "../isolation/reviewer-copy.ts";
 import { syncBranch } from "../isolation/transfer.ts";
 import type { Persona } from "../../../../shared/agents/files/persona.ts";
+import { findEarlierWorktree } from "../compat.ts";
 
 /** Whom a new worktree belongs to. */
 export type Creator = Pick<WorktreeRecord, "owner" | "run" | "sandbox" | "shell" | "target" | "tracksRemote"> &
@@ -155,10 +156,10 @@ export class Worktrees {
    */
   #choosePath(folder: string, repository: string, name: string, run: string | undefined): string {
     const directory = run === undefined ? name : `${run}--${name}`;
-    // Another manager of this workspace, or one of an earlier release, may have created the worktree.
     const defaultFolder = worktreeFolder(this.tools.root, repository);
-    const earlier = join(defaultFolder, `${run}.${name}`);
-    if (run !== undefined && existsSync(join(earlier, ".git"))) return earlier;
+    const earlier = findEarlierWorktree(defaultFolder, run, name);
+    if (earlier !== undefined) return earlier;
+    // Another manager of this workspace may have created the worktree.
     const isInDefaultFolder = existsSync(join(defaultFolder, directory, ".git"));
     // Names can contain the separator, so another worktree may have this path.
     const usual = join(isInDefaultFolder ? defaultFolder : folder, directory);

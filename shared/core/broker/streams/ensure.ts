@@ -18,6 +18,7 @@ import type { Json } from "../api.ts";
 import type { ConsumerSpec } from "../consumers/durables.ts";
 import { ApiCode, apiNumber, unlessMissing } from "../errors.ts";
 import type { StreamSpec } from "./resources.ts";
+import { isOldBatchLimit } from "../../compat.ts";
 
 /** A cluster may choose a server that has just died to lead a new consumer. Electing another takes up to 9 seconds. */
 const CREATE_CONSUMER_MS = 10_000;
@@ -182,9 +183,6 @@ export function addConsumer(
   const request = administer(nc, action, ({ consumers }) => consumers.add(stream, settings), CREATE_CONSUMER_MS);
   return unlessMissing(ApiCode.ConsumerExists, request);
 }
-
-/** Earlier versions allowed one message per pull. The SDK needs no more, and a starting provisioner raises the limit. */
-export const isOldBatchLimit = ({ field, found }: Drift): boolean => field === "max_batch" && found === 1;
 
 /** Reports a consumer's drift. `field` is "consumer" if it is missing. */
 export async function verifyConsumer(nc: NatsConnection, spec: ConsumerSpec): Promise<readonly Drift[]> {

@@ -17,6 +17,7 @@ import { gateClosedError } from "../lifecycle/activation.ts";
 import { LEDGER_CONCURRENCY, type LedgerStore, readRow } from "../store.ts";
 import { readGate, readHead } from "../transitions.ts";
 import { instanceReplacedError, startedCurrentEpoch } from "./keys.ts";
+import { mayBeFromEarlierRelease } from "../../compat.ts";
 
 const MAX_ATTEMPTS = 8;
 const CLOCK_SKEW_SECONDS = 60;
@@ -80,10 +81,7 @@ export function directExpiry(credential: EndpointCredentialRow, login: InstanceL
   if (login === undefined) return credential.exp;
   // The takeover that ended this credential's epoch has already waited for it to expire.
   if (credential.processEpoch < login.epoch) return 0;
-  // If the login row does not describe this credential, assume that an earlier version of Cotal issued it. Such a
-  // version issues `direct` JWTs and does not update the row.
-  const isCovered = credential.credentialId === login.userKey && credential.exp <= login.expires;
-  return isCovered ? login.directExpires : credential.exp;
+  return mayBeFromEarlierRelease(credential, login) ? credential.exp : login.directExpires;
 }
 
 /** The unexpired credentials of the instances that a lifecycle hosts. `now` is in epoch milliseconds. */

@@ -9,7 +9,6 @@
  */
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import { waitAtMost } from "../../../core/async/wait.ts";
-import { isCode } from "../../../core/broker/errors.ts";
 import {
   type CopyCursor,
   DurablePageAnswer,
@@ -18,12 +17,12 @@ import {
   type PagedCopy,
 } from "../../contract/delivery-shapes.ts";
 import type { AckInfo } from "../../../core/contract/broker-subjects.ts";
-import { ErrorCode } from "../../../core/contract/errors.ts";
 import { readDelivery } from "../../contract/message.ts";
 import { EndpointName } from "../../../endpoints/contract/wire/names.ts";
 import type { Call } from "../../../endpoints/client/caller.ts";
 import type { Backstop } from "./backstop.ts";
 import type { DeliveryCommand } from "../../../endpoints/client/builtin-digests.ts";
+import { isDeniedToOlderCredential } from "../../../core/compat.ts";
 
 export type CatchUpOptions = {
   readonly call: Call;
@@ -69,8 +68,7 @@ export function createCatchUp(options: CatchUpOptions): CatchUp {
       while (!options.isIdle() && !isStopped && now() < deadline);
       if (options.isIdle() && !isStopped) await readPages(options, lastSeq + 1, () => isStopped);
     } catch (error) {
-      // A credential from an older version lacks the permission.
-      isStopped ||= isCode(error, ErrorCode.PermissionDenied);
+      isStopped ||= isDeniedToOlderCredential(error);
     }
     retryAt = now() + RETRY_MS;
     running = undefined;

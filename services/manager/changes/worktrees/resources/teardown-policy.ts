@@ -8,12 +8,10 @@ import { normalize } from "node:path";
 import type { TeamCommand } from "../../../../../shared/agents/files/team-commands.ts";
 import { readText } from "../../../../../shared/changes/setup/files.ts";
 import { readManifest } from "../../../../../shared/changes/setup/node-project.ts";
-import { readTeardownChoice, saveTeardownChoice } from "../../../../../shared/changes/worktrees/teardown-choice.ts";
+import { readTeardownChoice } from "../../../../../shared/changes/worktrees/teardown-choice.ts";
 import { unlessFailing } from "../../../../../shared/core/files.ts";
 import type { Commands } from "../../processes/commands.ts";
 import { commandsRunBy } from "../../setup/command-line.ts";
-import type { WorktreeRecords } from "../records.ts";
-import type { Reservations } from "./reservations.ts";
 
 const WORKTREE_VARIABLE = /\bCOTAL_WORKTREE_(?:ID|PORT|LAST_PORT)\b/;
 
@@ -40,16 +38,4 @@ function usesWorktreeVariables({ command }: TeamCommand, workspace: string): boo
   // A script with arguments, as in `ops.sh destroy`, may use the variables only for its other purposes.
   const files = commands.map((words) => readText(workspace, normalize(words.at(-1) ?? "")));
   return [...command, ...called, ...files].some((text) => WORKTREE_VARIABLE.test(text));
-}
-
-/**
- * Keeps a teardown running that 0.5.0 ran by itself, or had stored for an unfinished task. Only the first start after
- * that release looks, because later records also come from commands that were marked.
- */
-export function adoptEarlierTeardown(data: string, records: WorktreeRecords, reservations: Reservations): void {
-  if (readTeardownChoice(data) !== undefined) return;
-  const wasAutomatic =
-    reservations.all().some(({ teardown }) => teardown !== undefined) ||
-    records.all().some(({ path, needsSetup }) => needsSetup === true && reservations.get(path) === undefined);
-  saveTeardownChoice(data, wasAutomatic ? { automatic: true } : {});
 }
