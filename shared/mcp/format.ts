@@ -67,34 +67,34 @@ export function formatError({ code, message, outcome, next }: CotalError): strin
   });
 }
 
-/** Yields one line, or several if the message is too long for one result. All but the last have `continues`. */
+/** A message as a model reads it. Clipping keeps its fields under half of a result, even if every character needs an escape. */
+export const shownMessage = (item: InboxItem, viewerOwner: string) => ({
+  kind: kindOf(item),
+  from: item.from.id,
+  name: peerLabel({ id: item.from.id, name: keepStart(item.from.name, MAX_FIELD_LENGTH) }, viewerOwner),
+  channel: item.kind === "chat" ? clip(item.channel) : undefined,
+  role: item.kind === "ask" ? clip(item.role) : undefined,
+  id: clip(item.id),
+  replyTo: clip(item.replyTo),
+  state: item.parts.flatMap((part) => ReplyPart.safeParse(part).data?.state ?? [])[0],
+  sentAt: timeOf(item.ts),
+  text: bodyOf(item, viewerOwner),
+});
+
+/** Yields one line, or several if the message is too long for one result. */
 export function* messageLines(item: InboxItem, viewerOwner: string): Generator<string, void> {
-  // Clipping keeps the header under half of a result, even if every character needs an escape.
-  const header = {
-    kind: kindOf(item),
-    from: item.from.id,
-    name: peerLabel({ id: item.from.id, name: keepStart(item.from.name, MAX_FIELD_LENGTH) }, viewerOwner),
-    channel: item.kind === "chat" ? clip(item.channel) : undefined,
-    role: item.kind === "ask" ? clip(item.role) : undefined,
-    id: clip(item.id),
-    replyTo: clip(item.replyTo),
-    state: item.parts.flatMap((part) => ReplyPart.safeParse(part).data?.state ?? [])[0],
-    sentAt: timeOf(item.ts),
-  };
-  yield* textLines(header, bodyOf(item, viewerOwner));
+  const { text, ...header } = shownMessage(item, viewerOwner);
+  for (const piece of textPieces(header, text)) yield jsonLine(piece);
 }
 
-/** Yields the lines of a message that has these fields and this text. */
-export function* textLines(header: object, body: string): Generator<string, void> {
+/** Divides a message's text so that each piece's line fits in one result. All but the last have `continues`. */
+export function* textPieces<Header extends object>(header: Header, body: string): Generator<Header & { text: string }> {
   let rest = body;
   do {
     const total = rest.length;
-    const { line, length } = fitPrefix(rest, (text) => ({
-      ...header,
-      text,
-      continues: text.length < total || undefined,
-    }));
-    yield line;
+    const pieceOf = (text: string) => ({ ...header, text, continues: text.length < total || undefined });
+    const { length } = fitPrefix(rest, pieceOf);
+    yield pieceOf(rest.slice(0, length));
     rest = rest.slice(length);
   } while (rest !== "");
 }

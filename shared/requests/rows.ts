@@ -5,8 +5,7 @@ import { recordKey } from "../endpoints/rows/record-kinds.ts";
 import { A2aTask } from "./contract/a2a-tasks.ts";
 import { AnswerJsonSchema, AnswerSchema } from "./contract/answer-schema.ts";
 import { RoleLimits } from "./contract/caller-limits.ts";
-import { shortDigest } from "./contract/id.ts";
-import { END_STATES, REQUEST_LIMITS, RequestRef, RequestTarget } from "./contract/requests.ts";
+import { END_STATES, REQUEST_LIMITS, RequestRef, RequestTarget, shortDigest } from "./contract/requests.ts";
 import { Usage } from "./contract/usage.ts";
 
 const Sender = z.object({ owner: z.string(), actor: z.string(), uid: z.string() });
@@ -149,8 +148,6 @@ export const ThreadRow = z.looseObject({
   isConversationErased: z.boolean().optional(),
 });
 export type ThreadRow = z.infer<typeof ThreadRow>;
-
-export { requestIdFor } from "./contract/id.ts";
 
 /** No idempotency key leads to this id. */
 export const retryIdFor = ({ messageId }: RequestRow): string => `req_${shortDigest({ retryOf: messageId })}`;

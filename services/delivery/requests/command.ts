@@ -8,7 +8,8 @@ import type {
 } from "../../../shared/requests/contract/requests.ts";
 import type { RequestRow } from "../../../shared/requests/rows.ts";
 import { handleA2aTask } from "./a2a-tasks.ts";
-import { type RequestContext, changeRequest, readRequest } from "./context.ts";
+import { apply } from "./apply.ts";
+import { type RequestContext, readRequest } from "./context.ts";
 import { createRequest, unfinishedSend } from "./create.ts";
 import { observeAndAdvance } from "./holder.ts";
 import { lifecycleOf } from "./lifecycles.ts";
@@ -16,6 +17,7 @@ import { handleAsRecipient } from "./recipient.ts";
 import { readReply } from "./replies.ts";
 import { reportOf, resultOf, unknownRequest } from "./report.ts";
 import { endRequest, settle } from "./settle.ts";
+import { phaseOf } from "./state.ts";
 import { readChildren } from "./tree.ts";
 
 const HELD = "it waits for your turn at the role, or for the role's limit on your requests in an hour";
@@ -39,13 +41,13 @@ export async function handleRequest(
     // An answer that has already arrived stands.
     request = await endRequest(context, await settle(context, request), { state: "cancelled", at: Date.now() });
   }
-  if (args.handOver === true) request = (await changeRequest(context, request, () => ({ isHandedOver: true }))).row;
+  if (args.handOver === true) request = (await apply(context, request, { kind: "handed-over" })).row;
   return reportWithReply(context, await observeAndAdvance(context, request));
 }
 
 async function reportWithReply(context: RequestContext, request: RequestRow): Promise<RequestReport> {
   if (request.end === undefined) {
-    const isHeld = request.heldFor !== undefined && request.route === undefined;
+    const isHeld = phaseOf(request) === "held";
     return { ...reportOf(request), reporter: dotForm(context.me), ...(isHeld && { reason: HELD }) };
   }
   const tree = await readTree(context, request);

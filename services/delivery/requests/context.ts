@@ -1,21 +1,30 @@
 /** What the request tracker of one space depends on, and its access to request rows. */
 import type { NatsConnection } from "@nats-io/transport-node";
+import { LRUCache } from "lru-cache";
+import type { Publication } from "../../../shared/a2a/contract/publications.ts";
+import type { KeyedQueue } from "../../../shared/core/async/keyed-queue.ts";
 import { type Row, bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
-import { retryOnConflict } from "../../../shared/core/broker/errors.ts";
 import { type Principal, parseDotForm } from "../../../shared/core/contract/principals.ts";
-import type { A2aTask } from "../../../shared/requests/contract/a2a-tasks.ts";
 import type { AclRow } from "../../../shared/identity/rows/ledger.ts";
+import type { A2aTask } from "../../../shared/requests/contract/a2a-tasks.ts";
+import type { SubjectHealth } from "../../../shared/requests/contract/health.ts";
 import { type RequestRef, requestIdOf } from "../../../shared/requests/contract/requests.ts";
 import { RequestRow, replacedIdFor, requestKey, requestTtlSeconds } from "../../../shared/requests/rows.ts";
 import type { Anycast } from "../anycast/anycast.ts";
-import type { KeyedQueue } from "../../../shared/core/async/keyed-queue.ts";
 import type { Fairness } from "./fairness.ts";
+import type { OpenRequest } from "./health/history.ts";
 import type { OpenRequests } from "./open-requests.ts";
-import type { HealthTelemetry } from "./health/telemetry.ts";
 import type { ReplyIndex } from "./reply-index.ts";
-import type { RowMemory } from "./row-memory.ts";
 
 export type TreeLimit = "depth" | "children" | "descendants";
+
+/** What the health monitor reports for the metrics. */
+type HealthTelemetry = {
+  /** Called for each role that an actor has. */
+  readonly onRole: (role: string) => void;
+  readonly onPublication: (publication: Publication) => void;
+  readonly onAssessed: (subjects: readonly SubjectHealth[], open: readonly OpenRequest[]) => void;
+};
 
 export type RequestTelemetry = HealthTelemetry & {
   /** Called by the process that has stored `startedAt`. */
@@ -103,31 +112,32 @@ export function recallRequest({ rows }: RequestContext, ref: RequestRef): Reques
   return row?.messageId === ref.messageId ? row : undefined;
 }
 
-type Change = (current: RequestRow) => Partial<RequestRow> | undefined;
-export type Changed = { readonly row: RequestRow; readonly isChanged: boolean };
+type RowMemory = {
+  readonly get: (key: string) => Row<RequestRow> | undefined;
+  readonly set: (key: string, row: Row<RequestRow> | undefined) => void;
+};
 
-/** Applies `change` unless the request has ended, or `change` returns undefined. Returns the row as it is then. */
-export function changeRequest(context: RequestContext, request: RequestRow, change: Change): Promise<Changed> {
-  return annotateRequest(context, request, (current) => (current.end === undefined ? change(current) : undefined));
-}
+type Entry = { readonly row: Row<RequestRow>; readonly connection: number };
 
-/** Like `changeRequest`, but also after the request has ended. Use it only for counts, which do not affect the result. */
-export function annotateRequest(context: RequestContext, request: RequestRow, change: Change): Promise<Changed> {
-  const key = requestKey(request.sender, request.id);
-  const apply = async (stored: Row<RequestRow> | undefined): Promise<Changed> => {
-    // A later actor of the same name can have replaced the row.
-    if (stored?.value.messageId !== request.messageId) return { row: request, isChanged: false };
-    const fields = change(stored.value);
-    if (fields === undefined) return { row: stored.value, isChanged: false };
-    const row = { ...stored.value, ...fields };
-    await writeRequest(context, row, stored.revision);
-    return { row, isChanged: true };
+const MAX_CHARACTERS = 8 * 2 ** 20;
+
+/**
+ * Remembers the open requests' rows that this process has last read or written, so that a change needs no read.
+ *
+ * Invariant: another process may have changed a remembered row. It is therefore only the basis of a compare-and-set, and
+ * never the answer to a caller.
+ */
+export function createRowMemory(connectionChanges: () => number): RowMemory {
+  const sizeCalculation = ({ row }: Entry): number => JSON.stringify(row.value).length;
+  const entries = new LRUCache<string, Entry>({ maxSize: MAX_CHARACTERS, sizeCalculation });
+  return {
+    get: (key) => {
+      const entry = entries.get(key);
+      return entry?.connection === connectionChanges() ? entry.row : undefined;
+    },
+    set: (key, row) => {
+      if (row === undefined || row.value.end !== undefined) entries.delete(key);
+      else entries.set(key, { row, connection: connectionChanges() });
+    },
   };
-  const attempt = async (): Promise<Changed> => {
-    const remembered = context.rows.get(key);
-    const changed = remembered && (await apply(remembered));
-    // Only a write proves that the remembered row was current.
-    return changed?.isChanged === true ? changed : apply(await readRequest(context, request.sender, request.id));
-  };
-  return context.changeInOrder(key, () => retryOnConflict(MAX_WRITE_ATTEMPTS, attempt));
 }

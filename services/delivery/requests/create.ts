@@ -14,8 +14,6 @@ import {
 import type { Caller } from "../../../shared/core/contract/principals.ts";
 import type { AnswerJsonSchema } from "../../../shared/requests/contract/answer-schema.ts";
 import { type Part, checkParts } from "../../../shared/messaging/contract/parts.ts";
-import { requestIdFor } from "../../../shared/requests/contract/id.ts";
-import { filesIn, isControlPart } from "../../../shared/requests/contract/status.ts";
 import {
   JsonSchemaPart,
   OWN_PART_REFUSAL,
@@ -23,16 +21,12 @@ import {
   type RequestRef,
   type SendRequestArgs,
   checkRequestSize,
+  requestIdFor,
 } from "../../../shared/requests/contract/requests.ts";
+import { filesIn, isControlPart } from "../../../shared/requests/contract/status.ts";
 import { NO_ANSWER_MATCHES, type RequestRow } from "../../../shared/requests/rows.ts";
-import {
-  type Changed,
-  MAX_WRITE_ATTEMPTS,
-  type RequestContext,
-  readRequest,
-  readRequestByRef,
-  writeRequest,
-} from "./context.ts";
+import type { Changed } from "./apply.ts";
+import { MAX_WRITE_ATTEMPTS, type RequestContext, readRequest, readRequestByRef, writeRequest } from "./context.ts";
 import { confirmPublication } from "./health/publications.ts";
 import { currentLifecycle, lifecycleOf } from "./lifecycles.ts";
 import { keepReplaced } from "./replaced.ts";

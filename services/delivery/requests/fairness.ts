@@ -28,6 +28,7 @@ import {
   shareKeyOf,
 } from "./open-requests.ts";
 import type { ReadCallerLimits } from "./role-limits.ts";
+import { isSameTarget, nameOf } from "./state.ts";
 
 export type FairnessOptions = {
   readonly open: OpenRequests;
@@ -200,9 +201,3 @@ function hasHourlyRoom({ releases }: CallerShare, { maxRequestsPerHour }: Caller
 
 const countQueued = ({ open }: CallerShare, route: RequestTarget): number =>
   [...open.values()].filter(({ waitsFor }) => isSameTarget(waitsFor, route)).length;
-
-/** An address has a dot, and a role has none. */
-const nameOf = (target: RequestTarget): string => ("role" in target ? target.role : target.agent);
-
-export const isSameTarget = (one: RequestTarget | undefined, other: RequestTarget): boolean =>
-  one !== undefined && nameOf(one) === nameOf(other);

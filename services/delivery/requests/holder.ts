@@ -8,12 +8,13 @@ import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { parseDotForm } from "../../../shared/core/contract/principals.ts";
 import { readInbox } from "../../../shared/messaging/server/inbox-state.ts";
 import type { RequestRow } from "../../../shared/requests/rows.ts";
-import { type RequestContext, changeRequest } from "./context.ts";
+import { apply } from "./apply.ts";
+import type { RequestContext } from "./context.ts";
 import { exists } from "./lifecycles.ts";
 import { holderOf, moveRequest } from "./move.ts";
 import { takerOf } from "./position.ts";
 import { isOnline } from "./presence.ts";
-import { isDelivered, withReceiver } from "./state.ts";
+import { hasStarted, isDelivered } from "./state.ts";
 import { advance } from "./threads.ts";
 
 /** As long as the role's queue would wait before it offers a started request to another holder. */
@@ -22,7 +23,7 @@ const RESTART_MS = 60_000;
 export async function observeAndAdvance(context: RequestContext, stored: RequestRow): Promise<RequestRow> {
   const request = await advance(context, stored);
   if (request.end !== undefined || request.seq === undefined) return request;
-  const observed = await (request.agent === undefined ? noteReceipt(context, request) : noteStop(context, request));
+  const observed = await (hasStarted(request) ? noteStop(context, request) : noteReceipt(context, request));
   return (await leaveOfflineHolder(context, observed)) ?? observed;
 }
 
@@ -30,11 +31,7 @@ async function noteStop(context: RequestContext, request: RequestRow): Promise<R
   const { agent = "", agentUid, hasAgentPresence, stoppedAt } = request;
   if (stoppedAt !== undefined) return request;
   const isThere = (await exists(context, agent, agentUid)) && (!hasAgentPresence || (await isOnline(context, agent)));
-  if (isThere) return request;
-  const isSameWork = (current: RequestRow): boolean => current.agent === agent && current.agentUid === agentUid;
-  const stop = (current: RequestRow) =>
-    isSameWork(current) ? { stoppedAt: current.stoppedAt ?? Date.now() } : undefined;
-  return (await changeRequest(context, request, stop)).row;
+  return isThere ? request : (await apply(context, request, { kind: "stopped", by: { agent, agentUid } })).row;
 }
 
 /** Only two kinds of request need this: one that is handed over, and one that other callers' follow-ups wait behind. */
@@ -46,13 +43,7 @@ async function noteReceipt(context: RequestContext, request: RequestRow): Promis
     isHandedOver === true && !isDelivered(request) && hasAcknowledged(context, request),
   ]);
   if (taker === undefined && !isAcknowledged) return request;
-  const { row } = await changeRequest(context, request, (current) =>
-    current.moves === moves
-      ? { ...withReceiver(current, taker), ...(isAcknowledged && { isAcknowledged }) }
-      : undefined,
-  );
-  context.fairness.releaseAfter(row);
-  return row;
+  return (await apply(context, request, { kind: "received", moves, taker, isAcknowledged })).row;
 }
 
 async function hasAcknowledged(context: RequestContext, request: RequestRow): Promise<boolean> {
@@ -66,10 +57,10 @@ async function hasAcknowledged(context: RequestContext, request: RequestRow): Pr
 
 /** A child that names no thread does not wait for its thread's holder. Returns undefined if the request stays. */
 async function leaveOfflineHolder(context: RequestContext, request: RequestRow): Promise<RequestRow | undefined> {
-  const { isThreadInherited, to, route, agent, stoppedAt = Infinity, seq } = request;
+  const { isThreadInherited, to, route, stoppedAt = Infinity, seq } = request;
   const holder = holderOf(request);
   const isInInbox = "role" in to && route !== undefined && "agent" in route && !isDelivered(request);
-  const isUnattended = agent === undefined || Date.now() - stoppedAt > RESTART_MS;
+  const isUnattended = !hasStarted(request) || Date.now() - stoppedAt > RESTART_MS;
   if (isThreadInherited !== true || !isInInbox || !isUnattended || holder === undefined) return undefined;
   if (await isOnline(context, holder.address)) return undefined;
   const moved = await moveRequest(context, request, holder);

@@ -8,10 +8,10 @@
 import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
 import type { RequestRow } from "../../../shared/requests/rows.ts";
-import { type RequestContext, changeRequest } from "./context.ts";
+import { apply } from "./apply.ts";
+import type { RequestContext } from "./context.ts";
 import { hasOtherHolder } from "./lifecycles.ts";
 import { isInRoleQueue } from "./position.ts";
-import { withReceiver } from "./state.ts";
 
 /** `uid` tells the holder from a later actor of its name. */
 export type Holder = { readonly address: string; readonly uid: string | undefined };
@@ -28,30 +28,12 @@ export async function moveRequest(
   request: RequestRow,
   from: Holder,
 ): Promise<RequestRow | undefined> {
-  const { to, route, moves = 0, unsent, content = unsent } = request;
+  const { to, route, unsent, content = unsent } = request;
   if ("agent" in to || route === undefined || content === undefined) return undefined;
   if (!(await hasOtherHolder(context, to.role, from))) return undefined;
   const isElsewhere = (holderOf(request) ?? from).address !== from.address;
   if (isElsewhere || (await isInRoleQueue(context, request))) return request;
 
   const { lastSeq } = await streamState(context.store, spaceNames(context.space).task);
-  const { row } = await changeRequest(context, request, (current) => {
-    if ((current.moves ?? 0) !== moves || current.agent !== request.agent) return undefined;
-    return {
-      moves: moves + 1,
-      route: to,
-      unsent: content,
-      content: undefined,
-      after: { ...current.after, task: lastSeq },
-      seq: undefined,
-      recipientUid: undefined,
-      dueAt: Date.now(),
-      agent: undefined,
-      agentUid: undefined,
-      stoppedAt: undefined,
-      ...withReceiver(current, from.address),
-      ...(current.previousAgent === from.address && { isPreviousAgentGone: true }),
-    };
-  });
-  return row;
+  return (await apply(context, request, { kind: "moved", from: from.address, seen: request, lastSeq })).row;
 }

@@ -10,7 +10,7 @@ import { dotForm } from "../../../shared/core/contract/principals.ts";
 import { recordFilter } from "../../../shared/endpoints/rows/record-kinds.ts";
 import type { RequestTarget } from "../../../shared/requests/contract/requests.ts";
 import { RequestRow } from "../../../shared/requests/rows.ts";
-import { isDelivered } from "./state.ts";
+import { phaseOf } from "./state.ts";
 
 export type OpenRequest = Pick<RequestRow, "id" | "sender" | "createdAt" | "dueAt" | "heldFor"> & {
   readonly key: string;
@@ -105,16 +105,17 @@ export class OpenRequests {
 
   record(key: string, { value, revision }: Row<RequestRow>): void {
     if (revision <= (this.byKey.get(key)?.revision ?? this.#endedRevisions.get(key) ?? 0)) return;
-    const { id, sender, createdAt, dueAt, heldFor, releasedAt, agent, route, end, ancestors, receivedBy } = value;
+    const { id, sender, createdAt, dueAt, heldFor, releasedAt, route, ancestors, receivedBy } = value;
     if (releasedAt !== undefined && releasedAt > Date.now() - HOUR_MS) this.#recordRelease(key, value, releasedAt);
-    if (end !== undefined) {
+    const phase = phaseOf(value);
+    if (phase === "ended" || phase === "erased") {
       this.#endedRevisions.set(key, revision);
       return this.#remove(key);
     }
     const share = this.shareOf(value);
     // A later actor of the sender's name can have used the key for another role.
     if (this.byKey.get(key)?.share !== share) this.#remove(key);
-    const waitsFor = agent === undefined && !isDelivered(value) ? route : undefined;
+    const waitsFor = phase === "routed" ? route : undefined;
     const isQueued = waitsFor !== undefined && "role" in waitsFor && receivedBy === undefined;
     this.#put({
       key,
@@ -126,11 +127,10 @@ export class OpenRequests {
       share,
       isCallersOwn: isCallersOwn(value),
       isChild: ancestors !== undefined,
-      isDelivered: isDelivered(value),
+      isDelivered: phase === "delivered",
       waitsFor,
       queuedAt: isQueued ? releasedAt : undefined,
-      // A process of an earlier release sends a held request without clearing `heldFor`.
-      heldFor: route === undefined ? heldFor : undefined,
+      heldFor: phase === "held" ? heldFor : undefined,
     });
   }
 

@@ -7,26 +7,17 @@
 import { type Caller, dotForm } from "../../../shared/core/contract/principals.ts";
 import type { RequestArgs, RequestReport } from "../../../shared/requests/contract/requests.ts";
 import type { RequestRow } from "../../../shared/requests/rows.ts";
-import {
-  type Changed,
-  type RequestContext,
-  annotateRequest,
-  changeRequest,
-  readRequestByRef,
-  recallRequest,
-} from "./context.ts";
+import { apply } from "./apply.ts";
+import { type RequestContext, readRequestByRef, recallRequest } from "./context.ts";
 import { exists, holdsRole } from "./lifecycles.ts";
 import { moveRequest } from "./move.ts";
 import { endOf, mayAnswer, readReply } from "./replies.ts";
 import { reportOf, unknownRequest } from "./report.ts";
-import { markSent } from "./send.ts";
-import { announceStart, endRequest, followAncestors } from "./settle.ts";
-import { withReceiver } from "./state.ts";
+import { endRequest, followAncestors } from "./settle.ts";
 import { advance } from "./threads.ts";
-import { withUsage } from "./usage.ts";
+import { type Agent, asReceived } from "./transition.ts";
 
 type RecipientArgs = Extract<RequestArgs, { messageId: string }>;
-type Agent = Pick<RequestRow, "agentUid" | "hasAgentPresence"> & { readonly agent: string };
 
 export async function handleAsRecipient(
   context: RequestContext,
@@ -60,8 +51,7 @@ async function beginFirst(context: RequestContext, request: RequestRow, me: Agen
     followAncestors(context, request, Date.now()),
   ]);
   if (!isRecipient || unneeded !== undefined) return undefined;
-  const isUntouched = ({ agent, moves }: RequestRow): boolean => agent === undefined && moves === undefined;
-  const { row, isChanged } = await begin(context, request, me, isUntouched);
+  const { row, isChanged } = await apply(context, request, { kind: "started", by: me, isFirst: true });
   return isChanged ? row : undefined;
 }
 
@@ -85,57 +75,29 @@ async function checkOrBegin(context: RequestContext, args: RecipientArgs, me: Ag
   const stored = await readRequestByRef(context, args);
   if (stored === undefined || !(await mayAnswer(context, stored, me.agent))) throw unknownRequest();
   if (usage !== undefined) {
-    const { row } = await annotateRequest(context, stored, (current) => withUsage(current, me.agent, usage));
+    const { row } = await apply(context, stored, { kind: "usage-reported", agent: me.agent, usage });
     if (row.end !== undefined) context.telemetry.onLateUsage(stored, row);
   }
   const request = await advance(context, { ...stored, ...asReceived(stored) });
   const hasBegun = request.agent === me.agent && request.agentUid === me.agentUid;
   if (request.end !== undefined) return stored.end === undefined ? request : noteLateWork(context, request, me);
   if (hasBegun) return noteActivity(context, request, args);
-  return op === "check" ? request : (await begin(context, request, me, () => true)).row;
+  return op === "check" ? request : (await apply(context, request, { kind: "started", by: me, isFirst: false })).row;
 }
 
 /** A program can log the request's text for as long as its handler runs, and an erasure must know how long that was. */
 async function noteLateWork(context: RequestContext, request: RequestRow, { agent }: Agent): Promise<RequestRow> {
   if (request.agent === agent && request.end?.replySeq !== undefined) return request;
-  return (await annotateRequest(context, request, () => ({ workedUntil: Date.now() }))).row;
+  return (await apply(context, request, { kind: "still-working" })).row;
 }
 
 /** A client that does not send `idleMs` shows its progress by any call. */
 async function noteActivity(context: RequestContext, request: RequestRow, args: RecipientArgs): Promise<RequestRow> {
-  const { agent, stoppedAt, startedAt = 0, activeAt: storedAt = startedAt } = request;
+  const { agent = "", stoppedAt, startedAt = 0, activeAt: storedAt = startedAt } = request;
   const activeAt = Date.now() - (args.idleMs ?? 0);
   const isBack = stoppedAt !== undefined && (args.op === "begin" || args.idleMs !== undefined);
   if (!isBack && activeAt - storedAt < context.stuckMs) return request;
-  const change = { activeAt, ...(isBack && { stoppedAt: undefined }) };
-  return (await changeRequest(context, request, (current) => (current.agent === agent ? change : undefined))).row;
-}
-
-/** The recipient has the message, even if the row does not show yet that it was sent. After a move, it may have the old one. */
-const asReceived = (row: RequestRow): Partial<RequestRow> => (row.moves === undefined ? markSent(row) : {});
-
-async function begin(
-  context: RequestContext,
-  request: RequestRow,
-  me: Agent,
-  mayBegin: (current: RequestRow) => boolean,
-): Promise<Changed> {
-  const now = Date.now();
-  const started = (current: RequestRow): Partial<RequestRow> => ({
-    ...me,
-    ...asReceived(current),
-    ...withReceiver(current, current.agent),
-    ...(current.startedAt === undefined ? { startedAt: now } : { activeAt: now, stoppedAt: undefined }),
-  });
-  const changed = await changeRequest(context, request, (current) =>
-    mayBegin(current) ? started(current) : undefined,
-  );
-  const { row, isChanged } = changed;
-  if (!isChanged) return changed;
-  if (row.startedAt === now) context.telemetry.onStarted(row);
-  context.fairness.releaseAfter(row);
-  await announceStart(context, row);
-  return changed;
+  return (await apply(context, request, { kind: "active", agent, activeAt, isBack })).row;
 }
 
 async function handBack(context: RequestContext, request: RequestRow, caller: Caller): Promise<RequestReport> {

@@ -12,14 +12,12 @@ import type { CotalMessage } from "../../../shared/messaging/contract/message.ts
 import type { Part } from "../../../shared/messaging/contract/parts.ts";
 import { REQUEST_PART, type RequestPart, type RequestTarget } from "../../../shared/requests/contract/requests.ts";
 import type { RequestRow, ThreadRow } from "../../../shared/requests/rows.ts";
-import { type Changed, type RequestContext, changeRequest } from "./context.ts";
-import { isSameTarget } from "./fairness.ts";
+import { type Changed, apply } from "./apply.ts";
+import type { RequestContext } from "./context.ts";
 import { exists, holdsRole } from "./lifecycles.ts";
 import { isAvailable } from "./presence.ts";
 import { findMessage, positionOf, storedIdOf } from "./position.ts";
-import { removeFromRoleQueue } from "./settle.ts";
-
-type ChosenRoute = Partial<RequestRow> & { readonly route: RequestTarget };
+import type { Route } from "./transition.ts";
 
 /** Call it after `settle`. Does nothing if the message has been sent. */
 export async function sendRequest(
@@ -33,25 +31,18 @@ export async function sendRequest(
 }
 
 /** Holds the request instead, if it has to wait for its caller's turn. */
-async function storeRoute(context: RequestContext, request: RequestRow, chosen: ChosenRoute): Promise<Changed> {
+async function storeRoute(context: RequestContext, request: RequestRow, chosen: Route): Promise<Changed> {
   const { fairness } = context;
-  const now = Date.now();
-  const store = (fields: Partial<RequestRow>): Promise<Changed> =>
-    changeRequest(context, request, ({ route, dueAt = now }) =>
-      route === undefined ? { ...chosen, dueAt, ...fields } : undefined,
-    );
-  const hold = (): Promise<Changed> =>
-    changeRequest(context, request, ({ route, heldFor, dueAt = now }) =>
-      route === undefined && !isSameTarget(heldFor, chosen.route) ? { heldFor: chosen.route, dueAt } : undefined,
-    );
   const limits = request.route === undefined ? await fairness.limitsOf(request.to) : undefined;
-  if (limits === undefined) return store({ heldFor: undefined });
-  const decided = await fairness.decideTurn(request, chosen.route, limits, (isDue) =>
-    isDue ? store({ heldFor: undefined, releasedAt: Date.now() }) : hold(),
+  if (limits === undefined) return apply(context, request, { kind: "routed", chosen, isReleased: false });
+  // Holding it also releases what is due, because another process may have made room before it could see that this waits.
+  return fairness.decideTurn(request, chosen.route, limits, (isDue) =>
+    apply(
+      context,
+      request,
+      isDue ? { kind: "routed", chosen, isReleased: true } : { kind: "held", route: chosen.route },
+    ),
   );
-  // Another process may have made room before it could see that this request waits.
-  if (decided.isChanged && decided.row.route === undefined) fairness.releaseAfter(decided.row);
-  return decided;
 }
 
 /** `isChanged` says that the caller has just stored the route, so that nobody can have sent the message before. */
@@ -72,20 +63,11 @@ export async function sendRouted(
     const writer = createWriter({ nc: await context.front() });
     ({ seq } = await writer.append(position.stream, position.filter, payload, { msgId }));
   }
-  const { row } = await changeRequest(context, request, (current) =>
-    current.moves === moves ? { ...markSent(current), seq } : undefined,
-  );
-  if (row.end?.state === "cancelled") await removeFromRoleQueue(context, { ...row, seq });
-  return row;
+  return (await apply(context, request, { kind: "sent", moves, seq })).row;
 }
 
-export const markSent = ({ to, unsent, content = unsent }: RequestRow): Partial<RequestRow> => ({
-  unsent: undefined,
-  content: "role" in to ? content : undefined,
-});
-
 /** A follow-up to a role goes directly to the holder that has the conversation. */
-async function chooseRoute(context: RequestContext, request: RequestRow, thread?: ThreadRow): Promise<ChosenRoute> {
+async function chooseRoute(context: RequestContext, request: RequestRow, thread?: ThreadRow): Promise<Route> {
   const { to, isThreadInherited } = request;
   const { agent, agentUid, conversation, conversationId, isConversationErased } = thread ?? {};
   const previous = { previousAgent: agent, previousAgentUid: agentUid, previousConversationId: conversationId };

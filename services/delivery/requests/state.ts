@@ -1,20 +1,41 @@
-/** Reads a request's state from its row. */
-import type { RequestState } from "../../../shared/requests/contract/requests.ts";
+/** Reads a request's state from its row. `transition.ts` changes it, and the feature's README has a diagram. */
+import type { RequestState, RequestTarget } from "../../../shared/requests/contract/requests.ts";
 import type { RequestRow } from "../../../shared/requests/rows.ts";
 
-export function stateOf({ end, agent, stoppedAt }: RequestRow): RequestState {
-  return end?.state ?? (agent === undefined || stoppedAt !== undefined ? "waiting" : "working");
+/**
+ * A finer state than callers get. A `delivered` request is handed over and acknowledged. It stays open in case its recipient
+ * starts late, but it is not stuck, and holds up no other request.
+ */
+export type Phase = "new" | "held" | "routed" | "delivered" | "working" | "stopped" | "ended" | "erased";
+
+export function phaseOf(request: RequestRow): Phase {
+  if (request.erasedAt !== undefined) return "erased";
+  return request.end === undefined ? lastOpenPhaseOf(request) : "ended";
 }
+
+/** For an ended request, the phase that it had before. A reply makes that `working`, even without `begin`. */
+export function lastOpenPhaseOf({ agent, stoppedAt, isAcknowledged, route, heldFor }: RequestRow): Phase {
+  if (agent !== undefined) return stoppedAt === undefined ? "working" : "stopped";
+  if (isAcknowledged === true) return "delivered";
+  // A process of version 0.7.0 routes a held request without clearing `heldFor`.
+  if (route !== undefined) return "routed";
+  return heldFor === undefined ? "new" : "held";
+}
+
+export const stateOf = (request: RequestRow): RequestState =>
+  request.end?.state ?? (phaseOf(request) === "working" ? "working" : "waiting");
+
+export const hasStarted = (request: RequestRow): boolean => ["working", "stopped"].includes(lastOpenPhaseOf(request));
+
+export const isDelivered = (request: RequestRow): boolean => lastOpenPhaseOf(request) === "delivered";
 
 /** A question back to the sender counts as an answer. */
 export const isAnswered = ({ end }: RequestRow): boolean => end?.state === "answered" || end?.state === "needs-input";
 
 export const isGivenUp = (request: RequestRow): boolean => request.end !== undefined && !isAnswered(request);
 
-/** Such a request stays open in case its recipient starts late. But it is not stuck, and holds up no other request. */
-export const isDelivered = ({ isAcknowledged, agent }: RequestRow): boolean =>
-  isAcknowledged === true && agent === undefined;
+/** An address has a dot, and a role has none. */
+export const nameOf = (target: RequestTarget): string => ("role" in target ? target.role : target.agent);
 
-/** Returns the change that records that `address` has had the request's text. */
-export const withReceiver = ({ receivedBy = [] }: RequestRow, address: string | undefined): Partial<RequestRow> =>
-  address === undefined || receivedBy.includes(address) ? {} : { receivedBy: [...receivedBy, address] };
+export const isSameTarget = (one: RequestTarget | undefined, other: RequestTarget): boolean =>
+  one !== undefined && nameOf(one) === nameOf(other);

@@ -15,10 +15,12 @@ import {
   requestKey,
   threadKey,
 } from "../../../shared/requests/rows.ts";
-import { MAX_WRITE_ATTEMPTS, type RequestContext, changeRequest, readRequest } from "./context.ts";
+import { apply } from "./apply.ts";
+import { conversationOfOldRow } from "./compat.ts";
+import { MAX_WRITE_ATTEMPTS, type RequestContext, readRequest } from "./context.ts";
 import { sendRequest } from "./send.ts";
 import { endRequest, settle } from "./settle.ts";
-import { isAnswered, isDelivered } from "./state.ts";
+import { isAnswered, isDelivered, lastOpenPhaseOf } from "./state.ts";
 
 /** Takes every step that is due for a request and its thread. Any process may call it at any time. */
 export async function advance(context: RequestContext, stored: RequestRow): Promise<RequestRow> {
@@ -40,9 +42,7 @@ export async function advance(context: RequestContext, stored: RequestRow): Prom
 
 /** The sender has not asked for an order, so instead of waiting, the request gets a conversation of its own. */
 async function leaveInheritedThread(context: RequestContext, request: RequestRow): Promise<RequestRow> {
-  const { row } = await changeRequest(context, request, ({ route }) =>
-    route === undefined ? { thread: undefined, isThreadInherited: undefined } : undefined,
-  );
+  const { row } = await apply(context, request, { kind: "left-thread" });
   return row.thread === undefined ? sendRequest(context, row) : row;
 }
 
@@ -84,7 +84,7 @@ async function newThread(
   const isOwn = first?.sender.uid === sender.uid && first.erasedAt === undefined;
   const continues = isOwn && first.thread === undefined && canonicalJson(first.to) === canonicalJson(to);
   if (!continues) return { v: 1, sender, conversation: messageId, queue: [] };
-  await changeRequest(context, first, () => ({ hasFollowUp: true }));
+  await apply(context, first, { kind: "followed-up" });
   return { v: 1, sender, conversation: first.messageId, queue: [first.id] };
 }
 
@@ -107,10 +107,9 @@ async function sendNext(context: RequestContext, member: RequestRow): Promise<vo
 }
 
 function conversationAfter(request: RequestRow, thread: ThreadRow): Partial<ThreadRow> {
-  const { end, agent, agentUid, route, startedAt, conversation, messageId } = request;
+  const { end, agent, agentUid, startedAt, conversation } = request;
   if (isAnswered(request)) {
-    // A row of version 0.7.0 does not name its thread's conversation.
-    const answeredIn = conversation ?? (request.thread === undefined ? messageId : thread.conversation);
+    const answeredIn = conversation ?? conversationOfOldRow(request, thread);
     return {
       agent,
       agentUid,
@@ -120,6 +119,6 @@ function conversationAfter(request: RequestRow, thread: ThreadRow): Partial<Thre
       isConversationErased: answeredIn !== thread.conversation || undefined,
     };
   }
-  const wasIgnored = end?.state === "expired" && route !== undefined && agent === undefined;
+  const wasIgnored = end?.state === "expired" && ["routed", "delivered"].includes(lastOpenPhaseOf(request));
   return wasIgnored ? { isAgentAbsent: true } : {};
 }

@@ -13,7 +13,7 @@ import { countConnectionChanges } from "../connection-count.ts";
 import { createKeyedQueue } from "../../../shared/core/async/keyed-queue.ts";
 import { shareReads } from "../../../shared/core/async/shared-reads.ts";
 import { handleRequest } from "./command.ts";
-import type { RequestContext } from "./context.ts";
+import { type RequestContext, createRowMemory } from "./context.ts";
 import { operatorHandlers } from "./operator/commands.ts";
 import { Fairness } from "./fairness.ts";
 import { OpenRequests } from "./open-requests.ts";
@@ -22,9 +22,8 @@ import { monitorHealth } from "./health/monitor.ts";
 import type { HealthThresholds } from "./health/thresholds.ts";
 import { createReplyIndex } from "./reply-index.ts";
 import { type RoleLimitsStore, createRoleLimitsStore } from "./role-limits.ts";
-import { createRowMemory } from "./row-memory.ts";
 import { type FindWaiting, advanceOpen, sweepRequests } from "./sweep.ts";
-import { startErasure } from "./erase/start.ts";
+import { startErasure } from "./erase/command.ts";
 
 export type RequestTracker = {
   readonly handle: (args: RequestCommandArgs, caller: Caller) => Promise<RequestCommandAnswer>;

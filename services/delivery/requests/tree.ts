@@ -9,39 +9,25 @@ import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts"
 import { type Principal, dotForm, parseDotForm } from "../../../shared/core/contract/principals.ts";
 import { REQUEST_LIMITS } from "../../../shared/requests/contract/requests.ts";
 import { type RequestRow, inheritedThread } from "../../../shared/requests/rows.ts";
-import {
-  type RequestContext,
-  type TreeLimit,
-  annotateRequest,
-  changeRequest,
-  readRequest,
-  readRequestByRef,
-} from "./context.ts";
+import { apply, refuseChild } from "./apply.ts";
+import { type RequestContext, readRequest, readRequestByRef } from "./context.ts";
+import { hasChild } from "./transition.ts";
 
 const CONCURRENT_READS = 16;
-const LIMIT_TEXTS: Readonly<Record<TreeLimit, string>> = {
-  depth: `requests can be nested ${REQUEST_LIMITS.depth} deep`,
-  children: `at most ${REQUEST_LIMITS.children} requests can be made for one request`,
-  descendants: `a request can lead to at most ${REQUEST_LIMITS.descendants} others`,
-};
 
 /** Lists the new request in `parent`, and returns it with what it inherits. Throws at a limit, or if `parent` has ended. */
 export async function addChild(context: RequestContext, parent: RequestRow, child: RequestRow): Promise<RequestRow> {
   const ancestors = [...(parent.ancestors ?? []), { sender: dotForm(parent.sender), messageId: parent.messageId }];
-  assertBelowLimit(context, "depth", ancestors.length);
+  if (ancestors.length >= REQUEST_LIMITS.depth) refuseChild(context, "depth");
   const entry = { sender: dotForm(child.sender), id: child.id };
-  const isListed = ({ children = [] }: RequestRow): boolean =>
-    children.some(({ sender, id }) => sender === entry.sender && id === entry.id);
-
-  if (parent.end === undefined && !isListed(parent)) {
-    assertBelowLimit(context, "children", parent.children?.length);
-    await countInRoot(context, parent);
+  if (parent.end === undefined && !hasChild(parent, entry)) {
+    if ((parent.children?.length ?? 0) >= REQUEST_LIMITS.children) refuseChild(context, "children");
+    const [rootRef] = parent.ancestors ?? [];
+    const root = rootRef === undefined ? parent : await readRequestByRef(context, rootRef);
+    // A send that is repeated after a crash can count twice, which only makes the limit stricter.
+    if (root !== undefined) await apply(context, root, { kind: "descendant-added" });
   }
-  const { row } = await changeRequest(context, parent, (current) => {
-    if (isListed(current)) return undefined;
-    assertBelowLimit(context, "children", current.children?.length);
-    return { children: [...(current.children ?? []), entry] };
-  });
+  const { row } = await apply(context, parent, { kind: "child-added", child: entry });
   if (row.end !== undefined) {
     const message = `the request that this one is for has ended as ${row.end.state}`;
     throw notExecuted(ErrorCode.FailedPrecondition, message, "stop working on it");
@@ -54,25 +40,6 @@ export async function addChild(context: RequestContext, parent: RequestRow, chil
     ...(child.traceparent === undefined && { traceparent: parent.traceparent, tracestate: parent.tracestate }),
     ...(child.thread === undefined && { thread: inheritedThread(parent), isThreadInherited: true }),
   };
-}
-
-/** A send that is repeated after a crash can count twice, which only makes the limit stricter. */
-async function countInRoot(context: RequestContext, parent: RequestRow): Promise<void> {
-  const [rootRef] = parent.ancestors ?? [];
-  const root = rootRef === undefined ? parent : await readRequestByRef(context, rootRef);
-  if (root === undefined) return;
-  await annotateRequest(context, root, ({ descendants = 0 }) => {
-    assertBelowLimit(context, "descendants", descendants);
-    return { descendants: descendants + 1 };
-  });
-}
-
-/** The code is not `resource-exhausted`, because clients wait and retry after that. */
-function assertBelowLimit({ telemetry }: RequestContext, limit: TreeLimit, count = 0): void {
-  if (count < REQUEST_LIMITS[limit]) return;
-  telemetry.onLimit(limit);
-  const message = `${LIMIT_TEXTS[limit]}, and that limit is reached`;
-  throw notExecuted(ErrorCode.FailedPrecondition, message, "answer with what you have");
 }
 
 export async function readChildren(context: RequestContext, parent: RequestRow): Promise<RequestRow[]> {
@@ -94,7 +61,5 @@ async function readWithReplaced(
 }
 
 /** From the tree's root to the parent. A row that has expired is undefined. */
-export const readAncestors = (context: RequestContext, { ancestors = [] }: RequestRow): Promise<Ancestors> =>
+export const readAncestors = (context: RequestContext, { ancestors = [] }: RequestRow) =>
   Promise.all(ancestors.map((ancestor) => readRequestByRef(context, ancestor)));
-
-export type Ancestors = readonly (RequestRow | undefined)[];

@@ -5,7 +5,6 @@ import { hasThreads } from "../../../shared/agents/files/persona.ts";
 import { managedAgent } from "../../../shared/identity/client/managed-agent.ts";
 import { connect } from "../../../shared/sdk/session/session.ts";
 import type { Session } from "../../../shared/sdk/session/types.ts";
-import { jsonLine } from "../../../shared/mcp/format.ts";
 import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { joinChannels, rememberChannels } from "./channels.ts";
 import type { Controls, RunnerContext } from "./context.ts";
@@ -17,12 +16,12 @@ import { isOwnTool } from "./drivers/vendors.ts";
 import { AgentFile } from "./files.ts";
 import { standbyControl } from "./standby.ts";
 import { openToolSocket } from "./tools/socket.ts";
-import { notAcceptedError, senderFilter } from "../../../shared/messaging/contract/accept-from.ts";
+import { senderFilter } from "../../../shared/messaging/contract/accept-from.ts";
 import { requestIdOf } from "../../../shared/requests/contract/requests.ts";
 import { drainControl } from "./inbox/drain.ts";
 import { createExchanges } from "./peers/exchanges.ts";
-import { admit, readInbox } from "./inbox/intake.ts";
-import { hasRequestEnded } from "./work/message-work.ts";
+import { admit, assertAccepted, readInbox } from "./inbox/intake.ts";
+import { hasRequestEnded } from "./work/waiting.ts";
 import { watchParents } from "./peers/parent-checks.ts";
 import { Parents } from "./peers/parents.ts";
 import { type Permissions, createPermissions } from "./permissions/permissions.ts";
@@ -32,8 +31,10 @@ import { declineUnreadMessages } from "./inbox/retire.ts";
 import { Scheduler } from "./turns/scheduler.ts";
 import { type Store, openStore } from "./store.ts";
 import { maxConcurrentTurns, threadOf } from "./inbox/threads.ts";
-import type { Turn, TurnContext } from "./turns/turn.ts";
-import { createWorkflowTurns, workflowKey } from "./work/open-workflow-turns.ts";
+import type { TurnContext } from "./turns/context.ts";
+import type { Turn } from "./turns/turn.ts";
+import { createWorkflowTurns } from "./work/open-workflow-turns.ts";
+import { workflowControls } from "./work/workflow-controls.ts";
 import { eraseControl } from "./erase/control.ts";
 
 const MAX_PROMPT_LENGTH = 64 * 1024;
@@ -53,7 +54,7 @@ export async function driveAgent(runner: RunnerContext, child: Child | undefined
   }
   const store = openStore(dir);
   let turnOf: (thread: string | undefined) => Turn | undefined = () => undefined;
-  const permissions = createPermissions(runner, store, (thread) => requestIdOf(turnOf(thread)?.request?.id));
+  const permissions = createPermissions(runner, store, (thread) => requestIdOf(turnOf(thread)?.work.request?.id));
   const tools = await openToolSocket(runner);
   stopping.throwIfAborted();
   const hooks: AcpHooks = {
@@ -103,6 +104,7 @@ export async function driveAgent(runner: RunnerContext, child: Child | undefined
   publishPresence(context, scheduler);
   return {
     ...turnControls(context, scheduler),
+    ...workflowControls(context, () => running.all()),
     prepareStandby: standbyControl(context, scheduler, driver),
     erase: eraseControl(context, running, driver),
     drain: drainControl(context, scheduler),
@@ -177,16 +179,8 @@ function publishPresence({ session, status, stopping, launch }: TurnContext, sch
   }, stopping);
 }
 
-function assertAccepted({ accepts, launch }: TurnContext, from: string): void {
-  if (!accepts(from)) throw notAcceptedError(launch.access.name, from);
-}
-
 function turnControls(context: TurnContext, scheduler: Scheduler): Controls {
-  const { session, queue, workflows, permissions } = context;
-  const turn: Controls["turn"] = (args) => {
-    assertAccepted(context, args.from);
-    return workflows.submit(args);
-  };
+  const { session, queue, permissions } = context;
   return {
     interrupt: () => scheduler.interrupt(),
     pause: ({ reason = "paused on request" }) => scheduler.pause(reason),
@@ -196,32 +190,15 @@ function turnControls(context: TurnContext, scheduler: Scheduler): Controls {
     decide: (answer) => {
       if (!scheduler.answerOffer(answer.id, answer.allow)) permissions.decide(answer);
     },
-    turn,
-    turnWithFiles: turn,
-    turnWithJsonSchema: turn,
-    steer: async (message) => {
-      assertAccepted(context, message.from);
-      const workflowTurn = scheduler.running.all().find(({ workKey }) => workflows.get(workKey) !== undefined);
-      return { isQueued: (await workflowTurn?.addMessage(message)) === true };
-    },
-    cancelTurn: ({ id }) => {
-      scheduler.running
-        .all()
-        .find(({ workKey }) => workKey === workflowKey(id))
-        ?.cancel("interrupted");
-      workflows.settle(workflowKey(id), { status: "cancelled", note: "the turn was cancelled" });
-      // After a restart, the turn is open only once the manager has sent it again.
-      context.parents.close(workflowKey(id), "given-up");
-    },
     prompt: ({ from, text }) => {
       assertAccepted(context, from);
       if (text.length > MAX_PROMPT_LENGTH)
         throw badRequest(`a prompt can have at most ${MAX_PROMPT_LENGTH} characters`);
       if (queue.all().length >= MAX_QUEUED_PROMPTS)
         throw notExecuted(ErrorCode.ResourceExhausted, "the agent's queue is full");
-      const lines = [jsonLine({ kind: "prompt", from, name: from.split(".")[1], text })];
+      const message = { kind: "prompt", from, name: from.split(".")[1], text };
       const thread = threadOf(context.launch.persona, from);
-      queue.add({ key: randomUUID(), kind: "request", from, heading: Heading.Request, lines, thread });
+      queue.add({ key: randomUUID(), kind: "request", from, heading: Heading.Request, message, thread });
     },
     join: async ({ channel }) => void (await session.join(channel, { replay: false })),
     leave: async ({ channel }) => void (await session.leave(channel)),

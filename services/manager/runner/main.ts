@@ -14,7 +14,7 @@ import { lastOutput, startChild } from "./drivers/child.ts";
 import { parseOwn, socketPath } from "./files.ts";
 import { PRESETS, presetWarnings } from "../../../shared/agents/programs/presets.ts";
 import { openProgramLink } from "./program-link.ts";
-import type { ProgramTurns } from "./program-turns.ts";
+import type { ProgramTurns } from "./work/program-turns.ts";
 import { openStatus } from "./status.ts";
 import { openTranscript } from "./transcript.ts";
 import { serveServerSettings, serverSecrets } from "./mcp-server/servers.ts";
@@ -102,7 +102,7 @@ function programControls(context: RunnerContext): Controls {
   const startsBy = performance.now() + context.timings.startMs;
   let loading: Promise<ProgramTurns> | undefined;
   const load = () =>
-    (loading ??= import("./program-turns.ts").then((module) => module.programTurns(context, startsBy)));
+    (loading ??= import("./work/program-turns.ts").then((module) => module.programTurns(context, startsBy)));
   const turn: Controls["turn"] = async (args) => (await load()).turn(args);
   return {
     turn,

@@ -5,7 +5,7 @@ import type { Commands } from "./control/protocol.ts";
 import { findDescendants } from "./descendants.ts";
 import type { Driver } from "./drivers/driver.ts";
 import type { Scheduler } from "./turns/scheduler.ts";
-import type { TurnContext } from "./turns/turn.ts";
+import type { TurnContext } from "./turns/context.ts";
 
 const STOP_WITHIN_MS = 15_000;
 

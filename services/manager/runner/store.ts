@@ -5,6 +5,7 @@ import type { ReceivedMessage } from "../../../shared/requests/client/work.ts";
 import type { ArtifactPart, Part } from "../../../shared/messaging/contract/parts.ts";
 import type { RequestPart, RequestTarget } from "../../../shared/requests/contract/requests.ts";
 import { AgentFile, readJson, replaceFile } from "./files.ts";
+import { type PromptMessage, linesOf, messageIn } from "./prompts/message.ts";
 
 /** A message whose sender (principal `from`, display `name`) expects an answer. `channel` is set for a mention. */
 export type Request = {
@@ -101,7 +102,7 @@ export type Input = {
   readonly kind: "request" | "role-request" | "reply" | "post" | "quiet-post" | "workflow";
   readonly from: string;
   readonly heading: string;
-  readonly lines: readonly string[];
+  readonly message: PromptMessage;
   /** What the turn's final text answers. */
   readonly request?: Request | undefined;
   /** For a reply: the key of the `Parent` that it continues, and the id of the `Child` that it ends. */
@@ -111,7 +112,7 @@ export type Input = {
   readonly exchange?: Exchange | undefined;
   /** Names its conversation, unless that is the agent's main one. See `inbox/threads.ts`. */
   readonly thread?: string | undefined;
-  /** The parts that `lines` describe. Set only for an agent that gets them intact. */
+  /** The parts that `message` describes. Set only for an agent that gets them intact. */
   readonly parts?: readonly Part[] | undefined;
   /** To download before its turn. */
   readonly files?: readonly ArtifactPart[] | undefined;
@@ -209,12 +210,14 @@ export type Store = {
   readonly saveSoon: () => void;
 };
 
+/** On disk, a message is its JSON lines. */
+type SavedState = Omit<StoredState, "unread"> & { unread?: (Omit<Input, "message"> & { lines: readonly string[] })[] };
+
 const SAVE_DELAY_MS = 10;
 
 export function openStore(dir: string): Store {
   const empty = {
     channels: [],
-    unread: [],
     handled: [],
     handledPosts: [],
     failures: [],
@@ -227,12 +230,15 @@ export function openStore(dir: string): Store {
     turns: [],
     tokens: [],
   };
-  const state: StoredState = { ...empty, ...readJson<StoredState>(dir, AgentFile.Turns) };
+  const saved = readJson<SavedState>(dir, AgentFile.Turns);
+  const restored = saved?.unread?.map(({ lines, ...input }) => ({ ...input, message: messageIn(lines) }));
+  const state: StoredState = { ...empty, ...saved, unread: restored ?? [] };
   let timer: NodeJS.Timeout | undefined;
   const save = (): void => {
     clearTimeout(timer);
     timer = undefined;
-    replaceFile(join(dir, AgentFile.Turns), JSON.stringify(state));
+    const unread = state.unread.map(({ message, ...input }) => ({ ...input, lines: linesOf(message) }));
+    replaceFile(join(dir, AgentFile.Turns), JSON.stringify({ ...state, unread } satisfies SavedState));
   };
   return { state, save, saveSoon: () => void (timer ??= setTimeout(save, SAVE_DELAY_MS)) };
 }

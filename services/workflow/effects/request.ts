@@ -18,8 +18,9 @@ import {
   type RequestTarget,
   checkRequestSize,
   isOpenState,
+  requestIdFor,
 } from "../../../shared/requests/contract/requests.ts";
-import { requestIdFor, requestKey } from "../../../shared/requests/rows.ts";
+import { requestKey } from "../../../shared/requests/rows.ts";
 import { failure } from "../../../shared/workflows/language/engine/outcomes.ts";
 import { LIMITS } from "../../../shared/workflows/language/limits.ts";
 import type { EffectOutcome, EffectRequest } from "../../../shared/workflows/language/types.ts";

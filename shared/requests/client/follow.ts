@@ -9,10 +9,9 @@ import { LONG_POLL_DEADLINE_MS } from "../../endpoints/client/transient.ts";
 import { WatchAnswer } from "../../endpoints/contract/records.ts";
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import { REPLY_WATCH } from "../../messaging/contract/direct-watch.ts";
+import { type RequestReport, type RequestUpdate, isOpenState } from "../contract/requests.ts";
 import { type RequestStatus, statusOfReport } from "../contract/status.ts";
-import { type RequestReport, isOpenState } from "../contract/requests.ts";
 import { DraftReader, type TextChange } from "./drafts.ts";
-import type { TakeKnownState } from "./head-start.ts";
 import type { RequestLink, UpdateListener } from "./link.ts";
 
 export type FollowOptions = {
@@ -166,3 +165,44 @@ const stoppedWaiting = (id: string): CotalError =>
     outcome: Outcome.Unknown,
     next: "fetch its result later by its id, or cancel it",
   });
+
+type ReceivedUpdate = { readonly update: RequestUpdate; readonly from: string };
+
+/** The reply to the send, and every announcement of a change since before that. */
+type KnownState = { readonly report: RequestReport; readonly updates: readonly ReceivedUpdate[] };
+
+/** Returns the state at most once, and stops collecting. So start to listen yourself before you yield. */
+export type TakeKnownState = () => KnownState | undefined;
+
+type HeadStart = {
+  readonly sent: (report: RequestReport) => TakeKnownState;
+  readonly stop: () => void;
+};
+
+const KEEP_MS = 1000;
+const MAX_UPDATES = 8;
+
+/** Collects a request's updates from before it is sent, so that whoever waits for it right away need not read its state. */
+export function collectUpdates(link: RequestLink, id: string): HeadStart {
+  let updates: ReceivedUpdate[] | undefined = [];
+  let timer: ReturnType<typeof setTimeout> | undefined;
+  const stop = (): void => {
+    updates = undefined;
+    clearTimeout(timer);
+    stopListening();
+  };
+  const stopListening = link.listen(id, (update, from) => {
+    if (update.kind === "changed" && (updates?.push({ update, from }) ?? 0) > MAX_UPDATES) stop();
+  });
+  return {
+    stop,
+    sent: (report) => {
+      timer = setTimeout(stop, KEEP_MS).unref();
+      return () => {
+        const known = updates && { report, updates };
+        stop();
+        return known;
+      };
+    },
+  };
+}

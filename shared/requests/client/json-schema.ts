@@ -1,16 +1,9 @@
 /** Sends a request that may have a JSON Schema. */
-import { CotalError, ErrorCode, badRequest, notExecuted } from "../../core/contract/errors.ts";
+import { badRequest } from "../../core/contract/errors.ts";
 import { isObject } from "../../core/contract/json.ts";
+import { explainOldServiceRefusal } from "../compat.ts";
 import type { AnswerForm, AnswerJsonSchema } from "../contract/answer-schema.ts";
-import type { Part } from "../../messaging/contract/parts.ts";
-import { isControlPart } from "../contract/status.ts";
-import {
-  OWN_PART_REFUSAL,
-  REQUEST_PART,
-  type RequestReport,
-  type SendRequestArgs,
-  checkRequestSize,
-} from "../contract/requests.ts";
+import { REQUEST_PART, type RequestReport, type SendRequestArgs, checkRequestSize } from "../contract/requests.ts";
 
 /** Returns a copy of the option `jsonSchema`, without the hidden property that Zod adds to its result. */
 export function jsonSchemaIn({ schema, jsonSchema }: AnswerForm): AnswerJsonSchema | undefined {
@@ -29,13 +22,7 @@ export async function sendWithJsonSchema(
   if (jsonSchema === undefined) return send(args);
   const parts = [...args.parts, { kind: REQUEST_PART, jsonSchema }];
   checkRequestSize(parts);
-  try {
-    return await send({ ...args, parts });
-  } catch (thrown) {
-    // That release gives no other sign, and its text cannot change.
-    const isOldService = thrown instanceof CotalError && thrown.message === OWN_PART_REFUSAL;
-    if (!isOldService || args.parts.some((part) => isObject(part) && isControlPart(part as Part))) throw thrown;
-    const message = "the delivery service is too old to check an answer against jsonSchema";
-    throw notExecuted(ErrorCode.FailedPrecondition, message, "upgrade it, or use schema");
-  }
+  return send({ ...args, parts }).catch((thrown: unknown) =>
+    Promise.reject(explainOldServiceRefusal(thrown, args.parts)),
+  );
 }

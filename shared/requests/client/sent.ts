@@ -7,22 +7,21 @@ import { RESTART_MS } from "../../endpoints/client/restart-wait.ts";
 import { retryTransient } from "../../endpoints/client/transient.ts";
 import type { Session } from "../../sdk/session/types.ts";
 import { type Part, checkParts, text } from "../../messaging/contract/parts.ts";
-import { requestIdFor } from "../contract/id.ts";
-import { type RequestStatus, statusOfReport } from "../contract/status.ts";
 import {
   REQUEST_ID,
   type RequestRef,
   type RequestTarget,
   SendRequestArgs,
   checkRequestSize,
+  requestIdFor,
   requestIdOf,
 } from "../contract/requests.ts";
+import { type RequestStatus, statusOfReport } from "../contract/status.ts";
 import type { Content } from "../../messaging/client/publish/compose.ts";
 import { resolveRecipient } from "../../messaging/client/publish/recipient.ts";
 import { checkPartsIfStrict } from "../../messaging/client/publish/strict-parts.ts";
 import { uploadAll } from "./files.ts";
-import type { Follow } from "./follow.ts";
-import { type TakeKnownState, collectUpdates } from "./head-start.ts";
+import { type Follow, type TakeKnownState, collectUpdates } from "./follow.ts";
 import { jsonSchemaIn, sendWithJsonSchema } from "./json-schema.ts";
 import type { RequestLink } from "./link.ts";
 import type { RequestOptions, SentRequest } from "./types.ts";

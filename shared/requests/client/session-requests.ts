@@ -2,11 +2,11 @@
 import { setMaxListeners } from "node:events";
 import type { NatsConnection } from "@nats-io/transport-node";
 import type { Principal, RandomBytes } from "../../core/contract/principals.ts";
+import { emitWarning } from "../../core/process-warning.ts";
 import type { Call } from "../../endpoints/client/caller.ts";
 import type { Session } from "../../sdk/session/types.ts";
 import { createFollower } from "./follow.ts";
 import { createRequestLink } from "./link.ts";
-import { warnOfUnsetRole } from "./role-warning.ts";
 import { createRequestSender } from "./sent.ts";
 import { serveRequests } from "./serve.ts";
 import { type OwnWork, type ReceivedMessage, beginWork } from "./work.ts";
@@ -54,4 +54,12 @@ export function createSessionRequests(dependencies: Dependencies): SessionReques
     reconnected: () => link.recheck(),
     close: () => closed.abort(),
   };
+}
+
+/** Tells a programmer that `onRequest` will get none of the requests for the actor's role. */
+function warnOfUnsetRole(actor: string, role: string): void {
+  emitWarning(`${actor} has the role ${role}, but this session takes none of that role's requests`, {
+    code: "COTAL_ROLE_NOT_SET",
+    detail: `To take them, pass role: ${JSON.stringify(role)} to connect().`,
+  });
 }

@@ -6,6 +6,7 @@ import { isCode } from "../../core/broker/errors.ts";
 import { ErrorCode, notExecuted } from "../../core/contract/errors.ts";
 import { RESTART_MS } from "../../endpoints/client/restart-wait.ts";
 import type { Part } from "../../messaging/contract/parts.ts";
+import { isOldCredentialsRefusal } from "../compat.ts";
 import { REQUEST_PART, RequestPart, type RequestState, isOpenState, requestIdOf } from "../contract/requests.ts";
 import { DraftWriter } from "./drafts.ts";
 import type { RequestLink } from "./link.ts";
@@ -86,8 +87,7 @@ export async function beginWork(link: RequestLink, message: ReceivedMessage): Pr
     } catch (error) {
       // Only now does this machine's clock decide, because it may differ from the service's.
       if (Date.now() >= ownExpiresAt) endAs("expired");
-      // A credential from an earlier version allows neither this command nor updates.
-      return isCode(error, ErrorCode.PermissionDenied) || isCode(error, ErrorCode.NotFound) ? "untracked" : "unknown";
+      return isOldCredentialsRefusal(error) || isCode(error, ErrorCode.NotFound) ? "untracked" : "unknown";
     }
   };
   const isDecided = (read: string): boolean => read !== "unknown" || unneeded.signal.aborted || Date.now() < expiresAt;

@@ -4,10 +4,11 @@
  * A request arrives as an ordinary direct message or role request, and a direct message with `replyTo` answers it.
  */
 import { z } from "zod";
+import { canonicalDigest, digestHex } from "../../core/contract/canonical.ts";
 import { badRequest } from "../../core/contract/errors.ts";
-import { encodeJson } from "../../core/contract/json.ts";
 import { ROLE_TOKEN } from "../../core/contract/grammar.ts";
-import { parseDotForm } from "../../core/contract/principals.ts";
+import { encodeJson } from "../../core/contract/json.ts";
+import { type Principal, parseDotForm } from "../../core/contract/principals.ts";
 import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
 import { A2aTaskArgs, A2aTaskPage, StoredA2aTask } from "./a2a-tasks.ts";
 import { AnswerJsonSchema, AnswerSchema } from "./answer-schema.ts";
@@ -47,6 +48,12 @@ export const REQUEST_ID = /^req_[0-9a-f]{24}$/;
 export const INHERITED_THREAD = /^for\/[0-9a-f]{24}$/;
 /** A request's id can be derived from its idempotency key, so the id of its message also has a random part. */
 const MESSAGE_ID = /^(req_[0-9a-f]{24})-[0-9a-f]{16}$/;
+
+/** Derives a request's id from its idempotency key, so that the sender knows it before the delivery service replies. */
+export const shortDigest = (value: unknown): string => digestHex(canonicalDigest(value)).slice(0, 24);
+
+export const requestIdFor = ({ owner, actor }: Principal, key: string): string =>
+  `req_${shortDigest([owner, actor, key])}`;
 
 /** Returns the request that a message with this id belongs to, if any. */
 export const requestIdOf = (messageId: string | undefined): string | undefined => MESSAGE_ID.exec(messageId ?? "")?.[1];

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import type { Launch } from "../../../services/manager/runner/control/protocol.ts";
-import { programTurns } from "../../../services/manager/runner/program-turns.ts";
+import { programTurns } from "../../../services/manager/runner/work/program-turns.ts";
 import { openStatus } from "../../../services/manager/runner/status.ts";
 import { openTranscript } from "../../../services/manager/runner/transcript.ts";
 

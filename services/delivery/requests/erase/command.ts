@@ -8,27 +8,31 @@
 import { mapConcurrent } from "../../../../shared/core/async/map-concurrent.ts";
 import { bucketOf } from "../../../../shared/core/broker/storage/bucket.ts";
 import { type Principal, dotForm } from "../../../../shared/core/contract/principals.ts";
+import { type HandlerTable, handlersOf } from "../../../../shared/endpoints/server/serve.ts";
+import type { Delivery } from "../../../../shared/messaging/contract/message.ts";
+import { type RequestRef, requestIdOf } from "../../../../shared/requests/contract/requests.ts";
 import { RequestRow, requestsOf } from "../../../../shared/requests/rows.ts";
-import type {
-  ErasedRequest,
-  RequestEraseAnswer,
-  RequestEraseArgs,
+import {
+  type ErasedRequest,
+  REQUEST_ERASURE_CLUSTER,
+  type RequestEraseAnswer,
+  type RequestEraseArgs,
 } from "../../../../shared/spaces/contract/erasure.ts";
-import { type RequestContext, annotateRequest, readRequest, readRequestByRef } from "../context.ts";
+import { apply } from "../apply.ts";
+import { type RequestContext, readRequest, readRequestByRef } from "../context.ts";
 import { holderOf } from "../move.ts";
 import { takerOf } from "../position.ts";
 import { endRequest } from "../settle.ts";
-import { withReceiver } from "../state.ts";
+import { hasStarted, phaseOf } from "../state.ts";
 import { advance } from "../threads.ts";
+import { ERASED } from "../transition.ts";
 import { readChildren } from "../tree.ts";
 import { buryExpiredRequests } from "./expired-rows.ts";
-import { lastDirectMessage, watchForLateReplies } from "./late-replies.ts";
+import { lastDirectMessage, removeLateReplies, watchForLateReplies } from "./late-replies.ts";
 import { type MessageFilter, removeAllFiles, removeMessages } from "./messages.ts";
 import { othersRequests, relatedWork, remaindersOf, sentForOthers, sharedFile, unusedEndpoints } from "./remainders.ts";
 import { type Selection, select } from "./select.ts";
-import { ERASED, buryRequest, buryTask, restartConversation } from "./tombstones.ts";
-import type { Delivery } from "../../../../shared/messaging/contract/message.ts";
-import { type RequestRef, requestIdOf } from "../../../../shared/requests/contract/requests.ts";
+import { buryTask, restartConversation } from "./tombstones.ts";
 
 /** A page ends with the tree that reaches this size. */
 const PAGE_REQUESTS = 500;
@@ -40,7 +44,13 @@ const CONCURRENCY = 8;
 /** `nextRevision` is set if the sender has further rows. */
 type Page = { readonly roots: RequestRow[]; readonly nextRevision?: number };
 
-export async function eraseRequests(
+/** Starts the removal of late replies, and returns the handler of `request-erase`. */
+export function startErasure(context: RequestContext, signal: AbortSignal): HandlerTable {
+  removeLateReplies(context, signal);
+  return handlersOf(REQUEST_ERASURE_CLUSTER, { "request-erase": (args) => eraseRequests(context, args) });
+}
+
+async function eraseRequests(
   context: RequestContext,
   { target, cursor = { sender: 0, revision: 0 } }: RequestEraseArgs,
 ): Promise<RequestEraseAnswer> {
@@ -120,15 +130,15 @@ async function cancelTrees(context: RequestContext, requests: readonly RequestRo
 async function bury(context: RequestContext, requests: readonly RequestRow[]): Promise<number> {
   const lastSeq = await lastDirectMessage(context);
   const buried = await mapConcurrent(requests, CONCURRENCY, async (request) => {
-    if (request.erasedAt !== undefined) return false;
+    if (phaseOf(request) === "erased") return false;
     await watchForLateReplies(context, request, lastSeq);
     // A client that neither says that it has started nor replies is known only from its take.
-    const taker = request.agent === undefined ? await takerOf(context, request) : undefined;
-    if (taker !== undefined) await annotateRequest(context, request, (current) => withReceiver(current, taker));
+    const taker = hasStarted(request) ? undefined : await takerOf(context, request);
+    if (taker !== undefined) await apply(context, request, { kind: "taken", taker });
     // A tombstone no longer names its thread, so the request leaves that first.
     await restartConversation(context, request);
     await advance(context, request);
-    return buryRequest(context, request);
+    return (await apply(context, request, { kind: "erased" })).isChanged;
   });
   return buried.filter(Boolean).length;
 }

@@ -10,7 +10,7 @@ import { type RequestRow, inheritedThread } from "../../../../shared/requests/ro
 import { type RequestContext, readRequest, writeRequest } from "../context.ts";
 import { currentLifecycle } from "../lifecycles.ts";
 import { messagesOf, ownMessageId } from "./messages.ts";
-import { ERASED, erasedName } from "./tombstones.ts";
+import { ERASED, erasedName } from "../transition.ts";
 
 type ThreadFilter = (thread: string | undefined) => boolean;
 type Found = { readonly row: RequestRow; readonly thread: string | undefined };

@@ -10,7 +10,7 @@ import type { Remainder } from "../../../../shared/spaces/contract/erasure.ts";
 import type { RequestContext } from "../context.ts";
 import { filesOf } from "./messages.ts";
 import type { Selection } from "./select.ts";
-import { erasedName } from "./tombstones.ts";
+import { erasedName } from "../transition.ts";
 import { EndpointName } from "../../../../shared/endpoints/contract/wire/names.ts";
 
 /** A request's files are uploaded just before it is sent. */

@@ -4,11 +4,11 @@ import { ErrorCode, badRequest, notExecuted } from "../../../../shared/core/cont
 import { type Principal, dotForm, parseDotForm } from "../../../../shared/core/contract/principals.ts";
 import { parseRecordKey, recordFilter } from "../../../../shared/endpoints/rows/record-kinds.ts";
 import { a2aRequestKey, a2aThread } from "../../../../shared/requests/contract/a2a-tasks.ts";
-import { REQUEST_ID } from "../../../../shared/requests/contract/requests.ts";
-import { A2aTaskRow, type RequestRow, a2aTasksOf, requestIdFor } from "../../../../shared/requests/rows.ts";
+import { REQUEST_ID, requestIdFor } from "../../../../shared/requests/contract/requests.ts";
+import { A2aTaskRow, type RequestRow, a2aTasksOf } from "../../../../shared/requests/rows.ts";
 import type { RequestEraseArgs, RunSender } from "../../../../shared/spaces/contract/erasure.ts";
 import { type RequestContext, readRequest } from "../context.ts";
-import { erasedName } from "./tombstones.ts";
+import { erasedName } from "../transition.ts";
 
 const PAGE_ROWS = 256;
 

@@ -5,8 +5,6 @@
 import { randomUUID } from "node:crypto";
 import { retryOnConflict } from "../../../../shared/core/broker/errors.ts";
 import { bucketOf } from "../../../../shared/core/broker/storage/bucket.ts";
-import { canonicalDigest, digestHex } from "../../../../shared/core/contract/canonical.ts";
-import { type Principal, dotForm } from "../../../../shared/core/contract/principals.ts";
 import {
   A2aTaskRow,
   type RequestRow,
@@ -16,61 +14,9 @@ import {
   a2aTaskTtlSeconds,
   threadKey,
 } from "../../../../shared/requests/rows.ts";
-import { MAX_WRITE_ATTEMPTS, type RequestContext, annotateRequest } from "../context.ts";
+import { MAX_WRITE_ATTEMPTS, type RequestContext } from "../context.ts";
 import { isAnswered } from "../state.ts";
-
-export const ERASED = "it was erased";
-
-/** A field that is not listed here is removed, so a new field cannot keep a customer's text by accident. */
-const KEPT_FIELDS: ReadonlySet<string> = new Set([
-  "v",
-  "id",
-  "messageId",
-  "sender",
-  "caller",
-  "to",
-  "route",
-  "recipientUid",
-  "conversation",
-  "digest",
-  "createdAt",
-  "startedAt",
-  "expiresAt",
-  "after",
-  "files",
-  "agent",
-  "agentUid",
-  "receivedBy",
-  "workedUntil",
-  "ancestors",
-  "children",
-  "descendants",
-  "usage",
-  "retryOf",
-  "retriedAs",
-  "replaces",
-] satisfies (keyof RequestRow)[]);
-
-/** Stands for a thread's name or an A2A context's id, which can be a customer's address. */
-export const erasedName = (sender: Principal, name: string): string =>
-  `erased/${digestHex(canonicalDigest([dotForm(sender), name])).slice(0, 32)}`;
-
-/** The request must have ended. Returns false if it was a tombstone already. */
-export async function buryRequest(context: RequestContext, request: RequestRow): Promise<boolean> {
-  const { isChanged } = await annotateRequest(context, request, (current) => {
-    if (current.erasedAt !== undefined) return undefined;
-    const { sender, thread, end } = current;
-    const removed = Object.keys(current).filter((field) => !KEPT_FIELDS.has(field));
-    return {
-      ...Object.fromEntries(removed.map((field) => [field, undefined])),
-      thread: thread && erasedName(sender, thread),
-      // Any other state would make a reader take the missing text for the result.
-      end: { state: "cancelled", at: end?.at ?? Date.now(), reason: ERASED },
-      erasedAt: Date.now(),
-    };
-  });
-  return isChanged;
-}
+import { erasedName } from "../transition.ts";
 
 /** Gives the request's thread a new conversation, so that no agent continues the one that has the erased text. */
 export async function restartConversation(context: RequestContext, request: RequestRow): Promise<void> {

@@ -12,8 +12,8 @@ import { HEALTH_LIMITS, type HealthSubject } from "../../../../shared/requests/c
 import type { RequestTarget } from "../../../../shared/requests/contract/requests.ts";
 import type { RequestUsage } from "../../../../shared/requests/contract/usage.ts";
 import type { A2aTaskRow, RequestRow } from "../../../../shared/requests/rows.ts";
-import { isDelivered, stateOf } from "../state.ts";
-import { sumUsage } from "../usage.ts";
+import { hasStarted, isAnswered, isDelivered, phaseOf } from "../state.ts";
+import { sumUsage } from "../report.ts";
 
 const MAX_SUBJECTS = 2000;
 /** Once there are this many subjects, a recipient is added only if it has worked on the request. */
@@ -54,9 +54,9 @@ const recipientOf = (to: RequestTarget): HealthSubject =>
 export const subjectsOf = ({ to, publication }: Pick<RequestRow, "to" | "publication">): HealthSubject[] =>
   publication === undefined ? [recipientOf(to)] : [recipientOf(to), { kind: "publication", name: publication }];
 
-/** Returns undefined unless the request was answered. A question back to the sender counts as an answer. */
-export const answerMsOf = ({ end, createdAt }: RequestRow): number | undefined =>
-  end?.state === "answered" || end?.state === "needs-input" ? Math.max(0, end.at - createdAt) : undefined;
+/** Returns undefined unless the request was answered. */
+export const answerMsOf = (row: RequestRow): number | undefined =>
+  row.end !== undefined && isAnswered(row) ? Math.max(0, row.end.at - row.createdAt) : undefined;
 
 export const queueMsOf = ({ startedAt, createdAt }: RequestRow): number | undefined =>
   startedAt === undefined ? undefined : Math.max(0, startedAt - createdAt);
@@ -76,7 +76,7 @@ export class RequestHistory {
     const { costs } = sumUsage([row]);
     const result = { at: row.end.at, isFailed: answerMs === undefined, queueMs: queueMsOf(row), answerMs, costs };
     for (const subject of subjectsOf(row))
-      this.#addResult(subject, key, result, subject.kind === "publication" || row.agent !== undefined);
+      this.#addResult(subject, key, result, subject.kind === "publication" || hasStarted(row));
   }
 
   /** The task of a published workflow has a run instead of requests. */
@@ -135,15 +135,16 @@ export class RequestHistory {
 const isOld = (at: number, now: number): boolean => now - at > HEALTH_LIMITS.windowMs;
 
 function openEntryOf(row: RequestRow): OpenEntry {
-  const { id, sender, to, publication, createdAt, expiresAt, route, heldFor, messageId, ancestors } = row;
-  const isWorking = stateOf(row) === "working";
+  const { id, sender, to, publication, createdAt, expiresAt, messageId, ancestors } = row;
+  const phase = phaseOf(row);
+  const isWorking = phase === "working";
   const waitingSince = row.stoppedAt ?? row.dueAt ?? createdAt;
   const isForPerson = "agent" in to && parseDotForm(to.agent)?.actor === PERSON_ACTOR;
   return {
     messageId,
     parent: ancestors?.at(-1)?.messageId,
     idleSince: isForPerson ? undefined : isWorking ? (row.activeAt ?? row.startedAt) : waitingSince,
-    isHeld: route === undefined && heldFor !== undefined,
+    isHeld: phase === "held",
     to,
     publication,
     createdAt,
@@ -151,6 +152,6 @@ function openEntryOf(row: RequestRow): OpenEntry {
     state: isWorking ? "working" : "waiting",
     // The follow-ups of a request without a thread have its id as their thread.
     thread: canonicalJson([sender.owner, sender.actor, to, row.thread ?? id]),
-    isRouted: route !== undefined,
+    isRouted: phase !== "new" && phase !== "held",
   };
 }

@@ -18,13 +18,13 @@ import { filesIn } from "../../../../shared/requests/contract/status.ts";
 import { REQUEST_LIMITS, isOpenState, requestIdOf } from "../../../../shared/requests/contract/requests.ts";
 import { type RequestRow, retryIdFor } from "../../../../shared/requests/rows.ts";
 import { FileStore } from "../../files/store.ts";
-import { type RequestContext, annotateRequest, readRequest, writeRequest } from "../context.ts";
+import { apply } from "../apply.ts";
+import { type RequestContext, readRequest, writeRequest } from "../context.ts";
 import { currentLifecycle, exists } from "../lifecycles.ts";
 import { settle } from "../settle.ts";
 import { advance } from "../threads.ts";
-import { type Content, readContent } from "./content.ts";
+import { type Content, entryOf, readContent } from "./entry.ts";
 import { stateOf } from "../state.ts";
-import { entryOf } from "./entry.ts";
 import { findRequest } from "./find.ts";
 
 const SEND_AGAIN = "ask its sender to send it again";
@@ -42,9 +42,7 @@ async function createRetry(context: RequestContext, original: RequestRow, timeou
   const refusal = await findRefusal(context, original, content);
   if (refusal !== undefined || content === undefined) throw refusal ?? contentGone(original);
   const retry = await retryOf(context, original, content, timeoutMs);
-  const { row } = await annotateRequest(context, original, ({ erasedAt }) =>
-    erasedAt === undefined ? { retriedAs: retry.id } : undefined,
-  );
+  const { row } = await apply(context, original, { kind: "retried", id: retry.id });
   if (row.erasedAt !== undefined) throw erased(original);
   return (await unlessConflict(writeRequest(context, retry, undefined).then(() => true))) ?? false;
 }

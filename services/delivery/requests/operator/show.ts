@@ -6,11 +6,10 @@ import type { RequestRow } from "../../../../shared/requests/rows.ts";
 import type { RequestContext } from "../context.ts";
 import { settle } from "../settle.ts";
 import { readChildren } from "../tree.ts";
-import { sumUsage } from "../usage.ts";
+import { sumUsage } from "../report.ts";
 import { readApprovals } from "./approvals.ts";
-import { readContent } from "./content.ts";
+import { describeParts, entryOf, readContent, readReplyText, shortened } from "./entry.ts";
 import { contextIdOf } from "./contexts.ts";
-import { describeParts, entryOf, readReplyText, shortened } from "./entry.ts";
 import { whyNoRetry } from "./retry.ts";
 
 const CONCURRENCY = 8;

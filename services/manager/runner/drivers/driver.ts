@@ -10,6 +10,7 @@ import type { ListedPart } from "../../../../shared/requests/contract/answer-par
 import type { Part } from "../../../../shared/messaging/contract/parts.ts";
 import type { PresenceCondition, RosterSkill } from "../../../../shared/messaging/contract/presence.ts";
 import type { AttachedFile } from "../control/protocol.ts";
+import type { PromptMessage } from "../prompts/message.ts";
 import type { AnswerJsonSchema } from "../../../../shared/requests/contract/answer-schema.ts";
 
 export type ConditionCode = PresenceCondition["code"];
@@ -41,8 +42,11 @@ export type PromptResult = { readonly tokens?: number | undefined } & (
     }
 );
 
-/** `allow` is undefined if the request was withdrawn. `note` is a line of a prompt, which says why it was denied. */
-export type Decision = { readonly allow: boolean | undefined; readonly note?: string };
+export type TurnEnd = Extract<PromptResult, { ended: "normally" }>;
+export type TurnError = Extract<PromptResult, { ended: "with-error" }>;
+
+/** `allow` is undefined if the request was withdrawn. `note` says why it was denied. */
+export type Decision = { readonly allow: boolean | undefined; readonly note?: PromptMessage };
 
 /** Receives what an agent does between turns, as when a command that it started in the background has finished. */
 export type BackgroundListener = {

@@ -3,7 +3,8 @@ import type { RunnerContext } from "../context.ts";
 import type { Commands } from "../control/protocol.ts";
 import type { Driver } from "../drivers/driver.ts";
 import type { RunningTurns } from "../turns/running-turns.ts";
-import type { TurnContext } from "../turns/turn.ts";
+import type { TurnContext } from "../turns/context.ts";
+import { traitsOf } from "../work/work.ts";
 import { type EraseSelection, type ErasedWork, isSelected, tagOf, tagsOfInput, tagsOfRequest } from "./selection.ts";
 import { eraseFiles, eraseState } from "./stored.ts";
 
@@ -27,9 +28,8 @@ export function eraseControl(context: TurnContext, running: RunningTurns, driver
     if (!isBusy) {
       for (const { key, from, request } of store.state.parents)
         if (isSelected(selection, [tagOf(from), ...tagsOfRequest(request)])) parents.close(key, "given-up");
-      // A workflow's turn is cancelled by its run.
       queue.finish(
-        queue.all().filter((input) => input.kind !== "workflow" && isSelected(selection, tagsOfInput(input))),
+        queue.all().filter((input) => traitsOf(input).isFromInbox && isSelected(selection, tagsOfInput(input))),
       );
       const busyThreads = running.all().map(({ thread }) => thread);
       for (const thread of eraseState(store.state, selection, busyThreads)) driver.closeThread?.(thread);

@@ -7,6 +7,7 @@
 import { createHash } from "node:crypto";
 import { z } from "zod";
 import { requestIdOf } from "../../../../shared/requests/contract/requests.ts";
+import { isOldFileFor } from "../compat.ts";
 
 /** The fields of a request and an input that tags are made from. */
 type Request = { readonly id: string; readonly from: string };
@@ -53,3 +54,17 @@ export function tagsOfInput({ from, request, replyFor, answers = replyFor?.child
 
 export const isSelected = (selection: EraseSelection, tags: readonly string[]): boolean =>
   tags.some((tag) => selection.tags.includes(tag));
+
+/** The names of received files. They have the tags of their message, so that they can be erased with it. */
+export const RECEIVED_PREFIX = "attached-received-";
+
+/** A name must leave room for that of the file itself. */
+export const receivedPrefix = (tags: readonly string[]): string =>
+  RECEIVED_PREFIX + tags.map((tag) => `${tag.slice(0, 12)}-`).join("");
+
+export function isReceivedFor({ tags, keys }: EraseSelection, name: string): boolean {
+  if (!name.startsWith(RECEIVED_PREFIX)) return false;
+  const [ownTags = "", ...rest] = name.slice(RECEIVED_PREFIX.length).split("attached-");
+  if (ownTags !== "") return tags.some((tag) => ownTags.includes(`${tag.slice(0, 12)}-`));
+  return isOldFileFor(keys, rest.join("attached-"));
+}

@@ -8,8 +8,15 @@ import { join } from "node:path";
 import type { TranscriptEntry } from "../control/protocol.ts";
 import { AgentFile, parseOwn, readJson, readOptional, replaceFile } from "../files.ts";
 import type { StoredState } from "../store.ts";
-import { isReceivedFor } from "../prompts/received-names.ts";
-import { type EraseSelection, type ErasedWork, isSelected, tagOf, tagsOfInput, tagsOfRequest } from "./selection.ts";
+import {
+  type EraseSelection,
+  type ErasedWork,
+  isReceivedFor,
+  isSelected,
+  tagOf,
+  tagsOfInput,
+  tagsOfRequest,
+} from "./selection.ts";
 
 const ERASED_TEXT = "[erased]";
 

@@ -11,7 +11,8 @@ import { leaveRole } from "../../../../shared/sdk/session/leave-role.ts";
 import type { Commands } from "../control/protocol.ts";
 import type { Scheduler } from "../turns/scheduler.ts";
 import type { Input } from "../store.ts";
-import type { TurnContext } from "../turns/turn.ts";
+import { traitsOf } from "../work/work.ts";
+import type { TurnContext } from "../turns/context.ts";
 
 /** The agent must be found idle twice in a row, so that its manager can fetch the result of a workflow's last turn. */
 const CHECK_MS = 250;
@@ -28,9 +29,9 @@ async function drain(context: TurnContext, scheduler: Scheduler): Promise<void> 
   const kept = new Set(scheduler.running.all().flatMap(({ inputs }) => inputs.map(({ key }) => key)));
   const offered = new Set<string>();
   const mayMove = (input: Input): boolean => {
-    const isTracked = input.kind === "request" && input.request?.tracked !== undefined;
+    const isRecorded = input.kind === "request" && traitsOf(input).isRecorded;
     const hasStarted = kept.has(input.key) || parents.of(input) !== undefined;
-    return (isTracked || input.kind === "role-request") && !hasStarted;
+    return (isRecorded || input.kind === "role-request") && !hasStarted;
   };
   scheduler.beginDrain(mayMove);
   await leaveRole(session);

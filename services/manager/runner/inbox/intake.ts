@@ -1,23 +1,17 @@
 /** Reads the agent's inbox into its queue, and applies the persona's `acceptFrom`, `muted` and `quiet`. */
-import { hasThreads, sharesByDefault } from "../../../../shared/agents/files/persona.ts";
-import type { InboxItem } from "../../../../shared/messaging/client/inbox/item.ts";
-import type { Session } from "../../../../shared/sdk/session/types.ts";
-import { messageLines } from "../../../../shared/mcp/format.ts";
+import { hasThreads } from "../../../../shared/agents/files/persona.ts";
 import { covers } from "../../../../shared/core/contract/channels.ts";
 import { toCotalError } from "../../../../shared/core/contract/errors.ts";
-import { termsOf } from "../../../../shared/requests/client/work.ts";
-import { ROLE_OFFERS } from "../../../../shared/messaging/contract/accept-from.ts";
+import type { InboxItem } from "../../../../shared/messaging/client/inbox/item.ts";
+import { ROLE_OFFERS, notAcceptedError } from "../../../../shared/messaging/contract/accept-from.ts";
 import { AUTOMATIC_PART, isFromSharedConversation } from "../../../../shared/messaging/contract/parts.ts";
-import { filesIn, isControlPart } from "../../../../shared/requests/contract/status.ts";
-import { ReplyPart, requestIdOf } from "../../../../shared/requests/contract/requests.ts";
-import { matchChild } from "../peers/child-replies.ts";
-import { keyOf } from "./message-key.ts";
+import { ReplyPart } from "../../../../shared/requests/contract/requests.ts";
+import type { Session } from "../../../../shared/sdk/session/types.ts";
 import { NOT_NEEDED } from "../peers/parents.ts";
-import { Heading, delegatedReplyHeading, requestHeading } from "../prompts/prompts.ts";
-import { answeredId, isAddressed, matchDelegation, requestOf, sendRefusal } from "../answers/replies.ts";
-import type { Exchange, Input } from "../store.ts";
-import { threadOfMessage } from "./threads.ts";
-import type { TurnContext } from "../turns/turn.ts";
+import type { TurnContext } from "../turns/context.ts";
+import { inputOf } from "../work/choose.ts";
+import { answeredId, requestOf, sendRefusal } from "../work/replies.ts";
+import { keyOf } from "./message-key.ts";
 
 /** A session holds at most 192 unacknowledged posts. These limits leave room for posts that mention the agent. */
 const MAX_QUIET_POSTS = 30;
@@ -60,36 +54,7 @@ export function admit(context: TurnContext, item: InboxItem): void {
     context.transcript.add("runner", `Set aside the reply from ${item.from.id}: ${NOT_NEEDED}`);
     return item.ack();
   }
-  const exchange = context.exchanges.of(item);
-  const childsReply = matchChild(context, item);
-  const classified = childsReply ?? classify(context, item, exchange);
-  const files = isAddressed(item, context.session.me.name) ? filesIn(item.parts) : [];
-  // The prompt of a tracked request lists its files and schema apart from its text.
-  const parts =
-    termsOf(item) === undefined
-      ? item.parts
-      : item.parts.filter((part) => part.kind !== "artifact" && !isControlPart(part));
-  // The model knows its question by the request's id, and not by the id of the request's message.
-  const shown = {
-    ...item,
-    parts,
-    ...(item.replyTo !== undefined && { replyTo: childsReply?.replyFor?.child ?? item.replyTo }),
-  };
-  const lines = [...messageLines(shown, context.session.me.principal.owner)];
-  const input: Input = {
-    key,
-    from: item.from.id,
-    lines,
-    exchange,
-    answers: requestIdOf(item.replyTo),
-    thread:
-      classified.kind === "quiet-post" || classified.kind === "post"
-        ? undefined
-        : threadOfMessage(context, item, exchange),
-    ...(files.length > 0 && { files }),
-    ...(getsParts(context, item) && { parts: item.parts.filter((part) => !isControlPart(part)) }),
-    ...classified,
-  };
+  const input = inputOf(context, item, key);
   if (item.kind === "chat") {
     const sameKind = queue.all().filter(({ kind }) => kind === input.kind);
     if (input.kind === "quiet-post" && sameKind.length >= MAX_QUIET_POSTS) queue.finish(sameKind.slice(0, 1));
@@ -98,8 +63,9 @@ export function admit(context: TurnContext, item: InboxItem): void {
   queue.add(input, item);
 }
 
-const getsParts = ({ launch }: TurnContext, item: InboxItem): boolean =>
-  launch.persona.messageParts === "intact" && (item.kind !== "dm" || item.notice === undefined);
+export function assertAccepted({ accepts, launch }: TurnContext, from: string): void {
+  if (!accepts(from)) throw notAcceptedError(launch.access.name, from);
+}
 
 /** A turn for such a reply would be taken for the turn that has the peer's answer. */
 const isProgressReport = ({ parts, replyTo }: InboxItem): boolean =>
@@ -116,36 +82,6 @@ function warnOfSharedPeer({ launch, session, status, transcript }: TurnContext, 
   const warning = `its peer ${peer} has one conversation, so an answer can reveal another sender's text (${next})`;
   if (status.get().warning?.includes(warning) !== true) transcript.add("runner", `Warning: ${warning}`);
   status.warn(subject, warning);
-}
-
-function classify(
-  { session, store, launch }: TurnContext,
-  item: InboxItem,
-  exchange: Exchange | undefined,
-): Pick<Input, "kind" | "heading" | "request" | "thread"> {
-  if (item.kind === "chat" && covers(launch.persona.quiet ?? [], item.channel)) {
-    return { kind: "quiet-post", heading: Heading.Posts };
-  }
-  const received = requestOf(item, session.me, exchange);
-  const mayBeFromAgent = received?.tracked !== undefined || exchange !== undefined;
-  const sharesConversation = mayBeFromAgent && sharesByDefault(launch.persona);
-  const request = received && { ...received, ...(sharesConversation && { sharesConversation }) };
-  const heading = requestHeading(request?.tracked);
-  if (item.kind === "ask") return { kind: "role-request", heading, request };
-  const delegated = matchDelegation(store.state.delegations, item);
-  if (delegated !== undefined) {
-    const { request: original, thread } = delegated;
-    return {
-      kind: "reply",
-      heading: delegatedReplyHeading(original.from),
-      request: original,
-      ...(thread !== undefined && { thread }),
-    };
-  }
-  if (request !== undefined) return { kind: "request", heading, request };
-  return isAddressed(item, session.me.name)
-    ? { kind: "reply", heading: Heading.Reply }
-    : { kind: "post", heading: Heading.Posts };
 }
 
 function refuse({ session, transcript, exchanges }: TurnContext, item: InboxItem): void {

@@ -10,8 +10,9 @@ import { leaveRole } from "../../../../shared/sdk/session/leave-role.ts";
 import { AgentFile } from "../files.ts";
 import { readInbox } from "./intake.ts";
 import { keyOf } from "./message-key.ts";
-import { isRequest, mayBeHandedOver } from "../peers/parents.ts";
-import { requestOf, sendNotice, sendRefusal } from "../answers/replies.ts";
+import { isRequest, mayBeHandedOver } from "../work/waiting.ts";
+import { traitsOf } from "../work/work.ts";
+import { requestOf, sendNotice, sendRefusal } from "../work/replies.ts";
 import { type Child, type Parent, type Request, type Store, openStore } from "../store.ts";
 
 /** The inbox counts as empty after this long without a message. */
@@ -87,8 +88,9 @@ export async function declineUnreadMessages(session: Session, store: Store, caus
 }
 
 /** The delivery service moves or fails a tracked request that it could not be asked about, once the agent is retired. */
-async function mustTellSender(session: Session, { id, from, tracked }: Request): Promise<boolean> {
-  if (tracked === undefined || session.me.role === undefined) return true;
+async function mustTellSender(session: Session, request: Request): Promise<boolean> {
+  const { id, from } = request;
+  if (!traitsOf({ request }).isRecorded || session.me.role === undefined) return true;
   await leaveRole(session);
   return (await waitAtMost(handBack(session.call, { id, from: { id: from } }), MAX_READ_MS)) === "kept";
 }

@@ -11,7 +11,7 @@ import type { InboxItem } from "../../../../shared/messaging/client/inbox/item.t
 import { termsOf } from "../../../../shared/requests/client/work.ts";
 import type { Session } from "../../../../shared/sdk/session/types.ts";
 import type { AgentCommand, RunnerInput } from "../control/protocol.ts";
-import { answeredId, chosenContext } from "../answers/replies.ts";
+import { answeredId, chosenContext } from "../work/replies.ts";
 import { type Exchange, type Store, type StoredState, type ThreadState, pushBounded } from "../store.ts";
 
 export const THREAD_LIMITS = {

@@ -7,7 +7,6 @@
 import { retry } from "../../../../shared/core/async/retry.ts";
 import { isCode } from "../../../../shared/core/broker/errors.ts";
 import { ErrorCode } from "../../../../shared/core/contract/errors.ts";
-import { textLines } from "../../../../shared/mcp/format.ts";
 import type { InboxItem } from "../../../../shared/messaging/client/inbox/item.ts";
 import { peerLabel } from "../../../../shared/messaging/client/publish/peer-label.ts";
 import { notAcceptedError } from "../../../../shared/messaging/contract/accept-from.ts";
@@ -15,11 +14,11 @@ import type { RequestStatus } from "../../../../shared/requests/contract/status.
 import { ReplyPart } from "../../../../shared/requests/contract/requests.ts";
 import { hasThreads } from "../../../../shared/agents/files/persona.ts";
 import { messageKey } from "../inbox/message-key.ts";
-import { isRequest } from "./parents.ts";
+import { isRequest } from "../work/waiting.ts";
 import { delegatedReplyHeading } from "../prompts/prompts.ts";
-import { UNMARKED_REPLY_MS, answeredId, isUnmarked } from "../answers/replies.ts";
+import { UNMARKED_REPLY_MS, answeredId, isUnmarked } from "../work/replies.ts";
 import type { Child, Input, Parent } from "../store.ts";
-import type { TurnContext } from "../turns/turn.ts";
+import type { TurnContext } from "../turns/context.ts";
 
 type ReplyFields = Pick<Input, "kind" | "heading" | "request" | "thread" | "replyFor">;
 
@@ -87,12 +86,10 @@ function addEnd(context: TurnContext, parent: Parent, child: Child, status: Requ
   const header = { kind: "dm", from: agent, name, id: replyId, replyTo: child.id, state };
   const attached = [...(value === undefined ? [] : [{ kind: "data", data: value }]), ...files];
   const body = [text, ...attached.map((part) => JSON.stringify(part))].filter(Boolean).join("\n");
-  const lines = [...textLines(header, body)];
-  const key = messageKey("dm", agent, replyId);
   addUnlessQueued(context, child, {
-    key,
+    key: messageKey("dm", agent, replyId),
     from: agent,
-    lines,
+    message: { ...header, text: body },
     ...(files.length > 0 && { files }),
     ...replyFields(parent, child),
   });
@@ -104,9 +101,8 @@ export const noticeKey = (child: Child): string => `end of ${child.id}`;
 /** Tells the model that it waits for the child no longer. */
 export function addNotice(context: TurnContext, parent: Parent, child: Child, state: string, text: string): void {
   const from = context.session.me.id;
-  const header = { kind: "notice", from, name: "Cotal", asked: child.to, replyTo: child.id, state };
-  const lines = [...textLines(header, text)];
-  addUnlessQueued(context, child, { key: noticeKey(child), from, lines, ...replyFields(parent, child) });
+  const message = { kind: "notice", from, name: "Cotal", asked: child.to, replyTo: child.id, state, text };
+  addUnlessQueued(context, child, { key: noticeKey(child), from, message, ...replyFields(parent, child) });
 }
 
 function addUnlessQueued({ queue }: TurnContext, child: Child, input: Input): void {

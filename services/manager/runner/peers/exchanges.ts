@@ -15,8 +15,10 @@ import type { InboxItem } from "../../../../shared/messaging/client/inbox/item.t
 import { termsOf } from "../../../../shared/requests/client/work.ts";
 import { AUTOMATIC_PART, EXCHANGE_PART } from "../../../../shared/messaging/contract/parts.ts";
 import { requestIdOf } from "../../../../shared/requests/contract/requests.ts";
-import { answeredId, isPerson } from "../answers/replies.ts";
-import { type Exchange, type ExchangeCount, type Input, type Store, pushBounded } from "../store.ts";
+import { isPost } from "../turns/queue.ts";
+import { answeredId, contextIdOf, isPerson } from "../work/replies.ts";
+import { traitsOf } from "../work/work.ts";
+import { type Exchange, type ExchangeCount, type Input, type Request, type Store, pushBounded } from "../store.ts";
 
 const DEFAULT_MAX_TURNS = 8;
 /** A question and its answer are never a loop, however many an agent sends at once. */
@@ -93,8 +95,21 @@ export function createExchanges(store: Store, holdMs: number, maxTurns = DEFAULT
   };
 }
 
-/** Returns the exchange of a message that follows from `causes`. Without one among them, it starts the exchange `id`. */
-export function nextInExchange(causes: readonly Input[], id: string): Exchange {
+/** The inputs of a turn without work that its messages follow from. Posts count only by themselves, and if no person wrote one. */
+export function causesAmong(inputs: readonly Input[]): readonly Input[] {
+  if (!inputs.every(isPost)) return inputs.filter((input) => !isPost(input));
+  return inputs.some(({ from }) => isPerson(from)) ? [] : inputs;
+}
+
+/** Returns the exchange of a message that a turn sends now. Without one among its causes, the turn starts one. */
+export function nextInExchange({ causes, key }: { readonly causes: readonly Input[]; readonly key: string }): Exchange {
   const [deepest] = causes.flatMap(({ exchange }) => exchange ?? []).toSorted((a, b) => b.hops - a.hops);
-  return { id: deepest?.id ?? id, hops: (deepest?.hops ?? 0) + 1 };
+  return { id: deepest?.id ?? key, hops: (deepest?.hops ?? 0) + 1 };
+}
+
+/** Marks a request so that its answer is the message `exchange`, unless that answer cannot be part of a loop. */
+export function continuing(exchange: Exchange, request: Request): Request {
+  const isToPerson = isPerson(request.from) && request.channel === undefined;
+  if (exchange.hops === 1 || isToPerson || traitsOf({ request }).isRecorded) return request;
+  return { ...request, exchange, contextId: request.contextId ?? contextIdOf(exchange) };
 }

@@ -9,12 +9,12 @@
  * 3. Parents are stored before the tool call that adds a child returns, so they continue after a restart.
  */
 import { setMaxListeners } from "node:events";
-import { isUnreachable, toCotalError } from "../../../../shared/core/contract/errors.ts";
-import { callRequestCommand } from "../../../../shared/requests/client/link.ts";
-import { REQUEST_ID } from "../../../../shared/requests/contract/requests.ts";
+import { toCotalError } from "../../../../shared/core/contract/errors.ts";
 import type { Session } from "../../../../shared/sdk/session/types.ts";
 import type { RunnerContext } from "../context.ts";
-import type { TurnEnd } from "../work/final-text.ts";
+import type { TurnEnd } from "../drivers/driver.ts";
+import { handOver, isRequest, mayBeHandedOver, takesLateReplies } from "../work/waiting.ts";
+import type { ToolUse } from "../work/work.ts";
 import type { InputQueue } from "../turns/queue.ts";
 import { type Child, type Input, type Parent, type Store, pushBounded } from "../store.ts";
 
@@ -29,26 +29,8 @@ export type ParentEnd = "answered" | "given-up";
 
 const MAX_UNNEEDED = 2000;
 
-/** A child that is a plain message has no state in the delivery service. */
-export const isRequest = ({ id }: Child): boolean => REQUEST_ID.test(id);
-
-export const joinText = (earlier = "", later = ""): string =>
+const joinText = (earlier = "", later = ""): string =>
   later.includes(earlier) ? later : `${earlier}\n\n${later}`.trim();
-
-/**
- * A runner that stops just after its reply still has the parent, and must not cancel what the answer has handed over. If the
- * state is unknown, the child stays too: the delivery service cancels it once its parent has been given up.
- */
-export async function mayBeHandedOver(session: Session, { request }: Parent, { isMessage }: Child): Promise<boolean> {
-  if (request === undefined || !isMessage) return false;
-  try {
-    const args = { op: "check", sender: request.from, messageId: request.id } as const;
-    const { state, agent } = await callRequestCommand(session.call, args);
-    return agent === session.me.id && (state === "answered" || state === "needs-input");
-  } catch (thrown) {
-    return isUnreachable(thrown);
-  }
-}
 
 export class Parents {
   readonly #context: Context;
@@ -147,11 +129,16 @@ export class Parents {
     return isLost;
   }
 
-  takeKeptText(key: string): string | undefined {
+  /** Puts the text that earlier turns have kept for the answer before that of the last turn, and before its outcome's note. */
+  addKeptText(key: string, tools: ToolUse, end: TurnEnd): TurnEnd {
     const parent = this.get(key);
-    const text = parent?.keptText;
-    if (parent !== undefined) parent.keptText = undefined;
-    return text;
+    const kept = parent?.keptText;
+    if (parent === undefined || !kept) return end;
+    parent.keptText = undefined;
+    if (tools.outcome?.status === "done")
+      tools.outcome = { ...tools.outcome, note: joinText(kept, tools.outcome.note) };
+    const text = tools.outcome?.status === "done" && end.text === "" ? "" : joinText(kept, end.text);
+    return { ...end, text, endedSilently: false };
   }
 
   /** Whether a reply is still to come, for a parent whose first turn has ended. */
@@ -167,9 +154,8 @@ export class Parents {
     store.state.parents = store.state.parents.filter((other) => other !== parent);
     for (const child of parent.children) {
       const staysSent = end === "answered" && child.isMessage;
-      if (child.isAwaited) void (staysSent ? this.#handOver(parent, child) : this.#abandon(parent, child));
-      // After a workflow's turn, a reply to a message is an ordinary message to the agent.
-      if (!staysSent || parent.request !== undefined) pushBounded(store.state.unneededChildren, child.id, MAX_UNNEEDED);
+      if (child.isAwaited) void (staysSent ? handOver(this.#context, parent, child) : this.#abandon(parent, child));
+      if (!staysSent || !takesLateReplies(parent)) pushBounded(store.state.unneededChildren, child.id, MAX_UNNEEDED);
       child.isAwaited = false;
     }
     this.#closings.get(parent)?.abort();
@@ -181,17 +167,6 @@ export class Parents {
 
   async #abandon(parent: Parent, child: Child): Promise<void> {
     if (!(await mayBeHandedOver(this.#context.session, parent, child))) await this.cancel(child);
-  }
-
-  /** The delivery service learns this from the answer to a request, but does not know a workflow's turn. Never rejects. */
-  async #handOver({ request }: Parent, child: Child): Promise<void> {
-    const { session, transcript } = this.#context;
-    if (request !== undefined || !isRequest(child)) return;
-    try {
-      await callRequestCommand(session.call, { op: "status", id: child.id, handOver: true });
-    } catch (thrown) {
-      transcript.add("runner", `Cannot hand over its request ${child.id}: ${toCotalError(thrown).message}`);
-    }
   }
 
   /** Never rejects. If it fails, the child ends at its deadline or with its parent. */

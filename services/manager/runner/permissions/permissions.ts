@@ -8,7 +8,6 @@ import type { RunnerContext } from "../context.ts";
 import type { Commands, PermissionRequest } from "../control/protocol.ts";
 import type { Decision } from "../drivers/driver.ts";
 import { findPreapproval } from "./preapproved.ts";
-import { denialLine } from "../prompts/prompts.ts";
 import { realPath } from "./rule-paths.ts";
 import { applyRules } from "./rules.ts";
 import { type Store, pushBounded } from "../store.ts";
@@ -129,7 +128,7 @@ export function createPermissions(context: RunnerContext, store: Store, requestO
       const who = by === undefined ? "" : ` by ${by}`;
       if (!allow) {
         if (note.trim() === "") return settle({ allow }, `Denied${who}`);
-        return settle({ allow, note: denialLine(name, by, note) }, `Denied${who} (${note})`);
+        return settle({ allow, note: { kind: "denial", from: by, call: name, text: note } }, `Denied${who} (${note})`);
       }
       if (always !== true) return settle({ allow }, `Approved${who}`);
       if (exact === undefined) return settle({ allow }, `Approved${who}, only once, as it cannot be remembered`);

@@ -1,6 +1,6 @@
 /**
- * Writes messages for a prompt. The runner holds each as JSON lines, which a program gets unchanged. A model gets the
- * fields that it needs, the sender, and then the text:
+ * Writes messages for a prompt. A program gets each as JSON lines. A model gets the fields that it needs, the sender, and
+ * then the text:
  *
  *     schema: a JSON object with the field "urgent" (true or false)
  *     Please answer this request from alice.
@@ -13,8 +13,8 @@ import { basename } from "node:path";
 import type { PromptFormat } from "../../../../shared/agents/files/persona.ts";
 import { addressLabel } from "../../../../shared/identity/contract/people.ts";
 import { jsonLine } from "../../../../shared/mcp/format.ts";
-import type { AnswerForm } from "../../../../shared/requests/contract/answer-schema.ts";
 import { requestIdOf } from "../../../../shared/requests/contract/requests.ts";
+import { type PromptMessage, linesOf } from "./message.ts";
 import { QUESTION_LABEL, escapeAsJson, quote } from "./quote.ts";
 import { describeAnswer, describeLastAttempt } from "./schema-text.ts";
 
@@ -27,20 +27,8 @@ export type Reader = {
   readonly hasThreads?: boolean;
 };
 
-/** The JSON lines of one or more messages, below Cotal's words about them. */
-export type Section = { readonly heading: string; readonly lines: readonly string[] };
-
-type Message = AnswerForm & {
-  readonly kind: string;
-  readonly from?: string;
-  readonly id?: string;
-  readonly channel?: string;
-  readonly text?: string;
-  readonly lastAttempt?: string;
-  readonly saveFilesIn?: string;
-  readonly continues?: boolean;
-  readonly [field: string]: unknown;
-};
+/** Messages below Cotal's words about them. */
+export type Section = { readonly heading: string; readonly messages: readonly PromptMessage[] };
 
 const NOUNS: Readonly<Record<string, string>> = {
   channel: "post",
@@ -53,31 +41,20 @@ const KINDS_WITH_CODE: readonly string[] = ["turn", "ask", "instructions"];
 const ABOUT_ESCAPES = "In the next text, \\uXXXX stands for one character, as in JSON.";
 
 export function writePrompt(sections: readonly Section[], reader: Reader): string {
-  if (reader.format === "json") return sections.flatMap(({ heading, lines }) => [heading, ...lines]).join("\n");
-  const paragraphs = sections.flatMap(({ heading, lines }) => [
+  if (reader.format === "json")
+    return sections.flatMap(({ heading, messages }) => [heading, ...messages.flatMap(linesOf)]).join("\n");
+  const paragraphs = sections.flatMap(({ heading, messages }) => [
     heading,
-    ...messagesIn(lines).map((message) => writeMessage(message, reader)),
+    ...messages.map((message) => writeMessage(message, reader)),
   ]);
   return paragraphs.filter((paragraph) => paragraph !== "").join("\n\n");
 }
 
-/** Joins the lines of each long message. */
-function messagesIn(lines: readonly string[]): Message[] {
-  const messages: Message[] = [];
-  for (const line of lines) {
-    const next = JSON.parse(line) as Message;
-    const start = messages.at(-1)?.continues === true ? messages.pop() : undefined;
-    const text = `${start?.text ?? ""}${next.text ?? ""}`;
-    messages.push(start === undefined ? next : { ...start, text, continues: next.continues === true });
-  }
-  return messages;
-}
-
-function writeMessage(message: Message, reader: Reader): string {
+function writeMessage(message: PromptMessage, reader: Reader): string {
   const fields = neededFields(message, reader).map(([name, value]) => `${name}: ${asJson(value, reader)}`);
   if (message.kind === "hung-call") return fields.join("\n");
   const kind = KINDS_WITH_CODE.includes(message.kind) ? "code" : "message";
-  const { text, hasEscapes } = quote(labelOf(message), message.text ?? "", kind, reader.expands);
+  const { text, hasEscapes } = quote(labelOf(message), message.text?.toWellFormed() ?? "", kind, reader.expands);
   const lines = [
     ...aboutFiles(message, reader),
     ...fields,
@@ -89,10 +66,10 @@ function writeMessage(message: Message, reader: Reader): string {
 }
 
 /** The directory is in the working directory. Its whole path would be the longest thing in most prompts. */
-const aboutFiles = ({ saveFilesIn }: Message, reader: Reader): string[] =>
+const aboutFiles = ({ saveFilesIn }: PromptMessage, reader: Reader): string[] =>
   saveFilesIn === undefined ? [] : [`saveFilesIn: ${asJson(basename(saveFilesIn), reader)}`, ""];
 
-function aboutAnswer({ schema, jsonSchema, lastAttempt }: Message, { expands = "" }: Reader): string[] {
+function aboutAnswer({ schema, jsonSchema, lastAttempt }: PromptMessage, { expands = "" }: Reader): string[] {
   const hasSchema = schema !== undefined || jsonSchema !== undefined;
   return [
     ...(hasSchema ? [`schema: ${describeAnswer({ schema, jsonSchema }, expands)}`] : []),
@@ -101,7 +78,7 @@ function aboutAnswer({ schema, jsonSchema, lastAttempt }: Message, { expands = "
 }
 
 /** A field is shown unless it is known to be of no use, so that a new one is not lost. */
-function neededFields(message: Message, { owner, hasThreads }: Reader): [name: string, value: unknown][] {
+function neededFields(message: PromptMessage, { owner, hasThreads }: Reader): [name: string, value: unknown][] {
   const { from = "", id = "", channel, name, thread } = message;
   const isPost = channel !== undefined;
   const address = addressLabel(from, owner);
@@ -112,7 +89,6 @@ function neededFields(message: Message, { owner, hasThreads }: Reader): [name: s
     from: false,
     channel: false,
     text: false,
-    continues: false,
     schema: false,
     jsonSchema: false,
     lastAttempt: false,
@@ -127,23 +103,23 @@ function neededFields(message: Message, { owner, hasThreads }: Reader): [name: s
     id: isPost,
     name: name !== address && (isPost || isOfAnotherOwner),
   };
-  return Object.entries(message).filter(([field]) => isNeeded[field] ?? true);
+  return Object.entries(message).filter(([field, value]) => value !== undefined && (isNeeded[field] ?? true));
 }
 
-function nounOf({ kind, replyTo, saveFilesIn }: Message): string {
+function nounOf({ kind, replyTo, saveFilesIn }: PromptMessage): string {
   if (kind === "dm" && replyTo !== undefined) return "reply";
   // Only a tracked request has `saveFilesIn`, and only that can end with `cotal_ask_user` or `cotal_yield`.
   return NOUNS[kind] ?? (saveFilesIn === undefined ? "message" : "request");
 }
 
-function labelOf(message: Message): string {
+function labelOf(message: PromptMessage): string {
   if (message.kind === "instructions") return "The repository's instructions";
   const noun = nounOf(message);
   const isQuestion = (noun === "request" || noun === "message") && message.text?.trimEnd().endsWith("?") === true;
   return isQuestion ? QUESTION_LABEL : noun.charAt(0).toUpperCase() + noun.slice(1);
 }
 
-function aboutSender(message: Message, reader: Reader): string[] {
+function aboutSender(message: PromptMessage, reader: Reader): string[] {
   const { kind, from, channel } = message;
   if (from === undefined || kind === "notice") return [];
   const [noun, sender] = [nounOf(message), asWord(addressLabel(from, reader.owner), reader)];

@@ -1,11 +1,10 @@
 /** Everything that the runner itself says to a model. Text from peers appears only in JSON lines and quotations. */
 import type { PromptFormat } from "../../../../shared/agents/files/persona.ts";
 import type { Preset } from "../../../../shared/agents/programs/presets/preset.ts";
-import { jsonLine } from "../../../../shared/mcp/format.ts";
-import type { AttachedFile, Launch, WorkflowTurn } from "../control/protocol.ts";
-import type { PlainMessage } from "../drivers/driver.ts";
+import type { AnswerForm } from "../../../../shared/requests/contract/answer-schema.ts";
+import type { Launch } from "../control/protocol.ts";
 import { type Reader, writePrompt } from "./prompt-format.ts";
-import type { Parent, TrackedRequest } from "../store.ts";
+import type { Parent } from "../store.ts";
 
 /** It is the same for every agent and comes first, so that a provider can cache it. */
 const TEXT_BRIEFING = [
@@ -50,8 +49,8 @@ export function baseInstructions({ access, persona }: Launch, format: PromptForm
 /** The repository's instructions, for a first prompt. They are written like a message, so that they attach no files. */
 export function projectInstructions({ project }: Launch, reader: Reader): string {
   if (project === undefined || project.text === "") return "";
-  const lines = [jsonLine({ kind: "instructions", text: project.text })];
-  return `${writePrompt([{ heading: "", lines }], reader).trimStart()}\n\n`;
+  const messages = [{ kind: "instructions", text: project.text }];
+  return `${writePrompt([{ heading: "", messages }], reader).trimStart()}\n\n`;
 }
 
 export const Heading = {
@@ -83,10 +82,10 @@ export function parentsReplyHeading({ from, keptText }: Parent, outstanding: num
   return delegatedReplyHeading(from, `No other reply is to come. ${answering} `);
 }
 
-export function requestHeading(tracked: TrackedRequest | undefined): string {
-  if (tracked === undefined) return Heading.Request;
+/** For a request whose result is recorded. */
+export function requestHeading({ schema }: AnswerForm): string {
   const answering =
-    tracked.schema === undefined
+    schema === undefined
       ? "Your final text is the answer."
       : "You must call cotal_answer with a JSON object that has the fields and types in schema.";
   const otherwise =
@@ -98,40 +97,11 @@ export function requestHeading(tracked: TrackedRequest | undefined): string {
 export const textRequestHeading = (hasSchema: boolean): string =>
   hasSchema ? "Answer with only a JSON object that fits schema. Pass it to cotal_answer if you have that tool." : "";
 
-/** Adds fields to the first of a message's JSON lines. */
-export const withFields = ([first = "{}", ...rest]: readonly string[], fields: object): string[] => [
-  jsonLine({ ...(JSON.parse(first) as object), ...fields }),
-  ...rest,
-];
-
-export function workflowHeading({ schema }: WorkflowTurn): string {
+export function workflowHeading({ schema }: AnswerForm): string {
   return schema === undefined
     ? "A workflow gives you a turn. Do the work and end with a short summary. If you are blocked, or another agent should take over, call cotal_yield:"
     : "A workflow has a question. You must call cotal_answer with a JSON object that has the fields and types in schema:";
 }
-
-export function workflowLine(
-  { from, run, prompt, schema, jsonSchema }: WorkflowTurn,
-  problem?: string,
-  files: readonly AttachedFile[] = [],
-): string {
-  const kind = schema === undefined ? "turn" : "ask";
-  return jsonLine({
-    kind,
-    from,
-    run,
-    text: prompt,
-    schema,
-    jsonSchema,
-    lastAttempt: problem,
-    ...(files.length > 0 && { attachedFiles: files }),
-  });
-}
-
-export const hungCallLine = (call: string): string => jsonLine({ kind: "hung-call", call });
-
-export const denialLine = (call: string, from: string | undefined, note: string): string =>
-  jsonLine({ kind: "denial", from, call, text: note });
 
 /**
  * Agent programs replace `@path` in a prompt with that file, without asking. This writes `@` and the characters in
@@ -145,24 +115,4 @@ export function withoutMentions(prompt: string, also = ""): string {
     .split("\n")
     .map((line) => (line.startsWith('{"kind":') ? line.replace(special, escape) : line))
     .join("\n");
-}
-
-/** Rewrites one of a prompt's JSON lines for the people who read the transcript. */
-export function readable(line: string): string {
-  const { kind, from, name, channel, run, text } = JSON.parse(line) as Record<string, string | undefined>;
-  return `${channel === undefined ? kind : `#${channel}`} from ${name ?? (run === undefined ? from : `run ${run}`)}: ${text ?? "(no text)"}`;
-}
-
-type MessageLine = Partial<PlainMessage> & { readonly continues?: boolean };
-
-/** Reads the text of a turn's JSON lines back. The other fields are those of the first. */
-export function plainMessageOf(
-  lines: readonly string[],
-): Pick<PlainMessage, "from" | "text" | "schema" | "jsonSchema" | "lastAttempt"> {
-  const parsed = lines.map((line) => JSON.parse(line) as MessageLine);
-  const { from = "", schema, jsonSchema, lastAttempt } = parsed[0] ?? {};
-  const pieces = parsed.map(({ text = "", continues }, index) =>
-    continues || index === parsed.length - 1 ? text : `${text}\n\n`,
-  );
-  return { from, schema, jsonSchema, lastAttempt, text: pieces.join("") };
 }

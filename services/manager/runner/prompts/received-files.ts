@@ -11,8 +11,7 @@ import type { AttachedFile } from "../control/protocol.ts";
 import { readableDirectory, restrict } from "../files.ts";
 import { attachedName, describeFile } from "./attached-files.ts";
 import type { Input } from "../store.ts";
-import { tagsOfInput } from "../erase/selection.ts";
-import { RECEIVED_PREFIX, receivedPrefix } from "./received-names.ts";
+import { RECEIVED_PREFIX, receivedPrefix, tagsOfInput } from "../erase/selection.ts";
 
 export const MAX_FILES_PER_MESSAGE = 32;
 const MAX_NAME_LENGTH = 256;

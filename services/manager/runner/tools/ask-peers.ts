@@ -1,13 +1,11 @@
 /**
  * Sends the model's questions to its peers. In a turn for a tracked request or a workflow, each question is a request
- * and a child of that work. See `../peers/parents.ts`. A workflow's turn waits for a plain message only if the persona
- * says so, because the workflows of 0.7.0 also use such messages to tell peers that never reply.
+ * and a child of that work. See `../peers/parents.ts`.
  */
-import { isDeepStrictEqual } from "node:util";
-import { isCode } from "../../../../shared/core/broker/errors.ts";
 import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
 import type { SentByTool } from "../../../../shared/mcp/tool.ts";
 import type { Content } from "../../../../shared/messaging/client/publish/compose.ts";
+import { isOldCredentialsRefusal } from "../../../../shared/requests/compat.ts";
 import { type ChildKeys, createChildKeys } from "../../../../shared/requests/client/child-keys.ts";
 import { destinationOf } from "../../../../shared/requests/client/files.ts";
 import type { RequestOptions, SentRequest } from "../../../../shared/requests/client/types.ts";
@@ -16,16 +14,15 @@ import type { RequestStatus } from "../../../../shared/requests/contract/status.
 import {
   INHERITED_THREAD,
   REQUEST_ID,
-  REQUEST_LIMITS,
   type RequestTarget,
   isOpenState,
+  requestIdFor,
 } from "../../../../shared/requests/contract/requests.ts";
-import { requestIdFor } from "../../../../shared/requests/rows.ts";
 import type { Session } from "../../../../shared/sdk/session/types.ts";
 import { followChild, noteReply, noticeKey } from "../peers/child-replies.ts";
 import { messageKey } from "../inbox/message-key.ts";
-import { isPerson } from "../answers/replies.ts";
-import type { Child, Parent } from "../store.ts";
+import type { Child } from "../store.ts";
+import { nextInExchange } from "../peers/exchanges.ts";
 import type { Turn } from "../turns/turn.ts";
 import { recordQuestion, sendMessage, whileSending } from "./messages.ts";
 import type { ToolHost } from "./tool-host.ts";
@@ -41,16 +38,6 @@ const Advice = {
 
 const childKeys = new WeakMap<Turn, ChildKeys>();
 
-/** Returns undefined unless the turn is for work that waits for its peers: a tracked request, or a workflow's turn. */
-function workOf(
-  { workflows, launch }: ToolHost,
-  { workKey: key, request, thread }: Turn,
-): Omit<Parent, "children"> | undefined {
-  if (request?.tracked === undefined && launch.persona.turnsWaitForPeers === false) return undefined;
-  const from = request?.tracked === undefined ? workflows.get(key)?.from : request.from;
-  return from === undefined ? undefined : { key, from, request, thread };
-}
-
 /** Implements `cotal_dm` and `cotal_anycast`. */
 export async function sendToPeer(
   host: ToolHost,
@@ -60,15 +47,13 @@ export async function sendToPeer(
 ): Promise<SentByTool> {
   const turn = host.turn();
   assertNotInterrupted(turn);
-  const work = turn && workOf(host, turn);
+  const rules = turn?.work.peers;
   const peer = "agent" in to ? to.agent : undefined;
-  // A workflow's agent asks a person with `cotal_ask_user`, so its message to one only informs.
-  const isToRequester = peer !== undefined && (peer === work?.from || (work?.request === undefined && isPerson(peer)));
-  if (turn === undefined || work === undefined || isToRequester) return sendMessage(host, to, text, replyTo);
-  if (work.request === undefined && host.launch.persona.turnsWaitForPeers !== true)
-    return { ...(await sendMessage(host, to, text, replyTo)), next: Advice.NotAwaited };
+  const isToRequester = peer !== undefined && rules?.isRequester(peer) === true;
+  if (turn === undefined || rules === undefined || isToRequester) return sendMessage(host, to, text, replyTo);
+  if (!rules.waitsForMessages) return { ...(await sendMessage(host, to, text, replyTo)), next: Advice.NotAwaited };
 
-  const { children = [] } = host.parents.get(work.key) ?? {};
+  const { children = [] } = host.parents.get(turn.work.key) ?? {};
   if (isReply(turn, children, peer, replyTo))
     return { ...(await sendMessage(host, to, text, replyTo)), next: Advice.Reply };
   const isRead = ({ id, isAwaited }: Child): boolean =>
@@ -85,8 +70,7 @@ export async function sendToPeer(
     ]);
     return { id, kind: destination.kind, audience, next: Advice.Awaited };
   } catch (thrown) {
-    // A credential from version 0.6.0 or earlier cannot send requests.
-    if (!isCode(thrown, ErrorCode.PermissionDenied)) throw thrown;
+    if (!isOldCredentialsRefusal(thrown)) throw thrown;
     return whileSending(host, async () => {
       const sent = await sendMessage(host, to, text);
       addChild(host, turn, sent.id, question);
@@ -107,7 +91,7 @@ function isReply(
   peer: string | undefined,
   replyTo: string | undefined,
 ): boolean {
-  if (replyTo === undefined || replyTo === turn.request?.id) return false;
+  if (replyTo === undefined || replyTo === turn.work.request?.id) return false;
   const { reply } = children.find((child) => child.reply?.id === replyTo || child.id === replyTo) ?? {};
   // The answer to a peer's question lets that peer continue, so its result is still to come.
   return reply === undefined || (reply.from === peer && !reply.needsInput);
@@ -143,45 +127,35 @@ function sendRequest(
   if (turn === undefined) return host.session.request(question.to, content, options);
   assertNotInterrupted(turn);
   return whileSending(host, async () => {
-    const inherited = workOf(host, turn) && childOptions(host, turn, question, content, options);
+    const inherited = childOptions(turn, question, content, options);
     if (inherited !== undefined)
       host.parents.expectChild(requestIdFor(host.session.me.principal, inherited.idempotencyKey));
     const sent = await host.session.request(question.to, content, { ...options, ...inherited });
-    host.exchanges.sent(sent.id, turn.nextInExchange());
+    host.exchanges.sent(sent.id, nextInExchange(turn));
     recordQuestion(host, turn, sent.id);
     if (inherited !== undefined) addChild(host, turn, sent.id, question);
     return sent;
   });
 }
 
+/** Returns undefined unless the turn's work waits for its peers. */
 function childOptions(
-  host: ToolHost,
   turn: Turn,
-  { to, isMessage }: Question,
+  question: Question,
   content: Content,
   options: RequestOptions,
-): RequestOptions & { readonly idempotencyKey: string } {
-  const { request, key, workKey } = turn;
-  const keyOf = childKeys.get(turn) ?? createChildKeys(key);
+): (RequestOptions & { readonly idempotencyKey: string }) | undefined {
+  const rules = turn.work.peers;
+  if (rules === undefined) return undefined;
+  const keyOf = childKeys.get(turn) ?? createChildKeys(turn.key);
   childKeys.set(turn, keyOf);
-  const idempotencyKey = keyOf(to, content, options);
-  if (request !== undefined) return { idempotencyKey, parent: { id: request.id, from: { id: request.from } } };
-
-  // The delivery service does not know a workflow's turn, so each child of one is the root of a tree.
-  const { children = [] } = host.parents.get(workKey) ?? {};
-  if (children.length >= REQUEST_LIMITS.children) {
-    const message = `at most ${REQUEST_LIMITS.children} requests can be made for one turn, and that limit is reached`;
-    throw notExecuted(ErrorCode.FailedPrecondition, message, "answer with what you have");
-  }
-  // Messages to one peer share a conversation, but none must wait in its thread for an earlier one.
-  const isPeerAsked = children.some((child) => child.reply === undefined && isDeepStrictEqual(child.to, to));
-  const thread = isMessage && !isPeerAsked ? `turn/${workKey}` : options.thread;
-  return { idempotencyKey, thread, traceparent: host.workflows.get(workKey)?.traceparent };
+  const idempotencyKey = keyOf(question.to, content, options);
+  return { ...rules.childOptions(question, options), idempotencyKey };
 }
 
 function addChild(host: ToolHost, turn: Turn, id: string, question: Question): void {
   const child = { ...question, id, at: Date.now(), isAwaited: true };
-  const work = workOf(host, turn);
+  const work = turn.work.peers?.parent;
   // The workflow has cancelled its turn while the question was being sent.
   if (work === undefined) return void host.parents.cancel(child);
   const parent = host.parents.addChild(work, child);
@@ -195,7 +169,7 @@ function markingRead(host: ToolHost, turn: Turn | undefined, request: SentReques
     const { id, state, agent, replyId } = status;
     if (isOpenState(state)) return status;
     const { parent, child } = parents.findChild((each) => each.id === id) ?? {};
-    const isUsed = parent === undefined || (parent.key === turn?.workKey && turn.isListening);
+    const isUsed = parent === undefined || (parent.key === turn?.work.key && turn.isListening);
     const keys = [
       ...(child === undefined ? [] : [noticeKey(child)]),
       ...(agent && replyId ? [messageKey("dm", agent, replyId)] : []),

@@ -13,9 +13,10 @@ import {
 import { type Part, text } from "../../../../shared/messaging/contract/parts.ts";
 import type { RequestTarget } from "../../../../shared/requests/contract/requests.ts";
 import type { Sent, Session } from "../../../../shared/sdk/session/types.ts";
-import { contextIdOf, exchangeParts, stateParts } from "../answers/replies.ts";
+import { contextIdOf, exchangeParts, stateParts } from "../work/replies.ts";
 import type { Delegation, Request } from "../store.ts";
 import { rememberThread } from "../inbox/threads.ts";
+import { nextInExchange } from "../peers/exchanges.ts";
 import type { Turn } from "../turns/turn.ts";
 import type { ToolHost } from "./tool-host.ts";
 
@@ -34,7 +35,7 @@ export function sendMessage(host: ToolHost, to: RequestTarget, body: string, rep
     return sendQuestion(host, (added, linked) => session.ask(to.role, withParts(body, added), linked), {});
   const send: Send = (added, linked) => session.dm(to.agent, withParts(body, added), linked);
   const turn = host.turn();
-  if (turn?.request?.from === to.agent) return sendAnswer(turn, turn.request, body, send, {});
+  if (turn?.work.request?.from === to.agent) return sendAnswer(turn, turn.work.request, body, send, {});
   return sendQuestion(host, send, replyTo === undefined ? {} : { replyTo }, to.agent);
 }
 
@@ -46,10 +47,12 @@ export const linkedPost =
     const options = { ...given, mentions };
     const send: Send = (added, linked) => host.session.send(channel, withParts(content, added), linked);
     const turn = host.turn();
-    if (turn?.request?.channel !== concreteChannel(channel)) return sendQuestion(host, send, options);
-    const { name } = turn.request;
-    const asksAnother = options.replyTo !== turn.request.id && mentions.some((other) => !namesPeer(other, name));
-    return asksAnother ? sendQuestion(host, send, options) : sendAnswer(turn, turn.request, content, send, options);
+    if (turn?.work.request?.channel !== concreteChannel(channel)) return sendQuestion(host, send, options);
+    const { name } = turn.work.request;
+    const asksAnother = options.replyTo !== turn.work.request.id && mentions.some((other) => !namesPeer(other, name));
+    return asksAnother
+      ? sendQuestion(host, send, options)
+      : sendAnswer(turn, turn.work.request, content, send, options);
   };
 
 async function sendAnswer(
@@ -63,8 +66,8 @@ async function sendAnswer(
   // Only the end of the turn ends a tracked request.
   const added = [...stateParts(request, "working"), ...exchangeParts(exchange)];
   const sent = await send(added, { ...options, replyTo: request.id, ...(contextId !== undefined && { contextId }) });
-  turn.hasSent = true;
-  turn.answer = { content, at: performance.now() };
+  turn.tools.hasSent = true;
+  turn.tools.answer = { content, at: performance.now() };
   return sent;
 }
 
@@ -74,8 +77,11 @@ function sendQuestion(host: ToolHost, send: Send, options: MessageOptions, to?: 
   if (turn === undefined) return send([], options);
   // Models copy the request's id into `replyTo`. Remove it, or the peer would mistake the question for a reply.
   const { replyTo, ...withoutReplyTo } = options;
-  const exchange = turn.nextInExchange();
-  const linked = { ...(replyTo === turn.request?.id ? withoutReplyTo : options), contextId: contextIdOf(exchange) };
+  const exchange = nextInExchange(turn);
+  const linked = {
+    ...(replyTo === turn.work.request?.id ? withoutReplyTo : options),
+    contextId: contextIdOf(exchange),
+  };
   return whileSending(host, async () => {
     const sent = await send(exchangeParts(exchange), linked);
     host.exchanges.sent(sent.id, exchange);
@@ -94,13 +100,14 @@ export function whileSending<Result>({ sending }: ToolHost, send: () => Promise<
 /** Notes where a reply to this message belongs. */
 export function recordQuestion(host: ToolHost, turn: Turn, id: string, to?: string): void {
   const { store, launch, transcript } = host;
-  const { request, thread } = turn;
-  turn.hasSent = true;
+  const { work, thread } = turn;
+  const { request } = work;
+  turn.tools.hasSent = true;
   if (hasThreads(launch.persona)) rememberThread(store, id, thread);
   if (request === undefined) return;
-  turn.hasAskedPeer = true;
+  turn.tools.hasAskedPeer = true;
   // A tracked request waits through its `Parent`. Version 0.7.0 needs this record to continue it after a rollback.
-  const isAnswered = request.tracked !== undefined;
+  const isAnswered = work.peers !== undefined;
   // A message without `replyTo` does not show which thread it is for.
   const unmarkedFrom = hasThreads(launch.persona) || isAnswered ? undefined : to;
   const all: Delegation[] = [
@@ -109,13 +116,8 @@ export function recordQuestion(host: ToolHost, turn: Turn, id: string, to?: stri
   ];
   const answered = all.filter((each) => each.isAnswered === true).slice(0, -MAX_ANSWERED_DELEGATIONS);
   const open = all.filter((each) => each.isAnswered !== true).slice(0, -MAX_OPEN_DELEGATIONS);
-  for (const {
-    request: { from },
-  } of open)
-    transcript.add(
-      "runner",
-      `Over ${MAX_OPEN_DELEGATIONS} of its messages have no reply. One to the oldest will not reach ${from}`,
-    );
+  const loss = `Over ${MAX_OPEN_DELEGATIONS} of its messages have no reply. One to the oldest will not reach`;
+  for (const each of open) transcript.add("runner", `${loss} ${each.request.from}`);
   const forgotten = new Set([...answered, ...open]);
   store.state.delegations = all.filter((each) => !forgotten.has(each));
   store.save();

@@ -13,9 +13,8 @@ import { resolveRecipient } from "../../../../shared/messaging/client/publish/re
 import type { Session } from "../../../../shared/sdk/session/types.ts";
 import { linkedRequests, sendToPeer } from "./ask-peers.ts";
 import { linkedPost } from "./messages.ts";
-import type { ToolHost } from "./tool-host.ts";
+import { type ToolHost, countWait } from "./tool-host.ts";
 import { turnInbox } from "./turn-inbox.ts";
-import { countWait } from "./waits.ts";
 
 /** Their commands act for the agent as a whole. For example, `own-dms` returns the messages of all its senders. */
 const AGENT_WIDE_ENDPOINTS: readonly string[] = [EndpointName.Delivery, EndpointName.Auth, EndpointName.Provisioner];
@@ -61,9 +60,8 @@ function filteredReads({ session, accepts }: ToolHost): Pick<Session, "history" 
 }
 
 /** Makes the agent's calls part of its turn's trace, and keeps a thread from reading other threads through a command. */
-function endpointCalls({ session, workflows, launch, turn }: ToolHost): Pick<Session, "call" | "submit" | "endpoints"> {
-  const traceparent = (): string | undefined =>
-    (turn()?.request?.tracked ?? workflows.get(turn()?.workKey ?? ""))?.traceparent;
+function endpointCalls({ session, launch, turn }: ToolHost): Pick<Session, "call" | "submit" | "endpoints"> {
+  const traceparent = (): string | undefined => turn()?.work.details.trace.traceparent;
   const traced =
     <Result>(
       send: (endpoint: string, command: string, args: unknown, options: object) => Promise<Result>,

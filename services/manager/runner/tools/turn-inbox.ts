@@ -6,15 +6,15 @@ import { once } from "node:events";
 import { waitAtMost } from "../../../../shared/core/async/wait.ts";
 import { MAX_RESULT_BYTES } from "../../../../shared/mcp/format.ts";
 import type { BatchInbox } from "../../../../shared/mcp/inbox.ts";
+import { linesOf } from "../prompts/message.ts";
 import { fitting, isPost } from "../turns/queue.ts";
 import type { Input } from "../store.ts";
 import type { Turn } from "../turns/turn.ts";
-import type { ToolHost } from "./tool-host.ts";
-import { countWait } from "./waits.ts";
+import { type ToolHost, countWait } from "./tool-host.ts";
 
 function isReplyFor(turn: Turn | undefined, { kind, request, replyFor }: Input): boolean {
-  if (replyFor !== undefined) return replyFor.parent === turn?.workKey && turn.isListening;
-  return kind === "reply" && (request === undefined || request.id === turn?.request?.id);
+  if (replyFor !== undefined) return replyFor.parent === turn?.work.key && turn.isListening;
+  return kind === "reply" && (request === undefined || request.id === turn?.work.request?.id);
 }
 
 export function turnInbox(host: ToolHost): BatchInbox {
@@ -37,7 +37,7 @@ export function turnInbox(host: ToolHost): BatchInbox {
       if (available.length === 0 && host.turn() === turn) countWait(host, "inbox", waitMs);
       const inputs = fitting(available.slice(0, limit), MAX_RESULT_BYTES);
       return {
-        lines: inputs.flatMap(({ lines }) => lines),
+        lines: inputs.flatMap(({ message }) => linesOf(message)),
         more: available.length > inputs.length,
         settle: (delivered) => {
           if (turn === undefined) return delivered ? queue.finish(inputs) : undefined;
@@ -46,8 +46,8 @@ export function turnInbox(host: ToolHost): BatchInbox {
             : turn.inputs.filter((input) => !inputs.includes(input));
           // What the model told the requester before it read this reply was not yet the answer.
           if (inputs.some(({ request }) => request !== undefined)) {
-            turn.answer = undefined;
-            turn.hasAskedPeer = false;
+            turn.tools.answer = undefined;
+            turn.tools.hasAskedPeer = false;
           }
         },
       };

@@ -3,16 +3,12 @@ import { z } from "zod";
 import { type Tool, defineTool } from "../../../../shared/mcp/tool.ts";
 import { QUESTION_LIMITS } from "../../../../shared/agents/contract/questions.ts";
 import { ErrorCode, badRequest, notExecuted } from "../../../../shared/core/contract/errors.ts";
-import type { TurnOutcome, WorkflowTurn } from "../control/protocol.ts";
+import type { TurnOutcome } from "../control/protocol.ts";
 import { fitAnswer } from "../long-text.ts";
-import { parseAnswer } from "../answers/answers.ts";
 import { questionsIn, withQuestions } from "../answers/questions.ts";
 import type { Child } from "../store.ts";
-import { workflowKey } from "../work/open-workflow-turns.ts";
+import type { AwaitedResult } from "../work/work.ts";
 import type { ToolHost } from "./tool-host.ts";
-
-/** What waits for the turn. Only a workflow's turn has an `id`. */
-type Awaited = Partial<Pick<WorkflowTurn, "id" | "schema" | "jsonSchema">>;
 
 /** Adapts a common tool to an agent whose final text is its answer. Any other agent answers with `cotal_dm`. */
 export const forFinalText = (tool: Tool): Tool =>
@@ -21,14 +17,13 @@ export const forFinalText = (tool: Tool): Tool =>
     : tool;
 
 export function turnTools(started: Promise<ToolHost>): Tool[] {
-  const settle = async (outcomeOf: (awaited: Awaited, earlier?: TurnOutcome) => TurnOutcome): Promise<string> => {
-    const host = await started;
-    const turn = host.turn();
-    const awaited = turn && (turn.request?.tracked ?? host.workflows.get(turn.workKey));
+  const settle = async (outcomeOf: (awaited: AwaitedResult, earlier?: TurnOutcome) => TurnOutcome): Promise<string> => {
+    const turn = (await started).turn();
+    const awaited = turn?.work.awaited;
     if (turn === undefined || awaited === undefined) {
       throw notExecuted(ErrorCode.FailedPrecondition, "no workflow is waiting for this turn", "answer in plain text");
     }
-    turn.outcome = outcomeOf(awaited, turn.outcome);
+    turn.tools.outcome = outcomeOf(awaited, turn.tools.outcome);
     return "Recorded. End your turn now.";
   };
   return [
@@ -41,9 +36,9 @@ export function turnTools(started: Promise<ToolHost>): Tool[] {
         note: z.string().optional(),
       }),
       run: ({ status, to = "", note = "" }) =>
-        settle(({ id, schema }, earlier) => {
-          const failsRequest = id === undefined && status !== "done";
-          if (schema !== undefined && !failsRequest) throw badRequest("this turn is a question", "call cotal_answer");
+        settle(({ schema, needsAnswer }, earlier) => {
+          if (needsAnswer || (schema !== undefined && status === "done"))
+            throw badRequest("this turn is a question", "call cotal_answer");
           // A model that has asked may also report that it is blocked, which must not withdraw its questions.
           if (earlier !== undefined && questionsIn(earlier).length > 0) return earlier;
           if (status === "handoff" && to === "") throw badRequest("a handoff needs the field to");
@@ -63,7 +58,7 @@ export function turnTools(started: Promise<ToolHost>): Tool[] {
       }),
       run: ({ question, choices = [] }) =>
         settle((awaited, earlier) =>
-          withQuestions(awaited.id === undefined ? {} : awaited, earlier, [
+          withQuestions(awaited.needsAnswer ? awaited : {}, earlier, [
             { text: question, choices: choices.map((label) => ({ label })) },
           ]),
         ),
@@ -79,12 +74,10 @@ export function turnTools(started: Promise<ToolHost>): Tool[] {
       }),
       run: async ({ value }) => {
         const host = await started;
-        const { workflows } = host;
-        return settle(({ id, schema, jsonSchema }) => {
+        return settle(({ schema, readAnswer }) => {
           if (schema === undefined) throw badRequest("this turn is not a question", "end it with a summary");
           assertNoReplyIsDue(host);
-          if (id === undefined) return { status: "answered", value: parseAnswer(value, { schema, jsonSchema }) };
-          return workflows.readAnswer(workflowKey(id), value, { schema, jsonSchema });
+          return readAnswer(value);
         });
       },
     }),
@@ -97,7 +90,7 @@ function assertNoReplyIsDue({ parents, turn: currentTurn }: ToolHost): void {
   if (turn === undefined) return;
   const isDue = ({ isMessage, mayBeThanks, isAwaited, at }: Child): boolean =>
     isAwaited && !mayBeThanks && !(isMessage && at >= turn.startedAt);
-  const ids = parents.outstanding(turn.workKey, turn.inputs).flatMap((child) => (isDue(child) ? child.id : []));
+  const ids = parents.outstanding(turn.work.key, turn.inputs).flatMap((child) => (isDue(child) ? child.id : []));
   if (ids.length === 0) return;
   const next = "end your turn to wait for them, or call cotal_request with id and cancel for each that you do not need";
   throw notExecuted(ErrorCode.FailedPrecondition, `you have not read the replies to ${ids.join(", ")}`, next);

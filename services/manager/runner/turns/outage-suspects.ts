@@ -5,15 +5,23 @@
  * do not count, so a real outage loses no message. After a restart, nothing is blamed.
  */
 import type { Input } from "../store.ts";
+import type { Ending } from "./failure-policy.ts";
 
 const MAX_SUSPECTS = 512;
 
 export class OutageSuspects {
   readonly #byKey = new Map<string, { readonly from: string; isBlamed: boolean; errors: number }>();
 
-  add(inputs: readonly Input[]): void {
+  /** Call it after a turn. If its input is blamed for an error, returns how many such errors that input has had before. */
+  record(inputs: readonly Input[], ending: Ending): number {
+    if (ending.kind !== "failed" || ending.error.isUncertain !== true) return 0;
+    if (ending.cause === "input") {
+      const suspect = this.#byKey.get(inputs[0]?.key ?? "");
+      return suspect === undefined ? 0 : suspect.errors++;
+    }
     for (const { key, from } of inputs) this.#byKey.set(key, { from, isBlamed: false, errors: 0 });
     for (const key of [...this.#byKey.keys()].slice(0, -MAX_SUSPECTS)) this.#byKey.delete(key);
+    return 0;
   }
 
   remove(key: string): void {
@@ -30,14 +38,6 @@ export class OutageSuspects {
 
   isBlamed(key: string): boolean {
     return this.#byKey.get(key)?.isBlamed === true;
-  }
-
-  /** Counts an error of a blamed input, and returns how many it has had before. */
-  countError(key: string): number {
-    const suspect = this.#byKey.get(key);
-    if (suspect === undefined) return 0;
-    suspect.errors += 1;
-    return suspect.errors - 1;
   }
 
   /** Call it before a turn. Call the result if that turn succeeds, which shows that the provider works. */

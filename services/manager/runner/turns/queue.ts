@@ -10,7 +10,9 @@
 import { EventEmitter } from "node:events";
 import type { InboxItem } from "../../../../shared/messaging/client/inbox/item.ts";
 import { OutageSuspects } from "./outage-suspects.ts";
-import { isPerson } from "../answers/replies.ts";
+import { linesOf } from "../prompts/message.ts";
+import { isPerson } from "../work/replies.ts";
+import { traitsOf } from "../work/work.ts";
 import { type Input, type Store, pushBounded } from "../store.ts";
 
 /** Acknowledges or returns the broker's delivery of an input. */
@@ -26,13 +28,13 @@ export const isPost = ({ kind }: Input): boolean => kind === "post" || kind === 
 
 /** Whether a person has addressed the agent. A workflow turn does not count, because nobody may be watching. */
 export const isFromPerson = (input: Input): boolean =>
-  !isPost(input) && input.kind !== "workflow" && isPerson(input.from);
+  !isPost(input) && traitsOf(input).isFromInbox && isPerson(input.from);
 
 /** Returns the leading inputs whose text fits in `maxLength`, but at least one. */
 export function fitting(inputs: readonly Input[], maxLength: number): Input[] {
   let length = 0;
-  return inputs.filter(({ lines }, index) => {
-    for (const line of lines) length += line.length;
+  return inputs.filter(({ message }, index) => {
+    for (const line of linesOf(message)) length += line.length;
     return index === 0 || length <= maxLength;
   });
 }
@@ -74,7 +76,7 @@ export class InputQueue extends EventEmitter<{ added: [] }> {
       this.#entries.delete(input.key);
       this.setFailures(input, undefined);
       this.suspects.remove(input.key);
-      if (input.kind !== "workflow" && !isPost(input)) pushBounded(this.#store.state.handled, input.key, MAX_HANDLED);
+      if (traitsOf(input).isFromInbox && !isPost(input)) pushBounded(this.#store.state.handled, input.key, MAX_HANDLED);
       if (input.kind === "post") pushBounded(this.#store.state.handledPosts, input.key, MAX_HANDLED);
     }
     this.#recordUnread();
@@ -146,7 +148,7 @@ export class InputQueue extends EventEmitter<{ added: [] }> {
     const posts = fitting(untried.slice(0, MAX_POSTS_PER_TURN), MAX_POSTS_LENGTH);
     const addressed = ready.find((input) => !isPost(input));
     // Posts belong to the main conversation, and must not be discarded with a request that its sender cancels.
-    if (addressed !== undefined && (addressed.thread ?? addressed.request?.tracked) !== undefined)
+    if (addressed !== undefined && (addressed.thread !== undefined || !traitsOf(addressed).mayShareTurn))
       return { inputs: [addressed], dueAt: 0 };
     if (addressed !== undefined) return { inputs: [addressed, ...posts], dueAt: 0 };
     const oldest = [...this.#entries.values()].find(

@@ -5,7 +5,11 @@ import type { Driver, HeldConversation } from "../drivers/driver.ts";
 import { isPost } from "./queue.ts";
 import type { Input } from "../store.ts";
 import { maxConcurrentTurns, takesRoleRequests } from "../inbox/threads.ts";
-import { Turn, type TurnContext } from "./turn.ts";
+import { sendAutomatic } from "../work/replies.ts";
+import { traitsOf } from "../work/work.ts";
+import type { TurnContext } from "./context.ts";
+import { reply } from "./finish.ts";
+import { Turn } from "./turn.ts";
 
 /** Undefined stands for the main conversation. */
 type Thread = string | undefined;
@@ -20,8 +24,8 @@ export class RunningTurns {
   readonly #inBackground = new Map<Thread, Driver>();
   /** Threads that wait to repeat a failed turn. They do not hold up the others. */
   readonly #retrying = new Set<Thread>();
-  /** Each conversation's latest turn that someone waited for. Text that is written between turns is for that person. */
-  readonly #lastRequested = new WeakMap<Driver, Turn>();
+  /** Text that a conversation writes between turns goes to whoever waited for its latest requested turn. */
+  readonly #followUps = new WeakMap<Driver, (text: string) => void>();
   /** The keys of inputs that may have crashed the last runner. They are retried one at a time, to find out which. */
   readonly #suspects: ReadonlySet<string>;
 
@@ -87,9 +91,11 @@ export class RunningTurns {
     const own = thread === undefined ? undefined : this.#main.forThread?.(thread);
     const { driver, release } = own ?? { driver: this.#main, release: () => undefined };
     const { transcript } = this.#context;
-    const turn = new Turn({ ...this.#context, transcript: transcript.ofThread(thread) }, driver, inputs);
+    const context = { ...this.#context, transcript: transcript.ofThread(thread) };
+    const turn = new Turn(context, driver, inputs);
     const endTagging = transcript.beginTurn(thread, () => turn.tags);
-    if (inputs.some(({ kind, request }) => kind === "workflow" || request)) this.#lastRequested.set(driver, turn);
+    const followUp = (text: string) => void reply(context, turn, (to) => sendAutomatic(context.session, to, text));
+    if (inputs.some((input) => input.request || !traitsOf(input).isFromInbox)) this.#followUps.set(driver, followUp);
     driver.onQuestions?.((questions) => turn.ask(questions));
     this.watchBackground(driver, thread);
     const running = {
@@ -107,7 +113,7 @@ export class RunningTurns {
   /** Follows what a conversation does between its turns. This may report a change before it returns. */
   watchBackground(driver: Driver, thread?: Thread): void {
     driver.onBackground?.({
-      text: (text) => void this.#lastRequested.get(driver)?.followUp(text),
+      text: (text) => this.#followUps.get(driver)?.(text),
       busy: (isBusy) => {
         if (isBusy) this.#inBackground.set(thread, driver);
         else this.#inBackground.delete(thread);

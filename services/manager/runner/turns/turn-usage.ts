@@ -1,44 +1,41 @@
 /** Counts what a turn has used: for the agent's status and limits, and for the workflow or the request that it serves. */
-import { type Usage, totalUsage, unreportedCost } from "../../../../shared/agents/contract/usage.ts";
-import type { RunnerContext } from "../context.ts";
+import { questionsIn } from "../answers/questions.ts";
 import type { Driver, PromptResult } from "../drivers/driver.ts";
+import type { ToolUse, Work } from "../work/work.ts";
+import type { TurnContext } from "./context.ts";
+import { type Ending, isInputsError } from "./failure-policy.ts";
 import { countTurn } from "./limits.ts";
-import type { Request, Store, TrackedRequest } from "../store.ts";
-import type { WorkflowTurns } from "../work/open-workflow-turns.ts";
 
-type Context = RunnerContext & { readonly store: Store; readonly workflows: WorkflowTurns };
-type Work = { readonly workKey: string; readonly request: Request | undefined };
-
-/** Call before the prompt. Returns the function to call after it, whose `how` tells the transcript how the turn ended. */
+/** Call before the prompt. Returns the function to call after it, which also tells the transcript how the turn ended. */
 export function startCounting(
-  context: Context,
+  { status, store, transcript }: TurnContext,
   driver: Driver,
-  work: Work,
-): (how: string, result: PromptResult) => void {
-  const { status, store, transcript, workflows } = context;
+  { work, tools }: { readonly work: Work; readonly tools: ToolUse },
+): (ending: Ending, result: PromptResult, isBlamed: boolean) => void {
   const spent = (): number => driver.spent?.() ?? status.get().cost?.amount ?? 0;
   const costBefore = spent();
-  return (how, result) => {
+  return (ending, result, isBlamed) => {
     const { turns, tokens: total, cost: totalCost } = status.get();
     const { tokens } = result;
     const amount = spent() - costBefore;
     const cost = totalCost && amount > 0 ? { ...totalCost, amount } : undefined;
     // A provider outage with no reported usage does not count against the agent's limits.
-    if (result.ended === "normally" || result.outage === undefined || (tokens ?? cost) !== undefined) {
+    const isOutage = result.ended === "with-error" && result.outage !== undefined && !isInputsError(result, isBlamed);
+    if (!isOutage || (tokens ?? cost) !== undefined) {
       countTurn(store.state, tokens ?? 0, Date.now());
-      workflows.count(work.workKey, { tokens, cost });
-      if (work.request?.tracked !== undefined) addToRequest(context, work.request.tracked, { tokens, cost });
+      work.count?.({ tokens, cost });
     }
     if (result.ended === "normally" && totalCost && cost === undefined && (store.state.switches ?? 0) > 0) {
       status.warn("cost", "its cost leaves out turns for which its present program reported none");
     }
-    transcript.add("turn", `Turn ${turns + 1} ${how}`, { tokens });
+    transcript.add("turn", `Turn ${turns + 1} ${describe(ending, tools)}`, { tokens });
     status.save({ turns: turns + 1, tokens: tokens === undefined ? total : (total ?? 0) + tokens });
   };
 }
 
-function addToRequest({ command }: Context, tracked: TrackedRequest, reported: Usage): void {
-  const costWithoutModel = unreportedCost(command.preset);
-  const usage = costWithoutModel === undefined ? reported : { tokens: 0, cost: costWithoutModel };
-  tracked.usage = totalUsage(tracked.usage === undefined ? [usage] : [tracked.usage, usage]);
+function describe(ending: Ending, { outcome }: ToolUse): string {
+  if (ending.kind === "failed") return `failed: ${ending.error.message}`;
+  if (ending.kind !== "finished") return `was ${ending.kind}`;
+  if (questionsIn(outcome).length > 0) return "ended with a question";
+  return ending.end.stoppedEarly === undefined ? "ended" : `stopped early: ${ending.end.stoppedEarly}`;
 }

@@ -1,4 +1,4 @@
-/** Workflow turns and asks. A result is stored before it is returned, so a repeated request does not repeat the turn. */
+/** The open turns and asks of workflows. A result is stored before it is returned, so a repeated request does not repeat the turn. */
 import { createHash } from "node:crypto";
 import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -14,7 +14,7 @@ import { AgentFile, readJson, replaceFile } from "../files.ts";
 import { fitAnswer } from "../long-text.ts";
 import { parseAnswer } from "../answers/answers.ts";
 import type { Parents } from "../peers/parents.ts";
-import { workflowHeading, workflowLine } from "../prompts/prompts.ts";
+import { workflowHeading } from "../prompts/prompts.ts";
 import type { InputQueue } from "../turns/queue.ts";
 import { type Store, pushBounded } from "../store.ts";
 import type { RunnerContext } from "../context.ts";
@@ -76,15 +76,13 @@ export function createWorkflowTurns(
     lastUnanswered.delete(turn.from);
     return last !== undefined && isSameQuestion(last.turn, turn) ? last.note : undefined;
   };
-  const enqueue = (key: string, { turn, files, lastProblem }: OpenTurn): void =>
-    queue.add({
-      key,
-      kind: "workflow",
-      from: turn.from,
-      thread: threadOf(context.launch.persona, turn.from),
-      heading: workflowHeading(turn),
-      lines: [workflowLine(turn, lastProblem, files)],
-    });
+  const enqueue = (key: string, { turn, files, lastProblem: lastAttempt }: OpenTurn): void => {
+    const { from, run, prompt: text, schema, jsonSchema } = turn;
+    const [kind, attachedFiles] = [schema === undefined ? "turn" : "ask", files.length > 0 ? files : undefined];
+    const message = { kind, from, run, text, schema, jsonSchema, lastAttempt, attachedFiles };
+    const thread = threadOf(context.launch.persona, from);
+    queue.add({ key, kind: "workflow", from, thread, heading: workflowHeading(turn), message });
+  };
   const takeUsage = (key: string): Usage[] => {
     const index = store.state.used.findIndex(([id]) => id === key);
     return index === -1 ? [] : store.state.used.splice(index, 1).map(([, usage]) => usage);

@@ -1,10 +1,10 @@
 /** How messages are written for a model, and that their senders cannot pass for anybody else. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { writePrompt } from "../../../../services/manager/runner/prompts/prompt-format.ts";
 import { quote } from "../../../../services/manager/runner/prompts/quote.ts";
 import { parsePersona } from "../../../../shared/agents/files/persona-file.ts";
-import { jsonLine, textLines } from "../../../../shared/mcp/format.ts";
+import { jsonLine } from "../../../../shared/mcp/format.ts";
+import { textLines, writePrompt } from "./stored-lines.ts";
 
 const READER = { format: "text", owner: "u_me", expands: "$" } as const;
 const DM = { kind: "dm", from: "u_me.bob", name: "bob", id: "m1", sentAt: "2026-01-01T00:00:00.000Z" };

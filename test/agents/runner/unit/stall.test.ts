@@ -2,7 +2,7 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import { collectUpdates } from "../../../../services/manager/runner/drivers/acp/updates.ts";
 import { isWork } from "../../../../services/manager/runner/drivers/vendors.ts";
-import { watchForStall } from "../../../../services/manager/runner/turns/stall.ts";
+import { watchForStall } from "../../../../services/manager/runner/turns/watch-turn.ts";
 
 const MINUTE = 60_000;
 

@@ -2,6 +2,7 @@
  * Tells the model why a person denied a tool call. ACP's answer to a request cannot carry text, so the prompt is
  * cancelled, before the model tries something else, and the reason is sent as another prompt within the same turn.
  */
+import type { PromptMessage } from "../../prompts/message.ts";
 import { type Reader, writePrompt } from "../../prompts/prompt-format.ts";
 import { Heading } from "../../prompts/prompts.ts";
 import type { Send } from "./recovery.ts";
@@ -15,7 +16,7 @@ export type Denials = {
 };
 
 export function relayDenials(cancelPrompt: () => void, isTurnCancelled: () => boolean, reader: Reader): Denials {
-  const notes: string[] = [];
+  const notes: PromptMessage[] = [];
   let undecided = 0;
   let prompt: "none" | "running" | "cancelled" = "none";
 
@@ -26,7 +27,7 @@ export function relayDenials(cancelPrompt: () => void, isTurnCancelled: () => bo
     cancelPrompt();
   };
   const takeNotes = (): string[] =>
-    notes.length === 0 ? [] : [writePrompt([{ heading: Heading.Denied, lines: notes.splice(0) }], reader)];
+    notes.length === 0 ? [] : [writePrompt([{ heading: Heading.Denied, messages: notes.splice(0) }], reader)];
   return {
     decide: async (permit) => {
       if (prompt === "cancelled") return undefined;

@@ -1,18 +1,18 @@
 /** Workflow turns of an SDK program, which fetches and ends each with the manager's `turn-yield`. */
 import { join } from "node:path";
-import type { ProgramTurn, YieldedTurn } from "../../../shared/agents/contract/manager-shapes.ts";
-import { deferred } from "../../../shared/core/async/deferred.ts";
-import { waitAtMost } from "../../../shared/core/async/wait.ts";
-import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
-import type { RunnerContext } from "./context.ts";
-import type { Commands, TurnOutcome, TurnResult, WorkflowTurn } from "./control/protocol.ts";
-import { AgentFile, readJson } from "./files.ts";
-import { fitAnswer } from "./long-text.ts";
-import { parseAnswer } from "./answers/answers.ts";
-import { InputQueue } from "./turns/queue.ts";
-import { openStore } from "./store.ts";
-import { createWorkflowTurns, workflowKey } from "./work/open-workflow-turns.ts";
-import { tagOf } from "./erase/selection.ts";
+import type { ProgramTurn, YieldedTurn } from "../../../../shared/agents/contract/manager-shapes.ts";
+import { deferred } from "../../../../shared/core/async/deferred.ts";
+import { waitAtMost } from "../../../../shared/core/async/wait.ts";
+import { ErrorCode, badRequest, notExecuted } from "../../../../shared/core/contract/errors.ts";
+import type { RunnerContext } from "../context.ts";
+import type { Commands, TurnOutcome, TurnResult, WorkflowTurn } from "../control/protocol.ts";
+import { AgentFile, readJson } from "../files.ts";
+import { fitAnswer } from "../long-text.ts";
+import { parseAnswer } from "../answers/answers.ts";
+import { InputQueue } from "../turns/queue.ts";
+import { openStore } from "../store.ts";
+import { createWorkflowTurns, workflowKey } from "./open-workflow-turns.ts";
+import { tagOf } from "../erase/selection.ts";
 
 export type ProgramTurns = Pick<Commands, "turn" | "cancelTurn" | "turn-yield">;
 

@@ -1,0 +1,260 @@
+/**
+ * Every change of a stored request. `transition` is pure: `apply.ts` stores its row by compare-and-set, and then carries out
+ * its effects. An event can be older than the row, so each repeats what it was based on, such as `moves`.
+ *
+ * Invariant: the end is written once. Everyone therefore gets the same result, even if an answer, a second answer, a
+ * cancellation and the deadline coincide. Only an erasure replaces it.
+ */
+import { canonicalDigest, digestHex } from "../../../shared/core/contract/canonical.ts";
+import { type Principal, dotForm, parseDotForm } from "../../../shared/core/contract/principals.ts";
+import { REQUEST_LIMITS, type RequestReport, type RequestTarget } from "../../../shared/requests/contract/requests.ts";
+import type { Usage } from "../../../shared/requests/contract/usage.ts";
+import type { RequestEnd, RequestRow } from "../../../shared/requests/rows.ts";
+import type { Reply } from "./replies.ts";
+import { resultOf } from "./report.ts";
+import { hasStarted, isAnswered, isGivenUp, isSameTarget } from "./state.ts";
+
+type Change = Partial<RequestRow>;
+export type Agent = Pick<RequestRow, "agentUid" | "hasAgentPresence"> & { readonly agent: string };
+export type Route = Change & { readonly route: RequestTarget };
+
+/** These change only an open request. */
+type OpenEvent =
+  | { kind: "held"; route: RequestTarget }
+  /** `isReleased` is set if it has got its caller's turn at a role with limits. */
+  | { kind: "routed"; chosen: Route; isReleased: boolean }
+  | { kind: "sent"; moves: number | undefined; seq: number }
+  /** A client has taken or acknowledged its message, without `begin`. */
+  | { kind: "received"; moves: number | undefined; taker: string | undefined; isAcknowledged: boolean }
+  /** With `isFirst`, it counts only if no agent has had the request. */
+  | { kind: "started"; by: Agent; isFirst: boolean }
+  | { kind: "active"; agent: string; activeAt: number; isBack: boolean }
+  | { kind: "stopped"; by: Agent }
+  /** It returns to its role's queue, whose last sequence is `lastSeq`. `seen` is the row on which that was decided. */
+  | { kind: "moved"; from: string; seen: RequestRow; lastSeq: number }
+  | { kind: "ended"; end: RequestEnd; reply?: Reply; by?: Agent; usage?: Usage | undefined }
+  | { kind: "child-added"; child: { sender: string; id: string } }
+  | { kind: "parent-read"; parent: RequestRow }
+  /** No direct message up to this sequence answers it. */
+  | { kind: "searched"; seq: number }
+  | { kind: "handed-over" | "left-thread" | "followed-up" };
+
+/** These also change an ended request. */
+type LateEvent =
+  | { kind: "usage-reported"; agent: string; usage: Usage }
+  | { kind: "taken"; taker: string }
+  | { kind: "retried"; id: string }
+  | { kind: "still-working" | "descendant-added" | "erased" };
+
+export type RequestEvent = Readonly<OpenEvent | LateEvent>;
+
+export type Effect =
+  /** `release` lets the caller's next held request go. */
+  | { kind: "count-start" | "count-end" | "release" }
+  | { kind: "announce"; to: Principal | undefined; startedBy?: string; result?: RequestReport }
+  | { kind: "remove-from-queue"; seq: number | undefined }
+  | { kind: "refuse"; limit: "children" | "descendants" };
+
+/** Returns `row` itself if the event changes nothing. */
+export function transition(row: RequestRow, event: RequestEvent, now: number): { row: RequestRow; effects: Effect[] } {
+  const change = changeOf(row, event, now);
+  if (change === undefined) return { row, effects: effectsWithoutChange(row, event) };
+  const next = { ...row, ...change };
+  return { row: next, effects: effectsOf(row, next, event) };
+}
+
+function changeOf(row: RequestRow, event: RequestEvent, now: number): Change | undefined {
+  const { descendants = 0, erasedAt } = row;
+  switch (event.kind) {
+    case "usage-reported":
+      return withUsage(row, event.agent, event.usage);
+    case "taken":
+      return withReceiver(row, event.taker);
+    case "retried":
+      return erasedAt === undefined ? { retriedAs: event.id } : undefined;
+    case "still-working":
+      return { workedUntil: now };
+    case "descendant-added":
+      return descendants < REQUEST_LIMITS.descendants ? { descendants: descendants + 1 } : undefined;
+    case "erased":
+      return erasedAt === undefined ? tombstoneOf(row, now) : undefined;
+    default:
+      return row.end === undefined ? openChangeOf(row, event, now) : undefined;
+  }
+}
+
+function openChangeOf(row: RequestRow, event: OpenEvent, now: number): Change | undefined {
+  const { route, agent, moves, dueAt = now, children = [] } = row;
+  switch (event.kind) {
+    case "held":
+      return route === undefined && !isSameTarget(row.heldFor, event.route)
+        ? { heldFor: event.route, dueAt }
+        : undefined;
+    case "routed":
+      if (route !== undefined) return undefined;
+      return { ...event.chosen, dueAt, heldFor: undefined, ...(event.isReleased && { releasedAt: now }) };
+    case "sent":
+      return moves === event.moves ? { ...markSent(row), seq: event.seq } : undefined;
+    case "received":
+      if (moves !== event.moves) return undefined;
+      return { ...withReceiver(row, event.taker), ...(event.isAcknowledged && { isAcknowledged: true }) };
+    case "started": {
+      if (event.isFirst && (hasStarted(row) || moves !== undefined)) return undefined;
+      const times = row.startedAt === undefined ? { startedAt: now } : { activeAt: now, stoppedAt: undefined };
+      return { ...event.by, ...asReceived(row), ...withReceiver(row, agent), ...times };
+    }
+    case "active":
+      return agent === event.agent
+        ? { activeAt: event.activeAt, ...(event.isBack && { stoppedAt: undefined }) }
+        : undefined;
+    case "stopped":
+      return agent === event.by.agent && row.agentUid === event.by.agentUid
+        ? { stoppedAt: row.stoppedAt ?? now }
+        : undefined;
+    case "moved":
+      return moves === event.seen.moves && agent === event.seen.agent ? movedOf(row, event, now) : undefined;
+    case "ended":
+      return endedOf(row, event);
+    case "child-added":
+      if (hasChild(row, event.child) || children.length >= REQUEST_LIMITS.children) return undefined;
+      return { children: [...children, event.child] };
+    case "parent-read":
+      return inheritedChange(row, event.parent);
+    case "searched":
+      return { after: { ...row.after, dm: event.seq } };
+    case "handed-over":
+      return { isHandedOver: true };
+    case "left-thread":
+      return route === undefined ? { thread: undefined, isThreadInherited: undefined } : undefined;
+    case "followed-up":
+      return { hasFollowUp: true };
+  }
+}
+
+function effectsOf(before: RequestRow, row: RequestRow, event: RequestEvent): Effect[] {
+  if (event.kind === "held" || event.kind === "received") return [{ kind: "release" }];
+  if (event.kind === "started") {
+    const counted = before.startedAt === undefined ? [{ kind: "count-start" } as const] : [];
+    return [...counted, { kind: "release" }, { kind: "announce", to: row.sender, startedBy: event.by.agent }];
+  }
+  if (event.kind !== "ended") return [];
+  const hasResult = row.children === undefined && event.end.replySeq !== undefined;
+  return [
+    { kind: "count-end" },
+    { kind: "release" },
+    { kind: "announce", to: row.sender, ...(hasResult && { result: resultOf(row, [row], event.reply) }) },
+    { kind: "announce", to: parseDotForm(row.agent ?? "") },
+    ...(event.reply === undefined ? [{ kind: "remove-from-queue", seq: row.seq } as const] : []),
+  ];
+}
+
+function effectsWithoutChange(row: RequestRow, event: RequestEvent): Effect[] {
+  if (event.kind === "sent" && row.end?.state === "cancelled") return [{ kind: "remove-from-queue", seq: event.seq }];
+  if (event.kind === "descendant-added") return [{ kind: "refuse", limit: "descendants" }];
+  const isRefusedChild = event.kind === "child-added" && row.end === undefined && !hasChild(row, event.child);
+  return isRefusedChild ? [{ kind: "refuse", limit: "children" }] : [];
+}
+
+function endedOf(row: RequestRow, { end, by, usage }: Extract<OpenEvent, { kind: "ended" }>): Change {
+  return {
+    ...by,
+    ...(by !== undefined && by.agent !== row.agent && withReceiver(row, row.agent)),
+    ...(by && withUsage(row, by.agent, usage)),
+    end,
+    unsent: undefined,
+    // The operator may retry it.
+    content: isGivenUp({ ...row, end }) ? (row.unsent ?? row.content) : undefined,
+  };
+}
+
+function movedOf(row: RequestRow, { from, seen, lastSeq }: Extract<OpenEvent, { kind: "moved" }>, now: number): Change {
+  return {
+    moves: (row.moves ?? 0) + 1,
+    route: row.to,
+    unsent: seen.content ?? seen.unsent,
+    content: undefined,
+    after: { ...row.after, task: lastSeq },
+    seq: undefined,
+    recipientUid: undefined,
+    dueAt: now,
+    agent: undefined,
+    agentUid: undefined,
+    stoppedAt: undefined,
+    ...withReceiver(row, from),
+    ...(row.previousAgent === from && { isPreviousAgentGone: true }),
+  };
+}
+
+export const hasChild = ({ children = [] }: RequestRow, child: { sender: string; id: string }): boolean =>
+  children.some(({ sender, id }) => sender === child.sender && id === child.id);
+
+/** Records that `address` has had the request's text. */
+const withReceiver = ({ receivedBy = [] }: RequestRow, address: string | undefined): Change =>
+  address === undefined || receivedBy.includes(address) ? {} : { receivedBy: [...receivedBy, address] };
+
+/** A report is the agent's total for the request, so it replaces that agent's earlier one. */
+const withUsage = (request: RequestRow, agent: string, usage: Usage | undefined): Change =>
+  usage === undefined ? {} : { usage: { ...request.usage, [agent]: usage } };
+
+/** The child of an answered request is handed over, and gets its own deadline. Its children then get that one too. */
+export function inheritedChange(child: RequestRow, parent: RequestRow): Change | undefined {
+  const { expiresAt, ownExpiresAt = expiresAt, isHandedOver } = child;
+  if (isAnswered(parent)) return isHandedOver === true ? undefined : { isHandedOver: true, expiresAt: ownExpiresAt };
+  const inherited = Math.min(ownExpiresAt, parent.expiresAt);
+  return inherited > expiresAt ? { expiresAt: inherited } : undefined;
+}
+
+const markSent = ({ to, unsent, content = unsent }: RequestRow): Change => ({
+  unsent: undefined,
+  content: "role" in to ? content : undefined,
+});
+
+/** The recipient has the message, even if the row does not show yet that it was sent. After a move, it may have the old one. */
+export const asReceived = (row: RequestRow): Change => (row.moves === undefined ? markSent(row) : {});
+
+export const ERASED = "it was erased";
+
+/** A field that is not listed here is removed, so a new field cannot keep a customer's text by accident. */
+const KEPT_FIELDS: ReadonlySet<string> = new Set([
+  "v",
+  "id",
+  "messageId",
+  "sender",
+  "caller",
+  "to",
+  "route",
+  "recipientUid",
+  "conversation",
+  "digest",
+  "createdAt",
+  "startedAt",
+  "expiresAt",
+  "after",
+  "files",
+  "agent",
+  "agentUid",
+  "receivedBy",
+  "workedUntil",
+  "ancestors",
+  "children",
+  "descendants",
+  "usage",
+  "retryOf",
+  "retriedAs",
+  "replaces",
+] satisfies (keyof RequestRow)[]);
+
+/** Stands for a thread's name or an A2A context's id, which can be a customer's address. */
+export const erasedName = (sender: Principal, name: string): string =>
+  `erased/${digestHex(canonicalDigest([dotForm(sender), name])).slice(0, 32)}`;
+
+function tombstoneOf(row: RequestRow, now: number): Change {
+  const removed = Object.keys(row).filter((field) => !KEPT_FIELDS.has(field));
+  return {
+    ...Object.fromEntries(removed.map((field) => [field, undefined])),
+    thread: row.thread && erasedName(row.sender, row.thread),
+    // Any other state would make a reader take the missing text for the result.
+    end: { state: "cancelled", at: row.end?.at ?? now, reason: ERASED },
+    erasedAt: now,
+  };
+}

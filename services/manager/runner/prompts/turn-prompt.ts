@@ -1,0 +1,53 @@
+/** Puts a turn's inputs together: as a prompt for a model, and as a plain message for a program without one. */
+import { hasThreads } from "../../../../shared/agents/files/persona.ts";
+import { text as textPart } from "../../../../shared/messaging/contract/parts.ts";
+import type { Driver, PlainMessage } from "../drivers/driver.ts";
+import type { Input } from "../store.ts";
+import type { TurnContext } from "../turns/context.ts";
+import { isPost } from "../turns/queue.ts";
+import type { Work } from "../work/work.ts";
+import { type Reader, type Section, writePrompt } from "./prompt-format.ts";
+import { Heading, parentsReplyHeading, textRequestHeading } from "./prompts.ts";
+
+/** Any inputs after the first are posts. */
+type PromptedTurn = { readonly key: string; readonly inputs: readonly Input[]; readonly work: Work };
+
+export const readerOf = ({ preset, session, launch }: TurnContext, driver: Driver): Reader => ({
+  format: driver.promptFormat ?? "json",
+  expands: preset.expands,
+  owner: session.me.principal.owner,
+  hasThreads: hasThreads(launch.persona),
+});
+
+export function promptOf(context: TurnContext, turn: PromptedTurn, reader: Reader, isRetry: boolean): string {
+  const { hungCall } = context.store.state;
+  const hasHung = hungCall?.keys.includes(turn.key) === true;
+  const posts = turn.inputs.filter(isPost).map(({ message }) => message);
+  const addressed = turn.inputs.find((input) => !isPost(input));
+  const sections: Section[] = [];
+  if (isRetry || hasHung) sections.push({ heading: Heading.Retry, messages: [] });
+  if (hasHung) sections.push({ heading: Heading.HungCall, messages: [{ kind: "hung-call", call: hungCall.title }] });
+  if (posts.length > 0) sections.push({ heading: Heading.Posts, messages: posts });
+  if (addressed) sections.push({ heading: headingOf(context, turn, addressed, reader), messages: [turn.work.message] });
+  return writePrompt(sections, reader);
+}
+
+function headingOf(
+  { parents }: TurnContext,
+  { work, inputs }: PromptedTurn,
+  { kind, heading }: Input,
+  reader: Reader,
+): string {
+  const hasSchema = work.awaited?.schema !== undefined;
+  if (reader.format === "text" && (kind === "request" || kind === "role-request")) return textRequestHeading(hasSchema);
+  const parent = parents.get(work.key);
+  if (parent === undefined || kind !== "reply") return heading;
+  return parentsReplyHeading(parent, parents.outstanding(parent.key, inputs).length, hasSchema);
+}
+
+export function plainMessageOf({ key, inputs, work }: PromptedTurn): PlainMessage {
+  const { from = "", schema, jsonSchema, lastAttempt } = work.message;
+  const textOf = ({ message }: Input): string => message.text?.toWellFormed() ?? "";
+  const parts = inputs.flatMap((input) => input.parts ?? [textPart(textOf(input))]);
+  return { key, from, schema, jsonSchema, lastAttempt, text: inputs.map(textOf).join("\n\n"), parts, ...work.details };
+}

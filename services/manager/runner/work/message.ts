@@ -1,0 +1,86 @@
+/** A plain message, a post or a reply. Nothing records its result. The other kinds of work build on it. */
+import { retry } from "../../../../shared/core/async/retry.ts";
+import { isUnreachable, toCotalError } from "../../../../shared/core/contract/errors.ts";
+import type { AttachedFile } from "../control/protocol.ts";
+import type { TurnEnd } from "../drivers/driver.ts";
+import type { PromptMessage } from "../prompts/message.ts";
+import { downloadFiles } from "../prompts/received-files.ts";
+import type { Input, Request } from "../store.ts";
+import type { TurnContext } from "../turns/context.ts";
+import { sendAutomatic, sendNotice } from "./replies.ts";
+import type { Conclusion, ToolUse, Work } from "./work.ts";
+
+export class MessageWork implements Work {
+  readonly key: string;
+  readonly request: Request | undefined;
+  protected readonly context: TurnContext;
+  protected readonly input: Input;
+  #files: readonly AttachedFile[] = [];
+  #fileError: string | undefined;
+
+  constructor(context: TurnContext, key: string, input: Input) {
+    this.key = key;
+    this.request = input.request;
+    this.context = context;
+    this.input = input;
+  }
+
+  get message(): PromptMessage {
+    return { ...this.input.message, ...this.aboutFiles };
+  }
+
+  protected get aboutFiles(): object {
+    if (this.input.files === undefined) return {};
+    return { attachedFiles: this.#files.length === 0 ? undefined : this.#files, fileError: this.#fileError };
+  }
+
+  get details(): Work["details"] {
+    const files = this.#files.map((file, index) => ({ ...file, mediaType: this.input.files?.[index]?.mediaType }));
+    return { files, trace: {} };
+  }
+
+  get needsPreparing(): boolean {
+    return this.input.files !== undefined;
+  }
+
+  /** The files of a plain message may be stored elsewhere, so its turn goes ahead without them. */
+  async prepare(signal: AbortSignal, _onUnneeded: () => void): Promise<string | undefined> {
+    await this.download(signal, 1);
+    return undefined;
+  }
+
+  /** Returns what went wrong, if anything did. */
+  protected async download(signal: AbortSignal, attempts: number): Promise<string | undefined> {
+    const policy = { retryIf: isUnreachable, delay: this.context.timings.retryMs, signal, attempts };
+    try {
+      this.#files = await retry(policy, () => downloadFiles(this.context, this.input, signal));
+    } catch (thrown) {
+      this.#fileError = `its files cannot be fetched: ${toCotalError(thrown).message}`;
+    }
+    return this.#fileError;
+  }
+
+  conclude(tools: ToolUse, end: TurnEnd, _waits: boolean): Conclusion | "ask-again" {
+    return { send: (request) => sendFinalText(this.context, tools, request, end), close: () => undefined };
+  }
+}
+
+/** Sends the requester what it has not been told yet, or a notice if it would otherwise hear nothing. */
+async function sendFinalText(
+  { session, preset }: TurnContext,
+  { answer, hasAskedPeer }: ToolUse,
+  request: Request,
+  { text, writtenAt = Infinity, stoppedEarly }: TurnEnd,
+): Promise<void> {
+  // A message that was sent with a tool may only have said that the work has started.
+  const isNew = answer === undefined || (writtenAt > answer.at && text !== answer.content);
+  const note = stoppedEarly === undefined ? "" : `[The agent stopped early: ${stoppedEarly}]`;
+  const body = `${isNew ? text : ""}\n${note}`.trim();
+  if (body !== "") return sendAutomatic(session, request, body);
+  if (answer !== undefined || hasAskedPeer) return;
+  const notice =
+    preset.driver === "terminal"
+      ? "was given your message, and has gone quiet without answering"
+      : "ended its turn without an answer";
+  return sendNotice(session, request, `${notice}; see cotal logs ${session.me.name}`);
+}
