@@ -97,6 +97,7 @@ export async function driveAgent(runner: RunnerContext, child: Child | undefined
     ...context,
     thread,
     turn: () => running.ofToolCall(thread),
+    wasJustInterrupted: () => running.wasJustCancelled(thread),
     mayBlockOthers: (turn) => running.mayBlockOthers(turn),
   }));
   watchParents(context);

@@ -61,6 +61,7 @@ async function involvePeer(model: Model, item: Item, visit: Visit, means: Means)
   if (isFirst && isByName) child.recipient = peers[(peer ?? 0) % peers.length];
   const to = child.recipient === undefined ? { role: model.roleName("peer") } : { agent: child.recipient.name };
   const resume: Resume = ({ state, text }) => conclude(item, visit, `the peer has ${state}: ${text}`);
+  const mayBeLost = model.watchSend();
   try {
     if (action === "handOver" && means.handOver !== undefined) {
       await means.handOver(to, child.marker);
@@ -70,6 +71,7 @@ async function involvePeer(model: Model, item: Item, visit: Visit, means: Means)
     const result = await means.ask(to, child.marker, tool, resume);
     return result && resume(result);
   } catch (error) {
+    child.isSendLost = error.message.includes("no reply to delivery") && mayBeLost();
     return conclude(item, visit, `the peer has refused: ${error.message}`);
   }
 }

@@ -32,7 +32,7 @@ let count = 0;
 
 export class History {
   readonly space: HistorySpace;
-  readonly model = new Model(`h${(count += 1)}`);
+  readonly model = new Model(`h${(count += 1)}`, () => this.space.countKills());
   readonly holders: Holders;
   readonly callers: Caller[] = [];
   #isOver = false;
@@ -80,6 +80,7 @@ export class History {
     const { caller, recipient, marker, thread, key, expiresAt } = item;
     const to = recipient === undefined ? { role: model.roleName("desk") } : { agent: recipient.name };
     const options = { thread, idempotencyKey: key, timeoutMs: expiresAt && SHORT_TIMEOUT_MS };
+    const mayBeLost = model.watchSend();
     try {
       const request = await caller.session.request(to, marker, options);
       if (item.request !== undefined) return;
@@ -88,7 +89,8 @@ export class History {
     } catch (error) {
       if (error.outcome === "not-executed") item.isRefused = true;
       const isExpected = /allows each caller/.test(error.message) || recipient?.state === "retired";
-      if (!isExpected) model.report(1, "a send fails", `${marker}: ${error.message}`);
+      const isLost = error.outcome === "unknown" && mayBeLost();
+      if (!isExpected && !isLost) model.report(1, "a send fails", `${marker}: ${error.message}`);
     }
   }
 

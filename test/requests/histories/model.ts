@@ -48,6 +48,8 @@ export type Item = {
   child?: Item;
   /** For a child: a tool or the SDK has confirmed it. */
   isSent?: boolean;
+  /** For a child: see `Model.watchSend`. */
+  isSendLost?: boolean;
   request?: SentRequest;
   /** The value of the model's clock when it was accepted, and whether the role had limits then. */
   acceptedAt?: number;
@@ -88,10 +90,21 @@ export class Model {
   /** The place of the running operation in its history. */
   step = 0;
   readonly #conversations = new Map<string, Item[]>();
+  readonly #countKills: () => number;
   #clock = 0;
 
-  constructor(prefix: string) {
+  constructor(prefix: string, countKills: () => number) {
     this.prefix = prefix;
+    this.#countKills = countKills;
+  }
+
+  /**
+   * Call it before a send. The result says whether the send may have ended with an unknown outcome: the SDK tries for as
+   * long as two calls take, and each kill of the delivery service, by any history of the space, can lose one.
+   */
+  watchSend(): () => boolean {
+    const before = this.#countKills();
+    return () => this.#countKills() - before >= 2;
   }
 
   tick(): number {

@@ -104,7 +104,8 @@ function checkEnd(model: Model, item: Item): void {
     const [, peerState, peerText] = /the peer has (\S+): (.*)/s.exec(end.text) ?? [];
     if (peerState === "answered" && !child.visits.some(({ answer }) => answer === peerText))
       model.report(3, "an answer is not the peer's", detail);
-    const isChildExcused = () => mayBeGivenUp(child) || mayFail(model, child, "peer", peerText) || hasLeft(item);
+    const isChildExcused = () =>
+      child.isSendLost || mayBeGivenUp(child) || mayFail(model, child, "peer", peerText) || hasLeft(item);
     if (peerState !== undefined && peerState !== "answered" && !isChildExcused())
       model.report(1, "a child is given up without a cause", detail);
     return;

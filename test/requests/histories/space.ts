@@ -67,7 +67,9 @@ export async function startHistorySpace(version: HistoryVersion) {
       if (result !== undefined) return result;
     }
   };
+  let kills = 0;
   const restartDelivery = async () => {
+    kills += 1;
     const killed = recordedPid(state, "delivery");
     if (killed > 0) process.kill(killed, "SIGKILL");
     const isBack = async () =>
@@ -103,6 +105,7 @@ export async function startHistorySpace(version: HistoryVersion) {
     writePersona: (name: string, fields: string[]) =>
       writeFileSync(join(personas, `${name}.md`), personaText(...fields)),
     restartDelivery: shareNextRun(restartDelivery),
+    countKills: () => kills,
     /** Returns the messages of doctor's findings about requests. */
     doctor: shareNextRun(doctor),
     /** These two return every marker that is stored, each with its place. */

@@ -46,7 +46,7 @@ export async function sendToPeer(
   replyTo?: string,
 ): Promise<SentByTool> {
   const turn = host.turn();
-  assertNotInterrupted(turn);
+  assertNotInterrupted(host);
   const rules = turn?.work.peers;
   const peer = "agent" in to ? to.agent : undefined;
   const isToRequester = peer !== undefined && rules?.isRequester(peer) === true;
@@ -80,8 +80,10 @@ export async function sendToPeer(
 }
 
 /** A model does not stop at once, and must start nothing more for work that has been cancelled. */
-function assertNotInterrupted(turn: Turn | undefined): void {
-  if (turn?.isInterrupted === true) throw notExecuted(ErrorCode.Cancelled, "your turn has been interrupted", "end it");
+function assertNotInterrupted({ turn, stopping, wasJustInterrupted }: ToolHost): void {
+  // Without its turn, a message would belong to no request, so neither a cancellation nor an erasure would reach it.
+  if (stopping.aborted || (turn()?.isInterrupted ?? wasJustInterrupted()))
+    throw notExecuted(ErrorCode.Cancelled, "your turn has been interrupted", "end it");
 }
 
 /** Models also copy the id of their own request, or of another peer's reply, into the `replyTo` of a question. */
@@ -124,8 +126,8 @@ function sendRequest(
   options: RequestOptions,
 ): Promise<SentRequest> {
   const turn = host.turn();
+  assertNotInterrupted(host);
   if (turn === undefined) return host.session.request(question.to, content, options);
-  assertNotInterrupted(turn);
   return whileSending(host, async () => {
     const inherited = childOptions(turn, question, content, options);
     if (inherited !== undefined)

@@ -7,6 +7,8 @@ export type ToolHost = TurnContext & {
   readonly thread: string | undefined;
   /** The turn that a tool call belongs to now. */
   readonly turn: () => Turn | undefined;
+  /** Whether a call without a turn may still be from the last one, which was cancelled. */
+  readonly wasJustInterrupted: () => boolean;
   readonly mayBlockOthers: (turn: Turn) => boolean;
 };
 

@@ -26,6 +26,8 @@ export class RunningTurns {
   readonly #retrying = new Set<Thread>();
   /** Text that a conversation writes between turns goes to whoever waited for its latest requested turn. */
   readonly #followUps = new WeakMap<Driver, (text: string) => void>();
+  /** The conversations whose last turn was cancelled a moment ago. */
+  readonly #cancelled = new Map<Thread, Turn>();
   /** The keys of inputs that may have crashed the last runner. They are retried one at a time, to find out which. */
   readonly #suspects: ReadonlySet<string>;
 
@@ -79,6 +81,12 @@ export class RunningTurns {
     return this.#turns.get(thread)?.turn;
   }
 
+  /** A tool call can arrive after its program has ended the cancelled turn. */
+  wasJustCancelled(thread: Thread): boolean {
+    const servesAll = thread === undefined && maxConcurrentTurns(this.#context) === 1;
+    return servesAll ? this.#cancelled.size > 0 : this.#cancelled.has(thread);
+  }
+
   /** That of the oldest running turn. */
   recentWork(): AgentActivity | undefined {
     const [oldest] = this.#turns.values();
@@ -122,7 +130,13 @@ export class RunningTurns {
     });
   }
 
-  remove({ thread }: Turn, isToBeRepeated: boolean): void {
+  remove(turn: Turn, isToBeRepeated: boolean): void {
+    const { thread } = turn;
+    const forget = (): boolean => this.#cancelled.get(thread) === turn && this.#cancelled.delete(thread);
+    if (turn.wasCancelled) {
+      this.#cancelled.set(thread, turn);
+      setTimeout(forget, this.#context.timings.cancelMs);
+    } else this.#cancelled.delete(thread);
     this.#turns.get(thread)?.release();
     this.#turns.delete(thread);
     if (!isToBeRepeated) return;

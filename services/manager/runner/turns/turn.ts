@@ -38,6 +38,8 @@ export class Turn {
   readonly tools: ToolUse = { hasAskedPeer: false, hasSent: false };
   readonly steering: Steering;
   readonly startedAt = Date.now();
+  /** Whether the program has been told to end this turn. */
+  wasCancelled = false;
 
   readonly #context: TurnContext;
   readonly #driver: Driver;
@@ -211,6 +213,7 @@ export class Turn {
     this.#mayIgnoreCancel = false;
     if (this.#phase !== "prompting") return;
     this.#phase = why;
+    this.wasCancelled = true;
     this.#driver.cancel();
     this.#context.permissions.withdrawAll(this.thread);
     clearTimeout(this.#timer);
@@ -242,11 +245,10 @@ export class Turn {
   /** Ends a turn in which the model only waits for peers, to free its slot. Their replies start further turns. */
   release(): void {
     if (!this.isListening) return;
+    const { transcript } = this.#context;
     this.#isReleased = true;
-    this.#context.transcript.add(
-      "runner",
-      "Ending its turn, which only waits for a peer, so that other work can start",
-    );
+    this.wasCancelled = true;
+    transcript.add("runner", "Ending its turn, which only waits for a peer, so that other work can start");
     this.#driver.cancel();
   }
 

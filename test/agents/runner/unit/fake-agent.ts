@@ -72,7 +72,12 @@ export function startFakeAgent(dir = newDirectory()) {
   };
   for (const input of store.state.unread) queue.add(input);
   const scheduler = new Scheduler(context, driver);
-  const host = { ...context, running: scheduler.running, turn: () => scheduler.running.ofToolCall(undefined) };
+  const { running } = scheduler;
+  const host = {
+    ...context,
+    turn: () => running.ofToolCall(undefined),
+    wasJustInterrupted: () => running.wasJustCancelled(undefined),
+  };
   return {
     dir,
     replies,

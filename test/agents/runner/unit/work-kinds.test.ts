@@ -94,3 +94,25 @@ test.each([
   const agent = (await COURSES[course](first, KINDS[kind])) ?? first;
   expect([agent.prompts.length, agent.replies, agent.queue.all()]).toEqual([turns, replies, []]);
 });
+
+test.each([
+  ["its turn was cancelled", (agent) => agent.scheduler.interrupt()],
+  ["its runner has begun to stop", (agent) => (agent.stop(), agent.end({ text: "" }))],
+])("a question for a peer is not sent if it arrives just after %s", async (_what, end) => {
+  const agent = startFakeAgent();
+  KINDS.request(agent, undefined);
+  await settle();
+  await end(agent);
+  await settle();
+  expect(agent.scheduler.running.isEmpty).toBe(true);
+  await expect(agent.askPeer()).rejects.toMatchObject({ code: "cancelled" });
+});
+
+test("an agent can ask a peer between turns, once a cancelled turn is long over", async () => {
+  const agent = startFakeAgent();
+  KINDS.request(agent, undefined);
+  await settle();
+  agent.scheduler.interrupt();
+  await settle(11_000);
+  expect(await agent.askPeer()).toMatchObject({ id: CHILD_ID });
+});
