@@ -1,13 +1,9 @@
-/** What requests do with the credentials and the delivery service of earlier releases. */
-import { isCode } from "../core/broker/errors.ts";
+/** What requests do with the delivery service of an earlier release. */
 import { CotalError, ErrorCode, notExecuted } from "../core/contract/errors.ts";
 import { isObject } from "../core/contract/json.ts";
 import type { Part } from "../messaging/contract/parts.ts";
 import { OWN_PART_REFUSAL } from "./contract/requests.ts";
 import { isControlPart } from "./contract/status.ts";
-
-/** A credential of version 0.6.0 or earlier allows neither the command `request` nor updates. */
-export const isOldCredentialsRefusal = (thrown: unknown): boolean => isCode(thrown, ErrorCode.PermissionDenied);
 
 /** Version 0.7.0 refuses the part that has a JSON Schema. It gives no sign but its text, which cannot change. */
 export function explainOldServiceRefusal(thrown: unknown, ownParts: readonly unknown[]): unknown {

@@ -6,7 +6,7 @@ import { isCode } from "../../core/broker/errors.ts";
 import { ErrorCode, notExecuted } from "../../core/contract/errors.ts";
 import { RESTART_MS } from "../../endpoints/client/restart-wait.ts";
 import type { Part } from "../../messaging/contract/parts.ts";
-import { isOldCredentialsRefusal } from "../compat.ts";
+import { isDeniedToOlderCredential } from "../../core/compat.ts";
 import { REQUEST_PART, RequestPart, type RequestState, isOpenState, requestIdOf } from "../contract/requests.ts";
 import { DraftWriter } from "./drafts.ts";
 import type { RequestLink } from "./link.ts";
@@ -87,7 +87,7 @@ export async function beginWork(link: RequestLink, message: ReceivedMessage): Pr
     } catch (error) {
       // Only now does this machine's clock decide, because it may differ from the service's.
       if (Date.now() >= ownExpiresAt) endAs("expired");
-      return isOldCredentialsRefusal(error) || isCode(error, ErrorCode.NotFound) ? "untracked" : "unknown";
+      return isDeniedToOlderCredential(error) || isCode(error, ErrorCode.NotFound) ? "untracked" : "unknown";
     }
   };
   const isDecided = (read: string): boolean => read !== "unknown" || unneeded.signal.aborted || Date.now() < expiresAt;

@@ -5,7 +5,7 @@
 import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
 import type { SentByTool } from "../../../../shared/mcp/tool.ts";
 import type { Content } from "../../../../shared/messaging/client/publish/compose.ts";
-import { isOldCredentialsRefusal } from "../../../../shared/requests/compat.ts";
+import { isDeniedToOlderCredential } from "../../../../shared/core/compat.ts";
 import { type ChildKeys, createChildKeys } from "../../../../shared/requests/client/child-keys.ts";
 import { destinationOf } from "../../../../shared/requests/client/files.ts";
 import type { RequestOptions, SentRequest } from "../../../../shared/requests/client/types.ts";
@@ -70,7 +70,8 @@ export async function sendToPeer(
     ]);
     return { id, kind: destination.kind, audience, next: Advice.Awaited };
   } catch (thrown) {
-    if (!isOldCredentialsRefusal(thrown)) throw thrown;
+    // Version 0.6.0 had no requests.
+    if (!isDeniedToOlderCredential(thrown)) throw thrown;
     return whileSending(host, async () => {
       const sent = await sendMessage(host, to, text);
       addChild(host, turn, sent.id, question);
