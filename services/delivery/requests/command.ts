@@ -53,7 +53,7 @@ async function reportWithReply(context: RequestContext, request: RequestRow): Pr
   const tree = await readTree(context, request);
   if (request.end.replySeq === undefined) return resultOf(request, tree);
   const reply = await readReply(context, request, request.end.replySeq);
-  if (reply !== undefined) return resultOf(request, tree, reply);
+  if (reply !== undefined) return resultOf(request, tree, reply.message);
   throw notExecuted(
     ErrorCode.NotFound,
     `${request.id} ended as ${request.end.state}, but its reply is no longer stored`,

@@ -1,9 +1,9 @@
 /** What the parties of a request are told about it. */
 import { type CotalError, ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import type { CotalMessage } from "../../../shared/messaging/contract/message.ts";
 import type { RequestReport } from "../../../shared/requests/contract/requests.ts";
 import type { RequestUsage, Usage } from "../../../shared/requests/contract/usage.ts";
 import type { RequestRow } from "../../../shared/requests/rows.ts";
-import type { Reply } from "./replies.ts";
 import { stateOf } from "./state.ts";
 
 export function reportOf(request: RequestRow): RequestReport {
@@ -24,7 +24,7 @@ export function reportOf(request: RequestRow): RequestReport {
 }
 
 /** For the sender of a request that has ended. `tree` has the request and its descendants. */
-export function resultOf(request: RequestRow, tree: readonly RequestRow[], reply?: Reply): RequestReport {
+export function resultOf(request: RequestRow, tree: readonly RequestRow[], reply?: CotalMessage): RequestReport {
   const isShared = ({ end }: RequestRow): boolean => end?.sharedConversation === true;
   // A sender can know that about the agent that it has asked, but not about that agent's peers.
   const hasSharedPeer = !isShared(request) && tree.some(isShared);
@@ -32,7 +32,7 @@ export function resultOf(request: RequestRow, tree: readonly RequestRow[], reply
     ...reportOf(request),
     usage: sumUsage(tree),
     ...(hasSharedPeer && { hasSharedPeer }),
-    ...(reply !== undefined && { reply: { id: reply.message.id, parts: reply.message.parts } }),
+    ...(reply !== undefined && { reply: { id: reply.id, parts: reply.parts } }),
   };
 }
 

@@ -142,7 +142,7 @@ function effectsOf(before: RequestRow, row: RequestRow, event: RequestEvent): Ef
   return [
     { kind: "count-end" },
     { kind: "release" },
-    { kind: "announce", to: row.sender, ...(hasResult && { result: resultOf(row, [row], event.reply) }) },
+    { kind: "announce", to: row.sender, ...(hasResult && { result: resultOf(row, [row], event.reply?.message) }) },
     { kind: "announce", to: parseDotForm(row.agent ?? "") },
     ...(event.reply === undefined ? [{ kind: "remove-from-queue", seq: row.seq } as const] : []),
   ];

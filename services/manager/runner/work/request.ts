@@ -103,7 +103,10 @@ export class TrackedRequestWork extends MessageWork {
   override async prepare(signal: AbortSignal, onUnneeded: () => void): Promise<string | undefined> {
     const { expiresAt, ownExpiresAt } = this.#tracked;
     this.#begun = await this.context.session.requests.begin({ ...receivedOf(this.#request), expiresAt, ownExpiresAt });
-    if (this.#begun.signal.aborted) return void onUnneeded();
+    if (this.#begun.signal.aborted) {
+      onUnneeded();
+      return undefined;
+    }
     this.#begun.signal.addEventListener("abort", onUnneeded);
     // The runner has its own limits for a turn that hangs, so a running turn always counts as progress.
     this.#progress = setInterval(() => this.#begun?.write(""), PROGRESS_MS);

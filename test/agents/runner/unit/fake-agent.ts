@@ -57,7 +57,13 @@ export function startFakeAgent(dir = newDirectory()) {
   const queue = new InputQueue(store);
   const parents = new Parents({ transcript, session, store, queue });
   const context = {
-    ...{ dir, launch, session, transcript, store, queue, parents },
+    dir,
+    launch,
+    session,
+    transcript,
+    store,
+    queue,
+    parents,
     command: { preset: "acp" },
     preset: { driver: "acp" },
     timings: DEFAULT_TIMINGS,
