@@ -16,6 +16,7 @@ import { sandboxOf } from "../sandbox/settings.ts";
 import { separateUnknownPromptFormat } from "../compat.ts";
 
 export const MAX_PERSONA_BYTES = 64 * 1024;
+const ASK_NOT_ENFORCED = "ask is not enforced, because Cotal cannot make agent: program ask; remove this field";
 
 export type ParsedPersona = { readonly persona: Persona; readonly warnings: readonly string[] };
 
@@ -28,7 +29,11 @@ export const readPersonaFile = (path: string): ParsedPersona =>
 /** Throws `bad-request` with the file, line and field. The name defaults to `file` without its folder and extension. */
 export function parsePersona(text: string, file: string): ParsedPersona {
   const { draft, yaml } = parsePersonaDraft(text, file);
-  return { persona: completePersona(draft, yaml), warnings: yaml.warnings };
+  const persona = completePersona(draft, yaml);
+  // `formatPersona` writes out the default. Omitting it there would change the version of every running program.
+  const isAboutDefault = (warning: string): boolean =>
+    warning.endsWith(ASK_NOT_ENFORCED) && text === formatPersona(persona);
+  return { persona, warnings: yaml.warnings.filter((warning) => !isAboutDefault(warning)) };
 }
 
 export function parsePersonaDraft(text: string, file: string): { draft: PersonaDraft; yaml: YamlFile } {
@@ -87,8 +92,7 @@ export function parsePersonaFields(
   if (fields.permissions === "allow" && fields.permissionRules?.some(({ decision }) => decision !== "allow") === true)
     warn("permissionRules", "these may not apply, because under permissions: allow a program need not ask; use ask");
   // Later, this cannot be told from the default, which gets no warning.
-  if (fields.permissions === "ask" && fields.agent === "program")
-    warn("permissions", "ask is not enforced, because Cotal cannot make agent: program ask; remove this field");
+  if (fields.permissions === "ask" && fields.agent === "program") warn("permissions", ASK_NOT_ENFORCED);
   return { ...fields, ...a2aFields, metadata: Object.fromEntries(metadata) };
 }
 
