@@ -69,7 +69,9 @@ export function registerPublish(agent: Command): void {
   handle(command, publish);
   handle(agent.command("published").description("List the A2A publications and their URLs."), list);
   handle(
-    agent.command("unpublish <name>").description("Delete an A2A publication. Its A2A tasks continue."),
+    agent
+      .command("unpublish <name>")
+      .description("Delete an A2A publication. Its A2A tasks continue, but callers can no longer read them."),
     unpublish,
   );
 }

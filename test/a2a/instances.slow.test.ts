@@ -68,6 +68,25 @@ test("every instance sees a change of a publication at once", async () => {
   expect(await statuses()).toEqual([404, 404, 404, 404]);
 });
 
+test("unpublishing lets open calls and tasks finish, and a task can be read once its name is published again", async () => {
+  const publish = () => space.json("agent", "publish", "support3", "--role", "triage", "--caller", "shop");
+  await publish();
+  const client = clientOf(`${(await startInstance()).url}3`, tokens[0]);
+  const openCall = client.send(messageOf("hold-call"));
+  const { id } = await client.send(messageOf("hold-task"), { returnImmediately: true });
+  await untilReceived("hold-call");
+  await untilReceived("hold-task");
+
+  await space.json("agent", "unpublish", "support3");
+
+  expect(await client.call("GetTask", { id })).toMatchObject({ httpStatus: 404 });
+  agent.release("hold-call");
+  agent.release("hold-task");
+  expect(await openCall).toMatchObject(ANSWER);
+  await publish();
+  await expect.poll(() => client.call("GetTask", { id }), POLL).toMatchObject(ANSWER);
+});
+
 test("a stopping instance takes no new call, finishes an open one, and interrupts one that outlasts its drain", async () => {
   const instance = await startInstance({ COTAL_DRAIN_MS: "8000" });
   const client = clientOf(instance.url, tokens[0]);
