@@ -72,7 +72,8 @@ async function expectUnnoticed(change: () => Promise<unknown>): Promise<string[]
   const versions = new Set<string>();
   const faults: string[] = [];
   const sending: Promise<void>[] = [];
-  let [answered, slowestMs] = [0, 0];
+  let answered = 0;
+  let slowest = { waitedMs: 0, sentAt: new Date() };
   const send = async (number: number): Promise<void> => {
     const [text, sentAt] = [`request ${number}`, new Date()];
     const answer = await callers[number % callers.length].send(messageOf(text)).then(textOf, String);
@@ -82,7 +83,7 @@ async function expectUnnoticed(change: () => Promise<unknown>): Promise<string[]
     else faults.push(`${sentAt.toISOString()} failed: ${answer}`);
     if (waitedMs >= ACK_WAIT_MS) faults.push(`${sentAt.toISOString()} waited ${waitedMs} ms`);
     answered += 1;
-    slowestMs = Math.max(slowestMs, waitedMs);
+    if (waitedMs > slowest.waitedMs) slowest = { waitedMs, sentAt };
   };
   const sendMore = (count: number) => {
     const goal = sending.length + count;
@@ -97,7 +98,9 @@ async function expectUnnoticed(change: () => Promise<unknown>): Promise<string[]
     clearInterval(timer);
     await Promise.all(sending);
   }
-  console.log(`${sending.length} requests, of which the slowest took ${slowestMs} ms`);
+  console.log(
+    `${sending.length} requests; the slowest took ${slowest.waitedMs} ms from ${slowest.sentAt.toISOString()}`,
+  );
   expect(faults).toEqual([]);
   return [...versions];
 }
@@ -165,11 +168,12 @@ test("the scaled application is restored at another path, and its callers' old t
   const elsewhere = join(scratch, "another place", "shop");
   cloneApplication(elsewhere);
   for (const file of ["cotal.yaml", "agents/echo.mts"]) cpSync(join(root, file), join(elsewhere, file));
-  // Nothing may depend on the first path.
+  // Nothing may depend on the first path. An empty directory stays there, because the project's shell starts in it.
   renameSync(root, `${root}-moved`);
+  mkdirSync(root);
   directory = join(elsewhere, "cotal");
   try {
-    await shell(`cd ..\ncotal/deploy/restore --keep-caller-tokens "${backup}"`);
+    await shell(`cd ..\ncotal/deploy/restore "${backup}" --keep-caller-tokens`);
   } finally {
     renameSync(`${root}-moved`, root);
   }
