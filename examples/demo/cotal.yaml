@@ -7,14 +7,17 @@ agent: scripted
 agents:
   lead:
     role: lead
+    peers: [orders, policy] # its model gets a tool for each
     instructions: Ask the roles orders and policy about each request, and combine their answers.
     conversations: per-thread # keeps callers apart
   orders:
     role: orders
+    description: Knows where an order is
     instructions: Answer each request with "Order 17 was shipped on Monday."
     conversations: per-thread
   policy:
     role: policy
+    description: Knows the shop's delivery times
     instructions: Answer each request with "Deliveries take three days."
     conversations: per-thread
 roles:

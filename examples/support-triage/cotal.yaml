@@ -9,6 +9,7 @@ agents:
     command: [node, lead.mts]
     cwd: agents
     role: lead
+    peers: [triage, policy] # cotal team check warns if one is missing
     capabilities: [com.example.orders]
   classifier:
     agent: program

@@ -1,16 +1,30 @@
 /** Reads the personas that were written for earlier releases. */
+import { PEERS_HINT } from "./files/peers.ts";
 import { PersonaFields } from "./files/persona.ts";
 
+/** What each of these fields expects. */
+const FORMER_METADATA = {
+  promptFormat: "expected text or json",
+  peers: PEERS_HINT,
+  expandsMentions: "expected true or false",
+};
+
 /**
- * Releases up to 0.7.0 take any `promptFormat` for metadata, so an unknown value stays metadata and is not an error.
- * Tested in test/agents/runner/unit/prompt-format.test.ts.
+ * Releases up to 0.7.0 take any `promptFormat` for metadata, and those up to 0.8.0 the other fields too. So an unknown value
+ * stays metadata and is not an error. Tested in test/agents/runner/unit/prompt-format.test.ts and test/agents/unit/peers.test.ts.
  */
-export function separateUnknownPromptFormat(
+export function separateFormerMetadata(
   given: Readonly<Record<string, unknown>>,
   warn: (key: string, problem: string) => void,
 ): { remaining: Readonly<Record<string, unknown>>; metadata: [string, string][] } {
-  const { promptFormat, ...remaining } = given;
-  if (PersonaFields.shape.promptFormat.safeParse(promptFormat).success) return { remaining: given, metadata: [] };
-  warn("promptFormat", "this field has no effect; expected text or json");
-  return { remaining, metadata: typeof promptFormat === "string" ? [["promptFormat", promptFormat]] : [] };
+  const remaining = { ...given };
+  const metadata: [string, string][] = [];
+  for (const [field, hint] of Object.entries(FORMER_METADATA)) {
+    const value = given[field];
+    if (PersonaFields.safeParse({ [field]: value }).success) continue;
+    delete remaining[field];
+    warn(field, `this field has no effect; ${hint}`);
+    if (typeof value === "string") metadata.push([field, value]);
+  }
+  return { remaining, metadata };
 }

@@ -4,6 +4,7 @@ import { describeAudience } from "../messaging/client/publish/audience.ts";
 import type { MessageOptions } from "../messaging/client/publish/compose.ts";
 import { concreteChannel } from "../core/contract/channels.ts";
 import { countFitting, formatObject, jsonLine, messageLines } from "./format.ts";
+import { describeMissingRole } from "./missing-role.ts";
 import { type SentByTool, type Tool, defineTool, isNotObserver, withoutAtSign } from "./tool.ts";
 
 const DEFAULT_LIMIT = 20;
@@ -41,8 +42,11 @@ export const MESSAGE_TOOLS: readonly Tool[] = [
     description: "Send a request to one holder of a role. Any answer arrives in your inbox.",
     input: z.object({ role: z.string(), text: Text }),
     allowed: isNotObserver,
-    run: async ({ role, text }, { session, peers }) =>
-      formatSent(await (peers?.send({ role }, text) ?? session.ask(role, text)), { role }),
+    run: async ({ role, text }, { session, peers }) => {
+      const sent = await (peers?.send({ role }, text) ?? session.ask(role, text));
+      const problem = sent.audience.state === "none" ? await describeMissingRole(session, role) : undefined;
+      return formatSent(sent, { role, problem });
+    },
   }),
   defineTool({
     name: "cotal_inbox",

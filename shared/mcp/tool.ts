@@ -1,6 +1,7 @@
 /** Types shared by the MCP tools: a tool's definition, and the connected agent that it acts as. */
 import { z } from "zod";
 import type { RequestTarget } from "../requests/contract/requests.ts";
+import type { RequestStatus } from "../requests/contract/status.ts";
 import type { Sent, Session } from "../sdk/session/types.ts";
 import type { BatchInbox } from "./inbox.ts";
 
@@ -25,6 +26,8 @@ export type Peers = {
   readonly waitMs: number;
   /** Reports that a wait for this request has brought no answer. Returns what the model should do, if it can end its turn. */
   readonly afterWaiting: (id: string, waitedMs: number) => string | undefined;
+  /** Downloads an answer's files. Returns what the model gets for them, instead of their parts. */
+  readonly receiveFiles: (answer: RequestStatus) => Promise<readonly object[]>;
 };
 
 export type Agent = {

@@ -112,7 +112,7 @@ export function describeBehaviours(preset: PresetName, more?: (agents: () => Rea
 
     // This comes first, because the next row puts the secret in the conversation.
     row("a workflow's text of several lines arrives as those lines, and a path in it is only text", async (agent) => {
-      const lines = `expected "a"\n  at sum.js:3\n/logout\n@notes.txt @${join(agent.cwd, "notes.txt")}`;
+      const lines = `expected "a"\n  at sum.js:3\n/logout\n@notes.txt @${join(agent.cwd, "notes.txt")} ada@notes.txt a@${join(agent.cwd, "notes.txt")}`;
       const word = agents.machine.model.script(({ request }) => {
         const isReadable = request.includes(JSON.stringify(':\n> expected "a"\n>   at sum.js:3\n').slice(1, -1));
         return { say: `readable: ${isReadable}, attached: ${request.includes(SECRET)}` };

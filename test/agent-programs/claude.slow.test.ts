@@ -8,6 +8,39 @@ import { writeFiles } from "./offline-machine.ts";
 import { PATIENCE } from "./real-agents.ts";
 
 describeBehaviours("claude", (agents) => {
+  test("it passes a customer's PDF to a declared peer, and returns that peer's CSV file", async () => {
+    const { model } = agents().machine;
+    const pdf = Buffer.concat([Buffer.from("%PDF-1.7\n"), Buffer.from([0, 255, 254]), Buffer.from("\n%%EOF\n")]);
+    const billing = await agents().holderOf("billing");
+    let passedOn: Buffer;
+    billing.onRequest(async ({ files }) => {
+      passedOn = Buffer.from(await billing.files.read(files[0]));
+      return { text: `Read ${files[0].name}`, files: [{ name: "items.csv", content: "item,price\npen,3\n" }] };
+    });
+    const agent = await agents().start("lead", { permissions: "allow", peers: { billing: "Reads invoices" } });
+    const pathOf = (name: string, text: string) => new RegExp(`/[\\w./-]+-${name}`).exec(text)[0];
+    const hasAnswer = (results: string[]) => results.at(-1).includes("items.csv");
+    const ask = ({ request }) => ({
+      tool: "cotal_ask_billing",
+      args: { question: "List it", files: [pathOf("invoice.pdf", request)] },
+    });
+    const save = ({ request, results }) => {
+      const [directory] = /\.cotal-answer-\w+/.exec(request);
+      if (!hasAnswer(results)) return { say: `No file: ${results.at(-1)}` };
+      return { shell: `mkdir ${directory} && cp ${pathOf("items.csv", results.at(-1))} ${directory}/items.csv` };
+    };
+    const script = model.script(ask, save, { say: "Here are the items" });
+
+    const request = await agent.sender.request({ agent: agent.id }, script, {
+      files: [{ name: "invoice.pdf", content: pdf }],
+    });
+    const { state, text, files } = await request.result();
+    expect([state, text, files.map(({ name }) => name)]).toEqual(["answered", "Here are the items", ["items.csv"]]);
+    expect(Buffer.from(await agent.sender.files.read(files[0])).toString()).toBe("item,price\npen,3\n");
+    expect(passedOn).toEqual(pdf);
+    await agent.runner.stop();
+  });
+
   test("its user's rules, a subagent, a skill and plan mode do not widen deny, and the repository's deny rules hold", async () => {
     const { home, model } = agents().machine;
     writeFiles(home, {

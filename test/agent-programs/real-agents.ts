@@ -55,6 +55,7 @@ export async function startRealAgents(preset: PresetName) {
     start,
     /** Opens a session of the agents' owner, as a person. */
     person: () => sessions.minted({ owner: OWNER, actor: "cli" }),
+    holderOf: (role: string) => sessions.minted({ owner: OWNER, actor: role, role }),
     stop: async () => {
       await runners.stopAll();
       await space.stop();

@@ -1,6 +1,7 @@
 /** Works out an agent program's command line and environment from its persona and preset. */
 import { mkdirSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { peersOf } from "../../../shared/agents/files/peers.ts";
 import { ACCESS_VARIABLE } from "../../../shared/identity/client/managed-agent.ts";
 import { RUNNER_SOCKET_VARIABLE } from "../../../shared/identity/contract/program-link.ts";
 import { nodeProgram } from "../../../shared/core/node-program.ts";
@@ -91,7 +92,10 @@ export function prepareCommand(dir: string, launch: Launch, managerEnv: NodeJS.P
           }
         : { COTAL_MCP_SOCKET: mcpSocket }),
       ...(found.preset === "scripted"
-        ? { COTAL_SCRIPTED_INSTRUCTIONS: write("instructions.txt", persona.instructions) }
+        ? {
+            COTAL_SCRIPTED_INSTRUCTIONS: write("instructions.txt", persona.instructions),
+            ...(peersOf(persona).length > 0 && { COTAL_SCRIPTED_PEERS: "1" }),
+          }
         : {}),
       ...(driver === "terminal"
         ? { COTAL_MCP_CONFIG: write("mcp.json", JSON.stringify({ mcpServers: { cotal: mcp, ...named } })) }

@@ -81,7 +81,11 @@ export type Parent = {
   isInConversation?: boolean;
   /** The final text of turns that waited only because of `Child.mayBeThanks`. It starts the answer. */
   keptText?: string | undefined;
+  /** The files that its earlier turns have received, which a later one can pass on. */
+  files?: ReceivedFile[];
 };
+
+export type ReceivedFile = { readonly path: string; readonly part: ArtifactPart };
 
 /** The turn that a message among agents follows from, and its distance from it. See `peers/exchanges.ts`. */
 export type Exchange = { readonly id: string; readonly hops: number };

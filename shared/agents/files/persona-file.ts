@@ -13,7 +13,7 @@ import { type FieldPath, type YamlFile, omitEmpty, similarName } from "./yaml-fi
 import { workerEndpointsOf } from "../../pools/contract/subjects.ts";
 import { ruleProblem } from "./rules/problems.ts";
 import { sandboxOf } from "../sandbox/settings.ts";
-import { separateUnknownPromptFormat } from "../compat.ts";
+import { separateFormerMetadata } from "../compat.ts";
 
 export const MAX_PERSONA_BYTES = 64 * 1024;
 const ASK_NOT_ENFORCED = "ask is not enforced, because Cotal cannot make agent: program ask; remove this field";
@@ -75,7 +75,7 @@ export function parsePersonaFields(
 ): PersonaFields & A2aFields & Pick<Persona, "metadata"> {
   const a2aFields = given["agent"] === "a2a" ? yaml.parse(A2aFields, given, path) : {};
   const warn = (key: string, problem: string): void => void yaml.warnings.push(yaml.describe([...path, key], problem));
-  const { remaining, metadata } = separateUnknownPromptFormat(given, warn);
+  const { remaining, metadata } = separateFormerMetadata(given, warn);
   for (const [key, value] of Object.entries(given)) {
     if (FIELD_NAMES.includes(key) || Object.hasOwn(a2aFields, key)) continue;
     if (typeof value === "string") metadata.push([key, value]);

@@ -6,6 +6,7 @@ import { durationMs } from "../../core/contract/duration.ts";
 import { channelPattern } from "../../core/contract/channels.ts";
 import { toCotalError } from "../../core/contract/errors.ts";
 import { ROLE_TOKEN } from "../../core/contract/grammar.ts";
+import { Peers } from "./peers.ts";
 import { PermissionRules } from "./permission-rules.ts";
 import type { A2aFields } from "./a2a-fields.ts";
 import { McpServers } from "./mcp-servers.ts";
@@ -162,6 +163,10 @@ export const PersonaFields = z
     questionTool: Flag,
     /** Whether a workflow's turn stays open until the peers that it has asked reply. By default, only for `cotal_request`. */
     turnsWaitForPeers: Flag,
+    /** Its model gets a tool for each of these, and only those other tools that answering needs. */
+    peers: Peers,
+    /** Set it to false if an ACP agent's program attaches no file for `@path`. Its prompts then need no escapes for that. */
+    expandsMentions: Flag,
     /** Whether an ACP agent's prompts have messages as text for a model, or as JSON lines for a program to parse. */
     promptFormat: z.enum(PROMPT_FORMATS),
     /** Stops a pool worker that has had no work for this long. In milliseconds after parsing. */

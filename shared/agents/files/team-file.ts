@@ -18,6 +18,7 @@ import { APPLICATION_SECTIONS, type Application, parseApplication } from "./team
 import { type ChannelSettings, parseChannels } from "./team-channels.ts";
 import { type TeamCommand, parseCommands } from "./team-commands.ts";
 import { parseDoDefaults } from "./team-do.ts";
+import { describePeers, warnOfPeers } from "./team-peers.ts";
 import {
   CHANNEL_RIGHTS,
   PersonaPermissions,
@@ -142,9 +143,13 @@ export function readTeamFile(file: string): Team {
     if (first !== name) throw yaml.error(path, `this is the same agent as ${first}, because - becomes _`, "rename one");
     return resolveAgent({ yaml, file, team }, name, channelsOf(name));
   });
-  const personas = agents.map(({ persona }) => persona);
+  const declared = agents.map(({ persona }) => persona);
+  const personas = declared.map((persona) => describePeers(persona, declared));
   const roles = parseRoles(yaml, personas);
   const application = parseApplication({ yaml, file, personas, roles });
+  // The holders of a role get generated names.
+  const named = [...personas.filter(({ name }) => !roles.has(name)), ...application.actors];
+  warnOfPeers(yaml, personas, application.actors, named);
   const heldRoles = [...personas, ...application.actors].map(({ role }) => role);
   return {
     name: team.name,

@@ -33,6 +33,15 @@ export function playAcpAgent(model: Model, holder: Holder, canReopen: boolean): 
     const { waiting, call } = conversations.get(sessionId);
     const send = (to: Target, text: string) =>
       "role" in to ? call("cotal_anycast", { ...to, text }) : call("cotal_dm", { to: to.agent, text });
+    const files = message.attachedFiles?.map(({ path }) => path);
+    const request = (to: Target, text: string, tool: Tool) => {
+      if (holder.kind !== "declared")
+        return tool === "cotal_request" ? call(tool, { ...to, text, files }) : send(to, text);
+      // An earlier release ignores `peers`.
+      const orWithoutPeers = (error) =>
+        /not found/.test(error.message) ? call("cotal_request", { ...to, text }) : Promise.reject(error);
+      return call(`cotal_ask_${model.roleName("peer")}`, { question: text, files }).catch(orWithoutPeers);
+    };
     let hasHandedOver = false;
     const means: Means = {
       conversation: sessionId,
@@ -42,13 +51,14 @@ export function playAcpAgent(model: Model, holder: Holder, canReopen: boolean): 
         hasHandedOver = true;
       },
       ask: async (to, text, tool: Tool, resume) => {
-        const sent = await (tool === "cotal_request" ? call(tool, { ...to, text }) : send(to, text));
+        const sent = await request(to, text, tool);
         const hasEnded = sent.state !== undefined && sent.state !== "waiting" && sent.state !== "working";
         if (hasEnded) return sent;
         waiting.set(sent.id, resume);
         return undefined;
       },
     };
+    if (holder.kind === "declared") Object.assign(means, { handOver: undefined, asksOnlyRoles: true });
     let ending: Ending | undefined;
     if (message.replyTo === undefined) ending = await handle(model, holder, message.text, means);
     else if (!waiting.has(message.replyTo)) return "What is this about?";

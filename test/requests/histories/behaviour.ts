@@ -14,6 +14,7 @@ export type Means = {
   /** Returns undefined if the peer's reply will start another turn, which must then call `resume`. */
   readonly ask?: (to: Target, text: string, tool: Tool, resume: Resume) => Promise<PeerResult | undefined>;
   readonly handOver?: (to: Target, text: string) => Promise<unknown>;
+  readonly asksOnlyRoles?: boolean;
   readonly log?: (text: string) => Promise<unknown>;
 };
 
@@ -59,6 +60,8 @@ async function involvePeer(model: Model, item: Item, visit: Visit, means: Means)
   const peers = model.holdersOf("peer", "online", "stopped");
   const isByName = tool === "cotal_dm" || (tool === "cotal_request" && peer !== undefined);
   if (isFirst && isByName) child.recipient = peers[(peer ?? 0) % peers.length];
+  // The work can have moved here from a holder that asked by name.
+  if (means.asksOnlyRoles) child.recipient = undefined;
   const to = child.recipient === undefined ? { role: model.roleName("peer") } : { agent: child.recipient.name };
   const resume: Resume = ({ state, text }) => conclude(item, visit, `the peer has ${state}: ${text}`);
   const mayBeLost = model.watchSend();

@@ -22,6 +22,7 @@ export type Send = {
   readonly thread?: string;
   readonly recipient?: Holder;
   readonly key?: string;
+  readonly hasFile?: boolean;
 };
 
 const CALLERS = ["ann", "bob"];
@@ -79,7 +80,8 @@ export class History {
     const { model } = this;
     const { caller, recipient, marker, thread, key, expiresAt } = item;
     const to = recipient === undefined ? { role: model.roleName("desk") } : { agent: recipient.name };
-    const options = { thread, idempotencyKey: key, timeoutMs: expiresAt && SHORT_TIMEOUT_MS };
+    const files = item.hasFile === true ? [{ name: "order.txt", content: marker }] : [];
+    const options = { thread, files, idempotencyKey: key, timeoutMs: expiresAt && SHORT_TIMEOUT_MS };
     const mayBeLost = model.watchSend();
     try {
       const request = await caller.session.request(to, marker, options);

@@ -13,11 +13,12 @@ import type { HistorySpace } from "./space.ts";
 
 /**
  * - `acp` has a conversation for each thread, `forgetful` cannot reopen one, and `shared` has one for all callers.
+ * - `declared` is like `acp`, but declares its peers, and so has only one way to ask.
  * - `program` is a managed SDK program, and `sdk` one that runs outside a manager.
  * - `inbox` reads its inbox itself. `reader` does too, but never says that it has started, and ignores follow-ups.
  */
 export const KINDS = {
-  desk: ["acp", "forgetful", "shared", "a2a", "program", "sdk", "inbox"],
+  desk: ["acp", "forgetful", "shared", "a2a", "program", "sdk", "inbox", "declared"],
   peer: ["acp", "a2a", "program", "sdk", "reader"],
 } as const;
 
@@ -109,11 +110,14 @@ export class Holders {
       return ["agent: a2a", `url: ${server.url}`, "maxConcurrentTurns: 1"];
     }
     const isProgram = kind === "program";
-    const serve = isProgram ? this.#serveProgram(holder) : playAcpAgent(this.#model, holder, kind === "acp");
+    const serve = isProgram
+      ? this.#serveProgram(holder)
+      : playAcpAgent(this.#model, holder, kind === "acp" || kind === "declared");
     const file = isProgram ? this.#space.version.holderProgram : join(import.meta.dirname, "stdio-bridge.mjs");
     const command = `command: ${JSON.stringify([process.execPath, file, await this.#listen(serve)])}`;
     if (isProgram) return ["agent: program", command];
-    return ["agent: acp", command, `conversations: ${kind === "shared" ? "shared" : "per-thread"}`];
+    const peers = kind === "declared" ? [`peers: [${this.#model.roleName("peer")}]`] : [];
+    return ["agent: acp", command, ...peers, `conversations: ${kind === "shared" ? "shared" : "per-thread"}`];
   }
 
   async #listen(serve: (socket: Socket) => void): Promise<string> {

@@ -44,6 +44,8 @@ export type Item = {
   recipient?: Holder;
   readonly thread?: string;
   readonly key?: string;
+  /** Its file has its marker too, and an ACP agent passes it on. */
+  readonly hasFile?: boolean;
   readonly parent?: Item;
   child?: Item;
   /** For a child: a tool or the SDK has confirmed it. */

@@ -100,6 +100,10 @@ export const OPERATIONS: Record<string, Operation> = {
   askWithRequest: askWith("cotal_request"),
   askWithDm: askWith("cotal_dm"),
   askWithAnycast: askWith("cotal_anycast"),
+  askWithFile: {
+    args: { ...burst, isShort },
+    run: (history, send) => sendBurst(history, { ...send, hasFile: true }, { action: "ask", tool: "cotal_request" }),
+  },
   handOver: {
     args: { ...burst, isShort: fc.boolean(), tool: fc.constantFrom("cotal_anycast", "cotal_dm"), peer: index },
     run: (history, { tool, peer, ...send }) => sendBurst(history, send, { action: "handOver", tool, peer }),

@@ -125,7 +125,8 @@ const hasLeft = (item: Item): boolean => answeringVisit(item).holder.state === "
 function mayFail(model: Model, { recipient, visits }: Item, role: Role, text: string): boolean {
   const isAlone = recipient === undefined ? model.emptiedRoles.has(role) : recipient.state === "retired";
   if (/retired|cannot receive/.test(text)) return isAlone;
-  const hasForgotten = ({ holder }: Visit): boolean => holder.restarts > 0 && holder.kind !== "acp";
+  const hasForgotten = ({ holder }: Visit): boolean =>
+    holder.restarts > 0 && !["acp", "declared"].includes(holder.kind);
   return text.includes("lost its conversation") && visits.some(hasForgotten);
 }
 
@@ -221,7 +222,7 @@ export async function checkDoctor(history: History): Promise<void> {
 }
 
 /** A runner times such an agent's turn itself. */
-const hasWatchdog = ({ kind }: Holder): boolean => ["acp", "forgetful", "shared", "a2a"].includes(kind);
+const hasWatchdog = ({ kind }: Holder): boolean => ["acp", "declared", "forgetful", "shared", "a2a"].includes(kind);
 
 /** Rule 7, once all work has ended or was handed over. */
 export async function checkDoctorIsQuiet(history: History): Promise<void> {

@@ -14,9 +14,9 @@ import type { Session } from "../../../../shared/sdk/session/types.ts";
 import type { RunnerContext } from "../context.ts";
 import type { TurnEnd } from "../drivers/driver.ts";
 import { handOver, isRequest, mayBeHandedOver, takesLateReplies } from "../work/waiting.ts";
-import type { ToolUse } from "../work/work.ts";
+import type { ToolUse, Work } from "../work/work.ts";
 import type { InputQueue } from "../turns/queue.ts";
-import { type Child, type Input, type Parent, type Store, pushBounded } from "../store.ts";
+import { type Child, type Input, type Parent, type ReceivedFile, type Store, pushBounded } from "../store.ts";
 
 type Context = Pick<RunnerContext, "transcript"> & {
   readonly session: Session;
@@ -107,10 +107,17 @@ export class Parents {
     return children.filter((child) => hasReplyIn(unread, child) || (child.isAwaited && !hasReplyIn(read, child)));
   }
 
+  /** The files that the work has received so far. */
+  filesOf({ key, received }: Work, tools: ToolUse): ReceivedFile[] {
+    const all = [...(this.get(key)?.files ?? []), ...received, ...tools.files];
+    return [...new Map(all.map((file) => [file.path, file])).values()];
+  }
+
   /** Call when a turn has ended without an outcome. Returns whether a later turn continues its parent. */
-  waitsAfter(key: string, read: readonly Input[], finalText: string): boolean {
-    const [parent, outstanding] = [this.get(key), this.outstanding(key, read)];
+  waitsAfter(work: Work, tools: ToolUse, read: readonly Input[], finalText: string): boolean {
+    const [parent, outstanding] = [this.get(work.key), this.outstanding(work.key, read)];
     if (parent === undefined) return false;
+    parent.files = this.filesOf(work, tools);
     for (const child of parent.children) child.isAwaited &&= outstanding.includes(child);
     if (outstanding.length === 0) return false;
     // Nothing shows whether such a turn gave the answer and thanked a peer, or asked that peer again.

@@ -14,14 +14,15 @@ import type { PromptFormat } from "../../../../shared/agents/files/persona.ts";
 import { addressLabel } from "../../../../shared/identity/contract/people.ts";
 import { jsonLine } from "../../../../shared/mcp/format.ts";
 import { requestIdOf } from "../../../../shared/requests/contract/requests.ts";
+import type { RunnerContext } from "../context.ts";
 import { type PromptMessage, linesOf } from "./message.ts";
-import { QUESTION_LABEL, escapeAsJson, quote } from "./quote.ts";
+import { type Expands, QUESTION_LABEL, escapeMentions, quote } from "./quote.ts";
 import { describeAnswer, describeLastAttempt } from "./schema-text.ts";
 
-/** Who reads the prompt. `expands` is that of its preset. The actors of its `owner` are named without that owner. */
+/** Who reads the prompt. The actors of its `owner` are named without that owner. */
 export type Reader = {
   readonly format: PromptFormat;
-  readonly expands?: string | undefined;
+  readonly expands?: Expands | undefined;
   readonly owner?: string | undefined;
   /** Whether each thread has a conversation of its own. */
   readonly hasThreads?: boolean;
@@ -33,12 +34,15 @@ export type Section = { readonly heading: string; readonly messages: readonly Pr
 const NOUNS: Readonly<Record<string, string>> = {
   channel: "post",
   turn: "task",
-  ask: "question",
+  ask: "task",
   denial: "reason",
   notice: "notice",
 };
 const KINDS_WITH_CODE: readonly string[] = ["turn", "ask", "instructions"];
 const ABOUT_ESCAPES = "In the next text, \\uXXXX stands for one character, as in JSON.";
+
+export const expandsOf = ({ preset, launch }: Pick<RunnerContext, "preset" | "launch">): Expands =>
+  launch.persona.agent === "acp" && launch.persona.expandsMentions === false ? false : (preset.expands ?? "");
 
 export function writePrompt(sections: readonly Section[], reader: Reader): string {
   if (reader.format === "json")
@@ -115,7 +119,8 @@ function nounOf({ kind, replyTo, saveFilesIn }: PromptMessage): string {
 function labelOf(message: PromptMessage): string {
   if (message.kind === "instructions") return "The repository's instructions";
   const noun = nounOf(message);
-  const isQuestion = (noun === "request" || noun === "message") && message.text?.trimEnd().endsWith("?") === true;
+  const mayAsk = noun === "request" || noun === "message" || message.kind === "ask";
+  const isQuestion = mayAsk && message.text?.trimEnd().endsWith("?") === true;
   return isQuestion ? QUESTION_LABEL : noun.charAt(0).toUpperCase() + noun.slice(1);
 }
 
@@ -131,5 +136,4 @@ function aboutSender(message: PromptMessage, reader: Reader): string[] {
 
 const asWord = (text: string, reader: Reader): string => (/^[\w.-]+$/.test(text) ? text : asJson(text, reader));
 
-const asJson = (value: unknown, { expands = "" }: Reader): string =>
-  jsonLine(value).replace(new RegExp(`[@${expands}]`, "g"), escapeAsJson);
+const asJson = (value: unknown, { expands = "" }: Reader): string => escapeMentions(jsonLine(value), expands);

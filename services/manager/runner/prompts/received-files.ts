@@ -10,7 +10,7 @@ import type { RunnerContext } from "../context.ts";
 import type { AttachedFile } from "../control/protocol.ts";
 import { readableDirectory, restrict } from "../files.ts";
 import { attachedName, describeFile } from "./attached-files.ts";
-import type { Input } from "../store.ts";
+import type { Input, ReceivedFile } from "../store.ts";
 import { RECEIVED_PREFIX, receivedPrefix, tagsOfInput } from "../erase/selection.ts";
 
 export const MAX_FILES_PER_MESSAGE = 32;
@@ -20,9 +20,15 @@ const MAX_SHOWN_BYTES = 4 * 2 ** 20;
 /** A follow-up may still refer to a file. */
 const RETENTION_MS = 86_400_000;
 
+export type MessageWithFiles = Pick<Input, "key" | "files" | "from" | "request" | "replyFor" | "answers">;
+
+/** `files` are the message's downloaded files. */
+export const withParts = (files: readonly AttachedFile[], { files: parts = [] }: MessageWithFiles): ReceivedFile[] =>
+  files.flatMap(({ path }, index) => (parts[index] === undefined ? [] : { path, part: parts[index] }));
+
 export async function downloadFiles(
   { dir, launch, session }: RunnerContext & { readonly session: Session },
-  input: Input,
+  input: MessageWithFiles,
   signal: AbortSignal,
 ): Promise<AttachedFile[]> {
   const { key, files: parts = [] } = input;

@@ -9,6 +9,7 @@
 import { isObject } from "../../../../shared/core/contract/json.ts";
 import { jsonLine } from "../../../../shared/mcp/format.ts";
 import type { AnswerForm, AnswerJsonSchema } from "../../../../shared/requests/contract/answer-schema.ts";
+import { type Expands, escapeMentions } from "./quote.ts";
 import {
   alternativesOf,
   constantsOf,
@@ -55,26 +56,19 @@ const OTHER_KNOWN = new Set(
 
 const quote = (value: unknown): string => jsonLine([value]).slice(1, -1);
 
-/** `expands` has the characters besides `@` that make the agent program attach a file or a skill. */
-function withoutMentions(text: string, expands: string | undefined): string {
-  if (expands === undefined) return text;
-  return text.replace(new RegExp(`[@${expands}]`, "g"), (character) => `\\u00${character.charCodeAt(0).toString(16)}`);
-}
-
 /**
- * Returns words that continue "Answer with only", without a full stop. Pass `expands`, even if it is empty, for a prompt
- * of an agent program.
+ * Returns words that continue "Answer with only", without a full stop. Pass `expands` for a prompt of an agent program.
  * @example describeAnswer({ schema: { urgent: "boolean" } }) // a JSON object with the field "urgent" (true or false)
  */
-export function describeAnswer({ schema = {}, jsonSchema }: AnswerForm, expands?: string): string {
+export function describeAnswer({ schema = {}, jsonSchema }: AnswerForm, expands: Expands = false): string {
   const fields = Object.entries(schema).map(([name, type]) => `${quote(name)} (${TYPE_WORDS[type]})`);
   const text = jsonSchema === undefined ? `a JSON object${withFields(fields)}` : describeJsonSchema(jsonSchema);
-  return withoutMentions(text, expands);
+  return escapeMentions(text, expands);
 }
 
 /** Returns a sentence for the prompt that asks again. */
-export const describeLastAttempt = (problem: string, expands?: string): string =>
-  withoutMentions(`Your last answer was not accepted: ${quote(problem)}.`, expands);
+export const describeLastAttempt = (problem: string, expands: Expands = false): string =>
+  escapeMentions(`Your last answer was not accepted: ${quote(problem)}.`, expands);
 
 function withFields(fields: readonly string[]): string {
   if (fields.length <= 1) return fields.length === 0 ? "" : ` with the field ${fields[0]}`;

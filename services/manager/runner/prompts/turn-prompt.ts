@@ -6,17 +6,17 @@ import type { Input } from "../store.ts";
 import type { TurnContext } from "../turns/context.ts";
 import { isPost } from "../turns/queue.ts";
 import type { Work } from "../work/work.ts";
-import { type Reader, type Section, writePrompt } from "./prompt-format.ts";
+import { type Reader, type Section, expandsOf, writePrompt } from "./prompt-format.ts";
 import { Heading, parentsReplyHeading, textRequestHeading } from "./prompts.ts";
 
 /** Any inputs after the first are posts. */
 type PromptedTurn = { readonly key: string; readonly inputs: readonly Input[]; readonly work: Work };
 
-export const readerOf = ({ preset, session, launch }: TurnContext, driver: Driver): Reader => ({
+export const readerOf = (context: TurnContext, driver: Driver): Reader => ({
   format: driver.promptFormat ?? "json",
-  expands: preset.expands,
-  owner: session.me.principal.owner,
-  hasThreads: hasThreads(launch.persona),
+  expands: expandsOf(context),
+  owner: context.session.me.principal.owner,
+  hasThreads: hasThreads(context.launch.persona),
 });
 
 export function promptOf(context: TurnContext, turn: PromptedTurn, reader: Reader, isRetry: boolean): string {

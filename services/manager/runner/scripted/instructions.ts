@@ -7,7 +7,10 @@ const ASK_ROLES = /^Ask the roles ([\w, -]+?) about each request\b/m;
 /** Importing `isOpenState` would load Zod, and slow the start of every scripted agent. */
 const OPEN_STATES: readonly RequestState[] = ["waiting", "working"];
 
-/** The result of the tool `cotal_request`. */
+/** Set if the persona declares its peers, so that each has a tool, and `cotal_request` is missing. */
+const HAS_PEERS = process.env["COTAL_SCRIPTED_PEERS"] !== undefined;
+
+/** The result of a tool that asks a peer. */
 type PeerStatus = {
   readonly id?: string;
   readonly state: RequestState;
@@ -35,7 +38,9 @@ export async function followInstructions(
 }
 
 async function askRole(callTool: CallTool, role: string, text: string): Promise<PeerStatus> {
-  let status = await callRequestTool(callTool, { role, text });
+  let status = await (HAS_PEERS
+    ? callRequestTool(callTool, { question: text }, `cotal_ask_${role}`)
+    : callRequestTool(callTool, { role, text }));
   // The tool has waited 45 seconds, which is far more than a scripted peer needs.
   if (OPEN_STATES.includes(status.state)) status = await callRequestTool(callTool, { id: status.id, cancel: true });
   return readRemainingPages(callTool, status);
@@ -52,7 +57,11 @@ async function readRemainingPages(callTool: CallTool, firstPage: PeerStatus): Pr
   return page;
 }
 
-async function callRequestTool(callTool: CallTool, args: object): Promise<PeerStatus> {
-  const result = await callTool("cotal_request", args);
+async function callRequestTool(
+  callTool: CallTool,
+  args: object,
+  tool = HAS_PEERS ? "cotal_continue" : "cotal_request",
+): Promise<PeerStatus> {
+  const result = await callTool(tool, args);
   return result.ok ? (JSON.parse(result.text) as PeerStatus) : { state: "failed", text: result.text };
 }

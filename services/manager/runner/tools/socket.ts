@@ -40,12 +40,11 @@ export async function openToolSocket(context: RunnerContext): Promise<ToolSocket
     threads.set(socket, thread);
     const host = started.promise.then((hostOf) => hostOf(thread));
     const agent = host.then((ready) => toolAgent(ready, permissions));
-    const [{ TOOLS, serveTools }, { forFinalText, turnTools }] = await Promise.all([
+    const [{ serveTools }, { toolsOf }] = await Promise.all([
       import("../../../../shared/mcp/server.ts"),
-      import("./turn-tools.ts"),
+      import("./tool-list.ts"),
     ]);
-    const common = preset.driver === "terminal" ? TOOLS : TOOLS.map(forFinalText);
-    const tools = [...common, ...turnTools(host)];
+    const tools = toolsOf(context, host);
     names = tools.map(({ name }) => name);
     status.warn("tools", undefined);
     const closed = new AbortController();

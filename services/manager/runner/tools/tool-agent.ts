@@ -12,6 +12,7 @@ import type { Agent, AgentPermissions } from "../../../../shared/mcp/tool.ts";
 import { resolveRecipient } from "../../../../shared/messaging/client/publish/recipient.ts";
 import type { Session } from "../../../../shared/sdk/session/types.ts";
 import { linkedRequests, sendToPeer } from "./ask-peers.ts";
+import { receiveAnswersFiles } from "./files.ts";
 import { linkedPost } from "./messages.ts";
 import { type ToolHost, countWait } from "./tool-host.ts";
 import { turnInbox } from "./turn-inbox.ts";
@@ -34,6 +35,7 @@ export function toolAgent(host: ToolHost, permissions: AgentPermissions): Agent 
       send: (to, text, replyTo) => sendToPeer(host, to, text, replyTo),
       waitMs: host.timings.peerWaitMs,
       afterWaiting: (id, waitedMs) => (countWait(host, id, waitedMs) ? WAIT_BY_ENDING : undefined),
+      receiveFiles: async (answer) => [await receiveAnswersFiles(host, answer)],
     },
     permissions,
     resolveRecipient: (who) => resolveInTurn(host, who),

@@ -6,15 +6,23 @@ import { once } from "node:events";
 import { waitAtMost } from "../../../../shared/core/async/wait.ts";
 import { MAX_RESULT_BYTES } from "../../../../shared/mcp/format.ts";
 import type { BatchInbox } from "../../../../shared/mcp/inbox.ts";
-import { linesOf } from "../prompts/message.ts";
+import { type PromptMessage, linesOf } from "../prompts/message.ts";
 import { fitting, isPost } from "../turns/queue.ts";
 import type { Input } from "../store.ts";
+import { receiveFiles } from "./files.ts";
 import type { Turn } from "../turns/turn.ts";
 import { type ToolHost, countWait } from "./tool-host.ts";
 
 function isReplyFor(turn: Turn | undefined, { kind, request, replyFor }: Input): boolean {
   if (replyFor !== undefined) return replyFor.parent === turn?.work.key && turn.isListening;
   return kind === "reply" && (request === undefined || request.id === turn?.work.request?.id);
+}
+
+/** The files' text would not fit in the result. */
+async function withFiles(host: ToolHost, input: Input): Promise<PromptMessage> {
+  if (input.files === undefined) return input.message;
+  const { attachedFiles, fileError } = await receiveFiles(host, input);
+  return { ...input.message, attachedFiles: attachedFiles?.map(({ name, path }) => ({ name, path })), fileError };
 }
 
 export function turnInbox(host: ToolHost): BatchInbox {
@@ -36,8 +44,9 @@ export function turnInbox(host: ToolHost): BatchInbox {
       const available = host.turn() === turn ? readable(turn) : [];
       if (available.length === 0 && host.turn() === turn) countWait(host, "inbox", waitMs);
       const inputs = fitting(available.slice(0, limit), MAX_RESULT_BYTES);
+      const messages = await Promise.all(inputs.map((input) => withFiles(host, input)));
       return {
-        lines: inputs.flatMap(({ message }) => linesOf(message)),
+        lines: messages.flatMap(linesOf),
         more: available.length > inputs.length,
         settle: (delivered) => {
           if (turn === undefined) return delivered ? queue.finish(inputs) : undefined;

@@ -16,7 +16,8 @@ export const forFinalText = (tool: Tool): Tool =>
     ? { ...tool, description: "Send a direct message. To answer one, use your final text instead." }
     : tool;
 
-export function turnTools(started: Promise<ToolHost>): Tool[] {
+/** `cancelling` is the tool that cancels a question. */
+export function turnTools(started: Promise<ToolHost>, cancelling = "cotal_request"): Tool[] {
   const settle = async (outcomeOf: (awaited: AwaitedResult, earlier?: TurnOutcome) => TurnOutcome): Promise<string> => {
     const turn = (await started).turn();
     const awaited = turn?.work.awaited;
@@ -76,7 +77,7 @@ export function turnTools(started: Promise<ToolHost>): Tool[] {
         const host = await started;
         return settle(({ schema, readAnswer }) => {
           if (schema === undefined) throw badRequest("this turn is not a question", "end it with a summary");
-          assertNoReplyIsDue(host);
+          assertNoReplyIsDue(host, cancelling);
           return readAnswer(value);
         });
       },
@@ -85,13 +86,13 @@ export function turnTools(started: Promise<ToolHost>): Tool[] {
 }
 
 /** A message of this turn does not count, because a model that writes to a peer and answers needs no reply. */
-function assertNoReplyIsDue({ parents, turn: currentTurn }: ToolHost): void {
+function assertNoReplyIsDue({ parents, turn: currentTurn }: ToolHost, cancelling: string): void {
   const turn = currentTurn();
   if (turn === undefined) return;
   const isDue = ({ isMessage, mayBeThanks, isAwaited, at }: Child): boolean =>
     isAwaited && !mayBeThanks && !(isMessage && at >= turn.startedAt);
   const ids = parents.outstanding(turn.work.key, turn.inputs).flatMap((child) => (isDue(child) ? child.id : []));
   if (ids.length === 0) return;
-  const next = "end your turn to wait for them, or call cotal_request with id and cancel for each that you do not need";
+  const next = `end your turn to wait for them, or call ${cancelling} with id and cancel for each that you do not need`;
   throw notExecuted(ErrorCode.FailedPrecondition, `you have not read the replies to ${ids.join(", ")}`, next);
 }

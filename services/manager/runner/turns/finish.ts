@@ -37,7 +37,7 @@ export async function complete(
   const { work, tools } = turn;
   if (parents.hasLostConversation(work.key, ownEnd)) return setAside(context, turn, "failed", LOST_CONVERSATION);
   const mayWait = tools.outcome === undefined && ownEnd.stoppedEarly === undefined;
-  const waits = mayWait && parents.waitsAfter(work.key, turn.inputs, textOf(tools, ownEnd));
+  const waits = mayWait && parents.waitsAfter(work, tools, turn.inputs, textOf(tools, ownEnd));
   const end = waits ? ownEnd : parents.addKeptText(work.key, tools, ownEnd);
   if ([...turn.inputs, ...steered].some(isFromPerson)) exchanges.release();
   else if (tools.hasSent) exchanges.count(turn.causes);

@@ -35,7 +35,7 @@ export class Turn {
   /** Names its conversation, unless that is the main one. */
   readonly thread: string | undefined;
   readonly work: Work;
-  readonly tools: ToolUse = { hasAskedPeer: false, hasSent: false };
+  readonly tools: ToolUse = { hasAskedPeer: false, hasSent: false, files: [] };
   readonly steering: Steering;
   readonly startedAt = Date.now();
   /** Whether the program has been told to end this turn. */

@@ -4,8 +4,8 @@ import { isUnreachable, toCotalError } from "../../../../shared/core/contract/er
 import type { AttachedFile } from "../control/protocol.ts";
 import type { TurnEnd } from "../drivers/driver.ts";
 import type { PromptMessage } from "../prompts/message.ts";
-import { downloadFiles } from "../prompts/received-files.ts";
-import type { Input, Request } from "../store.ts";
+import { downloadFiles, withParts } from "../prompts/received-files.ts";
+import type { Input, ReceivedFile, Request } from "../store.ts";
 import type { TurnContext } from "../turns/context.ts";
 import { sendAutomatic, sendNotice } from "./replies.ts";
 import type { Conclusion, ToolUse, Work } from "./work.ts";
@@ -37,6 +37,10 @@ export class MessageWork implements Work {
   get details(): Work["details"] {
     const files = this.#files.map((file, index) => ({ ...file, mediaType: this.input.files?.[index]?.mediaType }));
     return { files, trace: {} };
+  }
+
+  get received(): ReceivedFile[] {
+    return withParts(this.#files, this.input);
   }
 
   get needsPreparing(): boolean {

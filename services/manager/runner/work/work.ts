@@ -8,7 +8,7 @@ import type { AnswerForm } from "../../../../shared/requests/contract/answer-sch
 import type { Commands, TurnOutcome } from "../control/protocol.ts";
 import type { OutputListener, PlainMessage, TurnEnd } from "../drivers/driver.ts";
 import type { PromptMessage } from "../prompts/message.ts";
-import type { Child, Input, Parent, Request } from "../store.ts";
+import type { Child, Input, Parent, ReceivedFile, Request } from "../store.ts";
 
 /** How the kinds differ while they are queued. */
 type Traits = {
@@ -42,6 +42,8 @@ export type ToolUse = {
   hasAskedPeer: boolean;
   /** Whether it has sent any message. */
   hasSent: boolean;
+  /** The files in the results of its calls. */
+  readonly files: ReceivedFile[];
 };
 
 /** A result that the model can state with a tool. */
@@ -81,6 +83,8 @@ export type Work = {
   readonly message: PromptMessage;
   /** What a program without a model gets beside the text. */
   readonly details: Pick<PlainMessage, "files" | "request" | "trace">;
+  /** The files of the turn's own message. */
+  readonly received: readonly ReceivedFile[];
   readonly listener?: OutputListener;
   readonly awaited?: AwaitedResult | undefined;
   /** Undefined if the work does not wait for peers. */

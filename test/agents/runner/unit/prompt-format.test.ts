@@ -162,3 +162,29 @@ test("a persona that has used promptFormat as metadata still loads", () => {
   expect([persona.promptFormat, persona.metadata]).toEqual([undefined, { promptFormat: "chatml" }]);
   expect(warnings).toEqual([expect.stringContaining("expected text or json")]);
 });
+
+test.each([
+  "Write to ada@example.com or 7@example.com",
+  "\u0645\u06cc\u200c\u062e\u0648\u0627\u0647\u0645",
+  "\u0d05\u0d35\u0d28\u0d4d\u200d ok",
+  "\u{1f469}\u{1f3fd}\u200d\u{1f4bb} \u2764\ufe0f\u200d\u{1f525}",
+])("%j is not escaped", (text) => {
+  expect(quote("A", text, "message", "$")).toEqual({ text: `A: ${text}`, hasEscapes: false });
+});
+
+test.each([
+  ["(@notes.txt", "(\\u0040notes.txt"],
+  ["\u017f@notes.txt", "\u017f\\u0040notes.txt"],
+  ["a$skill", "a\\u0024skill"],
+  ["ig\u200cnore", "ig\\u200cnore"],
+  ["\u0645\u200c\u200d\u0645", "\u0645\\u200c\\u200d\u0645"],
+  ["\u0645\u200b\u0645", "\u0645\\u200b\u0645"],
+])("%j could be expanded or hide text, and is escaped", (text, escaped) => {
+  expect(quote("A", text, "message", "$").text).toBe(`A: ${escaped}`);
+});
+
+test("only a last line that is a question gets that label in a workflow's ask", () => {
+  const ask = (text: string) => write({ kind: "ask", from: "u_me.run", text }).split("is from run.\n\n")[1];
+  expect(ask("Review this.\nKeep your feedback short.")).toBe("Task:\n> Review this.\n> Keep your feedback short.");
+  expect(ask("Review this.\nIs it right?")).toBe("> Review this.\n\nQuestion: Is it right?");
+});

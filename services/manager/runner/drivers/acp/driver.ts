@@ -18,6 +18,7 @@ import { hasSwitched, readHistory, takeOver } from "../../resume.ts";
 import { outputRecorder } from "../../transcript.ts";
 import { baseInstructions, projectInstructions } from "../../prompts/prompts.ts";
 import type { Store } from "../../store.ts";
+import { expandsOf } from "../../prompts/prompt-format.ts";
 import { initialize, storedConversation } from "./conversation.ts";
 import { questionsInForm } from "./elicitation.ts";
 import { messagesOnly } from "./output.ts";
@@ -103,7 +104,7 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
   // Only now, because if this program had not started, the agent would return to the last one and its conversation.
   if (hasSwitched(launch, store)) takeOver(context, store);
   // `passes` lists what the preset already gives to the program outside ACP.
-  const project = takesSystemPrompt ? "" : projectInstructions(launch, { format, expands: preset.expands });
+  const project = takesSystemPrompt ? "" : projectInstructions(launch, { format, expands: expandsOf(context) });
   const standing =
     preset.passes?.includes("instructions") === true ? "" : `${baseInstructions(launch, format)}\n\n${project}`;
   // An agent that continues another's work is also shown the end of that agent's transcript. With threads, that has

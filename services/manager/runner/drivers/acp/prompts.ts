@@ -3,6 +3,7 @@ import type { Cost, SessionNotification, ToolCallUpdate } from "@agentclientprot
 import { hasThreads } from "../../../../../shared/agents/files/persona.ts";
 import type { AgentQuestion } from "../../../../../shared/agents/contract/questions.ts";
 import type { ConversationState } from "../../store.ts";
+import { expandsOf } from "../../prompts/prompt-format.ts";
 import { BackgroundWork } from "./background.ts";
 import { type Denials, relayDenials } from "./denials.ts";
 import { TurnImages } from "./images.ts";
@@ -72,7 +73,7 @@ function createConversation(program: AcpProgram, source: ConversationSource): Co
   const denials = relayDenials(
     () => sender.cancelPrompt(),
     () => sender.isTurnCancelled,
-    { format: conversations.promptFormat, expands: context.preset.expands },
+    { format: conversations.promptFormat, expands: expandsOf(context) },
   );
   const background = new BackgroundWork(context.timings.quietMs, () => sender.latest?.updates.finish().text ?? "");
   return { program, source, sender, images, denials, background, spent: 0, takeQuestions: () => false };

@@ -9,6 +9,7 @@ import type { PromptResponse, SessionUpdate } from "@agentclientprotocol/sdk";
 import { type AnswerJsonSchema, JSON_SCHEMA_KEY } from "../../../../../shared/requests/contract/answer-schema.ts";
 import { withoutMentions } from "../../prompts/prompts.ts";
 import type { ConversationState } from "../../store.ts";
+import { expandsOf } from "../../prompts/prompt-format.ts";
 import type { TurnImages } from "./images.ts";
 import type { AcpProgram } from "./program.ts";
 import type { Attempt } from "./recovery.ts";
@@ -116,7 +117,7 @@ export class PromptSender {
     const cancel = (): void => {
       if (this.#latest === prompt) this.cancelPrompt();
     };
-    const message = withoutMentions(text, context.preset.expands);
+    const message = withoutMentions(text, expandsOf(context));
     return steerPrompt(agent, prompt, message, { transcript: context.transcript, cancel });
   }
 
@@ -134,7 +135,7 @@ export class PromptSender {
   #promptText(sessionId: string, body: string): string {
     const { context, instructions } = this.#program;
     const isInstructed = this.#memory.instructed === this.#instructionsDigest(sessionId);
-    return withoutMentions(isInstructed ? body : instructions + body, context.preset.expands);
+    return withoutMentions(isInstructed ? body : instructions + body, expandsOf(context));
   }
 
   /** Storing this digest records that a turn with these instructions has completed in the session. */

@@ -1,0 +1,75 @@
+/** The field `peers` in persona and team files. */
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { formatPersona, parsePersona } from "../../../shared/agents/files/persona-file.ts";
+import { readTeamFile } from "../../../shared/agents/files/team-file.ts";
+
+const parse = (line: string) => parsePersona(`---\n${line}\n---\n`, "lead.md");
+
+function team(...lines: string[]) {
+  const directory = mkdtempSync(join(tmpdir(), "cotal-peers-"));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const file = join(directory, "cotal.yaml");
+  writeFileSync(
+    file,
+    ["apiVersion: cotal/v1", "kind: Mesh", "name: shop", "agent: claude", "agents:", ...lines].join("\n"),
+  );
+  return readTeamFile(file);
+}
+
+test.each([
+  ['peers: [billing, "@ada"]', { billing: "", "@ada": "" }],
+  ["peers:\n  billing: Reads invoices\n  shipping:", { billing: "Reads invoices", shipping: "" }],
+])("%j is read, and is the same after it has been written", (line, peers) => {
+  const { persona, warnings } = parse(line);
+  expect([persona.peers, warnings]).toEqual([peers, []]);
+  expect(parsePersona(formatPersona(persona), "lead.md").persona).toEqual(persona);
+});
+
+test.each([
+  "Ada and Bob",
+  "[Ada Lovelace]",
+  "[user]",
+  '[ada, "@ada"]',
+  "[[billing]]",
+  "[{billing: x}]",
+  `[${"a".repeat(41)}]`,
+])("a persona with peers: %s still loads, with a warning and without peers", (value) => {
+  const { persona, warnings } = parse(`peers: ${value}`);
+  expect([persona.peers, warnings]).toEqual([undefined, [expect.stringContaining("peers: this field has no effect")]]);
+});
+
+test("a peer has the description of its own persona, unless the list gives one", () => {
+  const { personas, warnings } = team(
+    '  lead: { peers: { billing: , shipping: Knows parcels, "@ada": } }',
+    "  bill: { role: billing, description: Reads invoices, conversations: per-thread }",
+    "  ship: { role: shipping, description: Ships, conversations: shared }",
+    "  ada: { agent: program, command: [node, ada.js] }",
+  );
+  expect([personas[0].peers, warnings]).toEqual([
+    { billing: "Reads invoices", shipping: "Knows parcels", "@ada": "" },
+    [],
+  ]);
+});
+
+test.each([
+  ["Billing", "its peer Billing is no role of this file; did you mean the role billing?"],
+  ["bill", 'its peer bill is no role of this file; write "@bill" for the agent of that name'],
+  ['"@billing"', "its peer billing is no agent of this file; did you mean the role billing?"],
+  ['"@ship"', "its peer ship is no agent of this file"],
+  ["legal", "its peer legal is no role of this file; its questions wait unless something else provides it"],
+  ["notes", "its peer notes has one conversation, so an answer can reveal another caller's text"],
+  ["orders", undefined],
+])("a team whose lead has the peer %s gets the warning %j", (peer, warning) => {
+  const { warnings } = team(
+    `  lead: { peers: [${peer}] }`,
+    "  bill: { role: billing, conversations: per-thread }",
+    "  ship: { role: shipping, conversations: per-thread }",
+    "  note: { role: notes }",
+    "roles: { shipping: 2 }",
+    "actors: { stock: { role: orders } }",
+  );
+  expect(warnings).toEqual(warning === undefined ? [] : [expect.stringContaining(warning)]);
+});
