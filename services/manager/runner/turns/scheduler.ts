@@ -72,7 +72,8 @@ export class Scheduler {
     return this.running.isEmpty ? this.#delays.current?.code : undefined;
   }
 
-  pause(reason: string): void {
+  /** Without a reason, it ends the pause. */
+  pause(reason: string | undefined): void {
     this.#context.store.state.paused = reason;
     this.#context.store.save();
     this.#advance();
@@ -148,11 +149,7 @@ export class Scheduler {
 
   /** Ends a pause only if it has this reason. */
   lift(reason: string): void {
-    const { store } = this.#context;
-    if (store.state.paused !== reason) return;
-    store.state.paused = undefined;
-    store.save();
-    this.#advance();
+    if (this.#context.store.state.paused === reason) this.pause(undefined);
   }
 
   /** Cancels the running turn, or the one that waits to be retried. */
@@ -275,8 +272,8 @@ export class Scheduler {
       this.#advance();
     }, fail);
     // An outage is not over until a turn has succeeded.
-    const isOutage = this.#delays.retry !== undefined && this.#delays.retry.code !== "retrying";
-    const reason = isOutage ? `retrying after ${this.#delays.retry?.reason}` : undefined;
+    const isOutage = retryAtStart !== undefined && retryAtStart.code !== "retrying";
+    const reason = isOutage ? `retrying after ${retryAtStart.reason}` : undefined;
     status.set({ state: "working", reason, needsFallback: undefined, usageLimit: undefined });
   }
 
