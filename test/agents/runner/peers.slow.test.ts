@@ -8,6 +8,7 @@ import { openPeer } from "../../../services/manager/runner/scripted/json-rpc.ts"
 import type { Session } from "../../../shared/sdk/index.ts";
 import { OWNER, type Runners, type TestAgent, runnersOf } from "../../support/agents/runners.ts";
 import { type TestSpace, startSpace } from "../../support/spaces/space.ts";
+import { until } from "../../support/until.ts";
 
 const INVOICE = { name: "invoice.txt", content: "Invoice 17" };
 const ITEMS = { name: "items.csv", content: "item,price" };
@@ -34,7 +35,7 @@ async function startPeer(role: string, answer) {
   const session = await space.sessions.minted({ owner: OWNER, actor: `${role}_agent`, role });
   const read = async (file) => `${file.name} has ${Buffer.from(await session.files.read(file)).toString()}`;
   session.onRequest(async ({ text, files }) => answer(text, (await Promise.all(files.map(read))).join()));
-  await expect.poll(async () => (await customer.audience({ kind: "ask", role })).state).toBe("online");
+  await until(`${role} is online`, async () => (await customer.audience({ kind: "ask", role })).state === "online");
 }
 
 /** Starts a lead, and its turn for a request with a file. */

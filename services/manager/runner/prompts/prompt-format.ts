@@ -41,8 +41,8 @@ const NOUNS: Readonly<Record<string, string>> = {
 const KINDS_WITH_CODE: readonly string[] = ["turn", "ask", "instructions"];
 const ABOUT_ESCAPES = "In the next text, \\uXXXX stands for one character, as in JSON.";
 
-export const expandsOf = ({ preset, launch }: Pick<RunnerContext, "preset" | "launch">): Expands =>
-  launch.persona.agent === "acp" && launch.persona.expandsMentions === false ? false : (preset.expands ?? "");
+export const expandsOf = ({ preset, launch, command }: RunnerContext): Expands =>
+  command.preset === "acp" && launch.persona.expandsMentions === false ? false : (preset.expands ?? "");
 
 export function writePrompt(sections: readonly Section[], reader: Reader): string {
   if (reader.format === "json")
