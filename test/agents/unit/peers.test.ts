@@ -61,15 +61,14 @@ test.each([
   ['"@ship"', "its peer ship is no agent of this file"],
   ["legal", "its peer legal is no role of this file; its questions wait unless something else provides it"],
   ["notes", "its peer notes has one conversation, so an answer can reveal another caller's text"],
-  ["orders", undefined],
 ])("a team whose lead has the peer %s gets the warning %j", (peer, warning) => {
   const { warnings } = team(
-    `  lead: { peers: [${peer}] }`,
+    `  lead: { peers: [orders, ${peer}] }`,
     "  bill: { role: billing, conversations: per-thread }",
     "  ship: { role: shipping, conversations: per-thread }",
     "  note: { role: notes }",
     "roles: { shipping: 2 }",
     "actors: { stock: { role: orders } }",
   );
-  expect(warnings).toEqual(warning === undefined ? [] : [expect.stringContaining(warning)]);
+  expect(warnings).toEqual([expect.stringContaining(warning)]);
 });
