@@ -5,7 +5,6 @@
  * update asks for all of it again.
  */
 import { generateNonce } from "../../core/contract/principals.ts";
-import { keepStart } from "../../core/contract/shorten.ts";
 import { pooledRandom } from "../../core/random.ts";
 import { MAX_DRAFT_LENGTH, type RequestUpdate } from "../contract/requests.ts";
 
@@ -25,6 +24,10 @@ export type TextChange = {
 const UPDATE_INTERVAL_MS = 40;
 const MAX_UPDATE_LENGTH = 16 * 1024;
 const random = pooledRandom();
+
+/** Leaves out the first half of a character at the end, whose second half may follow. Any other half becomes U+FFFD. */
+const wholeCharacters = (text: string): string =>
+  (/[\ud800-\udbff]/.test(text.slice(-1)) ? text.slice(0, -1) : text).toWellFormed();
 
 export class DraftWriter {
   readonly #id: string;
@@ -56,9 +59,10 @@ export class DraftWriter {
   }
 
   #flush(): void {
-    if (this.#timer !== undefined || this.#sentLength === this.#text.length) return;
+    if (this.#timer !== undefined) return;
     const offset = this.#sentLength;
-    const text = this.#text.slice(offset, offset + MAX_UPDATE_LENGTH);
+    const text = wholeCharacters(this.#text.slice(offset, offset + MAX_UPDATE_LENGTH));
+    if (text === "") return;
     this.#sentLength += text.length;
     this.#send({ kind: "text", id: this.#id, draft: this.#draft, offset, text });
     this.#timer = setTimeout(() => {
@@ -76,12 +80,14 @@ export class DraftReader {
   receive({ draft, offset, text }: TextUpdate): boolean {
     const known = draft === this.#current.draft ? this.#current.text : "";
     if (offset > known.length) return false;
-    this.#current = { draft, text: keepStart(known + text.slice(known.length - offset), MAX_DRAFT_LENGTH) };
+    // Other clients and earlier releases can end an update inside a character, so its first half is stored unchanged.
+    this.#current = { draft, text: (known + text.slice(known.length - offset)).slice(0, MAX_DRAFT_LENGTH) };
     return true;
   }
 
   /** Takes the stored answer as the last text. An agent may have trimmed it. */
-  finish(answer: string): void {
+  finish(stored: string): void {
+    const answer = stored.toWellFormed();
     const { draft, text } = this.#taken;
     if (answer === text.trim()) this.#current = this.#taken;
     else this.#current = { draft: answer.startsWith(text) ? draft : `${draft} replaced`, text: answer };
@@ -90,8 +96,7 @@ export class DraftReader {
   /** Returns what has changed since the last call, if anything has. */
   take(): TextChange | undefined {
     const before = this.#taken;
-    // An update can end in the first half of a surrogate pair.
-    const text = this.#current.text.replace(/[\ud800-\udbff]$/, "");
+    const text = wholeCharacters(this.#current.text);
     this.#taken = { draft: this.#current.draft, text };
     const isRestart = before.draft !== this.#current.draft && before.text !== "";
     const added = isRestart ? text : text.slice(before.text.length);

@@ -12,6 +12,7 @@ const MAX_PENDING_LENGTH = 256 * 1024;
 const CONTEXT_LENGTH = 8192;
 const MAX_OUTPUT_LENGTH = 2000;
 const MAX_DIFFS = 20;
+const FIRST_HALF = /[\ud800-\udbff]/;
 
 export type TextRecorder = { readonly add: (chunk: string) => void; readonly end: () => void };
 
@@ -39,7 +40,8 @@ export function textRecorder(transcript: Transcript, onText?: (text: string) => 
   return {
     add: (chunk) => {
       pending += chunk;
-      if (pending.length > MAX_PENDING_LENGTH) record(pending.length);
+      // The second half of a character can be in the next chunk.
+      if (pending.length > MAX_PENDING_LENGTH) record(pending.length - Number(FIRST_HALF.test(pending.slice(-1))));
       else timer ??= setTimeout(recordLines, STREAM_DELAY_MS);
     },
     end: () => {
