@@ -1,7 +1,7 @@
 /** Parsers for JSON and duration options. */
 import { durationMs } from "../../shared/core/contract/duration.ts";
 import { readStdinText, readTextFile } from "../../shared/core/text-file.ts";
-import { inexactNumberOffset } from "../../shared/core/contract/exact-json.ts";
+import { inexactNumberOffset } from "../../shared/core/contract/large-numbers.ts";
 import { UsageError } from "./exit.ts";
 import { parseDuration } from "../../shared/workflows/language/library/duration.ts";
 

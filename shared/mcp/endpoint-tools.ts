@@ -3,13 +3,12 @@ import { z } from "zod";
 import type { CallTarget } from "../endpoints/client/call-target.ts";
 import type { Session } from "../sdk/session/types.ts";
 import { badRequest } from "../core/contract/errors.ts";
-import { inexactNumberOffset } from "../core/contract/exact-json.ts";
-import { parseJson } from "../core/contract/json.ts";
 import { dotForm } from "../core/contract/principals.ts";
 import type { SchemaClosure } from "../endpoints/contract/schema/closure.ts";
 import { AuthzMode } from "../endpoints/contract/wire/grammar.ts";
 import { formatList, formatObject } from "./format.ts";
 import { awaitGoal, continueGoal, submitIfAction } from "./goal-calls.ts";
+import { JsonText, parseJsonText } from "./json-argument.ts";
 import { NO_ARGUMENTS, type Tool, defineTool, withoutAtSign } from "./tool.ts";
 
 export const ENDPOINT_TOOLS: readonly Tool[] = [
@@ -53,11 +52,7 @@ export const ENDPOINT_TOOLS: readonly Tool[] = [
     input: z.object({
       endpoint: z.string(),
       command: z.string(),
-      // Declared as text, because several model APIs reject or empty an object parameter that declares no properties.
-      args: z
-        .preprocess((value) => (typeof value === "string" ? value : JSON.stringify(value)), z.string())
-        .optional()
-        .describe("JSON text"),
+      args: JsonText.optional().describe("JSON text"),
       target: z.string().optional().describe('For a command with targets: "self" or a peer'),
       goal: z.string().optional().describe("Id of an unfinished goal"),
     }),
@@ -81,13 +76,7 @@ function schemasOf({ root, members }: SchemaClosure): unknown {
 }
 
 function parseArguments(text: string): unknown {
-  if (text === "") return undefined;
-  const args = parseJson(text);
-  if (args === undefined)
-    throw badRequest("args is not valid JSON", "see the command's input schema with cotal_describe");
-  const offset = inexactNumberOffset(text);
-  if (offset === undefined) return args;
-  throw badRequest(`args has a number at offset ${offset} that is too large to send exactly`, "write it as a string");
+  return text === "" ? undefined : parseJsonText(text, "args", "see the command's input schema with cotal_describe");
 }
 
 /** The modes in which a capability lets a caller name another actor, widest first. */

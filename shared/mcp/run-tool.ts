@@ -3,11 +3,11 @@ import { z } from "zod";
 import { readAllSteps, runsOf } from "../workflows/client/runs.ts";
 import type { Runs } from "../workflows/client/types.ts";
 import { badRequest } from "../core/contract/errors.ts";
-import { parseJson } from "../core/contract/json.ts";
 import { dotForm } from "../core/contract/principals.ts";
 import { CapabilityName } from "../endpoints/contract/wire/capabilities.ts";
 import { MAX_WAIT_MS, type RunSummary } from "../workflows/contract/shapes.ts";
 import { formatList, formatObject } from "./format.ts";
+import { JsonText, parseJsonText } from "./json-argument.ts";
 import { type Tool, defineTool } from "./tool.ts";
 
 const PAGE = 20;
@@ -33,10 +33,7 @@ const Input = z.object({
   source: text.describe(
     'JavaScript, e.g. const a = await spawn("coder"); cotal.output(await turn(a, {name: "fix", prompt: cotal.input}));',
   ),
-  input: z
-    .preprocess((value) => (typeof value === "string" ? value : JSON.stringify(value)), z.string())
-    .optional()
-    .describe("JSON text"),
+  input: JsonText.optional().describe("JSON text"),
   language: text.describe("2 for the standard"),
   id: text.describe("Run id or schedule name"),
   key: text.describe("Makes start safe to repeat"),
@@ -74,9 +71,11 @@ function languageOf(args: Input): "1" | "2" {
 }
 
 function inputOf(args: Input): z.core.util.JSONType {
-  const input = z.json().safeParse(parseJson(optional(args.input) ?? "null"));
-  if (!input.success) throw badRequest("input is not valid JSON", "put a string in double quotes");
-  return input.data;
+  return parseJsonText(
+    optional(args.input) ?? "null",
+    "input",
+    "put a string in double quotes",
+  ) as z.core.util.JSONType;
 }
 
 function programOf(args: Input): { source: string; input: z.core.util.JSONType; language: "1" | "2" } {

@@ -163,9 +163,17 @@ test("data and files go both ways, and a large file needs the token", async () =
   expect(await shop.send(messageOf("", { parts: [{ url: linked.url }] }))).toMatchObject({ code: -32005 });
 });
 
+test("half of a character becomes U+FFFD, and a large integer is refused", async () => {
+  expect(JSON.stringify((await shop.send(messageOf("cut \ud83d"))).artifacts)).toContain("cut \ufffd");
+  const withOrder = (order: unknown) => shop.send(messageOf("", { parts: [{ data: { order } }] }));
+  const refused = await withOrder(JSON.rawJSON("1234567890123456789"));
+  expect(refused).toMatchObject({ ...INVALID, message: expect.stringContaining("write it as a string") });
+  expect(JSON.stringify((await withOrder("1234567890123456789")).artifacts)).toContain('"1234567890123456789"');
+});
+
 test("invalid messages are refused", async () => {
   const deep = JSON.parse("[".repeat(500) + "]".repeat(500));
-  const invalidParts = [[], [{}], [{ data: deep }], [{ text: "x".repeat(300_000) }], [{ text: "\ud800" }]];
+  const invalidParts = [[], [{}], [{ data: deep }], [{ text: "x".repeat(300_000) }], [{ data: "\ud800" }]];
   for (const fields of [{ messageId: "" }, { role: "ROLE_AGENT" }, ...invalidParts.map((parts) => ({ parts }))])
     expect(await shop.send(messageOf("invalid", fields))).toMatchObject(INVALID);
   expect((await shop.send(messageOf("x".repeat(200_000)))).status.state).toBe("TASK_STATE_COMPLETED");

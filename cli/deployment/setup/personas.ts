@@ -1,5 +1,6 @@
 /** Writes the text of a repository's personas and `cotal.yaml`, and finds what their programs need. */
-import { type Document, parseDocument } from "yaml";
+import type { Document } from "yaml";
+import { parseForEditing } from "../../../shared/agents/files/yaml-file.ts";
 import { parsePersona } from "../../../shared/agents/files/persona-file.ts";
 import type { PresetName } from "../../../shared/agents/files/persona.ts";
 import { EDIT_OPTION } from "../../../shared/agents/programs/programs.ts";
@@ -39,7 +40,7 @@ export function presetsOf(files: Iterable<readonly [string, string]>): PresetNam
 }
 
 function parseCommands(file: string, text: string): Document {
-  const document = parseDocument(text);
+  const document = parseForEditing(text);
   const [error] = document.errors;
   if (error === undefined) return document;
   throw new UsageError(`${file} is not valid YAML: ${error.message}`, { next: "correct it" });

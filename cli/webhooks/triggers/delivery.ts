@@ -1,6 +1,7 @@
 /** Reads a delivery whose signature is valid, and turns it into the input of a run. */
 import { digestHex, digestOf, isBounded, MAX_DEPTH } from "../../../shared/core/contract/canonical.ts";
 import { isObject, parseJson, wellFormedJson } from "../../../shared/core/contract/json.ts";
+import { parseJsonKeepingDigits } from "../../../shared/core/contract/large-numbers.ts";
 import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import { type Headers, headerOf } from "../signatures.ts";
 import { ForgeEvent, addedLabels, hasLabel, isOwnComment, isRetargeted, subjectFields, taskFields } from "./issue.ts";
@@ -72,7 +73,7 @@ export function readDelivery(
   const isGitHub = trigger.scheme === "github";
   const text = body.toString();
   // GitHub's default content type is a form with one field.
-  const payload = parseJson(
+  const payload = parseJsonKeepingDigits(
     isGitHub && text.startsWith("payload=") ? (new URLSearchParams(text).get("payload") ?? "") : text,
   );
   if (!isObject(payload)) return invalid("the body is not a JSON object");

@@ -1,7 +1,7 @@
 /** Makes a form from a JSON Schema. Anything but a simple value is entered as JSON, and the server validates it all. */
 import type { VNode } from "preact";
 import { isRecord } from "../ui/format.ts";
-import { Field, type Values, parseJsonField } from "../ui/forms.tsx";
+import { Field, type Values, parseJsonField, parseNumberField } from "../ui/forms.tsx";
 
 type Input = { readonly name: string; readonly schema: Record<string, unknown>; readonly isRequired: boolean };
 
@@ -68,8 +68,7 @@ export function answerOf(schema: unknown, values: Values): unknown {
 
 function parse({ name, schema, isRequired }: Input, text: string | undefined): unknown {
   if (isText(schema)) return text ?? (isRequired ? "" : undefined);
-  // A number field accepts forms that JSON does not, such as ".5".
   return schema["type"] === "number" || schema["type"] === "integer"
-    ? text && Number(text)
+    ? parseNumberField(name, text)
     : parseJsonField(name, text);
 }

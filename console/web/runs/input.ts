@@ -1,4 +1,5 @@
 /** Turns what a person typed into a run's input. */
+import { inexactNumberOffset } from "../../../shared/core/contract/large-numbers.ts";
 
 export const INPUT_FORMATS = { auto: "Automatic", text: "Text", task: "Task", json: "JSON" };
 export type InputFormat = keyof typeof INPUT_FORMATS;
@@ -24,14 +25,18 @@ export function parseInput(text: string, format: InputFormat, source: string): u
     const next = "correct it, or choose to read it as text";
     throw Object.assign(new Error(`the input is not valid JSON: ${(thrown as Error).message}`), { next });
   }
-  const inexact = text.match(/"(?:[^"\\]|\\.)*"|-?\d[\d.e+-]*/gi)?.find(isInexactNumber);
-  if (inexact === undefined) return value;
-  if (!mustBeJson) return text;
-  throw Object.assign(new Error(`the number ${inexact} is too large for JSON`), { next: "put it in quotes" });
+  if (!mustBeJson && inexactNumberOffset(text) !== undefined) return text;
+  assertExactNumbers(text);
+  return value;
 }
 
-const isInexactNumber = (token: string): boolean =>
-  !token.startsWith('"') && !(/^-?\d+$/.test(token) ? Number.isSafeInteger : Number.isFinite)(Number(token));
+/** Throws if valid JSON has a number that would be rounded, such as a 64-bit id. */
+function assertExactNumbers(json: string): void {
+  const offset = inexactNumberOffset(json);
+  if (offset === undefined) return;
+  const number = /^[-+.\deE]+/.exec(json.slice(offset))?.[0];
+  throw Object.assign(new Error(`the number ${number} is too large for JSON`), { next: "put it in quotes" });
+}
 
 /** Returns text that `parseInput` reads as this input again. */
 export function formatInput(input: unknown): { text: string; format: InputFormat } {

@@ -1,6 +1,8 @@
 /** Form fields, and a button that opens a form in a modal dialog. */
 import type { ComponentChildren, VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { parseJson } from "../../../shared/core/contract/json.ts";
+import { inexactNumberOffset, isExactNumber } from "../../../shared/core/contract/large-numbers.ts";
 import { useAction } from "../data/live.ts";
 import { type Parent, Problem } from "./elements.tsx";
 
@@ -13,11 +15,19 @@ export function valuesOf(form: HTMLFormElement): Values {
 }
 
 export function parseJsonField(label: string, text: string | undefined): unknown {
-  try {
-    return text === undefined ? undefined : JSON.parse(text);
-  } catch {
-    throw new Error(`${label} is not valid JSON`);
-  }
+  if (text === undefined) return undefined;
+  const value = parseJson(text);
+  if (value === undefined) throw new Error(`${label} is not valid JSON`);
+  if (inexactNumberOffset(text) !== undefined)
+    throw new Error(`${label} has a number that is too large to send exactly; put it in quotes`);
+  return value;
+}
+
+/** A number field accepts forms that JSON does not, such as ".5" and "007". */
+export function parseNumberField(label: string, text: string | undefined): number | undefined {
+  if (text === undefined) return undefined;
+  if (!isExactNumber(text)) throw new Error(`${label} is too large to send exactly`);
+  return Number(text);
 }
 
 export function Field({ label, hint, children }: Parent & { label: string; hint?: string | undefined }): VNode {

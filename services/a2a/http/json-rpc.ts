@@ -15,6 +15,7 @@ import { JsonRpcTransportHandler, ServerCallContext } from "@a2a-js/sdk/server";
 import { z } from "zod";
 import { ErrorCode, isUnreachable, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
+import { inexactNumberOffset } from "../../../shared/core/contract/large-numbers.ts";
 import { LEGACY_VERSION, VERSION } from "./card.ts";
 import { CALLER_LIMIT } from "../../../shared/requests/contract/caller-limits.ts";
 import { FILE_LIMIT } from "../../../shared/messaging/contract/files.ts";
@@ -88,6 +89,8 @@ export async function answerCall(
     if (json === undefined) return sendError({ code: A2A_ERROR_CODE.PARSE_ERROR, message: "the body is not JSON" });
     if (call === undefined)
       return sendError({ code: A2A_ERROR_CODE.INVALID_REQUEST, message: "this is not a JSON-RPC request" });
+    if (inexactNumberOffset(body.toString()) !== undefined)
+      throw new RequestMalformedError("the call has a number that is too large to read exactly; write it as a string");
     const version = versionOf(headers);
     if (version !== VERSION && version !== LEGACY_VERSION)
       throw new VersionNotSupportedError(`A2A-Version must be ${VERSION} or ${LEGACY_VERSION}`);

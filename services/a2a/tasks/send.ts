@@ -11,7 +11,7 @@ import { Message, Part, Role } from "@a2a-js/sdk";
 import { RequestMalformedError, UnsupportedOperationError } from "@a2a-js/sdk/errors";
 import { retryOnConflict } from "../../../shared/core/broker/errors.ts";
 import { unlessConflict } from "../../../shared/core/broker/storage/write.ts";
-import { canonicalDigest, digestHex, nonJsonPath } from "../../../shared/core/contract/canonical.ts";
+import { canonicalDigest, digestHex, nonJsonProblem } from "../../../shared/core/contract/canonical.ts";
 import { encodeJson } from "../../../shared/core/contract/json.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
 import { A2A_TASK_LIMITS, type A2aTask, type TaskMessage } from "../../../shared/requests/contract/a2a-tasks.ts";
@@ -34,7 +34,8 @@ const HISTORY_DEPTH = 4;
 
 const shortDigest = (value: unknown): string => digestHex(canonicalDigest(value)).slice(0, 32);
 
-export async function acceptMessage(context: CallContext, message: Message | undefined): Promise<Snapshot> {
+export async function acceptMessage(context: CallContext, given: Message | undefined): Promise<Snapshot> {
+  const message = given && { ...given, parts: given.parts.map(wellFormedPart) };
   assertValid(message);
   const { messageId, taskId, parts } = message;
   const key = shortDigest([dotForm(context.session.me.principal), context.publication.name, taskId, messageId]);
@@ -48,6 +49,12 @@ export async function acceptMessage(context: CallContext, message: Message | und
   return readSnapshot(context, taskId || key);
 }
 
+/** As for every other sender, half of a character in a text becomes U+FFFD. The SDK has not checked the text's type. */
+function wellFormedPart(part: Part): Part {
+  const text: unknown = part.content?.$case === "text" ? part.content.value : undefined;
+  return typeof text === "string" ? { ...part, content: { $case: "text", value: text.toWellFormed() } } : part;
+}
+
 function assertValid(message: Message | undefined): asserts message is Message {
   const { idLength } = A2A_TASK_LIMITS;
   if (message?.role !== Role.ROLE_USER) throw new RequestMalformedError("a message with the user's role is required");
@@ -56,8 +63,8 @@ function assertValid(message: Message | undefined): asserts message is Message {
     throw new RequestMalformedError(`messageId is required, and an id may have ${idLength} characters`);
   if (parts.length === 0 || parts.length > MAX_PARTS || parts.some(({ content }) => content === undefined))
     throw new RequestMalformedError(`a message needs 1 to ${MAX_PARTS} parts, each with content`);
-  const invalid = nonJsonPath(Message.toJSON(message), "message", HISTORY_DEPTH);
-  if (invalid !== undefined) throw new RequestMalformedError(`${invalid} is invalid, or nested too deeply`);
+  const invalid = nonJsonProblem(Message.toJSON(message), "message", HISTORY_DEPTH, "is invalid, or nested too deeply");
+  if (invalid !== undefined) throw new RequestMalformedError(invalid);
   parentOf(message);
 }
 

@@ -13,7 +13,7 @@ import {
 } from "../../../shared/core/contract/errors.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
 import type { AnswerJsonSchema } from "../../../shared/requests/contract/answer-schema.ts";
-import { type Part, checkParts } from "../../../shared/messaging/contract/parts.ts";
+import { type Part, checkParts, withWellFormedText } from "../../../shared/messaging/contract/parts.ts";
 import {
   JsonSchemaPart,
   OWN_PART_REFUSAL,
@@ -71,9 +71,10 @@ export function unfinishedSend({ id }: RequestRow, cause: unknown): CotalError {
 /** Checks the parts, and takes the JSON Schema out of them. */
 function readJsonSchema(args: SendRequestArgs): NewRequest {
   checkRequestSize(args.parts);
-  checkParts(args.parts);
-  const { jsonSchema } = JsonSchemaPart.safeParse(args.parts.at(-1)).data ?? {};
-  const parts = (jsonSchema === undefined ? args.parts : args.parts.slice(0, -1)) as Part[];
+  const given = withWellFormedText(args.parts);
+  checkParts(given);
+  const { jsonSchema } = JsonSchemaPart.safeParse(given.at(-1)).data ?? {};
+  const parts = jsonSchema === undefined ? [...given] : given.slice(0, -1);
   if (parts.some(isControlPart)) throw badRequest(OWN_PART_REFUSAL);
   if (parts.length === 0) throw badRequest("the request has no content");
   if (jsonSchema !== undefined && args.schema !== undefined) throw badRequest("give either schema or jsonSchema");

@@ -6,6 +6,7 @@ import { dotForm } from "../../../shared/core/contract/principals.ts";
 import { DEFAULT_LIMITS } from "../../../shared/core/contract/space-settings.ts";
 import { type CotalMessage, readDelivery } from "../../../shared/messaging/contract/message.ts";
 import { isFromSharedConversation } from "../../../shared/messaging/contract/parts.ts";
+import { withLargeIntegerHint } from "../../../shared/requests/contract/answer-schema.ts";
 import { structuredAnswerIn } from "../../../shared/requests/contract/status.ts";
 import { REPLY_PART, ReplyPart } from "../../../shared/requests/contract/requests.ts";
 import type { Usage } from "../../../shared/requests/contract/usage.ts";
@@ -72,9 +73,14 @@ export async function endOf(request: RequestRow, { entry, message }: Reply): Pro
     ...(isFromSharedConversation(message.parts) && { sharedConversation: true }),
   };
   if (state !== "answered" || schema === undefined) return end;
-  const mismatch = await mismatchOf(request, structuredAnswerIn(message.parts));
+  const answer = structuredAnswerIn(message.parts);
+  const mismatch = await mismatchOf(request, answer);
   if (mismatch === undefined) return end;
-  return { ...end, state: "failed", reason: `the answer does not match the schema: ${mismatch}` };
+  return {
+    ...end,
+    state: "failed",
+    reason: `the answer does not match the schema: ${withLargeIntegerHint(mismatch, answer)}`,
+  };
 }
 
 function hasLostConversation(request: RequestRow, agent: string, { conversationId }: ReplyPart): boolean {

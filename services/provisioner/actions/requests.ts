@@ -11,7 +11,7 @@ import { MAX_CHECKPOINT_BYTES } from "../../../shared/checkpoints/contract/shape
 import { CancelArgs, ResumeArgs } from "../../../shared/actions/contract/goal-shapes.ts";
 import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { hasProvenance } from "../../../shared/core/contract/headers.ts";
-import { parseJson } from "../../../shared/core/contract/json.ts";
+import { parseJsonKeepingDigits } from "../../../shared/core/contract/large-numbers.ts";
 import { checkRequest } from "../../../shared/endpoints/contract/wire/check-request.ts";
 import { ENVELOPE_VERSION, type EndpointReply, errorReply } from "../../../shared/endpoints/contract/wire/envelope.ts";
 import {
@@ -188,7 +188,7 @@ async function runExecutorRequest(
   executor: Executor,
   bytes: Uint8Array,
 ): Promise<Instruction> {
-  const request = ExecutorRequest.safeParse(parseJson(bytes)).data;
+  const request = ExecutorRequest.safeParse(parseJsonKeepingDigits(bytes)).data;
   if (request === undefined) throw badRequest("the executor's request is malformed");
   if (request.op !== "open") return handleWork(journal, executor, request);
   if (!(await isCurrent(journal, executor))) return { next: "drop" };

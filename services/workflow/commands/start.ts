@@ -15,7 +15,7 @@ import {
 } from "../../../shared/workflows/language/index.ts";
 import { stepNameOf } from "../../../shared/workflows/language/library/step-name.ts";
 import type { LifecycleRef } from "../../../shared/identity/rows/runs.ts";
-import { MAX_DEPTH, isBounded, nonJsonPath } from "../../../shared/core/contract/canonical.ts";
+import { MAX_DEPTH, isBounded, nonJsonProblem } from "../../../shared/core/contract/canonical.ts";
 import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { dotForm, encodeToken, type Caller } from "../../../shared/core/contract/principals.ts";
 import { derivedId } from "../../../shared/checkpoints/rows.ts";
@@ -125,11 +125,10 @@ async function createFirstRun(
 
 export function checkInput(input: unknown): void {
   // The second argument of `isBounded` is the depth to start counting at, so this allows `valueDepth` levels.
-  const isValid =
-    isBounded(input, MAX_DEPTH - LIMITS.valueDepth + 1) &&
-    nonJsonPath(input, "input") === undefined &&
-    Buffer.byteLength(JSON.stringify(input)) <= LIMITS.valueBytes;
-  if (isValid) return;
+  const isShallow = isBounded(input, MAX_DEPTH - LIMITS.valueDepth + 1);
+  const problem = isShallow ? nonJsonProblem(input, "input") : undefined;
+  if (problem !== undefined) throw badRequest(problem);
+  if (isShallow && Buffer.byteLength(JSON.stringify(input)) <= LIMITS.valueBytes) return;
   throw badRequest(
     `the input must be JSON of at most ${LIMITS.valueBytes / 1024} KiB and ${LIMITS.valueDepth} levels`,
     "pass a reference to large data, such as a file name or URL",

@@ -7,6 +7,7 @@ import { z } from "zod";
 import { toCotalError } from "../../core/contract/errors.ts";
 import { ID_TOKEN, PRINCIPAL_TOKEN, ROLE_TOKEN } from "../../core/contract/grammar.ts";
 import { parseJson } from "../../core/contract/json.ts";
+import { inexactNumberOffset } from "../../core/contract/large-numbers.ts";
 import { parseDotForm } from "../../core/contract/principals.ts";
 import { CapabilityName, SERVE_CAPABILITY, grantedCapabilities } from "../../endpoints/contract/wire/capabilities.ts";
 import { isEndpointName } from "../../endpoints/contract/wire/names.ts";
@@ -57,6 +58,10 @@ const ScheduleFields = PermissionFields.extend({
   input: z
     .string(`expected JSON in quotes, as in '{"days": 7}'`)
     .refine((text) => parseJson(text) !== undefined, `expected JSON, as in '"text"' or '{"days": 7}'`)
+    .refine(
+      (text) => parseJson(text) === undefined || inexactNumberOffset(text) === undefined,
+      "it has a number that is too large to send exactly; write that as a string",
+    )
     .optional(),
   overlap: Flag.default(false),
 });

@@ -60,6 +60,10 @@ export function parseYamlFile(text: string, file: string): YamlFile {
   return { fields, warnings, describe, error, parse };
 }
 
+/** Parses a file that is to be edited and written back. Numbers stay text, so that none is rounded or reformatted. */
+export const parseForEditing = (text: string): Document =>
+  parseDocument(text, { schema: "failsafe", customTags: ["bool", "null"] });
+
 /** The library returns syntax errors, but overflows the stack on some deeply nested input. */
 function parseSyntax(text: string, file: string, lines: LineCounter): Document {
   // The library creates an Error for each mistake. With their stack traces, a file full of mistakes takes seconds.

@@ -1,6 +1,7 @@
 /** Finds the values that writing or reading JSON would silently change. */
 import { MAX_DEPTH } from "./canonical.ts";
 import { badRequest } from "./errors.ts";
+import { inexactNumberOffset } from "./large-numbers.ts";
 import { keepStart } from "./shorten.ts";
 
 type Loss = { readonly path: (string | number)[]; readonly problem: string };
@@ -47,20 +48,12 @@ function findLoss(value: unknown, depth: number): Loss | undefined {
   return undefined;
 }
 
-/** Matches escapes, quotes and numbers. Matching whole strings would overflow the stack on long ones. */
-const TOKEN = /\\.|"|(-?\d[\d.eE+-]*)/g;
-
-/** Returns the offset of the first number in valid JSON that is too large to read exactly, such as a 64-bit id. */
-export function inexactNumberOffset(text: string): number | undefined {
-  let inString = false;
-  for (const { 0: token, 1: number, index } of text.matchAll(TOKEN)) {
-    if (token === '"') inString = !inString;
-    else if (!inString && number !== undefined && !isExact(number)) return index;
-  }
-  return undefined;
-}
-
-function isExact(number: string): boolean {
-  const value = Number(number);
-  return Number.isFinite(value) && (/[.eE]/.test(number) || Number.isSafeInteger(value) || String(value) === number);
+/** Throws `bad-request` if valid JSON text has a number that is too large to read exactly, such as a 64-bit id. */
+export function assertExactNumbers(text: string, name: string): void {
+  const offset = inexactNumberOffset(text);
+  if (offset === undefined) return;
+  throw badRequest(
+    `${name} has a number at offset ${offset} that is too large to send exactly`,
+    "write it as a string",
+  );
 }

@@ -8,7 +8,8 @@
 import { deferred } from "../../core/async/deferred.ts";
 import type { Connection } from "../../core/broker/connection/connection.ts";
 import { ErrorCode, notExecuted } from "../../core/contract/errors.ts";
-import { isObject, parseJson } from "../../core/contract/json.ts";
+import { isObject } from "../../core/contract/json.ts";
+import { parseJsonKeepingDigits } from "../../core/contract/large-numbers.ts";
 import { ControlFrame, type EndReason } from "../contract/sessions.ts";
 import type { z } from "zod";
 
@@ -50,7 +51,7 @@ export class FrameStream<In, Out extends object> {
     this.#options = options;
     connection.nc.subscribe(receiveOn, {
       callback: (error, message) =>
-        error === null ? this.#receive(parseJson(message.data)) : this.end("disconnected"),
+        error === null ? this.#receive(parseJsonKeepingDigits(message.data)) : this.end("disconnected"),
     });
     void connection.closed.then(() => this.end("disconnected"));
     this.#heartbeat = setInterval(() => {

@@ -8,10 +8,12 @@
  * 3. The delivery kind comes from the subject. Routing fields in the payload are advisory (§4).
  * 4. Validation costs about as much as JSON parsing, even for hostile input. It avoids Zod for that reason, and a
  *    property test checks it against the published schema.
+ * 5. An integer in a part that is too large to read exactly arrives as a string of its digits.
  */
 import { z } from "zod";
 import { isBounded } from "../../core/contract/canonical.ts";
 import { isObject, parseJson } from "../../core/contract/json.ts";
+import { parseJsonKeepingDigits } from "../../core/contract/large-numbers.ts";
 import { hasProvenance } from "../../core/contract/headers.ts";
 import { badRequest } from "../../core/contract/errors.ts";
 import { type DeliverySubject, isSurfaceable, parseSubject } from "../../core/contract/subjects.ts";
@@ -112,9 +114,18 @@ export function readDelivery(
   }
   const value = parseJson(payload);
   if (value === undefined) return reject(RejectReason.MalformedJson, "not UTF-8 JSON");
+  if (isBounded(value, 0, Number.MAX_SAFE_INTEGER)) return readEnvelope(parsed, value);
   if (!isBounded(value))
     return reject(RejectReason.MalformedJson, "nested too deeply, or contains a number out of range");
-  return readEnvelope(parsed, value);
+  return readEnvelope(parsed, withDigitsKept(value, payload));
+}
+
+/** The message's `ts` and a file's `size` stay numbers, because a string would make them invalid. */
+function withDigitsKept(message: unknown, payload: Uint8Array | string): unknown {
+  if (!isObject(message) || !Array.isArray(message["parts"])) return message;
+  const exact = (parseJsonKeepingDigits(payload) as { parts: unknown[] }).parts;
+  const isFile = (part: unknown): boolean => isObject(part) && part["kind"] === "artifact";
+  return { ...message, parts: message["parts"].map((part: unknown, index) => (isFile(part) ? part : exact[index])) };
 }
 
 function readEnvelope(subject: DeliverySubject, value: unknown): ReadResult {

@@ -5,8 +5,9 @@
  */
 import { z } from "zod";
 import { DIGEST } from "../../core/contract/grammar.ts";
-import { type Json, nonJsonPath, digestOf } from "../../core/contract/canonical.ts";
+import { type Json, nonJsonProblem, digestOf } from "../../core/contract/canonical.ts";
 import { badRequest, CotalError, ErrorCode } from "../../core/contract/errors.ts";
+import { isObject } from "../../core/contract/json.ts";
 import { keepStart } from "../../core/contract/shorten.ts";
 
 /** Two or more labels, of any length and case, as in the specification's message schema. */
@@ -57,6 +58,18 @@ export const EXCHANGE_PART = "ai.cotal.exchange";
 export function text(value: string): TextPart {
   return { kind: "text", text: value };
 }
+
+/**
+ * Replaces each half of a character in the text parts with U+FFFD, as writing UTF-8 does. `slice` leaves such halves.
+ * It accepts parts that have not been validated yet, and leaves everything else to `checkParts`.
+ */
+export function withWellFormedText<T>(parts: readonly T[]): readonly T[] {
+  if (!Array.isArray(parts) || !parts.some(hasHalfCharacter)) return parts;
+  return parts.map((part: T) => (hasHalfCharacter(part) ? { ...part, text: part.text.toWellFormed() } : part));
+}
+
+const hasHalfCharacter = (part: unknown): part is TextPart =>
+  isObject(part) && part["kind"] === "text" && typeof part["text"] === "string" && !part["text"].isWellFormed();
 
 /** The text parts, joined with newlines. */
 export function textOfParts(parts: readonly Part[]): string {
@@ -113,8 +126,8 @@ export function checkParts(parts: readonly unknown[]): asserts parts is readonly
 
 function checkPart(part: unknown, path: string): void {
   // The depth limit applies to the whole message, in which a part is at depth 2.
-  const bad = nonJsonPath(part, path, 2);
-  if (bad !== undefined) throw badRequest(`${bad} is not a JSON value`);
+  const problem = nonJsonProblem(part, path, 2);
+  if (problem !== undefined) throw badRequest(problem);
   if (typeof part !== "object" || part === null || Array.isArray(part)) throw badRequest(`${path} is not an object`);
   const members = part as Record<string, unknown>;
   const kind = members["kind"];

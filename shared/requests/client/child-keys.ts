@@ -2,6 +2,7 @@
 import { canonicalDigest } from "../../core/contract/canonical.ts";
 import type { RequestTarget } from "../contract/requests.ts";
 import type { Content } from "../../messaging/client/publish/compose.ts";
+import { withWellFormedText } from "../../messaging/contract/parts.ts";
 import { jsonSchemaIn } from "./json-schema.ts";
 import type { RequestOptions } from "./types.ts";
 
@@ -14,7 +15,8 @@ export function createChildKeys(work: string): ChildKeys {
     const { thread = null, schema = null, files = [] } = options;
     const jsonSchema = jsonSchemaIn(options);
     const fileNames = files.map(({ name }) => name);
-    const digest = canonicalDigest([work, to, content, thread, schema, fileNames, ...(jsonSchema ? [jsonSchema] : [])]);
+    const sent = typeof content === "string" ? content.toWellFormed() : withWellFormedText(content);
+    const digest = canonicalDigest([work, to, sent, thread, schema, fileNames, ...(jsonSchema ? [jsonSchema] : [])]);
     const count = (counts.get(digest) ?? 0) + 1;
     counts.set(digest, count);
     return `${digest}/${count}`;

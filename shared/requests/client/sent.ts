@@ -6,7 +6,7 @@ import { type RandomBytes, dotForm, generateNonce } from "../../core/contract/pr
 import { RESTART_MS } from "../../endpoints/client/restart-wait.ts";
 import { retryTransient } from "../../endpoints/client/transient.ts";
 import type { Session } from "../../sdk/session/types.ts";
-import { type Part, checkParts, text } from "../../messaging/contract/parts.ts";
+import { type Part, checkParts } from "../../messaging/contract/parts.ts";
 import {
   REQUEST_ID,
   type RequestRef,
@@ -17,7 +17,8 @@ import {
   requestIdOf,
 } from "../contract/requests.ts";
 import { type RequestStatus, statusOfReport } from "../contract/status.ts";
-import type { Content } from "../../messaging/client/publish/compose.ts";
+import { type Content, partsOf } from "../../messaging/client/publish/compose.ts";
+import { warnOfLargeIntegers } from "../../messaging/client/publish/large-integer-warning.ts";
 import { resolveRecipient } from "../../messaging/client/publish/recipient.ts";
 import { checkPartsIfStrict } from "../../messaging/client/publish/strict-parts.ts";
 import { uploadAll } from "./files.ts";
@@ -54,7 +55,7 @@ export function createRequestSender({ session, link, follow, random }: SenderOpt
   };
   const sendNow = async (target: RequestTarget, content: Content, options: RequestOptions): Promise<SentRequest> => {
     const { thread, schema, timeoutMs, files = [], idempotencyKey: key = generateNonce(random) } = options;
-    const [parts, jsonSchema] = [partsOf(content), jsonSchemaIn(options)];
+    const [parts, jsonSchema] = [validPartsOf(content), jsonSchemaIn(options)];
     const id = requestIdFor(session().me.principal, key);
     const checkKey = (thrown: unknown): Promise<never> =>
       options.idempotencyKey === undefined ? Promise.reject(thrown) : throwUnlessSentBefore(link, id, thrown);
@@ -113,11 +114,12 @@ function refOf(parent: ReceivedMessage | undefined): RequestRef | undefined {
   throw badRequest("parent is not the message of a request", "pass its item of the inbox, or in onRequest call ask");
 }
 
-function partsOf(content: Content): readonly Part[] {
-  const parts = typeof content === "string" ? [text(content)] : content;
+function validPartsOf(content: Content): readonly Part[] {
+  const parts = partsOf(content);
   if (!Array.isArray(parts)) throw badRequest("a request's content must be a string or a list of parts");
   checkParts(parts);
   checkPartsIfStrict(parts);
+  warnOfLargeIntegers(parts);
   checkRequestSize(parts);
   return parts as Part[];
 }

@@ -27,6 +27,12 @@ export type AnswerForm = {
   readonly jsonSchema?: AnswerJsonSchema | undefined;
 };
 
+/** The agent may have given a number where Cotal has found a string, because it keeps a large integer's digits so. */
+export function withLargeIntegerHint(mismatch: string, answer: unknown): string {
+  const mayBeCause = /must be (?:number|integer)/.test(mismatch) && /"-?\d{16,}"/.test(JSON.stringify(answer));
+  return mayBeCause ? `${mismatch} (an integer beyond 2^53 - 1 is read as a string, to keep its digits)` : mismatch;
+}
+
 /** Names each field that is missing or has the wrong type. Returns undefined for a valid answer. */
 export function schemaMismatch(answer: unknown, schema: Readonly<Record<string, string>>): string | undefined {
   if (!isObject(answer)) return "the answer is not an object";

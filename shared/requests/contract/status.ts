@@ -1,6 +1,6 @@
 /** A request's status as programs get it, from the delivery service's report. */
 import type { Json } from "../../core/contract/canonical.ts";
-import { parseJson } from "../../core/contract/json.ts";
+import { parseJsonKeepingDigits } from "../../core/contract/large-numbers.ts";
 import { type AnswerPart, answerPartsIn } from "./answer-parts.ts";
 import {
   AUTOMATIC_PART,
@@ -57,7 +57,7 @@ export const dataIn = (parts: readonly Part[]): Json | undefined =>
 
 /** A client that sends only text can give a structured answer as JSON. */
 export const structuredAnswerIn = (parts: readonly Part[]): Json | undefined =>
-  dataIn(parts) ?? (parseJson(textOfParts(parts)) as Json | undefined);
+  dataIn(parts) ?? (parseJsonKeepingDigits(textOfParts(parts)) as Json | undefined);
 
 export function statusOfReport(report: RequestReport): RequestStatus {
   const { id, state, to, thread, agent, reply, expiresAt, endedAt, usage, hasSharedPeer, retriedAs } = report;

@@ -67,6 +67,7 @@ test.each([
   ["actors: {shop: }\npublications: {p: {workflow: ok.js, callers: shop}}", "lacks the capability run"],
   ["roles: {write: 1}\nactors: {shop: }\npublications: {p: {agent: writer, callers: shop}}", "get new names"],
   ["schedules: {s: {workflow: ok.js, cron: '* * * * *', input: {days: 7}}}", "expected JSON in quotes"],
+  ["schedules: {s: {workflow: ok.js, cron: '* * * * *', input: '[1234567890123456789]'}}", "too large to send exactly"],
   ["schedules: {s: {workflow: ok.js, cron: never}}", "schedules.s: the cron expression"],
   ["schedules: {s: {workflow: ok.js, cron: '* * * * *', budget: lots}}", "schedules.s: "],
   ["schedules: {s: {workflow: broken.js, cron: '* * * * *'}}", "is not a valid workflow"],

@@ -110,10 +110,14 @@ describe("W5.03 reports the path of a non-JSON value", () => {
     ["a named property on an array", Object.assign([1], { extra: 2 }), "data"],
     ["an Array subclass", new (class extends Array<number> {})(2), "data"],
     ["a name that needs quotes", { "a b": [undefined] }, 'data["a b"][0]'],
-    ["a lone surrogate", { a: "\ud800" }, "data.a"],
   ])("%s", (_what, value, path) => {
     expect(nonJsonPath(value, "data")).toBe(path);
     expect(refusal(() => canonicalJson(value, "data")).message).toBe(`${path} is not a JSON value`);
+  });
+
+  test("a lone surrogate", () => {
+    expect(nonJsonPath({ a: "\ud800" }, "data")).toBe("data.a");
+    expect(refusal(() => canonicalJson({ a: "\ud800" }, "data")).message).toContain("data.a has half of a character");
   });
 
   test("accepts any JSON.parse result within the depth limit", () => {

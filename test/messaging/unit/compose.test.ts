@@ -17,6 +17,12 @@ const read = (payload: string): CotalMessage => JSON.parse(payload) as CotalMess
 const loose = (parts: unknown): Part[] => parts as Part[];
 
 describe("messages", () => {
+  test("half of a character in a text becomes U+FFFD, and the caller's parts stay unchanged", () => {
+    const part = Object.freeze({ kind: "text", text: "cut \ud83d" } as const);
+    for (const content of [part.text, [part]])
+      expect(read(compose.chat("general", content).payload).parts).toEqual([{ kind: "text", text: "cut \ufffd" }]);
+  });
+
   test("W4.01: each kind has exactly one routing field, and the published schema accepts it", () => {
     const bob = principal("local", "bob");
     const built = [compose.chat("general", "hi"), compose.dm(bob, "hi"), compose.ask("reviewer", "hi")];

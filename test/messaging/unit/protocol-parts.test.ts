@@ -83,9 +83,12 @@ describe("W5.03 a data part that JSON can't hold is refused with the path", () =
     [{ n: 1n }, "parts[0].data.n"],
     [[undefined], "parts[0].data[0]"],
     [new Map(), "parts[0].data"],
-    ["\ud800", "parts[0].data"],
   ])("%o at %s", (data, path) => {
     expect(problem([{ kind: "data", data }]).message).toBe(`${path} is not a JSON value`);
+  });
+
+  test("half of a character is named as the problem", () => {
+    expect(problem([{ kind: "data", data: "\ud800" }]).message).toContain("parts[0].data has half of a character");
   });
 
   test("also checks sibling fields and other kinds", () => {

@@ -167,3 +167,8 @@ test("a review's trigger reviews the commit of a merge queue, whoever queued it"
   ];
   expect(refused.map(({ result }) => result)).toEqual(["unlisted-event", "unlisted-event", "unlisted-sender"]);
 });
+
+test("a large integer in the payload keeps its digits", () => {
+  const body = JSON.stringify({ ...issue, order: 0 }).replace('"order":0', '"order":1234567890123456789');
+  expect(eventOf(body).untrusted).toMatchObject({ order: "1234567890123456789" });
+});

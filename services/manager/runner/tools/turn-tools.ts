@@ -1,5 +1,6 @@
 /** The MCP tools with which a model settles a workflow's `turn` or `ask`, or a tracked request. */
 import { z } from "zod";
+import { JsonText } from "../../../../shared/mcp/json-argument.ts";
 import { type Tool, defineTool } from "../../../../shared/mcp/tool.ts";
 import { QUESTION_LIMITS } from "../../../../shared/agents/contract/questions.ts";
 import { ErrorCode, badRequest, notExecuted } from "../../../../shared/core/contract/errors.ts";
@@ -68,10 +69,7 @@ export function turnTools(started: Promise<ToolHost>, cancelling = "cotal_reques
       name: "cotal_answer",
       description: "Answer a question that has a schema.",
       input: z.object({
-        // Several model APIs reject or empty an object parameter that declares no properties.
-        value: z
-          .preprocess((value) => (typeof value === "string" ? value : JSON.stringify(value)), z.string())
-          .describe("A JSON object, as text, with the fields of the question's schema"),
+        value: JsonText.describe("A JSON object, as text, with the fields of the question's schema"),
       }),
       run: async ({ value }) => {
         const host = await started;

@@ -5,6 +5,7 @@
  * 1. Parsing never throws. It returns a typed value or an error, which for a request is always `not-executed`.
  * 2. Checks run in a fixed order: JSON, version, shape. `check-request.ts` does the rest.
  * 3. A request's target is left unparsed, so an untargeted command rejects even a malformed one with `target-mismatch`.
+ * 4. No integer in a payload is rounded. A call that has a large one is refused, and elsewhere it becomes a string.
  */
 import { z } from "zod";
 import { isBounded } from "../../../core/contract/canonical.ts";
@@ -12,6 +13,7 @@ import { ID_TOKEN } from "../../../core/contract/grammar.ts";
 import { CotalError, ErrorCode, Outcome, badRequest } from "../../../core/contract/errors.ts";
 import { withFastPath } from "../../../core/contract/hot-schema.ts";
 import { isObject } from "../../../core/contract/json.ts";
+import { inexactNumberOffset, parseJsonKeepingDigits } from "../../../core/contract/large-numbers.ts";
 import { ENVELOPE_VERSION, EndpointEvent, EndpointReply, EndpointRequest } from "./envelope.ts";
 import { parseDataSubject, type DataSubject } from "./data-subjects.ts";
 
@@ -84,12 +86,26 @@ function readShape<T>(bytes: Uint8Array, shape: z.ZodType<T>, label: string): Pa
   }
   if (!isObject(raw)) return failure(raw, badRequest(`${label} is not an object`));
   if (raw["v"] !== ENVELOPE_VERSION) return failure(raw, unsupportedVersion(label));
-  if (!isBounded(raw))
+  const mayBeRounded = !isBounded(raw, 0, Number.MAX_SAFE_INTEGER);
+  if (mayBeRounded && !isBounded(raw))
     return failure(raw, badRequest(`${label} is nested too deeply, or contains a number out of range`));
-  const parsed = withFastPath(shape).safeParse(raw);
+  const awaitsReply = shape === RequestFrame && raw["replyExpected"] !== false;
+  if (mayBeRounded && awaitsReply && inexactNumberOffset(utf8.decode(bytes)) !== undefined)
+    return failure(
+      raw,
+      badRequest(`${label} has an integer that is too large to read exactly`, "write it as a string"),
+    );
+  const parsed = withFastPath(shape).safeParse(mayBeRounded ? withDigitsKept(raw, bytes) : raw);
   if (parsed.success) return { ok: true, value: parsed.data };
   const issue = parsed.error.issues[0];
   return failure(raw, badRequest(`${label}: ${issue?.path.join(".") ?? ""} ${issue?.message ?? ""}`.trim()));
+}
+
+/** Only the payload changes, because a string would make one of the envelope's own numbers invalid. */
+function withDigitsKept(envelope: Record<string, unknown>, bytes: Uint8Array): Record<string, unknown> {
+  const exact = parseJsonKeepingDigits(bytes) as Record<string, unknown>;
+  const payloads = Object.entries(exact).filter(([field]) => field === "args" || field === "data");
+  return { ...envelope, ...Object.fromEntries(payloads) };
 }
 
 const NOT_EXECUTED = { outcome: Outcome.NotExecuted } as const;

@@ -14,12 +14,17 @@ import { type Principal, type RandomBytes, dotForm, generateNonce } from "../../
 import { RESERVED_PREFIXES, isReservedSubject, spaceSubjects } from "../../../core/contract/subjects.ts";
 import { spaceNames } from "../../../core/contract/names.ts";
 import { type CotalMessage, checkMessage } from "../../contract/message.ts";
-import { type Part, text } from "../../contract/parts.ts";
+import { type Part, text, withWellFormedText } from "../../contract/parts.ts";
 import type { Identity } from "../../../identity/client/identity.ts";
+import { warnOfLargeIntegers } from "./large-integer-warning.ts";
 import { checkPartsIfStrict } from "./strict-parts.ts";
 
 /** A message body: plain text or a list of parts. */
 export type Content = string | readonly Part[];
+
+/** The parts are not validated yet. */
+export const partsOf = (content: Content): readonly Part[] =>
+  withWellFormedText(typeof content === "string" ? [text(content)] : content);
 
 /** Options of `session.send`, `dm` and `ask`. */
 export type MessageOptions = {
@@ -80,12 +85,13 @@ export function createComposer(identity: Identity, random: RandomBytes, now: () 
       ...route,
       ...(mentions.length === 0 ? {} : { mentions }),
       // Validated below, because JavaScript callers can pass anything.
-      parts: typeof content === "string" ? [text(content)] : (content as Part[]),
+      parts: partsOf(content) as Part[],
       ...(options.replyTo === undefined ? {} : { replyTo: options.replyTo }),
       ...(options.contextId === undefined ? {} : { contextId: options.contextId }),
     };
     checkMessage(message);
     checkPartsIfStrict(message.parts);
+    warnOfLargeIntegers(message.parts);
     checkMentionCount(message);
     return message;
   };

@@ -7,6 +7,7 @@ import { httpUrl } from "../../../../../shared/agents/files/a2a-fields.ts";
 import type { A2aServer } from "../../../../../shared/agents/programs/a2a-server.ts";
 import { assertRunCompleted, isAgnoInterface, withAgnoRoutes } from "./agno.ts";
 import { ServerOutage, isAllowed, notAllowed } from "./http.ts";
+import { keepingDigits } from "./large-integers.ts";
 
 export type Connected = {
   readonly client: Client;
@@ -39,7 +40,7 @@ export async function connectTo(server: A2aServer, card: AgentCard, send: typeof
 }
 
 function createClient(card: AgentCard, fetchImpl: typeof fetch): Promise<Client> {
-  const options = { fetchImpl, legacyCompat };
+  const options = { fetchImpl: keepingDigits(fetchImpl), legacyCompat };
   const transports = [new JsonRpcTransportFactory(options), new RestTransportFactory(options)];
   return new ClientFactory({ transports }).createFromAgentCard(card);
 }

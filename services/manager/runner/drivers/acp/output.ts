@@ -1,6 +1,7 @@
 /** Separates an ACP program's messages from anything else that it prints on standard output. */
 import { Transform } from "node:stream";
 import { isObject, parseJson } from "../../../../../shared/core/contract/json.ts";
+import { quoteLargeIntegers } from "../../../../../shared/core/contract/large-numbers.ts";
 import { objectEnd } from "../../object-end.ts";
 
 /** The ACP SDK's limit for one message. */
@@ -25,7 +26,8 @@ export function messagesOnly(record: (text: string) => void): Transform {
       .map((line) => {
         const [before, message, after] = splitLine(line);
         if (before + after !== "") record(`${before}${after}\n`);
-        return `${message}\n`;
+        // A tool call's input is shown for approval, so its numbers must not be rounded.
+        return `${quoteLargeIntegers(message)}\n`;
       })
       .join("");
   return new Transform({
