@@ -35,6 +35,7 @@ import { loadSlow } from "./load/load-slow.ts";
 import { slowReader } from "./load/slow-reader.ts";
 import { manager } from "./manager/manager.ts";
 import { manySpaces } from "./space/many-spaces.ts";
+import { peers } from "./peers/peers.ts";
 import { plan } from "./changes/plan.ts";
 import { prepare } from "./changes/prepare.ts";
 import { projects } from "./space/projects.ts";
@@ -102,6 +103,7 @@ const FROM_CHECKOUT: Benches = {
   "slow-reader": slowReader,
   manager,
   answers,
+  peers,
   projects,
   "do-small": smallTask,
   "do-history": manyTasks,

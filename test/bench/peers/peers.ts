@@ -1,0 +1,109 @@
+/**
+ * `peers`: gives a real model 20 questions that each need one of two peers, and counts how often it reaches the right one.
+ *
+ * The baseline offers the model two plain functions. Through Cotal, the model is an ACP agent whose persona declares the
+ * peers. Both sides have the same instructions and descriptions, and a new conversation for each question. Only the
+ * model's first call counts: in the baseline if it is valid, and through Cotal if the peer receives a request.
+ */
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { z } from "zod";
+import { parseJson } from "../../../shared/core/contract/json.ts";
+import { signedIn } from "../../../shared/local/signed-in.ts";
+import { type ManagedSpace, startManagedSpace } from "../../support/spaces/managed-space.ts";
+import { MODEL_VARIABLES, type ModelTool, completeWithTools } from "../answers/model.ts";
+import { type Report, benchLine, median } from "../support/line.ts";
+import { PEERS, QUESTIONS } from "./questions.ts";
+
+/** `output` is what the model wrote, for the log. */
+type Attempt = { readonly reached: string | undefined; readonly promptTokens: number; readonly output: string };
+type Ask = (text: string) => Promise<Attempt>;
+type Score = { readonly right: number; readonly promptTokens: number };
+
+const AGENT = [process.execPath, join(import.meta.dirname, "acp-agent.ts")];
+const INSTRUCTIONS = "You work in a shop's customer support. Pass each question to the colleague who can answer it.";
+
+const FunctionArguments = z.object({ question: z.string().min(1) });
+const FUNCTIONS: readonly ModelTool[] = Object.entries(PEERS).map(([peer, description]) => ({
+  name: `ask_${peer}`,
+  description,
+  parameters: { type: "object", properties: { question: { type: "string" } }, required: ["question"] },
+}));
+
+async function score(route: string, ask: Ask): Promise<Score> {
+  const tokens: number[] = [];
+  let right = 0;
+  for (const { text, peer } of QUESTIONS) {
+    const { reached, promptTokens, output } = await ask(text);
+    tokens.push(promptTokens);
+    if (reached === peer) right += 1;
+    console.error(
+      route,
+      reached === peer ? "right" : "wrong",
+      reached ?? "nobody",
+      promptTokens,
+      JSON.stringify(text),
+      output,
+    );
+  }
+  return { right, promptTokens: median(tokens) };
+}
+
+async function askDirectly(question: string): Promise<Attempt> {
+  // The instructions are in the user's message, as through Cotal. After a second system message, SmolLM2 ignores its tools.
+  const messages = [{ role: "user", content: `${INSTRUCTIONS}\n\n${question}` }] as const;
+  const { text, firstCall, promptTokens } = await completeWithTools(messages, FUNCTIONS);
+  const isValid = FunctionArguments.safeParse(parseJson(firstCall?.arguments ?? "")).success;
+  const reached = Object.keys(PEERS).find((peer) => isValid && firstCall?.name === `ask_${peer}`);
+  return { reached, promptTokens, output: JSON.stringify({ text, firstCall }) };
+}
+
+async function startTeam(space: ManagedSpace): Promise<Ask> {
+  const reached: string[] = [];
+  for (const role of Object.keys(PEERS)) {
+    await space.json("actor", "grant", role, "--role", role);
+    const peer = await space.sessions.own({ credentials: signedIn({ actor: role, state: space.state }), role });
+    peer.onRequest(() => {
+      reached.push(role);
+      return "Done.";
+    });
+  }
+  const fields = {
+    agent: "acp",
+    command: AGENT,
+    env: MODEL_VARIABLES.filter((name) => process.env[name] !== undefined),
+    conversations: "per-thread",
+    promptFormat: "text",
+    peers: PEERS,
+  };
+  writeFileSync(
+    join(space.workspace, "..", "personas", "lead.md"),
+    `---\n${JSON.stringify(fields)}\n---\n${INSTRUCTIONS}\n`,
+  );
+  await space.agents.spawn({ persona: "lead", name: "lead" });
+
+  return async (question) => {
+    reached.length = 0;
+    const request = await space.session.request({ agent: "lead" }, question, { thread: crypto.randomUUID() });
+    const { text, usage } = await request.result();
+    if (usage === undefined || usage.tokens === 0) throw new Error(`the model was not asked: ${text}`);
+    return { reached: reached[0], promptTokens: usage.tokens, output: text };
+  };
+}
+
+export async function peers(report: Report): Promise<void> {
+  await using cleanup = new AsyncDisposableStack();
+  const space = await startManagedSpace();
+  cleanup.defer(space.stop);
+  const ours = await score("cotal", await startTeam(space));
+  const direct = await score("direct", askDirectly);
+
+  const right = { metric: "right_peer", unit: `of ${QUESTIONS.length}`, aim: ">= 0.9" };
+  report(benchLine("peers", right, [ours.right], [direct.right]), right);
+  const tokens = {
+    metric: "prompt",
+    unit: "tokens",
+    note: "the median of a conversation's first prompt, with its tools",
+  };
+  report(benchLine("peers", tokens, [ours.promptTokens], [direct.promptTokens]), tokens);
+}
