@@ -134,8 +134,14 @@ test("scaling holders and daemons up and down", async () => {
 test("a revocation", async () => {
   const guest = await connectAs("guest");
   expect(textOf(await guest.send(messageOf("Hello")))).toBe("version 2: Hello");
-  await expectUnnoticed(() => shell(`${CLI} actor revoke guest`));
-  expect(await guest.httpStatus()).toBe(401);
+  await expectUnnoticed(async () => {
+    await shell(`${CLI} actor revoke guest`);
+    expect(await guest.httpStatus()).toBe(401);
+    // As the manual says. Otherwise doctor warns of the caller, and a restore exits with 5.
+    edit("cotal.yaml", "  guest: { kind: caller }\n", "");
+    edit("cotal.yaml", "kiosk, guest]", "kiosk]");
+    await shell(UP);
+  });
 });
 
 test("a key rotation", async () => {
