@@ -142,6 +142,8 @@ export type SentMessage = {
       }
     | undefined;
   taskId?: string | undefined;
+  /** Set once a reply has had content that only the stored task's artifacts could replace. */
+  needsArtifacts?: boolean | undefined;
   isNewConversation?: boolean;
   /** Set for a tracked request. */
   readonly request?: ReceivedMessage | undefined;
@@ -150,8 +152,14 @@ export type SentMessage = {
 };
 
 export type ConversationState = {
-  /** An A2A server's ids of the conversation and of its last task. */
-  remote?: { readonly contextId: string; readonly taskId?: string | undefined } | undefined;
+  /** An A2A server's ids of the conversation, of its last task, and of the tool calls that the sender was asked about. */
+  remote?:
+    | {
+        readonly contextId: string;
+        readonly taskId?: string | undefined;
+        readonly shownCalls?: readonly string[] | undefined;
+      }
+    | undefined;
   conversation?: { readonly preset: string; readonly sessionId: string } | undefined;
   /** A digest of the conversation's id and the instructions that it was given. */
   instructed?: string | undefined;

@@ -41,6 +41,8 @@ export const A2aFields = z
     confirmations: z.enum(["owner", "permissions", "sender"]),
     /** Whether data parts are written into the text of messages and answers. Default: `text`. */
     messageParts: z.enum(["text", "intact"]),
+    /** Whether answers are read as a stream, if the server's card offers that. Default: true. */
+    streaming: z.union([z.boolean(), z.stringbool()]),
   })
   .partial();
 export type A2aFields = z.infer<typeof A2aFields>;

@@ -7,7 +7,7 @@ import { containedIn } from "../../core/contract/channels.ts";
 import { badRequest } from "../../core/contract/errors.ts";
 import { parseFrontMatter } from "./loose-front-matter.ts";
 import { A2aFields } from "./a2a-fields.ts";
-import { COMMAND_PRESETS, FIELD_NAMES, type Persona, PersonaFields, hasThreads } from "./persona.ts";
+import { COMMAND_PRESETS, FIELD_NAMES, type Persona, PersonaFields, type PresetName, hasThreads } from "./persona.ts";
 import { IGNORED_FIELDS, convertSubagentFields, toPersonaName } from "./subagent-fields.ts";
 import { type FieldPath, type YamlFile, omitEmpty, similarName } from "./yaml-file.ts";
 import { workerEndpointsOf } from "../../pools/contract/subjects.ts";
@@ -36,7 +36,12 @@ export function parsePersona(text: string, file: string): ParsedPersona {
   return { persona, warnings: yaml.warnings.filter((warning) => !isAboutDefault(warning)) };
 }
 
-export function parsePersonaDraft(text: string, file: string): { draft: PersonaDraft; yaml: YamlFile } {
+/** `agent` is the preset that a team file gives the persona, if it is not the file's own. */
+export function parsePersonaDraft(
+  text: string,
+  file: string,
+  agent?: PresetName,
+): { draft: PersonaDraft; yaml: YamlFile } {
   if (Buffer.byteLength(text) > MAX_PERSONA_BYTES) {
     throw badRequest(`${file} is too large: the limit is ${MAX_PERSONA_BYTES} bytes`, "shorten the instructions");
   }
@@ -52,7 +57,7 @@ export function parsePersonaDraft(text: string, file: string): { draft: PersonaD
   // The empty lines keep YAML's line numbers equal to the file's.
   const yaml = parseFrontMatter(lines.slice(0, end).fill("", 0, start + 1), file);
   const name = chooseName(yaml, parsePath(file).name);
-  const fields = parsePersonaFields({ ...omitEmpty(yaml.fields), name }, yaml);
+  const fields = parsePersonaFields({ ...omitEmpty(yaml.fields), name }, yaml, [], agent);
   const instructions = lines.slice(end + 1).join("\n");
   return { draft: { ...fields, name, instructions: instructions.trim() }, yaml };
 }
@@ -72,14 +77,16 @@ export function parsePersonaFields(
   given: Readonly<Record<string, unknown>>,
   yaml: YamlFile,
   path: FieldPath = [],
+  agent: unknown = given["agent"],
 ): PersonaFields & A2aFields & Pick<Persona, "metadata"> {
-  const a2aFields = given["agent"] === "a2a" ? yaml.parse(A2aFields, given, path) : {};
   const warn = (key: string, problem: string): void => void yaml.warnings.push(yaml.describe([...path, key], problem));
-  const { remaining, metadata } = separateFormerMetadata(given, warn);
+  const { remaining, metadata } = separateFormerMetadata(given, warn, agent);
+  const a2aFields = agent === "a2a" ? yaml.parse(A2aFields, remaining, path) : {};
+  const knownNames = agent === "a2a" ? [...FIELD_NAMES, ...Object.keys(A2aFields.shape)] : FIELD_NAMES;
   for (const [key, value] of Object.entries(given)) {
-    if (FIELD_NAMES.includes(key) || Object.hasOwn(a2aFields, key)) continue;
+    if (knownNames.includes(key)) continue;
     if (typeof value === "string") metadata.push([key, value]);
-    const similar = similarName(key, FIELD_NAMES);
+    const similar = similarName(key, knownNames);
     if (similar === undefined && typeof value === "string" && !IGNORED_FIELDS.has(key)) continue;
     const hint = similar === undefined ? IGNORED_FIELDS.get(key) : `did you mean ${similar}?`;
     warn(key, `this field has no effect${hint === undefined ? "" : `; ${hint}`}`);

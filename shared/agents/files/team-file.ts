@@ -173,7 +173,7 @@ type ResolvedAgent = { readonly persona: Persona; readonly rights: Right[]; read
 function resolveAgent(source: Source, name: string, channels: TeamChannels): ResolvedAgent {
   const { yaml, file, team } = source;
   const path = ["agents", name];
-  const { overrides, instructions, base, policy = team.personaPermissions } = readEntry(source, name);
+  const { agent, overrides, instructions, base, policy = team.personaPermissions } = readEntry(source, name);
   const inherited = base && restrictPersona(base.draft, policy ?? "merge", channels);
   const draft: PersonaDraft = {
     ...inherited,
@@ -182,8 +182,7 @@ function resolveAgent(source: Source, name: string, channels: TeamChannels): Res
     instructions: instructions?.trim() ?? inherited?.instructions ?? "",
     metadata: { ...inherited?.metadata, ...overrides.metadata },
   };
-  // A `command` without `agent` selects the preset `acp`.
-  if (team.agent !== undefined && draft.command === undefined) draft.agent ??= team.agent;
+  if (agent !== undefined) draft.agent = agent;
   const persona = completePersona(draft, yaml, path);
   const { subscribe, allowSubscribe, allowPublish } = channels.granted;
   const listed = {
@@ -227,7 +226,6 @@ function readEntry({ yaml, file: teamFile, team }: Source, name: string) {
   const [path, entry] = [["agents", name], team.agents[name]];
   const given = typeof entry === "string" ? { persona: entry } : omitEmpty(yaml.parse(Fields, entry ?? {}, path));
   const { persona: stated, instructions, personaPermissions: policy, ...rest } = yaml.parse(AgentFields, given, path);
-  const overrides = parsePersonaFields(withExpandedUrl(rest, yaml, path), yaml, path);
   warnOfIgnored(yaml, rest, IGNORED_AGENT_FIELDS, path);
   for (const key of Object.keys(rest).filter((field) => similarName(field, ["personaPermissions"]) !== undefined)) {
     yaml.warnings.push(yaml.describe([...path, key], "this field has no effect; did you mean personaPermissions?"));
@@ -236,20 +234,27 @@ function readEntry({ yaml, file: teamFile, team }: Source, name: string) {
   const reference = stated?.replaceAll("\\", "/") ?? name;
   const relative = ROLE_TOKEN.test(reference) ? join(PERSONA_FOLDER, `${reference}.md`) : reference;
   const file = isAbsolute(relative) ? relative : join(dirname(teamFile), relative);
-  const base = existsSync(file) ? parsePersonaDraft(readTextFile(file, MAX_PERSONA_BYTES), file) : undefined;
+  const text = existsSync(file) ? readTextFile(file, MAX_PERSONA_BYTES) : undefined;
+  const own = text === undefined ? undefined : parsePersonaDraft(text, file);
+  // A `command` without `agent` selects the preset `acp`.
+  const hasCommand = (rest["command"] ?? own?.draft.command) !== undefined;
+  const agent = rest.agent ?? own?.draft.agent ?? (hasCommand ? undefined : team.agent);
+  // Fields such as `url` have a meaning only for A2A, wherever that preset is chosen.
+  const base = text !== undefined && agent === "a2a" ? parsePersonaDraft(text, file, agent) : own;
+  const overrides = parsePersonaFields(agent === "a2a" ? withExpandedUrl(rest, yaml, path) : rest, yaml, path, agent);
   // An empty entry is not enough even with a default preset, so that a misspelt name is still reported.
   const isInline = overrides.agent !== undefined || (team.agent !== undefined && Object.keys(given).length > 0);
   if (base === undefined && (stated !== undefined || !isInline)) {
     throw yaml.error(path, `the persona file ${file} does not exist`, "create it, or correct the path");
   }
   yaml.warnings.push(...(base?.yaml.warnings ?? []));
-  return { overrides, instructions, policy, base: base && { draft: base.draft, file } };
+  return { agent, overrides, instructions, policy, base: base && { draft: base.draft, file } };
 }
 
 /** An A2A agent's `url` can be a variable, because its server has another address in a container than on a laptop. */
 function withExpandedUrl(entry: Readonly<Record<string, unknown>>, yaml: YamlFile, path: FieldPath): typeof entry {
-  const { agent, url } = entry;
-  if (agent !== "a2a" || typeof url !== "string" || !url.startsWith("${")) return entry;
+  const { url } = entry;
+  if (typeof url !== "string" || !url.startsWith("${")) return entry;
   const valueOf = (variable: string, fallback?: string): string => {
     const value = process.env[variable] || fallback;
     if (value !== undefined) return value;

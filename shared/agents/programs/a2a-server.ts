@@ -8,7 +8,10 @@ export const ORIGINS_VARIABLE = "COTAL_MANAGER_A2A_ORIGINS";
 
 export type OAuthClient = NonNullable<A2aFields["oauthClient"]>;
 
-export type A2aServer = Pick<A2aFields, "bearerTokenFile" | "oauthClient" | "confirmations" | "messageParts"> & {
+export type A2aServer = Pick<
+  A2aFields,
+  "bearerTokenFile" | "oauthClient" | "confirmations" | "messageParts" | "streaming"
+> & {
   readonly url: string;
   /** Sent only to the origin of `url`. */
   readonly headers: Readonly<Record<string, string>>;
@@ -59,7 +62,7 @@ export function a2aServerOf(persona: Persona, env: NodeJS.ProcessEnv): A2aServer
     return [name, value] as const;
   });
 
-  const { bearerTokenFile, confirmations, messageParts } = persona;
+  const { bearerTokenFile, confirmations, messageParts, streaming } = persona;
   const authorization = headers.find(([name]) => name.toLowerCase() === "authorization");
   if ([authorization, bearerTokenFile, persona.oauthClient].filter(Boolean).length > 1) {
     const next = "keep one of bearerTokenFile, oauthClient and the header Authorization";
@@ -80,5 +83,6 @@ export function a2aServerOf(persona: Persona, env: NodeJS.ProcessEnv): A2aServer
     oauthClient,
     confirmations,
     messageParts,
+    streaming,
   };
 }

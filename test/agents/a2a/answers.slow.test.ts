@@ -243,3 +243,17 @@ test("a server gets the JSON Schema in the metadata, and the choices in the text
   expect(text).toContain('one of "billing", "technical"');
   expect(JSON.parse(params.message.metadata["ai.cotal.jsonSchema"])).toEqual(TRIAGE);
 });
+
+test("a continued stream that breaks after repeating its question is followed in the stored task", async () => {
+  let task = taskOf("t", "INPUT_REQUIRED", [{ text: "Shall I?" }]);
+  const { agent, ask } = await start(cardOf(true), ({ method, text, emit, reply, response }) => {
+    if (method === "GetTask") return reply(task);
+    emit({ task });
+    if (text !== "yes") return response.end();
+    task = taskOf("t", "COMPLETED", [{ text: "Refunded" }]);
+    response.socket.end();
+  });
+  expect(await ask("refund", { thread: "a" })).toMatchObject({ state: "needs-input", text: "Shall I?" });
+  expect(await ask("yes", { thread: "a" })).toMatchObject({ state: "answered", text: "Refunded" });
+  await expect.poll(agent.log, POLL).toContain("The answer is that of its stored task, because its stream broke");
+});

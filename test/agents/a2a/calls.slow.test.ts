@@ -89,6 +89,14 @@ test("a continued task is cancelled while its server has not replied", async () 
   await expect.poll(server.cancelled, POLL).toEqual(["t"]);
 });
 
+const ID_TOKEN = [
+  { alg: "RS256" },
+  { iss: "https://login.example.com/realms/shop", aud: "cotal", sub: "a", iat: 1, exp: 2 ** 32 },
+  "signature",
+]
+  .map((piece) => Buffer.from(JSON.stringify(piece)).toString("base64url"))
+  .join(".");
+
 /** Answers 401 unless the token is the valid one, and repeats it in an error for the message `echo`. */
 const requireToken = (valid: () => string) => (call: Call) => {
   if (call.response.req.headers.authorization !== `Bearer ${valid()}`) return call.response.writeHead(401).end();
@@ -116,6 +124,29 @@ test("a token is read again from its file, and is not shown", async () => {
   const shown = (await ask("echo")).text + agent.log();
   expect(shown).toContain("rejected");
   expect(shown).not.toContain(valid);
+});
+
+test.each([
+  ["an id_token, as Keycloak sends for the scope openid", { token_type: "Bearer", id_token: ID_TOKEN }],
+  ["no token_type", {}],
+  ["null and unusual values", { token_type: "bearer", expires_in: "300", refresh_token: null, scope: ["openid"] }],
+])("a token reply can have %s", async (_, fields) => {
+  const provider = await startScriptedServer({}, () => undefined);
+  onTestFinished(provider.stop);
+  provider.hooks.intercept = (_request, _body, response) =>
+    Boolean(
+      response
+        .setHeader("content-type", "application/json")
+        .end(JSON.stringify({ access_token: "granted", ...fields })),
+    );
+  const oauthClient = { tokenUrl: provider.url, clientId: "cotal", clientSecret: "opensesame" };
+  const { agent, ask } = await start(
+    cardOf(false),
+    requireToken(() => "granted"),
+    () => ({ oauthClient }),
+  );
+  expect(agent.runner.status().state).not.toBe("paused");
+  expect(await ask("hello")).toMatchObject({ state: "answered" });
 });
 
 test("an OAuth client's token is reused, and replaced when it is refused or has expired", async () => {

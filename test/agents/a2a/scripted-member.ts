@@ -29,6 +29,6 @@ export function useScriptedMembers() {
     onTestFinished(async () => void (await Promise.all([agent.runner.stop(), ann.close()]).finally(server.stop)));
     const send = (text: string, options = {}) => ann.request({ role }, text, options);
     const ask = async (text: string, options = {}) => (await send(text, options)).result();
-    return { server, agent, send, ask };
+    return { server, agent, ann, send, ask };
   };
 }

@@ -1,6 +1,10 @@
-import { expect, test } from "vitest";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
 import { parseDefinedPersona, parseStoredPersona } from "../../../shared/agents/files/defined-persona.ts";
 import { formatPersona, parsePersona } from "../../../shared/agents/files/persona-file.ts";
+import { readTeamFile } from "../../../shared/agents/files/team-file.ts";
 import { checkLaunch } from "../../../shared/agents/programs/find.ts";
 
 const textOf = (...fields: string[]): string => `---\n${fields.join("\n")}\n---\n`;
@@ -55,4 +59,51 @@ test("in any other persona, url is still metadata, even if a spawn changes its a
   const { persona, warnings } = parseStoredPersona(textOf("url: http://triage:9000"), "a.md");
   expect([persona.metadata, warnings]).toEqual([{ url: "http://triage:9000" }, []]);
   expect(() => checkLaunch({ ...persona, agent: "a2a" }, ".", {})).toThrow("it has no url");
+});
+
+test("streaming can be turned off, and another value is only a warning", () => {
+  const parse = (field: string) => parseStoredPersona(textOf(...A2A, field), "a.md");
+  const { persona, warnings } = parse("streaming: false");
+  expect([persona.streaming, persona.metadata, warnings]).toEqual([false, {}, []]);
+  expect(parseStoredPersona(formatPersona(persona), "a.md").persona).toEqual(persona);
+  expect(checkLaunch(persona, ".", { COTAL_MANAGER_A2A_ORIGINS: "http://triage:9000" }).a2a.streaming).toBe(false);
+  expect(parse("streaming: tokens")).toMatchObject({
+    persona: { metadata: { streaming: "tokens" } },
+    warnings: [expect.stringContaining("streaming: this field has no effect; expected true or false")],
+  });
+  expect(parse("streamng: false").warnings).toEqual([expect.stringContaining("did you mean streaming?")]);
+});
+
+/** Reads a team with the agent `triage`, and with a persona file for it if `file` has fields. */
+function readTriage(team: string, entry: string, ...file: string[]) {
+  const directory = mkdtempSync(join(tmpdir(), "cotal-a2a-team-"));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  mkdirSync(join(directory, ".cotal/agents"), { recursive: true });
+  if (file.length > 0) writeFileSync(join(directory, ".cotal/agents/triage.md"), textOf(...file));
+  const text = `apiVersion: cotal/v1\nkind: Mesh\n${team}\nagents:\n  triage: {${entry}}\n`;
+  writeFileSync(join(directory, "cotal.yaml"), text);
+  const { personas, warnings } = readTeamFile(join(directory, "cotal.yaml"));
+  return { ...personas[0], warnings };
+}
+
+const ENTRY = 'url: "http://triage:9000", streaming: false';
+const FILE = ["url: http://triage:9000", "streaming: false"];
+
+test.each([
+  ["the team's default", "the entry", ["agent: a2a", ENTRY]],
+  ["the team's default", "a variable", ["agent: a2a", 'url: "${NO_SUCH_URL:-http://triage:9000}", streaming: false']],
+  ["the team's default", "the persona file", ["agent: a2a", "", ...FILE]],
+  ["the entry", "the persona file", ["", "agent: a2a", ...FILE]],
+  ["the persona file", "the entry", ["", ENTRY, "agent: a2a"]],
+  ["the persona file", "both", ["", ENTRY, "agent: a2a", "url: http://other:1"]],
+])("in a team file, a2a can come from %s, and its fields from %s", (_agent, _fields, [team, entry, ...file]) => {
+  const { metadata, warnings, ...persona } = readTriage(team, entry, ...file);
+  expect(persona).toMatchObject({ agent: "a2a", url: "http://triage:9000", streaming: false });
+  expect([metadata, warnings]).toEqual([{}, []]);
+});
+
+test("the default agent: a2a still needs a url, and leaves other presets alone", () => {
+  expect(() => readTriage("agent: a2a", "role: triage")).toThrow("a2a needs a url");
+  for (const entry of ["agent: claude", "command: [node, agent.js]"])
+    expect(readTriage("agent: a2a", `${entry}, url: wiki`).metadata).toEqual({ url: "wiki" });
 });

@@ -7,7 +7,8 @@ import { pollInterval } from "../../../../../shared/core/async/timings.ts";
 import { keepStart } from "../../../../../shared/core/contract/shorten.ts";
 import type { RemoteHealth } from "../driver.ts";
 import { type TokenSource, restrictedFetch } from "./http.ts";
-import { type Connected, connectTo, legacyCompat } from "./interfaces.ts";
+import { type Connected, connectTo } from "./interfaces.ts";
+import { legacyCompat } from "./wire/calls.ts";
 
 const CARD_TIMEOUT_MS = 10_000;
 const CHECK_MS = { whileUp: pollInterval(30_000), whileDown: pollInterval(2000) };

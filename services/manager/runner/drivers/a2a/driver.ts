@@ -12,7 +12,7 @@ import { cancelAbandonedTasks, cancelTask } from "./cancellations.ts";
 import { type Confirmation, toolCallOf } from "./confirmations.ts";
 import { ServerConnection } from "./connection.ts";
 import { ServerOutage } from "./http.ts";
-import { assertNotFailed, resultOf } from "./result.ts";
+import { assertNotFailed, resultOf } from "./answer/result.ts";
 import { RemoteTask } from "./task.ts";
 import { tokenSourceOf } from "./tokens.ts";
 
@@ -89,8 +89,10 @@ function driveConversation(shared: Shared, memory: ConversationState, thread?: s
     message: PlainMessage,
     listener?: OutputListener,
   ): Promise<PromptResult> => {
-    assertNotFailed(task, connection);
-    memory.remote = { contextId: task.view.contextId, taskId: task.sent.taskId };
+    assertNotFailed(task);
+    const { contextId, interruption } = task.view;
+    const shownCalls = interruption?.kind === "confirmation" ? interruption.calls.map(({ id }) => id) : undefined;
+    memory.remote = { contextId, taskId: task.sent.taskId, shownCalls };
     const { text, question } = await resultOf(task, connection, { message, listener, signal: running.signal });
     if (question !== undefined) takeQuestions([question]);
     transcript.add("text", fitAnswer(text));
@@ -135,6 +137,7 @@ function driveConversation(shared: Shared, memory: ConversationState, thread?: s
       },
       signal,
       onUpdate: () => (updates += 1),
+      log: (line) => transcript.add("runner", line),
       confirm: connection.server.confirmations === "sender" ? undefined : askOwner,
     });
     followed.add(task.sent);

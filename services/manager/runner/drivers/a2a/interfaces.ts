@@ -1,23 +1,25 @@
 /** Corrects the addresses and protocol versions in an agent card, and creates a client from them. */
 import { randomUUID } from "node:crypto";
-import type { AgentCard, AgentInterface, Task } from "@a2a-js/sdk";
-import { type Client, ClientFactory, JsonRpcTransportFactory, RestTransportFactory } from "@a2a-js/sdk/client";
+import type { AgentCard, AgentInterface } from "@a2a-js/sdk";
+import type { Client } from "@a2a-js/sdk/client";
 import { TaskNotFoundError } from "@a2a-js/sdk/errors";
 import { httpUrl } from "../../../../../shared/agents/files/a2a-fields.ts";
 import type { A2aServer } from "../../../../../shared/agents/programs/a2a-server.ts";
-import { assertRunCompleted, isAgnoInterface, withAgnoRoutes } from "./agno.ts";
+import { type Dialect, dialectOf } from "./frameworks/index.ts";
 import { ServerOutage, isAllowed, notAllowed } from "./http.ts";
-import { keepingDigits } from "./large-integers.ts";
+import { type Calls, createCalls, createClient } from "./wire/calls.ts";
 
 export type Connected = {
+  /** For the calls whose results are not used. */
   readonly client: Client;
-  readonly canStream: boolean;
-  readonly isAgno: boolean;
-  /** Throws if the task at the end of a stream hides a failure. */
-  readonly checkFinalTask: (task: Task, signal: AbortSignal) => Promise<void>;
+  readonly calls: Calls;
+  readonly dialect: Dialect;
+  readonly isStreamed: boolean;
+  /** The address of the server's first interface, and the way to send it other requests. */
+  readonly url: string;
+  readonly send: typeof fetch;
 };
 
-export const legacyCompat = { enabled: true };
 const PROBE_TIMEOUT_MS = 10_000;
 /** A server often calls itself by such a name, which is wrong from another container or behind a proxy. */
 const OWN_HOSTS = new Set(["localhost", "127.0.0.1", "0.0.0.0", "[::1]", "[::]"]);
@@ -25,27 +27,32 @@ const OWN_HOSTS = new Set(["localhost", "127.0.0.1", "0.0.0.0", "[::1]", "[::]"]
 export async function connectTo(server: A2aServer, card: AgentCard, send: typeof fetch): Promise<Connected> {
   const supportedInterfaces: AgentInterface[] = [];
   for (const offered of card.supportedInterfaces) {
-    const url = await addressOf(server, offered, send);
+    const url = await addressOf(server, card, offered, send);
     if (!isAllowed(server, url)) continue;
     const located = { ...offered, url: url.href };
     supportedInterfaces.push({ ...located, protocolVersion: await versionOf(card, located, send) });
   }
   if (supportedInterfaces.length === 0) throw notAllowed(httpUrl(card.supportedInterfaces[0]?.url ?? ""));
-  const isAgno = supportedInterfaces.every(isAgnoInterface);
-  const client = await createClient({ ...card, supportedInterfaces }, isAgno ? withAgnoRoutes(send) : send);
-  const checkFinalTask: Connected["checkFinalTask"] = async (task, signal) => {
-    if (isAgno) await assertRunCompleted(send, supportedInterfaces[0]?.url ?? "", task, signal);
+  const corrected = { ...card, supportedInterfaces };
+  const dialect = dialectOf(corrected);
+  if (dialect.isStreamOnly && server.streaming === false)
+    throw new Error("its framework can be called only with streaming; remove streaming: false from the persona");
+  return {
+    client: await createClient(corrected, dialect.route(send)),
+    calls: await createCalls(corrected, dialect.route(send)),
+    dialect,
+    isStreamed: card.capabilities?.streaming === true && server.streaming !== false,
+    url: supportedInterfaces[0]?.url ?? "",
+    send,
   };
-  return { client, canStream: card.capabilities?.streaming === true, isAgno, checkFinalTask };
 }
 
-function createClient(card: AgentCard, fetchImpl: typeof fetch): Promise<Client> {
-  const options = { fetchImpl: keepingDigits(fetchImpl), legacyCompat };
-  const transports = [new JsonRpcTransportFactory(options), new RestTransportFactory(options)];
-  return new ClientFactory({ transports }).createFromAgentCard(card);
-}
-
-async function addressOf(server: A2aServer, offered: AgentInterface, send: typeof fetch): Promise<URL | undefined> {
+async function addressOf(
+  server: A2aServer,
+  card: AgentCard,
+  offered: AgentInterface,
+  send: typeof fetch,
+): Promise<URL | undefined> {
   const own = new URL(server.url);
   const named = httpUrl(offered.url, own);
   if (named === undefined || !OWN_HOSTS.has(named.hostname) || server.origins.includes(named.origin)) return named;
@@ -55,7 +62,8 @@ async function addressOf(server: A2aServer, offered: AgentInterface, send: typeo
   if (prefix === "" || isDirect) return atRoot;
   const behindProxy = new URL(own.origin + prefix + named.pathname + named.search);
   // A server without a proxy can also have its card below one path, and take calls at another.
-  const mayBeElsewhere = named.pathname !== "/" && offered.protocolBinding === "JSONRPC" && !isAgnoInterface(offered);
+  const canProbe = offered.protocolBinding === "JSONRPC" && !dialectOf(card).isStreamOnly;
+  const mayBeElsewhere = named.pathname !== "/" && canProbe;
   return mayBeElsewhere && (await isMissing(behindProxy, send)) ? atRoot : behindProxy;
 }
 

@@ -8,10 +8,9 @@ import { A2A_MESSAGE_PART } from "../../../../../shared/requests/contract/a2a-ta
 import type { Part as CotalPart } from "../../../../../shared/messaging/contract/parts.ts";
 import { describeAnswer, describeLastAttempt } from "../../prompts/schema-text.ts";
 import type { PlainMessage } from "../driver.ts";
+import type { Dialect } from "./frameworks/index.ts";
 import { LimitExceeded } from "./http.ts";
-import { isToolTraffic } from "./private-parts.ts";
-import { isInterruptResponse } from "./strands.ts";
-import { partOf } from "./task-view.ts";
+import { partOf, textPart } from "./wire/parts.ts";
 
 export type Content = { readonly parts: Part[]; readonly metadata?: Readonly<Record<string, unknown>> };
 
@@ -20,9 +19,7 @@ const MAX_SENT_BYTES = 20 * 2 ** 20;
 const UNKNOWN_TYPE = "application/octet-stream";
 const OWN_KEY = /^ai\.cotal\./;
 
-const textPart = (value: string): Part => partOf({ $case: "text", value });
-
-export async function contentOf(message: PlainMessage, server: A2aServer): Promise<Content> {
+export async function contentOf(message: PlainMessage, server: A2aServer, dialect: Dialect): Promise<Content> {
   const { text, schema, lastAttempt } = message;
   const files = await readFiles(message.files);
   // A2A has no field for a schema, and most agents pass only text to their model.
@@ -34,7 +31,7 @@ export async function contentOf(message: PlainMessage, server: A2aServer): Promi
 
   const sent = message.parts.filter(({ kind }) => kind !== A2A_MESSAGE_PART);
   const parts = [...intactParts(sent, files), ...instructions.map(textPart)];
-  if (server.confirmations !== "sender" && parts.some((part) => isToolTraffic(part) || isInterruptResponse(part)))
+  if (server.confirmations !== "sender" && parts.some(dialect.isDecision))
     throw new Error("the message was not sent, because it has a tool call or a response to one");
   return { parts: parts.length > 0 ? parts : [textPart("")], metadata: callersMetadata(message.parts) };
 }

@@ -5,24 +5,27 @@
  * message is sent again only if the id never arrived, or if the server has forgotten the task.
  */
 import { randomUUID } from "node:crypto";
-import { type Part, Role, type SendMessageRequest, type Task, TaskState } from "@a2a-js/sdk";
+import { type SendMessageRequest, type Task, TaskState } from "@a2a-js/sdk";
 import type { RequestOptions } from "@a2a-js/sdk/client";
-import { JSON_SCHEMA_KEY } from "../../../../../shared/requests/contract/answer-schema.ts";
-import { TaskNotFoundError } from "@a2a-js/sdk/errors";
 import { traceHeadersOf } from "../../../../../shared/a2a/contract/trace.ts";
-import { A2A_PARENT_KEY, encodeParent } from "../../../../../shared/agents/contract/a2a-parent.ts";
 import type { A2aServer } from "../../../../../shared/agents/programs/a2a-server.ts";
 import { backoffDelay } from "../../../../../shared/core/async/backoff.ts";
 import { pause } from "../../../../../shared/core/async/wait.ts";
 import { type ConversationState, type SentMessage, type Store, pushBounded } from "../../store.ts";
 import type { PlainMessage } from "../driver.ts";
-import { artifactDigest } from "./artifact-digest.ts";
-import { type Confirmation, confirmationsIn, decisionPart, isApproval } from "./confirmations.ts";
-import { LimitExceeded, ServerOutage, isBrokenReply } from "./http.ts";
+import { Draft, type TextListener } from "./answer/draft.ts";
+import { confirmedAnswer, recoveredAnswer, uncertain } from "./answer/reconcile.ts";
+import { TaskView, type ViewOptions } from "./answer/task-view.ts";
+import type { Confirmation } from "./confirmations.ts";
+import { MAX_ID_LENGTH, answerTo, continuationOf, isWaiting, questionIdOf } from "./continuation.ts";
+import type { Interruption, ServerAccess } from "./frameworks/framework.ts";
+import { LimitExceeded, ServerOutage } from "./http.ts";
 import type { Connected } from "./interfaces.ts";
 import { type Content, contentOf } from "./message-parts.ts";
-import { interruptResponses, isInterruptResponse } from "./strands.ts";
-import { type TaskEvent, TaskView, type TextListener } from "./task-view.ts";
+import { Reply } from "./reply.ts";
+import { fileBytesOf, requestOf } from "./request.ts";
+import { readStoredTask } from "./stored-task.ts";
+import type { Received } from "./wire/events.ts";
 
 export type TaskOptions = Connected & {
   readonly server: A2aServer;
@@ -32,6 +35,7 @@ export type TaskOptions = Connected & {
   readonly listener: TextListener;
   readonly signal: AbortSignal;
   readonly onUpdate: () => void;
+  readonly log: (line: string) => void;
   /** Returns whether a tool call may run. Absent if the sender decides that. */
   readonly confirm: ((confirmation: Confirmation) => Promise<boolean>) | undefined;
 };
@@ -39,15 +43,15 @@ export type TaskOptions = Connected & {
 /** A message that crashes the server must not be repeated for ever. */
 const MAX_SENDS = 3;
 const MAX_STORED_MESSAGES = 256;
-const MAX_ID_LENGTH = 1024;
 /** A stream's first event often repeats the message, and the SDK reads no event of over 4 MiB. */
 const MAX_STREAMED_FILE_BYTES = 2 * 2 ** 20;
 const POLL = { baseMs: 50, capMs: 2000 };
+const CHECK_TIMEOUT_MS = 5000;
+/** How often a stored task may still be open after its stream has reported an end. */
+const MAX_LATE_POLLS = 8;
+const MAX_SETTLING_POLLS = 4;
 /** How long a cancelled message's reply is still awaited, to learn which task to cancel. */
 const LATE_ID_MS = 5 * 60_000;
-
-const isWaiting = (task: Task | undefined): task is Task => task?.status?.state === TaskState.TASK_STATE_INPUT_REQUIRED;
-const questionIdOf = ({ status }: Task): string => (status?.message?.messageId ?? "").slice(0, MAX_ID_LENGTH);
 
 export class RemoteTask {
   view: TaskView;
@@ -58,9 +62,9 @@ export class RemoteTask {
   #isSending = false;
   /** Why the last send had no reply. */
   #lostBecause: string | undefined;
-  /** Why the stream could not be read to its end. It is reported unless the task can be read instead. */
-  #streamError: Error | undefined;
-  #streamedTask: Task | undefined;
+  /** The reply to the last send. Absent if an earlier attempt has got it, or if it was lost. */
+  #reply: Reply | undefined;
+  readonly #draft: Draft;
 
   constructor(options: TaskOptions) {
     const { store, message, listener } = options;
@@ -69,7 +73,8 @@ export class RemoteTask {
     this.sent = earlier ?? { key: message.key, messageId: randomUUID(), sends: 0, request: message.request };
     if (earlier === undefined) pushBounded(all, this.sent, MAX_STORED_MESSAGES);
     this.#options = options;
-    this.view = new TaskView(listener, this.sent.continues?.artifacts);
+    this.#draft = new Draft(listener);
+    this.view = this.#createView();
   }
 
   /** Whether the message is on its way, and nothing says yet which task it belongs to. */
@@ -79,7 +84,7 @@ export class RemoteTask {
 
   /** If `awaitsId` is true when the signal aborts, this rejects only once the id has arrived or cannot be expected. */
   async run(): Promise<void> {
-    const { signal, confirm } = this.#options;
+    const { signal, confirm, dialect } = this.#options;
     let timer: NodeJS.Timeout | undefined;
     const stop = (): void => {
       timer = setTimeout(() => this.#sending.abort(), this.awaitsId ? LATE_ID_MS : 0);
@@ -87,121 +92,177 @@ export class RemoteTask {
     signal.addEventListener("abort", stop);
     try {
       await this.#follow();
-      while (confirm !== undefined && this.view.needsInput && confirmationsIn(this.view.statusMessage).length > 0) {
-        await this.#sendDecisions(confirm);
+      for (
+        let asked = this.view.interruption;
+        confirm && asked?.kind === "confirmation";
+        asked = this.view.interruption
+      ) {
+        await this.#sendDecisions(asked, confirm);
         await this.#follow();
       }
-      if (this.#streamedTask !== undefined) await this.#options.checkFinalTask(this.#streamedTask, signal);
+      if (this.view.task !== undefined) await dialect.checkFinalTask(this.view.task, this.#access(signal));
     } finally {
       signal.removeEventListener("abort", stop);
       clearTimeout(timer);
       // Closes a stream that the server has left open.
+      this.#reply?.stop();
       this.#sending.abort();
     }
   }
 
+  /** Ends when `view` has the task's result, or its request for input. */
   async #follow(): Promise<void> {
     const { signal } = this.#options;
-    for (let polls = 0; this.view.isOpen; polls += 1) {
+    let latePolls = 0;
+    for (let polls = 0; this.view.isOpen || this.view === this.#reply?.view; polls += 1) {
+      if (this.#reply?.isSufficient === true) return this.#confirm(this.#reply);
       if (polls > 0) await pause(backoffDelay(POLL, polls - 1), signal);
       signal.throwIfAborted();
       const task = await this.#findOwnTask();
       if (task === undefined) await this.#sendMessage();
-      else this.#apply({ $case: "task", value: task });
+      else if (await this.#takeStored(task)) return;
+      else if (this.#reply?.hasReportedEnd === true && (latePolls += 1) > MAX_LATE_POLLS)
+        throw uncertain(this.#reply, "its stored task has not ended");
     }
+  }
+
+  /** Compares a complete stream with the stored task, which shows whether a piece was lost or repeated. */
+  async #confirm(reply: Reply): Promise<void> {
+    const { signal, dialect, memory, log } = this.#options;
+    const { view } = reply;
+    // A server that uses one task for a whole conversation also stores the earlier answers in it.
+    const isReused = view.taskId === memory.remote?.taskId && this.sent.continues === undefined && view.isCompleted;
+    if (!reply.isStream || !(view.isCompleted || view.interruption !== undefined)) return;
+    const check = new AbortController();
+    const timer = setTimeout(() => check.abort(), CHECK_TIMEOUT_MS);
+    const task = await this.#findSettled(
+      isReused || view.taskId === "" ? undefined : view.taskId,
+      AbortSignal.any([signal, check.signal]),
+    )
+      .catch((error: Error) => {
+        log(`Cannot compare its stream with its stored task: ${error.message}`);
+        return undefined;
+      })
+      .finally(() => clearTimeout(timer));
+    signal.throwIfAborted();
+    if (dialect.isStreamOnly && view.task === undefined) throw new Error("its stream ended before its task");
+    this.view = confirmedAnswer(reply, task && this.#viewOf(task, new Draft()), log);
+  }
+
+  /** Returns false if the stored task is still open. */
+  async #takeStored(task: Task): Promise<boolean> {
+    const { onUpdate, log, signal } = this.#options;
+    const reply = this.#reply;
+    onUpdate();
+    const stored = this.#viewOf(task, reply?.isReading === true ? new Draft() : this.#draft);
+    this.#storeId(stored);
+    if (stored.isOpen) return false;
+    await reply?.finish(stored);
+    signal.throwIfAborted();
+    // The task has ended, so a failure below leaves nothing to cancel.
+    this.view = stored;
+    this.view = recoveredAnswer({ reply, stored, needsArtifacts: this.sent.needsArtifacts === true }, log);
+    return true;
   }
 
   /** Returns undefined if the message has to be sent. */
   async #findOwnTask(): Promise<Task | undefined> {
     const { taskId, continues, sends } = this.sent;
+    const faulty = this.#reply?.hasFaults === true ? this.#reply : undefined;
     const task = await this.#find(taskId ?? continues?.taskId).catch((error: unknown) => {
-      throw error instanceof ServerOutage ? error : (this.#streamError ?? error);
+      if (error instanceof ServerOutage || faulty === undefined) throw error;
+      throw uncertain(faulty, `its stored task cannot be read (${(error as Error).message})`);
     });
-    if (task === undefined && this.#streamError !== undefined) throw this.#streamError;
+    if (task === undefined && faulty !== undefined) throw uncertain(faulty, "it has no stored task");
     if (taskId !== undefined || continues?.isDecision === true) return task;
     // A continued task that still shows the same question has not got the message.
     const isUnchanged = isWaiting(task) && questionIdOf(task) === continues?.questionId;
     return sends === 0 || isUnchanged ? undefined : task;
   }
 
-  async #find(id: string | undefined): Promise<Task | undefined> {
-    const { client, isAgno, signal } = this.#options;
-    if (id === undefined || isAgno) return undefined;
-    try {
-      return await client.getTask({ tenant: "", id, historyLength: 1 }, this.#callOptions(signal));
-    } catch (error) {
-      if (error instanceof TaskNotFoundError) return undefined;
-      throw error;
+  async #find(id: string | undefined, signal = this.#options.signal): Promise<Task | undefined> {
+    if (id === undefined) return undefined;
+    return readStoredTask(this.#options, id, this.#callOptions(signal), this.#access(signal));
+  }
+
+  /** A server can report a result or a question just before it stores it. */
+  async #findSettled(id: string | undefined, signal = this.#options.signal): Promise<Task | undefined> {
+    for (let polls = 0; ; polls += 1) {
+      const task = await this.#find(id, signal);
+      if (task?.status?.state !== TaskState.TASK_STATE_WORKING || polls === MAX_SETTLING_POLLS) return task;
+      await pause(backoffDelay(POLL, polls), signal);
     }
   }
 
   /** The conversation's last task shows whether the server still has the conversation, and whether it waits for input. */
   async #sendMessage(): Promise<void> {
-    const { server, memory, message, isAgno, confirm } = this.#options;
+    const { server, memory, message, dialect, log } = this.#options;
+    if (this.sent.sends > 0) log(`Sending the message again: ${this.#lostBecause ?? "the server has no task for it"}`);
     const { contextId = "", taskId } = memory.remote ?? {};
-    const last = await this.#find(taskId);
-    this.sent.isNewConversation = contextId === "" || (taskId !== undefined && last === undefined && !isAgno);
-    const confirmations = isWaiting(last) ? confirmationsIn(last.status?.message) : [];
-    if (!isWaiting(last) || (confirmations.length > 0 && confirm !== undefined))
-      return this.#send(contextId, await contentOf(message, server));
-    const decisions = confirmations.map((confirmation) => decisionPart(confirmation, isApproval(message.text)));
-    const content = await contentOf(message, server);
-    // An interrupt can be the approval of a tool call, so by default a sender cannot answer it.
-    const mayAnswerInterrupts = confirm === undefined && !content.parts.some(isInterruptResponse);
-    if (mayAnswerInterrupts) decisions.push(...interruptResponses(last.status?.message, message.text));
-    return this.#send(contextId, decisions.length > 0 ? { parts: decisions } : content, continuationOf(last));
+    const last = await this.#findSettled(taskId);
+    const isForgotten = taskId !== undefined && last === undefined && !dialect.isStreamOnly;
+    this.sent.isNewConversation = contextId === "" || isForgotten;
+    const content = await contentOf(message, server, dialect);
+    if (!isWaiting(last)) return this.#send(contextId, content);
+
+    const answer = answerTo(last, content, this.#options);
+    return answer === undefined ? this.#send(contextId, content) : this.#send(contextId, answer, continuationOf(last));
   }
 
-  async #sendDecisions(confirm: NonNullable<TaskOptions["confirm"]>): Promise<void> {
-    const decisions: Part[] = [];
-    for (const confirmation of confirmationsIn(this.view.statusMessage)) {
+  async #sendDecisions(
+    { calls, decide }: Extract<Interruption, { kind: "confirmation" }>,
+    confirm: NonNullable<TaskOptions["confirm"]>,
+  ): Promise<void> {
+    const approved: boolean[] = [];
+    for (const call of calls) {
       this.#options.signal.throwIfAborted();
-      decisions.push(decisionPart(confirmation, await confirm(confirmation)));
+      approved.push(await confirm(call));
     }
-    const task = await this.#find(this.view.taskId);
+    const task = await this.#findSettled(this.view.taskId);
     if (!isWaiting(task)) throw new Error("its task no longer waits for the decision on its tool call");
     const continues = { ...continuationOf(task), isDecision: true };
     if (continues.questionId !== this.sent.continues?.questionId) {
       this.sent.messageId = randomUUID();
       this.sent.sends = 0;
     }
-    await this.#send(this.view.contextId, { parts: decisions }, continues);
+    await this.#send(this.view.contextId, { parts: decide(approved) }, continues);
   }
 
   async #send(contextId: string, content: Content, continues?: SentMessage["continues"]): Promise<void> {
-    const { store, listener, signal } = this.#options;
+    const { store, signal, dialect } = this.#options;
     signal.throwIfAborted();
     if (this.sent.sends >= MAX_SENDS) {
       const cause = this.#lostBecause === undefined ? "" : ` (${this.#lostBecause})`;
       throw new Error(`it has lost this request ${MAX_SENDS} times${cause}`);
     }
     if (this.sent.sends > 0) await this.#assertServerUp();
-    listener.endPassage();
-    this.view = new TaskView(listener, continues?.artifacts);
-    this.#streamError = undefined;
-    this.sent.taskId = undefined;
+    this.#reply?.stop();
+    this.#reply = undefined;
+    this.#draft.restart();
+    this.sent.taskId = this.sent.needsArtifacts = undefined;
     this.sent.continues = continues;
     this.sent.task = continues && "open";
     this.sent.sends += 1;
     store.save();
+    this.view = this.#createView();
     this.#isSending = true;
     try {
-      await this.#call(this.#requestOf(contextId, content)).finally(() => (this.#isSending = false));
+      this.#reply = this.#call(requestOf(this.#options.message, this.sent, contextId, content));
+      await this.#reply.read().finally(() => (this.#isSending = false));
     } catch (error) {
-      if (signal.aborted) throw error;
-      if (error instanceof ServerOutage) {
-        if (!error.mayHaveArrived) this.sent.sends -= 1;
-        if (!error.mayHaveArrived) throw error;
-        // The next round sends it again. If the server is down, that round shows it, so other requests need not wait now.
-        this.#lostBecause = error.message;
-        return;
-      }
-      // If only the stream has failed, as it does for an event of over 4 MiB, the task can still be read.
-      if (this.view.taskId === "" || error instanceof LimitExceeded) throw error;
-      if (!isBrokenReply(error)) this.#streamError = error as Error;
-      this.view.state = TaskState.TASK_STATE_WORKING;
+      this.#reply = undefined;
+      if (signal.aborted || !(error instanceof ServerOutage)) throw error;
+      if (!error.mayHaveArrived) this.sent.sends -= 1;
+      if (!error.mayHaveArrived) throw error;
+      // The next round sends it again. If the server is down, that round shows it, so other requests need not wait now.
+      this.#lostBecause = error.message;
+      return;
     }
-    if (this.view.isOpen && this.view.taskId === "") throw new Error("its reply has neither a task nor a message");
+    if (this.view.isOpen && this.view.taskId === "" && !this.#reply.hasFaults)
+      throw new Error("its reply has neither a task nor a message");
+    if (dialect.isStreamOnly && this.view.isOpen && !this.#reply.hasFaults && !this.#reply.isBroken)
+      throw new Error("its stream ended before its task");
+    if (this.view.taskId === "" && !this.#reply.isSufficient) throw uncertain(this.#reply, "it has named no task");
   }
 
   /** A proxy's 502 can also mean that the server is down, and that must not use up the message's sends. */
@@ -212,67 +273,57 @@ export class RemoteTask {
     });
   }
 
-  async #call(request: SendMessageRequest): Promise<void> {
-    const { client, canStream, isAgno } = this.#options;
-    if (isAgno || (canStream && fileBytesOf(request) <= MAX_STREAMED_FILE_BYTES)) return this.#readStream(request);
+  #call(request: SendMessageRequest): Reply {
+    const { calls, dialect, isStreamed, log } = this.#options;
+    const { view } = this;
+    const isStream = dialect.isStreamOnly || (isStreamed && fileBytesOf(request) <= MAX_STREAMED_FILE_BYTES);
+    const isContinued = this.sent.continues !== undefined;
     // A task that has just been continued can still show its question, so that call waits for the result.
     const configuration = {
-      returnImmediately: this.sent.continues === undefined,
+      returnImmediately: !isContinued,
       acceptedOutputModes: [],
       taskPushNotificationConfig: undefined,
     };
-    const result = await client.sendMessage({ ...request, configuration }, this.#callOptions(this.#sending.signal));
-    this.#apply("messageId" in result ? { $case: "message", value: result } : { $case: "task", value: result });
+    const options = this.#callOptions(this.#sending.signal);
+    const events = isStream ? calls.stream(request, options) : calls.send({ ...request, configuration }, options);
+    const apply = (event: Received): void => this.#apply(view, event);
+    return new Reply({ events, view, apply, log, isStream, isContinued, endsWithTask: dialect.isStreamOnly });
   }
 
-  async #readStream(request: SendMessageRequest): Promise<void> {
-    const { client, isAgno } = this.#options;
-    for await (const { payload } of client.sendMessageStream(request, this.#callOptions(this.#sending.signal))) {
-      if (payload === undefined) throw new Error("it sent an event of an unknown kind");
-      this.#apply(payload);
-      if (payload.$case === "task") this.#streamedTask = payload.value;
-      const mayBeOldQuestion =
-        this.sent.continues !== undefined && payload.$case !== "statusUpdate" && this.view.needsInput;
-      const awaitsFinalTask = isAgno && payload.$case === "statusUpdate";
-      if (!this.view.isOpen && !mayBeOldQuestion && !awaitsFinalTask) return;
-    }
-    if (isAgno && this.view.isOpen) throw new Error("its stream ended before its task");
+  #createView(options: Partial<ViewOptions> = {}): TaskView {
+    const { messageId: sentId, continues } = this.sent;
+    const earlier = { questionId: continues?.questionId, earlierArtifacts: continues?.artifacts ?? [] };
+    return new TaskView({ dialect: this.#options.dialect, draft: this.#draft, sentId, ...earlier, ...options });
+  }
+
+  #viewOf(task: Task, draft: Draft): TaskView {
+    const view = this.#createView({ draft, isHistoryProgress: (this.#reply?.view.progress.updates.length ?? 0) > 0 });
+    view.apply({ $case: "task", value: task });
+    return view;
+  }
+
+  #access(signal: AbortSignal): ServerAccess {
+    const { url, send, log } = this.#options;
+    return { url, send, log, signal };
   }
 
   #callOptions(signal: AbortSignal): RequestOptions {
     return { signal, serviceParameters: { ...traceHeadersOf(this.#options.message.trace) } };
   }
 
-  #requestOf(contextId: string, { parts, metadata }: Content): SendMessageRequest {
-    const { message } = this.#options;
-    return {
-      tenant: "",
-      configuration: undefined,
-      metadata: undefined,
-      message: {
-        messageId: this.sent.messageId,
-        contextId,
-        taskId: this.sent.continues?.taskId ?? "",
-        role: Role.ROLE_USER,
-        parts,
-        metadata: {
-          ...metadata,
-          "ai.cotal.from": message.from,
-          // As text, because a server's Protocol Buffers would reorder its fields, and turn `minLength: 1` into 1.0.
-          ...(message.jsonSchema && { [JSON_SCHEMA_KEY]: JSON.stringify(message.jsonSchema) }),
-          ...(message.request && { [A2A_PARENT_KEY]: encodeParent(message.request) }),
-        },
-        extensions: [],
-        referenceTaskIds: [],
-      },
-    };
+  #apply(view: TaskView, event: Received): void {
+    const { store, onUpdate } = this.#options;
+    onUpdate();
+    view.apply(event);
+    if (this.sent.needsArtifacts !== true && (!view.artifacts.isEmpty || view.unplacedTexts.length > 0)) {
+      this.sent.needsArtifacts = true;
+      store.saveSoon();
+    }
+    this.#storeId(view);
   }
 
-  #apply(event: TaskEvent): void {
-    const { store, onUpdate, signal } = this.#options;
-    onUpdate();
-    this.view.apply(event);
-    const { taskId, contextId } = this.view;
+  #storeId({ taskId, contextId }: TaskView): void {
+    const { store, signal } = this.#options;
     if (taskId.length + contextId.length > MAX_ID_LENGTH) throw new LimitExceeded("its ids are too long to store");
     if (taskId === "" || taskId === this.sent.taskId) return;
     this.sent.taskId = taskId;
@@ -281,12 +332,3 @@ export class RemoteTask {
     signal.throwIfAborted();
   }
 }
-
-const continuationOf = (task: Task): NonNullable<SentMessage["continues"]> => ({
-  taskId: task.id,
-  questionId: questionIdOf(task),
-  artifacts: task.artifacts.map(artifactDigest),
-});
-
-const fileBytesOf = ({ message }: SendMessageRequest): number =>
-  (message?.parts ?? []).reduce((sum, { content }) => sum + (content?.$case === "raw" ? content.value.length : 0), 0);

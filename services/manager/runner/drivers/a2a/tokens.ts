@@ -1,4 +1,5 @@
 /** Provides the bearer token for an A2A server, from a file or by OAuth's client credentials grant. */
+import { isObject, parseJson } from "../../../../../shared/core/contract/json.ts";
 import { readTextFile } from "../../../../../shared/core/text-file.ts";
 import type { A2aServer, OAuthClient } from "../../../../../shared/agents/programs/a2a-server.ts";
 import { ServerOutage, type TokenSource } from "./http.ts";
@@ -48,6 +49,15 @@ function grantedTokens(client: OAuthClient): TokenSource {
   };
 }
 
+/** The library validates every field of a reply. It would refuse an `id_token`, because a persona names no issuer. */
+async function withOnlyAccessToken(response: Response): Promise<Response> {
+  if (response.status !== 200) return response;
+  const reply = parseJson(await response.text());
+  if (!isObject(reply)) return Response.json({ error: "its reply is not a JSON object" }, { status: 400 });
+  const { access_token: token, token_type: type, expires_in: seconds } = reply;
+  return Response.json({ access_token: token, token_type: type ?? "Bearer", expires_in: seconds ?? undefined });
+}
+
 async function requestGrant(client: OAuthClient): Promise<Grant> {
   const { tokenUrl, clientId, clientSecret, sendSecretIn, parameters } = client;
   const oauth = await import("openid-client");
@@ -56,6 +66,7 @@ async function requestGrant(client: OAuthClient): Promise<Grant> {
   const server = { issuer: origin, token_endpoint: tokenUrl };
   const config = new oauth.Configuration(server, clientId, undefined, authenticate(clientSecret));
   config.timeout = REQUEST_SECONDS;
+  config[oauth.customFetch] = async (url, init) => withOnlyAccessToken(await fetch(url, init as RequestInit));
   if (protocol === "http:") oauth.allowInsecureRequests(config);
   try {
     const { access_token: token, expires_in: seconds = Infinity } = await oauth.clientCredentialsGrant(

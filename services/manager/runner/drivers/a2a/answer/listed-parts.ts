@@ -1,9 +1,9 @@
 /** Lists an answer's parts for its sender, with what the text alone would lose. */
 import { isDeepStrictEqual } from "node:util";
 import type { Part } from "@a2a-js/sdk";
-import { detailsOf } from "../../../../../shared/a2a/contract/part-details.ts";
-import type { Json } from "../../../../../shared/core/contract/canonical.ts";
-import type { ListedPart } from "../../../../../shared/requests/contract/answer-parts.ts";
+import { detailsOf } from "../../../../../../shared/a2a/contract/part-details.ts";
+import type { Json } from "../../../../../../shared/core/contract/canonical.ts";
+import type { ListedPart } from "../../../../../../shared/requests/contract/answer-parts.ts";
 
 /** Joins the pieces of a streamed text. `files` are the parts whose content the answer has, in their order. */
 export function listParts(groups: readonly (readonly Part[])[], files: readonly Part[]): ListedPart[] {

@@ -1,12 +1,12 @@
 /** Converts a task's parts to an answer's text and files. */
 import { basename } from "node:path";
 import type { Part } from "@a2a-js/sdk";
-import { httpUrl } from "../../../../../shared/agents/files/a2a-fields.ts";
-import { mediaTypeOf } from "../../../../../shared/messaging/client/files/names.ts";
-import type { OutputListener } from "../driver.ts";
-import type { ServerConnection } from "./connection.ts";
-import { LimitExceeded, MAX_REPLY_BYTES, isAllowed } from "./http.ts";
-import { textIn } from "./task-view.ts";
+import { httpUrl } from "../../../../../../shared/agents/files/a2a-fields.ts";
+import { mediaTypeOf } from "../../../../../../shared/messaging/client/files/names.ts";
+import type { OutputListener } from "../../driver.ts";
+import type { ServerConnection } from "../connection.ts";
+import { LimitExceeded, MAX_REPLY_BYTES, isAllowed } from "../http.ts";
+import { textIn } from "../wire/parts.ts";
 
 /** With a schema, the data alone is the answer. */
 export function answerText(groups: readonly (readonly Part[])[], hasSchema: boolean): string {

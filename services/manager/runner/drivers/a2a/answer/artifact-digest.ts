@@ -1,7 +1,7 @@
 /** Identifies an artifact with its content, to recognise it in a later copy of its task. */
 import { createHash } from "node:crypto";
 import type { Artifact } from "@a2a-js/sdk";
-import { isObject } from "../../../../../shared/core/contract/json.ts";
+import { isObject } from "../../../../../../shared/core/contract/json.ts";
 
 /** A server that stores protocol buffers returns an object's keys in any order. */
 const sortKeys = (_key: string, value: unknown): unknown =>

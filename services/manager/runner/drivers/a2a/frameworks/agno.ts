@@ -2,9 +2,11 @@
  * Adapts to Agno's server. Its card names the route for streams, and each other method has a route of its own. Its
  * tasks cannot be read with standard requests, and it sends the complete task after the final status.
  */
-import { type AgentInterface, type Task, TaskState } from "@a2a-js/sdk";
+import { type Task, TaskState } from "@a2a-js/sdk";
 import { z } from "zod";
-import { parseJson } from "../../../../../shared/core/contract/json.ts";
+import { parseJson } from "../../../../../../shared/core/contract/json.ts";
+import type { TaskEvent } from "../wire/events.ts";
+import type { Framework, ServerAccess } from "./framework.ts";
 
 const STREAM_ROUTE = /\/v1\/message:stream$/;
 
@@ -17,10 +19,25 @@ const StoredRun = z.object({
 /** The reply for an agent without a database. Agents that Agno only forwards to get another. */
 const NoSuchRun = z.object({ detail: z.literal("Task not found") });
 
-export const isAgnoInterface = ({ url, protocolBinding }: AgentInterface): boolean =>
-  protocolBinding === "JSONRPC" && STREAM_ROUTE.test(url);
+export const agno: Framework = {
+  recognizes: ({ supportedInterfaces }) =>
+    supportedInterfaces.every(({ url, protocolBinding }) => protocolBinding === "JSONRPC" && STREAM_ROUTE.test(url)),
+  isStreamOnly: true,
+  route,
+  correctEvent,
+  checkFinalTask: assertRunCompleted,
+  isPrivate: ({ metadata }) => metadata?.["agno_content_category"] === "reasoning",
+};
 
-export function withAgnoRoutes(send: typeof fetch): typeof fetch {
+/** The reason for a failure is only in the task's history. */
+function correctEvent(event: TaskEvent): TaskEvent {
+  if (event.$case !== "task") return event;
+  const { status, history } = event.value;
+  if (status === undefined || status.state === TaskState.TASK_STATE_COMPLETED) return event;
+  return { $case: "task", value: { ...event.value, status: { ...status, message: history.at(-1) ?? status.message } } };
+}
+
+function route(send: typeof fetch): typeof fetch {
   return (input, init) => {
     const url = input instanceof Request ? input.url : input.toString();
     const { method } = JSON.parse(typeof init?.body === "string" ? init.body : "{}") as { method?: string };
@@ -32,16 +49,11 @@ export function withAgnoRoutes(send: typeof fetch): typeof fetch {
  * Agno's stream also ends as `completed` if the run has failed or is paused. Its last message then has no metrics, and
  * only the stored run says what happened. Throws unless the run has completed, or Agno cannot know.
  */
-export async function assertRunCompleted(
-  send: typeof fetch,
-  streamUrl: string,
-  task: Task,
-  signal: AbortSignal,
-): Promise<void> {
+async function assertRunCompleted(task: Task, { url, send, signal }: ServerAccess): Promise<void> {
   const hasMetrics = task.history.at(-1)?.metadata?.["metrics"] !== undefined;
   if (task.status?.state !== TaskState.TASK_STATE_COMPLETED || hasMetrics) return;
   const params = { id: task.id, contextId: task.contextId };
-  const response = await send(streamUrl.replace(STREAM_ROUTE, "/v1/tasks:get"), {
+  const response = await send(url.replace(STREAM_ROUTE, "/v1/tasks:get"), {
     method: "POST",
     headers: { "content-type": "application/json" },
     body: JSON.stringify({ jsonrpc: "2.0", id: 1, method: "tasks/get", params }),

@@ -1,18 +1,17 @@
 /** Makes a task that has ended, or that needs input, the result of a turn. */
 import { type Part, TaskState } from "@a2a-js/sdk";
-import { type AgentQuestion, QUESTION_LIMITS } from "../../../../../shared/agents/contract/questions.ts";
-import type { Json } from "../../../../../shared/core/contract/canonical.ts";
-import { keepEnd } from "../../../../../shared/core/contract/shorten.ts";
-import { text as textPart } from "../../../../../shared/messaging/contract/parts.ts";
-import { isTooLong } from "../../long-text.ts";
-import type { OutputListener, PlainMessage } from "../driver.ts";
-import { confirmationsIn, questionFor } from "./confirmations.ts";
-import type { ServerConnection } from "./connection.ts";
+import { type AgentQuestion, QUESTION_LIMITS } from "../../../../../../shared/agents/contract/questions.ts";
+import type { Json } from "../../../../../../shared/core/contract/canonical.ts";
+import { keepEnd } from "../../../../../../shared/core/contract/shorten.ts";
+import { text as textPart } from "../../../../../../shared/messaging/contract/parts.ts";
+import { isTooLong } from "../../../long-text.ts";
+import type { OutputListener, PlainMessage } from "../../driver.ts";
+import { questionFor } from "../confirmations.ts";
+import type { ServerConnection } from "../connection.ts";
 import { hasMoreThanText, listParts, withFlattenedText } from "./listed-parts.ts";
-import { answerText, deliverFiles } from "./parts.ts";
-import { publicPartsOf } from "./private-parts.ts";
-import { textIn } from "./task-view.ts";
-import type { RemoteTask } from "./task.ts";
+import type { RemoteTask } from "../task.ts";
+import { textIn } from "../wire/parts.ts";
+import { answerText, deliverFiles } from "./text-and-files.ts";
 
 type Turn = {
   readonly message: PlainMessage;
@@ -26,14 +25,14 @@ const FAILURES: Partial<Record<TaskState, string>> = {
   [TaskState.TASK_STATE_REJECTED]: "it rejected the task",
   [TaskState.TASK_STATE_CANCELED]: "its task was cancelled",
   [TaskState.TASK_STATE_AUTH_REQUIRED]: "its task needs an authorisation, which Cotal cannot give",
-  [TaskState.UNRECOGNIZED]: "its task has an unknown state",
 };
+const PARTS_ADVICE = "make the server send only the text, data and file parts of A2A";
 const NOTHING_NEW = "The agent ended its task without a further answer.";
 
-export function assertNotFailed({ view }: RemoteTask, { connected }: ServerConnection): void {
+export function assertNotFailed({ view }: RemoteTask): void {
   const failure = FAILURES[view.state];
   if (failure === undefined) return;
-  const remark = textIn(connected?.isAgno === true ? view.lastMessage : publicPartsOf(view.statusMessage));
+  const remark = textIn(view.statusParts);
   throw new Error(remark === "" ? failure : `${failure}: ${remark}`);
 }
 
@@ -43,14 +42,17 @@ export async function resultOf(
   { message, listener, signal }: Turn,
 ): Promise<TaskResult> {
   const hasSchema = message.schema !== undefined;
-  const parts = view.answer.flat();
-  if (parts.length > 0 && parts.every(({ content }) => content === undefined))
-    throw new Error("its answer has only parts of an unknown kind");
+  const { interruption, unreadInAnswer } = view;
+  if (unreadInAnswer !== undefined)
+    throw new Error(`its answer has a part that Cotal cannot read: ${unreadInAnswer.shape}; ${PARTS_ADVICE}`);
+  if (interruption?.kind === "question" && interruption.text) return questionResult(interruption.text, []);
+  const answer = view.answer.groups;
+  const parts = answer.flat();
   const { delivered, remarks } = await deliverFiles(connection, parts, listener?.file, signal);
   const setValue = hasSchema || view.needsInput ? undefined : listener?.value;
-  const groups = setValue === undefined ? view.answer : deliverData(view.answer, connection, setValue);
+  const groups = setValue === undefined ? answer : deliverData(answer, connection, setValue);
   const text = [answerText(groups, hasSchema), ...remarks].join("\n").trim();
-  const listed = listParts(view.answer, delivered);
+  const listed = listParts(answer, delivered);
   const setParts = hasSchema || !hasMoreThanText(listed) ? undefined : listener?.parts;
   if (!view.needsInput) {
     const isIntact = connection.server.messageParts === "intact";
@@ -59,17 +61,20 @@ export async function resultOf(
     return { text: hasOnlyEarlierAnswer ? NOTHING_NEW : text };
   }
 
-  const confirmations = confirmationsIn(view.statusMessage);
+  const confirmations = interruption?.kind === "confirmation" ? interruption.calls : [];
   const { text: remark, choices } =
-    confirmations.length > 0
-      ? questionFor(confirmations)
-      : { text: textIn(publicPartsOf(view.statusMessage)), choices: [] };
+    confirmations.length > 0 ? questionFor(confirmations) : { text: textIn(view.statusParts), choices: [] };
   if (confirmations.length > 0 && remark.length >= QUESTION_LIMITS.text)
     throw new Error("its tool call is too long to show to the sender for confirmation");
   const asked = (text.includes(remark.trim()) ? text : `${text}\n\n${remark}`.trim()) || "The agent needs more input.";
   if (confirmations.length === 0) setParts?.(withFlattenedText(listed, asked));
-  return { text: asked, question: { text: keepEnd(asked, QUESTION_LIMITS.text - 1, "…"), choices } };
+  return questionResult(asked, choices);
 }
+
+const questionResult = (text: string, choices: AgentQuestion["choices"]): TaskResult => ({
+  text,
+  question: { text: keepEnd(text, QUESTION_LIMITS.text - 1, "…"), choices },
+});
 
 /** Passes the answer's data to `setValue`, and returns the parts that make up its text. */
 function deliverData(
