@@ -179,6 +179,22 @@ test("invalid messages are refused", async () => {
   expect((await shop.send(messageOf("x".repeat(200_000)))).status.state).toBe("TASK_STATE_COMPLETED");
 });
 
+test("the version can be in the URL, and a method of another version names the header", async () => {
+  const sendWith = (query: string, version: string) =>
+    clientOf(`${url}/support${query}`, token, { "a2a-version": version }).send(messageOf("version"));
+  for (const query of ["?A2A-Version=1.0", "?other=1&a2a-version=1.0.1"])
+    expect((await sendWith(query, "")).status.state).toBe("TASK_STATE_COMPLETED");
+  expect(await sendWith("?A2A-Version=2.0", "")).toMatchObject({ code: -32009 });
+  expect(await sendWith("", "")).toEqual({
+    code: -32601,
+    message:
+      "SendMessage is a method of A2A 1.0, but a call without a version is read as 0.3; send the header A2A-Version: 1.0",
+  });
+  expect((await sendWith("?A2A-Version=1.0", "0.3")).message).toContain("the call asks for 0.3");
+  expect((await shop.call("tasks/get", { id: "none" })).message).toContain("send the header A2A-Version: 0.3");
+  expect(agent.count("version")).toBe(2);
+});
+
 test("a listing has pages and filters, newest first", async () => {
   const contextId = "listed";
   const ids = [];

@@ -1,6 +1,7 @@
 /** Answers one JSON-RPC call, with JSON or with server-sent events. */
 import { once } from "node:events";
-import type { IncomingHttpHeaders, OutgoingHttpHeaders, ServerResponse } from "node:http";
+import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from "node:http";
+import { isLegacyJsonRpcMethod, isV1JsonRpcMethod } from "@a2a-js/sdk/compat/v0_3";
 import { LegacyJsonRpcTransportHandler } from "@a2a-js/sdk/compat/v0_3/server";
 import {
   A2AError,
@@ -22,7 +23,11 @@ import { FILE_LIMIT } from "../../../shared/messaging/contract/files.ts";
 import type { CallContext } from "../tasks/context.ts";
 import { operationsOf } from "../tasks/operations.ts";
 
-type Call = { readonly headers: IncomingHttpHeaders; readonly body: Buffer; readonly response: ServerResponse };
+type Call = {
+  readonly request: Pick<IncomingMessage, "headers" | "url">;
+  readonly body: Buffer;
+  readonly response: ServerResponse;
+};
 
 const Envelope = z.object({
   jsonrpc: z.literal("2.0"),
@@ -34,14 +39,25 @@ const Envelope = z.object({
 /** Python's HTTP client gives up after five silent seconds. */
 const HEARTBEAT_MS = 2000;
 const EVENT_HEADERS = { "content-type": "text/event-stream", "cache-control": "no-store", "x-accel-buffering": "no" };
+const VERSION_HEADER = "a2a-version";
 const JSON_TYPE = /^application\/(?:a2a\+)?json\s*(?:;|$)/i;
 export const INTERRUPTED = "the call was interrupted; repeat it, with the same messageId if it has one";
 
-/** The major and minor version that the caller asks for. */
-const versionOf = (headers: IncomingHttpHeaders): string =>
-  String(headers["a2a-version"] || LEGACY_VERSION)
-    .split(".", 2)
-    .join(".");
+/** The major and minor version that the caller asks for, in a header or in the URL's query. */
+function versionOf({ headers, url = "" }: Call["request"]): string | undefined {
+  const query = [...new URLSearchParams(url.split("?")[1])];
+  const stated = headers[VERSION_HEADER] || query.find(([name]) => name.toLowerCase() === VERSION_HEADER)?.[1];
+  return stated ? String(stated).split(".", 2).join(".") : undefined;
+}
+
+/** Returns what to change if the method exists only in the other version. */
+function versionMismatch(method: string, stated: string | undefined): string | undefined {
+  const needed = isV1JsonRpcMethod(method) ? VERSION : isLegacyJsonRpcMethod(method) ? LEGACY_VERSION : undefined;
+  if (needed === undefined || needed === (stated ?? LEGACY_VERSION)) return undefined;
+  const cause =
+    stated === undefined ? `a call without a version is read as ${LEGACY_VERSION}` : `the call asks for ${stated}`;
+  return `${method} is a method of A2A ${needed}, but ${cause}; send the header A2A-Version: ${needed}`;
+}
 
 export function sendJson(
   response: ServerResponse,
@@ -66,7 +82,7 @@ function refusalOf(thrown: unknown): Error | undefined {
 /** `onFailure` gets the errors that are not the caller's fault. */
 export async function answerCall(
   context: CallContext,
-  { headers, body, response }: Call,
+  { request, body, response }: Call,
   onFailure: (thrown: unknown) => void,
 ): Promise<void> {
   const json = parseJson(body);
@@ -85,15 +101,19 @@ export async function answerCall(
   };
 
   try {
-    if (!JSON_TYPE.test(headers["content-type"] ?? "")) throw new ContentTypeNotSupportedError("send application/json");
+    if (!JSON_TYPE.test(request.headers["content-type"] ?? ""))
+      throw new ContentTypeNotSupportedError("send application/json");
     if (json === undefined) return sendError({ code: A2A_ERROR_CODE.PARSE_ERROR, message: "the body is not JSON" });
     if (call === undefined)
       return sendError({ code: A2A_ERROR_CODE.INVALID_REQUEST, message: "this is not a JSON-RPC request" });
     if (inexactNumberOffset(body.toString()) !== undefined)
       throw new RequestMalformedError("the call has a number that is too large to read exactly; write it as a string");
-    const version = versionOf(headers);
+    const stated = versionOf(request);
+    const version = stated ?? LEGACY_VERSION;
     if (version !== VERSION && version !== LEGACY_VERSION)
       throw new VersionNotSupportedError(`A2A-Version must be ${VERSION} or ${LEGACY_VERSION}`);
+    const mismatch = versionMismatch(call.method, stated);
+    if (mismatch !== undefined) return sendError({ code: A2A_ERROR_CODE.METHOD_NOT_FOUND, message: mismatch });
     const Handler = version === VERSION ? JsonRpcTransportHandler : LegacyJsonRpcTransportHandler;
     const operations = operationsOf(context, translate, version === LEGACY_VERSION);
     const reply = await new Handler(operations).handle(call, new ServerCallContext());

@@ -103,7 +103,7 @@ async function route(
       const context = { session, publication, url, signal, admitMessage, isResumed, trace: traceHeadersOf(headers) };
       if (file !== undefined) return await sendFile(context, response, task, file);
       let result: CallResult = "served";
-      await answerCall(context, { headers, body, response }, (thrown) => {
+      await answerCall(context, { request, body, response }, (thrown) => {
         result = "failed";
         site.onFailure(thrown);
       });
