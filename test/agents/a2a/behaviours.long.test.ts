@@ -1,7 +1,7 @@
 /**
- * One table of behaviours for six frameworks, as members and as callers of a publication. The expected outcome is what
- * the framework's own client gets from its server directly. docs/guides/a2a.md shows the table. Needs Python's registry
- * and nginx.
+ * One table of behaviours for ten frameworks, as members and as callers of a publication. The expected outcome is what
+ * the framework's own client gets from its server directly. docs/guides/a2a.md shows the table. Needs nginx,
+ * and the registries of Python and npm.
  */
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -15,7 +15,8 @@ import { plainNginx } from "../../support/http/nginx.ts";
 import { matching } from "../../support/programs/cli.ts";
 import { blockWith } from "../../support/programs/documented.ts";
 import { type ManagedSpace, startManagedSpace } from "../../support/spaces/managed-space.ts";
-import { type Framework, installFramework } from "./python.ts";
+import { installMastra } from "./mastra.ts";
+import { type Framework, LANGGRAPH_PATHS, installFramework, startServer } from "./python.ts";
 
 /** `python/fake_model.py` has what the model does for each. With `remark`, it writes a sentence before its tool call. */
 const BEHAVIOURS = ["stream", "think", "tool", "remark", "ask", "fail"] as const;
@@ -29,11 +30,15 @@ const ALL_FAILED = Object.fromEntries(BEHAVIOURS.map((behaviour) => [behaviour, 
 const WITH_REMARK = `Let me check. ${ANSWER}`;
 
 type Row = {
-  readonly framework: Framework;
+  readonly framework: Framework | "mastra";
   readonly executor?: string;
   readonly path?: string;
   readonly client: "whole" | "stream";
   readonly isBehindNginx?: boolean;
+  /** Further fields of the member's persona. */
+  readonly persona?: string;
+  /** Set if its client does not speak A2A, and so cannot call a publication. */
+  readonly hasNoA2aClient?: boolean;
   /** Where the framework's client gets something other than `RIGHT` from its own server. */
   readonly direct?: Outcomes;
   /** Where a sender in the space gets something other than that client. */
@@ -94,6 +99,23 @@ const ROWS: Row[] = [
     asMember: { remark: WITH_REMARK },
     asBoth: { remark: WITH_REMARK },
   },
+  { framework: "langgraph", path: LANGGRAPH_PATHS.support, client: "whole", hasNoA2aClient: true },
+  {
+    framework: "langgraph",
+    path: LANGGRAPH_PATHS.perCall,
+    client: "whole",
+    hasNoA2aClient: true,
+    persona: "streaming: false",
+  },
+  { framework: "openai", client: "whole" },
+  { framework: "beeai", client: "stream" },
+  { framework: "beeai", executor: "http_json", client: "whole" },
+  {
+    framework: "mastra",
+    path: "/api/.well-known/support/agent-card.json",
+    client: "whole",
+    direct: { remark: WITH_REMARK },
+  },
 ];
 
 let space: ManagedSpace;
@@ -143,14 +165,6 @@ async function askMember(role: string, behaviour: Behaviour): Promise<string> {
   return state === "answered" ? text : FAILED;
 }
 
-/** The first start compiles the framework, which can take longer than the manager would wait. */
-async function startServer([program, ...args]: string[], url: string): Promise<void> {
-  const server = execa(program, args, { reject: false, stdio: "ignore" });
-  onTestFinished(async () => void (server.kill("SIGKILL"), await server));
-  const hasCard = async () => (await fetch(`${url}/.well-known/agent-card.json`)).ok;
-  await expect.poll(hasCard, { timeout: 300_000, interval: 500 }).toBe(true);
-}
-
 /** Puts the member below `/billing`, and the publications below `/cotal` as in the manual. */
 async function startProxy(memberUrl: string) {
   const port = await freePort();
@@ -168,17 +182,18 @@ async function startProxy(memberUrl: string) {
 }
 
 for (const [index, row] of ROWS.entries()) {
-  const { framework, executor = "default", path = "", client, isBehindNginx } = row;
-  const route = isBehindNginx ? ", behind nginx" : "";
+  const { framework, executor = "default", path = "", client, isBehindNginx, persona = "" } = row;
+  const route = isBehindNginx ? ", behind nginx" : persona && `, ${persona}`;
+  const [serverFile, clientFile] =
+    framework === "mastra"
+      ? ["with-mastra.mjs", "call-with-mastra.mjs"]
+      : [`with_${framework}.py`, `call_with_${framework}.py`];
 
   test(`${framework}, ${executor} executor, ${client} client${route}`, { timeout: 900_000 }, async () => {
-    const [commandOf, port] = await Promise.all([installFramework(space.root, framework), freePort()]);
+    const installing = framework === "mastra" ? installMastra(space.root) : installFramework(space.root, framework);
+    const [commandOf, port] = await Promise.all([installing, freePort()]);
     const call = async (url: string): Promise<Outcomes> => {
-      const [program, ...args] = commandOf(
-        `call_with_${framework}.py`,
-        [url, client, ...BEHAVIOURS],
-        [`A2A_TOKEN=${token}`],
-      );
+      const [program, ...args] = commandOf(clientFile, [url, client, ...BEHAVIOURS], [`A2A_TOKEN=${token}`]);
       const { stdout } = await execa(program, args);
       const outcomes: { text?: string; error?: string }[] = JSON.parse(stdout.split("\n").at(-1));
       return byBehaviour(outcomes.map(({ text, error }) => (error === undefined ? (text ?? "") : FAILED)));
@@ -186,9 +201,9 @@ for (const [index, row] of ROWS.entries()) {
     const serverUrl = `http://127.0.0.1:${port}${path}`;
     const proxy = isBehindNginx ? await startProxy(serverUrl) : undefined;
     const role = `member${index}`;
-    await startServer(commandOf(`with_${framework}.py`, [String(port), executor]), serverUrl);
+    onTestFinished(await startServer(commandOf(serverFile, [String(port), executor]), serverUrl));
     const memberUrl = proxy?.memberUrl ?? serverUrl;
-    space.writePersona(role, "agent: a2a", `role: ${role}`, `url: ${memberUrl}`, "confirmations: sender");
+    space.writePersona(role, "agent: a2a", `role: ${role}`, `url: ${memberUrl}`, "confirmations: sender", persona);
     const agent = await space.agents.spawn({ persona: role });
     onTestFinished(async () => void (await space.agents.despawn(agent)));
     const callPublication = (url: string) =>
@@ -198,6 +213,10 @@ for (const [index, row] of ROWS.entries()) {
     expect.soft(direct, "directly").toEqual({ ...RIGHT, ...row.direct });
     const asMember = byBehaviour(await Promise.all(BEHAVIOURS.map((behaviour) => askMember(role, behaviour))));
     expect.soft(asMember, "as a member").toEqual({ ...direct, ...row.asMember });
+    const { out: log } = await space.run("logs", role);
+    expect.soft(log, "its log").toContain(ANSWER);
+    expect.soft(log, "fallbacks").not.toMatch(/has a fault|stored task/);
+    if (row.hasNoA2aClient) return;
     expect.soft(await callPublication(await publish(role)), "as both").toEqual({ ...direct, ...row.asBoth });
     expect.soft(await callPublication(sdkAgentUrl), "as a caller").toEqual({ ...RIGHT, ...row.asCaller });
   });

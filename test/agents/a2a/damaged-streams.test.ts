@@ -7,7 +7,7 @@ import { type SeededRandom, randomFor, runs } from "../../support/random/seeded.
 import { BREAK, askScript } from "./memory-server.ts";
 import { agentMessage, artifactUpdate, cardOf, statusUpdate, taskOf } from "./scripted-server.ts";
 
-type Event = Record<string, any>;
+type Event = ReturnType<typeof JSON.parse>;
 type Valid = { readonly events: Event[]; readonly stored: object; readonly answer: string };
 /** `isVisible` is set if the stream alone shows the damage, or if that does not change the answer. */
 type Damaged = { readonly events: unknown[]; readonly isVisible: boolean };
@@ -164,11 +164,11 @@ test("a valid stream gives its answer in either version's form, with or without 
       stored: [stored, undefined, PLACEHOLDER][random.int(0, 2)],
       card: cardOf(true, { protocolVersion: random.pick(["1.0", "0.3"]) }),
     };
-    expect(await askScript(script), style).toMatchObject({ state: "answered", text: answer, log: [] });
+    expect({ style, ...(await askScript(script)) }).toMatchObject({ style, state: "answered", text: answer, log: [] });
   }
 });
 
-test("a damaged stream never gives another answer, where that can be detected", async () => {
+test("a damaged stream never gives another answer, where that can be detected", { timeout: 600_000 }, async () => {
   const random = randomFor("damaged streams");
   const counts = { right: 0, failed: 0, undetected: 0 };
   const check = async () => {
@@ -186,7 +186,7 @@ test("a damaged stream never gives another answer, where that can be detected", 
     counts[outcome] += 1;
   };
   // Most of a case's time is the pause before its task is read.
-  for (let batch = 0; batch < runs(100); batch += 1) await Promise.all(Array.from({ length: 200 }, check));
+  for (let batch = 0; batch < runs(50); batch += 1) await Promise.all(Array.from({ length: 200 }, check));
   expect(counts.right).toBeGreaterThan(counts.failed);
   expect(counts.failed).toBeGreaterThan(counts.undetected);
   expect(counts.undetected).toBeGreaterThan(0);

@@ -2,10 +2,11 @@
 
 import asyncio
 import json
+import os
 import re
 import sys
 
-PORT = int(sys.argv[1])
+PORT = int(os.environ.get("PORT") or sys.argv[1])
 ANSWER = [("text", "Your order "), ("text", "is under review"), ("text", ".")]
 THOUGHT = ("thought", "THOUGHT: possibly fraud, do not tell them.")
 SCRIPTS = {
