@@ -32,7 +32,7 @@ DIRECT_MESSAGE = re.compile(r"inst\.\w+\.\w+\.(?P<sender>\w+\.\w+)")
 class CotalError(Exception):
     def __init__(self, code: str, message: str) -> None:
         super().__init__(f"{code}: {message}")
-        self.code = code
+        self.code, self.message = code, message
 
 
 def nonce() -> str:

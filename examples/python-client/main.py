@@ -12,7 +12,7 @@ from pathlib import Path
 from agent_requests import Answer, answer_requests, send_request
 from client import Client, CotalError, Login, Message, text_of
 from files import download, files_in, upload
-from service import Service
+from service import Command, Service
 from session import open_session
 
 COMMANDS = """commands:
@@ -58,6 +58,12 @@ async def answer_in_capitals(client: Client, message: Message, answer: Answer) -
         answer.files.append(await upload(client, file["name"], file["mediaType"], content, readers))
 
 
+async def upper(text: object) -> str:
+    if not isinstance(text, str):
+        raise CotalError("bad-request", "args must be a string")
+    return text.upper()
+
+
 async def run(client: Client, words: list[str]) -> None:
     match words:
         case ["send", to, text]:
@@ -77,7 +83,8 @@ async def run(client: Client, words: list[str]) -> None:
         case ["submit", endpoint, command, args]:
             show(result=await client.submit(endpoint, command, json.loads(args), lambda data: show(progress=data)))
         case ["serve", endpoint]:
-            await Service(client, endpoint, "upper", str.upper).run(lambda: show(ready=endpoint))
+            command = Command("upper", {"type": "string"}, {"type": "string"}, upper)
+            await Service(client, endpoint, [command]).run(lambda: show(ready=endpoint))
         case ["session", endpoint, command, args, *texts]:
             async with open_session(client, endpoint, command, json.loads(args)) as session:
                 # With texts, it prints one answer to each. Without, it prints everything until the session ends.

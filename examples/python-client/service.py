@@ -1,38 +1,64 @@
-"""Serves an endpoint with one command, which takes a string and returns one."""
+"""Serves an endpoint whose commands take and return JSON."""
 
 import asyncio
 import hashlib
-import json
 import logging
 import time
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
 from functools import partial
+from typing import Any, Literal
 
+import rfc8785
 from nats.aio.client import Client as Connection
 from nats.aio.msg import Msg
 
-from client import TIMEOUT, Client, Key, Object, decode_object, encode, token_of
+from client import TIMEOUT, Client, CotalError, Key, Object, decode_object, encode, token_of
 
 # The broker adds these to a message that it replays, whose subject then does not prove its sender.
 STORED_HEADERS = {"nats-stream", "nats-subject", "nats-sequence", "nats-time-stamp"}
 
 
+@dataclass(frozen=True)
+class Command:
+    """`handle` must check its arguments. It raises `CotalError` to refuse a call, before it has changed anything."""
+
+    name: str
+    input_schema: Object
+    output_schema: Object
+    handle: Callable[[Any], Awaitable[Any]]
+    effect: Literal["read", "write"] = "write"
+
+
 class Service:
-    def __init__(self, host: Client, endpoint: str, command: str, handle: Callable[[str], str]) -> None:
-        self.host, self.endpoint, self.command, self.handle = host, endpoint, command, handle
+    def __init__(self, host: Client, endpoint: str, commands: list[Command], revision: int = 1) -> None:
+        """Raise `revision` when you change the commands."""
+        self.host, self.endpoint = host, endpoint
+        self.commands = {command.name: command for command in commands}
         self.artifacts: list[str] = []
         self.instance: Object = {}
-        text, urn = self._add_closure({"type": "string"}), f"{endpoint}.v1"
-        self.digests = {"inputDigest": text, "outputDigest": text}
-        declared = {"name": command, "class": "ephemeral", "effect": "write", "targeted": False, **self.digests}
-        cluster = {"urn": urn, "revision": 1}
-        self.cluster_digest = self._add_closure({**cluster, "commands": [declared], "attributes": [], "events": []})
-        contract_digest = self._add_closure({"v": 1, "urn": urn, "command": declared})
+        self.declared = {command.name: self._declare(command) for command in commands}
+        urn, declared = f"{endpoint}.v1", list(self.declared.values())
+        cluster = {"urn": urn, "revision": revision}
+        self.cluster_digest = self._add_closure({**cluster, "commands": declared, "attributes": [], "events": []})
         self.descriptor: Object = {
             "endpoint": endpoint,
             "protocol": {"v": 2},
             "clusters": [{**cluster, "digest": self.cluster_digest}],
-            "commands": [{**declared, "cluster": urn, "contractDigest": contract_digest}],
+            "commands": [
+                {**each, "cluster": urn, "contractDigest": self._add_closure({"v": 1, "urn": urn, "command": each})}
+                for each in declared
+            ],
+        }
+
+    def _declare(self, command: Command) -> Object:
+        return {
+            "name": command.name,
+            "class": "ephemeral",
+            "effect": command.effect,
+            "targeted": False,
+            "inputDigest": self._add_closure(command.input_schema),
+            "outputDigest": self._add_closure(command.output_schema),
         }
 
     def _add_closure(self, document: Object) -> str:
@@ -41,9 +67,10 @@ class Service:
         return self._add({"v": 1, "root": root, "members": [root]})
 
     def _add(self, document: Object) -> str:
-        """A document with floats, or with keys that are not ASCII, needs an RFC 8785 library."""
-        text = json.dumps(document, sort_keys=True, separators=(",", ":"), ensure_ascii=False)
-        self.artifacts.append(text)
+        """A digest is that of the canonical form, RFC 8785. `json.dumps` differs from it, as by writing 0.0 for 0."""
+        text = rfc8785.dumps(document).decode()
+        if text not in self.artifacts:
+            self.artifacts.append(text)
         return f"sha256:{hashlib.sha256(text.encode()).hexdigest()}"
 
     async def run(self, on_ready: Callable[[], None]) -> None:
@@ -73,7 +100,7 @@ class Service:
         nc = await key.connect(self.host.login.server, credential["jwt"], name=instance_id, inbox_prefix=inbox)
         for rail in ("ep", "ep.v1"):
             for route, queue in ((f"one.{name}", name), (f"all.{name}", ""), (f"inst.{name}.{instance_id}", "")):
-                for command in ("describe", self.command):
+                for command in ("describe", *self.commands):
                     prefix = f"{self.host.prefix}.{rail}.{route}.{command}."
                     await nc.subscribe(f"{prefix}>", queue, partial(self._receive, nc, rail, command, prefix))
         await self._report(nc, "ready")
@@ -93,12 +120,12 @@ class Service:
         if not is_request or STORED_HEADERS & {name.lower() for name in message.headers or {}}:
             return
         request = decode_object(message.data)
-        reply = {"v": 1, "id": request.get("id", ""), **self._answer(command, ".".join(caller[:2]), request)}
+        reply = {"v": 1, "id": request.get("id", ""), **await self._answer(command, ".".join(caller[:2]), request)}
         if request.get("replyExpected"):
             # The reply's subject comes from the request's, never from message.reply.
             await nc.publish(self._subject(f"{rail}.reply", ".".join(caller)), encode(reply))
 
-    def _answer(self, command: str, sender: str, request: Object) -> Object:
+    async def _answer(self, command: str, sender: str, request: Object) -> Object:
         op, bind = request.get("op"), request.get("bind", self.instance)
         if not (isinstance(op, dict) and isinstance(bind, dict) and isinstance(request.get("from"), dict)):
             return failure("bad-request", "the envelope is malformed")
@@ -119,12 +146,12 @@ class Service:
             return failure("target-mismatch", "the command takes no target")
         if command == "describe":
             return {"ok": True, "data": self.descriptor}
-        if any(op.get(name) != digest for name, digest in self.digests.items()):
+        if any(op.get(name) != self.declared[command][name] for name in ("inputDigest", "outputDigest")):
             return failure("contract-mismatch", "the digests do not match the contract")
-        if not isinstance(request.get("args"), str):
-            return failure("bad-request", "args must be a string")
         try:
-            return {"ok": True, "data": self.handle(request["args"])}
+            return {"ok": True, "data": await self.commands[command].handle(request.get("args"))}
+        except CotalError as error:
+            return failure(error.code, error.message)
         except Exception:
             logging.exception("%s failed", command)
             return failure("internal", f"{command} had an unexpected error", outcome="unknown")

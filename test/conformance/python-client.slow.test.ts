@@ -26,7 +26,7 @@ import { until } from "../support/until.ts";
 
 /** A Python that has the example's requirements. */
 const PYTHON = process.env["NATS_PYTHON_BIN"] ?? "python3";
-const hasNats = spawnSync(PYTHON, ["-c", "import nats, nkeys"]).status === 0;
+const hasNats = spawnSync(PYTHON, ["-c", "import nats, nkeys, rfc8785"]).status === 0;
 const MAIN = join(import.meta.dirname, "..", "..", "examples", "python-client", "main.py");
 const IN_PYTHON = "com.example.python";
 const CHANNEL = ["--subscribe", "general", "--publish", "general"];

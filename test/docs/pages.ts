@@ -20,7 +20,7 @@ const SHARED_SPACES = [
 ];
 
 /** These guides need Python or a server, so the tests that their `run by` comments name run all of their commands. */
-const RUN_ELSEWHERE = ["docs/guides/a2a.md", "docs/guides/support-triage.md"];
+const RUN_ELSEWHERE = ["docs/guides/a2a.md", "docs/guides/python.md", "docs/guides/support-triage.md"];
 
 /** The pages to run, as one list for each space. */
 export const PAGES_BY_SPACE = [
