@@ -12,7 +12,6 @@ import { withTests } from "../../../cli/deployment/setup/personas.ts";
 import { parseAnswer } from "../../../services/manager/runner/answers/answers.ts";
 import { answerInText } from "../../../services/manager/runner/answers/text-answer.ts";
 import { connectTo } from "../../../services/manager/runner/drivers/a2a/interfaces.ts";
-import { keepingDigits } from "../../../services/manager/runner/drivers/a2a/large-integers.ts";
 import { messagesOnly } from "../../../services/manager/runner/drivers/acp/output.ts";
 import {
   inexactNumberOffset,
@@ -118,30 +117,27 @@ test("an endpoint refuses a call that has one, and keeps the digits if nobody wa
 });
 
 test.each([
-  ["a document", (data: string) => `{\n  "é": ${data}\n}`],
-  ["events", (data: string) => `: a "comment\r\n\r\ndata: ${data}\r\n\r\ndata: ${data}\n\n`],
-])("an A2A server's reply keeps the digits in %s, wherever its chunks end", async (_, replyWith) => {
-  const bytes = Buffer.from(replyWith(ORDER));
-  for (const chunks of [[bytes], Array.from(bytes, (byte) => Uint8Array.of(byte))]) {
-    const response = await keepingDigits(async () => new Response(ReadableStream.from(chunks), { status: 202 }))("");
-    expect([response.status, await response.text()]).toEqual([202, replyWith(QUOTED_ORDER)]);
-  }
-});
-
-test("an A2A member's client gets the digits of a data part", async () => {
-  const url = "http://127.0.0.1:1/";
-  const card = AgentCard.fromJSON({
-    supportedInterfaces: [{ url, protocolBinding: "JSONRPC", protocolVersion: "1.0" }],
-  });
-  const answer = `{"message":{"messageId":"a","role":"ROLE_AGENT","parts":[{"data":${ORDER}}]}}`;
-  const send: typeof fetch = async (_, init) =>
-    new Response(`{"jsonrpc":"2.0","id":${JSON.parse(init.body).id},"result":${answer}}`);
-  const { client } = await connectTo({ url, origins: [new URL(url).origin] }, card, send);
-  const question = SendMessageRequest.fromJSON({
-    message: { messageId: "q", role: "ROLE_USER", parts: [{ text: "?" }] },
-  });
-  expect(await client.sendMessage(question)).toMatchObject({ parts: [{ content: { value: { order: ID } } }] });
-});
+  ["send", "application/json", (reply: string) => reply],
+  ["stream", "text/event-stream", (reply: string) => `: a "comment\r\n\r\ndata: ${reply}\r\n\r\n`],
+])(
+  "an A2A server's reply to %s keeps the digits of a data part, wherever its chunks end",
+  async (call, type, bodyOf) => {
+    const url = "http://127.0.0.1:1/";
+    const card = AgentCard.fromJSON({
+      supportedInterfaces: [{ url, protocolBinding: "JSONRPC", protocolVersion: "1.0" }],
+    });
+    const answer = `{"message":{"messageId":"é","role":"ROLE_AGENT","parts":[{"data":${ORDER}}]}}`;
+    const bytes = Buffer.from(bodyOf(`{"jsonrpc":"2.0","id":1,"result":${answer}}`));
+    const question = SendMessageRequest.fromJSON({ message: { messageId: "q", parts: [{ text: "Which order?" }] } });
+    for (const chunks of [[bytes], Array.from(bytes, (byte) => Uint8Array.of(byte))]) {
+      const send = async () => new Response(ReadableStream.from(chunks), { headers: { "content-type": type } });
+      const { calls } = await connectTo({ url, origins: [new URL(url).origin] }, card, send);
+      expect(await Array.fromAsync(calls[call](question, {}))).toMatchObject([
+        { value: { parts: [{ content: { value: { order: ID } } }] } },
+      ]);
+    }
+  },
+);
 
 test("adding a command to a YAML file leaves its numbers as they are", () => {
   const yaml = `x-id: ${ID}\nx-code: 007\n`;
