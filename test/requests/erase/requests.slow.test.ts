@@ -109,6 +109,23 @@ test("a file stays while another thread has the same content, and an erased thre
   expect((await ask("a")).text).not.toBe(first.text);
 });
 
+test.each(["role", "agent"])("a file's copy is erased that the %s has uploaded for a peer but not sent", async (to) => {
+  const peer = await member();
+  const lead = await member(async ({ text }) => {
+    const options = { name: "note.txt", to: { kind: "ask", role: peer.role.role } };
+    await lead.session.files.upload(Buffer.from(text), options);
+    return "the peer was not asked";
+  });
+  const { session } = await member();
+  const ask = (text: string) => answerOf(session, lead[to], text, { files: [file(text)] });
+  const [erased] = [await ask(`copied${to}x-text`), await ask(`kept${to}x-text`)];
+  const kept = await searchStreams(space, `kept${to}x`);
+  expect(await erase(erased.id)).toMatchObject({ removed: { files: 2 }, kinds: ["program"] });
+  expect(await searchStreams(space, `copied${to}x`)).toEqual([]);
+  expect(kept.length).toBeGreaterThan(1);
+  expect(await searchStreams(space, `kept${to}x`)).toEqual(kept);
+});
+
 test("the messages of requests whose rows have expired are found by their thread, also those of children", async () => {
   const peer = await member(({ text }) => text);
   const lead = await member(({ text, ask }) => ask(peer.agent, text).then((child) => child.text));

@@ -27,6 +27,7 @@ import { hasStarted, phaseOf } from "../state.ts";
 import { advance } from "../threads.ts";
 import { ERASED } from "../transition.ts";
 import { readChildren } from "../tree.ts";
+import { agentsOf, copiesByAgent } from "./agents.ts";
 import { buryExpiredRequests } from "./expired-rows.ts";
 import { lastDirectMessage, removeLateReplies, watchForLateReplies } from "./late-replies.ts";
 import { type MessageFilter, removeAllFiles, removeMessages } from "./messages.ts";
@@ -150,12 +151,15 @@ async function removeContent(
   { removed, remaining }: RequestEraseAnswer,
 ): Promise<void> {
   const senders = new Map([...selections, ...requests].map(({ sender }) => [dotForm(sender), sender]));
+  const copies = await copiesByAgent(context, requests);
+  for (const [address, { agent }] of copies) if (!senders.has(address)) senders.set(address, agent);
   const messageIds = new Set(requests.map(({ messageId }) => messageId));
   for (const sender of senders.values()) {
     const isOwn = (each: { readonly sender: Principal }): boolean => dotForm(each.sender) === dotForm(sender);
     const { isEverything = false, hasThread } = selections.find(isOwn) ?? {};
     const own = requests.filter(isOwn);
-    if (own.length === 0 && hasThread === undefined) continue;
+    const copied = copies.get(dotForm(sender))?.digests ?? [];
+    if (own.length === 0 && hasThread === undefined && copied.length === 0) continue;
     const others = new Map<string, RequestRef>();
     const isErased: MessageFilter = (delivery) => {
       const other = isEverything && delivery !== undefined ? othersRequestOf(sender, delivery) : undefined;
@@ -165,12 +169,8 @@ async function removeContent(
       return messageIds.has(id) || messageIds.has(replyTo) || isInThread(sender, delivery, hasThread);
     };
     if (isEverything) removed.files += await removeAllFiles(context, sender);
-    const removal = await removeMessages(
-      context,
-      sender,
-      isErased,
-      own.flatMap(({ files = [] }) => files),
-    );
+    const digests = [...own.flatMap(({ files = [] }) => files), ...copied];
+    const removal = await removeMessages(context, sender, isErased, digests);
     removed.messages += removal.messages;
     removed.files += removal.files;
     if (removal.sharedFiles > 0) remaining.push(sharedFile(sender));
@@ -204,14 +204,12 @@ async function readAgain(context: RequestContext, requests: readonly RequestRow[
 }
 
 function describe(request: RequestRow): ErasedRequest {
-  const { sender, messageId, conversation = messageId, route, agent, usage = {}, createdAt, startedAt, end } = request;
-  const { receivedBy = [], workedUntil = 0 } = request;
-  const recipient = route !== undefined && "agent" in route ? route.agent : undefined;
+  const { sender, messageId, conversation = messageId, createdAt, startedAt, end, workedUntil = 0 } = request;
   return {
     sender: dotForm(sender),
     messageId,
     conversation,
-    agents: [...new Set([recipient, agent, ...receivedBy, ...Object.keys(usage)])].filter((each) => each !== undefined),
+    agents: agentsOf(request),
     startedAt: startedAt ?? createdAt,
     endedAt: Math.max(end?.at ?? createdAt, workedUntil + LATE_WORK_MS),
   };
