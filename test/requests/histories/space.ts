@@ -39,7 +39,10 @@ export async function startHistorySpace(version: HistoryVersion) {
     for (let attempt = 1; ; attempt += 1) {
       const result = await run(...args);
       // The broker refuses a login that takes over two seconds, as it can on a busy machine.
-      const isTemporary = TEMPORARY_EXITS.includes(result.code) || result.items[0]?.code === "unauthenticated";
+      const isLoginRefused = result.items[0]?.code === "unauthenticated";
+      // All histories of a space use one operator, and so share its rate limit.
+      const isRateLimited = result.items[0]?.code === "resource-exhausted";
+      const isTemporary = TEMPORARY_EXITS.includes(result.code) || isLoginRefused || isRateLimited;
       if (!isTemporary || attempt === MAX_ATTEMPTS) return result;
       await sleep(500);
     }
