@@ -39,6 +39,8 @@ type Row = {
   readonly persona?: string;
   /** Set if its client does not speak A2A, and so cannot call a publication. */
   readonly hasNoA2aClient?: boolean;
+  /** What the member's log says about faults in the server's replies. Otherwise it must name none. */
+  readonly faults?: unknown[];
   /** Where the framework's client gets something other than `RIGHT` from its own server. */
   readonly direct?: Outcomes;
   /** Where a sender in the space gets something other than that client. */
@@ -47,6 +49,14 @@ type Row = {
   readonly asBoth?: Outcomes;
   /** Where that client gets something other than `RIGHT` from the publication of an SDK agent. */
   readonly asCaller?: Outcomes;
+};
+
+/** Its client returns a failure's reason as the answer. */
+const BEEAI = {
+  direct: { fail: "Chat Model error" },
+  asMember: { fail: FAILED },
+  asBoth: { fail: matching(/its task failed: Chat Model error/) },
+  asCaller: { fail: "out of paper" },
 };
 
 const ROWS: Row[] = [
@@ -98,6 +108,8 @@ const ROWS: Row[] = [
     direct: { remark: WITH_REMARK + ANSWER, ask: FAILED },
     asMember: { remark: WITH_REMARK },
     asBoth: { remark: WITH_REMARK },
+    // It gives the reason for a failure only as an error in the stream.
+    faults: [matching(/-32603: Human input was requested/), matching(/-32603: out of paper/)],
   },
   { framework: "langgraph", path: LANGGRAPH_PATHS.support, client: "whole", hasNoA2aClient: true },
   {
@@ -108,13 +120,17 @@ const ROWS: Row[] = [
     persona: "streaming: false",
   },
   { framework: "openai", client: "whole" },
-  { framework: "beeai", client: "stream" },
-  { framework: "beeai", executor: "http_json", client: "whole" },
+  // It prefers an artifact to the reason, even the draft that a failure has emptied.
+  { framework: "beeai", client: "stream", ...BEEAI, asCaller: { fail: "" } },
+  { framework: "beeai", executor: "http_json", client: "whole", ...BEEAI },
   {
     framework: "mastra",
     path: "/api/.well-known/support/agent-card.json",
     client: "whole",
     direct: { remark: WITH_REMARK },
+    // Its own server reports a failure as an error of the call. Its client returns a failed task's reason as the answer.
+    asBoth: { fail: matching(/its task failed: .*out of paper/) },
+    asCaller: { fail: "out of paper" },
   },
 ];
 
@@ -215,7 +231,8 @@ for (const [index, row] of ROWS.entries()) {
     expect.soft(asMember, "as a member").toEqual({ ...direct, ...row.asMember });
     const { out: log } = await space.run("logs", role);
     expect.soft(log, "its log").toContain(ANSWER);
-    expect.soft(log, "fallbacks").not.toMatch(/has a fault|stored task/);
+    const faults = log.match(/(has a fault|stored task).*/g) ?? [];
+    expect.soft(faults.toSorted(), "faults").toEqual(row.faults ?? []);
     if (row.hasNoA2aClient) return;
     expect.soft(await callPublication(await publish(role)), "as both").toEqual({ ...direct, ...row.asBoth });
     expect.soft(await callPublication(sdkAgentUrl), "as a caller").toEqual({ ...RIGHT, ...row.asCaller });

@@ -2,11 +2,14 @@
 import { A2AAgent } from "@mastra/core/a2a";
 
 const [address, , ...messages] = process.argv.slice(2);
-const url = address.endsWith(".json") ? address : `${address}/.well-known/agent-card.json`;
+const isOwnServer = address.endsWith(".json");
+const url = isOwnServer ? address : `${address}/.well-known/agent-card.json`;
+/** Its own server speaks A2A 0.3 by default. */
+const version = isOwnServer ? {} : { protocolVersion: "1.0" };
 const headers = { Authorization: `Bearer ${process.env.A2A_TOKEN}` };
 
 async function converse(message) {
-  const agent = new A2AAgent({ url, headers, protocolVersion: "1.0", timeoutMs: 120_000 });
+  const agent = new A2AAgent({ url, headers, ...version, timeoutMs: 120_000 });
   const options = { runId: crypto.randomUUID() };
   const first = await agent.generate(message, options);
   const { text, finishReason } =

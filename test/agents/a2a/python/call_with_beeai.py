@@ -9,7 +9,8 @@ from caller import APPROVAL, STREAMS, URL, http_client, run
 async def converse(message):
     agent = A2AAgent(url=URL, memory=UnconstrainedMemory())
     output = await agent.run(message, httpx_client=http_client(), streaming=STREAMS)
-    if agent.task_id is not None:
+    # It remembers the task only while that waits for input, and has no public property for this.
+    if agent._task_id is not None:
         output = await agent.run(APPROVAL, httpx_client=http_client(), streaming=STREAMS)
     return output.last_message.text
 

@@ -12,7 +12,11 @@ async def converse(message):
     thread = (await client.threads.create())["thread_id"]
     state = await client.runs.wait(thread, assistant, input={"messages": [{"role": "user", "content": message}]})
     if "__interrupt__" in state:
-        state = await client.runs.wait(thread, assistant, command={"resume": {"decisions": [{"type": "approve"}]}})
+        [interrupt] = state["__interrupt__"]
+        decision = {"type": "approve"}
+        is_batched = "action_requests" in interrupt["value"]
+        resume = {"decisions": [decision]} if is_batched else {interrupt["id"]: decision}
+        state = await client.runs.wait(thread, assistant, command={"resume": resume})
     return str(AIMessage(state["messages"][-1]["content"]).text)
 
 
