@@ -126,6 +126,21 @@ test.each(["role", "agent"])("a file's copy is erased that the %s has uploaded f
   expect(await searchStreams(space, `kept${to}x`)).toEqual(kept);
 });
 
+test("erasing an agent's copy of a file leaves the same content that another caller is about to send", async () => {
+  const peer = await member();
+  const lead = await member(async ({ text }) => {
+    await lead.session.files.upload(Buffer.from(text), { name: "note.txt", to: { kind: "ask", role: peer.role.role } });
+    return "the peer was not asked";
+  });
+  const [first, second] = [await member(), await member()];
+  const text = "identicalx-text";
+  const erased = await answerOf(first.session, lead.role, text, { files: [file(text)] });
+  const to = { kind: "dm", to: lead.agent.agent };
+  const unsent = await second.session.files.upload(Buffer.from(text), { name: "note.txt", to });
+  expect(await erase(erased.id)).toMatchObject({ removed: { files: 2 } });
+  expect(Buffer.from(await lead.session.files.read(unsent)).toString()).toBe(text);
+});
+
 test("the messages of requests whose rows have expired are found by their thread, also those of children", async () => {
   const peer = await member(({ text }) => text);
   const lead = await member(({ text, ask }) => ask(peer.agent, text).then((child) => child.text));

@@ -1,10 +1,13 @@
 /** Finds the agents that have seen a request, and the copies of its files that they have uploaded. */
+import { mapConcurrent } from "../../../../shared/core/async/map-concurrent.ts";
 import { type Principal, parseDotForm } from "../../../../shared/core/contract/principals.ts";
 import type { RequestRow } from "../../../../shared/requests/rows.ts";
 import { FileStore } from "../../files/store.ts";
 import type { RequestContext } from "../context.ts";
 
-type Copies = { readonly agent: Principal; readonly digests: string[] };
+const CONCURRENT_LOOKUPS = 8;
+
+type Copies = { readonly agent: Principal; readonly digests: readonly string[] };
 
 /** Returns their addresses. */
 export function agentsOf({ route, agent, receivedBy = [], usage = {} }: RequestRow): string[] {
@@ -20,24 +23,23 @@ export async function copiesByAgent(
   context: RequestContext,
   requests: readonly RequestRow[],
 ): Promise<Map<string, Copies>> {
-  const copies = new Map<string, Copies>();
+  const received = new Map<string, Set<string>>();
   for (const request of requests) {
-    for (const address of agentsOf(request)) {
-      const agent = parseDotForm(address);
-      const digests = await uploadedBy(context, address, request.files ?? []);
-      if (agent === undefined || digests.length === 0) continue;
-      copies.set(address, { agent, digests: [...(copies.get(address)?.digests ?? []), ...digests] });
-    }
+    for (const address of agentsOf(request))
+      received.set(address, new Set([...(received.get(address) ?? []), ...(request.files ?? [])]));
+  }
+  const store = new FileStore(context.store, context.space);
+  const copies = new Map<string, Copies>();
+  for (const [address, digestSet] of received) {
+    const [agent, candidates] = [parseDotForm(address), [...digestSet]];
+    const isCopied = await mapConcurrent(candidates, CONCURRENT_LOOKUPS, (each) => hasUploaded(store, address, each));
+    const digests = candidates.filter((_, index) => isCopied[index]);
+    if (agent !== undefined && digests.length > 0) copies.set(address, { agent, digests });
   }
   return copies;
 }
 
-async function uploadedBy(context: RequestContext, address: string, digests: readonly string[]): Promise<string[]> {
-  const store = new FileStore(context.store, context.space);
-  const uploaded = new Set<string>();
-  for (const digest of digests) {
-    for await (const { file } of store.find(digest, { kind: "dm", to: address }))
-      if (file.from === address) uploaded.add(digest);
-  }
-  return [...uploaded];
+async function hasUploaded(store: FileStore, address: string, digest: string): Promise<boolean> {
+  for await (const { file } of store.find(digest, { kind: "dm", to: address })) if (file.from === address) return true;
+  return false;
 }

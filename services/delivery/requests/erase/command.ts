@@ -150,32 +150,32 @@ async function removeContent(
   requests: readonly RequestRow[],
   { removed, remaining }: RequestEraseAnswer,
 ): Promise<void> {
-  const senders = new Map([...selections, ...requests].map(({ sender }) => [dotForm(sender), sender]));
+  const actors = new Map([...selections, ...requests].map(({ sender }) => [dotForm(sender), sender]));
   const copies = await copiesByAgent(context, requests);
-  for (const [address, { agent }] of copies) if (!senders.has(address)) senders.set(address, agent);
+  for (const [address, { agent }] of copies) if (!actors.has(address)) actors.set(address, agent);
   const messageIds = new Set(requests.map(({ messageId }) => messageId));
-  for (const sender of senders.values()) {
-    const isOwn = (each: { readonly sender: Principal }): boolean => dotForm(each.sender) === dotForm(sender);
+  for (const actor of actors.values()) {
+    const isOwn = (each: { readonly sender: Principal }): boolean => dotForm(each.sender) === dotForm(actor);
     const { isEverything = false, hasThread } = selections.find(isOwn) ?? {};
     const own = requests.filter(isOwn);
-    const copied = copies.get(dotForm(sender))?.digests ?? [];
+    const copied = copies.get(dotForm(actor))?.digests ?? [];
     if (own.length === 0 && hasThread === undefined && copied.length === 0) continue;
     const others = new Map<string, RequestRef>();
     const isErased: MessageFilter = (delivery) => {
-      const other = isEverything && delivery !== undefined ? othersRequestOf(sender, delivery) : undefined;
+      const other = isEverything && delivery !== undefined ? othersRequestOf(actor, delivery) : undefined;
       if (other !== undefined && !messageIds.has(other.messageId)) others.set(other.messageId, other);
       if (isEverything || delivery === undefined) return isEverything;
       const { id, replyTo = id } = delivery.message;
-      return messageIds.has(id) || messageIds.has(replyTo) || isInThread(sender, delivery, hasThread);
+      return messageIds.has(id) || messageIds.has(replyTo) || isInThread(actor, delivery, hasThread);
     };
-    if (isEverything) removed.files += await removeAllFiles(context, sender);
-    const digests = [...own.flatMap(({ files = [] }) => files), ...copied];
-    const removal = await removeMessages(context, sender, isErased, digests);
+    if (isEverything) removed.files += await removeAllFiles(context, actor);
+    const digests = own.flatMap(({ files = [] }) => files);
+    const removal = await removeMessages(context, actor, isErased, digests, copied);
     removed.messages += removal.messages;
     removed.files += removal.files;
-    if (removal.sharedFiles > 0) remaining.push(sharedFile(sender));
-    if (others.size > 0) remaining.push(othersRequests(sender, others.size));
-    await mapConcurrent([...others.values()], CONCURRENCY, (ref) => failIfOpen(context, ref, sender));
+    if (removal.sharedFiles > 0) remaining.push(sharedFile(actor));
+    if (others.size > 0) remaining.push(othersRequests(actor, others.size));
+    await mapConcurrent([...others.values()], CONCURRENCY, (ref) => failIfOpen(context, ref, actor));
   }
 }
 

@@ -55,12 +55,16 @@ export function ownMessageId(sender: Principal, { from, target, message }: Deliv
   return from === address ? message.id : undefined;
 }
 
-/** `digests` name further files to remove. */
+/**
+ * `digests` name further files to remove, whoever uploaded them. Of `copies`, only the actor's own uploads are removed,
+ * because another caller may have uploaded the same content for a request that it is about to send.
+ */
 export async function removeMessages(
   context: RequestContext,
   actor: Principal,
   isErased: MessageFilter,
   digests: readonly string[] = [],
+  copies: readonly string[] = [],
 ): Promise<Removal> {
   const erased: Omit<StoredMessage, "delivery">[] = [];
   const [unneeded, needed] = [new Set(digests), new Set<string>()];
@@ -69,12 +73,14 @@ export async function removeMessages(
     if (matches) erased.push({ stream, seq });
     for (const { digest } of filesIn(delivery?.message.parts ?? [])) (matches ? unneeded : needed).add(digest);
   }
-  if (unneeded.size > 0) for await (const digest of filesOfKeptRequests(context, actor)) needed.add(digest);
+  const candidates = new Set([...unneeded, ...copies]);
+  if (candidates.size > 0) for await (const digest of filesOfKeptRequests(context, actor)) needed.add(digest);
 
   const store = new FileStore(context.store, context.space);
   let [files, sharedFiles] = [0, 0];
-  for (const digest of unneeded) {
+  for (const digest of candidates) {
     for await (const { file, seq } of store.find(digest, { kind: "dm", to: dotForm(actor) })) {
+      if (!unneeded.has(digest) && file.from !== dotForm(actor)) continue;
       if (needed.has(digest)) sharedFiles += 1;
       else if (await store.remove(file, seq)) files += 1;
     }
