@@ -7,6 +7,7 @@ import { pause } from "../../../shared/core/async/wait.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import type { EraseTarget, Remainder } from "../../../shared/spaces/contract/erasure.ts";
 import { NOTHING_REMOVED, Pass, type Removed, addRemoved } from "./pass.ts";
+import { repeatingAfterRestart } from "./repeat.ts";
 import type { Call } from "../../../shared/endpoints/client/caller.ts";
 
 export type ErasureReport = {
@@ -41,7 +42,7 @@ export async function erase(call: Call, target: EraseTarget): Promise<ErasureRep
   let deadline: number | undefined;
   const outOfReach = new Map<string, Remainder>();
   for (;;) {
-    const pass = new Pass(call);
+    const pass = new Pass(repeatingAfterRestart(call));
     await pass.run(target);
     if (!pass.isKnown && deadline === undefined) throw nothingMatches(target);
     removed = addRemoved(removed, pass.removed);

@@ -1,5 +1,6 @@
 /** Erasing the requests of SDK programs, in a space without a manager or a workflow host. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { erase as eraseWith } from "../../../cli/requests/erase/erase.ts";
 import { deferred } from "../../../shared/core/async/deferred.ts";
 import { pause, whenAborted } from "../../../shared/core/async/wait.ts";
 import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
@@ -79,6 +80,21 @@ test("a reply that arrives after the erasure is removed with its file, also by a
   process.kill(delivery, "SIGKILL");
   await expect.poll(() => searchStreams(space, "latex"), POLL).toEqual([]);
   expect(await searchStreams(space, "keptx")).toHaveLength(1);
+});
+
+test("an erasure continues if the delivery service crashes before it has replied", async () => {
+  const [caller, holder] = [await member(), await member()];
+  const request = await caller.session.request(holder.role, "crashx-text");
+  let erasures = 0;
+  const call = async (endpoint, command, args, options) => {
+    if (command !== "request-erase" || (erasures += 1) > 1)
+      return { data: await space.call(command, args, { endpoint, ...options }) };
+    process.kill(space.pid("delivery"), "SIGKILL");
+    // The call is lost with the process.
+    return new Promise(() => undefined);
+  };
+  expect(await eraseWith(call, { id: request.id })).toMatchObject({ state: "erased", removed: { requests: 1 } });
+  expect(await searchStreams(space, "crashx")).toEqual([]);
 });
 
 test("a request that nobody has taken is erased without a copy, and the next one of its thread is sent", async () => {

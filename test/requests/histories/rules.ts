@@ -217,8 +217,11 @@ export async function checkDoctor(history: History): Promise<void> {
   const hasOnlyLongWork = () => model.openItems().length > 0 && model.openItems().every(isLongWork);
   if (!hasOnlyLongWork() || childrenOf(model).length > 0 || model.has("revoke")) return;
   await sleep(SILENT_MS);
-  const warnings = (await warningsOf(history)).filter((message) => !message.includes("failed"));
-  if (warnings.length > 0 && hasOnlyLongWork()) model.report(7, "doctor warns of long work", warnings.join("; "));
+  // A kill of the delivery service can lose a report of progress, and the next one may take longer than `SILENT_MS`.
+  await model.eventually(7, "doctor warns of long work", async () => {
+    const warnings = (await warningsOf(history)).filter((message) => !message.includes("failed"));
+    return hasOnlyLongWork() && warnings.join("; ");
+  });
 }
 
 /** A runner times such an agent's turn itself. */

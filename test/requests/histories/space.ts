@@ -63,10 +63,12 @@ export async function startHistorySpace(version: HistoryVersion) {
   const owner = await connect("cli");
 
   let nextRestart = Promise.withResolvers<undefined>();
-  /** The command would wait ten minutes for a service that has died, so an operator would run it again. */
   const erase = async (...target: string[]) => {
+    const eraseOnce = () => operate("task", "erase", ...target, "--yes");
+    if (!version.isRelease) return eraseOnce();
+    // The command of version 0.8.0 waits ten minutes for a service that has died, so an operator would run it again.
     for (;;) {
-      const result = await Promise.race([operate("task", "erase", ...target, "--yes"), nextRestart.promise]);
+      const result = await Promise.race([eraseOnce(), nextRestart.promise]);
       if (result !== undefined) return result;
     }
   };

@@ -36,6 +36,7 @@ export async function buildVersion(commit?: string) {
   );
   return {
     root,
+    isRelease: commit !== undefined,
     program: join(root, "dist", "cli", "main.js"),
     cliModule: join(root, "cli", "run.ts"),
     holderProgram: await bundledChild(holderSource),
