@@ -37,6 +37,7 @@ import { DELEGATION_CLUSTER, RedeemAnswer } from "../../shared/delegation/contra
 import { parseChain } from "../../shared/delegation/contract/handles.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
 import { ECHO, INSTANCES, OTHER_OWNER, grantLists } from "./support/handle-grants.ts";
+import { bearerLogin, stockClient } from "../conformance/support/stock-client.ts";
 import { collect } from "../support/spaces/managed-space.ts";
 import { type Probe, createProber } from "../support/broker/probe.ts";
 import { sourceFile } from "../support/programs/programs.ts";
@@ -254,6 +255,37 @@ test("W136H.02 W133.11 a handle in the auth field narrows a request and never wi
   await expect(lent.call(ECHO, "shout", {}, { auth: await lend(bob, { commands: ["shout"] }) })).rejects.toMatchObject(
     DENIED,
   );
+});
+
+test("W136H.02 one handle object in the auth field is checked like a chain of one", async () => {
+  const exchange = LocalExchangeFile.parse(JSON.parse(readFileSync(join(space.state, "run", "exchange-main.json"))));
+  const post = async (path: string, body: object) => {
+    const headers = { "content-type": "application/json", "x-cotal-capability": exchange.capability };
+    return (await fetch(exchange.url + path, { method: "POST", headers, body: JSON.stringify(body) })).json();
+  };
+  const { idToken } = await post("/dev/token", {});
+  const signIn = await post("/exchange", { space: "main", actor: "alice", idToken });
+  const stock = await stockClient(space.url, bearerLogin(signIn));
+  onTestFinished(() => stock.nc.close());
+  const handle = await lend(alice, { commands: ["say", "build"] });
+  const auth = JSON.stringify(JSON.parse(handle)[0]);
+  const call = async (command: string) => (await stock.call(ECHO, command, {}, { auth })).error?.code ?? "ran";
+  const submit = async (command: string, id: string, args?: object) => {
+    const subject = `cotal.main.epf.${ECHO.replaceAll(".", "_")}.dec.${stock.caller}.${id}`;
+    const decisions = stock.nc.subscribe(subject, { max: 1 });
+    await stock.submit(ECHO, command, args, { id, goalId: id, auth });
+    const { decision, error } = (await Array.fromAsync(decisions))[0].json();
+    return error?.code ?? decision;
+  };
+
+  expect([await call("say"), await call("shout")]).toEqual(["ran", "permission-denied"]);
+  expect([await submit("build", "lent", {}), await submit("hold", "omitted")]).toEqual([
+    "accepted",
+    "permission-denied",
+  ]);
+  await handlesOf(alice).revoke(handle);
+  expect([await call("say"), await call("shout"), await submit("build", "late", {})]).toEqual(Array(3).fill("expired"));
+  expect((await stock.call(ECHO, "shout", {}, { auth: '{"token":"not a handle"}' })).ok).toBe(true);
 });
 
 test("W136A.01 revoking a presented handle stops only the goals that reauthorize", async () => {

@@ -1,6 +1,7 @@
 /**
  * Capability handles: signed grants by which one actor lends rights to another (§13.6). A handle travels as a JSON
- * array, its chain: first the root, then each narrower handle that was derived from the one before.
+ * array, its chain: first the root, then each narrower handle that was derived from the one before. A single handle
+ * object is a chain of one.
  */
 import { z } from "zod";
 import {
@@ -95,10 +96,15 @@ export type Chain = z.infer<typeof Chain>;
 /** `handle.<keyId>.<id>.spec` in the records bucket. */
 export const HandleRow = z.object({ chain: Chain });
 
+/** Other signed objects, such as a proof of payment, have no `grants`. */
+const isSingleHandle = (json: unknown): boolean =>
+  isObject(json) && ["grants", "holder", "sig"].every((field) => field in json);
+
 export function parseChain(text: string): Chain {
   if (text.length > MAX_CHAIN_BYTES)
     throw artifactRefused("malformed", `a handle may have at most ${MAX_CHAIN_BYTES} bytes`);
-  const json = parseJson(text);
+  const parsed = parseJson(text);
+  const json = isSingleHandle(parsed) ? [parsed] : parsed;
   if (!Array.isArray(json)) throw artifactRefused("malformed", "this is not a handle: expected a JSON array");
   if (json.length > MAX_CHAIN_LENGTH)
     throw artifactRefused("too-deep", `a chain may have at most ${MAX_CHAIN_LENGTH} handles`);
@@ -113,7 +119,7 @@ export function parseChain(text: string): Chain {
 /** Whether a request's `auth` field holds a chain, valid or not. */
 export function presentsHandle(auth: string | undefined): auth is string {
   const json = auth === undefined ? undefined : parseJson(auth);
-  return Array.isArray(json) && json.some((link) => isObject(link) && "grants" in link);
+  return Array.isArray(json) ? json.some((link) => isObject(link) && "grants" in link) : isSingleHandle(json);
 }
 
 export const leafOf = (chain: Chain): Handle => chain.at(-1) ?? chain[0];
