@@ -125,10 +125,11 @@ async function expectDenied(
   work: Promise<unknown>,
   words: string,
   expected = "not-executed",
-): Promise<void> {
-  const { code, message, outcome } = await failure(work);
+): Promise<string | undefined> {
+  const { code, message, outcome, next } = await failure(work);
   expect([code, message, outcome]).toEqual(["permission-denied", expect.stringContaining(words), expected]);
   expect(runs).not.toContain(id);
+  return next;
 }
 
 describe.each([
@@ -156,7 +157,8 @@ describe.each([
   ])("W136A.13 does not run after the guard's %s", async (name, rule, words) => {
     const id = `${kind}-${name}`;
     rules.set(id, rule as () => sdk.GuardDecision);
-    await expectDenied(id, start(id), words);
+    // Without a next step, the CLI would advise `cotal doctor`.
+    expect(await expectDenied(id, start(id), words)).toEqual(expect.any(String));
   });
 
   test("W136A.13 waits among the approvals while it is held", async () => {
@@ -168,7 +170,7 @@ describe.each([
     await approvalsOf(boss).approve(approval);
     await approvalsOf(boss).deny(await held(no), { note: "too many" });
     expect(await approved).toEqual({ id: yes, count: 3 });
-    await refused;
+    expect(await refused).toContain(`ask ${boss.me.id}`);
   });
 });
 

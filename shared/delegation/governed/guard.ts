@@ -44,7 +44,8 @@ const DEFAULT_HOLD_MS = 86_400_000;
 const MAX_CALL_HOLD_MS = 240_000;
 const HoldDetails = z.object({ limits: ArgumentLimits.default({}) });
 
-const denied = (message: string, next?: string): CotalError => notExecuted(ErrorCode.PermissionDenied, message, next);
+const denied = (message: string, next: string): CotalError => notExecuted(ErrorCode.PermissionDenied, message, next);
+const askOperatorOf = ({ endpoint }: GuardTerms): string => `change the request, or ask whoever runs ${endpoint}`;
 const suffix = (text: string | undefined): string => (text === undefined ? "" : `: ${text}`);
 
 /** Returns the arguments that the handler may run with. */
@@ -66,7 +67,7 @@ export async function passGuard(
   const { issues = [] } = (await input?.safeParseAsync(limited))?.error ?? {};
   const issue = issues.find(({ path: [field] }) => field === undefined || field in limits);
   if (issue === undefined) return limited;
-  throw denied(`the guard's limits make the arguments invalid: ${issue.message}`);
+  throw denied(`the guard's limits make the arguments invalid: ${issue.message}`, askOperatorOf(guard));
 }
 
 /** The guard must see what the handler will get, and a schema can produce values that JSON would drop. */
@@ -89,7 +90,7 @@ async function decide(check: Check): Promise<ArgumentLimits> {
   }
   const answer = await askGuard(check);
   if (answer.decision === "deny") {
-    throw denied(`the guard ${guard.endpoint} denied ${request.command}${suffix(answer.reason)}`);
+    throw denied(`the guard ${guard.endpoint} denied ${request.command}${suffix(answer.reason)}`, askOperatorOf(guard));
   }
   const limits = answer.obligations && (await verifiedLimits(check, answer.obligations));
   if (answer.decision === "allow") return limits ?? {};
@@ -131,7 +132,9 @@ async function awaitApproval({ host, request: { command }, call }: Check, hold: 
     : await holdCall(host, hold, call.signal);
   const { state, answer } = checkpoint ?? {};
   if (state === "resumed") return HoldDetails.parse(hold.approval.details).limits;
-  if (state === "denied") throw denied(`${answer?.by} denied ${command}${suffix(answer?.note)}`);
+  if (state === "denied") {
+    throw denied(`${answer?.by} denied ${command}${suffix(answer?.note)}`, `ask ${answer?.by} before you try again`);
+  }
   throw denied(`nobody approved ${command} in time`, "try again, and have it answered with cotal approve");
 }
 
