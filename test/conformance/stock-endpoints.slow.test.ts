@@ -123,6 +123,31 @@ test.each([
   expect(await createProber(ann.nc).isRefused({ op: "pub", subject })).toBe(true);
 });
 
+test("W134.06 an id that is reused with other arguments gets a conflict, and its work never runs", async () => {
+  const subject = `${FACTS}.dec.${ann.caller}.reused`;
+  const seen = await follow(ann, `${FACTS}.dec.${ann.caller}.>`);
+  const ids = { id: "reused", goalId: "reused" };
+  await ann.submit(SHOP, "ship", "first", ids);
+  await expect.poll(() => read(ann, "EPF_main", `${FACTS}.goal.${ann.caller}.reused.result`), POLL).toBeDefined();
+  const accepted = await read(ann, "EPF_main", subject);
+
+  const { seq } = await ann.submit(SHOP, "ship", "second", ids);
+  const conflicts = () => seen.messages.filter((message) => message.subject !== subject);
+  await expect.poll(() => conflicts().map((message) => message.subject), POLL).toEqual([`${subject}.${seq}`]);
+  const conflict = conflicts()[0].json();
+  expect(conflict).toMatchObject({ id: "reused", decision: "rejected", sourceSeq: seq, error: { code: "conflict" } });
+  expect(conflict.fingerprint).not.toBe(accepted.fingerprint);
+  expect(await read(ann, "EPF_main", `${subject}.${seq}`)).toBeUndefined();
+  expect(await read(ann, "EPF_main", subject)).toEqual(accepted);
+
+  // An identical submission is no conflict. Its result is published after any decision about it.
+  const results = await follow(ann, `${FACTS}.goal.${ann.caller}.reused.result`);
+  await ann.submit(SHOP, "ship", "first", ids);
+  await expect.poll(() => bodies(results), POLL).toHaveLength(1);
+  expect(conflicts()).toHaveLength(1);
+  expect(shipped.filter((what) => what === "first" || what === "second")).toEqual(["first"]);
+});
+
 test("W135.04 W134.13 a repeated lease is the same, one lease is committed, and only the submitter sees the result", async () => {
   const subject = `${FACTS}.wrk.pack.${ann.caller}.p1`;
   const [seen, decided] = [await follow(ann, subject), await follow(ann, `${FACTS}.dec.${ann.caller}.>`)];

@@ -10,7 +10,7 @@ import { startMembers } from "./support/members.ts";
 const STRICT = { COTAL_STRICT: "true" };
 const SHOP = "com.example.shop";
 
-test("W133.02 W131.07 a strict static space requires digests, and allows a takeover only after a drain", async () => {
+test("W133.02 W134.06 W131.07 a strict static space requires digests, repeats no decision for a conflict, and allows a takeover only after a drain", async () => {
   const space = await startMembers({ auth: "static", env: STRICT });
   onTestFinished(space.stop);
   await space.call("endpoint-assign", { endpoint: SHOP, owner: space.owner });
@@ -38,6 +38,17 @@ test("W133.02 W131.07 a strict static space requires digests, and allows a takeo
     // The empty arguments are checked after the digests.
     expect((await stock.call(SHOP, command, {})).error.code).toBe("bad-request");
   }
+
+  const decisions = stock.nc.subscribe(`cotal.main.epf.com_example_shop.dec.${stock.caller}.>`, { max: 3 });
+  const next = decisions[Symbol.asyncIterator]();
+  const decide = async (id, args) => {
+    await stock.submit(SHOP, "pack", args, { id });
+    const { id: decided, decision, error } = (await next.next()).value.json();
+    return [decided, error?.code ?? decision];
+  };
+  expect(await decide("reused", "first")).toEqual(["reused", "accepted"]);
+  expect(await decide("reused", "second")).toEqual(["reused", "conflict"]);
+  expect(await decide("unused", "second")).toEqual(["unused", "accepted"]);
 
   const session = await space.sdk("ann", { capabilities });
   const goal = await session.submit(SHOP, "ship", undefined);

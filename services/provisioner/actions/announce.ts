@@ -1,19 +1,21 @@
 /**
  * Repeats stored facts in the front account, where their callers can subscribe to them (§13.4).
  *
- * Invariant: only a fact that is stored is announced. Exporting the subjects from the store account would also show the
- * writes that lose a race. An announcement can be lost or repeated.
+ * Invariant: only a fact that is stored is announced, or a conflict with one. Exporting the subjects from the store account
+ * would also show the writes that lose a race. An announcement can be lost or repeated.
  */
 import { decisionForCaller, evictedResult } from "../../../shared/actions/contract/caller-facts.ts";
-import type { DecisionFact, GoalStatusRow } from "../../../shared/actions/contract/facts.ts";
+import { type DecisionFact, type GoalStatusRow, rejectionFact } from "../../../shared/actions/contract/facts.ts";
 import {
   type GoalRef,
   type SubmissionRef,
+  conflictSubject,
   decisionSubject,
   effectSubject,
   resultSubject,
 } from "../../../shared/actions/contract/subjects.ts";
 import { leaderLast } from "../../../shared/core/broker/storage/leader.ts";
+import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { encodeJson } from "../../../shared/core/contract/json.ts";
 import { encodeEvent } from "../../../shared/endpoints/contract/events.ts";
 import { isRunActor } from "../../../shared/identity/rows/runs.ts";
@@ -28,6 +30,18 @@ export function announce({ front, isOpen }: Journal, subject: string, fact: obje
 
 export function announceDecision(journal: Journal, ref: SubmissionRef, fact: DecisionFact): void {
   announce(journal, decisionSubject(journal.space, ref), decisionForCaller(fact));
+}
+
+/** Rejects a submission whose id already has a decision. This is not stored, because executors consume every stored one. */
+export function announceConflict(
+  journal: Journal,
+  ref: SubmissionRef,
+  submission: Pick<DecisionFact, "fingerprint" | "sourceSeq">,
+  correlation: object | undefined,
+): void {
+  const cause = notExecuted(ErrorCode.Conflict, `the id ${ref.id} was already used for a different request`);
+  const fact = { ...rejectionFact(ref, submission, cause, Date.now()), correlation };
+  announce(journal, conflictSubject(journal.space, ref, submission.sourceSeq), fact);
 }
 
 /** A repeated submission gets the result of the first, if that has ended (§13.6). */

@@ -38,8 +38,8 @@ export type JournalOptions = FactWriter & {
   readonly isOpen: boolean;
   /** Reads actors' grants, for the target mode `child`. */
   readonly grants?: Pick<LedgerStore, "read"> | undefined;
-  /** Refuses a reserved command without digests, which is how released clients send it. */
-  readonly requiresDigests?: boolean;
+  /** The setting `COTAL_STRICT`. */
+  readonly isStrict?: boolean;
   readonly hooks: JournalHooks;
   readonly receipts?: ReceiptKeys;
   readonly resumeCheckpoint: (

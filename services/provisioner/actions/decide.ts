@@ -40,7 +40,7 @@ import { admissionOf } from "../pools/admission.ts";
 import type { PoolSettings } from "../../../shared/endpoints/contract/schema/documents.ts";
 import { isRunActor } from "../../../shared/identity/rows/runs.ts";
 import { isOverQuota } from "../../../shared/daemon/retention.ts";
-import { announceDecision, announceEarlierResult } from "./announce.ts";
+import { announceConflict, announceDecision, announceEarlierResult } from "./announce.ts";
 import { copyCorrelation } from "../../../shared/endpoints/contract/wire/envelope.ts";
 
 /** Room for the headers of a fact, and for the target's revision. */
@@ -105,11 +105,13 @@ async function record(
       );
   }
   notify(journal, ref, goalStatusOf(ref.endpoint, decision));
-  announceDecision(journal, ref, decision);
+  const repeat = decision.fingerprint === checked.fingerprint ? "duplicate" : "conflict";
+  if (repeat === "conflict") announceConflict(journal, ref, checked, copyCorrelation(correlation));
+  // A released client waits for the first decision, and compares its fingerprint.
+  if (repeat === "duplicate" || journal.isStrict !== true) announceDecision(journal, ref, decision);
   if (checked.kind === "valid" && checked.target !== undefined && journal.ledger !== undefined) {
     await recordDecision(journal.ledger, ref, checked.target, decision);
   }
-  const repeat = decision.fingerprint === checked.fingerprint ? "duplicate" : "conflict";
   if (decision !== proposed && repeat === "duplicate") await announceEarlierResult(journal, ref, decision);
   journal.hooks.onDecision(decision === proposed ? decision.decision : repeat);
   return decision;

@@ -47,7 +47,7 @@ export function serveJournal(
     writer: createWriter({ nc: store.nc }),
     isOpen: context.settings.auth === "open",
     grants: context.grants,
-    requiresDigests: context.isStrict === true,
+    isStrict: context.isStrict === true,
     self,
     hooks,
     receipts: receiptKeys(

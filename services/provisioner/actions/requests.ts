@@ -111,7 +111,8 @@ export function serveRequests(journal: Journal, deps: RequestDeps): ServedReques
       const contract = { ...DESCRIBE_CONTRACT, ...RESERVED_DIGESTS.get(subject.command) };
       const { op } = parsed.request;
       const hasDigests = (op.inputDigest ?? op.outputDigest) !== undefined;
-      const { inputDigest, outputDigest } = hasDigests || journal.requiresDigests === true ? op : contract;
+      // Released clients send a reserved command without digests.
+      const { inputDigest, outputDigest } = hasDigests || journal.isStrict === true ? op : contract;
       checkRequest(subject, { ...parsed.request, op: { ...op, inputDigest, outputDigest } }, contract, self);
       return { v: ENVELOPE_VERSION, id, ok: true, data: await run(subject, parsed.request.args, id) };
     }).catch((thrown: unknown) => errorReply(id, toCotalError(thrown)));

@@ -84,6 +84,10 @@ function callerFact(space: string, ref: Omit<SubmissionRef, "id">, family: FactT
 export const decisionSubject = (space: string, ref: SubmissionRef): string => callerFact(space, ref, "dec", ref.id);
 export const effectSubject = (space: string, ref: SubmissionRef): string => callerFact(space, ref, "eff", ref.id);
 
+/** The rejection of a submission that reuses an id for another request. It is published, but not stored. */
+export const conflictSubject = (space: string, ref: SubmissionRef, sourceSeq: number): string =>
+  `${decisionSubject(space, ref)}.${sourceSeq}`;
+
 /** The fact that reserves a goal id for one submission. */
 export const bindSubject = (space: string, goal: GoalRef): string =>
   `${callerFact(space, goal, "goal", goal.goalId)}.bind`;
