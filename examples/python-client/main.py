@@ -14,6 +14,7 @@ from client import Client, CotalError, Login, Message, text_of
 from files import download, files_in, upload
 from service import Command, Service
 from session import open_session
+from user_service import UserService
 
 COMMANDS = """commands:
   send '#CHANNEL'|OWNER.ACTOR TEXT
@@ -23,6 +24,7 @@ COMMANDS = """commands:
   call ENDPOINT COMMAND JSON
   submit ENDPOINT COMMAND JSON
   serve ENDPOINT
+  service ENDPOINT
   session ENDPOINT COMMAND JSON [TEXT...]"""
 
 
@@ -64,6 +66,9 @@ async def upper(text: object) -> str:
     return text.upper()
 
 
+UPPER = Command("upper", {"type": "string"}, {"type": "string"}, upper)
+
+
 async def run(client: Client, words: list[str]) -> None:
     match words:
         case ["send", to, text]:
@@ -83,8 +88,11 @@ async def run(client: Client, words: list[str]) -> None:
         case ["submit", endpoint, command, args]:
             show(result=await client.submit(endpoint, command, json.loads(args), lambda data: show(progress=data)))
         case ["serve", endpoint]:
-            command = Command("upper", {"type": "string"}, {"type": "string"}, upper)
-            await Service(client, endpoint, [command]).run(lambda: show(ready=endpoint))
+            await Service(client, endpoint, [UPPER]).run(lambda: show(ready=endpoint))
+        case ["service", endpoint]:
+            service = UserService(client, endpoint, [UPPER])
+            await service.await_approval(lambda approval: show(approval=approval))
+            await service.run(lambda: show(ready=endpoint))
         case ["session", endpoint, command, args, *texts]:
             async with open_session(client, endpoint, command, json.loads(args)) as session:
                 # With texts, it prints one answer to each. Without, it prints everything until the session ends.

@@ -4,11 +4,12 @@ import asyncio
 import hashlib
 import logging
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Collection
 from dataclasses import dataclass
 from functools import partial
 from typing import Any, Literal
 
+import nats.errors
 import rfc8785
 from nats.aio.client import Client as Connection
 from nats.aio.msg import Msg
@@ -73,12 +74,21 @@ class Service:
             self.artifacts.append(text)
         return f"sha256:{hashlib.sha256(text.encode()).hexdigest()}"
 
+    def contract(self) -> Object:
+        return {"clusterDigests": [self.cluster_digest], "artifacts": self.artifacts}
+
+    async def _register(self, request: Object) -> Any:
+        return await self.host.call("provisioner", "register", request)
+
+    async def _allowed_commands(self, _caller: list[str]) -> Collection[str]:
+        """The broker has checked the caller's capability, and disconnects a caller that loses it."""
+        return self.commands
+
     async def run(self, on_ready: Callable[[], None]) -> None:
         """Registers a new instance, and serves it until this is cancelled or a renewal fails."""
         key = Key()
-        register = partial(self.host.call, "provisioner", "register")
         identity = {"endpoint": self.endpoint, "userKey": key.public}
-        registered = await register({**identity, "clusterDigests": [self.cluster_digest], "artifacts": self.artifacts})
+        registered = await self._register({**identity, **self.contract()})
         self.instance = {name: registered[name] for name in ("instanceId", "epoch")}
         self.descriptor["registrationRevision"] = registered["registrationRevision"]
         nc = await self._open(key, registered["credential"])
@@ -86,7 +96,7 @@ class Service:
             on_ready()
             while True:
                 await asyncio.sleep((registered["credential"]["expires"] - time.time()) / 2)
-                registered = await register({**identity, **self.instance})
+                registered = await self._register({**identity, **self.instance})
                 previous, nc = nc, await self._open(key, registered["credential"])
                 await previous.drain()
         finally:
@@ -95,16 +105,20 @@ class Service:
                 await nc.drain()
 
     async def _open(self, key: Key, credential: Object) -> Connection:
-        name, instance_id = token_of(self.endpoint), self.instance["instanceId"]
+        instance_id = self.instance["instanceId"]
         inbox = f"_INBOX_{instance_id}_{credential['inboxNonce']}"
         nc = await key.connect(self.host.login.server, credential["jwt"], name=instance_id, inbox_prefix=inbox)
+        await self._subscribe(nc)
+        await self._report(nc, "ready")
+        return nc
+
+    async def _subscribe(self, nc: Connection) -> None:
+        name, instance_id = token_of(self.endpoint), self.instance["instanceId"]
         for rail in ("ep", "ep.v1"):
             for route, queue in ((f"one.{name}", name), (f"all.{name}", ""), (f"inst.{name}.{instance_id}", "")):
                 for command in ("describe", *self.commands):
                     prefix = f"{self.host.prefix}.{rail}.{route}.{command}."
                     await nc.subscribe(f"{prefix}>", queue, partial(self._receive, nc, rail, command, prefix))
-        await self._report(nc, "ready")
-        return nc
 
     def _subject(self, category: str, rest: str) -> str:
         instance = f"{self.instance['instanceId']}.{self.instance['epoch']}"
@@ -120,12 +134,13 @@ class Service:
         if not is_request or STORED_HEADERS & {name.lower() for name in message.headers or {}}:
             return
         request = decode_object(message.data)
-        reply = {"v": 1, "id": request.get("id", ""), **await self._answer(command, ".".join(caller[:2]), request)}
+        reply = {"v": 1, "id": request.get("id", ""), **await self._answer(command, caller[:3], request)}
         if request.get("replyExpected"):
             # The reply's subject comes from the request's, never from message.reply.
             await nc.publish(self._subject(f"{rail}.reply", ".".join(caller)), encode(reply))
 
-    async def _answer(self, command: str, sender: str, request: Object) -> Object:
+    async def _answer(self, command: str, caller: list[str], request: Object) -> Object:
+        """`caller` is the owner, actor and lifecycle UID in the request's subject."""
         op, bind = request.get("op"), request.get("bind", self.instance)
         if not (isinstance(op, dict) and isinstance(bind, dict) and isinstance(request.get("from"), dict)):
             return failure("bad-request", "the envelope is malformed")
@@ -136,7 +151,7 @@ class Service:
             return failure("op-mismatch", "op does not match the subject")
         if request.get("class") != "ephemeral":
             return failure("class-mismatch", "the command is ephemeral")
-        if request["from"].get("id") != sender:
+        if request["from"].get("id") != ".".join(caller[:2]):
             return failure("sender-mismatch", "from.id is not the subject's sender")
         if bind.get("instanceId") != self.instance["instanceId"]:
             return failure("failed-precondition", "the request is bound to another instance", bind_refused)
@@ -144,8 +159,16 @@ class Service:
             return failure("expired", "the request is bound to another epoch", bind_refused)
         if "target" in request:
             return failure("target-mismatch", "the command takes no target")
+        try:
+            allowed = await self._allowed_commands(caller)
+        except (CotalError, TimeoutError, nats.errors.Error):
+            logging.exception("cannot check a caller")
+            return failure("unavailable", f"{self.endpoint} cannot check your permissions")
         if command == "describe":
-            return {"ok": True, "data": self.descriptor}
+            shown = [each for each in self.descriptor["commands"] if each["name"] in allowed]
+            return {"ok": True, "data": {**self.descriptor, "commands": shown}}
+        if command not in allowed:
+            return failure("permission-denied", f"you may not call {self.endpoint} {command}")
         if any(op.get(name) != self.declared[command][name] for name in ("inputDigest", "outputDigest")):
             return failure("contract-mismatch", "the digests do not match the contract")
         try:

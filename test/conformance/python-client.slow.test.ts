@@ -58,6 +58,7 @@ function startPython(...command: string[]) {
   });
   return {
     ended,
+    lines,
     untilLines: (count: number) => until(`Python prints ${count} lines`, () => lines().length >= count || errors),
     interrupt: () => (child.kill("SIGINT"), ended),
   };
@@ -228,6 +229,29 @@ describe.runIf(hasNats || process.env["CI"] === "true")("the Python client", () 
     expect(await caller.endpoints.call(IN_PYTHON, "upper", "a call")).toMatchObject({ data: "A CALL" });
     expect(await python("--actor", "caller", "call", IN_PYTHON, "upper", "5")).toMatchObject(failure("bad-request"));
     expect(await server.interrupt()).toEqual(success({ ready: IN_PYTHON }));
+  });
+
+  test("serves a user-owned service, and refuses a removed caller whose connection is still open", async () => {
+    const endpoint = "com.example.owned";
+    await space.json("endpoint", "assign", endpoint, "--owner", "me");
+    const server = startPython("--actor", "owned", "service", endpoint);
+    await server.untilLines(1);
+    await space.json("approve", String(server.lines()[0]?.["approval"]));
+    await server.untilLines(2);
+    await space.json("whoami", "--as", "guest");
+    await space.json("service", "allow", endpoint, "guest");
+    await space.json("actor", "grant", "granted", "--capability", endpoint);
+    const [guest, granted] = [await space.sessions.own(loginOf("guest")), await space.sessions.own(loginOf("granted"))];
+    expect(await guest.endpoints.call(endpoint, "upper", "allowed")).toMatchObject({ data: "ALLOWED" });
+
+    await space.json("service", "disallow", endpoint, "guest");
+
+    await expect(guest.endpoints.call(endpoint, "upper", "removed")).rejects.toMatchObject({
+      code: "permission-denied",
+      message: `you may not call ${endpoint} upper`,
+    });
+    expect(await granted.endpoints.call(endpoint, "upper", "granted")).toMatchObject({ data: "GRANTED" });
+    expect(await server.interrupt()).toMatchObject({ code: 0, stderr: "" });
   });
 
   test("W136H.07 opens a session, keeps within its window, and reports the endpoint's failure", async () => {
