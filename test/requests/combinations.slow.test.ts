@@ -5,8 +5,11 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { deferred } from "../../shared/core/async/deferred.ts";
 import { whenAborted } from "../../shared/core/async/wait.ts";
+import { retryOnConflict } from "../../shared/core/broker/errors.ts";
+import { bucketOf } from "../../shared/core/broker/storage/bucket.ts";
 import { signedIn } from "../../shared/local/signed-in.ts";
 import { launcherPaths } from "../../shared/local/state-folder.ts";
+import { RequestRow, requestKey } from "../../shared/requests/rows.ts";
 import type { Session } from "../../shared/sdk/index.ts";
 import { bundledChild } from "../support/programs/bundled-child.ts";
 import { THREAD_AGENT } from "../support/agents/thread-agent.ts";
@@ -38,6 +41,17 @@ async function spawn(command: string[], ...fields: string[]): Promise<string> {
   await space.agents.spawn({ persona: name, name });
   onTestFinished(async () => void (await space.run("despawn", name)));
   return name;
+}
+
+/** Leaves the row as it is if the delivery service dies just after it has sent the message. */
+async function forgetSequence(id: string): Promise<void> {
+  const { nc, close } = await space.openStore("main");
+  onTestFinished(close);
+  const [records, key] = [bucketOf({ store: nc, space: "main" }, "records"), requestKey(shop.me.principal, id)];
+  await retryOnConflict(5, async () => {
+    const { value, revision } = await records.read(key, RequestRow);
+    await records.put(key, { ...value, seq: undefined }, { ifRevision: revision });
+  });
 }
 
 const spawnLead = (...flags: string[]) =>
@@ -186,15 +200,19 @@ describe("a request that an agent has started on", () => {
     await expect.poll(() => stateOf(requests), POLL).toEqual(["answered"]);
   });
 
-  test("waits again while its program is offline", async () => {
-    const role = newName("program");
-    const holder = await holderOf(role);
-    holder.onRequest(() => deferred<string>().promise);
-    const request = await shop.request({ role }, "hello");
-    await expect.poll(() => stateOf([request]), POLL).toEqual(["working"]);
-    await holder.close();
-    await expect.poll(() => stateOf([request]), POLL).toEqual(["waiting"]);
-  });
+  test.each(["with", "without"])(
+    "waits again while its program is offline, %s its message's sequence",
+    async (kind) => {
+      const role = newName("program");
+      const holder = await holderOf(role);
+      holder.onRequest(() => deferred<string>().promise);
+      const request = await shop.request({ role }, "hello");
+      await expect.poll(() => stateOf([request]), POLL).toEqual(["working"]);
+      if (kind === "without") await forgetSequence(request.id);
+      await holder.close();
+      await expect.poll(() => stateOf([request]), POLL).toEqual(["waiting"]);
+    },
+  );
 
   test("is reported if its handler never returns, unlike work that shows progress or that a runner watches", async () => {
     const [hanging, busy] = [newName("hanging"), newName("busy")];

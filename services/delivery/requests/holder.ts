@@ -12,7 +12,7 @@ import { apply } from "./apply.ts";
 import type { RequestContext } from "./context.ts";
 import { exists } from "./lifecycles.ts";
 import { holderOf, moveRequest } from "./move.ts";
-import { takerOf } from "./position.ts";
+import { findMessage, positionOf, storedIdOf, takerOf } from "./position.ts";
 import { isOnline } from "./presence.ts";
 import { hasStarted, isDelivered } from "./state.ts";
 import { advance } from "./threads.ts";
@@ -22,7 +22,9 @@ const RESTART_MS = 60_000;
 
 export async function observeAndAdvance(context: RequestContext, stored: RequestRow): Promise<RequestRow> {
   const request = await advance(context, stored);
-  if (request.end !== undefined || request.seq === undefined) return request;
+  // If a process dies just after it has sent the message, a request can start without a `seq`, and never gets one.
+  const isSent = request.seq !== undefined || hasStarted(request);
+  if (request.end !== undefined || !isSent) return request;
   const observed = await (hasStarted(request) ? noteStop(context, request) : noteReceipt(context, request));
   return (await leaveOfflineHolder(context, observed)) ?? observed;
 }
@@ -57,12 +59,13 @@ async function hasAcknowledged(context: RequestContext, request: RequestRow): Pr
 
 /** A child that names no thread does not wait for its thread's holder. Returns undefined if the request stays. */
 async function leaveOfflineHolder(context: RequestContext, request: RequestRow): Promise<RequestRow | undefined> {
-  const { isThreadInherited, to, route, stoppedAt = Infinity, seq } = request;
+  const { isThreadInherited, to, route, stoppedAt = Infinity } = request;
   const holder = holderOf(request);
   const isInInbox = "role" in to && route !== undefined && "agent" in route && !isDelivered(request);
   const isUnattended = !hasStarted(request) || Date.now() - stoppedAt > RESTART_MS;
   if (isThreadInherited !== true || !isInInbox || !isUnattended || holder === undefined) return undefined;
   if (await isOnline(context, holder.address)) return undefined;
+  const seq = request.seq ?? (await findMessage(context, positionOf(context, request, route), storedIdOf(request)));
   const moved = await moveRequest(context, request, holder);
   if (moved === undefined || moved.moves === request.moves) return undefined;
   // Otherwise the holder would do the work too when it returns.

@@ -21,7 +21,16 @@ export function mayBeGivenUp(item: Item): boolean {
 
 /** Rule 1: every accepted request ends, and keeps that end. */
 export async function checkAllEnd({ model, space }: History): Promise<void> {
-  await model.eventually(1, "a request does not end", () => markersOf(model.openItems()));
+  // The requests of a long thread end one after another, so each end starts the wait again.
+  const earlierViolations = model.violations.length;
+  while (model.openItems().length > 0 && model.violations.length === earlierViolations) {
+    const open = model.openItems().length;
+    await model.eventually(
+      1,
+      "a request does not end",
+      () => model.openItems().length >= open && markersOf(model.openItems()),
+    );
+  }
   for (const item of model.items)
     if (item.end !== undefined && !item.isRevoked) await checkEndStays(model, item, item.end);
   const last = model.items.findLast(({ request, isRevoked }) => request !== undefined && isRevoked);
