@@ -101,7 +101,7 @@ async function eraseFromAgent(agent: Agent, selection: EraseSelection, address: 
   if (liveRunner(directory) !== undefined) throw unavailable();
   const store = openStore(directory);
   eraseState(store.state, selection);
-  if (agent.record.launches > 0) store.save();
+  if (agent.record.launches > 0) store.compact();
   const work = eraseFiles(directory, selection, address);
   if (work.entries === 0) return work;
   // Each of these can quote an error or the program's output.

@@ -155,7 +155,8 @@ function receiveUntilStopped(context: TurnContext, scheduler: Scheduler): void {
     stopReading();
     // A deliberate stop does not count as a failure of the current turn's inputs.
     if (how !== "failure") for (const turn of scheduler.running.all()) turn.excuse();
-    store.save();
+    // The runner may be killed before the rest has finished.
+    store.compact();
     void session.pauseRole();
     queue.release(queue.all());
     if (how === "retire") await declineUnreadMessages(session, store);

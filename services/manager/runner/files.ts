@@ -21,6 +21,8 @@ export const AgentFile = {
   ProgramAccess: "program-access.json",
   /** The state that lets the agent continue its turns after a restart (`store.ts`). */
   Turns: "turns.json",
+  /** The changes since that file was written (`journal/journal.ts`). */
+  TurnsJournal: "turns.journal",
   /** Holds the results of workflow turns. */
   Results: "results",
   Transcript: "transcript.jsonl",

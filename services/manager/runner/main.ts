@@ -12,6 +12,7 @@ import { DEFAULT_TIMINGS, type Failure, type RunnerInput } from "./control/proto
 import { serveControl, toFailure } from "./control/socket.ts";
 import { lastOutput, startChild } from "./drivers/child.ts";
 import { parseOwn, socketPath } from "./files.ts";
+import { compactJournal } from "./journal/journal.ts";
 import { PRESETS, presetWarnings } from "../../../shared/agents/programs/presets.ts";
 import { openProgramLink } from "./program-link.ts";
 import type { ProgramTurns } from "./work/program-turns.ts";
@@ -73,6 +74,7 @@ async function run(dir: string, input: RunnerInput): Promise<void> {
   context.transcript.add("runner", failure === undefined ? "Stopped" : `Stopped: ${failure.message}`);
   context.transcript.flush();
   context.status.save({ state: "stopped", program: undefined, permissions: [], offer: undefined, failure });
+  compactJournal(dir);
 }
 
 /** Imports on demand, so that the agent program starts while the SDK loads, and an SDK program's runner stays small. */

@@ -1,10 +1,9 @@
 /** The state that a runner saves to disk, so that the agent can continue after a restart. Every list is bounded. */
-import { join } from "node:path";
 import type { Usage as ReportedUsage } from "../../../shared/agents/contract/usage.ts";
 import type { ReceivedMessage } from "../../../shared/requests/client/work.ts";
 import type { ArtifactPart, Part } from "../../../shared/messaging/contract/parts.ts";
 import type { RequestPart, RequestTarget } from "../../../shared/requests/contract/requests.ts";
-import { AgentFile, readJson, replaceFile } from "./files.ts";
+import { Journal, readJournaled } from "./journal/journal.ts";
 import { type PromptMessage, linesOf, messageIn } from "./prompts/message.ts";
 
 /** A message whose sender (principal `from`, display `name`) expects an answer. `channel` is set for a mention. */
@@ -220,6 +219,8 @@ export type Store = {
   readonly save: () => void;
   /** Saves after a short delay, so that the write does not hold up a prompt. */
   readonly saveSoon: () => void;
+  /** Saves, and removes everything from the files that is no longer in the state. */
+  readonly compact: () => void;
 };
 
 /** On disk, a message is its JSON lines. */
@@ -242,17 +243,20 @@ export function openStore(dir: string): Store {
     turns: [],
     tokens: [],
   };
-  const saved = readJson<SavedState>(dir, AgentFile.Turns);
+  const saved = readJournaled(dir) as SavedState | undefined;
   const restored = saved?.unread?.map(({ lines, ...input }) => ({ ...input, message: messageIn(lines) }));
   const state: StoredState = { ...empty, ...saved, unread: restored ?? [] };
+  const journal = new Journal(dir);
   let timer: NodeJS.Timeout | undefined;
-  const save = (): void => {
+  const write = (how: "save" | "compact"): void => {
     clearTimeout(timer);
     timer = undefined;
     const unread = state.unread.map(({ message, ...input }) => ({ ...input, lines: linesOf(message) }));
-    replaceFile(join(dir, AgentFile.Turns), JSON.stringify({ ...state, unread } satisfies SavedState));
+    journal[how]({ ...state, unread } satisfies SavedState);
   };
-  return { state, save, saveSoon: () => void (timer ??= setTimeout(save, SAVE_DELAY_MS)) };
+  const save = (): void => write("save");
+  const saveSoon = (): void => void (timer ??= setTimeout(save, SAVE_DELAY_MS));
+  return { state, save, saveSoon, compact: () => write("compact") };
 }
 
 /** Appends to a list, and returns the oldest entries that no longer fit. */

@@ -1,8 +1,6 @@
 /** A managed agent asks its peers while a request or a workflow waits for it. The test plays the model and the peers. */
-import { writeFileSync } from "node:fs";
-import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
-import { readOptional } from "../../../services/manager/runner/files.ts";
+import { replaceSavedState, savedState } from "../../support/agents/saved-state.ts";
 import { whenAborted } from "../../../shared/core/async/wait.ts";
 import type { InboxItem, Session } from "../../../shared/sdk/index.ts";
 import { OWNER, type Runners, type TestAgent, runnersOf } from "../../support/agents/runners.ts";
@@ -152,8 +150,7 @@ describe.each(["request", "workflow"])("for a %s", (kind) => {
     const question = await billing.next();
     for (const text of ["looking", "paid"]) await billing.session.dm(lead.id, text, { replyTo: question.id });
     await shipping.reply("sent");
-    for (const text of ["paid", "sent"])
-      await expect.poll(() => readOptional(join(lead.dir, "turns.json")), POLL).toContain(`"${text}\\"`);
+    for (const text of ["paid", "sent"]) await expect.poll(() => savedState(lead), POLL).toContain(`"${text}\\"`);
     turn.end("I have asked.");
     const read: string[] = [];
     while (read.length < 3) {
@@ -194,7 +191,7 @@ describe.each(["request", "workflow"])("for a %s", (kind) => {
     const { answer, billing, turn } = await begin();
     await call(lead, "cotal_dm", { to: billing.name, text: "paid?" });
     const { id } = await billing.reply("paid");
-    await expect.poll(() => readOptional(join(lead.dir, "turns.json")), POLL).toContain(id);
+    await expect.poll(() => savedState(lead), POLL).toContain(id);
     await call(lead, "cotal_dm", { to: billing.name, text: "when?" });
     turn.end("I have asked.");
     (await lead.nextTurn()).end("Still waiting.");
@@ -337,17 +334,16 @@ describe.each(["request", "workflow"])("for a %s", (kind) => {
   test("after a crash just before it stores a child, the reply starts no turn, and asking again finds it", async () => {
     const agent = await startLead();
     const { answer, caller, billing } = await begin({}, agent);
-    const file = join(agent.dir, "turns.json");
     const ask = () => call(agent, "cotal_request", { role: billing.name, text: "refund" });
     process.kill(space.delivery.pid(), "SIGSTOP");
     void ask().catch(() => undefined);
     const whileSending = await vi
-      .waitUntil(() => /"unneededChildren":\["req_/.test(readOptional(file)) && readOptional(file), POLL)
+      .waitUntil(() => /"unneededChildren":\["req_/.test(savedState(agent)) && savedState(agent), POLL)
       .finally(() => process.kill(space.delivery.pid(), "SIGCONT"));
     const question = await billing.next();
     process.kill(agent.runner.identity.pid, "SIGKILL");
     await agent.runner.exited;
-    writeFileSync(file, whileSending);
+    replaceSavedState(agent, whileSending);
 
     await billing.session.dm(agent.id, "refunded", { replyTo: question.id });
     await agent.restart();
@@ -411,18 +407,17 @@ test("a runner that dies just after it has answered does not cancel what it has 
   const { answer } = await CALLERS.request(lead, caller.session);
   const turn = await lead.nextTurn();
   await call(lead, "cotal_dm", { to: shipping.name, text: "send it" });
-  const file = join(lead.dir, "turns.json");
-  const beforeAnswer = readOptional(file);
+  const beforeAnswer = savedState(lead);
   await lead.tool("cotal_yield", { status: "done", note: "It is on its way." });
   turn.end();
   expect(await answer()).toBe("It is on its way.");
   process.kill(lead.runner.identity.pid, "SIGKILL");
   await lead.runner.exited;
-  writeFileSync(file, beforeAnswer);
+  replaceSavedState(lead, beforeAnswer);
 
   await lead.restart();
 
-  await expect.poll(() => JSON.parse(readOptional(file)).parents, POLL).toEqual([]);
+  await expect.poll(() => JSON.parse(savedState(lead)).parents, POLL).toEqual([]);
   await expectNoOtherTurn(lead, caller.session);
   expect((await shipping.session.requests.begin(await shipping.next())).signal.aborted).toBe(false);
 });

@@ -1,7 +1,6 @@
 /** Real runners on a real broker. The test plays the model. */
-import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { readOptional } from "../../../services/manager/runner/files.ts";
+import { savedState } from "../../support/agents/saved-state.ts";
 import type { InboxItem, Session } from "../../../shared/sdk/index.ts";
 import { sourceFile } from "../../support/programs/programs.ts";
 import { OWNER, type OpenTurn, type Runners, type TestAgent, runnersOf } from "../../support/agents/runners.ts";
@@ -289,7 +288,7 @@ describe("an ACP agent", () => {
     const turn = await limited.nextTurn();
     expect(await turn.askPermission({ title: "expires" })).toBe("reject_once");
     const { id } = await ann.dm(limited.id, "two");
-    await until("the runner has the message", () => readOptional(join(limited.dir, "turns.json")).includes(id));
+    await until("the runner has the message", () => savedState(limited).includes(id));
     turn.end("done", 10);
     expect((await nextMessage(ann)).text).toBe("done");
     await until("the limit applies", () => limited.runner.status().reason === "reached maxTokensPerDay (10)");

@@ -1,7 +1,6 @@
 /** Stalls, loops, and people's messages to a busy agent. Real runners on a real broker; the test plays the agents. */
-import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { readOptional } from "../../../services/manager/runner/files.ts";
+import { savedState } from "../../support/agents/saved-state.ts";
 import type { Session } from "../../../shared/sdk/index.ts";
 import { OWNER, type OpenTurn, type Runners, type TestAgent, runnersOf } from "../../support/agents/runners.ts";
 import { take } from "../../support/spaces/sessions.ts";
@@ -30,7 +29,7 @@ const nextReply = async (session = person) => (await take(session, 1))[0];
 const workflowTurn = (agent: TestAgent) =>
   agent.runner.call("turn", { id: `${(turns += 1)}`, from: program.me.id, prompt: "work" });
 const untilQueued = (agent: TestAgent, { id }) =>
-  until("the runner has the message", () => readOptional(join(agent.dir, "turns.json")).includes(id));
+  until("the runner has the message", () => savedState(agent).includes(id));
 
 test("a silent turn is reported, interrupted and retried, and then fails", async () => {
   const agent = await runners.start("silent", { stallTimeout: 200 });

@@ -26,6 +26,7 @@ import { prepareCommand, withProjectInstructions } from "../command.ts";
 import type { InstructionSource } from "../instructions/sources.ts";
 import { basicEnvironment } from "../../../../shared/agents/programs/environment.ts";
 import { killLeftovers, signalEach } from "../descendants.ts";
+import { compactJournal } from "../journal/journal.ts";
 import { signalGroup } from "../drivers/child.ts";
 import {
   AgentFile,
@@ -150,6 +151,7 @@ async function cleanUp(dir: string, justExited = false): Promise<RunnerStatus> {
   if (program !== undefined && justExited && identify(program.pid) === undefined) signalGroup(program.pid, "SIGKILL");
   await killLeftovers(dir);
   removeSockets(dir);
+  if (liveRunner(dir) === undefined) compactJournal(dir);
   return last.state === "stopped" ? last : { ...last, state: "stopped", permissions: [], failure: crashFailure(dir) };
 }
 

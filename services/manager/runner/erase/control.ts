@@ -33,7 +33,7 @@ export function eraseControl(context: TurnContext, running: RunningTurns, driver
       );
       const busyThreads = running.all().map(({ thread }) => thread);
       for (const thread of eraseState(store.state, selection, busyThreads)) driver.closeThread?.(thread);
-      store.save();
+      store.compact();
     }
     const work = eraseOwnFiles(context, selection, agent);
     return { ...work, isBusy, isInvolved: work.isInvolved || isBusy };

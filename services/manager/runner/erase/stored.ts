@@ -76,7 +76,7 @@ const pathsIn = (folder: string, matches: (name: string) => boolean): string[] =
   (existsSync(folder) ? readdirSync(folder) : []).filter(matches).map((name) => join(folder, name));
 
 /**
- * Removes the work's messages and conversations from the state of the agent's turns. The caller saves it. Returns the
+ * Removes the work's messages and conversations from the state of the agent's turns. The caller compacts the store. Returns the
  * conversations that are to be closed.
  *
  * A conversation stays if other work has started in it, as a running turn in `busyThreads` or as a parent, because that work
