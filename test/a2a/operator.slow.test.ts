@@ -46,6 +46,7 @@ test("a failed task follows each retry of its request", async () => {
   broken.add("order 1");
   const { id, metadata, ...failed } = await support.send(messageOf("order 1"));
   expect(failed).toMatchObject(inState("FAILED"));
+  expect(await support.call("ListTasks", { status: "TASK_STATE_FAILED" })).toMatchObject({ tasks: [{ id }] });
   const [second] = await space.json("task", "retry", metadata.requestId);
   expect(await space.run("task", "status", second.id, "--wait")).toMatchObject({ code: 1 });
   broken.clear();
@@ -72,14 +73,15 @@ test("a failed task follows the fork of its run, and its caller answers the fork
     ...inState("FAILED"),
     metadata: { runId: first.runId },
   });
+  expect(await refunds.call("ListTasks", { status: "TASK_STATE_FAILED" })).toMatchObject({ tasks: [{ id }] });
 
   broken.clear();
   const second = await fork("second");
   expect(await fork("second")).toMatchObject({ runId: second.runId, created: false });
   const spare = await fork("spare");
   await expect
-    .poll(() => refunds.call("GetTask", { id }), POLL)
-    .toMatchObject({ ...inState("INPUT_REQUIRED"), metadata: { runId: second.runId } });
+    .poll(() => refunds.call("ListTasks", { status: "TASK_STATE_INPUT_REQUIRED" }), POLL)
+    .toMatchObject({ tasks: [{ id, metadata: { runId: second.runId } }] });
   await runs.cancel(spare.runId);
   expect(await refunds.send(messageOf("yes", { taskId: id }))).toMatchObject(answered("found order 2"));
 

@@ -1,26 +1,45 @@
 /** Follows a task until it has ended, or asks a new question. */
 import type { Part, StreamResponse } from "@a2a-js/sdk";
 import { pause } from "../../../shared/core/async/wait.ts";
+import type { SentRequest } from "../../../shared/requests/client/types.ts";
+import type { RequestStatus } from "../../../shared/requests/contract/status.ts";
 import type { CallContext } from "./context.ts";
 import { type Snapshot, isInProgress } from "./progress.ts";
 import { answerArtifact, metadataOf, partsOf, statusIdOf, statusOf, textPart } from "./render.ts";
-import { readSnapshot } from "./tasks.ts";
+import { watchRun } from "./run-changes.ts";
+import { completeTask, readSnapshot } from "./tasks.ts";
 
 /** Nothing announces a run's checkpoint, or a message that another instance has received. */
 const POLL = { firstMs: 100, maxMs: 2000 };
+/** A run's change wakes those who wait for it, so this poll only covers a wake-up that is lost. */
+const RESTING_RUN_POLL_MS = 60_000;
 
-const openRequestOf = ({ task: { work }, progress }: Snapshot): string | undefined =>
-  "requestId" in work && isInProgress(progress.state) ? work.requestId : undefined;
+/** `text` is what the caller has of the answer. `result` is set if the request has ended. */
+type Draft = { readonly text: string; readonly result?: RequestStatus };
 
-async function nextStatus(context: CallContext, known: Snapshot): Promise<Snapshot> {
+function openRequestOf({ session }: CallContext, { task, progress, sent }: Snapshot): SentRequest | undefined {
+  if (!("requestId" in task.work) || !isInProgress(progress.state)) return undefined;
+  return sent ?? session.requests.get(task.work.requestId);
+}
+
+/** `ended` is the result of the task's request, if that is known. */
+async function nextStatus(context: CallContext, known: Snapshot, ended?: RequestStatus): Promise<Snapshot> {
   const { session, signal } = context;
-  const requestId = openRequestOf(known);
-  if (requestId !== undefined) await session.requests.get(requestId).result({ signal });
-  for (let delay = POLL.firstMs; ; delay = Math.min(delay * 2, POLL.maxMs)) {
-    signal.throwIfAborted();
-    const current = await readSnapshot(context, known.task.id);
-    if (statusIdOf(current) !== statusIdOf(known)) return current;
-    await pause(delay, signal);
+  const result = ended ?? (await openRequestOf(context, known)?.result({ signal }));
+  const completed = result && (await completeTask(context, known, result));
+  if (completed !== undefined) return completed;
+  const { id, work } = known.task;
+  const watch = "runId" in work ? watchRun(session, work.runId, signal) : undefined;
+  try {
+    for (let delay = POLL.firstMs; ; delay = Math.min(delay * 2, POLL.maxMs)) {
+      signal.throwIfAborted();
+      const current = await readSnapshot(context, id);
+      if (statusIdOf(current) !== statusIdOf(known)) return current;
+      await pause(delay, signal);
+      if (delay === POLL.maxMs && current.progress.isRunAtRest === true) await watch?.untilChanged(RESTING_RUN_POLL_MS);
+    }
+  } finally {
+    watch?.stop();
   }
 }
 
@@ -38,28 +57,28 @@ export async function* updatesAfter(
 ): AsyncGenerator<StreamResponse, void> {
   let current = first;
   do {
-    const draft = sendsDrafts ? yield* streamDraft(context, current) : "";
-    current = await nextStatus(context, current);
-    yield* concludingUpdates(context, current, draft);
+    const draft: Draft = sendsDrafts ? yield* streamDraft(context, current) : { text: "" };
+    current = await nextStatus(context, current, draft.result);
+    yield* concludingUpdates(context, current, draft.text);
   } while (isInProgress(current.progress.state));
 }
 
-/** Yields the answer as the agent writes it. Returns the text that the caller then has. */
-async function* streamDraft(context: CallContext, snapshot: Snapshot): AsyncGenerator<StreamResponse, string> {
-  const requestId = openRequestOf(snapshot);
-  if (requestId === undefined) return "";
-  const request = context.session.requests.get(requestId);
+/** Yields the answer as the agent writes it. */
+async function* streamDraft(context: CallContext, snapshot: Snapshot): AsyncGenerator<StreamResponse, Draft> {
+  const request = openRequestOf(context, snapshot);
+  if (request === undefined) return { text: "" };
   let draft: string | undefined;
   for await (const { text, added, isRestart } of request.stream({ signal: context.signal })) {
     const append = draft !== undefined && !isRestart;
+    const status = append ? undefined : await request.status();
     // The text of a request that has ended may be a question, which is not an artifact.
-    if (!append && (await request.status()).endedAt !== undefined) break;
+    if (status?.endedAt !== undefined) return { text: draft ?? "", result: status };
     if (draft === undefined && snapshot.progress.state === "submitted")
       yield await statusUpdate(context, { ...snapshot, progress: { ...snapshot.progress, state: "working" } });
     yield artifactUpdate(snapshot, [textPart(added)], { append, lastChunk: false });
     draft = text;
   }
-  return draft ?? "";
+  return { text: draft ?? "" };
 }
 
 /**

@@ -40,7 +40,7 @@ export function operationsOf(
     <A, R>(operation: (args: A) => Promise<R>) =>
     (args: A): Promise<R> =>
       operation(args).catch((thrown: unknown) => Promise.reject(translate(thrown)));
-  const accept = (request: SendMessageRequest): Promise<Snapshot> => {
+  const accept = (request: SendMessageRequest, willFollow: boolean): Promise<Snapshot> => {
     const { configuration } = request;
     checkHistoryLength(configuration?.historyLength);
     if (configuration?.taskPushNotificationConfig !== undefined) return refusePush();
@@ -48,20 +48,21 @@ export function operationsOf(
       const limit = `you already have ${context.publication.maxOpenMessages} open calls with a message, which is the limit`;
       throw new UnsupportedOperationError(`${limit}; answer with what you have, or wait until one has ended`);
     }
-    return acceptMessage(context, messageWithParent(request));
+    return acceptMessage(context, messageWithParent(request), { willFollow });
   };
 
   return {
     getAgentCard: async () => AgentCard.fromJSON(cardOf(context.publication, context.url)),
     sendMessage: unary(async (request) => {
       const { configuration } = request;
-      const accepted = await accept(request);
-      const snapshot = configuration?.returnImmediately === true ? accepted : await waitForResult(context, accepted);
+      const waits = configuration?.returnImmediately !== true;
+      const accepted = await accept(request, waits);
+      const snapshot = waits ? await waitForResult(context, accepted) : accepted;
       const task = await taskOf(context, snapshot, configuration);
       return isLegacy && configuration?.historyLength === undefined ? withReplyInHistory(task, snapshot) : task;
     }),
     async *sendMessageStream(request) {
-      const snapshot = await accept(request);
+      const snapshot = await accept(request, true);
       const { state, at } = snapshot.progress;
       // A result that is already there also comes as updates, so that a client sees the same events at any speed.
       const first: Snapshot = isInProgress(state) ? snapshot : { ...snapshot, progress: { state: "working", at } };

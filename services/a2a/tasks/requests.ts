@@ -5,37 +5,29 @@ import { detailsOf } from "../../../shared/a2a/contract/part-details.ts";
 import { A2A_PARENT_KEY } from "../../../shared/agents/contract/a2a-parent.ts";
 import type { Json } from "../../../shared/core/contract/canonical.ts";
 import { uploadAll } from "../../../shared/requests/client/files.ts";
+import type { SentRequest } from "../../../shared/requests/client/types.ts";
 import {
   A2A_MESSAGE_PART,
   type A2aTask,
+  TASK_STATE_OF_REQUEST,
   a2aRequestKey,
   a2aThread,
 } from "../../../shared/requests/contract/a2a-tasks.ts";
 import { type Part, text } from "../../../shared/messaging/contract/parts.ts";
 import type { RequestStatus } from "../../../shared/requests/contract/status.ts";
-import type { RequestState, RequestTarget } from "../../../shared/requests/contract/requests.ts";
+import type { RequestTarget } from "../../../shared/requests/contract/requests.ts";
 import type { Session } from "../../../shared/sdk/session/types.ts";
 import type { CallContext } from "./context.ts";
 import { childRefusal, parentOf } from "./parent.ts";
-import type { Progress, State } from "./progress.ts";
+import type { Progress } from "./progress.ts";
 
-const STATES: Readonly<Record<RequestState, State>> = {
-  waiting: "submitted",
-  working: "working",
-  "needs-input": "needs-input",
-  answered: "completed",
-  failed: "failed",
-  expired: "failed",
-  cancelled: "cancelled",
-};
-
-/** Returns the request's id. A repeat with the same `key` sends nothing. */
+/** A repeat with the same `key` sends nothing. */
 export async function sendRequest(
   { session, publication, trace }: CallContext,
   to: RequestTarget,
   message: Message,
   key: string,
-): Promise<string> {
+): Promise<SentRequest> {
   const { contextId, referenceTaskIds } = message;
   // Whoever knows the parent can add children to it, so the recipient must not get it.
   const { [A2A_PARENT_KEY]: _parent, ...metadata } = message.metadata ?? {};
@@ -49,7 +41,7 @@ export async function sendRequest(
   const parent = parentOf(message);
   try {
     const options = { thread, parent, idempotencyKey: a2aRequestKey(key), publication: publication.name, ...trace };
-    return (await session.request(to, parts, options)).id;
+    return await session.request(to, parts, options);
   } catch (thrown) {
     throw parent === undefined ? thrown : childRefusal(thrown);
   }
@@ -77,5 +69,14 @@ export function progressOfRequest(task: A2aTask, status: RequestStatus): Progres
     endedAt: at = task.lastMessageAt,
   } = status;
   if (state === "expired") return { state: "failed", at, text: "No agent answered in time.", successor };
-  return { state: STATES[state], at, text: status.text, value, files, parts, conversationLost, successor };
+  return {
+    state: TASK_STATE_OF_REQUEST[state],
+    at,
+    text: status.text,
+    value,
+    files,
+    parts,
+    conversationLost,
+    successor,
+  };
 }

@@ -55,6 +55,10 @@ export async function latestRun({ session }: CallContext, runId: string): Promis
 
 export async function progressOfRun(context: CallContext, task: A2aTask, work: RunWork): Promise<Progress> {
   const run = await latestRun(context, work.runId);
+  return { ...(await progressOfLatest(context, task, work, run)), isRunAtRest: run.state !== "running" };
+}
+
+async function progressOfLatest(context: CallContext, task: A2aTask, work: RunWork, run: Run): Promise<Progress> {
   const { runId, state, output, error, forkedAs, endedAt: at = task.lastMessageAt } = run;
   if (state === "completed")
     return typeof output === "string" ? { state, at, text: output } : { state, at, value: output };

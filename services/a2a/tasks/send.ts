@@ -27,6 +27,7 @@ import { WRITE_ATTEMPTS, readSnapshot } from "./tasks.ts";
 
 /** `entry` is what the task stores about the message. */
 type Incoming = { readonly message: Message; readonly entry: TaskMessage };
+type Started = Pick<A2aTask, "work"> & Pick<Snapshot, "sent">;
 
 const MAX_PARTS = 32;
 /** How deep a message of the history is nested in the command that stores it. */
@@ -34,19 +35,24 @@ const HISTORY_DEPTH = 4;
 
 const shortDigest = (value: unknown): string => digestHex(canonicalDigest(value)).slice(0, 32);
 
-export async function acceptMessage(context: CallContext, given: Message | undefined): Promise<Snapshot> {
+/** With `willFollow`, a new task is returned as submitted without a read, because the caller goes on to wait for its state. */
+export async function acceptMessage(
+  context: CallContext,
+  given: Message | undefined,
+  { willFollow = false } = {},
+): Promise<Snapshot> {
   const message = given && { ...given, parts: given.parts.map(wellFormedPart) };
   assertValid(message);
   const { messageId, taskId, parts } = message;
   const key = shortDigest([dotForm(context.session.me.principal), context.publication.name, taskId, messageId]);
   const entry = { key, digest: shortDigest(parts.map((part) => Part.toJSON(part))), isDelivered: true };
-  if (taskId === "")
-    await startTask(context, {
-      message: { ...message, taskId: key, contextId: message.contextId || shortDigest(key) },
-      entry,
-    });
-  else await continueTask(context, { message, entry });
-  return readSnapshot(context, taskId || key);
+  if (taskId !== "") {
+    await continueTask(context, { message, entry });
+    return readSnapshot(context, taskId);
+  }
+  const first = { ...message, taskId: key, contextId: message.contextId || shortDigest(key) };
+  const submitted = await startTask(context, { message: first, entry });
+  return willFollow && submitted !== undefined ? submitted : readSnapshot(context, key);
 }
 
 /** As for every other sender, half of a character in a text becomes U+FFFD. The SDK has not checked the text's type. */
@@ -79,31 +85,38 @@ function findRepeated(task: A2aTask, { message, entry }: Incoming): TaskMessage 
   return earlier;
 }
 
-async function startTask(context: CallContext, incoming: Incoming): Promise<void> {
+/** Returns the task if this call has stored it, with a request. */
+async function startTask(context: CallContext, incoming: Incoming): Promise<Snapshot | undefined> {
   const { message, entry } = incoming;
   const existing = await findTask(context, message.taskId);
-  if (existing !== undefined && findRepeated(existing.task, incoming) !== undefined) return;
+  if (existing !== undefined && findRepeated(existing.task, incoming) !== undefined) return undefined;
+  const lastMessageAt = Date.now();
+  const { work, sent } = await startWork(context, incoming);
   const task = {
     id: message.taskId,
     publication: context.publication.name,
     contextId: message.contextId,
-    lastMessageAt: Date.now(),
-    work: await startWork(context, incoming),
+    lastMessageAt,
+    work,
     messages: [entry],
     history: extendHistory([], [message]),
   };
-  await unlessConflict(putTask(context, task));
+  const stored = await unlessConflict(putTask(context, task));
+  return stored && sent && { ...stored, sent, progress: { state: "submitted", at: lastMessageAt } };
 }
 
-async function startWork(context: CallContext, { message, entry: { key } }: Incoming): Promise<A2aTask["work"]> {
+async function startWork(context: CallContext, { message, entry: { key } }: Incoming): Promise<Started> {
   const { to } = context.publication;
-  if (!("start" in to)) return { requestId: await sendRequest(context, to, message, key) };
+  if (!("start" in to)) {
+    const sent = await sendRequest(context, to, message, key);
+    return { work: { requestId: sent.id }, sent };
+  }
   const { session, trace } = context;
   const runs = runsOf({
     call: (endpoint, command, args, options) => session.call(endpoint, command, args, { ...options, ...trace }),
   });
   const { runId } = await runs.start({ ...to.start, input: inputOf(message), key: `a2a/${key}` });
-  return { runId, checkpoints: to.checkpoints };
+  return { work: { runId, checkpoints: to.checkpoints } };
 }
 
 async function continueTask(context: CallContext, incoming: Incoming): Promise<void> {
@@ -125,7 +138,7 @@ async function answerAgent(context: CallContext, asked: Snapshot, questionId: st
   const { requests } = context.session;
   // The publication may have another target by now.
   const { to } = await requests.get(questionId).status();
-  const requestId = await sendRequest(context, to, answer.message, answer.entry.key);
+  const { id: requestId } = await sendRequest(context, to, answer.message, answer.entry.key);
   const task = { ...(await withAnswer(context, asked, answer)), work: { requestId } };
   if ((await unlessConflict(putTask(context, task, asked.revision))) !== undefined) return;
   if (findRepeated((await readSnapshot(context, task.id)).task, answer) !== undefined) return;

@@ -8,7 +8,7 @@ import {
   type A2aTask,
   type A2aTaskArgs,
   A2aTaskPage,
-  type A2aTaskSummary,
+  type A2aTaskQuery,
   StoredA2aTask,
 } from "../../../shared/requests/contract/a2a-tasks.ts";
 import { type CallContext, withRetries } from "./context.ts";
@@ -35,14 +35,7 @@ export async function putTask(context: CallContext, task: A2aTask, revision?: nu
   );
 }
 
-export async function readSummaries(context: CallContext): Promise<A2aTaskSummary[]> {
-  // A task that changes during the scan appears twice.
-  const byId = new Map<string, A2aTaskSummary>();
-  for (let cursor: number | undefined = 1; cursor !== undefined;) {
-    context.signal.throwIfAborted();
-    const page = A2aTaskPage.parse(await command(context, { op: "task-list", cursor }));
-    for (const task of page.tasks) if (task.publication === context.publication.name) byId.set(task.id, task);
-    cursor = page.cursor;
-  }
-  return [...byId.values()];
+export async function readTaskPage(context: CallContext, cursor: number, query?: A2aTaskQuery): Promise<A2aTaskPage> {
+  context.signal.throwIfAborted();
+  return A2aTaskPage.parse(await command(context, { op: "task-list", cursor, ...(query !== undefined && { query }) }));
 }

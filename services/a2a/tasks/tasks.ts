@@ -9,6 +9,7 @@ import { isCode, retryOnConflict } from "../../../shared/core/broker/errors.ts";
 import { unlessConflict } from "../../../shared/core/broker/storage/write.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import type { A2aTask } from "../../../shared/requests/contract/a2a-tasks.ts";
+import type { RequestStatus } from "../../../shared/requests/contract/status.ts";
 import { runsOf } from "../../../shared/workflows/client/runs.ts";
 import { type CallContext, withRetries } from "./context.ts";
 import { type Progress, type Snapshot, hasEnded } from "./progress.ts";
@@ -40,6 +41,27 @@ export async function findSnapshot(context: CallContext, id: string): Promise<Sn
   if (hasEnded(state) && stored.task.end === undefined)
     await unlessConflict(putTask(context, { ...stored.task, end: { state, at } }, stored.revision));
   return { ...stored, progress };
+}
+
+/**
+ * Stores the end of a task whose request has been answered, without reading either again. Returns undefined for any other
+ * result, and if the task has changed meanwhile.
+ */
+export async function completeTask(
+  context: CallContext,
+  { task, revision }: Snapshot,
+  result: RequestStatus,
+): Promise<Snapshot | undefined> {
+  const progress = progressOfRequest(task, result);
+  const { state, at } = progress;
+  if (state !== "completed") return undefined;
+  try {
+    return { ...(await putTask(context, { ...task, end: { state, at } }, revision)), progress };
+  } catch (thrown) {
+    // The second code is for an erased task.
+    if (isCode(thrown, ErrorCode.Conflict) || isCode(thrown, ErrorCode.BadRequest)) return undefined;
+    throw thrown;
+  }
 }
 
 export async function readSnapshot(context: CallContext, id: string): Promise<Snapshot> {

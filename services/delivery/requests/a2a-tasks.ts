@@ -20,7 +20,10 @@ export async function handleA2aTask(
   args: A2aTaskArgs,
   sender: Sender,
 ): Promise<StoredA2aTask | A2aTaskPage> {
-  if (args.op === "task-list") return listTasks(context, sender, args.cursor);
+  if (args.op === "task-list") {
+    if (args.query === undefined) return listTasks(context, sender, args.cursor);
+    return { tasks: [], listing: (await context.taskListings(sender))?.list(args.query) ?? null };
+  }
   const records = bucketOf(context, "records");
   const key = a2aTaskKey(sender, args.op === "task-get" ? args.id : args.task.id);
   const stored = await records.read(key, A2aTaskRow);
@@ -44,6 +47,7 @@ export async function handleA2aTask(
   return { task, revision };
 }
 
+/** For the A2A servers of version 0.8.0 and earlier. */
 async function listTasks(context: RequestContext, sender: Sender, cursor: number): Promise<A2aTaskPage> {
   const tasks: A2aTaskSummary[] = [];
   const page = { filter: a2aTasksOf(sender), cursor, limit: PAGE_ROWS };

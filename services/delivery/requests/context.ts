@@ -11,6 +11,7 @@ import type { SubjectHealth } from "../../../shared/requests/contract/health.ts"
 import { type RequestRef, requestIdOf } from "../../../shared/requests/contract/requests.ts";
 import { RequestRow, replacedIdFor, requestKey, requestTtlSeconds } from "../../../shared/requests/rows.ts";
 import type { Anycast } from "../anycast/anycast.ts";
+import type { TaskListings } from "./a2a-listing/listings.ts";
 import type { Fairness } from "./fairness.ts";
 import type { OpenRequest } from "./health/history.ts";
 import type { OpenRequests } from "./open-requests.ts";
@@ -62,6 +63,7 @@ export type RequestContext = {
   readonly changeInOrder: KeyedQueue;
   readonly open: OpenRequests;
   readonly fairness: Fairness;
+  readonly taskListings: TaskListings;
   readonly telemetry: RequestTelemetry;
 };
 

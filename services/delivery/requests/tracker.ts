@@ -12,6 +12,7 @@ import type { RequestRow } from "../../../shared/requests/rows.ts";
 import { countConnectionChanges } from "../connection-count.ts";
 import { createKeyedQueue } from "../../../shared/core/async/keyed-queue.ts";
 import { shareReads } from "../../../shared/core/async/shared-reads.ts";
+import { createTaskListings } from "./a2a-listing/listings.ts";
 import { handleRequest } from "./command.ts";
 import { type RequestContext, createRowMemory } from "./context.ts";
 import { operatorHandlers } from "./operator/commands.ts";
@@ -64,6 +65,7 @@ export function trackRequests(
     readAcl: shareReads((key) => bucketOf({ store, space }, "acl").read(key, AclRow)),
     rows: createRowMemory(connectionChanges),
     changeInOrder: createKeyedQueue(),
+    taskListings: createTaskListings(records, connectionChanges),
     open,
     fairness: new Fairness({
       open,

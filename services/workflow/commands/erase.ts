@@ -22,10 +22,9 @@ import {
   type RunEraseArgs,
   RunSender,
 } from "../../../shared/spaces/contract/erasure.ts";
-import { type RunRow, ScheduleRow, workflowKey } from "../../../shared/workflows/rows/runs.ts";
+import { type RunRow, ScheduleRow, chainOf, workflowKey } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
 import { cancelChain } from "../driver/cancel.ts";
-import { chainOf } from "../store/chains.ts";
 import { waitForRow } from "../store/run-table.ts";
 import { deleteRuns, identitiesOf } from "./prune.ts";
 import { UidRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";

@@ -1,7 +1,7 @@
 /** Lists runs, newest first. Any host can answer, whichever one drives them. */
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
-import { isChangesCursor } from "../../../shared/workflows/contract/changes.ts";
+import { changesCursor, isChangesCursor } from "../../../shared/workflows/contract/changes.ts";
 import type { ListArgs, RunPage, RunState } from "../../../shared/workflows/contract/shapes.ts";
 import { type RunRow, keepsRetrying, summariseRun } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
@@ -21,7 +21,7 @@ const cursorOf = ({ createdAt, runId }: RunPosition): string => `${String(create
 export async function listRuns(host: HostContext, caller: Caller, args: ListArgs): Promise<RunPage> {
   const { states, name = "", schedule, createdAfter = -1, limit = DEFAULT_PAGE, cursor } = args;
   const { table } = host;
-  const [maySee] = await Promise.all([accessOf(host, caller, "review"), table.catchUp()]);
+  const [maySee, changes] = await Promise.all([accessOf(host, caller, "review"), table.catchUp()]);
   const search = args.search?.toLowerCase() ?? "";
   // The operator may not read tasks, and a search would reveal them.
   const textsOf = (row: RunRow): string[] => [row.name, isOperator(host, caller) ? "" : (row.task ?? "")];
@@ -35,6 +35,9 @@ export async function listRuns(host: HostContext, caller: Caller, args: ListArgs
     row.createdAt > createdAfter &&
     textsOf(row).some((text) => text.toLowerCase().includes(search)) &&
     (args.stuck !== true || row.paused !== undefined || keepsRetrying(row));
+  // No run can match, so the caller only wants the current cursor.
+  if (isChangesCursor(cursor) && createdAfter === Number.MAX_SAFE_INTEGER)
+    return { runs: [], total: 0, cursor: changesCursor(changes.after) };
   if (isChangesCursor(cursor)) return listChanges(host, cursor, limit, isMatch);
 
   const query = { isMatch, hasWantedTraits, createdAfter, limit, cursor };

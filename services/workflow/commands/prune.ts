@@ -23,9 +23,8 @@ import {
   journalSubject,
   runRecordKey,
 } from "../../../shared/workflows/rows/records.ts";
-import { StartRow, workflowKey } from "../../../shared/workflows/rows/runs.ts";
+import { StartRow, chainOf, workflowKey } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
-import { chainOf } from "../store/chains.ts";
 import type { FinishedRun } from "../store/run-table.ts";
 
 const BATCH = 100;

@@ -27,6 +27,7 @@ import {
   type RunRow,
   StartRow,
   budgetFields,
+  chainOf,
   summariseRun,
   workflowKey,
 } from "../../../shared/workflows/rows/runs.ts";
@@ -34,7 +35,7 @@ import type { ForkArgs, StartRequest, Started } from "../../../shared/workflows/
 import type { HostContext } from "../context.ts";
 import { RUN_ID_LENGTH, assertCapacity, createRun } from "../driver/create.ts";
 import { inheritedPosts } from "../effects/wait/post-cursors.ts";
-import { chainOf, latestRun, summariseChain } from "../store/chains.ts";
+import { latestRun, summariseChain } from "../store/chains.ts";
 import { readRunState } from "../store/programs.ts";
 import { beginRunSpan } from "../tracing.ts";
 import { requireRun } from "./access.ts";

@@ -9,9 +9,9 @@
 import { parseDotForm } from "../../../shared/core/contract/principals.ts";
 import { AclRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import type { LifecycleRef } from "../../../shared/identity/rows/runs.ts";
-import { ForkRow, type RunRow, workflowKey } from "../../../shared/workflows/rows/runs.ts";
+import { ForkRow, type RunRow, chainOf, workflowKey } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
-import { chainOf, latestRun } from "../store/chains.ts";
+import { latestRun } from "../store/chains.ts";
 
 export type FailedTask = { readonly a2aTask: string; readonly caller: LifecycleRef };
 

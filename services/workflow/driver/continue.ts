@@ -8,10 +8,9 @@
  */
 import { watchRows } from "../store/store.ts";
 import type { Json } from "../../../shared/core/contract/canonical.ts";
-import { RunRow, workflowKey } from "../../../shared/workflows/rows/runs.ts";
+import { RunRow, chainOf, workflowKey } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
 import { postsToInherit } from "../effects/wait/post-cursors.ts";
-import { chainOf } from "../store/chains.ts";
 import { readProgram } from "../store/programs.ts";
 import { cancelChain } from "./cancel.ts";
 import { createLinkedRun, derivedRunId } from "./create.ts";

@@ -16,13 +16,20 @@ import { childErrorFields } from "../../../shared/workflows/language/engine/outc
 import { childOf, inChildRun, unfinishedCleanUps } from "../../../shared/workflows/language/index.ts";
 import type { EffectRequest, JournalEntry, Thrown } from "../../../shared/workflows/language/types.ts";
 import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
-import { ChildRow, DescendantsRow, OutputRow, RunRow, workflowKey } from "../../../shared/workflows/rows/runs.ts";
+import {
+  ChildRow,
+  DescendantsRow,
+  OutputRow,
+  RunRow,
+  chainOf,
+  workflowKey,
+} from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
 import { RunRevoked, assertNotRevoked } from "../driver/admission.ts";
 import { cancelChain } from "../driver/cancel.ts";
 import { assertCapacity, createLinkedRun, derivedRunId } from "../driver/create.ts";
 import { endAsRevoked } from "../driver/revocations.ts";
-import { chainOf, latestRun } from "../store/chains.ts";
+import { latestRun } from "../store/chains.ts";
 import { readProgram } from "../store/programs.ts";
 import {
   type Effect,

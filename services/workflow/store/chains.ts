@@ -2,11 +2,9 @@
  * Follows a chain: a run and the runs that continue it, one after another. The id of each later run is the first run's
  * id, a hyphen and a hash, so the chain can be followed although some of its runs have been pruned.
  */
-import { type RunRow, summariseRun } from "../../../shared/workflows/rows/runs.ts";
+import { type RunRow, chainOf, summariseRun } from "../../../shared/workflows/rows/runs.ts";
 import type { RunSummary } from "../../../shared/workflows/contract/shapes.ts";
 import type { RunTable } from "./run-table.ts";
-
-export const chainOf = (runId: string): string => runId.split("-")[0] ?? runId;
 
 /** Following more links than this is slower than reading all rows. */
 const MAX_LINKS = 64;

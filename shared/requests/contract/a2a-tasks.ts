@@ -7,7 +7,28 @@ import { canonicalDigest } from "../../core/contract/canonical.ts";
 import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
 
 export const A2A_TASK_ID = /^[0-9a-f]{32}$/;
-export const A2A_TASK_LIMITS = { messages: 100, historyBytes: 32 * 1024, bytes: 192 * 1024, idLength: 256 } as const;
+export const A2A_TASK_LIMITS = {
+  messages: 100,
+  historyBytes: 32 * 1024,
+  bytes: 192 * 1024,
+  idLength: 256,
+  pageSize: 100,
+  /** In one call for a page. */
+  checks: 256,
+} as const;
+
+const A2aTaskState = z.enum(["submitted", "working", "needs-input", "completed", "failed", "cancelled"]);
+export type A2aTaskState = z.infer<typeof A2aTaskState>;
+
+export const TASK_STATE_OF_REQUEST = {
+  waiting: "submitted",
+  working: "working",
+  "needs-input": "needs-input",
+  answered: "completed",
+  failed: "failed",
+  expired: "failed",
+  cancelled: "cancelled",
+} as const;
 
 /** A part of a request, with the `metadata` and `referenceTaskIds` of an A2A message that has any. */
 export const A2A_MESSAGE_PART = "ai.cotal.a2a.message";
@@ -55,16 +76,63 @@ export const A2aTask = A2aTaskSummary.extend({
 });
 export type A2aTask = z.infer<typeof A2aTask>;
 
+/** `at` is the time of the task's status. */
+const TaskPosition = z.object({ at: z.number(), id: TaskId });
+export type TaskPosition = z.infer<typeof TaskPosition>;
+
+/** Sorts the oldest status first. */
+export const compareTasks = (a: TaskPosition, b: TaskPosition): number =>
+  a.at - b.at || Number(a.id > b.id) - Number(a.id < b.id);
+
+/** A task whose state only its caller can find out, and the revision at which that was last in doubt. */
+const UncheckedTask = z.object({ id: TaskId, revision: z.int() });
+
+/** Without `found`, the task's work is gone. A task that `isAtRest` keeps its state until a row of its run changes. */
+const TaskCheck = UncheckedTask.extend({
+  found: z.object({ state: A2aTaskState, at: z.number(), isAtRest: z.boolean() }).optional(),
+});
+export type TaskCheck = z.infer<typeof TaskCheck>;
+
+const A2aTaskQuery = z.object({
+  publication: Name,
+  contextId: Name.optional(),
+  states: z.array(A2aTaskState).optional(),
+  since: z.number(),
+  /** The last task of the previous page. */
+  before: TaskPosition.optional(),
+  limit: z.int().min(1).max(A2A_TASK_LIMITS.pageSize),
+  /** When the first call for this page was made. A task needs at most one check for it. */
+  startedAt: z.number(),
+  /** For the `unchecked` tasks of the previous call. */
+  checks: z.array(TaskCheck).max(A2A_TASK_LIMITS.checks),
+});
+export type A2aTaskQuery = z.infer<typeof A2aTaskQuery>;
+
+/** It is complete only if no task is `unchecked`. */
+const A2aTaskListing = z.object({
+  page: z.array(TaskPosition),
+  hasMore: z.boolean(),
+  total: z.int(),
+  unchecked: z.array(UncheckedTask),
+});
+export type A2aTaskListing = z.infer<typeof A2aTaskListing>;
+
 export const A2aTaskArgs = z.union([
   z.object({ op: z.literal("task-get"), id: TaskId }),
   /** Fails with `conflict` unless the task has this revision. A new task has none. */
   z.object({ op: z.literal("task-put"), task: A2aTask, revision: z.int().min(1).optional() }),
-  z.object({ op: z.literal("task-list"), cursor: z.int().min(1) }),
+  /** With `query`, the answer has a `listing`. Without it, and up to version 0.8.0, it has the tasks from `cursor` on. */
+  z.object({ op: z.literal("task-list"), cursor: z.int().min(1), query: unlisted(A2aTaskQuery) }),
 ]);
 export type A2aTaskArgs = z.infer<typeof A2aTaskArgs>;
 
 export const StoredA2aTask = z.object({ task: A2aTask, revision: z.int() });
 export type StoredA2aTask = z.infer<typeof StoredA2aTask>;
 
-export const A2aTaskPage = z.object({ tasks: z.array(A2aTaskSummary), cursor: z.int().optional() });
+export const A2aTaskPage = z.object({
+  tasks: z.array(A2aTaskSummary),
+  cursor: z.int().optional(),
+  /** Null while the service is still reading the caller's tasks. Repeat the call then. */
+  listing: unlisted(A2aTaskListing.nullable()),
+});
 export type A2aTaskPage = z.infer<typeof A2aTaskPage>;

@@ -120,6 +120,9 @@ export const RunRow = z.looseObject({
 });
 export type RunRow = z.infer<typeof RunRow>;
 
+/** The id of the first run that this one continues, or its own. Later ids add a hyphen and a hash to that. */
+export const chainOf = (runId: string): string => runId.split("-")[0] ?? runId;
+
 export const budgetFields = (budget: BudgetRef | undefined): Pick<RunRow, "v" | "budget"> =>
   budget === undefined ? { v: 1 } : { v: 2, budget };
 

@@ -11,11 +11,11 @@ import { parseJson } from "../../../../shared/core/contract/json.ts";
 import { recordFilter } from "../../../../shared/endpoints/rows/record-kinds.ts";
 import { isRunActor, runActor } from "../../../../shared/identity/rows/runs.ts";
 import { type A2aTask, a2aThread, isA2aThread } from "../../../../shared/requests/contract/a2a-tasks.ts";
-import { A2aTaskRow, type RequestRow, a2aTasksOf } from "../../../../shared/requests/rows.ts";
+import { A2aTaskRow, type RequestRow, a2aTaskKey, a2aTasksOf } from "../../../../shared/requests/rows.ts";
 import type { RequestContext } from "../context.ts";
 
 const PAGE_ROWS = 256;
-const NAME_SEARCH_MS = 1000;
+const NEARBY_ROWS = 64;
 const MAX_SEARCHES = 32;
 
 type Start = Pick<PageRequest, "fromSeq" | "startTimeMs">;
@@ -56,29 +56,34 @@ export function createContextMatchers(context: RequestContext): ContextMatchers 
   };
 }
 
-/** Returns undefined unless the request's thread is that of an A2A context, and a task of it is found in time. */
+/** Returns undefined unless the request's thread is that of an A2A context, and a task of it is found. */
 export async function contextIdOf(context: RequestContext, request: RequestRow): Promise<string | undefined> {
-  const { thread = "", sender, createdAt, erasedAt } = request;
+  const { thread = "", sender, createdAt, end, erasedAt } = request;
   if (erasedAt !== undefined || !isA2aThread(thread)) return undefined;
-  const stopAt = performance.now() + NAME_SEARCH_MS;
-  // A task is stored just after its request is sent, unless the request is the operator's retry.
-  for (const start of [{ startTimeMs: createdAt }, { fromSeq: 1 }]) {
-    for await (const { task } of readTasks(context, a2aTasksOf(sender), start)) {
-      if (a2aThread(task.publication, task.contextId) === thread) return task.contextId;
-      if (performance.now() > stopAt) return undefined;
+  const isOfThread = (task: A2aTask): boolean => a2aThread(task.publication, task.contextId) === thread;
+  // A task is stored just after its request is sent, and again when its caller sees the end.
+  for (const startTimeMs of end === undefined ? [createdAt] : [end.at, createdAt]) {
+    let count = 0;
+    for await (const { task } of readTasks(context, a2aTasksOf(sender), { startTimeMs }, NEARBY_ROWS)) {
+      if (isOfThread(task)) return task.contextId;
+      if ((count += 1) === NEARBY_ROWS) break;
     }
   }
-  return undefined;
+  const id = (await context.taskListings(sender))?.taskIdOfThread(thread);
+  if (id === undefined) return undefined;
+  const task = (await bucketOf(context, "records").read(a2aTaskKey(sender, id), A2aTaskRow))?.value.task;
+  return task !== undefined && isOfThread(task) ? task.contextId : undefined;
 }
 
 async function* readTasks(
   context: RequestContext,
   keys: string,
   first: Start,
+  batch = PAGE_ROWS,
 ): AsyncGenerator<{ readonly seq: number; readonly task: A2aTask }> {
   const records = bucketOf(context, "records");
   for (let start: Start | undefined = first; start !== undefined;) {
-    const request: PageRequest = { ...start, filter: records.subject(keys), batch: PAGE_ROWS };
+    const request: PageRequest = { ...start, filter: records.subject(keys), batch };
     const { messages, nextSeq } = await directPage(context.store, records.stream, request);
     for (const { subject, seq, headers, data } of messages) {
       if (!isKvTombstone(headers) && !isPruned(headers))

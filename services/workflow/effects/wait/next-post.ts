@@ -3,9 +3,8 @@ import type { StoredEntry } from "../../../../shared/core/broker/storage/leader.
 import { type CotalMessage, readDelivery } from "../../../../shared/messaging/contract/message.ts";
 import { runActor } from "../../../../shared/identity/rows/runs.ts";
 import { areConcurrent } from "../../../../shared/workflows/language/engine/journal.ts";
-import type { Watch } from "../../../../shared/workflows/rows/runs.ts";
+import { type Watch, chainOf } from "../../../../shared/workflows/rows/runs.ts";
 import { type ChannelAccess, checkAdmission } from "../../driver/admission.ts";
-import { chainOf } from "../../store/chains.ts";
 import { nextMatch, textOf } from "../../store/watcher.ts";
 import type { EffectContext } from "../effect.ts";
 import { resolveSender } from "./awaited-actor.ts";
