@@ -49,6 +49,8 @@ import { serviceCall } from "./call/service-call.ts";
 import { serving } from "./serving/serving.ts";
 import { files } from "./space/files.ts";
 import { storage, storageHeap, storageRun } from "./space/storage.ts";
+import { history } from "./tickets/history.ts";
+import { ticket } from "./tickets/ticket.ts";
 import { workflowMemory, workflowReplay } from "./workflow/scale.ts";
 import { workflowStall } from "./workflow/stall.ts";
 import { workflowWaiting } from "./workflow/waiting.ts";
@@ -68,6 +70,8 @@ const INSTALLED: Benches = {
   requests,
   "request-rate": requestRate,
   a2a,
+  ticket,
+  history,
   "service-call": serviceCall,
   callout,
   durable,

@@ -1,5 +1,5 @@
 /** Makes a benchmark run Cotal as a user has it: installed from the tarball, on the machine's Node, with no tuning. */
-import { existsSync, mkdirSync, statfsSync } from "node:fs";
+import { existsSync, mkdirSync, statfsSync, symlinkSync } from "node:fs";
 import { availableParallelism, cpus, tmpdir, totalmem } from "node:os";
 import { join, resolve } from "node:path";
 import { execa } from "execa";
@@ -19,6 +19,10 @@ const TMPFS = 0x01021994;
 /** `BENCH_INSTALLATION` names a directory that outlasts the benchmark. An installation that is there is used again. */
 const directory = resolve(process.env["BENCH_INSTALLATION"] ?? join(tmpdir(), "installation"));
 
+/** `BENCH_COMMIT` names a commit to install instead of the checkout, such as a release's. */
+const COMMIT = process.env["BENCH_COMMIT"];
+const ROOT = join(import.meta.dirname, "..", "..", "..");
+
 const projectDirectory = join(directory, "project");
 
 /** The npm project that has the package. */
@@ -28,13 +32,22 @@ const packageRoot = join(projectDirectory, "node_modules", "cotal");
 /** The file that the command `cotal` runs. */
 export const INSTALLED_CLI = join(packageRoot, "cli", "bin.js");
 
+/** It is built with this checkout's dependencies. */
+async function packCommit(commit: string): Promise<string> {
+  const source = projectAt(join(directory, "source"));
+  mkdirSync(source.directory);
+  await execa({ cwd: ROOT, buffer: false })`git archive ${commit}`.pipe`tar -x -C ${source.directory}`;
+  symlinkSync(join(ROOT, "node_modules"), join(source.directory, "node_modules"));
+  return join(source.directory, (await source.run("npm", "pack")).split("\n").at(-1) ?? "");
+}
+
 /** Installs the package, and makes the test fixtures start its programs from now on. */
 export async function useInstallation(): Promise<void> {
   if (existsSync(INSTALLED_CLI)) console.error(`Using the package that is already in ${directory}.`);
   else {
-    console.error("Packing and installing this checkout.");
+    console.error(`Packing and installing ${COMMIT ?? "this checkout"}.`);
     mkdirSync(directory, { recursive: true });
-    await installInEmptyProject(directory, await packTarball(directory));
+    await installInEmptyProject(directory, await (COMMIT === undefined ? packTarball(directory) : packCommit(COMMIT)));
   }
   for (const name of TUNING) delete process.env[name];
   process.env[BUILD_DIRECTORY] = join(packageRoot, "dist");
