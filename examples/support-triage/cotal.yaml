@@ -2,6 +2,8 @@
 apiVersion: cotal/v1
 kind: Mesh
 name: support
+# The space deletes direct messages and finished runs after this time. Without it, its storage grows with every ticket.
+retention: 14d
 
 agents:
   lead:

@@ -92,6 +92,29 @@ test("an apply that is killed can be repeated, and a further one changes nothing
   expect((await actors())["cli"]["capabilities"]).not.toContain("serve");
 });
 
+test("the space's age limits change only if the file has a retention", async () => {
+  const ages = async () => {
+    const [{ dm, work }] = await space.json("limits", "show");
+    return [dm.maxAgeSeconds, work.retentionSeconds].map((seconds) => seconds && seconds / 86_400);
+  };
+  const BOTH = ["update retention dm", "update retention work"];
+  write({ retention: "14d" });
+  expect(await changes("up", "--dry-run")).toEqual(BOTH);
+  expect(await ages()).toEqual([null, null]);
+  expect(await changes("up")).toEqual(BOTH);
+  expect(await changes("up")).toEqual([]);
+  write();
+  expect(await changes("up")).toEqual([]);
+  expect(await ages()).toEqual([14, 14]);
+
+  write({ retention: "none" });
+  expect(await changes("up")).toEqual(BOTH);
+  expect(await ages()).toEqual([null, null]);
+  write({ retention: "7d", actors: {}, services: {}, publications: {}, schedules: {} });
+  expect(await failure("up", "--as", "guest")).toContain("only the space's operator can apply the section retention");
+  write();
+});
+
 test("programs connect with their file alone, and a caller's token works only for its publications", async () => {
   space.defer((await hostEndpoint(fromSecret((await secretOf("orders")).file), ORDERS)).drain);
   const sorter = await connect(fromSecret((await secretOf("sorter")).file));

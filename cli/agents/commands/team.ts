@@ -148,7 +148,9 @@ async function reconcile(reconciliation: Reconciliation): Promise<void> {
   const { target, options, team } = reconciliation;
   if (team.name !== undefined && isOperator(reconciliation))
     return (await import("../team/application/apply.ts")).applyApplication(reconciliation, team.name);
-  const [section] = Object.entries(team.application).find(([, entries]) => entries.length > 0) ?? [];
+  const { retentionDays, ...lists } = team.application;
+  const [list] = Object.entries(lists).find(([, entries]) => entries.length > 0) ?? [];
+  const section = list ?? (retentionDays === undefined ? undefined : "retention");
   const flag = options.prune === true ? "--prune" : options.renew && "--renew";
   if (section === undefined && flag === undefined)
     return options.actorsOnly === true ? undefined : reconcileAgents(reconciliation);

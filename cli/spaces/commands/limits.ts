@@ -10,16 +10,14 @@ import {
 } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import { UsageError, argument, wholeNumber } from "../../core/exit.ts";
 import { adminCredentials } from "../../identity/identity.ts";
-import { type CommandClient, withClient } from "../../core/connection/operator.ts";
+import { withClient } from "../../core/connection/operator.ts";
 import type { Output } from "../../core/output/output.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { oneLine, plural, table } from "../../core/output/text.ts";
 import { examples } from "../../core/output/help.ts";
-import { RETENTION_CLUSTER, WorkLimits, type WorkLimitsChange } from "../../../shared/spaces/contract/retention.ts";
-import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
-import { addBuiltinEndpoint } from "../../../shared/endpoints/client/builtin-digests.ts";
-import type { CommandName } from "../../../shared/endpoints/contract/schema/declare.ts";
+import type { WorkLimits, WorkLimitsChange } from "../../../shared/spaces/contract/retention.ts";
 import { isDeniedToOlderCredential } from "../../../shared/core/compat.ts";
+import { changeWorkLimits } from "../work-limits.ts";
 
 type SetOptions = { readonly age?: string; readonly count?: string; readonly dryRun?: boolean };
 
@@ -70,16 +68,6 @@ async function showLimits({ options, out, target: getTarget }: Invocation<object
       ...(work ? ["", ...workLines(work)] : []),
     );
   });
-}
-
-function changeWorkLimits(client: CommandClient, change: WorkLimitsChange): Promise<WorkLimits> {
-  addBuiltinEndpoint(EndpointName.Provisioner, RETENTION_CLUSTER);
-  return client.askBuiltin(
-    EndpointName.Provisioner,
-    "work-limits" satisfies CommandName<typeof RETENTION_CLUSTER>,
-    change,
-    WorkLimits,
-  );
 }
 
 type Change = { readonly maxAgeSeconds?: number | null; readonly maxPerSubject?: number | null };

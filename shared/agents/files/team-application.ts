@@ -1,9 +1,10 @@
 /**
- * The sections of a team file that only the operator can apply: `actors`, `services`, `publications` and `schedules`.
- * Together they are the team's application. See docs/reference/team-files.md.
+ * The sections of a team file that only the operator can apply: `actors`, `services`, `publications`, `schedules`
+ * and `retention`. Together they are the team's application. See docs/reference/team-files.md.
  */
 import { dirname, isAbsolute, join } from "node:path";
 import { z } from "zod";
+import { durationMs } from "../../core/contract/duration.ts";
 import { toCotalError } from "../../core/contract/errors.ts";
 import { ID_TOKEN, PRINCIPAL_TOKEN, ROLE_TOKEN } from "../../core/contract/grammar.ts";
 import { parseJson } from "../../core/contract/json.ts";
@@ -12,15 +13,19 @@ import { parseDotForm } from "../../core/contract/principals.ts";
 import { CapabilityName, SERVE_CAPABILITY, grantedCapabilities } from "../../endpoints/contract/wire/capabilities.ts";
 import { isEndpointName } from "../../endpoints/contract/wire/names.ts";
 import { PERSON_ACTOR } from "../../identity/contract/people.ts";
+import { REQUEST_LIMITS } from "../../requests/contract/requests.ts";
 import { ChannelField, Flag, MAX_TEXT_LENGTH, type Persona, defaultAgentName, listOf, wholeNumber } from "./persona.ts";
 import type { TeamRole } from "./team-roles.ts";
 import { type FieldPath, Fields, type YamlFile, parseKnownFields } from "./yaml-file.ts";
 
-export const APPLICATION_SECTIONS = ["actors", "services", "publications", "schedules"] as const;
+export const APPLICATION_SECTIONS = ["actors", "services", "publications", "schedules", "retention"] as const;
 const MAX_ENTRIES = 100;
 /** As for `cotal agent publish`. */
 const MAX_CALLS_PER_MINUTE = 100_000;
 const MAX_OPEN_MESSAGES = 64;
+const DAY_MS = 86_400_000;
+/** An answer is a direct message, and must last as long as its request's result. */
+const RETENTION = { pattern: /^(\d+)(d)$/, minMs: REQUEST_LIMITS.resultRetentionMs, maxMs: 3650 * DAY_MS };
 
 const Text = z.string().min(1).max(MAX_TEXT_LENGTH);
 const Role = z.string().regex(ROLE_TOKEN, "use 1 to 64 letters, digits, _ and -");
@@ -80,6 +85,8 @@ export type Application = {
   readonly services: readonly string[];
   readonly publications: readonly TeamPublication[];
   readonly schedules: readonly TeamSchedule[];
+  /** How long the space keeps direct messages and finished work. Null means for ever. */
+  readonly retentionDays?: number | null | undefined;
 };
 
 export const NO_APPLICATION: Application = { actors: [], services: [], publications: [], schedules: [] };
@@ -113,7 +120,18 @@ export function parseApplication(source: Source): Application {
     services: services.map(({ name }) => name),
     publications: entriesOf(yaml, "publications").map(([name, entry]) => parsePublication(source, actors, name, entry)),
     schedules,
+    retentionDays: parseRetention(yaml),
   };
+}
+
+function parseRetention(yaml: YamlFile): Application["retentionDays"] {
+  const text = yaml.fields["retention"];
+  if (text === undefined) return undefined;
+  if (text === "none") return null;
+  const ms = typeof text === "string" ? durationMs(text, RETENTION) : Number.NaN;
+  if (!Number.isNaN(ms)) return ms / DAY_MS;
+  const range = `${RETENTION.minMs / DAY_MS}d to ${RETENTION.maxMs / DAY_MS}d`;
+  throw yaml.error(["retention"], `expected a number of days from ${range}, or none`, "write it as in retention: 30d");
 }
 
 function entriesOf(yaml: YamlFile, section: (typeof APPLICATION_SECTIONS)[number]): [string, unknown][] {

@@ -100,6 +100,7 @@ const TeamFields = z.object({
   services: z.unknown().optional(),
   publications: z.unknown().optional(),
   schedules: z.unknown().optional(),
+  retention: z.unknown().optional(),
   commands: z.unknown().optional(),
   do: z.unknown().optional(),
   broker: z.unknown().optional(),

@@ -25,6 +25,7 @@ test("the example's file declares a service's actor, callers and a publication",
     actors: [{ name: "orders", kind: "program", capabilities: ["serve"] }, { name: "shop", kind: "caller" }, {}],
     services: ["com.example.orders"],
     publications: [{ name: "support", workflow: "examples/support-triage/ticket.js", callers: ["shop"] }],
+    retentionDays: 14,
   });
   expect(roles.get("classifier")).toMatchObject({ holders: 1, drainMs: 300_000 });
 });
@@ -53,6 +54,9 @@ test.each([
   ["roles: {read: 2}", "no agent has this role"],
   ["roles: {write: 65}", "at most 64"],
   ["roles: {write: {holder: 2}}", "unknown field"],
+  ["retention: 6d", "from 7d to 3650d, or none"],
+  ["retention: 30", "from 7d to 3650d, or none"],
+  ["retention: {dm: 30d}", "from 7d to 3650d, or none"],
   ["actors: {cli: }", "reserved"],
   ["actors: {writer: }", "an agent has the same name"],
   ["actors: {a-b: }", "letters, digits and _"],

@@ -10,6 +10,7 @@ import { type Reconciliation, reconcileAgents } from "../reconcile.ts";
 import { narrowTeamActor, planActorRemovals, planActors } from "./actors.ts";
 import { type ApplicationContext, readContext, storedCredentials, workingCredentials } from "./context.ts";
 import { assertRolesAreHeld, planPublications } from "./publications.ts";
+import { planRetention } from "./retention.ts";
 import { planSchedules } from "./schedules.ts";
 import { SecretFolder } from "./secrets.ts";
 import { planServices, warnOfMissingServices } from "./services.ts";
@@ -43,6 +44,7 @@ async function apply(reconciliation: Reconciliation, context: ApplicationContext
   const laterSteps: Step[] = [
     ...(await planPublications(context, team, workflows, revoked)),
     ...(await planSchedules(context, application.schedules, workflows, revoked)),
+    ...(await planRetention(context, application.retentionDays)),
   ];
   const removals = planActorRemovals(context, team);
 

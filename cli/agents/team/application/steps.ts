@@ -27,7 +27,7 @@ export type OpenWork = { readonly items: readonly WorkItem[]; readonly gaps: rea
 const MAX_PRINTED_ITEMS = 20;
 
 export type Step = {
-  readonly type: "actor" | "service" | "publication" | "schedule";
+  readonly type: "actor" | "service" | "publication" | "schedule" | "retention";
   readonly name: string;
   /** `renew` gives an actor a new secret. `leave` is a `remove` that was not asked for. */
   readonly action: "create" | "update" | "renew" | "keep" | "remove" | "leave" | "skip";
