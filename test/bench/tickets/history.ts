@@ -72,6 +72,12 @@ function record(figures: Figures, metric: string, unit: string, ...values: numbe
   console.error(`${metric}: ${values.map((value) => Number(value.toPrecision(4))).join(", ")} ${unit}`);
 }
 
+/** An earlier release may lack an operation, or be too slow for it. The others are still measured. */
+function noteFailure(name: string, error: Error): void {
+  console.error(`${name} has failed: ${error.message}`);
+  process.exitCode = 1;
+}
+
 async function answerRealTickets(desk: Desk): Promise<Original> {
   await using cleanup = new AsyncDisposableStack();
   const { nc } = cleanup.adopt(await desk.openStore(), (store) => store.close());
@@ -112,7 +118,7 @@ async function measureSize(desk: Desk, copies: number): Promise<Figures> {
   const first = await costOf(desk.processes(), listTasks(desk, "support", stored.support));
   record(figures, "first_list_tasks_cpu", "ms", first.cpuMs);
   for (const [name, operation] of Object.entries(operationsOf(desk, await openConsole(cleanup, desk), stored)))
-    if (ONLY.test(name)) await measure(desk, nc, figures, name, operation);
+    if (ONLY.test(name)) await measure(desk, nc, figures, name, operation).catch((error) => noteFailure(name, error));
 
   record(figures, "stored", "MB", (await storedBytes(nc)) / 1e6);
   const { stdout } = await execa("du", ["--summarize", "--block-size=1", join(desk.state, "broker", "store")]);

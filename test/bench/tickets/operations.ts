@@ -29,7 +29,8 @@ export function operationsOf(
 ): Record<string, Operation> {
   /** Some commands exit with another code than 0 to report findings. */
   const itemsOf = async (...args: string[]): Promise<Record<string, any>[]> => {
-    const { stdout } = await desk.cotal(...args, "--json").catch((failed) => failed);
+    const { stdout, failed, message } = await desk.cotal(...args, "--json").catch((error) => error);
+    if (failed && stdout === "") throw new Error(message);
     return stdout.split("\n").flatMap((line: string) => (line === "" ? [] : [JSON.parse(line)]));
   };
   const always =
