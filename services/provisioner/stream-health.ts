@@ -7,6 +7,7 @@ import type { StreamInfo, PeerInfo } from "@nats-io/jetstream";
 import { isReplicaSilent } from "../../shared/core/broker/cluster/replicas.ts";
 import { streamInfo } from "../../shared/core/broker/streams/ensure.ts";
 import { ApiCode, unlessMissing } from "../../shared/core/broker/errors.ts";
+import { pollInterval } from "../../shared/core/async/timings.ts";
 import { pause } from "../../shared/core/async/wait.ts";
 import { spaceStreams } from "../../shared/core/broker/streams/resources.ts";
 import type { Metrics } from "../../shared/daemon/process/metrics.ts";
@@ -23,6 +24,8 @@ export type StreamHealth = {
 export type StreamHealthListener = (streams: readonly StreamHealth[]) => void;
 
 const SAMPLE_MS = 15_000;
+/** A single broker has no replica to lose, and other checks notice if it stops. */
+const SINGLE_BROKER_SAMPLE_MS = pollInterval(45_000);
 const MAX_SILENCE_MS = 10_000;
 /** A working replica of a busy stream is often a few messages behind. */
 const MAX_LAG = 100;
@@ -71,7 +74,7 @@ export async function watchStreamHealth(
   let streams: StreamHealth[] = [];
   while (!signal.aborted) {
     report(streams);
-    await pause(SAMPLE_MS, signal);
+    await pause(store.info?.cluster === undefined ? SINGLE_BROKER_SAMPLE_MS : SAMPLE_MS, signal);
     if (!signal.aborted) streams = await readStreamHealth(store, space);
   }
 }

@@ -68,6 +68,8 @@ export type RequestedChange =
 
 /** Poll interval for the group count. */
 const POLL_MS = pollInterval(2500);
+/** Most spaces have one group, and never change that. */
+const SINGLE_GROUP_POLL_MS = pollInterval(5000);
 const RETRY_MS = pollInterval(1000);
 /** Poll interval while another process is regrouping. */
 const BUSY_MS = 250;
@@ -161,7 +163,7 @@ async function runGroups(options: GroupsOptions, supervisor: Supervisor, groups:
   supervisor.holding = holding;
   try {
     while (!ending.signal.aborted && !stopping.aborted) {
-      await pause(alignedDelay(POLL_MS), pollEarly.signal);
+      await pause(alignedDelay(groups === 1 ? SINGLE_GROUP_POLL_MS : POLL_MS), pollEarly.signal);
       pollEarly = new AbortController();
       if (await isCountStable(options, groups).catch(() => true)) continue;
       const current = await readGroupCount(options).catch(() => undefined);

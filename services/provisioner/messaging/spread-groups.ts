@@ -28,21 +28,25 @@ import { trackMemberLoads } from "./member-loads.ts";
 type Deps = Pick<SpaceContext, "space" | "store" | "names" | "writer">;
 
 const POLL_MS = pollInterval(2500);
+/** While there is one process, and so nothing to spread. */
+const SLOW_POLL_MS = pollInterval(5000);
 /** Groups are removed only after this long without a change, so that a restart or a failover removes none. */
 const SHRINK_AFTER_MS = pollInterval(300_000);
 const FIX_ADVICE = "to choose the number yourself, run cotal groups set N";
 
 export function spreadGroups(scope: SpaceScope, deps: Deps): void {
   const readMembers = trackMemberLoads(deps);
-  let listed = { names: "", since: 0 };
+  let listed = { names: "", count: 0, since: 0 };
   let hasWarned = false;
   const onError = (err: unknown): void => {
     if (!hasWarned) scope.log.warn("Cannot spread the member groups; retrying", { err });
     hasWarned = true;
   };
-  void repeat({ delay: () => alignedDelay(POLL_MS), signal: stopSignal(scope), onError }, async () => {
+  const delay = (): number => alignedDelay(listed.count === 1 ? SLOW_POLL_MS : POLL_MS);
+  void repeat({ delay, signal: stopSignal(scope), onError }, async () => {
     const processes = await deliveryProcesses(deps);
-    if (processes.join() !== listed.names) listed = { names: processes.join(), since: performance.now() };
+    if (processes.join() !== listed.names)
+      listed = { names: processes.join(), count: processes.length, since: performance.now() };
     if (processes.length === 0 || performance.now() - listed.since < LEASE_TTL_MS) return;
     const members = processes.length > 1 ? await readMembers() : [];
     const groups = await unlessConflict(reassign(deps, processes, members));
