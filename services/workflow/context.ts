@@ -7,6 +7,7 @@ import type { Incarnation } from "../../shared/endpoints/contract/wire/grammar.t
 import type { RunIdentities } from "../../shared/daemon/managed-identities.ts";
 import type { SpaceScope } from "../../shared/daemon/scope.ts";
 import type { Writer } from "../../shared/core/broker/storage/write.ts";
+import type { HasOtherRuns } from "./store/run-actors.ts";
 import type { RunTable } from "./store/run-table.ts";
 import type { Store } from "./store/store.ts";
 import type { Watcher } from "./store/watcher.ts";
@@ -56,6 +57,7 @@ export type HostContext = {
   readonly telemetry: Telemetry;
   readonly identities: RunIdentities;
   readonly withinQuota: RunQuota;
+  readonly hasOtherRuns: HasOtherRuns;
   readonly callProvisioner: (command: CommandName<typeof RETENTION_CLUSTER>, args: object) => Promise<unknown>;
   readonly verified: VerifiedContracts;
   readonly checkpoints: Checkpoints;

@@ -33,6 +33,7 @@ import { type Store, openStore } from "./store/store.ts";
 import { createWatcher } from "./store/watcher.ts";
 import type { Telemetry } from "./telemetry.ts";
 import { type Sweeper, readWorkLimits, sweepUntilStopped } from "../../shared/daemon/retention.ts";
+import { followRunActors } from "./store/run-actors.ts";
 import { createRunQuota } from "./store/run-quota.ts";
 import { addBuiltinEndpoint } from "../../shared/endpoints/client/builtin-digests.ts";
 import { RETENTION_CLUSTER } from "../../shared/spaces/contract/retention.ts";
@@ -109,6 +110,7 @@ async function createHost(
     table,
     stalls: createStalls(),
     withinQuota: createRunQuota(store, table),
+    hasOtherRuns: followRunActors(store, table),
     callProvisioner: (command, args) =>
       call(EndpointName.Provisioner, command, args, { deadlineMs: PRUNE_DEADLINE_MS }),
     watcher: createWatcher(nc, now),

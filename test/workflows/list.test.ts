@@ -1,13 +1,17 @@
 /** Listing runs from rows in a real bucket, which this host did not write: the order, the totals and the reads. */
 import { type NatsConnection, connect } from "@nats-io/transport-node";
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { notableRuns } from "../../console/server/runs/notable.ts";
+import { eraseRuns } from "../../services/workflow/commands/erase.ts";
 import { listRuns } from "../../services/workflow/commands/list.ts";
 import type { HostContext } from "../../services/workflow/context.ts";
+import { followRunActors } from "../../services/workflow/store/run-actors.ts";
 import { createRunTable } from "../../services/workflow/store/run-table.ts";
 import { openStore } from "../../services/workflow/store/store.ts";
 import { leaderNext } from "../../shared/core/broker/storage/leader.ts";
 import { createStream } from "../../shared/core/broker/streams/ensure.ts";
 import { spaceStreams } from "../../shared/core/broker/streams/resources.ts";
+import { runActor } from "../../shared/identity/rows/runs.ts";
 import { type TestBroker, startBroker } from "../support/broker/nats-server.ts";
 import { until } from "../support/until.ts";
 
@@ -44,12 +48,14 @@ function rowOf(n: number) {
 
 async function hostWithRuns(space: string, count: number) {
   const store = openStore(nc, space);
-  const streams = [store.workflow.stream, store.acl.stream];
+  const streams = [store.workflow.stream, store.acl.stream, store.records.stream];
   for (const spec of spaceStreams(space, { replicas: 1 }))
     if (streams.includes(spec.name)) await createStream(nc, spec);
   const rows = Array.from({ length: count }, (_, n) => rowOf(n));
   await Promise.all(rows.map((row) => store.workflow.tryCreate(`state.${row.runId}`, row)));
-  const host = { store, table: createRunTable(store), me: OPERATOR } as unknown as HostContext;
+  const table = createRunTable(store);
+  const hasOtherRuns = followRunActors(store, table);
+  const host = { store, table, me: OPERATOR, now: Date.now, hasOtherRuns } as unknown as HostContext;
   await host.table.catchUp();
   return { host, rows, bucket: store.workflow };
 }
@@ -111,4 +117,50 @@ test("a run that another host ends or prunes is listed correctly, even if this o
   expect(await listed()).toEqual({ ids: ["run4", "run1", "run3", "run0"], totals: [4] });
   await bucket.prune("state.run1");
   expect(await listed()).toEqual({ ids: ["run4", "run3", "run0"], totals: [3] });
+});
+
+/** Returns the result, and the number of the broker's replies. */
+async function withReplies<T>(read: () => Promise<T>): Promise<[T, number]> {
+  const before = nc.stats().inMsgs;
+  return [await read(), nc.stats().inMsgs - before];
+}
+
+test("the console's inbox reads the runs that have simply completed only if their program can land a change", async () => {
+  const { host, bucket } = await hostWithRuns("inbox", 0);
+  const completed = { ...rowOf(3), cleanedUp: true };
+  const rows = Array.from({ length: 1000 }, (_, n) => ({ ...completed, runId: `run${n}`, createdAt: n }));
+  rows[0] = { ...rows[0], end: { state: "failed", at: 2 } };
+  rows[1] = { ...rows[1], failedCleanUps: ["it is still there"] };
+  rows[2] = { ...rows[2], programHash: "another" };
+  await Promise.all(rows.map((row) => bucket.tryCreate(`state.${row.runId}`, row)));
+  await host.table.catchUp();
+  const notableWith = (source: string) => {
+    const shown = { ...completed, state: "completed", output: null, stopping: false, log: [], program: { source } };
+    const call = async (_endpoint, command, args) => ({
+      data: command === "run-list" ? await listRuns(host, OPERATOR, args) : shown,
+    });
+    return withReplies(() => notableRuns({ call }));
+  };
+
+  const [{ runs, cursor }, replies] = await notableWith("cotal.output(1);");
+  expect(runs.map(({ runId }) => runId)).toEqual(expect.arrayContaining(["run0", "run1", "run2"]));
+  expect(replies).toBeLessThan(120);
+  expect((await notableWith("await land(change);"))[0].runs).toHaveLength(1000);
+  await bucket.tryCreate("state.later", { ...rowOf(4), runId: "later" });
+  expect((await listRuns(host, OPERATOR, { cursor })).runs).toMatchObject([{ runId: "later" }]);
+});
+
+test("an erasure reads an owner's runs and actors only once, and still notices a pruned run", async () => {
+  const { host, rows, bucket } = await hostWithRuns("erase", 300);
+  await Promise.all(rows.map(({ runId }) => host.store.records.tryCreate(`lifecycle.ann.${runActor(runId)}`, {})));
+  const erase = () => withReplies(() => eraseRuns(host, OPERATOR, { step: "stop", caller: "ann.cli", runs: [] }));
+  const [first, firstReplies] = await erase();
+  expect(first).toMatchObject({ hasPrunedRuns: false, oldRuns: 120 });
+  expect(firstReplies).toBeGreaterThan(300);
+  const [second, replies] = await erase();
+  expect(second).toEqual(first);
+  expect(replies).toBeLessThan(10);
+
+  await bucket.prune("state.run2");
+  expect((await erase())[0]).toMatchObject({ hasPrunedRuns: true, oldRuns: 119 });
 });

@@ -7,10 +7,10 @@ import { type AgentInfo, agentsOf } from "../../../shared/sdk/agents/index.ts";
 import { stuckReason } from "../../../shared/agents/contract/stuck.ts";
 import { hasTurnWarning } from "../../../shared/agents/contract/turn-warnings.ts";
 import { runsOf } from "../../../shared/workflows/client/index.ts";
-import { changesCursor } from "../../../shared/workflows/contract/changes.ts";
 import type { RunSummary } from "../../../shared/workflows/contract/shapes.ts";
 import { taskOf } from "../../../shared/changes/contract/task.ts";
 import { procedure } from "./procedure.ts";
+import { notableRuns } from "../runs/notable.ts";
 import { failedLandings, withoutDeclined } from "../runs/outcome.ts";
 import { agentLabel } from "../../../shared/agents/contract/persona-label.ts";
 
@@ -37,7 +37,7 @@ export const INBOX = {
   /** `failed` has the failures since `cursor`. `stuck` has all the runs that cannot go on at present. */
   runConcerns: procedure(z.object({ cursor: z.string().optional() }), async ({ session }, args) => {
     const [{ runs, cursor }, stuck] = await Promise.all([
-      changedRuns(session, args.cursor ?? changesCursor(0)),
+      args.cursor === undefined ? notableRuns(session) : changedRuns(session, args.cursor),
       runsOf(session).list({ stuck: true, limit: MAX_STUCK_RUNS }),
     ]);
     const failed = (await withoutDeclined(session, runs.filter(hasFailed))).map(async (run, index, all) => {

@@ -26,7 +26,7 @@ type Known = Outcome & { readonly needsSteps: boolean };
 
 const CACHED_RUNS = 500;
 const CONCURRENCY = 4;
-const mayLand = (source: string): boolean => /\bland\b/.test(source);
+export const mayLand = (source: string): boolean => /\bland\b/.test(source);
 const caches = new WeakMap<Session, LRUCache<string, Known>>();
 
 export async function outcomeOf(session: Session, run: RunSummary): Promise<Outcome> {

@@ -3,13 +3,11 @@ import { deferred } from "../../../shared/core/async/deferred.ts";
 import { pause, waitAtMost } from "../../../shared/core/async/wait.ts";
 import type { Session } from "../../../shared/sdk/session/types.ts";
 import { runsOf } from "../../../shared/workflows/client/runs.ts";
-import { changesCursor } from "../../../shared/workflows/contract/changes.ts";
+import { FROM_NOW } from "../../../shared/workflows/contract/changes.ts";
 import { chainOf } from "../../../shared/workflows/rows/runs.ts";
 
 const POLL_MS = 1000;
 const PAGE_RUNS = 100;
-/** It matches no run, and so only gets the current cursor. */
-const FROM_NOW = { cursor: changesCursor(0), createdAfter: Number.MAX_SAFE_INTEGER };
 
 type Watcher = { readonly chain: string; readonly wake: () => void };
 

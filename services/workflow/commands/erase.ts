@@ -14,7 +14,7 @@ import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { type Caller, dotForm } from "../../../shared/core/contract/principals.ts";
-import { LifecycleRef, isRunActor, runActor } from "../../../shared/identity/rows/runs.ts";
+import { LifecycleRef, runActor } from "../../../shared/identity/rows/runs.ts";
 import { REQUEST_LIMITS } from "../../../shared/requests/contract/requests.ts";
 import {
   type Remainder,
@@ -25,10 +25,10 @@ import {
 import { type RunRow, ScheduleRow, chainOf, workflowKey } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
 import { cancelChain } from "../driver/cancel.ts";
+import { directOrigins } from "../store/run-index.ts";
 import { waitForRow } from "../store/run-table.ts";
 import { deleteRuns, identitiesOf } from "./prune.ts";
 import { UidRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
-import { parseRecordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 
 const PAGE_RUNS = 100;
 const CONCURRENCY = 8;
@@ -55,10 +55,10 @@ async function stop(
 ): Promise<RunEraseAnswer> {
   const known: Links[] = (await host.store.workflow.list(workflowKey.erasedRuns, Mark)).map(({ value }) => value);
   const old: string[] = [];
-  for await (const row of host.table.stored()) {
-    known.push(linksOf(row));
-    const isOld = row.end !== undefined && row.end.at < host.now() - REQUEST_LIMITS.resultRetentionMs;
-    if (isOld && row.startedBy === caller) old.push(row.runId);
+  for (const run of await storedRuns(host)) {
+    known.push(run);
+    const isOld = run.endedAt !== undefined && run.endedAt < host.now() - REQUEST_LIMITS.resultRetentionMs;
+    if (isOld && run.startedBy === caller) old.push(run.runId);
   }
   const first = runs
     ? originsOf(runs, caller, known)
@@ -77,30 +77,31 @@ async function stop(
     ...NOTHING,
     runs: page,
     senders: senders.flat(),
-    hasPrunedRuns: after === "" && (await hasOtherRuns(host, owner, knownIds)),
+    hasPrunedRuns: after === "" && (await host.hasOtherRuns(owner, knownIds)),
     oldRuns: old.filter((runId) => !selected.has(runId)).length,
     remaining: runs === undefined ? await schedulesOf(host, caller) : [],
     after: rest.length > page.length ? page.at(-1) : undefined,
   };
 }
 
-/** A run's actor stays in the ledger for good. */
-async function hasOtherRuns({ store, table }: HostContext, owner: string, runIds: readonly string[]): Promise<boolean> {
-  const known = new Set(runIds.map(runActor));
-  const heads = { filter: `lifecycle.${owner}.*`, limit: PAGE_RUNS, via: "leader" } as const;
-  for await (const { key } of store.records.rows(heads)) {
-    const actor = parseRecordKey(key)?.values.actor ?? "";
-    if (!isRunActor(actor) || known.has(actor)) continue;
-    // It may have been started since the runs were listed.
-    if (!table.open().some(({ runId }) => runActor(runId) === actor)) return true;
-  }
-  return false;
+/** Reads only the rows that have changed since the host last looked. */
+async function storedRuns({ table }: HostContext): Promise<(Links & { readonly endedAt: number | undefined })[]> {
+  await table.catchUp();
+  await table.forgetPruned();
+  const open = table.open().map((row) => ({ ...linksOf(row), endedAt: row.end?.at }));
+  const finished = table.indexed().map(({ runId, traits: { startedBy }, endedAt, origins = [] }) => ({
+    runId,
+    startedBy,
+    links: [chainOf(runId), ...origins],
+    endedAt,
+  }));
+  return [...open, ...finished];
 }
 
-const linksOf = ({ runId, startedBy, parent, tree, forkedFrom }: RunRow): Links => ({
-  runId,
-  startedBy,
-  links: [chainOf(runId), parent?.run, tree?.root, forkedFrom?.run].filter((id) => id !== undefined),
+const linksOf = (row: RunRow): Links => ({
+  runId: row.runId,
+  startedBy: row.startedBy,
+  links: [chainOf(row.runId), ...directOrigins(row)],
 });
 
 /**

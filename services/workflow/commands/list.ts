@@ -1,12 +1,12 @@
 /** Lists runs, newest first. Any host can answer, whichever one drives them. */
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
-import { changesCursor, isChangesCursor } from "../../../shared/workflows/contract/changes.ts";
+import { FROM_NOW, changesCursor, isChangesCursor } from "../../../shared/workflows/contract/changes.ts";
 import type { ListArgs, RunPage, RunState } from "../../../shared/workflows/contract/shapes.ts";
 import { type RunRow, keepsRetrying, summariseRun } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
 import { waitsForAnswer } from "../effects/checkpoint.ts";
-import { type RunPosition, type RunTraits, newestFirst, withFailedCleanUps } from "../store/run-index.ts";
+import { type RunPosition, type RunTraits, newestFirst, traitsOf, withFailedCleanUps } from "../store/run-index.ts";
 import type { RunTable } from "../store/run-table.ts";
 import { accessOf, isOperator } from "./access.ts";
 import { listChanges } from "./changes.ts";
@@ -29,14 +29,15 @@ export async function listRuns(host: HostContext, caller: Caller, args: ListArgs
     maySee(run.startedBy, run.starterUid) &&
     run.name.includes(name) &&
     (schedule === undefined || run.schedule === schedule) &&
-    (states?.includes(run.state) ?? true);
+    (states?.includes(run.state) ?? true) &&
+    !(run.state === "completed" && !run.hasError && args.exceptPrograms?.includes(run.programHash) === true);
   const isMatch = (row: RunRow): boolean =>
-    hasWantedTraits({ ...row, state: summariseRun(row).state }) &&
+    hasWantedTraits(traitsOf(row)) &&
     row.createdAt > createdAfter &&
     textsOf(row).some((text) => text.toLowerCase().includes(search)) &&
     (args.stuck !== true || row.paused !== undefined || keepsRetrying(row));
   // No run can match, so the caller only wants the current cursor.
-  if (isChangesCursor(cursor) && createdAfter === Number.MAX_SAFE_INTEGER)
+  if (isChangesCursor(cursor) && createdAfter === FROM_NOW.createdAfter)
     return { runs: [], total: 0, cursor: changesCursor(changes.after) };
   if (isChangesCursor(cursor)) return listChanges(host, cursor, limit, isMatch);
 

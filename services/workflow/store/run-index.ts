@@ -1,22 +1,38 @@
 /**
- * Lists finished runs without reading their rows. For each it keeps only the id, the creation time and the traits that
- * a listing filters by, which similar runs share.
+ * Lists finished runs without reading their rows. For each it keeps only the id, the times, the origins and the traits
+ * that a listing filters by, which similar runs share.
  *
  * The index is not stored. A host reads every row when it opens a space, and fills the index from those.
  */
 import { LRUCache } from "lru-cache";
 import type { RunState } from "../../../shared/workflows/contract/shapes.ts";
-import { type RunRow, hasFailedCleanUps } from "../../../shared/workflows/rows/runs.ts";
+import { type RunRow, hasFailedCleanUps, summariseRun } from "../../../shared/workflows/rows/runs.ts";
 
 const SHARED_TRAITS = 1000;
 
-export type RunTraits = Pick<RunRow, "startedBy" | "starterUid" | "name" | "schedule"> & { readonly state: RunState };
+export type RunTraits = Pick<RunRow, "startedBy" | "starterUid" | "name" | "schedule" | "programHash"> & {
+  readonly state: RunState;
+  readonly hasError: boolean;
+};
 export type RunPosition = Pick<RunRow, "runId" | "createdAt">;
 export type IndexedRun = RunPosition & {
   readonly traits: RunTraits;
+  readonly endedAt: number;
+  /** From `directOrigins`, if there are any. */
+  readonly origins?: readonly string[];
   /** When the run ended, if a clean-up of it failed. */
   readonly cleanUpFailedAt?: number;
 };
+
+export function traitsOf(row: RunRow): RunTraits {
+  const { startedBy, starterUid, name, schedule, programHash } = row;
+  const { state, error } = summariseRun(row);
+  return { startedBy, starterUid, name, schedule, programHash, state, hasError: error !== undefined };
+}
+
+/** The runs that this one forks or was started by. */
+export const directOrigins = ({ parent, tree, forkedFrom }: RunRow): string[] =>
+  [parent?.run, tree?.root, forkedFrom?.run].filter((id) => id !== undefined);
 
 const REPORT_CLEAN_UP_MS = 86_400_000;
 
@@ -44,13 +60,21 @@ export function createRunIndex(): RunIndex {
   let sorted: IndexedRun[] | undefined;
 
   const entryOf = (row: RunRow): IndexedRun | undefined => {
-    const { runId, createdAt, startedBy, starterUid, name, schedule, end } = row;
+    const { runId, createdAt, end } = row;
     if (row.cleanedUp !== true || end === undefined) return undefined;
-    const own = { startedBy, starterUid, name, schedule, state: end.state };
+    const own = traitsOf(row);
     const key = JSON.stringify(own);
     const traits = sharedTraits.get(key) ?? own;
     sharedTraits.set(key, traits);
-    return { runId, createdAt, traits, ...(hasFailedCleanUps(row) && { cleanUpFailedAt: end.at }) };
+    const origins = directOrigins(row);
+    return {
+      runId,
+      createdAt,
+      traits,
+      endedAt: end.at,
+      ...(origins.length > 0 && { origins }),
+      ...(hasFailedCleanUps(row) && { cleanUpFailedAt: end.at }),
+    };
   };
 
   return {

@@ -7,6 +7,9 @@ const PREFIX = "changed.";
 
 export const changesCursor = (revision: number): string => `${PREFIX}${revision}`;
 
+/** These arguments match no run, and so only get the current cursor. */
+export const FROM_NOW = { cursor: changesCursor(0), createdAfter: Number.MAX_SAFE_INTEGER };
+
 export const isChangesCursor = (cursor: string | undefined): cursor is `changed.${string}` =>
   cursor?.startsWith(PREFIX) === true;
 

@@ -167,12 +167,16 @@ export const Started = RunSummary.extend({ created: z.boolean() });
 export type Started = z.infer<typeof Started>;
 
 /** The filter of `Runs.list`. For the next page, pass the `cursor` of the previous one. */
+export const MAX_EXCEPTED_PROGRAMS = 100;
+
 export const ListArgs = z.strictObject({
   states: z.array(RunState).max(6).optional(),
   /** Matches any part of a run's name. */
   name: label.optional(),
   /** Matches any part of a run's name or `task`, ignoring case. */
   search: added(3, label),
+  /** Leaves out the runs with these values of `programHash` that have completed without an error. */
+  exceptPrograms: added(6, z.array(label).max(MAX_EXCEPTED_PROGRAMS)),
   schedule: label.optional(),
   /** Only runs that are paused, or that the workflow host keeps retrying after several failures in a row. */
   stuck: z.boolean().optional(),
