@@ -46,12 +46,12 @@ function rowOf(n: number) {
   };
 }
 
-async function hostWithRuns(space: string, count: number) {
+async function hostWithRuns(space: string, count: number, fields = {}) {
   const store = openStore(nc, space);
   const streams = [store.workflow.stream, store.acl.stream, store.records.stream];
   for (const spec of spaceStreams(space, { replicas: 1 }))
     if (streams.includes(spec.name)) await createStream(nc, spec);
-  const rows = Array.from({ length: count }, (_, n) => rowOf(n));
+  const rows = Array.from({ length: count }, (_, n) => ({ ...rowOf(n), ...fields }));
   await Promise.all(rows.map((row) => store.workflow.tryCreate(`state.${row.runId}`, row)));
   const table = createRunTable(store);
   const hasOtherRuns = followRunActors(store, table);
@@ -135,7 +135,14 @@ test("the console's inbox reads the runs that have simply completed only if thei
   await Promise.all(rows.map((row) => bucket.tryCreate(`state.${row.runId}`, row)));
   await host.table.catchUp();
   const notableWith = (source: string) => {
-    const shown = { ...completed, state: "completed", output: null, stopping: false, log: [], program: { source } };
+    const shown = {
+      ...completed,
+      state: "completed",
+      output: null,
+      stopping: false,
+      log: [],
+      program: { source, input: null },
+    };
     const call = async (_endpoint, command, args) => ({
       data: command === "run-list" ? await listRuns(host, OPERATOR, args) : shown,
     });
@@ -151,16 +158,16 @@ test("the console's inbox reads the runs that have simply completed only if thei
 });
 
 test("an erasure reads an owner's runs and actors only once, and still notices a pruned run", async () => {
-  const { host, rows, bucket } = await hostWithRuns("erase", 300);
-  await Promise.all(rows.map(({ runId }) => host.store.records.tryCreate(`lifecycle.ann.${runActor(runId)}`, {})));
-  const erase = () => withReplies(() => eraseRuns(host, OPERATOR, { step: "stop", caller: "ann.cli", runs: [] }));
+  const { host, rows, bucket } = await hostWithRuns("erase", 300, { startedBy: "local.cli" });
+  await Promise.all(rows.map(({ runId }) => host.store.records.tryCreate(`lifecycle.local.${runActor(runId)}`, {})));
+  const erase = () => withReplies(() => eraseRuns(host, OPERATOR, { step: "stop", caller: "local.cli", runs: [] }));
   const [first, firstReplies] = await erase();
-  expect(first).toMatchObject({ hasPrunedRuns: false, oldRuns: 120 });
+  expect(first).toMatchObject({ hasPrunedRuns: false, oldRuns: 240 });
   expect(firstReplies).toBeGreaterThan(300);
   const [second, replies] = await erase();
   expect(second).toEqual(first);
   expect(replies).toBeLessThan(10);
 
   await bucket.prune("state.run2");
-  expect((await erase())[0]).toMatchObject({ hasPrunedRuns: true, oldRuns: 119 });
+  expect((await erase())[0]).toMatchObject({ hasPrunedRuns: true, oldRuns: 239 });
 });

@@ -2,7 +2,7 @@
 import { createInterface } from "node:readline";
 import type { Desk } from "./desk.ts";
 
-export type CallConsole = (procedure: string, args?: object) => Promise<Record<string, any>>;
+export type CallConsole = (procedure: string, args?: object) => Promise<Record<string, unknown>>;
 
 export async function openConsole(cleanup: AsyncDisposableStack, desk: Desk): Promise<CallConsole> {
   const command = desk.cotal("console", "--json");

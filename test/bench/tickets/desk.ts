@@ -119,7 +119,7 @@ function callerOf(urls: Record<Publication, string>, token: string) {
       request(urls[name], { method: "POST", agent, headers }, resolve).on("error", reject).end(body);
     });
   const call = async (name: Publication, method: string, params: object) => {
-    const reply = (await json(await post(name, method, params))) as { result?: Record<string, any> };
+    const reply = (await json(await post(name, method, params))) as { result?: Record<string, unknown> };
     if (reply.result === undefined) throw new Error(`${method} has failed: ${JSON.stringify(reply)}`);
     return reply.result["task"] ?? reply.result;
   };

@@ -7,6 +7,8 @@ import { repeatWork } from "./meter.ts";
 /** Does what must not be measured, and returns the work. */
 export type Operation = () => Promise<() => Promise<unknown>>;
 
+type Item = Record<string, unknown>;
+
 const PAGE = { pageSize: 10 };
 
 function assertThat(condition: boolean, result: unknown): void {
@@ -28,7 +30,7 @@ export function operationsOf(
   stored: { support: number; flow: number },
 ): Record<string, Operation> {
   /** Some commands exit with another code than 0 to report findings. */
-  const itemsOf = async (...args: string[]): Promise<Record<string, any>[]> => {
+  const itemsOf = async (...args: string[]): Promise<Item[]> => {
     const { stdout, failed, message } = await desk.cotal(...args, "--json").catch((error) => error);
     if (failed && stdout === "") throw new Error(message);
     return stdout.split("\n").flatMap((line: string) => (line === "" ? [] : [JSON.parse(line)]));
@@ -38,22 +40,22 @@ export function operationsOf(
     async () =>
       work;
   const command =
-    (isRight: (items: Record<string, any>[]) => boolean, ...args: string[]) =>
+    (isRight: (items: Item[]) => boolean, ...args: string[]) =>
     async () => {
       const items = await itemsOf(...args);
       assertThat(isRight(items), items);
     };
   const onNewTicket =
-    (name: Publication, workFor: (task: Record<string, any>) => () => Promise<unknown>): Operation =>
+    (name: Publication, workFor: (task: Item) => () => Promise<unknown>): Operation =>
     async () =>
       workFor(await desk.ticket(name, randomUUID()));
-  const hasErased = ([report]: Record<string, any>[]): boolean =>
+  const hasErased = ([report]: Item[]): boolean =>
     report?.removed?.tasks === 1 && report.removed.requests >= 2 && report.state !== "unfinished";
   const erase = (name: Publication): Operation =>
     onNewTicket(name, ({ contextId }) =>
       command(hasErased, "task", "erase", "--caller=shop", `--thread=${contextId}`, "--yes"),
     );
-  const requestsIn = (items: Record<string, any>[]): number => items.filter(({ id }) => id?.startsWith("req_")).length;
+  const requestsIn = (items: Item[]): number => items.filter(({ id }) => id?.startsWith("req_")).length;
 
   return {
     ten_tickets: always(() => repeatWork(10, desk.ticket, 1)),
