@@ -53,7 +53,7 @@ export function operationsOf(
     report?.removed?.tasks === 1 && report.removed.requests >= 2 && report.state !== "unfinished";
   const erase = (name: Publication): Operation =>
     onNewTicket(name, ({ contextId }) =>
-      command(hasErased, "task", "erase", "--caller=shop", `--thread=${contextId}`, "--yes"),
+      command(hasErased, "task", "erase", "--caller=shop", "--thread", contextId, "--yes"),
     );
   const requestsIn = (items: Item[]): number => items.filter(({ id }) => id?.startsWith("req_")).length;
 
@@ -74,7 +74,7 @@ export function operationsOf(
       command((items) => items.every(({ kind }) => kind !== "error"), "task", "list", "--status=open"),
     ),
     task_list_thread: onNewTicket("support", ({ contextId }) =>
-      command((items) => requestsIn(items) === 1, "task", "list", `--thread=${contextId}`),
+      command((items) => requestsIn(items) === 1, "task", "list", "--thread", contextId),
     ),
     task_show: onNewTicket("support", ({ id }) => command(([tree]) => tree?.nodes?.length === 3, "task", "show", id)),
     task_show_flow: onNewTicket("flow", ({ id }) => command(([tree]) => tree?.nodes?.length === 3, "task", "show", id)),

@@ -19,6 +19,7 @@ import {
   type TaskCheck,
   a2aThread,
 } from "../../../../shared/requests/contract/a2a-tasks.ts";
+import { REQUEST_ID } from "../../../../shared/requests/contract/requests.ts";
 import {
   A2aTaskRow,
   RequestRow,
@@ -29,20 +30,21 @@ import {
   requestTtlSeconds,
   requestsOf,
 } from "../../../../shared/requests/rows.ts";
-import { RunSpec, runRecordKey } from "../../../../shared/workflows/rows/records.ts";
-import { chainOf } from "../../../../shared/workflows/rows/runs.ts";
 import { stateOf } from "../state.ts";
 import { type ListedTask, SortedTasks, contextKeyOf } from "./sorted-tasks.ts";
+import { ALL_RUN_ROWS, WatchedRuns } from "./watched-runs.ts";
 
 const PAGE_ROWS = 1000;
 const CONCURRENCY = 8;
 const REMOVE_EXPIRED_MS = 60_000;
 
+type OnRow = (row: BucketRow) => Promise<void> | void;
+
 type Watched = {
   /** The task as its own row describes it. */
   readonly stored: ListedTask;
-  /** Its keys in `#byRequest` or `#byChain`. */
-  readonly keys: string[];
+  /** The key of its request's row, unless it has a run. */
+  readonly request: string | undefined;
   /** Of the latest row that has been read for it. */
   revision: number;
   needsCheck: boolean;
@@ -60,7 +62,7 @@ export class CallerTasks {
   readonly #tasks = new SortedTasks();
   readonly #watched = new Map<string, Watched>();
   readonly #byRequest = new Map<string, Watched>();
-  readonly #byChain = new Map<string, Watched>();
+  readonly #runs: WatchedRuns;
   /** The keys of the watched requests whose rows have not been read yet. */
   readonly #unread = new Set<string>();
   readonly #cursors = { tasks: 1, requests: 1, runs: 1 };
@@ -69,6 +71,7 @@ export class CallerTasks {
   constructor(records: Bucket, sender: Sender) {
     this.#records = records;
     this.#sender = sender;
+    this.#runs = new WatchedRuns(records);
   }
 
   /** Reads what has changed before this call. The first call reads all the caller's tasks. */
@@ -93,12 +96,12 @@ export class CallerTasks {
 
   async #readChanges(): Promise<void> {
     const cursors = this.#cursors;
-    const [watchesRequests, watchesRuns] = [this.#byRequest.size > 0, this.#byChain.size > 0];
+    const [watchesRequests, watchesRuns] = [this.#byRequest.size > 0, !this.#runs.isEmpty];
     await this.#scan("tasks", a2aTasksOf(this.#sender), (row) => this.#onTaskRow(row));
     // A task that has just been added is read or checked below, so earlier changes do not matter to it.
     if (watchesRequests) await this.#scan("requests", requestsOf(this.#sender), (row) => this.#onRequestRow(row));
     else cursors.requests = cursors.tasks;
-    if (watchesRuns) await this.#scan("runs", runRecordKey("run", "*", "*"), (row) => this.#onRunRow(row));
+    if (watchesRuns) await this.#scan("runs", ALL_RUN_ROWS, (row) => this.#onRunRow(row));
     else cursors.runs = cursors.tasks;
     await mapConcurrent([...this.#unread], CONCURRENCY, async (key) =>
       this.#applyRequest(key, await this.#records.readIfValid(key, RequestRow)),
@@ -109,14 +112,14 @@ export class CallerTasks {
     for (const id of this.#tasks.removeExpired(now)) this.#unwatch(id);
   }
 
-  async #scan(cursor: "tasks" | "requests" | "runs", filter: string, onRow: (row: BucketRow) => void): Promise<void> {
+  async #scan(cursor: "tasks" | "requests" | "runs", filter: string, onRow: OnRow): Promise<void> {
     for await (const row of this.#records.rows({ filter, cursor: this.#cursors[cursor], limit: PAGE_ROWS })) {
-      onRow(row);
+      await onRow(row);
       this.#cursors[cursor] = row.seq + 1;
     }
   }
 
-  #onTaskRow({ key, seq, timeMs, data }: BucketRow): void {
+  async #onTaskRow({ key, seq, timeMs, data }: BucketRow): Promise<void> {
     const row = A2aTaskRow.safeParse(parseJson(data)).data;
     const id = row?.task.id ?? key.slice(key.lastIndexOf(".") + 1);
     this.#unwatch(id);
@@ -132,18 +135,25 @@ export class CallerTasks {
     };
     this.#tasks.set(stored);
     if (isFinal(row.task)) return;
-    const isRun = "runId" in work;
-    const workKey = isRun ? chainOf(work.runId) : requestKey(this.#sender, work.requestId);
-    const watched = { stored, keys: [workKey], revision: isRun ? seq : 0, needsCheck: isRun, checkedAt: timeMs - 1 };
+    const checkedAt = timeMs - 1;
+    if ("runId" in work) {
+      this.#watched.set(id, { stored, request: undefined, revision: seq, needsCheck: true, checkedAt });
+      return this.#runs.watch(id, work.runId, end?.state === "failed");
+    }
+    // A caller can store any text as its task's request.
+    if (!REQUEST_ID.test(work.requestId)) return this.#tasks.delete(id);
+    const request = requestKey(this.#sender, work.requestId);
+    const watched = { stored, request, revision: 0, needsCheck: false, checkedAt };
     this.#watched.set(id, watched);
-    (isRun ? this.#byChain : this.#byRequest).set(workKey, watched);
-    if (!isRun) this.#unread.add(workKey);
+    this.#byRequest.set(request, watched);
+    this.#unread.add(request);
   }
 
   #unwatch(id: string): void {
-    for (const key of this.#watched.get(id)?.keys ?? []) {
-      for (const watched of [this.#byRequest, this.#byChain, this.#unread]) watched.delete(key);
-    }
+    const request = this.#watched.get(id)?.request ?? "";
+    this.#byRequest.delete(request);
+    this.#unread.delete(request);
+    this.#runs.unwatch(id);
     this.#watched.delete(id);
   }
 
@@ -174,16 +184,10 @@ export class CallerTasks {
     });
   }
 
-  /** A host writes a run's status whenever it loads, unloads or ends the run. A task goes on in a fork of its run. */
-  #onRunRow({ key, seq, data }: BucketRow): void {
-    const [, , runId = "", part] = key.split(".");
-    const forkedFrom = part === "spec" ? RunSpec.safeParse(parseJson(data)).data?.forkedFrom?.run : undefined;
-    const chain = chainOf(runId);
-    const watched = this.#byChain.get(chain) ?? this.#byChain.get(chainOf(forkedFrom ?? ""));
+  async #onRunRow(row: BucketRow): Promise<void> {
+    const watched = this.#watched.get((await this.#runs.taskOf(row)) ?? "");
     if (watched === undefined) return;
-    if (!this.#byChain.has(chain)) watched.keys.push(chain);
-    this.#byChain.set(chain, watched);
-    watched.revision = Math.max(watched.revision, seq);
+    watched.revision = Math.max(watched.revision, row.seq);
     watched.needsCheck = true;
   }
 
