@@ -14,6 +14,7 @@ import type { Anycast } from "../anycast/anycast.ts";
 import type { TaskListings } from "./a2a-listing/listings.ts";
 import type { Fairness } from "./fairness.ts";
 import type { OpenRequest } from "./health/history.ts";
+import type { Lookup } from "./lookup/lookup.ts";
 import type { OpenRequests } from "./open-requests.ts";
 import type { ReplyIndex } from "./reply-index.ts";
 
@@ -55,6 +56,9 @@ export type RequestContext = {
   readonly stuckMs: number;
   readonly takeStatus?: Anycast["status"];
   readonly replies: ReplyIndex;
+  readonly lookup: Lookup;
+  /** Its result changes whenever the broker may have lost messages. */
+  readonly connectionChanges: () => number;
   /** Sequences that are lower than those of all messages that are stored from now on. */
   readonly recentSequences: () => Promise<RequestRow["after"]>;
   readonly readAcl: (key: string) => Promise<Row<AclRow> | undefined>;

@@ -17,6 +17,7 @@ import { handleRequest } from "./command.ts";
 import { type RequestContext, createRowMemory } from "./context.ts";
 import { operatorHandlers } from "./operator/commands.ts";
 import { Fairness } from "./fairness.ts";
+import { createLookup, keepIndexing } from "./lookup/lookup.ts";
 import { OpenRequests } from "./open-requests.ts";
 import { createRecentReads } from "../../../shared/core/async/recent-reads.ts";
 import { monitorHealth } from "./health/monitor.ts";
@@ -55,12 +56,15 @@ export function trackRequests(
   const sequences = createRecentReads(() => lastSequences(store, space));
   const open = new OpenRequests(records, connectionChanges, stopSignal(scope));
   const roleLimits = createRoleLimitsStore(records, () => context.fairness.releaseAll());
+  const indexStore = { nc: store, records, connectionChanges, signal: stopSignal(scope) };
   const context: RequestContext = {
     ...options,
     space,
     stuckMs: thresholds.stuckMs,
     front,
     replies: createReplyIndex(store, space, connectionChanges),
+    lookup: createLookup(indexStore, space, telemetry.onError),
+    connectionChanges,
     recentSequences: () => sequences.get(String(connectionChanges())),
     readAcl: shareReads((key) => bucketOf({ store, space }, "acl").read(key, AclRow)),
     rows: createRowMemory(connectionChanges),
@@ -75,6 +79,7 @@ export function trackRequests(
       onError: telemetry.onError,
     }),
   };
+  keepIndexing(context.lookup, indexStore, telemetry.onError);
   const health = monitorHealth(context, thresholds);
   const sweep = sweepRequests(context, stopSignal(scope), health);
   // The sweep first reads the latest changes, which the health report needs too.

@@ -5,11 +5,11 @@
  * Invariant: the end is written once. Everyone therefore gets the same result, even if an answer, a second answer, a
  * cancellation and the deadline coincide. Only an erasure replaces it.
  */
-import { canonicalDigest, digestHex } from "../../../shared/core/contract/canonical.ts";
-import { type Principal, dotForm, parseDotForm } from "../../../shared/core/contract/principals.ts";
+import { type Principal, parseDotForm } from "../../../shared/core/contract/principals.ts";
 import { REQUEST_LIMITS, type RequestReport, type RequestTarget } from "../../../shared/requests/contract/requests.ts";
 import type { Usage } from "../../../shared/requests/contract/usage.ts";
 import type { RequestEnd, RequestRow } from "../../../shared/requests/rows.ts";
+import { erasedName } from "./erased-name.ts";
 import type { Reply } from "./replies.ts";
 import { resultOf } from "./report.ts";
 import { hasStarted, isAnswered, isGivenUp, isSameTarget } from "./state.ts";
@@ -243,10 +243,6 @@ const KEPT_FIELDS: ReadonlySet<string> = new Set([
   "retriedAs",
   "replaces",
 ] satisfies (keyof RequestRow)[]);
-
-/** Stands for a thread's name or an A2A context's id, which can be a customer's address. */
-export const erasedName = (sender: Principal, name: string): string =>
-  `erased/${digestHex(canonicalDigest([dotForm(sender), name])).slice(0, 32)}`;
 
 function tombstoneOf(row: RequestRow, now: number): Change {
   const removed = Object.keys(row).filter((field) => !KEPT_FIELDS.has(field));

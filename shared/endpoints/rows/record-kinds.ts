@@ -75,6 +75,10 @@ export const RECORD_KINDS = Object.freeze({
   a2atask: { tokens: ["owner", "actor", "id"], ...permanent, writer: "delivery", reader: "daemon" },
   /** An erased request, whose late replies are to be removed. The row has a TTL. */
   erased: { tokens: ["owner", "actor", "id"], ...permanent, writer: "delivery", reader: "daemon" },
+  /** A part of the index `kind`, by which an erasure finds messages and rows. `token` is its shard. */
+  reqindex: { tokens: ["kind", "token", "id"], ...permanent, writer: "delivery", reader: "daemon" },
+  /** How far the delivery service has read messages or rows for the purpose `id`. */
+  reqcursor: { tokens: ["id"], ...permanent, writer: "delivery", reader: "daemon" },
   /** An agent, a role or a workflow that the space publishes over A2A. `id` is its name. */
   publication: { tokens: ["id"], ...permanent, writer: "delivery", reader: "daemon" },
   /** The key of A2A callers' restricted secrets. */

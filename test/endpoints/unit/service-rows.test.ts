@@ -216,6 +216,8 @@ describe("the kinds of records", () => {
       "rolelimits id delivery daemon false",
       "a2atask owner.actor.id delivery daemon false",
       "erased owner.actor.id delivery daemon false",
+      "reqindex kind.token.id delivery daemon false",
+      "reqcursor id delivery daemon false",
       "publication id delivery daemon false",
       "a2akey id delivery daemon false",
       "a2asecret id delivery daemon false",

@@ -239,6 +239,8 @@ export function delivery(who: Who): Expected[] {
         ...pub(`$KV.cotal_records_${s}.erased.*.*.*`, `$JS.API.STREAM.MSG.DELETE.DM_${s}`),
         ...pub(`$KV.cotal_records_${s}.publication.*`, `$KV.cotal_records_${s}.a2akey.callers`),
         ...pub(`$KV.cotal_records_${s}.a2asecret.*`),
+        ...pub(`$KV.cotal_records_${s}.reqindex.*.*.*`, `$KV.cotal_records_${s}.reqcursor.*`),
+        ...pub(`$JS.API.STREAM.INFO.KV_cotal_records_${s}`, `$JS.API.CONSUMER.MSG.NEXT.DM_${s}.*`),
         ...pub(`$JS.API.DIRECT.GET.KV_cotal_records_${s}`, `$JS.API.STREAM.MSG.GET.KV_cotal_admission_${s}`),
         // For the status of a sleeping inbox.
         ...pub(`$JS.API.STREAM.MSG.GET.KV_cotal_records_${s}`, `$JS.API.CONSUMER.CREATE.DM_${s}.*.cotal.${s}.inst.>`),

@@ -6,12 +6,11 @@
  * 2. A tombstone is treated like any other row, so a repeat removes whatever an interrupted call has left.
  */
 import { mapConcurrent } from "../../../../shared/core/async/map-concurrent.ts";
-import { bucketOf } from "../../../../shared/core/broker/storage/bucket.ts";
 import { type Principal, dotForm } from "../../../../shared/core/contract/principals.ts";
 import { type HandlerTable, handlersOf } from "../../../../shared/endpoints/server/serve.ts";
 import type { Delivery } from "../../../../shared/messaging/contract/message.ts";
 import { type RequestRef, requestIdOf } from "../../../../shared/requests/contract/requests.ts";
-import { RequestRow, requestsOf } from "../../../../shared/requests/rows.ts";
+import type { RequestRow } from "../../../../shared/requests/rows.ts";
 import {
   type ErasedRequest,
   REQUEST_ERASURE_CLUSTER,
@@ -20,6 +19,7 @@ import {
 } from "../../../../shared/spaces/contract/erasure.ts";
 import { apply } from "../apply.ts";
 import { type RequestContext, readRequest, readRequestByRef } from "../context.ts";
+import { lookupKey, threadKeys } from "../lookup/lookup.ts";
 import { holderOf } from "../move.ts";
 import { takerOf } from "../position.ts";
 import { endRequest } from "../settle.ts";
@@ -32,12 +32,11 @@ import { buryExpiredRequests } from "./expired-rows.ts";
 import { lastDirectMessage, removeLateReplies, watchForLateReplies } from "./late-replies.ts";
 import { type MessageFilter, removeAllFiles, removeMessages } from "./messages.ts";
 import { othersRequests, relatedWork, remaindersOf, sentForOthers, sharedFile, unusedEndpoints } from "./remainders.ts";
-import { type Selection, select } from "./select.ts";
+import { type Selection, select, selectedRequests } from "./select.ts";
 import { buryTask, restartConversation } from "./tombstones.ts";
 
 /** A page ends with the tree that reaches this size. */
 const PAGE_REQUESTS = 500;
-const PAGE_ROWS = 256;
 /** A handler that outlives its request says so every five seconds, so it can have run somewhat longer than is stored. */
 const LATE_WORK_MS = 10_000;
 const CONCURRENCY = 8;
@@ -92,25 +91,22 @@ async function eraseRequests(
 
 /** The steps that are taken once for each sender, before its first page. */
 async function begin(context: RequestContext, selection: Selection, answer: RequestEraseAnswer): Promise<void> {
-  const { sender, tasks, hasThread } = selection;
+  const { sender, tasks, isEverything, threads } = selection;
   const buried = await mapConcurrent(tasks, CONCURRENCY, (task) => buryTask(context, task));
   answer.removed.tasks += buried.filter(Boolean).length;
   answer.runs = tasks.flatMap(({ task: { work } }) => ("runId" in work ? work.runId : []));
-  if (hasThread !== undefined) answer.removed.requests += await buryExpiredRequests(context, sender, hasThread);
+  answer.removed.requests += await buryExpiredRequests(context, sender, isEverything ? "all" : threads);
 }
 
 async function readPage(context: RequestContext, selection: Selection, from: number, limit: number): Promise<Page> {
-  const roots: RequestRow[] = [];
+  const roots = new Map<string, RequestRow>();
   let size = 0;
-  const filter = requestsOf(selection.sender);
-  const page = { filter, cursor: Math.max(1, from), limit: PAGE_ROWS, via: "leader" } as const;
-  for await (const { value, revision } of bucketOf(context, "records").scan(RequestRow, page)) {
-    if (!selection.hasRequest(value)) continue;
-    if (size >= limit) return { roots, nextRevision: revision };
-    roots.push(value);
+  for await (const { value, revision } of selectedRequests(context, selection, from)) {
+    if (size >= limit && revision !== undefined) return { roots: [...roots.values()], nextRevision: revision };
+    roots.set(value.id, value);
     size += 1 + (value.descendants ?? 0);
   }
-  return { roots };
+  return { roots: [...roots.values()] };
 }
 
 /** Returns the requests and all their descendants, which have ended by then. */
@@ -156,21 +152,28 @@ async function removeContent(
   const messageIds = new Set(requests.map(({ messageId }) => messageId));
   for (const actor of actors.values()) {
     const isOwn = (each: { readonly sender: Principal }): boolean => dotForm(each.sender) === dotForm(actor);
-    const { isEverything = false, hasThread } = selections.find(isOwn) ?? {};
+    const { isEverything = false, threads = [] } = selections.find(isOwn) ?? {};
     const own = requests.filter(isOwn);
     const copied = copies.get(dotForm(actor))?.digests ?? [];
-    if (own.length === 0 && hasThread === undefined && copied.length === 0) continue;
+    if (!isEverything && own.length + threads.length + copied.length === 0) continue;
     const others = new Map<string, RequestRef>();
     const isErased: MessageFilter = (delivery) => {
       const other = isEverything && delivery !== undefined ? othersRequestOf(actor, delivery) : undefined;
       if (other !== undefined && !messageIds.has(other.messageId)) others.set(other.messageId, other);
       if (isEverything || delivery === undefined) return isEverything;
       const { id, replyTo = id } = delivery.message;
-      return messageIds.has(id) || messageIds.has(replyTo) || isInThread(actor, delivery, hasThread);
+      return messageIds.has(id) || messageIds.has(replyTo) || isInThread(actor, delivery, threads);
     };
     if (isEverything) removed.files += await removeAllFiles(context, actor);
     const digests = own.flatMap(({ files = [] }) => files);
-    const removal = await removeMessages(context, actor, isErased, digests, copied);
+    const keys = [...threadKeys(actor, threads), ...[...messageIds].map((id) => lookupKey.message(actor, id))];
+    const removal = await removeMessages(
+      context,
+      actor,
+      { among: isEverything ? "all" : keys, isErased },
+      digests,
+      copied,
+    );
     removed.messages += removal.messages;
     removed.files += removal.files;
     if (removal.sharedFiles > 0) remaining.push(sharedFile(actor));
@@ -186,8 +189,8 @@ function othersRequestOf(actor: Principal, { from, target, message }: Delivery):
 }
 
 /** Another sender's request to this one can have a thread of the same name. */
-function isInThread(sender: Principal, delivery: Delivery, hasThread: Selection["hasThread"]): boolean {
-  return othersRequestOf(sender, delivery) === undefined && hasThread?.(delivery.message.contextId) === true;
+function isInThread(sender: Principal, delivery: Delivery, threads: readonly string[]): boolean {
+  return othersRequestOf(sender, delivery) === undefined && threads.includes(delivery.message.contextId ?? "");
 }
 
 /** Its message or its answer has been removed, so its sender would wait until the deadline. */

@@ -9,20 +9,22 @@ import { INHERITED_THREAD, requestIdOf } from "../../../../shared/requests/contr
 import { type RequestRow, inheritedThread } from "../../../../shared/requests/rows.ts";
 import { type RequestContext, readRequest, writeRequest } from "../context.ts";
 import { currentLifecycle } from "../lifecycles.ts";
+import { threadKeys } from "../lookup/lookup.ts";
 import { messagesOf, ownMessageId } from "./messages.ts";
-import { ERASED, erasedName } from "../transition.ts";
+import { erasedName } from "../erased-name.ts";
+import { ERASED } from "../transition.ts";
 
-type ThreadFilter = (thread: string | undefined) => boolean;
+type Threads = readonly string[] | "all";
 type Found = { readonly row: RequestRow; readonly thread: string | undefined };
 
 /** Returns how many tombstones it has written. */
 export async function buryExpiredRequests(
   context: RequestContext,
   sender: Principal,
-  isSelected: ThreadFilter,
+  threads: Threads,
 ): Promise<number> {
   const rows = new Map<string, RequestRow>();
-  let level = (await findExpired(context, sender, isSelected)).map(({ row }) => row);
+  let level = (await findExpired(context, sender, threads)).map(({ row }) => row);
   while (level.length > 0) {
     for (const row of level) rows.set(row.messageId, row);
     level = (await findChildren(context, level)).filter(({ messageId }) => !rows.has(messageId));
@@ -39,7 +41,7 @@ async function findChildren(context: RequestContext, parents: readonly RequestRo
   for (const address of new Set(parents.map(({ agent }) => agent))) {
     const agent = parseDotForm(address ?? "");
     if (agent === undefined) continue;
-    for (const { row, thread = "" } of await findExpired(context, agent, (name) => byThread.has(name ?? ""))) {
+    for (const { row, thread = "" } of await findExpired(context, agent, [...byThread.keys()])) {
       const parent = byThread.get(thread);
       if (parent === undefined) continue;
       parent.children = [...(parent.children ?? []), { sender: dotForm(agent), id: row.id }];
@@ -49,10 +51,16 @@ async function findChildren(context: RequestContext, parents: readonly RequestRo
   return children;
 }
 
-async function findExpired(context: RequestContext, sender: Principal, isSelected: ThreadFilter): Promise<Found[]> {
+async function findExpired(context: RequestContext, sender: Principal, threads: Threads): Promise<Found[]> {
+  if (threads !== "all" && threads.length === 0) return [];
+  const isSelected = (thread = ""): boolean => threads === "all" || threads.includes(thread);
   const found = new Map<string, Found>();
   const uid = (await currentLifecycle(context, dotForm(sender))) ?? "";
-  for await (const { delivery } of messagesOf(context, sender)) {
+  for await (const { delivery } of messagesOf(
+    context,
+    sender,
+    threads === "all" ? threads : threadKeys(sender, threads),
+  )) {
     const messageId = delivery && ownMessageId(sender, delivery);
     const [id, thread] = [requestIdOf(messageId), delivery?.message.contextId];
     if (delivery === undefined || messageId === undefined || id === undefined) continue;

@@ -5,17 +5,16 @@ import { spaceNames } from "../../../../shared/core/contract/names.ts";
 import { type Principal, dotForm } from "../../../../shared/core/contract/principals.ts";
 import { spaceSubjects } from "../../../../shared/core/contract/subjects.ts";
 import { isRunActor } from "../../../../shared/identity/rows/runs.ts";
-import { RequestRow, requestsOf } from "../../../../shared/requests/rows.ts";
+import type { RequestRow } from "../../../../shared/requests/rows.ts";
 import type { Remainder } from "../../../../shared/spaces/contract/erasure.ts";
 import type { RequestContext } from "../context.ts";
+import { lookupKey } from "../lookup/lookup.ts";
 import { filesOf } from "./messages.ts";
 import type { Selection } from "./select.ts";
-import { erasedName } from "../transition.ts";
 import { EndpointName } from "../../../../shared/endpoints/contract/wire/names.ts";
 
 /** A request's files are uploaded just before it is sent. */
 const UPLOAD_MS = 3_600_000;
-const PAGE_ROWS = 256;
 
 const kept = (kind: string, where: Principal, message: string, next: string): Remainder => ({
   kind,
@@ -105,12 +104,9 @@ export async function unusedEndpoints(context: RequestContext): Promise<string[]
   return unused;
 }
 
-async function hasKeptSibling(context: RequestContext, { id, sender, thread }: RequestRow): Promise<boolean> {
-  // A tombstone has only the replacement of its thread's name.
-  const erasedThread = thread ?? erasedName(sender, id);
-  const page = { filter: requestsOf(sender), cursor: 1, limit: PAGE_ROWS, via: "leader" } as const;
-  for await (const { value: other } of bucketOf(context, "records").scan(RequestRow, page))
-    if (other.erasedAt === undefined && erasedName(sender, other.thread ?? other.id) === erasedThread) return true;
+async function hasKeptSibling({ lookup }: RequestContext, { id, sender, thread = id }: RequestRow): Promise<boolean> {
+  for await (const { value: other } of lookup.requests.find([lookupKey.thread(sender, thread)]))
+    if (other.erasedAt === undefined) return true;
   return false;
 }
 

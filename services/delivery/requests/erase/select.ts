@@ -3,12 +3,13 @@ import { bucketOf } from "../../../../shared/core/broker/storage/bucket.ts";
 import { ErrorCode, badRequest, notExecuted } from "../../../../shared/core/contract/errors.ts";
 import { type Principal, dotForm, parseDotForm } from "../../../../shared/core/contract/principals.ts";
 import { parseRecordKey, recordFilter } from "../../../../shared/endpoints/rows/record-kinds.ts";
-import { a2aRequestKey, a2aThread } from "../../../../shared/requests/contract/a2a-tasks.ts";
-import { REQUEST_ID, requestIdFor } from "../../../../shared/requests/contract/requests.ts";
-import { A2aTaskRow, type RequestRow, a2aTasksOf } from "../../../../shared/requests/rows.ts";
+import { a2aThread } from "../../../../shared/requests/contract/a2a-tasks.ts";
+import { REQUEST_ID } from "../../../../shared/requests/contract/requests.ts";
+import { A2aTaskRow, RequestRow, a2aTaskKey, a2aTasksOf, requestsOf } from "../../../../shared/requests/rows.ts";
 import type { RequestEraseArgs, RunSender } from "../../../../shared/spaces/contract/erasure.ts";
 import { type RequestContext, readRequest } from "../context.ts";
-import { erasedName } from "../transition.ts";
+import { lookupKey, requestIdsOf, threadKeys } from "../lookup/lookup.ts";
+import { erasedName } from "../erased-name.ts";
 
 const PAGE_ROWS = 256;
 
@@ -18,9 +19,10 @@ export type Selection = {
   /** Whether all its messages and files are erased. */
   readonly isEverything: boolean;
   readonly tasks: readonly A2aTaskRow[];
-  readonly hasRequest: (request: RequestRow) => boolean;
-  /** Selects messages by their `contextId`. Absent if only those of the requests are erased. */
-  readonly hasThread?: (thread: string | undefined) => boolean;
+  /** Selects requests by their thread, and messages by their `contextId`. */
+  readonly threads: readonly string[];
+  /** The ids of further requests, or a test for which all the sender's requests are read. */
+  readonly requests: ReadonlySet<string> | ((request: RequestRow) => boolean);
 };
 
 export async function select(context: RequestContext, target: RequestEraseArgs["target"]): Promise<Selection[]> {
@@ -28,15 +30,37 @@ export async function select(context: RequestContext, target: RequestEraseArgs["
   if ("id" in target) return selectById(context, target.id);
   const sender = await findCaller(context, target.caller);
   if (target.thread !== undefined) return [await selectThread(context, sender, target.thread)];
-  return [{ ...everythingOf(sender), tasks: await readTasks(context, sender) }];
+  return [{ ...everythingOf(sender), tasks: await readTasks(context, a2aTasksOf(sender)) }];
+}
+
+/**
+ * Yields the selected requests from a revision on, in the order of their revisions. Those that are selected by their ids
+ * come first, without a revision, and only if `from` is 0.
+ */
+export async function* selectedRequests(
+  context: RequestContext,
+  { sender, threads, requests }: Selection,
+  from: number,
+): AsyncGenerator<{ readonly value: RequestRow; readonly revision?: number }> {
+  if (typeof requests === "function") {
+    const page = { filter: requestsOf(sender), cursor: Math.max(1, from), limit: PAGE_ROWS, via: "leader" } as const;
+    for await (const row of bucketOf(context, "records").scan(RequestRow, page)) if (requests(row.value)) yield row;
+    return;
+  }
+  for (const id of from === 0 ? requests : []) {
+    const row = REQUEST_ID.test(id) ? await readRequest(context, sender, id) : undefined;
+    if (row !== undefined) yield { value: row.value };
+  }
+  for await (const { value, seq } of context.lookup.requests.find(threadKeys(sender, threads), { fromSeq: from }))
+    yield { value, revision: seq };
 }
 
 const everythingOf = (sender: Principal): Selection => ({
   sender,
   isEverything: true,
   tasks: [],
-  hasRequest: () => true,
-  hasThread: () => true,
+  threads: [],
+  requests: () => true,
 });
 
 function selectRunSender({ address, uid }: RunSender): Selection {
@@ -44,7 +68,7 @@ function selectRunSender({ address, uid }: RunSender): Selection {
   if (sender === undefined) throw badRequest(`${address} is not in the form owner.actor`);
   if (uid === undefined) return everythingOf(sender);
   // An agent of another run can have the same name.
-  return { sender, isEverything: false, tasks: [], hasRequest: (request) => request.sender.uid === uid };
+  return { sender, isEverything: false, tasks: [], threads: [], requests: (request) => request.sender.uid === uid };
 }
 
 /** A task's history has the text of all its requests, so they are erased together. */
@@ -53,33 +77,27 @@ async function selectById(context: RequestContext, id: string): Promise<Selectio
   const selections: Selection[] = [];
   for (const sender of await principalsIn(context, `${kind}.*.*.${id}`)) {
     const own = await withRetries(context, sender, [id]);
-    const isOwn = (row: A2aTaskRow): boolean => [row.task.id, ...requestIdsOf(row)].some((each) => own.has(each));
-    const tasks = (await readTasks(context, sender)).filter(isOwn);
+    const keys = [...own].map((each) => lookupKey.request(sender, each));
+    const tasks = await (kind === "request" ? findTasks(context, keys) : readTasks(context, a2aTaskKey(sender, id)));
     const ids = await withRetries(context, sender, [...own, ...tasks.flatMap(requestIdsOf)]);
-    selections.push({ sender, isEverything: false, tasks, hasRequest: (request) => ids.has(request.id) });
+    selections.push({ sender, isEverything: false, tasks, threads: [], requests: ids });
   }
   return selections;
 }
 
 /** The name is that of a thread, or the id of an A2A context at any publication. */
 async function selectThread(context: RequestContext, sender: Principal, name: string): Promise<Selection> {
-  const contextIds = [name, erasedName(sender, name)];
-  const tasks = (await readTasks(context, sender)).filter(({ task }) => contextIds.includes(task.contextId));
+  const tasks = await findTasks(context, threadKeys(sender, withErasedNames(sender, [name])));
   const published = (await keysOf(context, recordFilter("publication"))).flatMap(({ id }) => id ?? []);
   const publications = [...published, ...tasks.map(({ task }) => task.publication)];
   const names = [name, ...publications.map((publication) => a2aThread(publication, name))];
-  const threads = new Set(names.flatMap((each) => [each, erasedName(sender, each)]));
-  const hasThread = (thread = ""): boolean => threads.has(thread);
   // The follow-ups of a request without a thread have its id as their thread.
-  const first = await withRetries(context, sender, [name]);
-  return {
-    sender,
-    isEverything: false,
-    tasks,
-    hasThread,
-    hasRequest: ({ id, thread }) => first.has(id) || hasThread(thread),
-  };
+  const requests = await withRetries(context, sender, [name]);
+  return { sender, isEverything: false, tasks, threads: withErasedNames(sender, names), requests };
 }
+
+const withErasedNames = (sender: Principal, names: readonly string[]): string[] =>
+  [...new Set(names)].flatMap((name) => [name, erasedName(sender, name)]);
 
 /** Adds the requests that the operator has sent again, their originals, and earlier actors' requests that had the same id. */
 async function withRetries(context: RequestContext, sender: Principal, first: readonly string[]): Promise<Set<string>> {
@@ -93,16 +111,20 @@ async function withRetries(context: RequestContext, sender: Principal, first: re
   return ids;
 }
 
-const requestIdsOf = ({ sender, task }: A2aTaskRow): string[] =>
-  task.messages.map(({ key }) => requestIdFor(sender, a2aRequestKey(key)));
+/** A caller's histories together can be too large for memory. */
+const withoutHistory = (row: A2aTaskRow): A2aTaskRow => ({ ...row, task: { ...row.task, history: [] } });
 
-async function readTasks(context: RequestContext, sender: Principal): Promise<A2aTaskRow[]> {
+async function readTasks(context: RequestContext, filter: string): Promise<A2aTaskRow[]> {
   const rows: A2aTaskRow[] = [];
-  const page = { filter: a2aTasksOf(sender), cursor: 1, limit: PAGE_ROWS, via: "leader" } as const;
-  // A caller's histories together can be too large for memory.
-  for await (const { value } of bucketOf(context, "records").scan(A2aTaskRow, page))
-    rows.push({ ...value, task: { ...value.task, history: [] } });
+  const page = { filter, cursor: 1, limit: PAGE_ROWS, via: "leader" } as const;
+  for await (const { value } of bucketOf(context, "records").scan(A2aTaskRow, page)) rows.push(withoutHistory(value));
   return rows;
+}
+
+async function findTasks({ lookup }: RequestContext, keys: readonly string[]): Promise<A2aTaskRow[]> {
+  const byId = new Map<string, A2aTaskRow>();
+  for await (const { value } of lookup.tasks.find(keys)) byId.set(value.task.id, withoutHistory(value));
+  return [...byId.values()];
 }
 
 /** A retired actor is found too. A misspelt name must fail, or it would look as if nothing of the caller were stored. */

@@ -1,5 +1,6 @@
-/** Counts a stream's messages with a short-lived consumer, for a caller that cannot use a direct get. */
+/** Counts or reads a stream's messages with a short-lived consumer, for a caller that cannot use a direct get. */
 import { randomBytes } from "node:crypto";
+import type { ConsumerInfo } from "@nats-io/jetstream";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { generateNonce } from "../../contract/principals.ts";
 import { administer } from "../admin.ts";
@@ -17,6 +18,17 @@ export async function consumerCount(
   filter: string,
   start: CountStart,
 ): Promise<number> {
+  return (await addTemporaryConsumer(nc, stream, filter, start)).num_pending;
+}
+
+/** The broker removes it once it has been idle for `idleMs`. */
+export function addTemporaryConsumer(
+  nc: NatsConnection,
+  stream: string,
+  filter: string,
+  start: CountStart,
+  idleMs = 1000,
+): Promise<ConsumerInfo> {
   const position =
     "fromSeq" in start
       ? ({ deliver_policy: "by_start_sequence", opt_start_seq: start.fromSeq } as const)
@@ -28,8 +40,7 @@ export async function consumerCount(
     ack_policy: "none",
     mem_storage: true,
     num_replicas: 1,
-    inactive_threshold: 1e9,
+    inactive_threshold: idleMs * 1e6,
   } as const;
-  const info = await administer(nc, `count messages in ${stream}`, ({ consumers }) => consumers.add(stream, config));
-  return info.num_pending;
+  return administer(nc, `count messages in ${stream}`, ({ consumers }) => consumers.add(stream, config));
 }
