@@ -17,8 +17,9 @@ import { handleAsRecipient } from "./recipient.ts";
 import { readReply } from "./replies.ts";
 import { reportOf, resultOf, unknownRequest } from "./report.ts";
 import { endRequest, settle } from "./settle.ts";
-import { phaseOf } from "./state.ts";
+import { phaseOf, waitingOf } from "./state.ts";
 import { readChildren } from "./tree.ts";
+import { keepsWaiting } from "./waiting.ts";
 
 const HELD = "it waits for your turn at the role, or for the role's limit on your requests in an hour";
 
@@ -42,6 +43,8 @@ export async function handleRequest(
     request = await endRequest(context, await settle(context, request), { state: "cancelled", at: Date.now() });
   }
   if (args.handOver === true) request = (await apply(context, request, { kind: "handed-over" })).row;
+  const held = phaseOf(request) === "held" ? waitingOf(request) : undefined;
+  if (held !== undefined && (await keepsWaiting(context, held))) return reportWithReply(context, request);
   return reportWithReply(context, await observeAndAdvance(context, request));
 }
 

@@ -5,7 +5,6 @@ import type { Publication } from "../../../shared/a2a/contract/publications.ts";
 import type { KeyedQueue } from "../../../shared/core/async/keyed-queue.ts";
 import { type Row, bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { type Principal, parseDotForm } from "../../../shared/core/contract/principals.ts";
-import type { AclRow } from "../../../shared/identity/rows/ledger.ts";
 import type { A2aTask } from "../../../shared/requests/contract/a2a-tasks.ts";
 import type { SubjectHealth } from "../../../shared/requests/contract/health.ts";
 import { type RequestRef, requestIdOf } from "../../../shared/requests/contract/requests.ts";
@@ -17,6 +16,8 @@ import type { OpenRequest } from "./health/history.ts";
 import type { Lookup } from "./lookup/lookup.ts";
 import type { OpenRequests } from "./open-requests.ts";
 import type { ReplyIndex } from "./reply-index.ts";
+
+export type Lifecycle = { readonly uid: string; readonly role: string | undefined };
 
 export type TreeLimit = "depth" | "children" | "descendants";
 
@@ -61,7 +62,8 @@ export type RequestContext = {
   readonly connectionChanges: () => number;
   /** Sequences that are lower than those of all messages that are stored from now on. */
   readonly recentSequences: () => Promise<RequestRow["after"]>;
-  readonly readAcl: (key: string) => Promise<Row<AclRow> | undefined>;
+  /** See `lifecycles.ts`. */
+  readonly readLifecycles: (pattern: string) => Promise<readonly Lifecycle[]>;
   readonly rows: RowMemory;
   /** Orders this process's changes of each row. */
   readonly changeInOrder: KeyedQueue;

@@ -8,6 +8,14 @@ import type { Bucket, Row } from "../../../shared/core/broker/storage/bucket.ts"
 import { leaderRead } from "../../../shared/core/broker/storage/leader.ts";
 import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 
+export type CursorStore = {
+  readonly nc: NatsConnection;
+  readonly records: Bucket;
+  /** Its result changes whenever the broker may have lost messages. */
+  readonly connectionChanges: () => number;
+  readonly signal: AbortSignal;
+};
+
 /** `atMs` is a time of the broker at which the stream had this sequence. */
 export const Position = z.object({ seq: z.int(), atMs: z.number() });
 export type Position = z.infer<typeof Position>;

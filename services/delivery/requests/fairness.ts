@@ -41,7 +41,7 @@ export type FairnessOptions = {
 
 /** With two, a holder finds a caller's next request in the queue while the one after it is being sent. */
 const MAX_QUEUED = 2;
-/** A process that has just started reads all rows first. After this time, it decides with what it has read. */
+/** A process that has just started reads the open requests and the last hour's first. After this time, it decides with what it has read. */
 const CATCH_UP_MS = 2000;
 const INCOMPLETE_LIST = "cannot read all open requests in time, so a caller may exceed its limits";
 

@@ -1,26 +1,49 @@
 /** Looks up a request's parties in the ledger. An open space has no ledger, so there everyone exists and has every role. */
-import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
-import type { Caller } from "../../../shared/core/contract/principals.ts";
+import { type Bucket, bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
+import { type Caller, dotForm } from "../../../shared/core/contract/principals.ts";
 import { AclRow } from "../../../shared/identity/rows/ledger.ts";
-import type { RequestContext } from "./context.ts";
-
-type Lifecycle = { readonly uid: string; readonly role: string | undefined };
+import type { RequestRow } from "../../../shared/requests/rows.ts";
+import type { Lifecycle, RequestContext } from "./context.ts";
 
 const PAGE_ROWS = 256;
 
 /** `address` is `owner.actor`. With `uid`, returns only that lifecycle. */
-async function activeLifecycles(context: RequestContext, address: string, uid?: string): Promise<Lifecycle[]> {
-  if (uid === undefined) {
-    const rows = await bucketOf(context, "acl").list(`${address}.*`, AclRow);
-    return rows.map(({ key, value }) => ({ uid: key.slice(address.length + 1), role: value.role }));
-  }
-  const row = await context.readAcl(`${address}.${uid}`);
-  return row === undefined ? [] : [{ uid, role: row.value.role }];
+const activeLifecycles = (context: RequestContext, address: string, uid = "*"): Promise<readonly Lifecycle[]> =>
+  context.readLifecycles(`${address}.${uid}`);
+
+/** `pattern` is `owner.actor.uid`, or `owner.actor.*`. */
+export async function readLifecycles(acl: Bucket, pattern: string): Promise<Lifecycle[]> {
+  const uidOf = (key: string): string => key.slice(key.lastIndexOf(".") + 1);
+  if (uidOf(pattern) === "*")
+    return (await acl.list(pattern, AclRow)).map(({ key, value }) => ({ uid: uidOf(key), role: value.role }));
+  const row = await acl.read(pattern, AclRow);
+  return row === undefined ? [] : [{ uid: uidOf(pattern), role: row.value.role }];
+}
+
+/** Returns a context for one command, which looks up each party once. So every lookup starts after the command arrived. */
+export function withOwnLookups(context: RequestContext): RequestContext {
+  const results = new Map<string, Promise<readonly Lifecycle[]>>();
+  const readOnce = (pattern: string): Promise<readonly Lifecycle[]> => {
+    const result = results.get(pattern) ?? context.readLifecycles(pattern);
+    results.set(pattern, result);
+    return result;
+  };
+  return { ...context, readLifecycles: readOnce };
 }
 
 /** Without `uid`, any actor of that name counts. */
 export async function exists(context: RequestContext, address: string, uid?: string): Promise<boolean> {
   return context.isOpen || (await activeLifecycles(context, address, uid)).length > 0;
+}
+
+/** The workflow host takes some seconds to notice that a run's starter has been revoked, so the starter counts too. */
+export async function senderExists(
+  context: RequestContext,
+  { sender, caller }: Pick<RequestRow, "sender" | "caller">,
+): Promise<boolean> {
+  const parties = caller === undefined ? [sender] : [sender, caller];
+  const existing = await Promise.all(parties.map((party) => exists(context, dotForm(party), party.uid)));
+  return !existing.includes(false);
 }
 
 export async function holdsRole(

@@ -7,10 +7,12 @@ import { batchCalls } from "../../../shared/core/async/batch-calls.ts";
 import type { Bucket, Row } from "../../../shared/core/broker/storage/bucket.ts";
 import { upToEntries } from "../../../shared/core/cache-limit.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
-import { recordFilter } from "../../../shared/endpoints/rows/record-kinds.ts";
+import { HEALTH_LIMITS } from "../../../shared/requests/contract/health.ts";
 import type { RequestTarget } from "../../../shared/requests/contract/requests.ts";
 import { RequestRow } from "../../../shared/requests/rows.ts";
-import { phaseOf } from "./state.ts";
+import type { CursorStore } from "./cursors.ts";
+import { RowFollower } from "./row-follower.ts";
+import { type Waiting, phaseOf, waitingOf } from "./state.ts";
 
 export type OpenRequest = Pick<RequestRow, "id" | "sender" | "createdAt" | "dueAt" | "heldFor"> & {
   readonly key: string;
@@ -23,6 +25,7 @@ export type OpenRequest = Pick<RequestRow, "id" | "sender" | "createdAt" | "dueA
   /** When a role with limits got it, while no holder has taken it from the role's queue. */
   readonly queuedAt: number | undefined;
   readonly share: CallerShare | undefined;
+  readonly waiting: Waiting | undefined;
 };
 
 /** What decides the order between a role's queue and the follow-ups that go past it, to a holder's inbox. */
@@ -42,7 +45,7 @@ export type CallerShare = {
 export type RowListener = (key: string, row: RequestRow | undefined) => void;
 
 export const HOUR_MS = 3_600_000;
-const PAGE_ROWS = 256;
+const RECENT_MS = Math.max(HOUR_MS, HEALTH_LIMITS.windowMs);
 const MAX_RECENTLY_ENDED = 4096;
 
 const callerOf = ({ caller, sender, ancestors }: RequestRow): string =>
@@ -64,43 +67,53 @@ export class OpenRequests {
   onRow: RowListener | undefined;
 
   readonly #records: Bucket;
-  readonly #connectionChanges: () => number;
-  readonly #stopping: AbortSignal;
+  readonly #follower: RowFollower<RequestRow>;
   /** A scan can return an older value than this process has just written. */
   readonly #endedRevisions = new LRUCache<string, number>(upToEntries(MAX_RECENTLY_ENDED));
-  #cursor = 1;
-  #connection: number;
+  /** The requests that were open before a reconnect, and have not been read since. */
+  readonly #unconfirmed = new Set<string>();
 
-  constructor(records: Bucket, connectionChanges: () => number, stopping: AbortSignal) {
-    this.#records = records;
-    this.#connectionChanges = connectionChanges;
-    this.#stopping = stopping;
-    this.#connection = connectionChanges();
+  constructor(store: CursorStore) {
+    this.#records = store.records;
+    this.#follower = new RowFollower(store, {
+      kind: "request",
+      schema: RequestRow,
+      onRow: (key, row) => this.#recordChange(key, row),
+      // Hourly limits and the health figures count ended requests too.
+      neededUntil: ({ end, releasedAt = 0 }) => (end === undefined ? 0 : Math.max(end.at, releasedAt) + RECENT_MS),
+      onRestart: () => this.#startAgain(),
+    });
   }
 
-  /** Reads the rows that any process has changed before this call. After a start or a reconnect, it reads all rows. */
+  /** Reads the rows that any process has changed before this call. */
   readonly catchUp = batchCalls<void, void>(async (calls) => {
-    await this.#readChanges();
+    await this.#follower.read();
+    for (const key of this.#unconfirmed) {
+      const row = await this.#records.readIfValid(key, RequestRow);
+      if (row === undefined) this.forget(key);
+      else this.#recordChange(key, row);
+    }
     return calls;
   });
 
-  async #readChanges(): Promise<void> {
-    if (this.#connection !== this.#connectionChanges()) this.#startAgain();
-    const page = { filter: recordFilter("request"), cursor: this.#cursor, limit: PAGE_ROWS };
-    for await (const row of this.#records.scan(RequestRow, page)) {
-      if (this.#stopping.aborted) return;
-      this.onRow?.(row.key, row.value);
-      this.record(row.key, row);
-      this.#cursor = row.revision + 1;
-    }
+  /** Lets the next start skip the requests that ended long ago. */
+  save(): Promise<void> {
+    return this.#follower.save(Array.from(this.byKey.values(), ({ revision }) => revision));
+  }
+
+  #recordChange(key: string, row: Row<RequestRow>): void {
+    this.#unconfirmed.delete(key);
+    this.onRow?.(key, row.value);
+    this.record(key, row);
   }
 
   /** A broker that has lost its newest rows uses their revisions again. */
   #startAgain(): void {
-    this.#connection = this.#connectionChanges();
-    this.#cursor = 1;
     this.#endedRevisions.clear();
-    for (const request of this.byKey.values()) this.#put({ ...request, revision: 0 });
+    for (const request of this.byKey.values()) {
+      this.#put({ ...request, revision: 0 });
+      this.#unconfirmed.add(request.key);
+    }
   }
 
   record(key: string, { value, revision }: Row<RequestRow>): void {
@@ -128,6 +141,7 @@ export class OpenRequests {
       isCallersOwn: isCallersOwn(value),
       isChild: ancestors !== undefined,
       isDelivered: phase === "delivered",
+      waiting: waitingOf(value),
       waitsFor,
       queuedAt: isQueued ? releasedAt : undefined,
       heldFor: phase === "held" ? heldFor : undefined,
@@ -171,6 +185,7 @@ export class OpenRequests {
 
   /** Call it if an open request's row no longer exists. */
   forget(key: string): void {
+    this.#unconfirmed.delete(key);
     this.onRow?.(key, undefined);
     this.#remove(key);
   }

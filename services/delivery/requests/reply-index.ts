@@ -7,6 +7,7 @@
 import type { NatsConnection } from "@nats-io/transport-node";
 import { LRUCache } from "lru-cache";
 import pLimit, { type LimitFunction } from "p-limit";
+import { shareReads } from "../../../shared/core/async/shared-reads.ts";
 import { entriesAfter } from "../../../shared/core/broker/storage/leader.ts";
 import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
@@ -16,7 +17,9 @@ import { requestIdOf } from "../../../shared/requests/contract/requests.ts";
 import type { RequestRow } from "../../../shared/requests/rows.ts";
 
 /** Returns the sequences of the messages that name the request in `replyTo`, in order, and how far it has searched. */
-export type ReplyIndex = (request: RequestRow) => Promise<{ readonly seqs: number[]; readonly searchedTo: number }>;
+export type ReplyIndex = (
+  request: Pick<RequestRow, "sender" | "messageId" | "after">,
+) => Promise<{ readonly seqs: number[]; readonly searchedTo: number }>;
 
 /** The messages in the range `after < seq <= upTo` have been read. */
 type SearchedRange = {
@@ -33,6 +36,7 @@ const MAX_RANGES_PER_SENDER = 2;
 export function createReplyIndex(store: NatsConnection, space: string, connectionChanges: () => number): ReplyIndex {
   const stream = spaceNames(space).dm;
   const ranges = new LRUCache<string, readonly SearchedRange[]>(CACHE);
+  const readState = shareReads((name) => streamState(store, name));
 
   const search = async ({ byMessageId }: SearchedRange, filter: string, after: number, upTo: number): Promise<void> => {
     if (after >= upTo) return;
@@ -56,7 +60,7 @@ export function createReplyIndex(store: NatsConnection, space: string, connectio
 
   return async ({ sender, messageId, after: { dm: after } }) => {
     const filter = spaceSubjects(space).instTo(sender);
-    const { lastSeq } = await streamState(store, stream);
+    const { lastSeq } = await readState(stream);
     const range = rangeOf(filter, after);
     return range.oneAtATime(async () => {
       await search(range, filter, after, range.after);

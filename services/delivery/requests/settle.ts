@@ -1,10 +1,9 @@
 /** Finds out whether a request has ended: by an answer, its deadline, its ancestors or the retirement of a party. */
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
-import { dotForm } from "../../../shared/core/contract/principals.ts";
 import type { RequestEnd, RequestRow } from "../../../shared/requests/rows.ts";
 import { apply } from "./apply.ts";
 import type { RequestContext } from "./context.ts";
-import { currentLifecycle, exists } from "./lifecycles.ts";
+import { currentLifecycle, exists, senderExists } from "./lifecycles.ts";
 import { holderOf, moveRequest } from "./move.ts";
 import { isInRoleQueue } from "./position.ts";
 import { type Reply, endOf, mayAnswer, readReply, usageIn } from "./replies.ts";
@@ -13,7 +12,7 @@ import { type Agent, inheritedChange } from "./transition.ts";
 import { readAncestors, readChildren } from "./tree.ts";
 
 /** A search over this many sequences is recorded, so that another process need not repeat it. */
-const LONG_SEARCH = 10_000;
+export const LONG_SEARCH = 10_000;
 const CONCURRENT_CHILDREN = 8;
 const NO_RECIPIENT = "the agent that it was sent to has been retired, or does not exist";
 const AGENT_RETIRED = "the agent that worked on it has been retired";
@@ -85,13 +84,6 @@ export async function followAncestors(context: RequestContext, stored: RequestRo
   if (parent !== undefined && inheritedChange(stored, parent) !== undefined)
     request = (await apply(context, stored, { kind: "parent-read", parent })).row;
   return { request, unneeded: hasSender || request.isHandedOver === true ? undefined : SENDER_RETIRED };
-}
-
-/** The workflow host takes some seconds to notice that a run's starter has been revoked, so the starter counts too. */
-async function senderExists(context: RequestContext, { sender, caller }: RequestRow): Promise<boolean> {
-  const parties = caller === undefined ? [sender] : [sender, caller];
-  const existing = await Promise.all(parties.map((party) => exists(context, dotForm(party), party.uid)));
-  return !existing.includes(false);
 }
 
 /** `reply` is the one that ends the request. */

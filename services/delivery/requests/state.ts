@@ -34,6 +34,23 @@ export const isAnswered = ({ end }: RequestRow): boolean => end?.state === "answ
 
 export const isGivenUp = (request: RequestRow): boolean => request.end !== undefined && !isAnswered(request);
 
+/** What decides whether a waiting request is due for its next step. */
+export type Waiting = Pick<
+  RequestRow,
+  "messageId" | "sender" | "caller" | "to" | "heldFor" | "route" | "recipientUid" | "expiresAt" | "after"
+>;
+
+/** Returns undefined unless only its deadline, a reply, its caller's turn or a party's retirement can change the request. */
+export function waitingOf(request: RequestRow): Waiting | undefined {
+  const { messageId, sender, caller, to, heldFor, route, recipientUid, expiresAt, after } = request;
+  const phase = phaseOf(request);
+  // It matters whether a client has taken one that was released or handed over. See `holder.ts`.
+  const isQueued = phase === "routed" && request.unsent === undefined && request.releasedAt === undefined;
+  if (request.ancestors !== undefined || request.isHandedOver === true || !(phase === "held" || isQueued))
+    return undefined;
+  return { messageId, sender, caller, to, heldFor, route, recipientUid, expiresAt, after };
+}
+
 /** An address has a dot, and a role has none. */
 export const nameOf = (target: RequestTarget): string => ("role" in target ? target.role : target.agent);
 

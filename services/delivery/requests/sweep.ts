@@ -5,12 +5,15 @@
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { repeat } from "../../../shared/core/async/retry.ts";
 import { pollInterval } from "../../../shared/core/async/timings.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
 import type { WaitingRequests } from "../../../shared/requests/contract/requests.ts";
 import type { RequestRow } from "../../../shared/requests/rows.ts";
 import { type RequestContext, readRequest } from "./context.ts";
 import { observeAndAdvance } from "./holder.ts";
+import { withOwnLookups } from "./lifecycles.ts";
 import type { OpenRequest } from "./open-requests.ts";
 import { advance } from "./threads.ts";
+import { keepsWaiting } from "./waiting.ts";
 
 const INTERVAL_MS = pollInterval(15_000);
 /** The parties of a younger request are nearly always still advancing it. */
@@ -20,6 +23,11 @@ const CONCURRENCY = 4;
 const MAX_CHECKS = 500;
 /** Nobody waits for these, and they can stay open for a week. */
 const MAX_DELIVERED_CHECKS = 20;
+/** A request to which nothing seems to have happened is still advanced now and then, in case that is wrong. */
+const MAX_UNCHANGED_CHECKS = 20;
+/** Each sender of waiting requests costs a few reads. With more senders than this, they take turns. */
+const MAX_SENDERS = 500;
+const CONCURRENT_SENDERS = 16;
 /** Before doctor reports children as waiting, this many are checked, because they may have been delivered since the last round. */
 const MAX_DOCTOR_CHECKS = 50;
 const MAX_RECIPIENTS = 20;
@@ -46,18 +54,35 @@ export function sweepRequests(context: RequestContext, signal: AbortSignal, obse
     if (signal.aborted || request === undefined) return;
     open.byKey.delete(key);
     open.byKey.set(key, request);
-    await advanceOpen(context, request, observeAndAdvance);
+    await advanceOpen(withOwnLookups(context), request, observeAndAdvance);
+  };
+  let firstSender = 0;
+  const findUnchanged = async (requests: readonly OpenRequest[]): Promise<Set<OpenRequest>> => {
+    const groups = groupBySender(requests.filter(({ waiting }) => Date.now() < (waiting?.expiresAt ?? 0)));
+    firstSender = groups.length > MAX_SENDERS ? (firstSender + MAX_SENDERS) % groups.length : 0;
+    const tested = [...groups.slice(firstSender), ...groups.slice(0, firstSender)].slice(0, MAX_SENDERS);
+    const unchanged = new Set(groups.flat());
+    const round = withOwnLookups(context);
+    const test = async (request: OpenRequest): Promise<void> => {
+      if (request.waiting === undefined || !(await keepsWaiting(round, request.waiting))) unchanged.delete(request);
+    };
+    // A sender's requests are tested at the same time, so that they share their reads.
+    await mapConcurrent(tested, CONCURRENT_SENDERS, (group) => Promise.all(group.map(test)));
+    return unchanged;
   };
 
   void repeat({ delay: INTERVAL_MS, signal, onError }, async () => {
     await open.catchUp();
     open.prune();
     fairness.releaseAll();
+    await open.save().catch(onError);
     await observer?.onCaughtUp().catch(onError);
     const createdBy = Date.now() - MIN_AGE_MS;
     const old = [...open.byKey.values()].filter(({ createdAt }) => createdAt <= createdBy);
+    const unchanged = await findUnchanged(old);
     const due = [
-      ...old.filter(({ isDelivered }) => !isDelivered).slice(0, MAX_CHECKS),
+      ...old.filter((request) => !request.isDelivered && !unchanged.has(request)).slice(0, MAX_CHECKS),
+      ...old.filter((request) => unchanged.has(request)).slice(0, MAX_UNCHANGED_CHECKS),
       ...old.filter(({ isDelivered }) => isDelivered).slice(0, MAX_DELIVERED_CHECKS),
     ];
     await mapConcurrent(due, CONCURRENCY, ({ key }) => check(key));
@@ -82,6 +107,17 @@ export async function advanceOpen(
   const stored = await readRequest(context, sender, id);
   if (stored === undefined) context.open.forget(key);
   else await step(context, stored.value);
+}
+
+function groupBySender(requests: readonly OpenRequest[]): OpenRequest[][] {
+  const groups = new Map<string, OpenRequest[]>();
+  for (const request of requests) {
+    const group = groups.get(dotForm(request.sender)) ?? [];
+    groups.set(dotForm(request.sender), group);
+    group.push(request);
+  }
+  // The order of the requests changes in each round.
+  return [...groups.keys()].toSorted().map((sender) => groups.get(sender) ?? []);
 }
 
 function countWaiting(open: readonly OpenRequest[], minAgeMs: number): WaitingRequests {

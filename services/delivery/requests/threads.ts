@@ -5,7 +5,7 @@
  * and across redeliveries, and it is known which holder of a role has the conversation.
  */
 import { retryOnConflict } from "../../../shared/core/broker/errors.ts";
-import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
+import { type Row, bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { canonicalJson } from "../../../shared/core/contract/canonical.ts";
 import { REQUEST_ID, REQUEST_LIMITS } from "../../../shared/requests/contract/requests.ts";
 import {
@@ -22,22 +22,35 @@ import { sendRequest } from "./send.ts";
 import { endRequest, settle } from "./settle.ts";
 import { isAnswered, isDelivered, lastOpenPhaseOf } from "./state.ts";
 
+const { openPerThread } = REQUEST_LIMITS;
+
 /** Takes every step that is due for a request and its thread. Any process may call it at any time. */
 export async function advance(context: RequestContext, stored: RequestRow): Promise<RequestRow> {
   const request = await settle(context, stored);
   if (request.thread === undefined && request.end === undefined) return sendRequest(context, request);
   if (request.end === undefined && request.unsent === undefined) return request;
-
-  if (request.end === undefined && request.isThreadInherited === true) {
+  if (request.end !== undefined) {
     await sendNext(context, request);
-    if (!(await joinThread(context, request, 1))) return leaveInheritedThread(context, request);
-  } else if (request.end === undefined && !(await joinThread(context, request, REQUEST_LIMITS.openPerThread))) {
-    const reason = `its thread already has ${REQUEST_LIMITS.openPerThread} open requests`;
-    return endRequest(context, request, { state: "failed", at: Date.now(), reason });
+    return request;
   }
-  // The follow-ups of a request without a thread have its id as their thread.
-  await sendNext(context, { ...request, thread: request.thread ?? request.id });
-  return request;
+
+  const isInherited = request.isThreadInherited === true;
+  const thread = await (isInherited ? joinIfIdle(context, request) : joinThread(context, request, openPerThread));
+  if (thread !== undefined) {
+    await sendNext(context, request, thread);
+    return request;
+  }
+  if (isInherited) return leaveInheritedThread(context, request);
+  const reason = `its thread already has ${openPerThread} open requests`;
+  return endRequest(context, request, { state: "failed", at: Date.now(), reason });
+}
+
+async function joinIfIdle(context: RequestContext, request: RequestRow): Promise<Row<ThreadRow> | undefined> {
+  const thread = await joinThread(context, request, 1);
+  if (thread !== undefined) return thread;
+  // The request that is in the thread may have ended.
+  await sendNext(context, request);
+  return joinThread(context, request, 1);
 }
 
 /** The sender has not asked for an order, so instead of waiting, the request gets a conversation of its own. */
@@ -46,18 +59,22 @@ async function leaveInheritedThread(context: RequestContext, request: RequestRow
   return row.thread === undefined ? sendRequest(context, row) : row;
 }
 
-/** Returns false if the thread already has `maxOpen` requests. */
-function joinThread(context: RequestContext, request: RequestRow, maxOpen: number): Promise<boolean> {
+/** Returns undefined if the thread already has `maxOpen` requests. */
+function joinThread(
+  context: RequestContext,
+  request: RequestRow,
+  maxOpen: number,
+): Promise<Row<ThreadRow> | undefined> {
   const [records, key] = [bucketOf(context, "records"), threadKey(request)];
   return retryOnConflict(MAX_WRITE_ATTEMPTS, async () => {
     const stored = await records.read(key, ThreadRow);
     const thread = stored?.value.sender.uid === request.sender.uid ? stored.value : await newThread(context, request);
-    if (thread.queue.includes(request.id)) return true;
+    if (stored?.value === thread && thread.queue.includes(request.id)) return stored;
     const queue = thread.queue.length < maxOpen ? thread.queue : await withoutEnded(context, thread);
-    if (queue.length >= maxOpen) return false;
+    if (queue.length >= maxOpen) return undefined;
     const joined = { ...thread, queue: [...queue, request.id] };
-    await records.put(key, joined, { ifRevision: stored?.revision, ttlSeconds: THREAD_TTL_SECONDS });
-    return true;
+    const revision = await records.put(key, joined, { ifRevision: stored?.revision, ttlSeconds: THREAD_TTL_SECONDS });
+    return { value: joined, revision };
   });
 }
 
@@ -88,22 +105,39 @@ async function newThread(
   return { v: 1, sender, conversation: first.messageId, queue: [first.id] };
 }
 
-/** Removes the ended requests from the front of `member`'s thread, and sends the first open one. */
-async function sendNext(context: RequestContext, member: RequestRow): Promise<void> {
-  const [records, key] = [bucketOf(context, "records"), threadKey(member)];
-  for (;;) {
-    const thread = await records.read(key, ThreadRow);
+/**
+ * Removes the ended requests from the front of `member`'s thread, and sends the first open one. `member` has just been
+ * settled. `known` is its thread, if that has just been read or written.
+ */
+async function sendNext(context: RequestContext, member: RequestRow, known?: Row<ThreadRow>): Promise<void> {
+  // The follow-ups of a request without a thread have its id as their thread.
+  const [records, key] = [bucketOf(context, "records"), threadKey({ ...member, thread: member.thread ?? member.id })];
+  for (let thread = known ?? (await records.read(key, ThreadRow)); ; thread = await records.read(key, ThreadRow)) {
     const [firstId, ...queue] = thread?.value.queue ?? [];
     if (thread === undefined || firstId === undefined) return;
-    const stored = await readRequest(context, member.sender, firstId);
-    // A later actor of the sender's name can have used the id for a request of another thread.
-    const own = stored?.value.sender.uid === thread.value.sender.uid ? stored.value : undefined;
-    const first = own && (await sendRequest(context, await settle(context, own), thread.value));
+    const isMember = firstId === member.id && member.sender.uid === thread.value.sender.uid;
+    const isCurrent = isMember && (member.end !== undefined || thread === known);
+    const settled = isCurrent ? member : await readSettled(context, thread.value, firstId);
+    const first = settled && (await sendRequest(context, settled, thread.value));
     if (first !== undefined && first.end === undefined && !isDelivered(first)) return;
     const shortened = { ...thread.value, ...(first && conversationAfter(first, thread.value)), queue };
+    const written = await records.tryPut(key, shortened, {
+      ifRevision: thread.revision,
+      ttlSeconds: THREAD_TTL_SECONDS,
+    });
     // After a conflict, the next round reads the thread again.
-    await records.tryPut(key, shortened, { ifRevision: thread.revision, ttlSeconds: THREAD_TTL_SECONDS });
+    if (written !== undefined && queue.length === 0) return;
   }
+}
+
+async function readSettled(
+  context: RequestContext,
+  { sender }: ThreadRow,
+  id: string,
+): Promise<RequestRow | undefined> {
+  const stored = await readRequest(context, sender, id);
+  // A later actor of the sender's name can have used the id for a request of another thread.
+  return stored?.value.sender.uid === sender.uid ? settle(context, stored.value) : undefined;
 }
 
 function conversationAfter(request: RequestRow, thread: ThreadRow): Partial<ThreadRow> {

@@ -6,7 +6,6 @@ import { spaceNames } from "../../../shared/core/contract/names.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
 import { type SpaceScope, stopSignal } from "../../../shared/daemon/scope.ts";
 import type { HandlerTable } from "../../../shared/endpoints/server/serve.ts";
-import { AclRow } from "../../../shared/identity/rows/ledger.ts";
 import type { RequestCommandArgs, RequestCommandAnswer } from "../../../shared/requests/contract/requests.ts";
 import type { RequestRow } from "../../../shared/requests/rows.ts";
 import { countConnectionChanges } from "../connection-count.ts";
@@ -17,6 +16,7 @@ import { handleRequest } from "./command.ts";
 import { type RequestContext, createRowMemory } from "./context.ts";
 import { operatorHandlers } from "./operator/commands.ts";
 import { Fairness } from "./fairness.ts";
+import { readLifecycles, withOwnLookups } from "./lifecycles.ts";
 import { createLookup, keepIndexing } from "./lookup/lookup.ts";
 import { OpenRequests } from "./open-requests.ts";
 import { createRecentReads } from "../../../shared/core/async/recent-reads.ts";
@@ -54,19 +54,19 @@ export function trackRequests(
   const records = bucketOf({ store, space }, "records");
   const connectionChanges = countConnectionChanges(store);
   const sequences = createRecentReads(() => lastSequences(store, space));
-  const open = new OpenRequests(records, connectionChanges, stopSignal(scope));
+  const cursorStore = { nc: store, records, connectionChanges, signal: stopSignal(scope) };
+  const open = new OpenRequests(cursorStore);
   const roleLimits = createRoleLimitsStore(records, () => context.fairness.releaseAll());
-  const indexStore = { nc: store, records, connectionChanges, signal: stopSignal(scope) };
   const context: RequestContext = {
     ...options,
     space,
     stuckMs: thresholds.stuckMs,
     front,
     replies: createReplyIndex(store, space, connectionChanges),
-    lookup: createLookup(indexStore, space, telemetry.onError),
+    lookup: createLookup(cursorStore, space, telemetry.onError),
     connectionChanges,
     recentSequences: () => sequences.get(String(connectionChanges())),
-    readAcl: shareReads((key) => bucketOf({ store, space }, "acl").read(key, AclRow)),
+    readLifecycles: shareReads((pattern) => readLifecycles(bucketOf({ store, space }, "acl"), pattern)),
     rows: createRowMemory(connectionChanges),
     changeInOrder: createKeyedQueue(),
     taskListings: createTaskListings(records, connectionChanges),
@@ -74,18 +74,18 @@ export function trackRequests(
     fairness: new Fairness({
       open,
       readLimits: roleLimits.read,
-      advance: (request) => advanceOpen(context, request),
+      advance: (request) => advanceOpen(withOwnLookups(context), request),
       onRefused: telemetry.onCallerLimit,
       onError: telemetry.onError,
     }),
   };
-  keepIndexing(context.lookup, indexStore, telemetry.onError);
-  const health = monitorHealth(context, thresholds);
+  keepIndexing(context.lookup, cursorStore, telemetry.onError);
+  const health = monitorHealth(context, cursorStore, thresholds);
   const sweep = sweepRequests(context, stopSignal(scope), health);
   // The sweep first reads the latest changes, which the health report needs too.
   const findWaiting: FindWaiting = async (minAgeMs) => ({ ...(await sweep(minAgeMs)), health: await health.report() });
   return {
-    handle: (args, caller) => handleRequest(context, args, caller),
+    handle: (args, caller) => handleRequest(withOwnLookups(context), args, caller),
     operatorHandlers: { ...operatorHandlers(context), ...startErasure(context, stopSignal(scope)) },
     findWaiting,
     roleLimits,

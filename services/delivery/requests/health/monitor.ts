@@ -4,12 +4,13 @@ import type { z } from "zod";
 import type { Publication } from "../../../../shared/a2a/contract/publications.ts";
 import { ALL_PUBLICATIONS, PublicationRow } from "../../../../shared/a2a/rows.ts";
 import { type Bucket, bucketOf } from "../../../../shared/core/broker/storage/bucket.ts";
-import { recordFilter } from "../../../../shared/endpoints/rows/record-kinds.ts";
 import { AclRow } from "../../../../shared/identity/rows/ledger.ts";
-import type { RequestHealth, SubjectHealth } from "../../../../shared/requests/contract/health.ts";
+import { HEALTH_LIMITS, type RequestHealth, type SubjectHealth } from "../../../../shared/requests/contract/health.ts";
 import { A2aTaskRow } from "../../../../shared/requests/rows.ts";
 import type { RequestContext } from "../context.ts";
+import type { CursorStore } from "../cursors.ts";
 import { exists } from "../lifecycles.ts";
+import { RowFollower } from "../row-follower.ts";
 import type { RowObserver } from "../sweep.ts";
 import { assess, reportOf } from "./assess.ts";
 import { RequestHistory } from "./history.ts";
@@ -23,7 +24,11 @@ export type HealthMonitor = RowObserver & {
   readonly report: () => Promise<RequestHealth>;
 };
 
-export function monitorHealth(context: RequestContext, thresholds: HealthThresholds): HealthMonitor {
+export function monitorHealth(
+  context: RequestContext,
+  store: CursorStore,
+  thresholds: HealthThresholds,
+): HealthMonitor {
   const { telemetry, isOpen } = context;
   const records = bucketOf(context, "records");
   const history = new RequestHistory();
@@ -37,9 +42,21 @@ export function monitorHealth(context: RequestContext, thresholds: HealthThresho
     publications.set(name, publication);
     if (publication !== undefined) telemetry.onPublication(publication);
   });
-  const readTasks = follow(records, recordFilter("a2atask"), A2aTaskRow, (key, row) => {
-    if (isCallOf(publications.get(row.task.publication), row.sender, "workflow")) history.addTask(key, row, Date.now());
+  const tasks = new RowFollower(store, {
+    kind: "a2atask",
+    schema: A2aTaskRow,
+    onRow: (key, { value: row }) => {
+      if (isCallOf(publications.get(row.task.publication), row.sender, "workflow"))
+        history.addTask(key, row, Date.now());
+    },
+    // The caller has chosen the end's time.
+    neededUntil: ({ task: { work, end } }) =>
+      "runId" in work && end !== undefined ? Math.min(end.at, Date.now()) + HEALTH_LIMITS.windowMs : 0,
   });
+  const readTasks = async (): Promise<void> => {
+    await tasks.read();
+    await tasks.save().catch(telemetry.onError);
+  };
   const assessNow = async (): Promise<SubjectHealth[]> => {
     // An open space has neither a ledger nor publications.
     if (!isOpen) {

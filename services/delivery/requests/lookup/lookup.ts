@@ -12,9 +12,10 @@ import { a2aRequestKey } from "../../../../shared/requests/contract/a2a-tasks.ts
 import { requestIdFor, requestIdOf } from "../../../../shared/requests/contract/requests.ts";
 import { filesIn } from "../../../../shared/requests/contract/status.ts";
 import { A2aTaskRow, RequestRow } from "../../../../shared/requests/rows.ts";
+import type { CursorStore } from "../cursors.ts";
 import { erasedName, isErasedName } from "../erased-name.ts";
 import { readMessages, readRows } from "./read.ts";
-import { type IndexStore, type Source, StreamIndex } from "./stream-index.ts";
+import { type Source, StreamIndex } from "./stream-index.ts";
 
 export type Lookup = {
   readonly messages: StreamIndex<Delivery>;
@@ -64,7 +65,7 @@ const keysOfTask = (row: A2aTaskRow): string[] => [
   ...requestIdsOf(row).map((id) => lookupKey.request(row.sender, id)),
 ];
 
-export function createLookup(store: IndexStore, space: string, onError: (error: unknown) => void): Lookup {
+export function createLookup(store: CursorStore, space: string, onError: (error: unknown) => void): Lookup {
   const { nc, records } = store;
   const rowsOf = <T>(kind: "request" | "a2atask", schema: z.ZodType<T>): Omit<Source<T>, "keysOf"> => ({
     name: kind,
@@ -91,7 +92,11 @@ export function createLookup(store: IndexStore, space: string, onError: (error: 
 }
 
 /** A space that has only plain messages does not pay for an index, until its first erasure. */
-export function keepIndexing(lookup: Lookup, { records, signal }: IndexStore, onError: (error: unknown) => void): void {
+export function keepIndexing(
+  lookup: Lookup,
+  { records, signal }: CursorStore,
+  onError: (error: unknown) => void,
+): void {
   const hasRow = async (kind: "request" | "a2atask"): Promise<boolean> =>
     (await records.page({ filter: recordFilter(kind), limit: 1, via: "leader" })).rows.length > 0;
   let isUsed = false;

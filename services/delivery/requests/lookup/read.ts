@@ -29,7 +29,7 @@ const MIN_PULLED = 16;
 const CONSUMER_IDLE_MS = 5000;
 
 /** A row that is rewritten meanwhile moves to the end, so this reads on to the end of a replica that has `lastSeq`. */
-export async function readRows(nc: NatsConnection, reading: Reading): Promise<void> {
+export async function readRows(nc: NatsConnection, reading: Reading, pageRows = PAGE_ROWS): Promise<void> {
   const { stream, filter, lastSeq, onEntry } = reading;
   let { after } = reading;
   const passOn = (entry: Entry): boolean => {
@@ -37,7 +37,7 @@ export async function readRows(nc: NatsConnection, reading: Reading): Promise<vo
     return onEntry(entry);
   };
   for (;;) {
-    const { messages, done } = await directPage(nc, stream, { filter, fromSeq: after + 1, batch: PAGE_ROWS });
+    const { messages, done } = await directPage(nc, stream, { filter, fromSeq: after + 1, batch: pageRows });
     if (!messages.every(passOn)) return;
     if (!done) continue;
     if (messages.length > 0 && after >= lastSeq) return;

@@ -7,13 +7,11 @@
  * 2. A search first reads everything after the cursor. So it finds each message that was stored before it began, and still is.
  * 3. Nothing here has a key itself, only 32 bits of its hash.
  */
-import type { NatsConnection } from "@nats-io/transport-node";
 import { LRUCache } from "lru-cache";
 import { batchCalls } from "../../../../shared/core/async/batch-calls.ts";
-import type { Bucket } from "../../../../shared/core/broker/storage/bucket.ts";
 import { leaderGet } from "../../../../shared/core/broker/storage/leader.ts";
 import { streamState } from "../../../../shared/core/broker/streams/ensure.ts";
-import { Position, cursorKey, readCursor, survivingSeq } from "../cursors.ts";
+import { type CursorStore, Position, cursorKey, readCursor, survivingSeq } from "../cursors.ts";
 import type { Entry, Reading } from "./read.ts";
 import { type Postings, Segments, type Subjects, hashOf, shardOf } from "./segments.ts";
 
@@ -22,13 +20,6 @@ export type Source<T> = Subjects & {
   /** Returns undefined for a malformed message, which no search finds. */
   readonly parse: (entry: Entry) => T | undefined;
   readonly keysOf: (value: T) => readonly string[];
-};
-
-export type IndexStore = {
-  readonly nc: NatsConnection;
-  readonly records: Bucket;
-  readonly connectionChanges: () => number;
-  readonly signal: AbortSignal;
 };
 
 export type Found<T> = { readonly seq: number; readonly value: T };
@@ -59,13 +50,13 @@ const seqsIn = ({ hashes, seqs }: Postings, wanted: ReadonlySet<number>): number
   seqs.filter((_, index) => wanted.has(hashes[index] ?? -1));
 
 export class StreamIndex<T> {
-  readonly #store: IndexStore;
+  readonly #store: CursorStore;
   readonly #source: Source<T>;
   readonly #segments: Segments;
   readonly #shards = new LRUCache<string, Postings>({ ...SHARD_CACHE, sizeCalculation: ({ seqs }) => seqs.length + 1 });
   #tail: Tail | undefined;
 
-  constructor(store: IndexStore, source: Source<T>) {
+  constructor(store: CursorStore, source: Source<T>) {
     this.#store = store;
     this.#source = source;
     this.#segments = new Segments(store.nc, store.records, source);

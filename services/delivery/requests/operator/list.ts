@@ -2,9 +2,10 @@
  * Lists requests, the most recently changed first.
  *
  * The broker reads only forwards, so this reads ranges of revisions, from the newest range to the oldest. It needs no
- * index, and any instance can continue a listing. A request that changes meanwhile moves before the first page.
+ * index, and any instance can continue a listing. A request that changes meanwhile moves before the first page. If only open
+ * requests are wanted, it reads those in the process's list of them instead.
  */
-import { bucketOf, parseStored } from "../../../../shared/core/broker/storage/bucket.ts";
+import { type Row, bucketOf, parseStored } from "../../../../shared/core/broker/storage/bucket.ts";
 import { type StoredEntry, leaderRead } from "../../../../shared/core/broker/storage/leader.ts";
 import { directPage } from "../../../../shared/core/broker/storage/pages.ts";
 import { isKvTombstone, isPruned } from "../../../../shared/core/broker/storage/stored-headers.ts";
@@ -16,8 +17,9 @@ import type {
   RequestListArgs,
   RequestPage,
 } from "../../../../shared/requests/contract/admin.ts";
+import { isOpenState } from "../../../../shared/requests/contract/requests.ts";
 import { RequestRow } from "../../../../shared/requests/rows.ts";
-import type { RequestContext } from "../context.ts";
+import { type RequestContext, readRequest } from "../context.ts";
 import { settle } from "../settle.ts";
 import type { ContextMatchers } from "./contexts.ts";
 import { stateOf } from "../state.ts";
@@ -34,17 +36,14 @@ export async function listRequests(
   args: RequestListArgs,
   contextMatchers: ContextMatchers,
 ): Promise<RequestPage> {
-  const { limit, cursor, states, thread, createdAfter = -Infinity } = args;
+  const { limit, states, thread } = args;
   const stopAt = performance.now() + SEARCH_MS;
   const isInContext = contextMatchers(thread ?? "", stopAt);
   const isInThread = async (row: RequestRow): Promise<boolean | undefined> =>
     thread === undefined || (row.thread ?? row.id) === thread || isInContext(row);
   const requests: RequestEntry[] = [];
-  for await (const { subject, seq, timeMs, headers, data } of newestFirst(context, keyFilterOf(args), cursor)) {
-    // All further rows were written, and so created, even earlier.
-    if (timeMs + CLOCK_SKEW_MS < createdAfter) break;
-    if (isKvTombstone(headers) || isPruned(headers)) continue;
-    const stored = parseStored(subject, RequestRow, parseJson(data));
+  const wantsOnlyOpen = states?.every(isOpenState) === true;
+  for await (const { value: stored, revision: seq } of (wantsOnlyOpen ? openRows : allRows)(context, args)) {
     const isMatch = matchesNamesAndTimes(stored, args) && (await isInThread(stored));
     if (isMatch === undefined) return { requests, cursor: seq + 1 };
     // The row of an open request may not show yet that it has been answered or has expired.
@@ -56,6 +55,29 @@ export async function listRequests(
     if (performance.now() > stopAt) return { requests, cursor: seq };
   }
   return { requests };
+}
+
+async function* allRows(context: RequestContext, args: RequestListArgs): AsyncGenerator<Row<RequestRow>> {
+  const { cursor, createdAfter = -Infinity } = args;
+  for await (const { subject, seq, timeMs, headers, data } of newestFirst(context, keyFilterOf(args), cursor)) {
+    // All further rows were written, and so created, even earlier.
+    if (timeMs + CLOCK_SKEW_MS < createdAfter) return;
+    if (!isKvTombstone(headers) && !isPruned(headers))
+      yield { value: parseStored(subject, RequestRow, parseJson(data)), revision: seq };
+  }
+}
+
+/** Has the same order and cursors as `allRows`. */
+async function* openRows(context: RequestContext, args: RequestListArgs): AsyncGenerator<Row<RequestRow>> {
+  const { cursor = Infinity, sender: wanted } = args;
+  await context.open.catchUp();
+  const listed = [...context.open.byKey.values()].filter(
+    ({ revision, sender }) => revision < cursor && (wanted === undefined || isActor(dotForm(sender), wanted)),
+  );
+  for (const { sender, id, revision } of listed.toSorted((a, b) => b.revision - a.revision)) {
+    const row = await readRequest(context, sender, id);
+    if (row !== undefined) yield { value: row.value, revision };
+  }
 }
 
 function keyFilterOf({ sender = "*" }: RequestFilter): string {

@@ -1,0 +1,138 @@
+/** What the delivery service reads for a request, for a restart and while requests wait. */
+import type { NatsConnection } from "@nats-io/transport-node";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { storeRoleLimits } from "../../cli/requests/limits.ts";
+import { listRequests } from "../../cli/requests/operator/connection.ts";
+import { bucketOf } from "../../shared/core/broker/storage/bucket.ts";
+import { requestKey } from "../../shared/requests/rows.ts";
+import type { Session } from "../../shared/sdk/index.ts";
+import { type TestSpace, startSpace } from "../support/spaces/space.ts";
+import { take } from "../support/spaces/sessions.ts";
+import { countReads } from "./support/reads.ts";
+import { storeTickets, times } from "./support/stored-history.ts";
+
+const POLL = { timeout: 60_000, interval: 200 };
+const WIDE = { maxOpenRequests: 10_000, maxRequestsPerHour: 100_000, maxFileMiB: 100 };
+const OPEN = { states: ["waiting", "working"] };
+let space: TestSpace;
+let store: NatsConnection;
+let count = 0;
+
+beforeAll(async () => {
+  space = await startSpace();
+  const observer = await space.openStore("main");
+  store = observer.nc;
+  space.defer(observer.close);
+});
+afterAll(() => space.stop());
+
+const call = async (endpoint, command, args) => ({ data: await space.call(command, args, { endpoint }) });
+const records = () => bucketOf({ store, space: "main" }, "records");
+const idsOf = async (filter: object, limit = 1000) =>
+  (await listRequests(call, filter, { limit })).requests.map(({ id }) => id);
+
+async function actor(role?: string): Promise<Session> {
+  const session = await space.sessions.minted({ actor: `actor${(count += 1)}`, ...(role && { role }) });
+  onTestFinished(() => session.close());
+  return session;
+}
+
+async function newRole(limits?: object) {
+  const role = `role${(count += 1)}`;
+  if (limits !== undefined) await storeRoleLimits(call, { role, perCaller: { ...WIDE, ...limits } });
+  return { to: { role }, holder: await actor(role) };
+}
+
+/** Only the sweep can have ended it, because this makes no call. */
+const storedStateOf = async ({ me }: Session, id: string) =>
+  (await records().get(requestKey(me.principal, id))).value["end"]?.state;
+
+/** Each round of the sweep reads the publications once. */
+async function untilSwept(rounds: number) {
+  let seen = 0;
+  const callback = (_error, message) => void (seen += Number(message.string().includes(".publication.")));
+  const subscription = store.subscribe("$JS.API.DIRECT.GET.>", { callback });
+  await expect.poll(() => seen, POLL).toBeGreaterThanOrEqual(rounds);
+  subscription.unsubscribe();
+}
+
+test("a request in a thread, with limits and two children, takes under 70 reads", async () => {
+  const [desk, billing, shipping] = [await newRole({}), await newRole(), await newRole()];
+  for (const { holder } of [billing, shipping]) holder.onRequest(() => "a fact");
+  desk.holder.onRequest(async ({ ask }) => {
+    await Promise.all([billing, shipping].map(({ to }) => ask(to, "a question")));
+    return "an answer";
+  });
+  const caller = await actor();
+  const tickets = 20;
+  const { reads } = await countReads(store, async () => {
+    for (let sent = 0; sent < tickets; sent += 1) {
+      const request = await caller.request(desk.to, "a ticket", { thread: `thread-${sent}` });
+      expect(await request.result()).toMatchObject({ state: "answered", usage: { requests: 3 } });
+    }
+  });
+  expect(reads / tickets).toBeLessThan(70);
+});
+
+test("a restart and a list of open requests read no old requests, and an hourly limit still holds", async () => {
+  const [caller, idle, limited] = [await actor(), await newRole(), await newRole({ maxRequestsPerHour: 1 })];
+  limited.holder.onRequest(() => "done");
+  const first = await caller.request(idle.to, "before the history");
+  expect(await (await caller.request(limited.to, "uses the hour")).result()).toMatchObject({ state: "answered" });
+  const finished = 3000;
+  await storeTickets(store, caller.me.principal, finished);
+  const second = await caller.request(idle.to, "after the history");
+  await untilSwept(3);
+
+  await space.delivery.kill();
+  const { requests } = await countReads(store, async () => {
+    space.delivery.restart();
+    await space.delivery.ready();
+    expect(await idsOf(OPEN)).toEqual([second.id, first.id]);
+  });
+  // The index reads its tail in larger pages, and the number of those does not depend on the history.
+  const pages = requests.filter((request) => /request\.\*.*"batch":256/.test(request));
+  expect(pages.length).toBeLessThan(finished / 256 / 2);
+  await untilSwept(2);
+  const listing = await countReads(store, async () => {
+    expect(await idsOf(OPEN, 1)).toEqual([second.id]);
+    expect(await idsOf({ ...OPEN, sender: caller.me.id })).toEqual([second.id, first.id]);
+    expect(await idsOf({ ...OPEN, sender: "nobody" })).toEqual([]);
+  });
+  expect(listing.bytes).toBeLessThan(100_000);
+
+  const held = await caller.request(limited.to, "over the limit");
+  expect(await held.status()).toMatchObject({ state: "waiting", text: expect.stringContaining("in an hour") });
+
+  await first.cancel();
+  await space.broker.kill();
+  await space.broker.restart();
+  await expect.poll(() => idsOf(OPEN), POLL).toEqual([held.id, second.id]);
+  await Promise.all([second, held].map((request) => request.cancel()));
+}, 180_000);
+
+test("waiting requests cost the sweep few reads, and still expire, find a reply and end with their sender", async () => {
+  const [caller, limited, plain] = [await actor(), await newRole({}), await newRole()];
+  const waiting = 300;
+  const queued = await caller.request(plain.to, "answered by a plain client");
+  const ids: string[] = [];
+  for (const { to } of [limited, plain])
+    await times(waiting, async () => ids.push((await caller.request(to, "waits")).id));
+  await untilSwept(2);
+
+  const rounds = 2;
+  const { reads } = await countReads(store, () => untilSwept(rounds));
+  expect(reads / rounds).toBeLessThan(waiting);
+
+  const expiring = await caller.request(limited.to, "held until it expires", { timeoutMs: 6000 });
+  const [item] = await take(plain.holder, 1);
+  await plain.holder.dm(caller.me.id, "a reply", { replyTo: item.id });
+  await expect.poll(() => storedStateOf(caller, queued.id), POLL).toBe("answered");
+  await expect.poll(() => storedStateOf(caller, expiring.id), POLL).toBe("expired");
+
+  const { principal, uid } = caller.me;
+  const { opId } = await space.call("deprovision", principal);
+  await space.call("deprovision-complete", { ...principal, uid, opId });
+  const states = async () => new Set(await Promise.all(ids.map((id) => storedStateOf(caller, id))));
+  await expect.poll(states, POLL).toEqual(new Set(["cancelled"]));
+}, 180_000);
