@@ -171,7 +171,7 @@ type ReceivedUpdate = { readonly update: RequestUpdate; readonly from: string };
 /** The reply to the send, and every announcement of a change since before that. */
 type KnownState = { readonly report: RequestReport; readonly updates: readonly ReceivedUpdate[] };
 
-/** Returns the state at most once, and stops collecting. So start to listen yourself before you yield. */
+/** Returns the state for a second after the send. It is not kept up to date, so start to listen yourself before you yield. */
 export type TakeKnownState = () => KnownState | undefined;
 
 type HeadStart = {
@@ -185,10 +185,8 @@ const MAX_UPDATES = 8;
 /** Collects a request's updates from before it is sent, so that whoever waits for it right away need not read its state. */
 export function collectUpdates(link: RequestLink, id: string): HeadStart {
   let updates: ReceivedUpdate[] | undefined = [];
-  let timer: ReturnType<typeof setTimeout> | undefined;
   const stop = (): void => {
     updates = undefined;
-    clearTimeout(timer);
     stopListening();
   };
   const stopListening = link.listen(id, (update, from) => {
@@ -197,12 +195,8 @@ export function collectUpdates(link: RequestLink, id: string): HeadStart {
   return {
     stop,
     sent: (report) => {
-      timer = setTimeout(stop, KEEP_MS).unref();
-      return () => {
-        const known = updates && { report, updates };
-        stop();
-        return known;
-      };
+      setTimeout(stop, KEEP_MS).unref();
+      return () => updates && { report, updates };
     },
   };
 }

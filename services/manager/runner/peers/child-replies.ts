@@ -10,6 +10,7 @@ import { ErrorCode } from "../../../../shared/core/contract/errors.ts";
 import type { InboxItem } from "../../../../shared/messaging/client/inbox/item.ts";
 import { peerLabel } from "../../../../shared/messaging/client/publish/peer-label.ts";
 import { notAcceptedError } from "../../../../shared/messaging/contract/accept-from.ts";
+import type { SentRequest } from "../../../../shared/requests/client/types.ts";
 import type { RequestStatus } from "../../../../shared/requests/contract/status.ts";
 import { ReplyPart } from "../../../../shared/requests/contract/requests.ts";
 import { hasThreads } from "../../../../shared/agents/files/persona.ts";
@@ -51,8 +52,13 @@ export function matchChild({ parents, launch }: TurnContext, item: InboxItem): R
   return replyFields(found.parent, found.child);
 }
 
-/** Waits until the child ends, its parent is closed or the runner stops. */
-export async function followChild(context: TurnContext, parent: Parent, child: Child): Promise<void> {
+/** Waits until the child ends, its parent is closed or the runner stops. `sent` saves a read if it has just been sent. */
+export async function followChild(
+  context: TurnContext,
+  parent: Parent,
+  child: Child,
+  sent?: SentRequest,
+): Promise<void> {
   const { session, parents, timings } = context;
   if (!isRequest(child)) return;
   const stopping = AbortSignal.any([context.stopping, parents.closingOf(parent)]);
@@ -60,7 +66,7 @@ export async function followChild(context: TurnContext, parent: Parent, child: C
   let status: RequestStatus;
   try {
     const policy = { retryIf, delay: timings.retryMs, signal: stopping };
-    status = await retry(policy, () => session.requests.get(child.id).result({ signal: stopping }));
+    status = await retry(policy, () => (sent ?? session.requests.get(child.id)).result({ signal: stopping }));
   } catch {
     if (!stopping.aborted) addNotice(context, parent, child, "failed", "Its result is no longer stored.");
     return;

@@ -136,7 +136,7 @@ function sendRequest(
     const sent = await host.session.request(question.to, content, { ...options, ...inherited });
     host.exchanges.sent(sent.id, nextInExchange(turn));
     recordQuestion(host, turn, sent.id);
-    if (inherited !== undefined) addChild(host, turn, sent.id, question);
+    if (inherited !== undefined) addChild(host, turn, sent.id, question, sent);
     return sent;
   });
 }
@@ -156,13 +156,13 @@ function childOptions(
   return { ...rules.childOptions(question, options), idempotencyKey };
 }
 
-function addChild(host: ToolHost, turn: Turn, id: string, question: Question): void {
+function addChild(host: ToolHost, turn: Turn, id: string, question: Question, sent?: SentRequest): void {
   const child = { ...question, id, at: Date.now(), isAwaited: true };
   const work = turn.work.peers?.parent;
   // The workflow has cancelled its turn while the question was being sent.
   if (work === undefined) return void host.parents.cancel(child);
   const parent = host.parents.addChild(work, child);
-  if (parent !== undefined) void followChild(host, parent, child);
+  if (parent !== undefined) void followChild(host, parent, child, sent);
 }
 
 /** An answer that the model has read as a tool's result starts no turn. A later one does. */

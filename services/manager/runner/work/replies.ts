@@ -13,7 +13,7 @@ import { isMentioned } from "../../../../shared/core/contract/agent-names.ts";
 import { termsOf } from "../../../../shared/requests/client/work.ts";
 import { REPLY_PART, type ReplyPart, requestIdOf } from "../../../../shared/requests/contract/requests.ts";
 import { fitAnswer } from "../long-text.ts";
-import type { Delegation, Exchange, Request } from "../store.ts";
+import type { Delegation, Exchange, Request, TrackedRequest } from "../store.ts";
 
 /** How long a direct message without `replyTo` is taken as the answer to an open question. */
 export const UNMARKED_REPLY_MS = 10 * 60_000;
@@ -39,6 +39,12 @@ export const exchangeParts = (exchange: Exchange | undefined): Part[] =>
 /** The id of the message or tracked request that this one replies to. */
 export const answeredId = ({ replyTo }: InboxItem): string | undefined => requestIdOf(replyTo) ?? replyTo;
 
+/**
+ * The requests that this process has received in their first delivery, and has not begun. The delivery service need not search
+ * for an earlier answer to those. It is not stored, because a restarted runner may already have answered.
+ */
+export const firstDeliveries = new WeakSet<TrackedRequest>();
+
 /** Returns the message as a request, or undefined if its sender expects no answer. */
 export function requestOf(item: InboxItem, me: Session["me"], exchange?: Exchange): Request | undefined {
   const isNotice = item.kind === "dm" && item.notice !== undefined;
@@ -58,6 +64,7 @@ export function requestOf(item: InboxItem, me: Session["me"], exchange?: Exchang
     traceparent: terms.traceparent,
     tracestate: terms.tracestate,
   };
+  if (tracked !== undefined && item.deliveries === 1) firstDeliveries.add(tracked);
   return {
     id: item.id.slice(0, MAX_ID_LENGTH),
     from: item.from.id,
@@ -96,15 +103,15 @@ export function stateParts({ tracked }: Request, state: ReplyPart["state"]): Rep
   return [{ kind: REPLY_PART, state, ...conversation, ...(usage && { usage }) }];
 }
 
-/** Answers a mention in its channel if the agent may post there, and anything else by direct message. */
-export async function sendAutomatic(
+/** Answers a mention in its channel if the agent may post there, and anything else by direct message, whose sequence it returns. */
+export async function sendReply(
   session: Session,
   request: Request,
   body: string,
   state: ReplyPart["state"] = "working",
   attached: readonly Part[] = [],
   listed?: readonly ListedPart[],
-): Promise<void> {
+): Promise<number | undefined> {
   const parts: Part[] = [
     text(fitAnswer(body)),
     ...attached,
@@ -121,12 +128,16 @@ export async function sendAutomatic(
       if (code !== ErrorCode.PermissionDenied && code !== ErrorCode.BadRequest) throw thrown;
     }
   }
-  await session.dm(request.from, parts, options);
+  return (await session.dm(request.from, parts, options)).seq;
+}
+
+export async function sendAutomatic(session: Session, request: Request, body: string): Promise<void> {
+  await sendReply(session, request, body);
 }
 
 /** Tells a sender privately what became of a request. `what` continues a sentence that starts with the agent's name. */
-export function sendNotice(session: Session, request: Request, what: string): Promise<void> {
-  return sendAutomatic(session, { ...request, channel: undefined }, `${session.me.name} ${what}`, "failed");
+export async function sendNotice(session: Session, request: Request, what: string): Promise<void> {
+  await sendReply(session, { ...request, channel: undefined }, `${session.me.name} ${what}`, "failed");
 }
 
 export const sendRefusal = (session: Session, request: Request, why: string): Promise<void> =>

@@ -5,7 +5,7 @@ import { isUnreachable, toCotalError } from "../../../../shared/core/contract/er
 import { encodeJson } from "../../../../shared/core/contract/json.ts";
 import type { Part } from "../../../../shared/messaging/contract/parts.ts";
 import { callRequestCommand } from "../../../../shared/requests/client/link.ts";
-import type { RequestWork } from "../../../../shared/requests/client/work.ts";
+import type { OwnWork } from "../../../../shared/requests/client/work.ts";
 import type { ListedPart } from "../../../../shared/requests/contract/answer-parts.ts";
 import type { ReplyPart } from "../../../../shared/requests/contract/requests.ts";
 import { AnswerFiles } from "../answers/answer-files.ts";
@@ -18,7 +18,7 @@ import type { PromptMessage } from "../prompts/message.ts";
 import type { Input, Request, TrackedRequest } from "../store.ts";
 import type { TurnContext } from "../turns/context.ts";
 import { MessageWork } from "./message.ts";
-import { sendAutomatic, sendNotice } from "./replies.ts";
+import { firstDeliveries, sendNotice, sendReply } from "./replies.ts";
 import type { AwaitedResult, Conclusion, PeerRules, ToolUse, Work } from "./work.ts";
 
 type Result = { readonly state: ReplyPart["state"]; readonly text: string; readonly value?: Json };
@@ -39,7 +39,7 @@ export class TrackedRequestWork extends MessageWork {
   readonly #request: Request;
   readonly #tracked: TrackedRequest;
   readonly #answerFiles: AnswerFiles;
-  #begun: RequestWork | undefined;
+  #begun: OwnWork | undefined;
   #progress: NodeJS.Timeout | undefined;
   #isInPassage = false;
   #value: Json | undefined;
@@ -48,6 +48,8 @@ export class TrackedRequestWork extends MessageWork {
   #continues = false;
   /** Set once a reply has ended the request, and has reported its usage. */
   #isAnswered = false;
+  /** The sequence of that reply. */
+  #answerSeq: number | undefined;
 
   constructor(context: TurnContext, key: string, input: Input, request: Request, tracked: TrackedRequest) {
     super(context, key, input);
@@ -102,7 +104,8 @@ export class TrackedRequestWork extends MessageWork {
 
   override async prepare(signal: AbortSignal, onUnneeded: () => void): Promise<string | undefined> {
     const { expiresAt, ownExpiresAt } = this.#tracked;
-    this.#begun = await this.context.session.requests.begin({ ...receivedOf(this.#request), expiresAt, ownExpiresAt });
+    const received = { ...receivedOf(this.#request), ...(firstDeliveries.delete(this.#tracked) && { deliveries: 1 }) };
+    this.#begun = await this.context.session.requests.begin({ ...received, expiresAt, ownExpiresAt });
     if (this.#begun.signal.aborted) {
       onUnneeded();
       return undefined;
@@ -171,7 +174,10 @@ export class TrackedRequestWork extends MessageWork {
       if (value !== undefined) attached.push({ kind: "data", data: value });
       if (state === "answered" && text === "" && attached.length === 0) {
         await sendNotice(session, this.#request, `ended its turn without an answer; see cotal logs ${session.me.name}`);
-      } else await sendAutomatic(session, this.#request, text, state, attached, this.#partsBeside(text, value));
+      } else {
+        const seq = await sendReply(session, this.#request, text, state, attached, this.#partsBeside(text, value));
+        if (state !== "working") this.#answerSeq = seq;
+      }
     } catch (thrown) {
       if (isUnreachable(thrown)) throw thrown;
       await sendNotice(session, this.#request, `could not send its answer: ${toCotalError(thrown).message}`);
@@ -194,7 +200,7 @@ export class TrackedRequestWork extends MessageWork {
     if (usage !== undefined)
       callRequestCommand(this.context.session.call, { op: "check", sender, messageId, usage }).catch(() => undefined);
     clearInterval(this.#progress);
-    this.#begun?.end();
+    this.#begun?.end(this.#answerSeq);
     if (!this.#continues) this.#answerFiles.remove();
   }
 }
