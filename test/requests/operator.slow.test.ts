@@ -1,10 +1,10 @@
 /** The operator lists, shows, cancels and retries every sender's requests. */
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { listRequests, retryRequest, showRequest } from "../../cli/requests/operator/connection.ts";
-import { createContextMatchers } from "../../services/delivery/requests/operator/contexts.ts";
 import { whenAborted } from "../../shared/core/async/wait.ts";
 import { mapConcurrent } from "../../shared/core/async/map-concurrent.ts";
 import { bucketOf } from "../../shared/core/broker/storage/bucket.ts";
+import { runActor } from "../../shared/identity/rows/runs.ts";
 import { a2aThread } from "../../shared/requests/contract/a2a-tasks.ts";
 import { RequestRow, a2aTaskKey, requestKey, retryIdFor } from "../../shared/requests/rows.ts";
 import type { RequestHandler, Session } from "../../shared/sdk/index.ts";
@@ -204,27 +204,31 @@ test("a request's details have its descendants, and only the first can be retrie
   await expect(retry(descendants[1].id)).rejects.toMatchObject({ next: `retry ${id} instead` });
 });
 
-test("a search for an A2A context that runs out of time has no answer, and the next one continues it", async () => {
+test("an A2A context's requests are listed in pages, with those of its runs", async () => {
   const { nc, close } = await space.openStore("main");
   onTestFinished(close);
-  const context = { store: nc, space: "main" };
+  const { role } = await holder();
+  const run = await space.sessions.minted({ actor: runActor("run1") });
+  onTestFinished(() => run.close());
   const sender = { ...alice.me.principal, uid: "u" };
-  for (const [index, contextId] of ["first", "second", "wanted"].entries()) {
+  for (const [index, work] of [{ requestId: "r" }, { runId: "run1", checkpoints: [] }].entries()) {
     const id = String(index).repeat(32);
-    const task = {
-      id,
-      publication: "help",
-      contextId,
-      work: { requestId: "r" },
-      messages: [],
-      history: [],
-      lastMessageAt: 0,
-    };
-    await bucketOf(context, "records").put(a2aTaskKey(sender, id), { v: 1, sender, task }, { ifRevision: undefined });
+    const task = { id, publication: "help", contextId: "wanted", work, messages: [], history: [], lastMessageAt: 0 };
+    await bucketOf({ store: nc, space: "main" }, "records").tryCreate(a2aTaskKey(sender, id), { v: 1, sender, task });
   }
-  const matchers = createContextMatchers(context);
-  // Each of these has time for one task.
-  const match = (contextId: string) => matchers("wanted", 0)({ sender, thread: a2aThread("help", contextId) });
-  for (let task = 0; task < 3; task += 1) expect(await match("wanted")).toBeUndefined();
-  expect([await match("wanted"), await match("first")]).toEqual([true, false]);
+  const expected: string[] = [];
+  for (const from of [run, alice, run, alice, run]) {
+    const request = await from.request(role, "text", from === alice ? { thread: a2aThread("help", "wanted") } : {});
+    expected.unshift((await request.cancel()).id);
+  }
+  await alice.request(role, "text", { thread: a2aThread("help", "other") });
+
+  const listed: string[] = [];
+  for (let cursor: number | undefined = Number.MAX_SAFE_INTEGER; cursor !== undefined;) {
+    const page = await listRequests(call, { thread: "wanted" }, { limit: 2, cursor });
+    listed.push(...page.requests.map(({ id }) => id));
+    ({ cursor } = page);
+  }
+  expect(listed).toEqual(expected);
+  expect(await idsOf({ thread: "wanted", sender: "alice" })).toEqual([expected[1], expected[3]]);
 });

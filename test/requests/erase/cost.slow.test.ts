@@ -87,6 +87,11 @@ test("a thread, a request or an A2A task is erased with few reads, before and af
   await erase("unknown");
   await space.json("task", "list", "--status", "open");
 
+  const listing = await countReads(store, async () => {
+    expect(await space.json("task", "list", "--thread", "reqx-context")).toMatchObject([{ id: byRequest.requestId }]);
+  });
+  expect(listing.bytes).toBeLessThan(100_000);
+
   const removed = { requests: 2, tasks: 1, messages: 4, files: 2 };
   for (const customer of ["oldx", "newx"]) {
     const cost = await countReads(store, async () => expect(await erase(customer)).toMatchObject({ removed }));

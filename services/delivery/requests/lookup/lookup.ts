@@ -1,4 +1,4 @@
-/** The indexes by which an erasure finds direct messages, requests and A2A tasks, and the keys that each has. */
+/** The indexes by which an erasure and the operator's list find direct messages, requests and A2A tasks, and the keys that each has. */
 import type { z } from "zod";
 import { repeat } from "../../../../shared/core/async/retry.ts";
 import { pollInterval } from "../../../../shared/core/async/timings.ts";
@@ -25,11 +25,13 @@ export type Lookup = {
 
 const INTERVAL_MS = pollInterval(15_000);
 
-/** Every key names an actor: the sender of a request or a task, or either party of a message. */
+/** `actor` is the sender of a request or a task, or either party of a message. */
 export const lookupKey = {
   /** A thread, or an A2A context. A tombstone has the same key as the row that it replaces. */
   thread: (actor: Principal, name: string): string =>
     `thread ${dotForm(actor)} ${isErasedName(name) ? name : erasedName(actor, name)}`,
+  /** The same for the operator's list, which knows no actor and finds no tombstone by it. Messages do not have this key. */
+  anyonesThread: (name: string): string => `anyone ${name}`,
   /** A request's message, and the replies to it. */
   message: (actor: Principal, messageId: string): string => `message ${dotForm(actor)} ${messageId}`,
   /** The A2A task that a request is part of. */
@@ -54,6 +56,7 @@ function keysOfMessage({ from, target, message }: Delivery): string[] {
 /** The follow-ups of a request without a thread have its id as their thread. A tombstone needs none of its files. */
 const keysOfRequest = ({ sender, id, thread = id, files = [], erasedAt }: RequestRow): string[] => [
   lookupKey.thread(sender, thread),
+  lookupKey.anyonesThread(thread),
   ...(erasedAt === undefined ? files.map((digest) => lookupKey.file(sender, digest)) : []),
 ];
 
@@ -62,6 +65,7 @@ export const requestIdsOf = ({ sender, task }: A2aTaskRow): string[] =>
 
 const keysOfTask = (row: A2aTaskRow): string[] => [
   lookupKey.thread(row.sender, row.task.contextId),
+  lookupKey.anyonesThread(row.task.contextId),
   ...requestIdsOf(row).map((id) => lookupKey.request(row.sender, id)),
 ];
 

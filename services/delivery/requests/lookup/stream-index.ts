@@ -24,7 +24,7 @@ export type Source<T> = Subjects & {
 
 export type Found<T> = { readonly seq: number; readonly value: T };
 
-type Search = { readonly fromSeq?: number; readonly isNewestFirst?: boolean };
+type Search = { readonly fromSeq?: number; readonly beforeSeq?: number; readonly isNewestFirst?: boolean };
 
 /** What has been read after the sequence `after`. It continues the cursor that has this `revision`. */
 type Tail = Postings & {
@@ -63,13 +63,16 @@ export class StreamIndex<T> {
   }
 
   /** Yields the messages that have one of the keys, by default in order. A row that is rewritten meanwhile can come twice. */
-  async *find(keys: readonly string[], { fromSeq = 1, isNewestFirst = false }: Search = {}): AsyncGenerator<Found<T>> {
+  async *find(keys: readonly string[], search: Search = {}): AsyncGenerator<Found<T>> {
+    const { fromSeq = 1, beforeSeq = Infinity, isNewestFirst = false } = search;
     const { stream, parse, keysOf } = this.#source;
     const [wanted, hashes, tried] = [new Set(keys), new Set(keys.map(hashOf)), new Set<number>()];
     // A row that is gone may have been rewritten since the tail was read.
     for (let mayHaveMore = keys.length > 0; mayHaveMore;) {
       mayHaveMore = false;
-      const seqs = [...(await this.#candidates(hashes))].filter((seq) => seq >= fromSeq && !tried.has(seq));
+      const seqs = [...(await this.#candidates(hashes))].filter(
+        (seq) => seq >= fromSeq && seq < beforeSeq && !tried.has(seq),
+      );
       for (const seq of seqs.toSorted((a, b) => (isNewestFirst ? b - a : a - b))) {
         tried.add(seq);
         const entry = await leaderGet(this.#store.nc, stream, seq);

@@ -7,7 +7,6 @@ import { handleRequest } from "../command.ts";
 import type { RequestContext } from "../context.ts";
 import { withOwnLookups } from "../lifecycles.ts";
 import { endRequest, settle } from "../settle.ts";
-import { createContextMatchers } from "./contexts.ts";
 import { findRequest, findTaskWork } from "./find.ts";
 import { listRequests } from "./list.ts";
 import { retryRequest } from "./retry.ts";
@@ -16,9 +15,8 @@ import { showRequest } from "./show.ts";
 const CANCELLED_BY_OPERATOR = "the operator cancelled it";
 
 export function operatorHandlers(context: RequestContext): HandlerTable {
-  const contextMatchers = createContextMatchers(context);
   return handlersOf(REQUEST_ADMIN_CLUSTER, {
-    "request-list": (args) => listRequests(withOwnLookups(context), args, contextMatchers),
+    "request-list": (args) => listRequests(withOwnLookups(context), args),
     "request-show": async ({ id }) => showRequest(context, await findRequest(context, id)),
     "request-status": async ({ id }) => reportForSender(context, await findRequest(context, id)),
     "request-of-task": ({ id }) => findTaskWork(context, id),

@@ -2,9 +2,10 @@
  * Lists requests, the most recently changed first.
  *
  * The broker reads only forwards, so this reads ranges of revisions, from the newest range to the oldest. It needs no
- * index, and any instance can continue a listing. A request that changes meanwhile moves before the first page. If only open
- * requests are wanted, it reads those in the process's list of them instead.
+ * index, and any instance can continue a listing. A request that changes meanwhile moves before the first page. The
+ * requests of a thread, and open requests, are found without reading the others.
  */
+import { waitAtMost } from "../../../../shared/core/async/wait.ts";
 import { type Row, bucketOf, parseStored } from "../../../../shared/core/broker/storage/bucket.ts";
 import { type StoredEntry, leaderRead } from "../../../../shared/core/broker/storage/leader.ts";
 import { directPage } from "../../../../shared/core/broker/storage/pages.ts";
@@ -21,33 +22,26 @@ import { isOpenState } from "../../../../shared/requests/contract/requests.ts";
 import { RequestRow } from "../../../../shared/requests/rows.ts";
 import { type RequestContext, readRequest } from "../context.ts";
 import { settle } from "../settle.ts";
-import type { ContextMatchers } from "./contexts.ts";
 import { stateOf } from "../state.ts";
 import { entryOf } from "./entry.ts";
+import { threadRows } from "./thread-rows.ts";
 
 /** After this long, a call returns what it has found, with a cursor. */
 const SEARCH_MS = 2000;
 const RANGE_ROWS = 256;
+/** A cursor that is above every revision. */
+const FIRST_PAGE = Number.MAX_SAFE_INTEGER;
 /** The clock that dates a request is not the one that dates its row. */
 const CLOCK_SKEW_MS = 60_000;
 
-export async function listRequests(
-  context: RequestContext,
-  args: RequestListArgs,
-  contextMatchers: ContextMatchers,
-): Promise<RequestPage> {
-  const { limit, states, thread } = args;
+export async function listRequests(context: RequestContext, args: RequestListArgs): Promise<RequestPage> {
+  const { limit, cursor, states, thread } = args;
   const stopAt = performance.now() + SEARCH_MS;
-  const isInContext = contextMatchers(thread ?? "", stopAt);
-  const isInThread = async (row: RequestRow): Promise<boolean | undefined> =>
-    thread === undefined || (row.thread ?? row.id) === thread || isInContext(row);
+  if (thread !== undefined && !(await isIndexReady(context))) return { requests: [], cursor: cursor ?? FIRST_PAGE };
   const requests: RequestEntry[] = [];
-  const wantsOnlyOpen = states?.every(isOpenState) === true;
-  for await (const { value: stored, revision: seq } of (wantsOnlyOpen ? openRows : allRows)(context, args)) {
-    const isMatch = matchesNamesAndTimes(stored, args) && (await isInThread(stored));
-    if (isMatch === undefined) return { requests, cursor: seq + 1 };
+  for await (const { value: stored, revision: seq } of rowsFor(context, args)) {
     // The row of an open request may not show yet that it has been answered or has expired.
-    const request = isMatch ? await settle(context, stored) : undefined;
+    const request = matchesNamesAndTimes(stored, args) ? await settle(context, stored) : undefined;
     if (request !== undefined && (states?.includes(stateOf(request)) ?? true)) {
       if (requests.length === limit) return { requests, cursor: seq + 1 };
       requests.push(await entryOf(context, request));
@@ -55,6 +49,18 @@ export async function listRequests(
     if (performance.now() > stopAt) return { requests, cursor: seq };
   }
   return { requests };
+}
+
+/** After an upgrade or a restore, the index can take longer than a call may. */
+async function isIndexReady({ lookup }: RequestContext): Promise<boolean> {
+  const indexing = Promise.all([lookup.requests.keepUp(), lookup.tasks.keepUp()]);
+  return (await waitAtMost(indexing, SEARCH_MS)) !== undefined;
+}
+
+/** Yields the rows below the cursor that can match, the newest first. */
+function rowsFor(context: RequestContext, args: RequestListArgs): AsyncGenerator<Row<RequestRow>> {
+  if (args.thread !== undefined) return threadRows(context, args.thread, args.cursor);
+  return args.states?.every(isOpenState) === true ? openRows(context, args) : allRows(context, args);
 }
 
 async function* allRows(context: RequestContext, args: RequestListArgs): AsyncGenerator<Row<RequestRow>> {
@@ -67,7 +73,6 @@ async function* allRows(context: RequestContext, args: RequestListArgs): AsyncGe
   }
 }
 
-/** Has the same order and cursors as `allRows`. */
 async function* openRows(context: RequestContext, args: RequestListArgs): AsyncGenerator<Row<RequestRow>> {
   const { cursor = Infinity, sender: wanted } = args;
   await context.open.catchUp();
@@ -85,10 +90,11 @@ function keyFilterOf({ sender = "*" }: RequestFilter): string {
 }
 
 function matchesNamesAndTimes(request: RequestRow, filter: RequestFilter): boolean {
-  const { role, agent, createdAfter = -Infinity, createdBefore = Infinity } = filter;
+  const { sender, role, agent, createdAfter = -Infinity, createdBefore = Infinity } = filter;
   const { to, createdAt } = request;
   const agents = [request.agent, "agent" in to ? to.agent : undefined];
   return (
+    (sender === undefined || isActor(dotForm(request.sender), sender)) &&
     (role === undefined || ("role" in to && to.role === role)) &&
     (agent === undefined || agents.some((address) => isActor(address, agent))) &&
     createdAt > createdAfter &&
