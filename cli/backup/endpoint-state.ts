@@ -21,11 +21,12 @@ const MANAGER_KINDS: readonly string[] = ["epname", "personas", "authority"];
 /**
  * Record kinds written with the `state-writer` profile, such as checkpoints (`cp`) and their answers.
  * A `statelog` row names revisions, which a restore changes. `servicegrants` rows have their own file.
+ * `svcop` and `svcint` rows belong to an account, keys and lifecycles, all of which a restore replaces.
  */
 const STATE_KINDS = Object.entries(RECORD_KINDS)
   .filter(([, kind]) => ("writer" in kind ? kind.writer : kind.spec) === "state-writer")
   .map(([name]) => name)
-  .filter((name) => name !== "statelog" && name !== "servicegrants");
+  .filter((name) => !["statelog", "servicegrants", "svcop", "svcint"].includes(name));
 
 /** In the order of saving: answers follow the checkpoints that refer to them, and reserved names their people. */
 const KINDS = ["person", "username", ...MANAGER_KINDS, ...STATE_KINDS.filter((kind) => kind !== "answer"), "answer"];

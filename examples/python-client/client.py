@@ -70,15 +70,22 @@ class Login:
     token_file: Path | None = None
 
     def sign_in(self) -> Object:
-        id_token = self.token_file.read_text().strip() if self.token_file else self._post("/dev/token", {})["idToken"]
-        return self._post("/exchange", {"space": self.space, "actor": self.actor, "idToken": id_token})
+        return self._post("/exchange", {"space": self.space, "actor": self.actor, "idToken": self.id_token()})
+
+    def id_token(self) -> str:
+        return self.token_file.read_text().strip() if self.token_file else self._post("/dev/token", {})["idToken"]
+
+    def url(self) -> str:
+        return str(self._listener()["url"]).rstrip("/")
+
+    def _listener(self) -> Object:
+        return {"url": self.exchange} if "://" in self.exchange else decode_object(Path(self.exchange).read_bytes())
 
     def _post(self, path: str, body: Object) -> Object:
-        url, headers = self.exchange, {"content-type": "application/json"}
-        if "://" not in url:
-            listener = json.loads(Path(url).read_text())
-            url, headers["x-cotal-capability"] = listener["url"], listener["capability"]
-        request = urllib.request.Request(url.rstrip("/") + path, encode(body), headers)
+        headers = {"content-type": "application/json"}
+        if secret := self._listener().get("capability"):
+            headers["x-cotal-capability"] = secret
+        request = urllib.request.Request(self.url() + path, encode(body), headers)
         try:
             with urllib.request.urlopen(request, timeout=TIMEOUT) as response:
                 return decode_object(response.read())
@@ -119,7 +126,7 @@ class Client:
         self.id = f"{identity['owner']}.{identity['actor']}"
         self.uid: str = identity["lifecycleUid"]
         self.caller = f"{self.id}.{self.uid}"
-        self._from = {"id": self.id, "name": login.actor}
+        self._from = {"id": self.id, "name": identity["actor"]}
 
     @classmethod
     async def connect(cls, login: Login) -> "Client":

@@ -14,6 +14,7 @@ from client import Client, CotalError, Login, Message, text_of
 from files import download, files_in, upload
 from service import Command, Service
 from session import open_session
+from unattended_service import UnattendedService
 from user_service import UserService
 
 COMMANDS = """commands:
@@ -25,6 +26,7 @@ COMMANDS = """commands:
   submit ENDPOINT COMMAND JSON
   serve ENDPOINT
   service ENDPOINT
+  unattended ENDPOINT STATE_FILE
   session ENDPOINT COMMAND JSON [TEXT...]"""
 
 
@@ -117,6 +119,10 @@ async def main() -> None:
     parser.add_argument("command", nargs=argparse.REMAINDER)
     options = parser.parse_args()
     login = Login(options.server, options.space, options.actor, options.exchange, options.token_file)
+    match options.command:
+        case ["unattended", endpoint, state_file]:
+            service = UnattendedService(login, endpoint, [UPPER], Path(state_file))
+            return await service.serve(lambda approval: show(approval=approval), lambda: show(ready=endpoint))
     client = await Client.connect(login)
     try:
         await run(client, options.command)

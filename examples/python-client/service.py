@@ -34,7 +34,11 @@ class Command:
 class Service:
     def __init__(self, host: Client, endpoint: str, commands: list[Command], revision: int = 1) -> None:
         """Raise `revision` when you change the commands."""
-        self.host, self.endpoint = host, endpoint
+        self.host = host
+        self._prepare(endpoint, commands, revision)
+
+    def _prepare(self, endpoint: str, commands: list[Command], revision: int) -> None:
+        self.endpoint = endpoint
         self.commands = {command.name: command for command in commands}
         self.artifacts: list[str] = []
         self.instance: Object = {}

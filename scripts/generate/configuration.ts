@@ -171,7 +171,7 @@ export function generateConfiguration(): Generated[] {
     "`COTAL_MANAGER_MAX_STORED_MIB`, `COTAL_MANAGER_MOVE_AFTER_SECONDS`, `COTAL_MANAGER_A2A_ORIGINS`,",
     "`COTAL_MANAGER_MIN_FREE_MIB`, `COTAL_MANAGER_REPOSITORY`, `COTAL_MANAGER_BRANCH` and `COTAL_MANAGER_FORGE*`. It also passes on",
     "`COTAL_MAX_CREDENTIAL_SECONDS`, `COTAL_STRICT`, `COTAL_FLOOD_RESPONSE`, `COTAL_WEB_ORIGINS`,",
-    "`COTAL_AUTH_CLIENT_SERVERS`, `COTAL_AUTH_REGISTER_AT_BROKER` and each daemon's `COTAL_<DAEMON>_REQUEST_RATE`.\n",
+    "`COTAL_AUTH_CLIENT_SERVERS`, `COTAL_AUTH_REGISTER_AT_BROKER`, `COTAL_AUTH_SERVICE_ENDPOINTS` and each daemon's `COTAL_<DAEMON>_REQUEST_RATE`.\n",
     "## Ports\n",
     `Under \`cotal up\` the broker listens on 127.0.0.1, on port ${DEFAULT_PORT} unless you pass \`--port\`. The state directory`,
     "remembers the port. Each daemon serves `/livez`, `/readyz` and `/metrics` on its own port, which it logs.",

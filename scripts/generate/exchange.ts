@@ -3,6 +3,7 @@ import { z } from "zod";
 import { AgentBody, PersonBody } from "../../services/auth/edge/exchange-request.ts";
 import { MAX_BODY_BYTES, UNAUTHENTICATED_PATHS } from "../../services/auth/edge/http-refusals.ts";
 import * as shape from "../../shared/identity/contract/exchange.ts";
+import * as service from "../../shared/user-services/contract/http.ts";
 import type { Generated } from "./generated.ts";
 
 const { ExchangeAnswer, ExchangeErrorBody, ExchangeRateLimitBody, SignInAnswer, DevToken, ExchangePath } = shape;
@@ -15,6 +16,12 @@ const SCHEMAS = {
   Keys: z.looseObject({ keys: z.array(z.looseObject({ kty: z.string(), kid: z.string() })) }),
   Refusal: ExchangeErrorBody.extend({ reason: z.string() }),
   RateLimit: ExchangeRateLimitBody,
+  ServiceHostRequest: service.HostEnvelope,
+  ServiceHostAnswer: service.HostAnswer,
+  ServiceAuthorityInfo: service.AuthorityInfo,
+  ServiceAuthorityRequest: service.AuthorityEnvelope,
+  ServiceAuthorityAnswer: service.AuthorityAnswer,
+  ServiceDenial: service.Denied,
 };
 type SchemaName = keyof typeof SCHEMAS;
 
@@ -42,6 +49,31 @@ const EXCHANGE_RESPONSES = {
 const get = (operationId: string, summary: string, description: string, name: SchemaName) => ({
   get: { operationId, summary, responses: { 200: { description, content: json(name) }, ...OTHER } },
 });
+
+const SERVICE_ROUTE =
+  `Answers 404 unless the auth service has ${service.SERVICE_ENDPOINTS_VARIABLE}=true. The specification defines the operations, ` +
+  "their proofs, the states and reasons, and the tokens' claims. It leaves the layout of requests, answers and the witness open, so those " +
+  "field names are Cotal's. docs/reference/service-routes.md lists them.";
+
+function serviceResponses(answer: SchemaName, pending: string) {
+  const denials = Object.entries(service.DENIAL_STATUS);
+  const denied = (status: number) => {
+    const reasons = denials.flatMap(([reason, its]) => (its === status ? [reason] : []));
+    return [
+      status,
+      { description: `Denied: ${reasons.join(", ")}.`, content: json("ServiceDenial", "Refusal") },
+    ] as const;
+  };
+  return {
+    200: { description: "The operation's result.", content: json(answer) },
+    202: { description: pending, content: json(answer) },
+    400: refusal("The body is malformed, names another space, or has the wrong kind of proof."),
+    401: refusal("The proof is not valid."),
+    ...Object.fromEntries([...new Set(denials.map(([, status]) => status))].map(denied)),
+    503: { ...refusal("The request may have been recorded. Repeat it unchanged."), headers: RETRY_AFTER },
+    ...OTHER,
+  };
+}
 
 const PATHS = {
   [ExchangePath.Exchange]: {
@@ -78,6 +110,31 @@ const PATHS = {
     "SignInAnswer",
   ),
   [UNAUTHENTICATED_PATHS.jwks]: get("jwks", "Get the keys that verify bearer tokens", "A JSON Web Key Set.", "Keys"),
+  [service.ServicePath.Host]: {
+    post: {
+      operationId: "serviceHost",
+      summary: "Approve or revoke a user-owned service, or choose its callers",
+      description: `${SERVICE_ROUTE} Only the operator's operations need the access secret.`,
+      security: [{}, { accessSecret: [] }],
+      requestBody: { required: true, content: json("ServiceHostRequest") },
+      responses: serviceResponses("ServiceHostAnswer", "The request that operation-read names has not completed."),
+    },
+  },
+  [service.ServicePath.Authority]: {
+    ...get(
+      "serviceAuthorityInfo",
+      "Get the account that requests name, and the keys that verify a service's tokens",
+      "The space's public identity.",
+      "ServiceAuthorityInfo",
+    ),
+    post: {
+      operationId: "serviceAuthority",
+      summary: "Register an unattended service, and renew its tokens",
+      description: `${SERVICE_ROUTE} The body may have ${service.MAX_AUTHORITY_BODY_BYTES} bytes.`,
+      requestBody: { required: true, content: json("ServiceAuthorityRequest") },
+      responses: serviceResponses("ServiceAuthorityAnswer", "The owner has yet to approve. Repeat the request."),
+    },
+  },
 };
 
 function jsonSchema(schema: z.ZodType) {
@@ -93,7 +150,7 @@ export function exchangeOpenApi() {
       version: "1",
       description:
         "The routes with which a client signs in; see docs/guides/build-a-client.md. " +
-        `Bodies are JSON of at most ${MAX_BODY_BYTES} bytes. Query strings are refused, and so are origins that are not in COTAL_WEB_ORIGINS. ` +
+        `Bodies are JSON of at most ${MAX_BODY_BYTES} bytes, unless a route says otherwise. Query strings are refused, and so are origins that are not in COTAL_WEB_ORIGINS. ` +
         "The routes for chat sessions, managers, retirement and closing sessions are not described here.",
     },
     paths: PATHS,

@@ -24,6 +24,7 @@ import { DEFAULT_WINDOW } from "./edge/selection-windows.ts";
 import { LISTENER_SETTING, type PublicEntry, networks, publicEntries, webOrigins } from "./public-listeners.ts";
 import { REGISTER_AT_BROKER_VARIABLE } from "./managers/registration.ts";
 import { DEFAULT_MAX_STURDY_DAYS } from "../../shared/delegation/contract/handles.ts";
+import { SERVICE_ENDPOINTS_VARIABLE } from "../../shared/user-services/contract/http.ts";
 import { DEFAULT_IDLE_SECONDS, MIN_IDLE_SECONDS } from "./inboxes/sweep.ts";
 
 const perMinute = wholeNumber(1, 1_000_000);
@@ -88,6 +89,13 @@ export const authConfig = defineDaemonConfig("auth", DEFAULT_LIMITS, {
     schema: onOff,
     default: false,
     doc: "Let a person with `supervise` register a remote manager through the broker, without reaching the loopback exchange.",
+    example: "true",
+  }),
+  serviceEndpoints: setting({
+    env: SERVICE_ENDPOINTS_VARIABLE,
+    schema: onOff,
+    default: false,
+    doc: "Serve the HTTP routes with which an owner runs an unattended service, without a secret from the operator.",
     example: "true",
   }),
   chatSlots: setting({

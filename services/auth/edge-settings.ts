@@ -16,7 +16,10 @@ import type { EdgeSettings } from "./open-edge.ts";
 import { publicListeners } from "./public-listeners.ts";
 import type { AuthValues } from "./config.ts";
 import type { LogLimiter } from "../../shared/daemon/process/rate-limited-log.ts";
+import { ServicePath } from "../../shared/user-services/contract/http.ts";
 import { setupCommand } from "../../shared/core/keys/deployment.ts";
+
+const SERVICE_ROUTES: readonly string[] = Object.values(ServicePath);
 
 /** Separate log rate limits, so that a flood of rejections cannot hide a fault. */
 export type EdgeLogLimiters = { readonly refusals: LogLimiter; readonly faults: LogLimiter };
@@ -47,6 +50,11 @@ export function edgeSettings(
     help: "Time taken to answer a token exchange.",
     labels: ["space"],
   });
+  const serviceRequests = metrics.counter({
+    name: `${metrics.prefix}service_requests_total`,
+    help: "Requests to the routes of unattended services, by result: ok, or the reason for a refusal.",
+    labels: ["space", "result"],
+  });
   const idp = idpSettings(values);
   if (idp?.unrestricted === true) {
     const fields = { issuer: idp.issuer, next: RESTRICT_SIGN_IN_ADVICE };
@@ -61,6 +69,7 @@ export function edgeSettings(
   return (space) => ({
     idp: idp && { ...idp, onFetch: onFetch(space) },
     devIssuer: values.devIssuer,
+    serviceEndpoints: values.serviceEndpoints,
     exchangeFile: values.exchangeFile,
     loopbackListener: loopbackListener(space),
     publicListener: publicListener(space),
@@ -105,6 +114,7 @@ export function edgeSettings(
       else logLimiters.faults((dropped) => log.warn("Token exchange failed", { ...fields, err: cause, ...dropped }));
     },
     onResponse: ({ route, status, reason, cause }) => {
+      if (SERVICE_ROUTES.includes(route) && cause === undefined) serviceRequests.inc({ space, result: reason ?? "ok" });
       if (status < 500) return;
       const fields = { space, route, status, reason, err: cause };
       limiterFor(cause)((dropped) => log.warn("HTTP request failed", { ...fields, ...dropped }));

@@ -14,6 +14,7 @@ import { DELEGATED_PROFILE } from "./delegation/dependencies.ts";
 import { type ResolveLogin, admitByKey } from "./edge/key-admission.ts";
 import { admitEnvironmentLogin } from "./edge/environment-admission.ts";
 import { watchFullStore } from "./edge/full-store.ts";
+import { admitService } from "./user-services/admission.ts";
 
 export type EdgeSettings = ListenerSettings & {
   /** Maximum concurrent callout requests. */
@@ -76,7 +77,11 @@ export async function openEdge(source: EdgeSource): Promise<OpenEdge> {
     by: { account: file.auth, signer: keys.authSigner, curves: keys.curves },
     admitInstance: (request, answerMs) => {
       const options = { ...admission, answerMs };
-      return admitByKey(request, options, resolveLogin) ?? admitEnvironmentLogin(request, options);
+      return (
+        admitByKey(request, options, resolveLogin) ??
+        admitEnvironmentLogin(request, options) ??
+        (source.serviceEndpoints === true ? admitService(request, options) : undefined)
+      );
     },
     maxInFlight: connects,
     onEvent: onCallout,

@@ -54,7 +54,10 @@ import type { Chat } from "./authority/chat/chat.ts";
 import { type LoopbackListener, readSecretFile } from "./loopback-listeners.ts";
 import { LISTENER_SETTING, type PublicListener } from "./public-listeners.ts";
 import { publishedKeys } from "../../shared/identity/keys/bearer.ts";
-import { type RegistrationRouteOptions, registrationRoutes } from "./managers/routes.ts";
+import { registrationRoutes } from "./managers/routes.ts";
+import { authorityRoutes } from "./user-services/authority-route.ts";
+import type { ServiceRouteOptions } from "./user-services/forwarding.ts";
+import { hostRoute } from "./user-services/host-route.ts";
 import type { FullStore } from "./edge/full-store.ts";
 
 export type ListenerSettings = {
@@ -68,6 +71,8 @@ export type ListenerSettings = {
   readonly devIssuer: boolean;
   /** Set in a static space, where only managed agents use the exchange. Every ID token is refused. */
   readonly isStatic?: boolean;
+  /** Whether to serve the routes of unattended services. */
+  readonly serviceEndpoints?: boolean;
   /** Path of the file that gives local programs the URL and access secret of the loopback listener. */
   readonly exchangeFile: string;
   readonly loopbackListener: LoopbackListener;
@@ -90,7 +95,7 @@ export type ListenerSettings = {
 };
 
 type ListenerKeys = Pick<AuthKeys, "folder" | "authSigner" | "bearer" | "bearerKeys" | "ownerSecret"> & {
-  readonly file: Pick<AuthKeys["file"], "auth">;
+  readonly file: Pick<AuthKeys["file"], "auth" | "front">;
 };
 
 export type ListenerSource = ListenerSettings & {
@@ -99,8 +104,8 @@ export type ListenerSource = ListenerSettings & {
   readonly authority: Authority & Pick<ActorAdministration, "retireRevoked">;
   readonly keepInboxAwake: ExchangeOptions["keepInboxAwake"];
   readonly chat: Chat;
-  /** Without it, managers cannot register, and sessions cannot be closed here. */
-  readonly primary?: Pick<RegistrationRouteOptions, "call" | "ledger">;
+  /** Without it, managers and services cannot register, and sessions cannot be closed here. */
+  readonly primary?: Pick<ServiceRouteOptions, "call" | "ledger" | "maxPayload">;
   readonly limits: ConnectLimits;
   readonly fullStore?: FullStore;
   /** The `iss` and `aud` of this space's bearer tokens. */
@@ -246,8 +251,27 @@ function routesOf(source: Source, listener: ListenerKind, idp: IdentityProvider)
           { space, bearer: { ...scope, keys: keys.bearerKeys }, authority, limits, budget, call: primary.call },
           listener,
         )),
+    ...serviceRoutes(source, { idp, budget }),
     signInRoute(source.idp, listener === ListenerKind.Loopback, clientServers),
   ];
+}
+
+function serviceRoutes(source: Source, ofListener: Pick<ServiceRouteOptions, "idp" | "budget">): HttpRoute[] {
+  const { space, keys, scope, authority, sentinel, primary } = source;
+  if (source.serviceEndpoints !== true || source.isStatic === true || primary === undefined) return [];
+  const options: ServiceRouteOptions = {
+    ...ofListener,
+    ...primary,
+    space,
+    authority,
+    sentinel,
+    accountPublicKey: keys.file.front,
+    ownerSecret: keys.ownerSecret,
+    bearer: { ...scope, keys: keys.bearerKeys, signer: keys.bearer },
+    servers: source.clientServers,
+    now: Date.now,
+  };
+  return [hostRoute(options), ...authorityRoutes(options)];
 }
 
 type Providers = {

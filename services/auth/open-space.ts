@@ -197,7 +197,7 @@ export async function openSpace(scope: SpaceScope, options: OpenSpaceOptions): P
       keys,
       authority,
       ledger,
-      primary: { call, ledger },
+      primary: { call, ledger, maxPayload: () => front.maxPayload },
       keepInboxAwake: (owner, expires) => keepAwake(inboxes, owner, expires),
       chat: createChat(chatDeps, { authority, bearer }),
       callout: await connect("callout", calloutLogin),

@@ -16,7 +16,7 @@ import type { Buckets } from "../../shared/endpoints/server/token-buckets.ts";
 import type { SigningKey } from "../../shared/core/keys/keys.ts";
 import type { ProvisionerKeys } from "./keys.ts";
 import type { AuthorityFamily } from "../../shared/identity/rows/endpoints.ts";
-import type { StepAnswer, StepArgs } from "../../shared/user-services/contract.ts";
+import type { StepAnswer, StepArgs } from "../../shared/user-services/contract/commands.ts";
 import type { EndpointName } from "../../shared/endpoints/contract/wire/names.ts";
 import type { BuiltinPublisher } from "./endpoints/builtin-publisher.ts";
 import type { CommitLog } from "./endpoints/commit-log.ts";

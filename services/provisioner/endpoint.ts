@@ -26,9 +26,10 @@ import { RETENTION_CLUSTER } from "../../shared/spaces/contract/retention.ts";
 import { startRetention } from "./retention/start.ts";
 import { ANCHOR_CLUSTER } from "../../shared/delegation/contract/anchor-commands.ts";
 import { TRAIT_CLUSTER } from "../../shared/delegation/contract/traits.ts";
-import { SERVICE_CLUSTER } from "../../shared/user-services/contract.ts";
+import { SERVICE_CLUSTER } from "../../shared/user-services/contract/commands.ts";
 import { servedCommands } from "../../shared/profiles/command-rows.ts";
 import type { BuiltinCluster } from "../../shared/endpoints/contract/builtin.ts";
+import { SERVICE_HTTP_CLUSTER } from "../../shared/user-services/contract/http.ts";
 import { markEarlierGrants } from "./user-services/earlier-grants.ts";
 
 const namesOf = (...clusters: BuiltinCluster[]): string[] =>
@@ -37,7 +38,7 @@ const namesOf = (...clusters: BuiltinCluster[]): string[] =>
 const OPERATOR_COMMANDS = servedCommands(EndpointName.Provisioner, "provisioner-desk");
 const DAEMON_COMMANDS = ["daemon-enter", "daemon-credential", "pool-withdraw", ...namesOf(RETENTION_CLUSTER)];
 const STATE_COMMANDS = namesOf(STATE_CLUSTER);
-const OWN_LANES = ["target-check", ...namesOf(STATE_CLUSTER, ANCHOR_CLUSTER, TRAIT_CLUSTER, SERVICE_CLUSTER)];
+const OWN_LANES = ["target-check", ...namesOf(STATE_CLUSTER, ANCHOR_CLUSTER, TRAIT_CLUSTER, SERVICE_CLUSTER, SERVICE_HTTP_CLUSTER)];
 
 /** Each lane of commands has its own concurrency limit, so members cannot starve the operator (`desk`) or a daemon. */
 export function provisionerLane(command: string): string {

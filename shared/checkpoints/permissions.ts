@@ -66,6 +66,9 @@ export function stateWriterRows(scope: HolderScope): Row[] {
     ...[kvKey(bucket.records, recordFilter("statelog")), jsApi.streamInfo(bucketStream(bucket.records))].map(
       (subject) => pub(store, subject, "§13.1 order commits against takeovers"),
     ),
+    ...[recordFilter("svcop"), recordFilter("svcint")].map((filter) =>
+      pub(store, kvKey(bucket.records, filter), "§13.1 requests of unattended services"),
+    ),
     pub(store, settlementFilter(space), "§13.6 settle checkpoints"),
     pub(store, checkpointEventFilter(space), "§13.6 publish checkpoint events"),
     sub(store, settlementFilter(space), "wake endpoints that wait for a checkpoint"),

@@ -21,7 +21,8 @@ import { ATTACH_CLUSTER } from "../agents/contract/attach.ts";
 import { DELEGATION_CLUSTER, HANDLE_CHECK_CLUSTER } from "../delegation/contract/commands.ts";
 import { AUTHORITY_CLUSTER } from "../identity/contract/authorities.ts";
 import { POOLS_CLUSTER } from "../pools/contract/commands.ts";
-import { SERVICE_AUTHORITY_CLUSTER, SERVICE_CLUSTER } from "../user-services/contract.ts";
+import { SERVICE_AUTHORITY_CLUSTER, SERVICE_CLUSTER } from "../user-services/contract/commands.ts";
+import { SERVICE_HTTP_CLUSTER } from "../user-services/contract/http.ts";
 import { REMOTE_CLUSTER } from "../agents/contract/remote.ts";
 import { TRANSFER_BUCKET_CLUSTER, TRANSFER_CLUSTER } from "../agents/contract/transfer.ts";
 import { IDENTITY_RETENTION_CLUSTER, RETENTION_CLUSTER } from "../spaces/contract/retention.ts";
@@ -44,6 +45,7 @@ export const BUILTIN_CLUSTERS: readonly BuiltinCluster[] = [
   ANCHOR_CLUSTER,
   TRAIT_CLUSTER,
   SERVICE_CLUSTER,
+  SERVICE_HTTP_CLUSTER,
   HANDLE_CHECK_CLUSTER,
   POOLS_CLUSTER,
   TRANSFER_BUCKET_CLUSTER,

@@ -73,7 +73,7 @@ import {
   streamMoverRows,
   systemAdministratorRows,
 } from "../spaces/permissions.ts";
-import { type ServiceScope, serviceRows } from "../user-services/permissions.ts";
+import { type ServiceScope, serviceRows, unattendedRows } from "../user-services/permissions.ts";
 import { poolOwnerRows } from "../pools/permissions.ts";
 import { callRows, servesRows } from "./command-rows.ts";
 import { EndpointName } from "../endpoints/contract/wire/names.ts";
@@ -161,7 +161,10 @@ export const PROFILES = {
     accounts: [Front],
     trusted: false,
     lifeSeconds: CredentialLifetime.Service,
-    rows: serviceRows,
+    rows: (scope) => [
+      ...serviceRows(scope),
+      ...(scope.isUnattended === true ? [...unattendedRows(scope), ...callRows(scope, "unattended-service")] : []),
+    ],
   }),
   "remote-manager": built<RemoteManagerScope>({
     summary: "runs one owner's agents on another machine, through the space's own managers",

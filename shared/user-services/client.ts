@@ -9,7 +9,7 @@ import {
   type ServiceAnswer,
   ServiceCaller,
   type ServiceStatus,
-} from "./contract.ts";
+} from "./contract/commands.ts";
 import { type Call, callBuiltin } from "../endpoints/client/caller.ts";
 
 /** An owner's services. All methods but `list` need the capability `approve`. An `actor` is `OWNER.ACTOR`. */

@@ -1,18 +1,23 @@
 /** NATS permissions of an instance of a user-defined endpoint. */
-import { DESCRIBE } from "../endpoints/contract/wire/grammar.ts";
+import { DESCRIBE, EndpointName, endpointSubjects } from "../endpoints/contract/wire/grammar.ts";
 import { endpointToken, isCoreEndpoint, isDeclarableCommand } from "../endpoints/contract/wire/names.ts";
 import { publisherGrants } from "../endpoints/contract/wire/data-subjects.ts";
 import { forAnyCommand } from "../endpoints/contract/wire/rail-grants.ts";
 import { badRequest } from "../core/contract/errors.ts";
 import { executorRows } from "../actions/permissions.ts";
 import { Account, type Row, pub, inbox } from "../core/contract/permission-row.ts";
-import { type ServeScope, serveRows } from "../endpoints/permissions.ts";
+import { type ServeScope, callerRows, serveRows } from "../endpoints/permissions.ts";
 import { instanceHeartbeatSubject } from "../core/contract/heartbeat.ts";
 
 const { Front: front } = Account;
 
 /** An instance of a user-defined endpoint and its registered commands. */
-export type ServiceScope = ServeScope & { readonly endpoint: string; readonly commands: readonly string[] };
+export type ServiceScope = ServeScope & {
+  readonly endpoint: string;
+  readonly commands: readonly string[];
+  /** Set if it has logged in with an access token, and so has no hosting actor's connection. */
+  readonly isUnattended?: boolean;
+};
 
 /**
  * Grants for an instance of a user-defined endpoint. It can serve requests but cannot make calls or read data; its
@@ -32,6 +37,12 @@ export function serviceRows(scope: ServiceScope): Row[] {
     pub(front, record, "publish own records"),
     pub(front, instanceHeartbeatSubject(space, endpointToken(endpoint), instanceId), "show that it is running"),
   ];
+}
+
+/** What an unattended service needs in order to call the provisioner, other than the commands themselves. */
+export function unattendedRows(scope: ServiceScope): Row[] {
+  const describe = endpointSubjects(scope.space).oneGrant(EndpointName.Provisioner, DESCRIBE, scope.holder);
+  return [...callerRows(scope), pub(front, describe, "§13.9 find the digests of the provisioner's commands")];
 }
 
 /** Leaves room in a JWT for its encoding and other permissions. Enough for about 80 commands. */

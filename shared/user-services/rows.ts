@@ -1,6 +1,14 @@
 /** What is stored about user-owned services: their owners' proposals, and who may call them (§13.1). */
 import { z } from "zod";
-import { COMMAND_TOKEN, DIGEST, ID_TOKEN, LIFECYCLE_UID } from "../core/contract/grammar.ts";
+import {
+  COMMAND_TOKEN,
+  DERIVED_OWNER_TOKEN,
+  DIGEST,
+  ID_TOKEN,
+  LIFECYCLE_UID,
+  PRINCIPAL_TOKEN,
+  USER_NKEY,
+} from "../core/contract/grammar.ts";
 import { AuthzMode } from "../endpoints/contract/wire/modes.ts";
 import { endpointToken, isEndpointName } from "../endpoints/contract/wire/names.ts";
 import { LifecycleRef } from "../identity/rows/runs.ts";
@@ -91,3 +99,66 @@ export const GrantHistoryRow = z.object({ endpoint, grantee: LifecycleRef, grant
 export type GrantHistoryRow = z.infer<typeof GrantHistoryRow>;
 
 export const grantHistoryFilter = (name: string): string => `servicegrants.${endpointToken(name)}.*`;
+
+const positive = z.int().positive();
+
+/** Identifies one registration of an unattended service. Its tokens carry it, and so do its later requests. */
+export const Witness = z.strictObject({
+  space: z.string(),
+  /** With `actor` and `lifecycleUid`, the identity under which the instance calls the provisioner. */
+  owner: z.string().regex(DERIVED_OWNER_TOKEN),
+  actor: z.string().regex(PRINCIPAL_TOKEN),
+  lifecycleUid: LifecycleRef.shape.uid,
+  /** The instance's credential in the ledger. It has the form of a public key, but no private key exists. */
+  credentialId: z.string().regex(USER_NKEY),
+  endpoint,
+  name: Proposal.shape.name,
+  instanceId: Proposal.shape.instanceId,
+  processEpoch: positive,
+  registrationRevision: positive,
+  nameRevision: positive,
+  /** The id of the `register` request. */
+  requestId: RequestId,
+});
+export type Witness = z.infer<typeof Witness>;
+
+export const OperationId = z.string().regex(/^[0-9a-f]{32}$/);
+export const Digest = z.string().regex(DIGEST);
+
+/** `svcop.<operationId>`: ties the id of a request over HTTP to its body, from before its first effect. */
+export const OperationRow = z.object({
+  /** Who sent it. Nobody else can read or repeat it. */
+  owner: z.string(),
+  digest: Digest,
+  at: z.int(),
+  /** For `register`, once it is known: the proposal that the request made or found. */
+  instanceId: Proposal.shape.instanceId.optional(),
+  /** For any other request, once it has completed. */
+  answer: z.looseObject({ state: z.string() }).optional(),
+});
+export type OperationRow = z.infer<typeof OperationRow>;
+
+export const InstanceOperation = z.enum(["register", "activate", "renew", "ready"]);
+
+/** A request that was admitted after the approval. `witness` is the registration that it builds on, if any. */
+export const Intent = z.object({
+  operationId: OperationId,
+  operation: InstanceOperation,
+  requestId: RequestId,
+  digest: Digest,
+  witness: z.object({ digest: Digest, requestId: RequestId }).optional(),
+  at: z.int(),
+});
+export type Intent = z.infer<typeof Intent>;
+
+/** `svcint.<instanceId>`: an unattended service's requests. One row lets a compare-and-set order and limit them. */
+export const IntentsRow = z.object({
+  intents: z.array(Intent),
+  /** The `register` request that was admitted last, until it has completed. `at` is the time of its latest attempt. */
+  pending: z.object({ operationId: OperationId, requestId: RequestId, at: z.int() }).optional(),
+  /** The one that completed last. It is current only while the instance's gate has its epoch, and the owner this root credential. */
+  registration: z
+    .object({ operationId: OperationId, witness: Witness, hostCredentialId: z.string(), isActivated: z.boolean() })
+    .optional(),
+});
+export type IntentsRow = z.infer<typeof IntentsRow>;

@@ -26,7 +26,7 @@ describe.runIf(hasRelease)("the grants and personas", () => {
     const root = copyCheckout();
     replaceIn(root, "shared/user-services/rows.ts", "passOn ?? true", "true");
     replaceIn(root, "shared/identity/server/capabilities.ts", "CapabilityName.AnyTarget", '"admin"');
-    replaceIn(root, "shared/user-services/contract.ts", '"cap:approve"', '"agent"');
+    replaceIn(root, "shared/user-services/contract/commands.ts", '"cap:approve"', '"agent"');
     replaceIn(root, "services/auth/managed/delegator.ts", "CapabilityName.Review,", "");
     replaceIn(root, "shared/agents/files/persona-file.ts", '"ask"', '"allow"');
     expect(unexplained(FIFTH_RELEASE, await gainsSince(FIFTH_RELEASE, root))).toEqual(

@@ -30,7 +30,7 @@ import { DELEGATION_CLUSTER, HANDLE_CHECK_CLUSTER } from "../../shared/delegatio
 import { AUTHORITY_CLUSTER } from "../../shared/identity/contract/authorities.ts";
 import { ROLE_LIMITS_CLUSTER } from "../../shared/requests/contract/caller-limits.ts";
 import { POOLS_CLUSTER } from "../../shared/pools/contract/commands.ts";
-import { SERVICE_AUTHORITY_CLUSTER, SERVICE_CLUSTER } from "../../shared/user-services/contract.ts";
+import { SERVICE_AUTHORITY_CLUSTER, SERVICE_CLUSTER } from "../../shared/user-services/contract/commands.ts";
 import { TRANSFER_BUCKET_CLUSTER } from "../../shared/agents/contract/transfer.ts";
 import { REQUEST_ADMIN_CLUSTER } from "../../shared/requests/contract/admin.ts";
 import { PUBLICATIONS_CLUSTER } from "../../shared/a2a/contract/publications.ts";

@@ -18,6 +18,9 @@ const fits = (body: Body | undefined, value: unknown): boolean =>
   body !== undefined &&
   new Ajv2020({ strict: false }).validate({ ...body.content["application/json"]?.schema, components }, value);
 
+/** `test/user-services/http-routes.slow.test.ts` checks their responses. */
+const SERVICE_ROUTES = ["/service-endpoint-host", "/service-endpoint-authority"];
+
 let space: LocalSpace;
 let exchangeFile: { url: string; capability: string };
 beforeAll(async () => {
@@ -58,7 +61,14 @@ test("each documented route answers as documented", async () => {
   await expectDocumented("/agent/exchange", 400, person);
   await expectDocumented("/sign-in", 200);
   await expectDocumented("/jwks", 200);
-  expect(Object.keys(paths)).toEqual(["/exchange", "/agent/exchange", "/dev/token", "/sign-in", "/jwks"]);
+  expect(Object.keys(paths)).toEqual([
+    "/exchange",
+    "/agent/exchange",
+    "/dev/token",
+    "/sign-in",
+    "/jwks",
+    ...SERVICE_ROUTES,
+  ]);
 
   const accepted = (path: string) =>
     [person, agent, extra].map((body) => fits(paths[path]?.["post"]?.requestBody, body));

@@ -24,9 +24,11 @@ import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
 import { compileContract } from "../../shared/endpoints/contract/schema/contract.ts";
 import { AuthorityFamily, endpointKey } from "../../shared/identity/rows/endpoints.ts";
 import { servicesOf } from "../../shared/user-services/client.ts";
-import { ServiceArgs, ServiceStatus } from "../../shared/user-services/contract.ts";
+import { ServiceArgs, ServiceStatus } from "../../shared/user-services/contract/commands.ts";
 import { SERVICE_FAMILY } from "../../shared/user-services/rows.ts";
 import { createBuckets } from "../../shared/endpoints/server/token-buckets.ts";
+import { instanceOperation } from "../../services/provisioner/user-services/http/commands.ts";
+import { hostOperation } from "../../services/provisioner/user-services/http/host.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";
 import { CLOCK } from "../support/endpoints/clock-endpoint.ts";
 import { failure } from "../support/refusal.ts";
@@ -71,6 +73,7 @@ function openDaemons(crashAt?: WriteCrashPoint, now = Date.now): ServiceContext 
   return {
     ...base,
     auth,
+    grants: auth.ledger,
     settings,
     subjects: spaceSubjects("main"),
     state: { ...base, waiting: createWaitingList(base) },
@@ -360,3 +363,101 @@ test.each(AuthorityFamily.options.filter((family) => family !== SERVICE_FAMILY))
     }
   },
 );
+
+/** The same life over the HTTP routes, as the auth service forwards their requests. */
+async function newUnattended() {
+  const { me, endpoint, ask, steps: overNats } = await newService();
+  const proved = { kind: "owner", person: { ...me.principal, uid: me.uid } } as const;
+  const common = { space: "main", accountPublicKey: "A", endpoint, name: "default", requestId: "first" };
+  const send = (daemons: ServiceContext, operation: string, fields: object) =>
+    instanceOperation(daemons, proved, { ...common, operation, ...fields });
+  const host = (daemons: ServiceContext, operation: string, fields: object) =>
+    hostOperation(daemons, proved, { operation, requestId: `${operation}-${me.uid}`, ...fields });
+  const register = (daemons: ServiceContext, more = {}) =>
+    send(daemons, "register", { ...contract, expected: { state: "unregistered" }, ...more });
+  const status = async (target: object = { kind: "instance" }) =>
+    (await send(openDaemons(), "status", { target })).status;
+  let proposal, witness;
+  const steps = {
+    propose: async (daemons) => expect((proposal = await register(daemons)).state).toBe("approval-required"),
+    approve: async (daemons) => {
+      const { proposalId, proposalDigest } = proposal;
+      const answer = await host(daemons, "decide", { proposalId, proposalDigest, decision: "approve" });
+      expect(answer).toMatchObject({ state: "done" });
+    },
+    register: async (daemons) =>
+      expect(({ witness } = await register(daemons))).toMatchObject({ witness: { processEpoch: 1 } }),
+    activate: async (daemons) =>
+      expect(await send(daemons, "activate", { witness })).toMatchObject({ state: "renewed" }),
+    ready: async (daemons) => expect(await send(daemons, "ready", { witness })).toEqual({ state: "ready" }),
+    allow: async (daemons) =>
+      expect(await host(daemons, "caller-grant", { endpoint, grantee: me.principal })).toMatchObject({ state: "done" }),
+    revoke: async (daemons) =>
+      expect(await host(daemons, "revoke", { endpoint, cause: "owner-request" })).toMatchObject({ state: "done" }),
+  };
+  return { steps, overNats, send, register, status, ask, witness: () => witness };
+}
+
+test("W131S.12 W131S.26 every request over HTTP converges when it is repeated after a crash at any write", async () => {
+  let points = 0;
+  for (let at = 1, before = -1; points > before; at += 1) {
+    before = points;
+    const { steps, ask } = await newUnattended();
+    for (const step of Object.values<Step>(steps)) {
+      if (await crashes(step, at)) points += 1;
+      await step(openDaemons());
+    }
+    expect((await ask({ op: "list" })).services).toMatchObject([{ state: "revoked" }]);
+  }
+  expect(points).toBeGreaterThan(35);
+});
+
+test("W131S.26 W131S.30 W131S.33 an interrupted registration is reported, and excludes others until it is abandoned", async () => {
+  const phases = new Set<string>();
+  const atBarrier: unknown[] = [];
+  for (let at = 1; ; at += 1) {
+    const { steps, register, send, status, witness } = await newUnattended();
+    for (const step of [steps.propose, steps.approve, steps.register]) await step(openDaemons());
+    const second = { requestId: "second", expected: { state: "registered", witness: witness() } };
+    await crashes((daemons) => register(daemons, second), at);
+    const { state, phase } = await status({ kind: "operation", operation: "register", requestId: "second" });
+    if (state === "registered") break;
+    phases.add(`${state} ${phase}`);
+    // The first two writes only tie the request id to its proposal.
+    if (at <= 2) continue;
+    if (phase === "barrier") atBarrier.push(await status());
+    const third = { requestId: "third", expected: { state: "any" } };
+    expect(await register(openDaemons(), third)).toMatchObject({ reason: "registration-pending" });
+    expect(await send(openDaemons(), "activate", { witness: witness() })).toMatchObject({ state: "denied" });
+    expect(
+      await register(
+        openDaemons(undefined, () => Date.now() + 120_000),
+        third,
+      ),
+    ).toMatchObject({ state: "registered" });
+    expect(await register(openDaemons(), second)).toMatchObject({ reason: "conflict" });
+  }
+  expect([...phases]).toEqual(expect.arrayContaining(["registering admitted", "registering barrier"]));
+  for (const status of atBarrier)
+    expect(status).toEqual({ state: "registering", phase: "barrier", requestId: "second" });
+});
+
+test("W131S.26 two provisioners that get the same registration give it one epoch", async () => {
+  const { steps, register } = await newUnattended();
+  for (const step of [steps.propose, steps.approve]) await step(openDaemons());
+  const attempt = () => register(openDaemons()).catch(() => register(openDaemons()));
+  const [first, second] = await Promise.all([attempt(), attempt()]);
+  expect(first).toMatchObject({ state: "registered", witness: { processEpoch: 1 } });
+  expect(second).toEqual(first);
+});
+
+test("W131S.27 a takeover over NATS makes the witness stale", async () => {
+  const { steps, overNats, send, status, witness } = await newUnattended();
+  for (const step of [steps.propose, steps.approve, steps.register, steps.activate]) await step(openDaemons());
+  await overNats.propose(openDaemons());
+  await overNats.register(openDaemons());
+  expect(await send(openDaemons(), "renew", { witness: witness() })).toMatchObject({ reason: "stale-witness" });
+  expect(await status({ kind: "operation", operation: "activate", requestId: "first" })).toMatchObject({
+    state: "superseded",
+  });
+});

@@ -23,7 +23,7 @@ import { RegisterAnswer } from "../../shared/spaces/contract/provisioner-shapes.
 import { inboxPrefix } from "../../shared/core/contract/broker-subjects.ts";
 import { compileContract } from "../../shared/endpoints/contract/schema/contract.ts";
 import type { CommandDeclaration } from "../../shared/endpoints/contract/schema/declare.ts";
-import { ServiceStatus } from "../../shared/user-services/contract.ts";
+import { ServiceStatus } from "../../shared/user-services/contract/commands.ts";
 import { loadOrCreateDevIssuer } from "../../shared/identity/keys/dev-issuer.ts";
 import { trustPaths } from "../../shared/identity/keys/folder.ts";
 import { newKey } from "../../shared/core/keys/keys.ts";

@@ -25,11 +25,13 @@ import {
   inboxKey,
   isIdle,
 } from "../../../shared/identity/rows/inboxes.ts";
+import { AuthorityRow, authorityKey } from "../../../shared/identity/rows/authorities.ts";
+import { endpointKey } from "../../../shared/identity/rows/endpoints.ts";
 import { ledgerKey } from "../../../shared/identity/rows/ledger.ts";
 import { ObligationRow } from "../../../shared/identity/rows/obligations.ts";
 import { poolOfRoute } from "../../../shared/pools/contract/subjects.ts";
 import { A2aTaskRow, RequestRow, RoleLimitsRow } from "../../../shared/requests/rows.ts";
-import { CallerPolicyRow, isPassedOn } from "../../../shared/user-services/rows.ts";
+import { CallerPolicyRow, IntentsRow, isPassedOn } from "../../../shared/user-services/rows.ts";
 import { ProgramRow, RunRow, ScheduleRow, workflowKey } from "../../../shared/workflows/rows/runs.ts";
 import { readPublicationFiles } from "../../a2a/publication-files.ts";
 import { readTriggers } from "../../webhooks/triggers/store.ts";
@@ -160,6 +162,20 @@ async function* keptServiceAccess({ read }: SpaceData): AsyncGenerator<string> {
   }
 }
 
+async function* unattendedServices({ read }: SpaceData): AsyncGenerator<string> {
+  for await (const { registration } of read("records", recordFilter("svcint"), IntentsRow)) {
+    if (registration?.isActivated !== true) continue;
+    const { endpoint, name, instanceId, processEpoch } = registration.witness;
+    // A later epoch belongs to a process that has registered over NATS.
+    const inUse = z.object({ epoch: z.literal(processEpoch) });
+    for await (const { state } of read("records", authorityKey(instanceId), AuthorityRow)) {
+      if (state !== "active") continue;
+      for await (const _status of read("records", endpointKey.status(endpoint, instanceId), inUse))
+        yield `The unattended service ${endpoint} (${name}) would stop within a minute, because that release cannot renew its tokens. Services that sign in as an actor keep running. Revoke it, or add --force to keep its approval.`;
+    }
+  }
+}
+
 async function* inboxesWithOneReplica({ read }: SpaceData): AsyncGenerator<string> {
   for await (const { replicas } of read("records", INBOX_SETTING_KEY, InboxSetting)) {
     if (replicas === 3) continue;
@@ -217,4 +233,5 @@ export const DATA_FEATURES: Readonly<Record<string, (data: SpaceData) => AsyncIt
   "role-limits": roleLimits,
   "stored-publications": storedPublications,
   "substitute-actors": substituteActors,
+  "unattended-services": unattendedServices,
 };

@@ -43,7 +43,7 @@ import { readComposeStatus, statusFindings } from "./compose-services.ts";
 import { type OptionalDaemon, isLaunched, withCoreDaemon, withDaemon, withEdgeAdvice } from "./silent-daemons.ts";
 import { LOST_CALLS_CHECK, lostCallFindings } from "../../endpoints/doctor.ts";
 import { servingFindings } from "../../serving/doctor.ts";
-import { passOnNotes } from "../../user-services/doctor.ts";
+import { passOnNotes, unattendedNotes } from "../../user-services/doctor.ts";
 import { managerFindings } from "../../agents/doctor/managers.ts";
 import { type OwnAgents, checkOwnAgents } from "../../agents/doctor/own-agents.ts";
 import type { Output } from "../../core/output/output.ts";
@@ -182,7 +182,7 @@ export async function diagnose(
       run: async (at) =>
         everyService
           ? checkSpaceOnce().then(
-              () => passOnNotes(at),
+              async () => [...(await passOnNotes(at)), ...(await unattendedNotes(at))],
               () => undefined,
             )
           : undefined,

@@ -6,7 +6,7 @@ import { isNoRespondersError } from "../../../shared/endpoints/client/call-error
 import type { Call } from "../../../shared/endpoints/client/caller.ts";
 import { DESCRIBE } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { type ServicesWithHistory, servicesOf } from "../../../shared/user-services/client.ts";
-import type { CallerGrant, ServiceCaller, ServiceStatus } from "../../../shared/user-services/contract.ts";
+import type { CallerGrant, ServiceCaller, ServiceStatus } from "../../../shared/user-services/contract/commands.ts";
 import type { Revocation, ServiceChange } from "../../../shared/user-services/rows.ts";
 import { memberCredentials } from "../../identity/identity.ts";
 import { operatorCredentials, withClient } from "../../core/connection/operator.ts";
@@ -138,7 +138,7 @@ async function list(invocation: Invocation<Options>): Promise<void> {
     service.endpoint,
     service.name,
     stateText(service),
-    service.host,
+    service.unattended === true ? `${service.host} (unattended)` : service.host,
     service.commands.join(", "),
     oneLine(service.claimReference ?? "-"),
   ]);

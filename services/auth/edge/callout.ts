@@ -36,8 +36,8 @@ export type CalloutOptions = AdmissionOptions & {
   /** The auth account, and its keys for decrypting requests and signing responses. */
   readonly by: Responder;
   /**
-   * Decides on a client that logs in by key, or as an environment. `undefined` leaves it to the bearer check. `answerMs` is
-   * the time that is left after the wait in the login queue.
+   * Decides on a client that logs in by key, as an environment or as an unattended service. `undefined` leaves it to the
+   * bearer check. `answerMs` is the time that is left after the wait in the login queue.
    */
   readonly admitInstance?: (request: CalloutRequest, answerMs: number) => Promise<Verdict> | undefined;
   readonly maxInFlight: number;

@@ -54,12 +54,11 @@ const BY_STATUS: Readonly<Record<number, readonly [reason: string, error: string
   400: ["malformed", "the request body is not valid JSON", "send one JSON object"],
   404: ["no-route", "no route matches this path", "see the exchange documentation"],
   408: ["slow", "the request took too long to arrive", "send it again"],
-  413: ["too-large", `the request body exceeds ${MAX_BODY_BYTES} bytes`, "send only the fields that the route accepts"],
   415: ["media-type", "only application/json is accepted", "set content-type: application/json"],
 };
 
 /** Builds the response to a Fastify error from its status code alone. */
-export function frameworkErrorResponse(status: number | undefined): RouteResponse {
+export function frameworkErrorResponse(status: number | undefined, maxBodyBytes = MAX_BODY_BYTES): RouteResponse {
   if (status === 503) {
     const busy = retryLaterResponse(1, "busy");
     return { ...busy, body: { ...busy.body, outcome: Outcome.NotExecuted } };
@@ -69,6 +68,13 @@ export function frameworkErrorResponse(status: number | undefined): RouteRespons
     const outcome = Outcome.Unknown;
     const [error, next] = ["the auth service failed", "check the auth service log"] as const;
     return refuse({ code: Internal, reason: "internal", error, next, outcome });
+  }
+  if (status === 413) {
+    const [error, next] = [
+      `the request body exceeds ${maxBodyBytes} bytes`,
+      "send only the fields that the route accepts",
+    ];
+    return notExecuted({ code: BadRequest, reason: "too-large", error, next }, status);
   }
   const known = BY_STATUS[status] === undefined ? 400 : status;
   const [reason, error, next] = BY_STATUS[known] ?? ["malformed", "the request is malformed", "send JSON"];

@@ -6,7 +6,7 @@
  * 1. A loopback listener listens only on a loopback address or inside its container, and its guarded routes require the
  *    access secret. A public listener has none and relies on the caller's credential.
  * 2. A request with an `Origin` header comes from a browser. Only a public listener accepts it, from a listed origin.
- * 3. Bodies are JSON of at most 64 KiB. Query strings are rejected to keep tokens out of URLs.
+ * 3. Bodies are JSON of at most 64 KiB, unless a route allows more. Query strings are rejected to keep tokens out of URLs.
  * 4. Every response is built here, including for unknown routes and invalid HTTP, and none echoes the request.
  * 5. The peer address is the socket's. `X-Forwarded-For` is honoured only from a configured proxy.
  */
@@ -36,13 +36,19 @@ import {
 } from "./http-refusals.ts";
 import type { RouteResponse } from "./refusals.ts";
 
-export type Peer = { readonly listener: ListenerKind; readonly address: string | undefined };
+export type Peer = {
+  readonly listener: ListenerKind;
+  readonly address: string | undefined;
+  /** Whether the request has the loopback listener's access secret. For a route that needs it only for some requests. */
+  readonly hasAccessSecret?: boolean;
+};
 
 export type HttpRoute = {
   readonly method: "GET" | "POST";
   readonly path: string;
   /** Requires the access secret on a loopback listener. */
   readonly guarded: boolean;
+  readonly maxBodyBytes?: number;
   readonly handle: (body: unknown, peer: Peer) => Promise<RouteResponse> | RouteResponse;
 };
 
@@ -157,12 +163,17 @@ function registerRoutes(app: FastifyInstance, options: ListenerOptions): void {
       isReady() ? { status: 200, body: { status: "ok" } } : { status: 503, body: { status: "failing" } },
     ),
   ];
-  for (const { method, path, guarded, handle } of [...builtIn, ...routes]) {
+  const hasAccessSecret = accessSecretCheck(options.kind);
+  for (const { method, path, guarded, maxBodyBytes = MAX_BODY_BYTES, handle } of [...builtIn, ...routes]) {
     app.route({
       method,
       url: path,
+      bodyLimit: maxBodyBytes,
       config: { guarded },
-      handler: async (request, reply) => send(reply, await handle(request.body, { listener, address: request.ip })),
+      handler: async (request, reply) => {
+        const peer = { listener, address: request.ip, hasAccessSecret: hasAccessSecret(request) };
+        return send(reply, await handle(request.body, peer));
+      },
     });
   }
 }
@@ -172,10 +183,15 @@ function get(path: string, handle: HttpRoute["handle"]): HttpRoute {
 }
 
 function registerHooks(app: FastifyInstance, { kind, onEvent }: ListenerOptions): void {
-  const secretDigest = kind.listener === ListenerKind.Loopback ? digest(kind.accessSecret) : undefined;
+  const hasAccessSecret = accessSecretCheck(kind);
+  const screenRequest = (request: FastifyRequest): RouteResponse | undefined => {
+    if (request.url.includes("?")) return NO_QUERY;
+    const needsSecret = kind.listener === ListenerKind.Loopback && isGuarded(request.routeOptions.config);
+    return needsSecret && !hasAccessSecret(request) ? NO_ACCESS_SECRET : undefined;
+  };
   const origins = kind.listener === ListenerKind.Public ? (kind.origins ?? []) : [];
   app.addHook("onRequest", async (request, reply) => {
-    const refusal = admitOrigin(request, reply, origins) ? screenRequest(request, secretDigest) : NO_ORIGIN;
+    const refusal = admitOrigin(request, reply, origins) ? screenRequest(request) : NO_ORIGIN;
     if (refusal !== undefined) await send(reply, refusal);
     else if (isPreflight(request)) await reply.code(204).send();
   });
@@ -189,15 +205,18 @@ function registerHooks(app: FastifyInstance, { kind, onEvent }: ListenerOptions)
   app.setErrorHandler((error, request, reply) => {
     const status = clientErrorStatus(error);
     if (status === undefined) onEvent({ route: request.routeOptions.url ?? "none", status: 500, cause: error });
-    return send(reply, frameworkErrorResponse(status));
+    return send(reply, frameworkErrorResponse(status, request.routeOptions.bodyLimit));
   });
 }
 
-function screenRequest(request: FastifyRequest, secretDigest: Buffer | undefined): RouteResponse | undefined {
-  if (request.url.includes("?")) return NO_QUERY;
-  if (secretDigest === undefined || !isGuarded(request.routeOptions.config)) return undefined;
-  const given = request.headers[ExchangeHeader.AccessSecret];
-  return typeof given === "string" && timingSafeEqual(digest(given), secretDigest) ? undefined : NO_ACCESS_SECRET;
+/** A public listener has no access secret, so there no request has it. */
+function accessSecretCheck(kind: ListenerAccess): (request: FastifyRequest) => boolean {
+  if (kind.listener === ListenerKind.Public) return () => false;
+  const expected = digest(kind.accessSecret);
+  return ({ headers }) => {
+    const given = headers[ExchangeHeader.AccessSecret];
+    return typeof given === "string" && timingSafeEqual(digest(given), expected);
+  };
 }
 
 function isGuarded(config: object): boolean {

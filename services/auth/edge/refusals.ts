@@ -3,6 +3,7 @@
  *
  * Invariant: no response echoes client input, a token or a library's error message.
  */
+import type { z } from "zod";
 import { type CotalError, ErrorCode, type Outcome } from "../../../shared/core/contract/errors.ts";
 import { RATE_LIMITED } from "../../../shared/identity/contract/exchange.ts";
 import type { SelectionRefusal } from "../authority/managers.ts";
@@ -44,6 +45,18 @@ export function refuse(body: RefusalBody, status = STATUS[body.code] ?? 500): Ro
   return { status, body };
 }
 
+/** Names the first field that does not match a route's schema, which must have no keys that the client chooses. */
+export function malformedBody(error: z.ZodError | undefined): RouteResponse {
+  const [issue] = error?.issues ?? [];
+  const field = issue?.path.join(".") || "the body";
+  return refuse({
+    code: ErrorCode.BadRequest,
+    reason: "malformed",
+    error: `${field} ${issue?.code === "unrecognized_keys" ? "has an unknown field" : "is missing or invalid"}`,
+    next: "see docs/reference/exchange-openapi.json",
+  });
+}
+
 /** Converts an error to a response, hiding the message of an `internal` error. */
 export function refusalOf(error: CotalError): RouteResponse {
   const { code, message, next, outcome } = error;
@@ -76,6 +89,7 @@ export function rateLimited({ limit, retryAfterSeconds }: ExceededLimit): RouteR
 const RETRY_REASONS = {
   busy: [ErrorCode.Unavailable, "the exchange is handling too many requests", "then try again"],
   "busy-with-you": [ErrorCode.ResourceExhausted, "you have too many requests in progress", "then try again"],
+  "too-frequent": [ErrorCode.ResourceExhausted, "you send too many requests to this route", "then try again"],
   "refused-too-often": [
     ErrorCode.ResourceExhausted,
     "too many failed requests from this address",

@@ -24,7 +24,7 @@ import { type RunDeps, admitRun, logInRun, retireRun } from "./runs.ts";
 import { commandsFor } from "../../../shared/profiles/command-rows.ts";
 import { DELEGATION_CLUSTER } from "../../../shared/delegation/contract/commands.ts";
 import { AUTHORITY_CLUSTER } from "../../../shared/identity/contract/authorities.ts";
-import { SERVICE_AUTHORITY_CLUSTER } from "../../../shared/user-services/contract.ts";
+import { SERVICE_AUTHORITY_CLUSTER } from "../../../shared/user-services/contract/commands.ts";
 import { type BuiltinCluster } from "../../../shared/endpoints/contract/builtin.ts";
 
 const OWN_LANES: ReadonlySet<string> = new Set(

@@ -9,7 +9,11 @@ import { requireName } from "../../../shared/identity/server/instances/gate.ts";
 import type { RegistrationLedgerDeps } from "../../../shared/identity/server/instances/types.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import type { InstanceLogin } from "../../../shared/identity/rows/logins.ts";
-import { SERVICE_AUTHORITY_CLUSTER, type StepAnswer, type StepArgs } from "../../../shared/user-services/contract.ts";
+import {
+  SERVICE_AUTHORITY_CLUSTER,
+  type StepAnswer,
+  type StepArgs,
+} from "../../../shared/user-services/contract/commands.ts";
 import { SERVICE_FAMILY } from "../../../shared/user-services/rows.ts";
 import { type HandlerTable, handlersOf } from "../../../shared/endpoints/server/handlers.ts";
 import { instanceSentinel } from "../../../shared/profiles/instance-jwt.ts";

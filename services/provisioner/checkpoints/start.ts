@@ -19,6 +19,7 @@ import { reconcile } from "./reconciler.ts";
 import { NO_TIMER_HOOKS, type TimerHooks } from "./telemetry.ts";
 import { type TimerResult, handleFire, handleScheduleRequest } from "./timers.ts";
 import { createWaitingList } from "./waiting.ts";
+import { serviceHttpHandlers } from "../user-services/http/commands.ts";
 import { serviceHandlers } from "../user-services/command.ts";
 import { timerConsumers } from "./consumers.ts";
 
@@ -58,7 +59,7 @@ export function startStateWriter(
     approvals: (args, { caller }) => approvalsCommand(context, caller, args),
     record: (args, { caller }) => recordCommand(context, caller, args),
   });
-  return { ...handlers, ...serviceHandlers(space, context) };
+  return { ...handlers, ...serviceHandlers(space, context), ...serviceHttpHandlers(space, context) };
 }
 
 /** Returns `later`, which causes a redelivery, after an error or if the timer fired early by this process's clock. */

@@ -11,7 +11,11 @@ import type { OneShotCall } from "../../../shared/daemon/calls.ts";
 import { InstanceLoginAnswer } from "../../../shared/identity/contract/managed-identities.ts";
 import type { InstanceLogin } from "../../../shared/identity/rows/logins.ts";
 import { addBuiltinEndpoint, type AuthCommand } from "../../../shared/endpoints/client/builtin-digests.ts";
-import { SERVICE_AUTHORITY_CLUSTER, StepAnswer, type StepArgs } from "../../../shared/user-services/contract.ts";
+import {
+  SERVICE_AUTHORITY_CLUSTER,
+  StepAnswer,
+  type StepArgs,
+} from "../../../shared/user-services/contract/commands.ts";
 import type { CommandName } from "../../../shared/endpoints/contract/schema/declare.ts";
 import { isRefusedByOlderAuthService } from "../compat.ts";
 

@@ -44,7 +44,7 @@ export async function targetCheck(
   return { state: "current", allowed };
 }
 
-/** The host of a user-owned service has no `serve` capability, but is named in the service's proposal. */
+/** The host of a user-owned service has no `serve` capability, but is named in its proposal, as is an unattended instance. */
 async function mayHost(context: SpaceContext, { principal, uid }: Caller, endpoint: string): Promise<boolean> {
   const [owner, grant] = await Promise.all([
     endpointOwner(context, endpoint),
@@ -53,5 +53,8 @@ async function mayHost(context: SpaceContext, { principal, uid }: Caller, endpoi
   if (owner !== principal.owner) return false;
   if (grant?.value.capabilities?.includes("serve") === true) return true;
   const row = await bucketOf(context, "records").read(recordKey("services", { owner }), ProposalsRow);
-  return row?.value.proposals.some((one) => one.endpoint === endpoint && one.host.uid === uid) === true;
+  return (
+    row?.value.proposals.some((one) => one.endpoint === endpoint && [one.host.uid, one.instanceId].includes(uid)) ===
+    true
+  );
 }

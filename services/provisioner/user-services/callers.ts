@@ -13,7 +13,7 @@ import {
   type ServiceArgs,
   type ServiceCaller,
   isApproved,
-} from "../../../shared/user-services/contract.ts";
+} from "../../../shared/user-services/contract/commands.ts";
 import {
   CallerPolicyRow,
   type Proposal,

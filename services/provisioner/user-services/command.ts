@@ -5,6 +5,7 @@
  * Invariants
  * 1. A service is looked up under the caller's owner, which comes from the request subject. Only the operator sees all.
  * 2. Changing a service's callers or revoking it needs the capability `approve`, like approving it.
+ * 3. The instance of an unattended service may only ask for the `view` of its own callers.
  */
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { dotForm, type Caller } from "../../../shared/core/contract/principals.ts";
@@ -18,8 +19,9 @@ import {
   type ServiceCaller,
   type ServiceStatus,
   isApproved,
-} from "../../../shared/user-services/contract.ts";
+} from "../../../shared/user-services/contract/commands.ts";
 import { type Proposal, ProposalsRow, type ServiceChange } from "../../../shared/user-services/rows.ts";
+import { isInstance } from "../../../shared/identity/rows/endpoints.ts";
 import { type HandlerTable, handlersOf } from "../../../shared/endpoints/server/handlers.ts";
 import { approvalFilter } from "../checkpoints/resume.ts";
 import { claimReferenceOf } from "../endpoints/assign.ts";
@@ -27,23 +29,27 @@ import { callerView } from "../endpoints/caller-view.ts";
 import type { SpaceContext } from "../context.ts";
 import { allowCaller, allowedCommands, choosePassOn, listCallers, removeAllCallers } from "./callers.ts";
 import { listGrants } from "./grant-history.ts";
+import { isUnattended } from "./http/intents.ts";
 import { assertMayHost, recordRevocation, registerApproved, revokeService } from "./instance.ts";
 import { propose } from "./propose.ts";
-import { type ServiceContext, noService, proposalsOf, runStep, scanRows, statusOf, withStatuses } from "./store.ts";
+import {
+  type ServiceContext,
+  noService,
+  proposalsOf,
+  requireSignIn,
+  runStep,
+  scanRows,
+  statusOf,
+  withStatuses,
+} from "./store.ts";
 import { grantAdvice } from "../../../shared/core/contract/grant-advice.ts";
 
 export function serviceHandlers(context: SpaceContext, state: ServiceContext["state"]): HandlerTable {
-  const { registration } = context;
-  const requireSignIn = (): ServiceContext => {
-    if (registration?.serviceStep === undefined) {
-      const next = "host the endpoint without the service option";
-      throw notExecuted(ErrorCode.FailedPrecondition, "user-owned services need a space with sign-in", next);
-    }
-    return { ...context, state, registration: { ...registration, serviceStep: registration.serviceStep } };
-  };
   return handlersOf(SERVICE_CLUSTER, {
-    service: async (args, { caller }) => serviceCommand(requireSignIn(), caller, args),
-    "service-pass-on": async (args, { caller }) => ({ callers: await passOnCommand(requireSignIn(), caller, args) }),
+    service: async (args, { caller }) => serviceCommand(requireSignIn(context, state), caller, args),
+    "service-pass-on": async (args, { caller }) => ({
+      callers: await passOnCommand(requireSignIn(context, state), caller, args),
+    }),
   });
 }
 
@@ -52,6 +58,8 @@ export async function serviceCommand(
   caller: Caller,
   args: ServiceArgs,
 ): Promise<ServiceAnswer> {
+  if (isInstance(caller) && args.op !== "view")
+    throw notExecuted(ErrorCode.PermissionDenied, "a service may only ask for a view", "use its owner's sign-in");
   switch (args.op) {
     case "propose":
       return { services: [await propose(context, caller, args)] };
@@ -87,7 +95,11 @@ async function callers(context: ServiceContext, caller: Caller, args: ServiceArg
   return { history: await listGrants(context, { endpoint, owner, ...history }) };
 }
 
-async function passOnCommand(context: ServiceContext, caller: Caller, args: PassOnArgs): Promise<ServiceCaller[]> {
+export async function passOnCommand(
+  context: ServiceContext,
+  caller: Caller,
+  args: PassOnArgs,
+): Promise<ServiceCaller[]> {
   const proposals = await managedBy(context, caller, args);
   const change = changeBy(context, caller);
   return args.op === "allow"
@@ -99,7 +111,7 @@ async function passOnCommand(context: ServiceContext, caller: Caller, args: Pass
 const isOperator = ({ daemon }: ServiceContext, { principal }: Caller): boolean =>
   principal.owner === daemon(EndpointName.Provisioner).owner;
 
-async function byId(
+export async function byId(
   context: ServiceContext,
   { principal }: Caller,
   { instanceId }: Pick<Proposal, "instanceId">,
@@ -110,7 +122,7 @@ async function byId(
 }
 
 /** Returns an endpoint's proposals, or throws if the caller may not manage them. */
-async function managedBy(
+export async function managedBy(
   context: ServiceContext,
   caller: Caller,
   { endpoint }: Pick<Proposal, "endpoint">,
@@ -122,7 +134,7 @@ async function managedBy(
   } else {
     const mayApprove = await approvalFilter(context, { id: dotForm(caller.principal), lifecycleUid: caller.uid });
     if (!mayApprove(caller.principal)) {
-      const next = grantAdvice(caller.principal, "capability", "approve");
+      const next = `${grantAdvice(caller.principal, "capability", "approve")}; it applies once the actor connects again`;
       throw notExecuted(ErrorCode.PermissionDenied, "this actor may not manage services", next);
     }
     visible.push(...(await proposalsOf(context, caller.principal.owner)));
@@ -137,7 +149,8 @@ async function managedBy(
 /** Tells a service's host what `args.caller` may call, so that the host can filter its answer to `describe`. */
 async function view(context: ServiceContext, host: Caller, args: ServiceArgs<"view">): Promise<ServiceAnswer> {
   const proposal = await byId(context, host, args);
-  await assertMayHost(context, host, proposal);
+  const isOwnInstance = isInstance(host) && host.uid === proposal.instanceId;
+  await assertMayHost(context, isOwnInstance ? proposal.host : host, proposal);
   const [{ endpoint }, { caller }] = [proposal, args];
   const [granted, commands] = await Promise.all([
     callerView(context, host, { endpoint, caller }),
@@ -151,6 +164,7 @@ async function list(context: ServiceContext, caller: Caller, { cursor }: Service
   const listed = async (proposal: Proposal): Promise<ServiceStatus> => ({
     ...(await statusOf(context, proposal)),
     claimReference: await claimReferenceOf(context, proposal.endpoint, proposal.host.owner),
+    unattended: await isUnattended(context, proposal),
   });
   const statuses = (proposals: Proposal[]) => Promise.all(proposals.map(listed));
   if (!isOperator(context, caller))

@@ -13,7 +13,7 @@ import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
 import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
 import type { LifecycleRef } from "../../../shared/identity/rows/runs.ts";
-import type { CallerGrant, GrantPage } from "../../../shared/user-services/contract.ts";
+import type { CallerGrant, GrantPage } from "../../../shared/user-services/contract/commands.ts";
 import {
   CallerPolicyRow,
   GrantHistoryRow,

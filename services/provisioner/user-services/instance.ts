@@ -13,7 +13,7 @@ import {
   type ServiceStatus,
   StagedInstance,
   isApproved,
-} from "../../../shared/user-services/contract.ts";
+} from "../../../shared/user-services/contract/commands.ts";
 import { type Proposal, ProposalsRow, type Revocation, SERVICE_FAMILY } from "../../../shared/user-services/rows.ts";
 import type { Registration } from "../context.ts";
 import { writeStatus } from "../endpoints/instance-records.ts";
@@ -38,7 +38,11 @@ const ATTEMPTS = 64;
 const denied = (message: string) =>
   notExecuted(ErrorCode.PermissionDenied, message, "start the service to propose it again");
 
-export async function assertMayHost(context: ServiceContext, { uid }: Caller, proposal: Proposal): Promise<void> {
+export async function assertMayHost(
+  context: ServiceContext,
+  { uid }: Pick<Caller, "uid">,
+  proposal: Proposal,
+): Promise<void> {
   if (proposal.host.uid !== uid) throw denied(`${proposal.endpoint} was proposed by another actor`);
   const status = await statusOf(context, proposal);
   if (!isApproved(status)) throw denied(`the service ${proposal.endpoint} is ${status.state}`);
@@ -127,8 +131,12 @@ export async function revokeService(context: ServiceContext, proposal: Proposal)
   await withdraw(context, proposal);
   const status = await statusOf(context, proposal);
   if (isApproved(status) || status.state === "revoking") await runStep(context, proposal, { op: "revoke" });
-  // Mark the instance as stopped: it can no longer report that itself, and a scatter would wait for its reply.
+  await markStopped(context, proposal);
+  return statusOf(context, proposal);
+}
+
+/** A revoked instance can no longer report that it has stopped, and a scatter would wait for its reply. */
+export async function markStopped(context: ServiceContext, proposal: Proposal): Promise<void> {
   const reported = (await recordsOf(context).read(recordKey("svc", proposal, "status"), RegistrationStatus))?.value;
   if (reported && reported.state !== "stopped") await writeStatus(context, proposal, { ...reported, state: "stopped" });
-  return statusOf(context, proposal);
 }

@@ -17,7 +17,7 @@ import { isGoverned } from "../../../shared/endpoints/contract/schema/traits.ts"
 import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { AUTHORITIES } from "../../../shared/identity/rows/authorities.ts";
 import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
-import { type ServiceArgs, type ServiceStatus, isApproved } from "../../../shared/user-services/contract.ts";
+import { type ServiceArgs, type ServiceStatus, isApproved } from "../../../shared/user-services/contract/commands.ts";
 import { type Proposal, ProposalsRow, SERVICE_FAMILY } from "../../../shared/user-services/rows.ts";
 import { artifactFetcher } from "../endpoints/artifacts.ts";
 import { specOf } from "../endpoints/instance-records.ts";
@@ -58,18 +58,25 @@ const sortedSet = (digests: readonly string[]): string[] => [...new Set(digests)
 export const hasContract = (proposal: Proposal, digests: readonly string[]): boolean =>
   proposal.clusterDigests.join() === sortedSet(digests).join();
 
+/** `beforeWriting` runs once the proposal has passed its checks, and again if the write has to be repeated. */
 export async function propose(
   context: ServiceContext,
   caller: Caller,
   args: ServiceArgs<"propose">,
+  beforeWriting?: () => Promise<void>,
 ): Promise<ServiceStatus> {
-  const { proposal, status } = await findOrCreate(context, caller, args);
+  const { proposal, status } = await findOrCreate(context, caller, args, beforeWriting);
   if (isSameInstance(args, proposal) && hasContract(proposal, args.clusterDigests)) return status;
   const message = `the request id ${args.requestId} was used for another endpoint, instance name or contract`;
   throw notExecuted(ErrorCode.Conflict, message, "use a new request id");
 }
 
-function findOrCreate(context: ServiceContext, caller: Caller, args: ServiceArgs<"propose">): Promise<Entry> {
+function findOrCreate(
+  context: ServiceContext,
+  caller: Caller,
+  args: ServiceArgs<"propose">,
+  beforeWriting: (() => Promise<void>) | undefined,
+): Promise<Entry> {
   const key = recordKey("services", caller.principal);
   const { requestId } = args;
   let draft: Proposal | undefined;
@@ -84,6 +91,7 @@ function findOrCreate(context: ServiceContext, caller: Caller, args: ServiceArgs
     const earlier = all.filter(({ proposal, status }) => isSameInstance(args, proposal) && isLive(status));
     const same = earlier.find((entry) => own.includes(entry) && hasContract(entry.proposal, args.clusterDigests));
     if (same !== undefined) {
+      await beforeWriting?.();
       if (requestId !== undefined)
         await save(
           all.map(({ proposal }) => (proposal === same.proposal ? withRequestId(proposal, requestId) : proposal)),
@@ -96,6 +104,7 @@ function findOrCreate(context: ServiceContext, caller: Caller, args: ServiceArgs
     const remaining = all.filter((entry) => !(earlier.includes(entry) && entry.status.state === "proposed"));
     assertOwnerHasRoom(remaining, args);
     await assertSpaceHasRoom(context);
+    await beforeWriting?.();
     for (const { proposal } of earlier) await withdraw(context, proposal);
     await save([...withoutOldest(all), draft]);
     // `statusOf` also creates the checkpoint that asks the owner for approval.

@@ -20,7 +20,7 @@ import {
   type ServiceStatus,
   type StepAnswer,
   isApproved,
-} from "../../../shared/user-services/contract.ts";
+} from "../../../shared/user-services/contract/commands.ts";
 import { CallerPolicyRow, type Proposal, ProposalsRow } from "../../../shared/user-services/rows.ts";
 import {
   type CheckpointStore,
@@ -40,6 +40,15 @@ export type ServiceContext = SpaceContext & {
   /** Uses the connection with the `state-writer` profile. */
   readonly state: CheckpointStore & { readonly waiting: WaitingList };
 };
+
+export function requireSignIn(context: SpaceContext, state: ServiceContext["state"]): ServiceContext {
+  const { registration } = context;
+  if (registration?.serviceStep === undefined) {
+    const next = "host the endpoint without the service option";
+    throw notExecuted(ErrorCode.FailedPrecondition, "user-owned services need a space with sign-in", next);
+  }
+  return { ...context, state, registration: { ...registration, serviceStep: registration.serviceStep } };
+}
 
 export const recordsOf = (context: BucketContext): Bucket => bucketOf(context, "records");
 

@@ -48,6 +48,9 @@ export function keyFromSeed(seed: string): SigningKey {
   return wrap(pair);
 }
 
+/** Writes 32 bytes as a public user key. */
+export const encodeUserKey = (raw: Uint8Array): string => Buffer.from(Codec.encode(Prefix.User, raw)).toString();
+
 /** A canonical seed has zeros in the two unused bits of its last character. */
 export const isCanonicalSeed = (seed: string): boolean => /[AEIMQUY4]$/.test(seed);
 

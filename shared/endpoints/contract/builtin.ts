@@ -26,7 +26,9 @@ export type CallerName =
   /** The `manager-caller` view of an actor with the capability `spawn`. It may call only the manager that it names. */
   | "pinned-spawner"
   /** The holder of a capability handle that lends a `journal` command. */
-  | "lent-submitter";
+  | "lent-submitter"
+  /** The instance of an unattended service, which has no hosting actor to call for it. */
+  | "unattended-service";
 
 /** The profile of a daemon's additional connection, which receives some commands instead of the main one. */
 export type SecondServer = "provisioner-desk" | "delivery-reader";

@@ -121,6 +121,10 @@ export const RECORD_KINDS = Object.freeze({
   servicepolicy: { tokens: ["uid"], ...permanent, writer: "state-writer", reader: "daemon" },
   /** What one lifecycle has been allowed to call at one user-owned service, now and earlier. */
   servicegrants: { tokens: ["endpoint", "uid"], ...permanent, writer: "state-writer", reader: "daemon" },
+  /** The digest and the answer of one request to the HTTP routes of services. */
+  svcop: { tokens: ["id"], ...permanent, writer: "state-writer", reader: "daemon" },
+  /** The requests and the registration of one unattended service. */
+  svcint: { tokens: ["instanceId"], ...permanent, writer: "state-writer", reader: "daemon" },
   /** The retention and the quotas that the operator has set. */
   limits: { tokens: ["id"], ...permanent, writer: "state-writer", reader: "daemon" },
   /** The signatures of one governed trait of a command. */

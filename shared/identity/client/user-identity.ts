@@ -53,13 +53,13 @@ export async function openIdentity(
   }
 }
 
-function chooseSignIn({ credentials, space }: IdentityOptions): IdentityOptions["credentials"] {
+export function chooseSignIn({ credentials, space }: IdentityOptions): IdentityOptions["credentials"] {
   if (credentials.kind !== "user" || credentials.alternative === undefined) return credentials;
   const { exchange, idToken, space: other } = credentials.alternative;
   return other === space ? { ...credentials, exchange, idToken, space } : credentials;
 }
 
-function resolveSpace(options: IdentityOptions, credentials: Pick<UserCredentials, "space">): string {
+export function resolveSpace(options: IdentityOptions, credentials: Pick<UserCredentials, "space">): string {
   const space = spaceToken(credentials.space);
   if (options.space === undefined || spaceToken(options.space) === space) return space;
   throw identityMismatchError(

@@ -40,7 +40,7 @@ export const MAX_BEARER_BYTES = 16 * 1024;
 export const MAX_BEARER_SECONDS = 900;
 
 /** How far the exchange's clock may be ahead of the callout's. */
-const CLOCK_TOLERANCE_SECONDS = 10;
+export const CLOCK_TOLERANCE_SECONDS = 10;
 
 /** A unique `typ`, so that no other kind of token can be substituted. */
 const TYPE = "cotal-bearer+jwt";
@@ -163,9 +163,13 @@ export function formerBearerKey(text: string): KnownBearerKey {
 
 /** Validates the shape of the claims and signs them. */
 export function signBearer(claims: BearerClaims, signer: BearerSigner): string {
-  const checked = BearerClaims.parse(claims);
-  const header = { alg: ALGORITHM, typ: TYPE, kid: signer.kid };
-  const text = `${encodeSegment(header)}.${encodeSegment(checked)}`;
+  return signToken(BearerClaims.parse(claims), signer, TYPE);
+}
+
+/** Signs any kind of token with the space's key. Without a `type`, the header has no `typ`. */
+export function signToken(claims: object, signer: BearerSigner, type: string | undefined): string {
+  const header = { alg: ALGORITHM, typ: type, kid: signer.kid };
+  const text = `${encodeSegment(header)}.${encodeSegment(claims)}`;
   return `${text}.${base64url(signer.sign(Buffer.from(text)))}`;
 }
 
@@ -204,12 +208,28 @@ type TimeFault = typeof BearerFault.NotYetValid | typeof BearerFault.TooLong | t
 export type VerifiedBearer =
   | { readonly ok: true; readonly claims: BearerClaims }
   | { readonly ok: false; readonly fault: TimeFault; readonly claims: BearerClaims }
-  | { readonly ok: false; readonly fault: Exclude<BearerFault, TimeFault>; readonly claims?: undefined };
+  | InvalidToken;
 
-const fault = (reason: Exclude<BearerFault, TimeFault>): VerifiedBearer => ({ ok: false, fault: reason });
+type InvalidToken = {
+  readonly ok: false;
+  readonly fault: Exclude<BearerFault, TimeFault>;
+  readonly claims?: undefined;
+};
+
+const fault = (reason: InvalidToken["fault"]): InvalidToken => ({ ok: false, fault: reason });
 
 /** Verifies a token's signature, claims and validity period. */
 export function verifyBearer(token: string | undefined, scope: BearerScope): VerifiedBearer {
+  const verified = verifyToken(token, scope, TYPE);
+  return verified.ok ? validateClaims(verified.payload, scope) : verified;
+}
+
+/** Verifies the header, signature, issuer and audience of what `signToken` has signed, but no other claim. */
+export function verifyToken(
+  token: string | undefined,
+  scope: BearerScope,
+  type: string | undefined,
+): { readonly ok: true; readonly payload: object } | InvalidToken {
   if (token === undefined || token === "") return fault(BearerFault.Absent);
   if (token.length > MAX_BEARER_BYTES) return fault(BearerFault.TooLarge);
   const parts = token.split(".", 4);
@@ -221,13 +241,17 @@ export function verifyBearer(token: string | undefined, scope: BearerScope): Ver
   const signature = fromBase64url(tail);
   if (header === undefined || signature === undefined) return fault(BearerFault.Malformed);
   if (header["alg"] !== ALGORITHM) return fault(BearerFault.WrongAlgorithm);
-  if (header["typ"] !== TYPE) return fault(BearerFault.WrongType);
+  if (header["typ"] !== type) return fault(BearerFault.WrongType);
   // Allow only `alg`, `typ` and `kid`. Headers such as `crit` and `jwk` are not supported.
-  if (Object.keys(header).length !== 3) return fault(BearerFault.Malformed);
+  if (Object.keys(header).length !== (type === undefined ? 2 : 3)) return fault(BearerFault.Malformed);
   const key = scope.keys.find(({ kid }) => kid === header["kid"]);
   if (key === undefined || scope.nowSeconds >= (key.until ?? Infinity)) return fault(BearerFault.UnknownKey);
   if (!verifyCached(token, `${head}.${body}`, signature, key.publicKey)) return fault(BearerFault.BadSignature);
-  return validateClaims(jsonObject(body), scope);
+  const payload = jsonObject(body);
+  if (payload === undefined) return fault(BearerFault.Malformed);
+  if (payload["iss"] !== scope.issuer) return fault(BearerFault.WrongIssuer);
+  if (payload["aud"] !== scope.audience) return fault(BearerFault.WrongAudience);
+  return { ok: true, payload };
 }
 
 /** Verified signatures to cache per key. Reconnecting clients present the same tokens again. */
@@ -256,11 +280,8 @@ function verifySignature(text: string, signature: Uint8Array, key: KeyObject): b
   }
 }
 
-function validateClaims(body: Readonly<Record<string, unknown>> | undefined, scope: BearerScope): VerifiedBearer {
-  if (body === undefined) return fault(BearerFault.Malformed);
-  if (body["iss"] !== scope.issuer) return fault(BearerFault.WrongIssuer);
-  if (body["aud"] !== scope.audience) return fault(BearerFault.WrongAudience);
-  const parsed = BearerClaims.safeParse(body);
+function validateClaims(payload: object, scope: BearerScope): VerifiedBearer {
+  const parsed = BearerClaims.safeParse(payload);
   if (!parsed.success) return fault(BearerFault.Claimless);
   const claims = parsed.data;
   if (claims.exp - claims.iat > MAX_BEARER_SECONDS) return { ok: false, fault: BearerFault.TooLong, claims };

@@ -9,7 +9,7 @@
  */
 import { z } from "zod";
 import { ID_TOKEN, LIFECYCLE_UID, PRINCIPAL_TOKEN, USER_NKEY } from "../../core/contract/grammar.ts";
-import { type Principal, parseDotForm, principal } from "../../core/contract/principals.ts";
+import { type Caller, type Principal, parseDotForm, principal } from "../../core/contract/principals.ts";
 import { endpointName, endpointToken, isEndpointName } from "../../endpoints/contract/wire/grammar.ts";
 import { CredentialRow, GateOperation } from "./ledger.ts";
 
@@ -85,6 +85,9 @@ export const instancePrincipal = (owner: string, instanceId: string): Principal 
 
 /** Returns `undefined` unless the actor is that of an `instancePrincipal`. */
 export const instanceIdOf = (actor: string): string | undefined => /^svc_(.+)$/.exec(actor)?.[1];
+
+/** No actor can be mistaken for an instance, because names with this prefix are reserved. */
+export const isInstance = ({ principal: { actor }, uid }: Caller): boolean => instanceIdOf(actor) === uid;
 
 /** `svc.<endpoint>.<instanceId>.spec`: the registration. Its KV revision is the gate's `registrationRevision`. */
 export const InstanceSpec = z.looseObject({

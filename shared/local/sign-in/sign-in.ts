@@ -57,7 +57,8 @@ export function userCredentials(location: LoginLocation, actor: string, asks: As
     kind: "user",
     space: location.space,
     actor,
-    exchange: () => exchangeOf(location, loginOf(location)),
+    // An unattended service still needs the address after a sign-out.
+    exchange: () => exchangeAt(location, exchangeUrl(readLogin(location))),
     idToken: () => idTokenOf(location, loginOf(location)),
     asks,
   };

@@ -25,92 +25,35 @@ import {
   retryAfterOf,
   toCotalError,
 } from "../../core/contract/errors.ts";
-import { generateNonce, type Caller } from "../../core/contract/principals.ts";
+import { generateNonce } from "../../core/contract/principals.ts";
 import type { Contract } from "../../endpoints/contract/schema/contract.ts";
-import type { ClusterDeclaration } from "../../endpoints/contract/schema/declare.ts";
-import type { BodyTarget } from "../../endpoints/contract/wire/envelope.ts";
 import type { ServeCredential } from "../../spaces/contract/provisioner-shapes.ts";
 import { createExecutor } from "../../actions/server/executor.ts";
 import { CallMemory } from "../../endpoints/server/call-memory.ts";
-import type { DescribeFilter } from "../../endpoints/server/describe-filter.ts";
 import { hidingExceptions } from "../../endpoints/server/exceptions.ts";
-import type { Guard } from "../../endpoints/server/handlers.ts";
-import type { HandlerTable, ServedEvent } from "../../endpoints/server/serve.ts";
 import { activeTracer, startTracing } from "../../core/tracing/tracer.ts";
 import { newKey } from "../../core/keys/keys.ts";
 import { createLostConnections } from "../../core/broker/lost-connections.ts";
+import { BACKOFF, DEFAULT_LIMITS, STARTUP_WAIT_MS, renewalDelayMs } from "./host-defaults.ts";
+import type { Host, HostedEndpoint } from "./host-types.ts";
+import { hostUnattended } from "./unattended/host.ts";
 import { type Incarnation, openIncarnation } from "./incarnation.ts";
-import type { AuthzMode } from "../../endpoints/contract/wire/modes.ts";
 import { defaultTargetCheck } from "./target-check.ts";
 import { assertNoSessions, serveSessions } from "./sessions.ts";
 import { trustedView } from "./trusted-view.ts";
-import { type Checkpoints, createCheckpoints } from "../../checkpoints/client/checkpoints.ts";
+import { createCheckpoints } from "../../checkpoints/client/checkpoints.ts";
 import { compileUserContract } from "../../endpoints/server/user-schema/contract.ts";
-import { type Emit, createEmit } from "./events.ts";
-import { type RecordDeclaration, type Records, openRecords } from "./records.ts";
+import { createEmit } from "./events.ts";
+import { openRecords } from "./records.ts";
 import { anchorsOf } from "../../delegation/client/anchors.ts";
-import type { ReceiptOptions } from "../../delegation/governed/context.ts";
 import { assertEnforceable, enforceTraits } from "../../delegation/governed/enforce.ts";
 import { checkReceiptKey, receiptSigner } from "../../delegation/governed/receipts.ts";
-import { type ApprovedService, type ServiceOptions, awaitApproval, reportLostLogin } from "./user-service.ts";
+import { type ApprovedService, awaitApproval, reportLostLogin } from "./user-service.ts";
 import { type Call, callBuiltin } from "../../endpoints/client/caller.ts";
 import { watchRestarts } from "../../endpoints/client/restart-wait.ts";
 import { HANDLE_CHECK_CLUSTER, presentedOn } from "../../delegation/contract/commands.ts";
 import type { Responder } from "../../endpoints/server/answer.ts";
 import { PROVISIONER_CLUSTER } from "../../spaces/contract/provisioner.ts";
-
-/** What `hostEndpoint` serves, and its limits. */
-export type HostedEndpoint = ReceiptOptions & {
-  /** A reverse-DNS name that the operator has assigned to this actor's owner. */
-  readonly endpoint: string;
-  readonly clusters: readonly ClusterDeclaration[];
-  readonly handlers: HandlerTable;
-  /** Hosts it as a user-owned service, which needs its owner's approval instead of the `serve` capability. */
-  readonly service?: ServiceOptions;
-  /** An existing instance to take over. Its previous process is disconnected. By default a new one is created. */
-  readonly instanceId?: string;
-  /** Shows the whole contract to every caller. By default callers see only the commands they may call. */
-  readonly publicDescriptor?: boolean;
-  /** Returns which of those commands to show to one caller. It can only hide them, and does not prevent calling them. */
-  readonly describe?: DescribeFilter;
-  /**
-   * Throws to reject a target. It replaces the default check of calls, which asks the provisioner whether the target's
-   * lifecycle is current, and whether the modes `child` and `ledger` allow it. `mode` is not passed for an action.
-   */
-  readonly checkTarget?: (target: BodyTarget, caller: Caller, mode?: AuthzMode) => Promise<void>;
-  /** Runs before every handler, with parsed arguments. Throw to reject the request. */
-  readonly guard?: Guard;
-  /** Maximum concurrent requests (default 256). */
-  readonly concurrency?: number;
-  /** Maximum concurrent requests from one caller (default 32). */
-  readonly perCaller?: number;
-  /** Maximum goals that run at once (default 256). Waiting goals do not count. */
-  readonly maxGoals?: number;
-  readonly onServed?: (event: ServedEvent) => void;
-  /**
-   * Reports background failures of registration, renewal and permission lookups. It also gets exceptions other than
-   * `CotalError`, whose text the caller does not get. Without it, those exceptions are printed to standard error.
-   */
-  readonly onTrouble?: (error: CotalError) => void;
-};
-
-/** A running instance of an endpoint, from `hostEndpoint`. */
-export type Host = {
-  /** The hosting actor's session, for sending messages and calling other endpoints. */
-  readonly session: Session;
-  readonly instanceId: string;
-  /** Rises each time that another process takes over the instance. */
-  readonly epoch: number;
-  /** The endpoint's durable timers and approval requests. */
-  readonly checkpoints: Checkpoints;
-  /** Reads and writes the records of a kind made with `defineRecord`. */
-  readonly records: <Spec, Status>(kind: RecordDeclaration<Spec, Status>) => Records<Spec, Status>;
-  readonly emit: Emit;
-  /** Resolves when the host stops: with the error that stopped it, or `undefined` after `drain`. */
-  readonly closed: Promise<CotalError | undefined>;
-  /** Stops accepting requests, finishes running ones, reports the instance as stopped and disconnects. */
-  readonly drain: () => Promise<void>;
-};
 
 /** Long enough for the provisioner to verify that a previous process has disconnected. */
 const REGISTER_MS = 25_000;
@@ -118,12 +61,6 @@ const REGISTER_MS = 25_000;
 const LOOKUP_WAIT_MS = 12_000;
 const RENEW_MS = 5_000;
 const EPOCH_CHECK_MS = pollInterval(5000);
-/** How long registration waits for daemons that are still starting. */
-const STARTUP_WAIT_MS = 60_000;
-const DEFAULTS = { concurrency: 256, perCaller: 32 } as const;
-/** Renews at a random point between 45% and 55% of the credential's lifetime. */
-const RENEW_AT = { from: 0.45, spread: 0.1 } as const;
-const BACKOFF = { baseMs: 500, capMs: 5000, jitter: 0.5 };
 
 /**
  * Connects, registers the endpoint and resolves once it is serving. The actor needs the `serve` capability, unless
@@ -135,6 +72,8 @@ export async function hostEndpoint(options: SessionOptions, hosted: HostedEndpoi
   assertEnforceable(contract, hosted);
   if (hosted.service !== undefined) assertNoSessions(contract);
   await startTracing(hosted.endpoint, (error) => hosted.onTrouble?.(error));
+  if (hosted.service?.stateFile !== undefined)
+    return hostUnattended(options, hosted, contract, hosted.service.stateFile);
   const onServiceEvent = hosted.service && reportLostLogin(hosted);
   const session = await connect({
     presence: false,
@@ -243,8 +182,8 @@ async function registerAndServe(
         checkTarget: hosted.checkTarget ?? defaultTargetCheck(session, endpoint, onFault),
         ...(hosted.guard === undefined ? {} : { guard: hosted.guard }),
         ...service?.checks,
-        concurrency: hosted.concurrency ?? DEFAULTS.concurrency,
-        perCaller: hosted.perCaller ?? DEFAULTS.perCaller,
+        concurrency: hosted.concurrency ?? DEFAULT_LIMITS.concurrency,
+        perCaller: hosted.perCaller ?? DEFAULT_LIMITS.perCaller,
         onServed: hosted.onServed ?? (() => undefined),
         now: () => performance.now(),
       },
@@ -291,7 +230,7 @@ async function registerAndServe(
   };
   const renewUntilStopped = async (): Promise<void> => {
     let retries = 0;
-    let wait = credential === undefined ? undefined : renewalDelayMs(credential);
+    let wait = credential === undefined ? undefined : untilRenewal(credential);
     while (wait !== undefined && !stopping.signal.aborted) {
       // The connection closes if the broker keeps rejecting it, and in a static space whenever it is lost. A renewal
       // then either helps or reports the reason.
@@ -301,7 +240,7 @@ async function registerAndServe(
       try {
         await renew();
         retries = 0;
-        wait = credential === undefined ? undefined : renewalDelayMs(credential);
+        wait = credential === undefined ? undefined : untilRenewal(credential);
       } catch (thrown) {
         const error = toCotalError(thrown);
         hosted.onTrouble?.(error);
@@ -366,10 +305,7 @@ function isFatal({ code }: CotalError): boolean {
   return code === ErrorCode.Expired || code === ErrorCode.NotFound || code === ErrorCode.PermissionDenied;
 }
 
-function renewalDelayMs({ expires }: ServeCredential): number {
-  const remainingMs = Math.max(0, expires * 1000 - Date.now());
-  return remainingMs * (RENEW_AT.from + Math.random() * RENEW_AT.spread);
-}
+const untilRenewal = ({ expires }: ServeCredential): number => renewalDelayMs(expires * 1000 - Date.now());
 
 function faultHandler({ onTrouble }: HostedEndpoint) {
   return onTrouble === undefined ? {} : { onFault: onTrouble };

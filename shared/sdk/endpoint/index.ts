@@ -22,7 +22,8 @@ export {
 export type { ActionContext, CheckpointOptions } from "../../endpoints/server/handlers.ts";
 export type { DescribeFilter, DescribeRequest } from "../../endpoints/server/describe-filter.ts";
 export { UncertainOutcome } from "../../actions/contract/goal.ts";
-export { type Host, type HostedEndpoint, hostEndpoint } from "./host.ts";
+export { hostEndpoint } from "./host.ts";
+export type { Host, HostedEndpoint } from "./host-types.ts";
 export {
   type GuardDecision,
   defineGuard,
@@ -42,7 +43,7 @@ export {
   startWorker,
 } from "../../pools/worker/worker.ts";
 export { type Services, type ServicesWithHistory, servicesOf } from "../../user-services/client.ts";
-export type { CallerGrant, ServiceCaller, ServiceStatus } from "../../user-services/contract.ts";
+export type { CallerGrant, ServiceCaller, ServiceStatus } from "../../user-services/contract/commands.ts";
 export type { ServiceOptions } from "./user-service.ts";
 export type { Emit } from "./events.ts";
 export { type RecordDeclaration, type Records, type TypedRecord, defineRecord } from "./records.ts";

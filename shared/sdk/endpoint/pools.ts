@@ -3,7 +3,8 @@ import type { SessionOptions } from "../index.ts";
 import { type CommandDeclaration, DEFAULT_CEILING } from "../../endpoints/contract/schema/declare.ts";
 import type { PoolSettings } from "../../endpoints/contract/schema/documents.ts";
 import { contractInvalid } from "../../endpoints/contract/schema/limits.ts";
-import { type HostedEndpoint, hostEndpoint } from "./host.ts";
+import { hostEndpoint } from "./host.ts";
+import type { HostedEndpoint } from "./host-types.ts";
 
 type PoolFields = Pick<CommandDeclaration, "name" | "input" | "output" | "capability" | "modes" | "admissionCeiling">;
 

@@ -16,7 +16,7 @@ const DEADLINE_MS = 4000;
 const MAX_CONCURRENT = 8;
 
 export function defaultTargetCheck(
-  { call, me }: Session,
+  { call, me }: Pick<Session, "call"> & { readonly me: Pick<Session["me"], "mode"> },
   endpoint: string,
   onFault: (error: CotalError) => void,
 ): Responder["checkTarget"] {

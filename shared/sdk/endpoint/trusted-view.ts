@@ -16,7 +16,7 @@ import type { TrustedView } from "../../endpoints/contract/schema/descriptor.ts"
 import { type Capability, grantsCommand, parseCapability } from "../../endpoints/contract/wire/capabilities.ts";
 import { type CallerViewAnswer, type CallerViewArgs } from "../../endpoints/contract/caller-view.ts";
 import { AuthzMode } from "../../endpoints/contract/wire/grammar.ts";
-import type { ServiceView } from "../../user-services/contract.ts";
+import type { ServiceView } from "../../user-services/contract/commands.ts";
 import { PROVISIONER_CLUSTER } from "../../spaces/contract/provisioner.ts";
 import { WorkerCommand, workerEndpointsOf } from "../../pools/contract/subjects.ts";
 

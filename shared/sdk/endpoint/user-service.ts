@@ -8,7 +8,7 @@ import { callService } from "../../user-services/client.ts";
 import { RegisterAnswer } from "../../spaces/contract/provisioner-shapes.ts";
 import { type CotalError, ErrorCode, badRequest, notExecuted } from "../../core/contract/errors.ts";
 import type { Contract } from "../../endpoints/contract/schema/contract.ts";
-import { ServiceStatus, ServiceView, isApproved } from "../../user-services/contract.ts";
+import { ServiceStatus, ServiceView, isApproved } from "../../user-services/contract/commands.ts";
 import { isRunActor } from "../../identity/rows/runs.ts";
 import type { Guard } from "../../endpoints/server/handlers.ts";
 import { type ViewOf, trustedView } from "./trusted-view.ts";
@@ -22,6 +22,12 @@ export type ServiceOptions = {
    * gets that answer again, and the owner is not asked. Change the id to ask again, and whenever the contract changes.
    */
   readonly requestId?: string;
+  /**
+   * Runs the service unattended: once it is approved, it needs no sign-in, and keeps its own credential in this file. Use
+   * each file for one process. The service then has no actor, so `host.session` throws. The operator must allow this.
+   * @see docs/guides/services.md#run-while-you-are-signed-out
+   */
+  readonly stateFile?: string;
   /** Called if the service has to wait for its owner. `approval` is the id for `cotal approve`. */
   readonly onProposal?: (proposal: ServiceStatus) => void;
 };
@@ -103,8 +109,8 @@ export async function awaitApproval(
 }
 
 /** A caller keeps its broker permissions until it reconnects, so each call is checked against the current policy. */
-function callerChecks(
-  { call }: Session,
+export function callerChecks(
+  { call }: Pick<Session, "call">,
   hosted: Hosted,
   contract: Contract,
   instanceId: string,

@@ -37,7 +37,7 @@ export const PROVISIONER_CLUSTER = defineBuiltinCluster({
     // Lets an endpoint look up a caller's capabilities.
     read("caller-view", view.CallerViewArgs, view.CallerViewAnswer, { callers: ["cap:serve"] }),
     // Any agent may host a user-owned service, so the handler decides who may ask.
-    read("target-check", TargetCheckArgs, TargetCheckAnswer, { callers: ["agent"] }),
+    read("target-check", TargetCheckArgs, TargetCheckAnswer, { callers: ["agent", "unattended-service"] }),
     // Records a starting daemon's credentials in the ledger.
     write("daemon-enter", DaemonEnterArgs, DaemonEnterAnswer, { callers: ["daemon-entrant"] }),
     write("daemon-credential", DaemonCredentialArgs, DaemonCredentialAnswer, { callers: ["credential-requester"] }),

@@ -233,6 +233,8 @@ describe("the kinds of records", () => {
       "services owner state-writer daemon false",
       "servicepolicy uid state-writer daemon false",
       "servicegrants endpoint.uid state-writer daemon false",
+      "svcop id state-writer daemon false",
+      "svcint instanceId state-writer daemon false",
       "limits id state-writer daemon false",
       "trait endpoint.id state-writer daemon false",
       "handle keyId.id ledger/ledger daemon false",

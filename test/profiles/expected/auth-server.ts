@@ -62,6 +62,8 @@ const COMMANDS = [
 ];
 /** Commands forwarded to the primary. */
 const ASKED = ["enrol", "chat-open", "manager-register", "session-close-forwarded"];
+/** Commands forwarded to the provisioner. */
+const SERVICE_ROUTES = ["service-host", "service-instance"];
 
 export function authServer(who: Who): Expected[] {
   const { space: s, stranger } = who;
@@ -79,7 +81,7 @@ export function authServer(who: Who): Expected[] {
         ...served,
         ...pub(`cotal.${s}.ep.reply.auth.${who.uid}.${who.epoch}.*.*.*.*`),
         ...pub(`cotal.${s}.ep.v1.reply.auth.${who.uid}.${who.epoch}.*.*.*.*.*`),
-        ...calls(who, "register", "pool-withdraw"),
+        ...calls(who, "register", "pool-withdraw", ...SERVICE_ROUTES),
         ...callsOf("delivery", who, "evict-principals", "principal-liveness", "acl-swept", "reload-creds"),
         ...callsOf("auth", who, ...ASKED),
         // Checks whether a retired lifecycle is still connected.
@@ -118,7 +120,7 @@ export function authEdge(who: Who): Expected[] {
   return [
     {
       account: "front",
-      must: [...callerMust(who), ...callsOf("auth", who, ...ASKED)],
+      must: [...callerMust(who), ...callsOf("auth", who, ...ASKED), ...calls(who, ...SERVICE_ROUTES)],
       deny: callerDeny(who),
       mustNot: [
         ...sub(">", "cotal.>", `cotal.${s}.>`, `cotal.${s}.chat.>`, `cotal.${s}.ep.>`, "$SYS.>", "_INBOX.>"),

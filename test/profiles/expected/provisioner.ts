@@ -38,6 +38,8 @@ const COMMANDS = [
   "trait-add",
   "service",
   "service-pass-on",
+  "service-host",
+  "service-instance",
   "trait-check",
   "anchor-add",
   "anchor-revoke",

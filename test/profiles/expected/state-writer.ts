@@ -29,6 +29,8 @@ export function stateWriter({ space: s, connId, uid, elsewhere }: Who): Expected
           "services.*",
           "servicepolicy.*",
           "servicegrants.*.*",
+          "svcop.*",
+          "svcint.*",
           "limits.*",
           "statelog.*.*.*",
           "*.record.*.*.spec",

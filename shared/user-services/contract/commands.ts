@@ -1,13 +1,13 @@
 /** Contracts of the commands that users call on the provisioner, and of `service-authority`, which it calls on `auth`. */
 import { z } from "zod";
-import { CallerViewAnswer } from "../endpoints/contract/caller-view.ts";
-import { RegisterAnswer, ServiceRegisterArgs, ServiceRenewArgs } from "../spaces/contract/provisioner-shapes.ts";
-import { defineBuiltinCluster, write } from "../endpoints/contract/builtin.ts";
-import { unlisted } from "../endpoints/contract/schema/unlisted.ts";
-import { EndpointName } from "../endpoints/contract/wire/names.ts";
-import { InstanceLogin } from "../identity/rows/logins.ts";
-import { LifecycleRef } from "../identity/rows/runs.ts";
-import { Proposal, RecordedGrant, RequestId, Revocation } from "./rows.ts";
+import { CallerViewAnswer } from "../../endpoints/contract/caller-view.ts";
+import { RegisterAnswer, ServiceRegisterArgs, ServiceRenewArgs } from "../../spaces/contract/provisioner-shapes.ts";
+import { defineBuiltinCluster, write } from "../../endpoints/contract/builtin.ts";
+import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
+import { EndpointName } from "../../endpoints/contract/wire/names.ts";
+import { InstanceLogin } from "../../identity/rows/logins.ts";
+import { LifecycleRef } from "../../identity/rows/runs.ts";
+import { Proposal, RecordedGrant, RequestId, Revocation } from "../rows.ts";
 
 const { endpoint, instanceId, name } = Proposal.shape;
 const { clusterDigests, artifacts, userKey } = ServiceRegisterArgs.shape;
@@ -36,6 +36,8 @@ export const ServiceStatus = z.object({
   revocation: unlisted(Revocation),
   /** What the operator gave when it assigned the endpoint's name, by default its own principal. Only in a list. */
   claimReference: unlisted(z.string()),
+  /** True if it has been activated over HTTP, and so renews its own tokens. Only in a list. */
+  unattended: unlisted(z.boolean()),
 });
 /** A user-owned service, or a proposal for one. */
 export type ServiceStatus = z.infer<typeof ServiceStatus>;
@@ -120,7 +122,7 @@ export const SERVICE_CLUSTER = defineBuiltinCluster({
   urn: "ai.cotal.services.v1",
   revision: 2,
   commands: [
-    write("service", ServiceArgs, ServiceAnswer, { callers: ["agent", "operator"] }),
+    write("service", ServiceArgs, ServiceAnswer, { callers: ["agent", "operator", "unattended-service"] }),
     write("service-pass-on", PassOnArgs, PassOnAnswer, { callers: ["cap:approve", "operator"] }),
   ],
 });

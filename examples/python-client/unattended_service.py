@@ -1,0 +1,144 @@
+"""Serves an unattended service: a user-owned service that registers over HTTP, and then needs no sign-in."""
+
+import asyncio
+import json
+import logging
+import os
+import time
+import urllib.error
+import urllib.request
+from collections.abc import Callable
+from http.client import HTTPException
+from pathlib import Path
+
+import nats
+from nats.aio.client import Client as Connection
+
+from client import TIMEOUT, Client, CotalError, Login, Object, decode_object, encode, nonce
+from service import Command
+from user_service import UserService
+
+ROUTE = "/service-endpoint-authority"
+ATTEMPTS = 30
+# After these denials, the same request can still succeed.
+TEMPORARY = {"registration-pending", "expired"}
+
+
+class UnattendedService(UserService):
+    def __init__(self, login: Login, endpoint: str, commands: list[Command], state_file: Path) -> None:
+        """`state_file` gets a secret. Run only one process with it, and delete it when you change the commands."""
+        self._prepare(endpoint, commands, revision=1)
+        self.login, self.state_file = login, state_file
+        self.state: Object = json.loads(state_file.read_text()) if state_file.exists() else {}
+
+    async def serve(self, on_proposal: Callable[[str], None], on_connected: Callable[[], None]) -> None:
+        """Serves until this is cancelled or a renewal is denied. Each access token gets a new connection."""
+        if "witness" not in self.state:
+            await self._register_over_http(on_proposal)
+        witness = self.state["witness"]
+        self.instance = {"instanceId": witness["instanceId"], "epoch": witness["processEpoch"]}
+        self.descriptor["registrationRevision"] = witness["registrationRevision"]
+        nc: Connection | None = None
+        try:
+            while True:
+                tokens = await self._renew()
+                previous, nc = nc, await self._connect(tokens)
+                await self._request("ready", "access", tokens["accessToken"], witness=witness)
+                if previous and previous.is_connected:
+                    await previous.drain()
+                on_connected()
+                await self._until_due(nc, tokens["accessExpiresAt"])
+        finally:
+            if nc and nc.is_connected:
+                await self._report(nc, "stopped")
+                await nc.drain()
+
+    async def _register_over_http(self, on_proposal: Callable[[str], None]) -> None:
+        if not self.state:
+            info = await self._send(None)
+            # One id serves every operation. It is stored before it is sent, so that a restart repeats the request.
+            self._store(accountPublicKey=info["accountPublicKey"], requestId=nonce())
+        fields = {**self.contract(), "expected": {"state": "any"}}
+        answer = await self._request("register", "idp", self.login.id_token(), **fields)
+        if answer["state"] == "approval-required":
+            on_proposal(answer["approval"])
+        while answer["state"] == "approval-required":
+            await asyncio.sleep(2)
+            answer = await self._request("register", "idp", self.login.id_token(), **fields)
+        self._store(witness=answer["witness"])
+
+    async def _renew(self) -> Object:
+        witness = self.state["witness"]
+        if self.state.get("renewalExpiresAt", 0) > time.time():
+            tokens = await self._request("renew", "renewal", self.state["renewalProof"], witness=witness)
+        else:
+            tokens = await self._request("activate", "idp", self.login.id_token(), witness=witness)
+        self._store(renewalProof=tokens["renewalProof"], renewalExpiresAt=tokens["renewalExpiresAt"])
+        return tokens
+
+    async def _connect(self, tokens: Object) -> Connection:
+        witness = tokens["witness"]
+        name = f"{witness['instanceId']}_{nonce()}"
+        nc = await nats.connect(
+            self.login.server,
+            name=name,
+            inbox_prefix=f"_INBOX_{name}",
+            connect_timeout=TIMEOUT,
+            allow_reconnect=False,
+            user_jwt_cb=tokens["sentinel"].encode,
+            signature_cb=lambda _: b"",
+            token=tokens["accessToken"],
+        )
+        # The instance asks for each caller's view itself, under the identity in its witness.
+        self.host = Client(self.login, witness, nc)
+        await self._subscribe(nc)
+        await nc.flush(TIMEOUT)
+        return nc
+
+    @staticmethod
+    async def _until_due(nc: Connection, expires: int) -> None:
+        """Waits for half of the token's lifetime, or until the connection has ended."""
+        due = (time.time() + expires) / 2
+        while nc.is_connected and time.time() < due:
+            await asyncio.sleep(0.5)
+
+    async def _request(self, operation: str, kind: str, token: str, **fields: object) -> Object:
+        request = {"operation": operation, "space": self.login.space, "endpoint": self.endpoint, "name": "default"}
+        request |= {name: self.state[name] for name in ("accountPublicKey", "requestId")}
+        return await self._send({"v": 1, "proof": {"kind": kind, "token": token}, "request": request | fields})
+
+    async def _send(self, body: Object | None) -> Object:
+        """Repeats the request while it gets no answer, which is safe because its id stays the same."""
+        for _ in range(ATTEMPTS):
+            try:
+                status, answer = await asyncio.to_thread(self._send_once, body)
+            except (OSError, HTTPException) as error:
+                logging.warning("no answer from %s: %s", ROUTE, error)
+            else:
+                if status < 300:
+                    return answer
+                is_busy = status >= 500 or (status == 429 and answer.get("state") != "denied")
+                if not is_busy and answer.get("reason") not in TEMPORARY:
+                    raise CotalError(answer.get("reason", str(status)), f"{answer.get('error')}; {answer.get('next')}")
+                logging.warning("%s answered %s: %s", ROUTE, status, answer.get("error"))
+            await asyncio.sleep(1)
+        raise CotalError("unavailable", f"gave up on {ROUTE} after {ATTEMPTS} attempts")
+
+    def _send_once(self, body: Object | None) -> tuple[int, Object]:
+        data = None if body is None else encode(body)
+        request = urllib.request.Request(self.login.url() + ROUTE, data, {"content-type": "application/json"})
+        try:
+            with urllib.request.urlopen(request, timeout=30) as response:
+                return response.status, decode_object(response.read())
+        except urllib.error.HTTPError as error:
+            return error.code, decode_object(error.read())
+
+    def _store(self, **fields: object) -> None:
+        """Replaces the file in one step, with one that only this user can read."""
+        self.state |= fields
+        temporary = self.state_file.with_name(f"{self.state_file.name}.{nonce()}")
+        with open(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w") as file:
+            json.dump(self.state, file)
+            file.flush()
+            os.fsync(file.fileno())
+        temporary.replace(self.state_file)
