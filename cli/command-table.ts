@@ -110,7 +110,11 @@ export const COMMAND_GROUPS: Readonly<Record<string, readonly CommandEntry[]>> =
     command("cast", "Send a command without waiting for a reply", () => import("./endpoints/commands/call.ts")),
     command("scatter", "Run a command on every instance", () => import("./endpoints/commands/call.ts")),
     command("watch", "Follow an endpoint's events or records", () => import("./endpoints/commands/watch.ts")),
-    command("endpoint", "Assign endpoint names to owners", () => import("./endpoints/commands/endpoint.ts")),
+    command(
+      "endpoint",
+      "Assign endpoint names, and permit single calls",
+      () => import("./endpoints/commands/endpoint.ts"),
+    ),
     command("service", "Manage your services and their callers", () => import("./user-services/commands/service.ts")),
     command("serving", "Accept and send durable commands over HTTP", () => import("./serving/commands/serving.ts")),
   ],

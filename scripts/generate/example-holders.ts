@@ -52,6 +52,10 @@ export const EXAMPLE_HOLDERS: { readonly [Name in BuiltProfile]: ScopeOf<Name> }
     ...holder("borrower", "borrowerborrowerborrowerbo"),
     commands: [{ endpoint: "com.example.echo", command: "say", capability: "com.example.echo", journal: false }],
   },
+  "exact-caller": {
+    ...holder("oncall", "oncalloncalloncalloncallon"),
+    permit: { endpoint: "com.example.echo", command: "stop", target: { ...alice.holder.principal, uid: alice.holder.uid } },
+  },
   "transfer-writer": {
     ...holder("sender", "sendersendersendersenderse"),
     transferWriter: { instanceId: "managermanagermanagermanag", hex: "ab".repeat(32) },

@@ -30,6 +30,7 @@ import { SERVICE_CLUSTER } from "../../shared/user-services/contract/commands.ts
 import { servedCommands } from "../../shared/profiles/command-rows.ts";
 import type { BuiltinCluster } from "../../shared/endpoints/contract/builtin.ts";
 import { SERVICE_HTTP_CLUSTER } from "../../shared/user-services/contract/http.ts";
+import { exactHandlers } from "./delegation/exact.ts";
 import { markEarlierGrants } from "./user-services/earlier-grants.ts";
 
 const namesOf = (...clusters: BuiltinCluster[]): string[] =>
@@ -38,7 +39,10 @@ const namesOf = (...clusters: BuiltinCluster[]): string[] =>
 const OPERATOR_COMMANDS = servedCommands(EndpointName.Provisioner, "provisioner-desk");
 const DAEMON_COMMANDS = ["daemon-enter", "daemon-credential", "pool-withdraw", ...namesOf(RETENTION_CLUSTER)];
 const STATE_COMMANDS = namesOf(STATE_CLUSTER);
-const OWN_LANES = ["target-check", ...namesOf(STATE_CLUSTER, ANCHOR_CLUSTER, TRAIT_CLUSTER, SERVICE_CLUSTER, SERVICE_HTTP_CLUSTER)];
+const OWN_LANES = [
+  "target-check",
+  ...namesOf(STATE_CLUSTER, ANCHOR_CLUSTER, TRAIT_CLUSTER, SERVICE_CLUSTER, SERVICE_HTTP_CLUSTER),
+];
 
 /** Each lane of commands has its own concurrency limit, so members cannot starve the operator (`desk`) or a daemon. */
 export function provisionerLane(command: string): string {
@@ -73,6 +77,7 @@ export async function serveProvisioner(
     handlers: {
       ...provisionerHandlers(context, instanceId),
       ...handleCheckHandlers(context),
+      ...exactHandlers(context),
       ...traitHandlers(context, instance.stateStore.nc),
       ...poolHandlers(instance.journal),
       ...transferBucketHandlers(context),

@@ -1,9 +1,11 @@
 /** NATS permissions for sessions and capability handles (§13.6). */
 import { jsApi, kvKey } from "../core/contract/broker-subjects.ts";
 import { bucketStream, spaceNames } from "../core/contract/names.ts";
-import { Route, endpointSubjects } from "../endpoints/contract/wire/grammar.ts";
+import { AuthzMode, DESCRIBE, Route, endpointSubjects } from "../endpoints/contract/wire/grammar.ts";
 import { recordFilter } from "../endpoints/rows/record-kinds.ts";
 import type { LentCommand } from "./contract/handle-rights.ts";
+import type { ExactPermit } from "./contract/exact.ts";
+import type { Caller } from "../core/contract/principals.ts";
 import { submitterRows } from "../actions/permissions.ts";
 import { Account, type HolderScope, type Row, pub, sub, inbox } from "../core/contract/permission-row.ts";
 import { sessionKey } from "../identity/rows/sources.ts";
@@ -13,6 +15,8 @@ export type SessionServerScope = HolderScope & {
   readonly session: { readonly endpoint: string; readonly sessionId: string; readonly epoch: number };
 };
 export type HandleHolderScope = HolderScope & { readonly commands: readonly LentCommand[] };
+type ExactCall = Pick<ExactPermit, "endpoint" | "command" | "target">;
+export type ExactCallerScope = HolderScope & { readonly permit: ExactCall };
 
 const { Front: front, Store: store } = Account;
 
@@ -61,5 +65,21 @@ export function handleHolderRows(scope: HandleHolderScope): Row[] {
         "§13.6 by handle",
       );
     }),
+  ];
+}
+
+/** The subject of the one call. Its last token, the nonce, is a wildcard. */
+export const exactCallGrant = (space: string, holder: Caller, { endpoint, command, target }: ExactCall): string =>
+  endpointSubjects(space).grant(
+    { route: Route.One, endpoint, command, target: { mode: AuthzMode.Exact, ...target } },
+    holder,
+  );
+
+export function exactCallerRows(scope: ExactCallerScope): Row[] {
+  const { space, holder, permit } = scope;
+  return [
+    ...callerRows(scope),
+    pub(front, endpointSubjects(space).oneGrant(permit.endpoint, DESCRIBE, holder), "§13.9 describe that endpoint"),
+    pub(front, exactCallGrant(space, holder, permit), "§13.2 one command, on one lifecycle"),
   ];
 }

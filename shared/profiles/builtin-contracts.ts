@@ -16,6 +16,7 @@ import { SERVING_CLUSTER } from "../serving/contract/commands.ts";
 import { CUSTOM_SPAWN_CLUSTER, MANAGER_CLUSTER } from "../agents/contract/manager.ts";
 import { WORKSPACE_CLUSTER } from "../changes/contract/workspace.ts";
 import { ANCHOR_CLUSTER } from "../delegation/contract/anchor-commands.ts";
+import { EXACT_ISSUE_CLUSTER, EXACT_MINT_CLUSTER } from "../delegation/contract/exact.ts";
 import { TRAIT_CLUSTER } from "../delegation/contract/traits.ts";
 import { ATTACH_CLUSTER } from "../agents/contract/attach.ts";
 import { DELEGATION_CLUSTER, HANDLE_CHECK_CLUSTER } from "../delegation/contract/commands.ts";
@@ -47,6 +48,7 @@ export const BUILTIN_CLUSTERS: readonly BuiltinCluster[] = [
   SERVICE_CLUSTER,
   SERVICE_HTTP_CLUSTER,
   HANDLE_CHECK_CLUSTER,
+  EXACT_MINT_CLUSTER,
   POOLS_CLUSTER,
   TRANSFER_BUCKET_CLUSTER,
   RETENTION_CLUSTER,
@@ -54,6 +56,7 @@ export const BUILTIN_CLUSTERS: readonly BuiltinCluster[] = [
   AUTH_CLUSTER,
   SERVICE_AUTHORITY_CLUSTER,
   DELEGATION_CLUSTER,
+  EXACT_ISSUE_CLUSTER,
   AUTHORITY_CLUSTER,
   IDENTITY_RETENTION_CLUSTER,
   DELIVERY_CLUSTER,

@@ -31,8 +31,10 @@ import { type ApplicationScope, servingCallerRows, servingRows } from "../servin
 import { a2aServerRows, publicationStoreRows } from "../a2a/permissions.ts";
 import { supervisorRows } from "../agents/permissions/manager.ts";
 import {
+  type ExactCallerScope,
   type HandleHolderScope,
   type SessionServerScope,
+  exactCallerRows,
   handleHolderRows,
   sessionServerRows,
   sessionWriterRows,
@@ -74,6 +76,7 @@ import {
   systemAdministratorRows,
 } from "../spaces/permissions.ts";
 import { type ServiceScope, serviceRows, unattendedRows } from "../user-services/permissions.ts";
+import { MAX_EXACT_SECONDS } from "../delegation/contract/exact.ts";
 import { poolOwnerRows } from "../pools/permissions.ts";
 import { callRows, servesRows } from "./command-rows.ts";
 import { EndpointName } from "../endpoints/contract/wire/names.ts";
@@ -154,6 +157,13 @@ export const PROFILES = {
     ...handleHolderRows(scope),
     ...(scope.commands.some(({ journal }) => journal) ? callRows(scope, "lent-submitter") : []),
   ]),
+  "exact-caller": built<ExactCallerScope>({
+    summary: "calls one command on one lifecycle",
+    accounts: [Front],
+    trusted: false,
+    lifeSeconds: MAX_EXACT_SECONDS,
+    rows: exactCallerRows,
+  }),
   "transfer-writer": view<TransferWriterScope>("uploads one transcript for transfer", transferWriterRows),
   "dm-reader": view<HolderScope>("reads one direct-message inbox with its own durable and nothing else", dmReaderRows),
   service: built<ServiceScope>({

@@ -25,12 +25,14 @@ import {
 import { type TestBroker, startBroker } from "../support/broker/nats-server.ts";
 import { failure } from "../support/refusal.ts";
 import { ANCHOR_CLUSTER } from "../../shared/delegation/contract/anchor-commands.ts";
+import { EXACT_ISSUE_CLUSTER, EXACT_MINT_CLUSTER } from "../../shared/delegation/contract/exact.ts";
 import { TRAIT_CLUSTER } from "../../shared/delegation/contract/traits.ts";
 import { DELEGATION_CLUSTER, HANDLE_CHECK_CLUSTER } from "../../shared/delegation/contract/commands.ts";
 import { AUTHORITY_CLUSTER } from "../../shared/identity/contract/authorities.ts";
 import { ROLE_LIMITS_CLUSTER } from "../../shared/requests/contract/caller-limits.ts";
 import { POOLS_CLUSTER } from "../../shared/pools/contract/commands.ts";
 import { SERVICE_AUTHORITY_CLUSTER, SERVICE_CLUSTER } from "../../shared/user-services/contract/commands.ts";
+import { SERVICE_HTTP_CLUSTER } from "../../shared/user-services/contract/http.ts";
 import { TRANSFER_BUCKET_CLUSTER } from "../../shared/agents/contract/transfer.ts";
 import { REQUEST_ADMIN_CLUSTER } from "../../shared/requests/contract/admin.ts";
 import { PUBLICATIONS_CLUSTER } from "../../shared/a2a/contract/publications.ts";
@@ -147,6 +149,8 @@ describe("requests", () => {
       ANCHOR_CLUSTER,
       TRAIT_CLUSTER,
       SERVICE_CLUSTER,
+      SERVICE_HTTP_CLUSTER,
+      EXACT_MINT_CLUSTER,
       HANDLE_CHECK_CLUSTER,
       POOLS_CLUSTER,
       TRANSFER_BUCKET_CLUSTER,
@@ -156,6 +160,7 @@ describe("requests", () => {
       "auth",
       SERVICE_AUTHORITY_CLUSTER,
       DELEGATION_CLUSTER,
+      EXACT_ISSUE_CLUSTER,
       AUTHORITY_CLUSTER,
       IDENTITY_RETENTION_CLUSTER,
     );

@@ -5,13 +5,14 @@ import { operatorCredentials, withClient } from "../../core/connection/operator.
 import { ownerOrLabel } from "../../../shared/local/sign-in/sign-in.ts";
 import { type Invocation, handle } from "../../program.ts";
 import { endpointName } from "./endpoints.ts";
+import { registerPermit } from "./permit.ts";
 import { examples } from "../../core/output/help.ts";
 import { oneLine } from "../../core/output/text.ts";
 
 type AssignOptions = { readonly owner: string; readonly claimReference?: string };
 
 export function registerEndpoint(program: Command): void {
-  const endpoint = program.command("endpoint").description("Assign endpoint names to owners.");
+  const endpoint = program.command("endpoint").description("Assign endpoint names, and permit single calls.");
   handle<AssignOptions>(
     endpoint
       .command("assign")
@@ -25,6 +26,7 @@ export function registerEndpoint(program: Command): void {
       .option("--claim-reference <text>", "why the owner may use this name, such as a ticket; it cannot be changed"),
     assign,
   );
+  registerPermit(endpoint);
 }
 
 async function assign({ options, out, target: getTarget }: Invocation<AssignOptions>, name = ""): Promise<void> {

@@ -1,12 +1,13 @@
 /**
- * Decides whether a side of a session, or a handle's holder, may connect, and with which permissions. The auth
- * callout calls this through `../edge/key-admission.ts`.
+ * Decides whether a side of a session, or the holder of a handle or an exact credential, may connect, and with which
+ * permissions. The auth callout calls this through `../edge/key-admission.ts`.
  */
 import type { BuiltProfile } from "../../../shared/profiles/matrix.ts";
 import type { HolderScope } from "../../../shared/core/contract/permission-row.ts";
-import { requireOpenGate } from "../ledger/derived-credentials.ts";
+import { requireOpenGate } from "../../../shared/identity/server/credentials/derived.ts";
 import { connectionNameOf } from "../../../shared/delegation/server/delegations.ts";
 import { readChain } from "../../../shared/delegation/server/handle-access.ts";
+import { readPermits } from "../../../shared/delegation/server/exact.ts";
 import { readRow } from "../../../shared/identity/server/store.ts";
 import { readHead } from "../../../shared/identity/server/transitions.ts";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
@@ -36,14 +37,23 @@ export async function delegatedLogin(
   // The last entry names the session or handle that the credential was issued for.
   const source = sourceChain.at(-1) ?? "";
   const scope = { space, holder: callerOf({ id: holderPrincipal, lifecycleUid: uid }), inboxNonce: userKey };
-  const login = await (source.startsWith(sessionKey("")) ? sessionLogin : handleLogin)(options, source, scope);
+  // An exact credential has no source. Its connections have the holder's name, and are closed with the holder's others.
+  const isExact = source === "root";
+  const login = await (isExact
+    ? exactLogin(options, userKey, scope)
+    : (source.startsWith(sessionKey("")) ? sessionLogin : handleLogin)(options, source, scope));
   const credentialId = (await readHead(ledger, login.actor))?.value.currentCredentialId ?? "";
   const actor = { ...login.actor, credentialId };
   const checked = await authority.check({ ...actor, ...login.view });
   if (!checked.ok) throw new CotalError(checked.code, checked.reason);
   const { profile } = login;
   return {
-    jwt: { profile, scope: login.scope, limits: options.connection(), listedAs: connectionNameOf(source) },
+    jwt: {
+      profile,
+      scope: login.scope,
+      limits: options.connection(),
+      listedAs: isExact ? undefined : connectionNameOf(source),
+    },
     expires: profile === "handle-holder" ? Math.min(exp, Math.floor(options.now() / 1000) + MAX_BEARER_SECONDS) : exp,
     principal: actor,
     evidence: { ...actor, connId: connId(actor.lifecycleUid, userKey) },
@@ -73,4 +83,12 @@ async function handleLogin(options: KeyAdmissionOptions, source: string, scope: 
   const { commands } = await authorizeChain(options, chain, scope.holder);
   const actor = { ...scope.holder.principal, lifecycleUid: scope.holder.uid };
   return { profile: "handle-holder", scope: { ...scope, commands }, actor, view: {} };
+}
+
+async function exactLogin({ ledger, now }: KeyAdmissionOptions, userKey: string, scope: HolderScope): Promise<Login> {
+  const { principal, uid } = scope.holder;
+  const permit = (await readPermits(ledger, uid, now())).find((one) => one.userKey === userKey);
+  if (permit === undefined)
+    throw new CotalError(ErrorCode.Expired, "this key has no exact credential that is still valid");
+  return { profile: "exact-caller", scope: { ...scope, permit }, actor: { ...principal, lifecycleUid: uid }, view: {} };
 }

@@ -1,5 +1,5 @@
 /**
- * Serves the commands for sessions and handles, and periodically closes sessions that have ended. The commands
+ * Serves the commands for sessions, handles and the mode `exact`, and periodically closes sessions that have ended. The commands
  * and the sweep work only while this process is the primary.
  */
 import { repeat } from "../../../shared/core/async/retry.ts";
@@ -21,7 +21,9 @@ import { offerSession } from "./offers.ts";
 import { closeSession, openSession, sweepSessions } from "./sessions.ts";
 import { certifyKey, createHandleKeys, createSessionKeys } from "./signers.ts";
 import { type SpaceScope, stopSignal } from "../../../shared/daemon/scope.ts";
-import type { Caller } from "../../../shared/core/contract/principals.ts";
+import { EXACT_ISSUE_CLUSTER } from "../../../shared/delegation/contract/exact.ts";
+import { recordExact } from "../../../shared/delegation/server/exact.ts";
+import { type Caller, dotForm } from "../../../shared/core/contract/principals.ts";
 
 const SWEEP_MS = pollInterval(15_000);
 /** Per actor and command. Most of these commands write permanent rows. */
@@ -38,7 +40,7 @@ export function startDelegation(scope: SpaceScope, deps: DelegationDeps): Handle
   const sessionKeyFor = createSessionKeys(deps);
   const enqueueOffer = createKeyedQueue();
   const admit = rateLimiter(deps);
-  return handlersOf(DELEGATION_CLUSTER, {
+  const handlers = handlersOf(DELEGATION_CLUSTER, {
     // Registers the manager's key as a trust anchor, so that the manager can sign grants for attach sessions.
     "session-signer": ({ publicKey }, { caller }) =>
       forManager(caller, publicKey, () =>
@@ -91,6 +93,25 @@ export function startDelegation(scope: SpaceScope, deps: DelegationDeps): Handle
     "handle-list": async (_args, { caller }) => {
       await admit(caller, "list handles");
       return { handles: await list(deps, caller) };
+    },
+  });
+  return { ...handlers, ...exactHandlers(deps, log) };
+}
+
+function exactHandlers(deps: DelegationDeps, log: Log): HandlerTable {
+  return handlersOf(EXACT_ISSUE_CLUSTER, {
+    "exact-issue": async (args, { from }) => {
+      await assertPrimary(deps);
+      const permit = await recordExact(deps, args);
+      const { endpoint, command, holder, target, userKey, expires } = permit;
+      log.info("Issued an exact credential", {
+        endpoint,
+        command,
+        by: from,
+        to: dotForm(holder),
+        target: dotForm(target),
+      });
+      return { ...permit, jwt: deps.sentinel({ principal: holder, uid: holder.uid }, userKey, expires) };
     },
   });
 }

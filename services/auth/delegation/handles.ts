@@ -5,12 +5,12 @@
  * Invariants
  * 1. A new handle passes the same verification as a presented one before it is returned.
  * 2. A redeemed credential is indexed under every handle of its chain, so revoking any of those handles revokes it,
- *    even during the redemption (`services/auth/ledger/derived-credentials.ts`).
+ *    even during the redemption (`shared/identity/server/credentials/derived.ts`).
  * 3. A revocation returns only once the connections of all descendants are confirmed closed. It is safe to repeat.
  */
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { readAnchor } from "../../../shared/delegation/server/anchors.ts";
-import { recordDerivedCredential, revokeHandle } from "../ledger/derived-credentials.ts";
+import { recordDerivedCredential, revokeHandle } from "../../../shared/identity/server/credentials/derived.ts";
 import {
   addDelegation,
   connectionNameOf,

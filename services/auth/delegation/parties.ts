@@ -2,7 +2,7 @@
  * Checks that every actor on whom an attach session or handle depends may still act. Runs when the session or handle is
  * redeemed for a credential, and at every connect with that credential.
  */
-import { requireLiveHandle, requireOpenGate } from "../ledger/derived-credentials.ts";
+import { requireLiveHandle, requireOpenGate } from "../../../shared/identity/server/credentials/derived.ts";
 import { type VerifiedChain, verifyChain } from "../../../shared/delegation/server/verify-handle.ts";
 import { type LedgerStore, readRow } from "../../../shared/identity/server/store.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";

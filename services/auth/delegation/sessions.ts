@@ -10,7 +10,7 @@
  */
 import { isCode, isConflict } from "../../../shared/core/broker/errors.ts";
 import { readAnchor } from "../../../shared/delegation/server/anchors.ts";
-import { recordDerivedCredential, requireOpenGate } from "../ledger/derived-credentials.ts";
+import { recordDerivedCredential, requireOpenGate } from "../../../shared/identity/server/credentials/derived.ts";
 import { revokeRow } from "../../../shared/identity/server/credentials/family.ts";
 import {
   type Delegation,

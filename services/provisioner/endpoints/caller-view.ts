@@ -12,11 +12,14 @@ import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/er
 import { CapabilityName, parseCapability } from "../../../shared/endpoints/contract/wire/capabilities.ts";
 import type { CallerViewAnswer, CallerViewArgs } from "../../../shared/endpoints/contract/caller-view.ts";
 import { AclRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
+import { readPermits } from "../../../shared/delegation/server/exact.ts";
 import { endpointOwner } from "../../../shared/endpoints/server/records.ts";
 import type { SpaceContext } from "../context.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
 
-type Store = Pick<SpaceContext, "store" | "names"> & { readonly settings: Pick<SpaceContext["settings"], "auth"> };
+type Store = Pick<SpaceContext, "store" | "names" | "grants"> & {
+  readonly settings: Pick<SpaceContext["settings"], "auth">;
+};
 
 export async function callerView(
   context: Store,
@@ -25,11 +28,15 @@ export async function callerView(
 ): Promise<CallerViewAnswer> {
   if (context.settings.auth === "open") return { capabilities: null };
   if ((await endpointOwner(context, endpoint)) !== requester.principal.owner) throw notOwner(endpoint);
-  const grant = await bucketOf(context, "acl").readIfValid(ledgerKey.acl(caller, caller.uid), AclRow);
+  const [grant, permits = []] = await Promise.all([
+    bucketOf(context, "acl").readIfValid(ledgerKey.acl(caller, caller.uid), AclRow),
+    context.grants && readPermits(context.grants, caller.uid, Date.now()),
+  ]);
+  const exactCommands = permits.filter((permit) => permit.endpoint === endpoint).map(({ command }) => command);
   const held = grant?.value.capabilities ?? [];
   const capabilities = held.filter((text) => isForEndpoint(text, endpoint));
   const anyTarget = capabilities.length > 0 && held.includes(CapabilityName.AnyTarget);
-  return { capabilities, ...(anyTarget && { anyTarget }) };
+  return { capabilities, ...(anyTarget && { anyTarget }), ...(exactCommands.length > 0 && { exactCommands }) };
 }
 
 function isForEndpoint(text: string, endpoint: string): boolean {

@@ -23,5 +23,7 @@ export const CallerViewAnswer = z.looseObject({
   capabilities: z.array(z.string()).nullable(),
   /** Whether those capabilities also allow the target mode `any`. */
   anyTarget: unlisted(z.boolean()),
+  /** The commands for which it holds a credential of the target mode `exact`. */
+  exactCommands: unlisted(z.array(z.string())),
 });
 export type CallerViewAnswer = z.infer<typeof CallerViewAnswer>;

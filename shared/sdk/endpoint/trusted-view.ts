@@ -97,7 +97,7 @@ const ALLOWED_MODES: ReadonlySet<AuthzMode> = new Set([
 
 function viewFromCapabilities(
   { endpoint, contract }: TrustedViewOptions,
-  { capabilities, anyTarget = false, commands = [] }: ServiceView,
+  { capabilities, anyTarget = false, commands = [], exactCommands = [] }: ServiceView,
 ): TrustedView {
   // `null` means an open space, which has no access control.
   if (capabilities === null) return { admits: () => true };
@@ -114,6 +114,7 @@ function viewFromCapabilities(
       const document = contract.commands.get(command)?.document;
       if (document === undefined) return false;
       const isGranted = granted.some((held) => grantsCommand(held, { command, capability: document.capability }));
+      if (mode === AuthzMode.Exact) return exactCommands.includes(command);
       if (mode === AuthzMode.Any) return isGranted && anyTarget;
       if (mode !== undefined && !ALLOWED_MODES.has(mode)) return false;
       // The owner of a user-owned service can allow commands without a capability.

@@ -11,7 +11,7 @@ const GROUPS: Readonly<Record<string, string>> = {
   agent: "interrupt pause publish published restart resume unpublish",
   broker: "install replace show",
   channel: "purge set",
-  endpoint: "assign",
+  endpoint: "assign permit",
   environment: "create list remove",
   goal: "cancel list resume show",
   groups: "set show",

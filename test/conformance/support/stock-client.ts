@@ -69,13 +69,13 @@ export async function stockClient(servers, { id, uid, options, isOpen = false, c
   const caller = `${id}.${uid}`;
   const envelope = (op, args, more) =>
     JSON.stringify({ v: 1, id: randomUUID(), op, args, from: { id, name }, deadlineMs: 20_000, ...more });
-  /** Returns the reply to a call, with its subject (§13.2). */
-  const invoke = async (op, args, { instance, ...more } = {}) => {
+  /** Returns the reply to a call, with its subject. `block` is the target's mode and tokens (§13.2). */
+  const invoke = async (op, args, { instance, block, ...more } = {}) => {
     const [at, tail] = [op.endpoint.replaceAll(".", "_"), `${caller}.${randomUUID()}`];
     const replies = nc.subscribe(`cotal.${S}.ep.reply.${at}.*.*.${tail}`, { max: 1, ...TIMEOUT });
     const route = instance === undefined ? `one.${at}` : `inst.${at}.${instance}`;
     nc.publish(
-      `cotal.${S}.ep.${route}.${op.command}.${tail}`,
+      `cotal.${S}.ep.${route}.${op.command}.${block === undefined ? "" : `${block}.`}${tail}`,
       envelope(op, args, { class: "ephemeral", replyExpected: true, ...more }),
     );
     const [reply] = await Array.fromAsync(replies);

@@ -50,6 +50,7 @@ const COMMANDS = [
   "handle-redeem",
   "handle-revoke",
   "handle-list",
+  "exact-issue",
   "manager-register",
   "manager-check",
   "platform-assign",

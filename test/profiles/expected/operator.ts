@@ -42,6 +42,7 @@ export function operator(who: Who): Expected[] {
         ...calls(
           who,
           "endpoint-assign",
+          "exact-mint",
           "anchors",
           "anchor-add",
           "anchor-revoke",
@@ -54,6 +55,7 @@ export function operator(who: Who): Expected[] {
         ...calls(who, "pools"),
         ...callsOf("manager", who, "status", "remote-list", "remote-remove", "move-tasks"),
         ...callsOf("auth", who, "platform-assign", "platform-register", "environment-admit", "authority-revoke"),
+        ...callsOf("auth", who, "exact-issue"),
         ...callsOf("workflow", who, "run-outline"),
         ...callsOf("workflow", who, "run-list", "run-cancel", "run-resume", "run-prune", "schedule-list"),
         ...callsOf("delivery", who, "channels", "roster", "artifacts", "endpoints"),

@@ -47,6 +47,7 @@ const COMMANDS = [
   "describe",
 ];
 const DESK = [
+  "exact-mint",
   "mint",
   "deprovision",
   "deprovision-complete",

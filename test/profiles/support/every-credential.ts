@@ -96,6 +96,10 @@ export async function mintProfileCredentials(space: TestSpace, profile: BuiltPro
         ...lab,
         commands: [{ endpoint: ECHO, command: "say", capability: ECHO, journal: false }],
       });
+    case "exact-caller": {
+      const target = { owner: `u_${"t".repeat(26)}`, actor: "worker", uid: "t".repeat(26) };
+      return daemon(profile, { ...lab, permit: { endpoint: ECHO, command: "say", target } });
+    }
     case "session-server":
     case "session-caller":
       return daemon(profile, { ...lab, session: { endpoint: "manager", sessionId: SESSION, epoch: EPOCH } });

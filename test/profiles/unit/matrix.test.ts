@@ -161,6 +161,7 @@ describe("W9.16 W9.17 W9.19 untrusted profiles", () => {
       "deployer",
       "dm-reader",
       "environment-bootstrap",
+      "exact-caller",
       "handle-holder",
       "manager-caller",
       "observer",
@@ -371,7 +372,7 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
         ...["status", "remote-list", "remote-remove", "move-tasks", "compare-variables"].map(
           (command) => `pub cotal.main.ep.one.manager.${command}.<me>.*`,
         ),
-        ...["platform-assign", "platform-register", "environment-admit", "authority-revoke"].map(
+        ...["platform-assign", "platform-register", "environment-admit", "authority-revoke", "exact-issue"].map(
           (command) => `pub cotal.main.ep.one.auth.${command}.<me>.*`,
         ),
         ...["run-list", "run-outline", "run-cancel", "run-resume", "run-prune", "schedule-list"].map(
@@ -394,6 +395,7 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
           "channel-purge",
           "history-purge",
           "endpoint-assign",
+          "exact-mint",
           "anchors",
           "anchor-add",
           "anchor-revoke",

@@ -110,7 +110,7 @@ export async function auditIssues(
   };
 }
 
-const DELEGATED_VIEWS = new Set<unknown>(["session-caller", "session-server", "handle-holder"]);
+const DELEGATED_VIEWS = new Set<unknown>(["session-caller", "session-server", "handle-holder", "exact-caller"]);
 
 const isUserKey = (text: string): boolean => /^U[A-Z2-7]{55}$/.test(text);
 

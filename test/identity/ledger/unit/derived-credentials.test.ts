@@ -2,7 +2,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { activate } from "../../../../shared/identity/server/lifecycle/activation.ts";
-import { recordDerivedCredential, revokeHandle } from "../../../../services/auth/ledger/derived-credentials.ts";
+import { recordDerivedCredential, revokeHandle } from "../../../../shared/identity/server/credentials/derived.ts";
 import { beginRetirement } from "../../../../shared/identity/server/lifecycle/retirement.ts";
 import { CotalError } from "../../../../shared/core/contract/errors.ts";
 import { CredentialRow } from "../../../../shared/identity/rows/ledger.ts";

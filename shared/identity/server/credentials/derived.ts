@@ -11,11 +11,11 @@
  *    fails and the new credential is revoked here. A later revocation finds the credential's row and revokes it.
  * 2. A credential's lineage never changes. An existing row with a different one is an error.
  */
-import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
-import { isConflict } from "../../../shared/core/broker/errors.ts";
-import { CotalError, ErrorCode, Outcome, notExecuted } from "../../../shared/core/contract/errors.ts";
-import { type Principal, dotForm } from "../../../shared/core/contract/principals.ts";
-import { CredentialRow, type GateRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
+import { mapConcurrent } from "../../../core/async/map-concurrent.ts";
+import { isConflict } from "../../../core/broker/errors.ts";
+import { CotalError, ErrorCode, Outcome, notExecuted } from "../../../core/contract/errors.ts";
+import { type Principal, dotForm } from "../../../core/contract/principals.ts";
+import { CredentialRow, type GateRow, ledgerKey } from "../../rows/ledger.ts";
 import {
   type HandleSource,
   SourceGateRow,
@@ -24,21 +24,13 @@ import {
   parseSourceIndexKey,
   sourceKey,
   sessionKey,
-} from "../../../shared/identity/rows/sources.ts";
-import { notCurrent } from "../../../shared/identity/server/lifecycle/activation.ts";
-import { revokeRow } from "../../../shared/identity/server/credentials/family.ts";
-import { rollBackCredential } from "../../../shared/identity/server/credentials/record.ts";
-import { applyLedgerTransition, readGate, readHead } from "../../../shared/identity/server/transitions.ts";
-import { readReservation } from "../../../shared/identity/server/lifecycle/reservation.ts";
-import {
-  type LedgerStore,
-  type Row,
-  LEDGER_CONCURRENCY,
-  corrupt,
-  createOrRead,
-  readRow,
-  putRow,
-} from "../../../shared/identity/server/store.ts";
+} from "../../rows/sources.ts";
+import { notCurrent } from "../lifecycle/activation.ts";
+import { revokeRow } from "./family.ts";
+import { rollBackCredential } from "./record.ts";
+import { applyLedgerTransition, readGate, readHead } from "../transitions.ts";
+import { readReservation } from "../lifecycle/reservation.ts";
+import { type LedgerStore, type Row, LEDGER_CONCURRENCY, corrupt, createOrRead, readRow, putRow } from "../store.ts";
 
 export type DerivedEntry = {
   readonly principal: Principal;
