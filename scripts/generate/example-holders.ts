@@ -54,13 +54,18 @@ export const EXAMPLE_HOLDERS: { readonly [Name in BuiltProfile]: ScopeOf<Name> }
   },
   "exact-caller": {
     ...holder("oncall", "oncalloncalloncalloncallon"),
-    permit: { endpoint: "com.example.echo", command: "stop", target: { ...alice.holder.principal, uid: alice.holder.uid } },
+    permit: {
+      endpoint: "com.example.echo",
+      command: "stop",
+      target: { ...alice.holder.principal, uid: alice.holder.uid },
+    },
   },
   "transfer-writer": {
     ...holder("sender", "sendersendersendersenderse"),
     transferWriter: { instanceId: "managermanagermanagermanag", hex: "ab".repeat(32) },
   },
   "dm-reader": alice,
+  "manager-service": alice,
   "remote-manager": remoteManager,
   "control-manager": remoteManager,
   "environment-bootstrap": holder(`manager_bootstrap_${LAPTOP}`, LAPTOP),

@@ -78,9 +78,9 @@ const PROOF_LABELS: Readonly<Record<AuthenticationKind, string>> = {
 };
 
 function views(): string {
-  const rows = Object.entries(VIEWS).map(([name, { listeners, proof, scope, unissued }]) => [
+  const rows = Object.entries(VIEWS).map(([name, { listeners, proof, scope }]) => [
     code(name),
-    unissued === true ? "none" : listeners.join(", "),
+    listeners.join(", "),
     proof.map((kind) => PROOF_LABELS[kind]).join(", or "),
     scope === undefined ? "none" : code(scope),
   ]);

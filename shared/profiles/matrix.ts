@@ -18,6 +18,7 @@ import {
   type TransferWriterScope,
   dmReaderRows,
   managerCallerRows,
+  managerServiceRows,
   sessionCallerRows,
   transferWriterRows,
 } from "./view-profiles.ts";
@@ -150,6 +151,7 @@ export const PROFILES = {
   // A manifest is the space's desired configuration.
   deployer: view<HolderScope>("compares a manifest with the space, and applies it", callerRows),
   "manager-caller": view<ManagerCallerScope>("calls one manager instance and nothing else", managerCallerRows),
+  "manager-service": view<HolderScope>("registers the one remote manager of its actor", managerServiceRows),
   // Here and in `session-writer`, a session is an attach session: a two-way stream with an agent (§13.6).
   "session-caller": view<SessionCallerScope>("sends and receives in one session", sessionCallerRows),
   "session-server": view<SessionServerScope>("serves one session", sessionServerRows),

@@ -59,6 +59,11 @@ export function managerCallerRows(scope: ManagerCallerScope): Row[] {
   ];
 }
 
+export function managerServiceRows(scope: HolderScope): Row[] {
+  const describe = endpointSubjects(scope.space).oneGrant(EndpointName.Auth, DESCRIBE, scope.holder);
+  return [...callerRows(scope), pub(front, describe, "§13.9 find the digests of its command")];
+}
+
 export function sessionCallerRows(scope: SessionCallerScope): Row[] {
   const ep = endpointSubjects(scope.space);
   const { endpoint, sessionId, epoch } = scope.session;

@@ -28,8 +28,7 @@ export type PresentedCredential =
 /** `dm-reader` (reading one actor's inbox) has no lifecycle UID here, because that comes from its ID token. */
 export type RequestedView =
   | Exclude<ViewRequest, { view: typeof View.DmReader }>
-  | { readonly view: typeof View.DmReader }
-  | { readonly view: typeof View.ManagerService };
+  | { readonly view: typeof View.DmReader };
 
 export type ParsedExchange = {
   readonly actor: string;

@@ -217,15 +217,12 @@ async function authoriseView(
   { authority, windows }: ExchangeOptions,
 ): Promise<{ readonly claim: ViewClaim } | RouteResult> {
   // Each view lists the listeners that offer it and the kinds of credential that may request it.
-  const { listeners, proof: credentialKinds, unissued: isUnimplemented } = VIEWS[requested.view];
+  const { listeners, proof: credentialKinds } = VIEWS[requested.view];
   if (!listeners.includes(listener))
     return refusedView("view-face", PermissionDenied, "is not issued on this listener");
   const credentialKind = dmReader === undefined ? signIn.by : AuthenticationKind.DmReader;
   if (!credentialKinds.includes(credentialKind))
     return refusedView("view-proof", PermissionDenied, "is not available with this kind of credential");
-  if (isUnimplemented === true || requested.view === View.ManagerService) {
-    return refusedView("view-unissued", ErrorCode.Unimplemented, "is not issued by this release");
-  }
   const limitKey = selectionLimitKey(requested, listener, who, signIn.by);
   const wait = limitKey === undefined ? 0 : windows.wait(...limitKey);
   if (limitKey !== undefined && wait > 0)

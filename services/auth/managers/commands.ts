@@ -36,15 +36,19 @@ import type { Authority } from "../authority/authority-type.ts";
 import { type AuthorityDeps, assertPrimary } from "../authority/dependencies.ts";
 import { registrationDeps } from "../authority/instances.ts";
 import type { AuthoritySample } from "../telemetry/authorities.ts";
-import { admitEnvironment, assertBootstrapCaller, bindAgent } from "./environments.ts";
+import { admitEnvironment, assertBootstrapCaller, bindAgent, bootstrapStatus } from "./environments.ts";
 import {
   type RegistrationDeps,
   assignPlatform,
   registerManager,
   registerOwnManager,
   registerPlatform,
+  registerWithView,
 } from "./registration.ts";
-import type { Caller } from "../../../shared/core/contract/principals.ts";
+import { type Caller, type Principal, samePrincipal } from "../../../shared/core/contract/principals.ts";
+import { CONNECTION_CHECK_DEADLINE_MS } from "../../../shared/messaging/contract/delivery-shapes.ts";
+import { DELIVERY_CLUSTER } from "../../../shared/messaging/contract/delivery.ts";
+import { builtinContract } from "../../../shared/profiles/builtin-contracts.ts";
 import { isRefusedByOlderProvisioner } from "../compat.ts";
 
 type CheckDeps = AuthorityDeps & { readonly authority: Pick<Authority, "check"> };
@@ -65,6 +69,8 @@ export function startAuthorities(
     sentinel: (login) =>
       instanceSentinel(space, login, { account: keys.file.auth, signer: keys.authSigner, nowSeconds: nowSeconds() }),
     register: (instanceId, epoch) => registerWithProvisioner(calls(), instanceId, epoch),
+    contractDigests: () => builtinContract(EndpointName.Manager).clusterDigests,
+    liveness: (who) => livenessOf(calls(), who),
   };
   // Each accepts only that daemon as the caller, and runs its requests one at a time per key.
   const [forEdge, forManager] = [restrictTo(deps, EndpointName.Auth), restrictTo(deps, EndpointName.Manager)];
@@ -88,6 +94,15 @@ export function startAuthorities(
       const register = (): Promise<Registration> =>
         assertPrimary(deps).then(() => registerOwnManager(deps, caller, args));
       return logged(args.request, await enqueue(caller.principal.owner, register));
+    },
+    "manager-register-view": async (args, { caller }) => {
+      const register = (): Promise<Registration> =>
+        assertPrimary(deps).then(() => registerWithView(deps, caller, args));
+      return logged(args.request, await enqueue(caller.principal.owner, register));
+    },
+    "bootstrap-status": async ({ environmentId }, { caller }) => {
+      assertBootstrapCaller(caller, environmentId);
+      return bootstrapStatus(deps, caller.principal.owner, environmentId);
     },
     "environment-register": async (args, { caller }) => {
       assertBootstrapCaller(caller, args.environmentId);
@@ -132,6 +147,19 @@ async function registerWithProvisioner(call: Call | undefined, instanceId: strin
     if (isRefusedByOlderProvisioner(thrown)) return 0;
     throw thrown;
   }
+}
+
+async function livenessOf(call: Call | undefined, who: Principal): ReturnType<RegistrationDeps["liveness"]> {
+  if (call === undefined) return "unknown";
+  const options = { deadlineMs: CONNECTION_CHECK_DEADLINE_MS };
+  const { principals } = await callBuiltin(
+    call,
+    DELIVERY_CLUSTER,
+    "principal-liveness",
+    { principals: [who] },
+    options,
+  );
+  return principals.find((verdict) => samePrincipal(verdict, who))?.state ?? "unknown";
 }
 
 export const revokeInstanceAuthority = (deps: AuthorityDeps, instanceId: string): Promise<void> =>

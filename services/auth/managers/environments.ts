@@ -18,12 +18,19 @@ import type { LedgerStore, Row } from "../../../shared/identity/server/store.ts"
 import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { type AuthorityRow, authorityKey } from "../../../shared/identity/rows/authorities.ts";
-import type { AdmitArgs, CheckArgs, RegisterArgs } from "../../../shared/identity/contract/authorities.ts";
+import type {
+  AdmitArgs,
+  BootstrapStatus,
+  CheckArgs,
+  RegisterArgs,
+} from "../../../shared/identity/contract/authorities.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
 import { bootstrapCaller } from "../../../shared/identity/contract/bootstrap-login.ts";
 import { denied } from "../managed/delegator.ts";
 import type { AuthorityDeps } from "../authority/dependencies.ts";
 import { excessPermission, normalisePermissions } from "../authority/envelope.ts";
+import { readGate, stagedEpoch } from "./operations.ts";
+import { stagedKey } from "./requests.ts";
 
 const family = "environment-manager";
 const BOOTSTRAP_SECONDS = 300;
@@ -85,6 +92,21 @@ export function assertMayUseBootstrap(authority: AuthorityRow, managerDigest: st
   if (authority.managerDigest !== undefined)
     throw notExecuted(ErrorCode.Conflict, "another manager has used the bootstrap file", NEXT);
   if ((authority.bootstrap?.expires ?? 0) * 1000 <= nowMs) throw denied("the bootstrap file has expired", NEXT);
+}
+
+/** Returns the answer of the environment's `prepare`, for a manager that has lost it. It writes nothing. */
+export async function bootstrapStatus(
+  deps: Pick<AuthorityDeps, "ledger" | "now">,
+  owner: string,
+  environmentId: string,
+): Promise<BootstrapStatus> {
+  const { endpoint, instanceId } = (await requireAuthority(deps, refOf(owner, environmentId))).value;
+  if ((await readGate(deps, endpoint, instanceId))?.value.state === "open")
+    throw notExecuted(ErrorCode.FailedPrecondition, `${environmentId} has completed its registration`, "send renew");
+  const userKey = await stagedKey(deps.ledger, instanceId);
+  const epoch = userKey === undefined ? undefined : await stagedEpoch(deps, endpoint, instanceId, userKey);
+  if (userKey === undefined || epoch === undefined) return { state: "pending" };
+  return { state: "prepared", instanceId, owner, epoch, userKey };
 }
 
 /** Throws unless the caller logged in with the bootstrap file of this environment. */

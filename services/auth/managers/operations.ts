@@ -49,7 +49,11 @@ export type RenewRequest = Pick<InstanceLogin, "userKey" | "epoch" | "inboxNonce
 
 const MAX_ATTEMPTS = 8;
 
-const readGate = ({ ledger }: Deps, endpoint: string, instanceId: string): Promise<Row<EndpointGateRow> | undefined> =>
+export const readGate = (
+  { ledger }: Pick<Deps, "ledger">,
+  endpoint: string,
+  instanceId: string,
+): Promise<Row<EndpointGateRow> | undefined> =>
   readRow(ledger, "auth", endpointKey.gate(endpoint, instanceId), EndpointGateRow);
 
 /** Freezes the gate for a new process, and revokes and disconnects the previous one. It issues no credential. */
@@ -86,6 +90,37 @@ async function recordStage(
   throw notExecuted(ErrorCode.Conflict, "this key was registered for another instance", "generate a new key");
 }
 
+const registrationIdOf = (userKey: string, epoch: number): string =>
+  (epoch === 1 ? instanceActivationId : instanceTakeoverId)(userKey);
+
+/**
+ * Whether `stageInstance` has completed for this key and epoch. A frozen gate is not enough, because staging can fail
+ * after freezing it, while the previous process is still connected.
+ */
+async function isStaged(
+  { ledger }: Pick<Deps, "ledger">,
+  instanceId: string,
+  { userKey, epoch }: Process & { readonly epoch: number },
+): Promise<boolean> {
+  const opId = registrationIdOf(userKey, epoch);
+  const key = endpointKey.stage(epoch === 1 ? opId : `${opId}-${epoch}`);
+  return (await readRow(ledger, "auth", key, RegistrationStage))?.value.instanceId === instanceId;
+}
+
+/** Returns the epoch at which this key has been staged, if it has yet to activate. */
+export async function stagedEpoch(
+  deps: Pick<Deps, "ledger">,
+  endpoint: string,
+  instanceId: string,
+  userKey: string,
+): Promise<number | undefined> {
+  const gate = (await readGate(deps, endpoint, instanceId))?.value;
+  if (gate?.state !== "frozen") return undefined;
+  const epoch = gate.processEpoch + (gate.op.kind === "takeover" ? 1 : 0);
+  const isOwn = gate.op.opId === registrationIdOf(userKey, epoch);
+  return isOwn && (await isStaged(deps, instanceId, { userKey, epoch })) ? epoch : undefined;
+}
+
 /**
  * Opens the gate at the epoch that `stageInstance` returned. `renewInstance` then issues the first credential.
  * `register` writes the instance's service record, if its caller has not, and returns that record's revision.
@@ -103,16 +138,8 @@ export async function activateInstance(
   const { value: authority } = await requireAuthority(deps, ref);
   const { endpoint, instanceId } = authority;
   await assertPredecessorStopped(deps, authority);
-  const opId = (epoch === 1 ? instanceActivationId : instanceTakeoverId)(userKey);
-  // A frozen gate is not enough: staging can fail after freezing it, while the previous process is still connected. So
-  // require the row that `stageInstance` writes for this epoch.
-  const staged = await readRow(
-    deps.ledger,
-    "auth",
-    endpointKey.stage(epoch === 1 ? opId : `${opId}-${epoch}`),
-    RegistrationStage,
-  );
-  if (staged?.value.instanceId !== instanceId) {
+  const opId = registrationIdOf(userKey, epoch);
+  if (!(await isStaged(deps, instanceId, { userKey, epoch }))) {
     throw notExecuted(ErrorCode.FailedPrecondition, "this registration has not been prepared", "prepare it first");
   }
   const opening = { endpoint, instanceId, opId, epoch, registrationRevision: await register() };
@@ -188,7 +215,7 @@ async function retireGate(deps: Deps, authority: AuthorityRow): Promise<void> {
  * Returns `deps` with a barrier that only disconnects. An instance's credentials always pass through the auth callout,
  * which rejects revoked ones, so the barrier need not wait for them to expire.
  */
-function calloutOnly(deps: Deps): Deps {
+export function calloutOnly(deps: Deps): Deps {
   return { ...deps, barrier: async (holder, revoked) => (revoked.length === 0 ? undefined : deps.barrier(holder, [])) };
 }
 

@@ -7,7 +7,7 @@
  * or a hosting platform's control manager) and the owner, and so the instance. Credentials of one family never reach
  * an instance of another.
  */
-import { activateInstance, renewInstance, stageInstance } from "./operations.ts";
+import { activateInstance, renewInstance, stageInstance, stagedEpoch } from "./operations.ts";
 import {
   type AuthorityRef,
   authorityInstanceId,
@@ -21,21 +21,30 @@ import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts"
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { Scope } from "../../../shared/endpoints/contract/wire/views.ts";
 import type { InstanceLogin } from "../../../shared/identity/rows/logins.ts";
-import type {
-  Assignment,
-  OwnRegisterArgs,
-  PlatformArgs,
-  RegisterArgs,
-  Registration,
-  RegistrationStep,
+import {
+  type Assignment,
+  type OwnRegisterArgs,
+  type PlatformArgs,
+  type RegisterArgs,
+  type Registration,
+  type RegistrationStep,
+  type ViewRegisterArgs,
+  isMaintenance,
+  unimplementedStep,
 } from "../../../shared/identity/contract/authorities.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
 import { denied, requireDelegator } from "../managed/delegator.ts";
-import type { AuthorityDeps } from "../authority/dependencies.ts";
 import { registrationDeps } from "../authority/instances.ts";
 import { authenticateEnvironment } from "./environments.ts";
+import { type MaintenanceDeps, maintain } from "./maintenance.ts";
+import { readStagedTerms, runOnce, stageTerms } from "./requests.ts";
+import { limitLifetime } from "../../../shared/core/keys/lifetimes.ts";
+import { AUTHORITIES } from "../../../shared/identity/rows/authorities.ts";
+import { PROFILES } from "../../../shared/profiles/matrix.ts";
 
-export type RegistrationDeps = AuthorityDeps & {
+export type RegistrationDeps = MaintenanceDeps & {
+  /** The digests of this release's manager contract. */
+  readonly contractDigests: () => readonly string[];
   readonly platformOwner: string;
   /** Whether the operator lets people register managers over NATS. */
   readonly registerAtBroker: boolean;
@@ -69,7 +78,7 @@ export async function registerManager(deps: RegistrationDeps, args: RegisterArgs
  */
 export async function registerOwnManager(
   deps: RegistrationDeps,
-  { principal, uid }: Caller,
+  caller: Caller,
   args: OwnRegisterArgs,
 ): Promise<Registration> {
   if (!deps.registerAtBroker) {
@@ -78,7 +87,21 @@ export async function registerOwnManager(
       `ask the operator to set ${REGISTER_AT_BROKER_VARIABLE}=true, or forward that port with ssh -L and pass --register-at URL`,
     );
   }
-  const { owner, actor } = principal;
+  return registerAsCaller(deps, caller, args);
+}
+
+/** Only the loopback exchange issues the view. The actor's lifecycle selects the instance, so the caller cannot. */
+export const registerWithView = (
+  deps: RegistrationDeps,
+  caller: Caller,
+  args: ViewRegisterArgs,
+): Promise<Registration> => registerAsCaller(deps, caller, { ...args, installation: caller.uid });
+
+async function registerAsCaller(
+  deps: RegistrationDeps,
+  { principal: { owner, actor }, uid }: Caller,
+  args: OwnRegisterArgs,
+): Promise<Registration> {
   // A connection of an earlier actor with this name must not act for the present one.
   await requireDelegator(deps.ledger, { owner, actor, uid }, Scope.Supervise);
   return registerManager(deps, { ...args, family: "manager-service", owner, actor });
@@ -112,8 +135,6 @@ export async function registerPlatform(deps: RegistrationDeps, args: PlatformArg
 async function assertNotExpired(deps: RegistrationLedgerDeps, ref: AuthorityRef, userKey: string): Promise<void> {
   const login = (await readLogin(deps.ledger, ref.instanceId))?.value;
   if (login?.userKey !== userKey || deps.now() < login.expires * 1000) return;
-  // A manager that was removed meanwhile must learn that instead.
-  await requireAuthority(deps, ref);
   throw notExecuted(
     ErrorCode.Expired,
     `this manager's credential expired at ${new Date(login.expires * 1000).toISOString()}`,
@@ -128,22 +149,56 @@ function runStep(
   step: RegistrationStep,
   host?: InstanceLogin["host"],
 ): Promise<Registration> {
-  const { instanceId, owner } = ref;
-  const ledger = registrationDeps(deps);
+  const { instanceId } = ref;
   return deps.lifecycleQueue(instanceId, async () => {
-    if (!("userKey" in step)) {
-      throw notExecuted(ErrorCode.Unimplemented, `${step.kind} is not implemented`, "see docs/reference/protocol.md");
-    }
-    if (step.kind === "prepare") return { instanceId, owner, epoch: (await stageInstance(ledger, ref, step)).epoch };
-    await assertNotExpired(ledger, ref, step.userKey);
-    if (step.kind === "activate")
-      await activateInstance(ledger, ref, step, () => deps.register(instanceId, step.epoch));
-    const login = await renewInstance(ledger, ref, {
-      ...step,
-      inboxNonce: step.userKey,
-      commands: [],
-      ...(host && { host }),
-    });
-    return { instanceId, owner, epoch: step.epoch, sentinel: deps.sentinel(login) };
+    if (!("userKey" in step) && !isMaintenance(step)) throw unimplementedStep(step.kind);
+    const run = () => ("userKey" in step ? registerProcess(deps, ref, step, host) : maintain(deps, ref, step));
+    const { operationId } = step;
+    if (operationId === undefined) return run();
+    // A manager that was removed must not get a recorded success.
+    await requireAuthority(deps, ref);
+    return runOnce(deps.ledger, { instanceId, hostUid: host?.uid, operationId }, step, run);
   });
+}
+
+async function registerProcess(
+  deps: RegistrationDeps,
+  ref: AuthorityRef,
+  step: Extract<RegistrationStep, { userKey: string }>,
+  host: InstanceLogin["host"] | undefined,
+): Promise<Registration> {
+  const { family, instanceId, owner } = ref;
+  const { userKey } = step;
+  const ledger = registrationDeps(deps);
+  if (step.kind === "prepare") {
+    const { epoch } = await stageInstance(ledger, ref, step);
+    const lifeSeconds = limitLifetime(PROFILES[AUTHORITIES[family].profile].lifeSeconds);
+    await stageTerms(deps.ledger, instanceId, { userKey, clusterDigests: [...deps.contractDigests()], lifeSeconds });
+    return { instanceId, owner, epoch };
+  }
+  const { epoch } = step;
+  // First, so that a manager which was removed learns that.
+  await requireAuthority(deps, ref);
+  await assertNotExpired(ledger, ref, userKey);
+  const staged = await readStagedTerms(deps.ledger, instanceId, userKey);
+  if (step.kind === "activate") {
+    if (staged !== undefined && staged.clusterDigests.join() !== deps.contractDigests().join())
+      throw notExecuted(
+        ErrorCode.Expired,
+        "the space was upgraded after this manager prepared",
+        "prepare with a new key",
+      );
+    await activateInstance(ledger, ref, step, () => deps.register(instanceId, epoch));
+  } else if ((await stagedEpoch(deps, endpoint, instanceId, userKey)) !== undefined) {
+    throw notExecuted(ErrorCode.FailedPrecondition, "this registration has not been activated", "send activate first");
+  }
+  const login = await renewInstance(ledger, ref, {
+    userKey,
+    epoch,
+    inboxNonce: userKey,
+    commands: [],
+    ...(staged && { expires: Math.floor(deps.now() / 1000) + staged.lifeSeconds }),
+    ...(host && { host }),
+  });
+  return { instanceId, owner, epoch, sentinel: deps.sentinel(login) };
 }

@@ -21,10 +21,14 @@ import {
   AUTHORITY_CLUSTER,
   AUTHORITY_DEADLINE_MS,
   AuthorityPath,
+  BOOTSTRAP_STATUS,
+  BootstrapStatusRequest,
   EnvironmentRequest,
   ManagerRequest,
   type RegisterArgs,
   Registration,
+  refuseUnlistedSteps,
+  stepKindOf,
 } from "../../../shared/identity/contract/authorities.ts";
 import { ownerToken } from "../../../shared/identity/keys/owner.ts";
 import type { ConnectLimits } from "../edge/connect-limits.ts";
@@ -34,7 +38,8 @@ import { createInFlight } from "../edge/in-flight.ts";
 import type { ProbingBudget } from "../edge/probing-budget.ts";
 import { type RouteResponse, idTokenRejected, rateLimited, refusalOf, refuse } from "../edge/refusals.ts";
 import type { Authority } from "../authority/authority-type.ts";
-import { requireBootstrap } from "./environments.ts";
+import { requireAuthority } from "../../../shared/identity/server/authorities.ts";
+import { assertMayUseBootstrap, bootstrapStatus, requireBootstrap } from "./environments.ts";
 
 export type RegistrationRouteOptions = {
   readonly space: string;
@@ -47,7 +52,7 @@ export type RegistrationRouteOptions = {
   readonly call: Call;
 };
 
-/** Returns the request for the primary, or the response that refuses it. */
+/** Returns the request for the primary, or else the response. */
 type Authenticate = (options: RegistrationRouteOptions, body: unknown) => Promise<RegisterArgs | RouteResponse>;
 
 /** Concurrent requests per listener. */
@@ -82,6 +87,7 @@ export function registrationRoutes(options: RegistrationRouteOptions, listener: 
 }
 
 async function authenticatePerson(options: RegistrationRouteOptions, body: unknown): ReturnType<Authenticate> {
+  refuseUnlistedSteps(body);
   const parsed = ManagerRequest.safeParse(body).data;
   if (parsed?.space !== options.space) return MALFORMED;
   const { space: _, idToken, ...args } = parsed;
@@ -97,13 +103,21 @@ async function authenticatePerson(options: RegistrationRouteOptions, body: unkno
 }
 
 async function authenticateEnvironment(options: RegistrationRouteOptions, body: unknown): ReturnType<Authenticate> {
-  const parsed = EnvironmentRequest.safeParse(body).data;
+  refuseUnlistedSteps(body);
+  const parsed = (stepKindOf(body) === BOOTSTRAP_STATUS ? BootstrapStatusRequest : EnvironmentRequest).safeParse(
+    body,
+  ).data;
   if (parsed?.space !== options.space) return MALFORMED;
-  const { space: _, bootstrapSecret, secret, ...args } = parsed;
+  const { space: _, bootstrapSecret, secret, request, ...args } = parsed;
   const digests = { bootstrapDigest: hash("sha256", bootstrapSecret), managerDigest: hash("sha256", secret) };
-  const { instanceId } = await requireBootstrap(options.ledger, { ...args, ...digests });
-  const exceeded = options.limits.chargePrincipal(instancePrincipal(args.owner, instanceId));
-  return exceeded === undefined ? { family: "environment-manager", ...args, ...digests } : rateLimited(exceeded);
+  const ref = await requireBootstrap(options.ledger, { ...args, ...digests });
+  const exceeded = options.limits.chargePrincipal(instancePrincipal(args.owner, ref.instanceId));
+  if (exceeded !== undefined) return rateLimited(exceeded);
+  if (request.kind !== BOOTSTRAP_STATUS) return { family: "environment-manager", ...args, ...digests, request };
+  // This only reads, so it needs no primary.
+  const deps = { ledger: options.ledger, now: Date.now };
+  assertMayUseBootstrap((await requireAuthority(deps, ref)).value, digests.managerDigest, deps.now());
+  return { status: 200, body: await bootstrapStatus(deps, args.owner, args.environmentId) };
 }
 
 async function forward({ call }: RegistrationRouteOptions, args: RegisterArgs): Promise<RouteResponse> {

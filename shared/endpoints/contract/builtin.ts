@@ -15,7 +15,7 @@ export const CALLER_CAPABILITIES = ["serve", "spawn", "run", "approve", "review"
 /** A profile whose every holder may call a command. */
 export type CallerProfile =
   | ("agent" | "observer" | "admin" | "operator" | "probe")
-  | ("channel-writer" | "channel-purger" | "purger" | "deployer")
+  | ("channel-writer" | "channel-purger" | "purger" | "deployer" | "manager-service")
   | ("provisioner" | "registrar" | "auth-server" | "auth-edge" | "delivery" | "workflow" | "serving" | "a2a")
   | ("supervisor" | "remote-manager" | "environment-bootstrap" | "daemon-entrant" | "credential-requester");
 

@@ -1,8 +1,14 @@
 /** The HTTP routes and `auth` commands with which managers register from outside the deployment (§13.6). */
 import { z } from "zod";
-import { ErrorCode, notExecuted } from "../../core/contract/errors.ts";
-import { HOLDER_SECRET, DERIVED_OWNER_TOKEN, PRINCIPAL_TOKEN, USER_NKEY } from "../../core/contract/grammar.ts";
-import { defineBuiltinCluster, write } from "../../endpoints/contract/builtin.ts";
+import { type CotalError, ErrorCode, notExecuted } from "../../core/contract/errors.ts";
+import {
+  HOLDER_SECRET,
+  DERIVED_OWNER_TOKEN,
+  ID_TOKEN,
+  PRINCIPAL_TOKEN,
+  USER_NKEY,
+} from "../../core/contract/grammar.ts";
+import { defineBuiltinCluster, read, write } from "../../endpoints/contract/builtin.ts";
 import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import { RequestedCapabilities } from "../../endpoints/contract/wire/capabilities.ts";
@@ -21,8 +27,8 @@ export const AuthorityPath = {
   Environment: "/environment-manager-authority",
 } as const;
 
-/** Requests that the specification names without defining them, or that Cotal has no use for. */
-export const UNIMPLEMENTED_STEPS = [
+/** The other kinds of request in the released schema, whose digest depends on this list. */
+const OTHER_STEPS = [
   "session",
   "session-revoke",
   "evict-family-principal",
@@ -33,24 +39,68 @@ export const UNIMPLEMENTED_STEPS = [
   "manager-managed-agent-runtime-create",
   "manager-managed-agent-runtime-status",
 ] as const;
+const MAINTENANCE_STEPS = ["evict-family-principal", "reconcile-registration"] as const;
+const AGENT_STEPS = ["manager-managed-agent-enrollment", "manager-managed-agent-prepare-retirement"];
+
+/** Requests that the specification names without defining them, or that Cotal has no use for. */
+export const UNIMPLEMENTED_STEPS: readonly string[] = [
+  ...OTHER_STEPS.filter((kind) => !MAINTENANCE_STEPS.some((implemented) => implemented === kind)),
+  "retire",
+  "transferReader",
+  "renewStandingBundle",
+  ...AGENT_STEPS,
+];
+
+export const stepKindOf = (args: unknown): string | undefined =>
+  z.object({ request: z.object({ kind: z.string() }) }).safeParse(args).data?.request.kind;
+
+export const unimplementedStep = (kind: string): CotalError =>
+  notExecuted(
+    ErrorCode.Unimplemented,
+    `${kind} is not implemented`,
+    "see Unimplemented requests in shared/agents/README.md",
+  );
+
+/** Throws `unimplemented` for a kind that the schema lacks, and would therefore call malformed. */
+export function refuseUnlistedSteps(args: unknown): void {
+  const kind = stepKindOf(args) ?? "";
+  if (UNIMPLEMENTED_STEPS.includes(kind) && !OTHER_STEPS.some((listed) => listed === kind))
+    throw unimplementedStep(kind);
+}
+
+/** With it, a repeat gets the recorded answer, and another request under the same id is a `conflict`. */
+const operationId = unlisted(z.string().regex(ID_TOKEN));
+const holderName = z.string().regex(/^[A-Za-z0-9_]{1,64}\.[A-Za-z0-9_]{1,64}$/);
 
 /**
  * `prepare` shuts out the previous process and returns the epoch. `activate` opens the instance's gate at that epoch
  * and issues a credential, which `renew` extends. `userKey` is new for each process, and identifies its registration.
  */
 export const RegistrationStep = z.discriminatedUnion("kind", [
-  z.strictObject({ kind: z.literal("prepare"), userKey }),
-  z.strictObject({ kind: z.enum(["activate", "renew"]), userKey, epoch: positive }),
-  z.object({ kind: z.enum(UNIMPLEMENTED_STEPS) }),
+  z.strictObject({ kind: z.literal("prepare"), userKey, operationId }),
+  z.strictObject({ kind: z.enum(["activate", "renew"]), userKey, epoch: positive, operationId }),
+  z.object({
+    kind: z.enum(OTHER_STEPS),
+    operationId,
+    /** For `evict-family-principal`: the holders to disconnect, as `owner.actor`. */
+    principals: unlisted(z.array(holderName).min(1).max(256)),
+    /** For that and `reconcile-registration`. It must be the caller's own instance. */
+    targetInstanceId: unlisted(instanceId),
+  }),
 ]);
 export type RegistrationStep = z.infer<typeof RegistrationStep>;
 
-/** The answer to a `RegistrationStep`. `sentinel` is absent for `prepare`. */
+export type MaintenanceStep = Exclude<RegistrationStep, { userKey: string }>;
+export const isMaintenance = ({ kind }: RegistrationStep): boolean => MAINTENANCE_STEPS.some((one) => one === kind);
+
+/** The answer to a `RegistrationStep`. Only `activate` and `renew` return a `sentinel`. */
 export const Registration = z.object({
   instanceId,
   owner: z.string(),
   epoch: positive,
   sentinel: z.string().optional(),
+  /** For `evict-family-principal`, in the order of the request. Only `gone` proves that no connection remains. */
+  evictions: unlisted(z.array(z.object({ principal: holderName, state: z.enum(["gone", "live", "unknown"]) }))),
 });
 export type Registration = z.infer<typeof Registration>;
 
@@ -61,6 +111,10 @@ export const ManagerRequest = z.strictObject({ space: z.string(), idToken: z.str
 /** The same request over NATS, where the subject says who the caller is. */
 const OwnRegisterArgs = z.strictObject({ installation: instanceId, name, request: RegistrationStep });
 export type OwnRegisterArgs = z.infer<typeof OwnRegisterArgs>;
+
+/** The same with the view `manager-service`, whose one instance is derived from the actor's lifecycle. */
+const ViewRegisterArgs = OwnRegisterArgs.omit({ installation: true });
+export type ViewRegisterArgs = z.infer<typeof ViewRegisterArgs>;
 
 const environment = { owner, environmentId: name, request: RegistrationStep };
 /**
@@ -73,6 +127,18 @@ export const EnvironmentRequest = z.strictObject({
   bootstrapSecret: secret,
   secret,
 });
+
+export const BOOTSTRAP_STATUS = "bootstrap-status";
+export const BootstrapStatusRequest = EnvironmentRequest.extend({
+  request: z.strictObject({ kind: z.literal(BOOTSTRAP_STATUS) }),
+});
+
+/** What an environment's `prepare` has answered, and for which key. `pending` means that none has completed. */
+export const BootstrapStatus = z.discriminatedUnion("state", [
+  z.object({ state: z.literal("pending") }),
+  z.object({ state: z.literal("prepared"), instanceId, owner: z.string(), epoch: positive, userKey }),
+]);
+export type BootstrapStatus = z.infer<typeof BootstrapStatus>;
 
 /** Everything that the manager in an environment is given. `exchange` is the URL of the token exchange. */
 export const BootstrapFile = z.strictObject({
@@ -140,25 +206,27 @@ export type Assignment = z.infer<typeof Assignment>;
 export const PlatformArgs = Assignment.extend({ request: RegistrationStep });
 export type PlatformArgs = z.infer<typeof PlatformArgs>;
 
-const AgentRequest = z.object({
-  request: z.object({ kind: z.enum(["manager-managed-agent-enrollment", "manager-managed-agent-prepare-retirement"]) }),
-});
-
 /** §13.6 requires this error from a host that stores no agents for a platform. Released clients fix the schema. */
 function refusePlatformAgents(args: unknown): void {
-  if (!AgentRequest.safeParse(args).success) return;
+  if (!AGENT_STEPS.includes(stepKindOf(args) ?? "")) return refuseUnlistedSteps(args);
   const next = "run agents on the space's managers, a remote manager or an environment";
   throw notExecuted(ErrorCode.Unimplemented, "a platform's manager cannot have agents", next);
 }
 
+const screened = { screen: refuseUnlistedSteps };
+
 export const AUTHORITY_CLUSTER = defineBuiltinCluster({
   endpoint: EndpointName.Auth,
   urn: "ai.cotal.instance-authority.v1",
-  revision: 2,
+  revision: 3,
   commands: [
     write("manager-register", RegisterArgs, Registration, { callers: ["auth-edge", "auth-server"] }),
-    write("manager-register-own", OwnRegisterArgs, Registration, { callers: ["cap:supervise"] }),
-    write("environment-register", EnvironmentArgs, Registration, { callers: ["environment-bootstrap"] }),
+    write("manager-register-own", OwnRegisterArgs, Registration, { callers: ["cap:supervise"], ...screened }),
+    write("manager-register-view", ViewRegisterArgs, Registration, { callers: ["manager-service"], ...screened }),
+    write("environment-register", EnvironmentArgs, Registration, { callers: ["environment-bootstrap"], ...screened }),
+    read(BOOTSTRAP_STATUS, z.strictObject({ environmentId: name }), BootstrapStatus, {
+      callers: ["environment-bootstrap"],
+    }),
     write("manager-check", CheckArgs, AuthorityRow, { callers: ["supervisor"] }),
     write("environment-admit", AdmitArgs, Admitted, { callers: ["operator"] }),
     write("platform-assign", z.strictObject({ predecessor }), Assignment, { callers: ["operator"] }),

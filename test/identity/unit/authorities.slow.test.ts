@@ -70,6 +70,8 @@ async function setUp(capabilities = ["supervise"]) {
     }),
     platformOwner: platformOwner(new Uint8Array(32), "main", "account"),
     sentinel: ({ expires }) => String(expires),
+    contractDigests: () => ["sha256:released"],
+    liveness: async () => "gone",
     register: async (instanceId) => {
       const [store, name] = [ledger.store(death), `svc.manager.${instanceId}.spec`];
       const spec = { endpoint: "manager", owner: OWNER };
@@ -160,6 +162,60 @@ test("W136R.02 activate writes the service record, and issues nothing until it h
   const registrationRevision = await deps.register(instanceId, epoch);
   expect(rows("epgate")).toMatchObject([{ state: "open", registrationRevision }]);
   expect(rows("epcred")).toMatchObject([{ credentialId: key("A"), state: "active" }]);
+});
+
+test("W136R.02 prepare stages the contract and the lifetime, and later steps cannot change them", async () => {
+  const { deps, clock, loginOf } = await setUp();
+  const send = SEND["manager-service"];
+  vi.stubEnv("COTAL_MAX_CREDENTIAL_SECONDS", "600");
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const { epoch, instanceId } = await send(deps, PREPARE);
+  vi.unstubAllEnvs();
+  const activate = { ...PREPARE, kind: "activate", epoch } as const;
+  await expect(send({ ...deps, contractDigests: () => ["sha256:upgraded"] }, activate)).rejects.toMatchObject({
+    code: "expired",
+  });
+  await send(deps, activate);
+  clock.now += 100_000;
+  await send(deps, { ...activate, kind: "renew" });
+  expect(loginOf(instanceId).expires).toBe(clock.now / 1000 + 600);
+  await register("manager-service", deps, key("B"));
+  expect(loginOf(instanceId).expires).toBe(clock.now / 1000 + 3600);
+});
+
+test("W136R.01 a request with an operation id converges after a crash at any write, and keeps its fingerprint", async () => {
+  const writes = await forEachCrash(async (death) => {
+    const { deps, depsOn } = await setUp();
+    await register("manager-service", deps);
+    const request = { ...PREPARE, userKey: key("B"), operationId: "restart" };
+    const hasCrashed = await crashes(SEND["manager-service"](depsOn(death), request));
+    expect(await SEND["manager-service"](deps, request)).toMatchObject({ epoch: 2 });
+    await expect(SEND["manager-service"](deps, { ...request, userKey: key("C") })).rejects.toMatchObject({
+      code: "conflict",
+    });
+    return hasCrashed;
+  });
+  expect(writes).toBeGreaterThan(4);
+});
+
+test("W131M.03 a frozen registration is repaired only once its holder is known to be gone", async () => {
+  const { deps, ledger, rows } = await setUp();
+  const send = SEND["manager-service"];
+  await register("manager-service", deps);
+  const stuck = { ...deps, evictAndVerify: async () => ({ kind: "some", count: 1 }) as const };
+  await expect(send(stuck, { ...PREPARE, userKey: key("B") })).rejects.toThrow("still connected");
+  const before = ledger.writes.length;
+  const reconcile = (state: string) =>
+    send({ ...deps, liveness: async () => state }, { kind: "reconcile-registration" });
+  await expect(reconcile("live")).rejects.toMatchObject({ code: "failed-precondition" });
+  await expect(reconcile("unknown")).rejects.toMatchObject({ code: "unavailable" });
+  expect(ledger.writes).toHaveLength(before);
+
+  expect(await reconcile("gone")).toMatchObject({ epoch: 2 });
+  expect([rows("epgate"), rows("epcred")]).toMatchObject([
+    [{ state: "open", processEpoch: 2 }],
+    [{ state: "revoked" }],
+  ]);
 });
 
 test("W10.11 W10.15 a remote manager is selected while it is ready, and counts until it is removed", async () => {

@@ -80,13 +80,7 @@ const MATRIX: readonly (readonly [
       ["401 proof-wrong-audience", "403 view-face", "403 view-face"],
     ],
   ],
-  [
-    "manager-service",
-    [
-      ["501 view-unissued", "403 view-proof", "401 proof-wrong-audience"],
-      ["403 view-face", "403 view-face", "401 proof-wrong-audience"],
-    ],
-  ],
+  ["manager-service", PERSON_HERE],
   ["service-endpoint", [NEVER, NEVER]],
   ["platform-control", [NEVER, NEVER]],
   ["environment-manager", [NEVER, NEVER]],
@@ -497,7 +491,7 @@ describe("W10.16 W10.18 W10.11 mutually exclusive token claims", () => {
       const act = { ...good.act, ...(view === undefined ? {} : { view }), ...(name === undefined ? {} : claims[name]) };
       expect([view, BearerAct.safeParse(act).success]).toEqual([view, true]);
     }
-    for (const view of ["manager-service", "service-endpoint", "agent", "junk", null]) {
+    for (const view of ["service-endpoint", "agent", "junk", null]) {
       expect([view, BearerAct.safeParse({ ...good.act, view }).success]).toEqual([view, false]);
     }
   });

@@ -53,7 +53,7 @@ export function environmentBootstrap(who: Who): Expected[] {
   return [
     {
       account: "front",
-      must: [...callerMust(who), ...callsOf("auth", who, "environment-register")],
+      must: [...callerMust(who), ...callsOf("auth", who, "environment-register", "bootstrap-status")],
       deny: callerDeny(who),
       mustNot: pub(...others.map((at) => `cotal.${who.space}.ep.one.${at}.${caller(who)}.${NONCE}`)),
     },

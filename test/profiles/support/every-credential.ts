@@ -87,6 +87,7 @@ export async function mintProfileCredentials(space: TestSpace, profile: BuiltPro
     case "purger":
     case "deployer":
     case "dm-reader":
+    case "manager-service":
     case "environment-bootstrap":
       return daemon(profile, lab);
     case "manager-caller":

@@ -35,7 +35,7 @@ export const View = {
   TransferWriter: "transfer-writer",
   /** Reads and acknowledges one actor's direct messages. */
   DmReader: "dm-reader",
-  /** The specification's view for a remote manager. Cotal's remote managers present an ID token instead. */
+  /** Registers one remote manager for the actor, and nothing else. Cotal's own managers present an ID token instead. */
   ManagerService: "manager-service",
 } as const;
 export type View = (typeof View)[keyof typeof View];
@@ -57,8 +57,6 @@ export type ViewRule = {
   readonly proof: readonly AuthenticationKind[];
   /** The capability required at the exchange and at every connect. */
   readonly scope?: Scope;
-  /** The view is recognised but not implemented, so requests for it are rejected. */
-  readonly unissued?: true;
 };
 
 const anywhere = [ListenerKind.Loopback, ListenerKind.Public];
@@ -75,7 +73,7 @@ export const VIEWS: Readonly<Record<View, ViewRule>> = {
   [View.SessionCaller]: { listeners: anywhere, proof: person },
   [View.TransferWriter]: { listeners: anywhere, proof: person, scope: Scope.Admin },
   [View.DmReader]: { listeners: loopbackOnly, proof: [AuthenticationKind.DmReader] },
-  [View.ManagerService]: { listeners: loopbackOnly, proof: person, scope: Scope.Supervise, unissued: true },
+  [View.ManagerService]: { listeners: loopbackOnly, proof: person, scope: Scope.Supervise },
 };
 
 /** Views that need no parameters in the bearer token. */
@@ -86,6 +84,7 @@ export const PLAIN_VIEWS = [
   View.ChannelPurger,
   View.Deployer,
   View.DmReader,
+  View.ManagerService,
 ] as const;
 
 const count = z.int().nonnegative();
