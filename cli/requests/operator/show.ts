@@ -9,7 +9,8 @@ import { type Invocation, handle } from "../../program.ts";
 import { peerLabels } from "../../messaging/format-peers.ts";
 import { type NameOf, addressesIn, describeUsage, formatSpan, recipientOf, remarkOf, titleOf } from "./describe.ts";
 import { withOperator } from "./connection.ts";
-import { type Axis, type RequestTree, type TreeNode, axisOf, barOf, guidesOf } from "./tree-shape.ts";
+import { type Axis, axisOf, barOf, guidesOf } from "./tree-layout.ts";
+import type { RequestTree, TreeNode } from "./tree-shape.ts";
 import { readTree } from "./tree.ts";
 
 const BAR_COLUMNS = 24;

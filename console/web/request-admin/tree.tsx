@@ -1,14 +1,8 @@
 /** A request's tree on a time axis. */
 import type { VNode } from "preact";
 import { type NameOf, remarkOf, titleOf } from "../../../cli/requests/operator/describe.ts";
-import {
-  type Axis,
-  type RequestTree,
-  type TreeNode,
-  axisOf,
-  barOf,
-  guidesOf,
-} from "../../../cli/requests/operator/tree-shape.ts";
+import { type Axis, axisOf, barOf, guidesOf } from "../../../cli/requests/operator/tree-layout.ts";
+import type { RequestTree, TreeNode } from "../../../cli/requests/operator/tree-shape.ts";
 import { pathOf } from "../data/router.ts";
 import { Badge, toneOf, useNow } from "../ui/elements.tsx";
 import { duration } from "../ui/format.ts";
