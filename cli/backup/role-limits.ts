@@ -15,7 +15,7 @@ export const ROLE_LIMITS_FILE = "role-limits.jsonl";
 export async function* roleLimitLines(nc: NatsConnection, space: string): AsyncGenerator<RoleLimitsRow> {
   for await (const { subject, data } of currentRows(nc, spaceNames(space).bucket.records, recordFilter("rolelimits"))) {
     const row = parseStored(subject, RoleLimitsRow, parseJson(data));
-    if (row.perCaller !== undefined) yield row;
+    if (row.perCaller !== undefined || row.keepsText !== undefined) yield row;
   }
 }
 

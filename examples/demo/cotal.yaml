@@ -1,6 +1,7 @@
 # A lead and its two peers. After an edit, run `cotal team up`.
 apiVersion: cotal/v1
 kind: Mesh
+keepRequestText: true # you can read a request for as long as its result
 # The scripted agent has no model. It follows only instructions in exactly the form below.
 # For real work, use claude, codex, gemini, opencode or qwen, and write any instructions.
 agent: scripted

@@ -69,6 +69,8 @@ export const RequestRow = z.looseObject({
   unsent: Content.optional(),
   /** The content of a role's request, from then on, so that it can move to another holder or be retried. An answer removes it. */
   content: Content.optional(),
+  /** Set if its role had `keepsText` when it was sent. An answer then leaves `content`. */
+  keepsContent: z.boolean().optional(),
   /** The digests of its files, so that they can be erased after its message has left a role's queue. Absent in 0.7.0. */
   files: z.array(z.string()).optional(),
   /** Set once the row is a tombstone, which has no text of the sender or an agent. */
@@ -175,7 +177,11 @@ export function requestTtlSeconds({ end, expiresAt }: RequestRow, now: number): 
 }
 
 /** A role whose limits have been removed keeps its row. */
-export const RoleLimitsRow = RoleLimits.extend({ v: z.literal(1) });
+export const RoleLimitsRow = RoleLimits.extend({
+  v: z.literal(1),
+  /** Set if the role keeps the text of answered requests. Version 0.8.0 ignores it. */
+  keepsText: z.object({ team: z.string().optional() }).optional(),
+});
 export type RoleLimitsRow = z.infer<typeof RoleLimitsRow>;
 
 export const roleLimitsKey = (role: string): string => recordKey("rolelimits", { id: role });

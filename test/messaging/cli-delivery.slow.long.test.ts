@@ -70,6 +70,7 @@ describe("cotal up", () => {
           "requests-waiting",
           "role-limits",
           "role-limits-set",
+          "role-text-set",
           "roster",
           "unread",
           "watch",

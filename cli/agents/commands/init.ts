@@ -21,6 +21,7 @@ type InitOptions = { readonly agent?: PresetName; readonly demo?: boolean };
 const TEAM = `# The agents that \`cotal team up\` keeps running.
 apiVersion: cotal/v1
 kind: Mesh
+keepRequestText: true # you can read a request for as long as its result
 agents:
   coder: ${PERSONA_FOLDER}/coder.md
   reviewer: ${PERSONA_FOLDER}/reviewer.md

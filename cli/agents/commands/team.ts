@@ -12,7 +12,8 @@ import { unlessFailing } from "../../../shared/core/files.ts";
 import { trustPaths } from "../../../shared/identity/keys/folder.ts";
 import { assertUsesSignIn, isOwnSpace } from "../../../shared/local/sign-in/sign-in.ts";
 import { checkInThisShell, printLaunchFindings } from "../launch-findings.ts";
-import { KEPT_SECRET, SecretFolder, bearerToken } from "../team/application/secrets.ts";
+import { bearerToken } from "../../../shared/local/sign-in/secret-file.ts";
+import { KEPT_SECRET, SecretFolder } from "../team/application/secrets.ts";
 import { type Reconciliation, type TeamOptions, reconcileAgents } from "../team/reconcile.ts";
 import { applicationTable, rightsTable } from "../team/rights.ts";
 import { type CommonOptions, type Target, resolveTarget } from "../../core/connection/target.ts";
@@ -117,6 +118,7 @@ function down(invocation: Invocation<TeamOptions>, file = invocation.options.fil
     channels: [],
     roles: new Map(),
     callerLimits: new Map(),
+    rolesKeepingText: [],
     application: NO_APPLICATION,
   };
   return reconcile({ target: targetOf(options, space), options, out, file, team, isDown: true });

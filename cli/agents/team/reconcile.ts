@@ -12,6 +12,7 @@ import type { Output } from "../../core/output/output.ts";
 import { agentSessionOptions } from "../connect.ts";
 import { applyAgents, drainRemoved, reportChange } from "./apply-agents.ts";
 import { applyCallerLimits } from "./caller-limits.ts";
+import { applyKeptText } from "./kept-text.ts";
 import { applyChannelSettings } from "./channels.ts";
 import { type TeamContext, checkChanges } from "./checks.ts";
 import { installedPersona, personaFolder, storePersona, unreachableError } from "./personas.ts";
@@ -34,7 +35,7 @@ export type Reconciliation = {
   readonly file: string;
   readonly team: Pick<
     Team,
-    "name" | "personas" | "urlVariables" | "channels" | "roles" | "callerLimits" | "application"
+    "name" | "personas" | "urlVariables" | "channels" | "roles" | "callerLimits" | "rolesKeepingText" | "application"
   >;
   /** True for `cotal team down`, whose `team` is empty. */
   readonly isDown: boolean;
@@ -80,6 +81,7 @@ export async function reconcileAgents(reconciliation: Reconciliation, asTeamActo
     // Before any agent starts, because an agent reads a channel's settings when it joins.
     await applyChannelSettings(target, options, out, team.channels);
     await applyCallerLimits(target, options, out, wanted.labels, team.callerLimits);
+    await applyKeptText(target, options, out, wanted.labels, team.rolesKeepingText);
     if (changes.length === 0) out.lines("The team has no running agents.");
     if (options.dryRun === true) {
       for (const change of changes) reportChange(out, change, false);

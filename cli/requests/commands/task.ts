@@ -11,6 +11,7 @@ import { oneLine } from "../../core/output/text.ts";
 import { peerLabel } from "../../../shared/messaging/client/publish/peer-label.ts";
 import { REQUEST_ID } from "../../../shared/requests/contract/requests.ts";
 import { type ResultOptions, printCancellation, printRequest, waitAndPrint } from "../result.ts";
+import { addKeepTextCommand } from "../keep-text.ts";
 import { addLimitsCommand } from "../limits.ts";
 import { examples } from "../../core/output/help.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
@@ -53,6 +54,7 @@ export function registerTask(program: Command): void {
   addOperatorCommands(task);
   registerTaskErase(task);
   addLimitsCommand(task);
+  addKeepTextCommand(task);
 }
 
 function addSubcommand(task: Command, name: "status" | "cancel", description: string, action: Action): Command {

@@ -70,6 +70,7 @@ export type RequestContext = {
   readonly open: OpenRequests;
   readonly fairness: Fairness;
   readonly taskListings: TaskListings;
+  readonly roleKeepsText: (role: string) => Promise<boolean>;
   readonly telemetry: RequestTelemetry;
 };
 

@@ -123,11 +123,12 @@ async function newRequest(context: RequestContext, args: NewRequest, caller: Cal
   // A child has as long as its parent, unless its sender allows less.
   const { timeoutMs = parent === undefined ? REQUEST_LIMITS.defaultTimeoutMs : REQUEST_LIMITS.maxTimeoutMs } = args;
   const sender = { ...caller.principal, uid: lifecycleOf(context, caller) };
-  const [after, starter, recipientUid, publication] = await Promise.all([
+  const [after, starter, recipientUid, publication, keepsContent] = await Promise.all([
     context.recentSequences(),
     starterOf(context, sender, name),
     "agent" in to ? currentLifecycle(context, to.agent) : undefined,
     confirmPublication(context, args.publication, sender, to),
+    "role" in to && context.roleKeepsText(to.role),
   ]);
   const id = requestIdFor(caller.principal, args.key);
   const createdAt = Date.now();
@@ -153,6 +154,7 @@ async function newRequest(context: RequestContext, args: NewRequest, caller: Cal
     expiresAt: createdAt + timeoutMs,
     after,
     unsent: { name, parts },
+    keepsContent: keepsContent || undefined,
     files: filesIn(parts).map((file) => file.digest),
     traceparent,
     tracestate,

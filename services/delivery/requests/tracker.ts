@@ -71,6 +71,7 @@ export function trackRequests(
     changeInOrder: createKeyedQueue(),
     taskListings: createTaskListings(records, connectionChanges),
     open,
+    roleKeepsText: roleLimits.keepsText,
     fairness: new Fairness({
       open,
       readLimits: roleLimits.read,

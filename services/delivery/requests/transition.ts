@@ -7,6 +7,7 @@
  */
 import { type Principal, parseDotForm } from "../../../shared/core/contract/principals.ts";
 import { REQUEST_LIMITS, type RequestReport, type RequestTarget } from "../../../shared/requests/contract/requests.ts";
+import { ERASED } from "../../../shared/requests/contract/erased.ts";
 import type { Usage } from "../../../shared/requests/contract/usage.ts";
 import type { RequestEnd, RequestRow } from "../../../shared/requests/rows.ts";
 import { erasedName } from "./erased-name.ts";
@@ -162,8 +163,8 @@ function endedOf(row: RequestRow, { end, by, usage }: Extract<OpenEvent, { kind:
     ...(by && withUsage(row, by.agent, usage)),
     end,
     unsent: undefined,
-    // The operator may retry it.
-    content: isGivenUp({ ...row, end }) ? (row.unsent ?? row.content) : undefined,
+    // The operator may retry it, or read it.
+    content: isGivenUp({ ...row, end }) || row.keepsContent === true ? (row.unsent ?? row.content) : undefined,
   };
 }
 
@@ -211,8 +212,6 @@ const markSent = ({ to, unsent, content = unsent }: RequestRow): Change => ({
 
 /** The recipient has the message, even if the row does not show yet that it was sent. After a move, it may have the old one. */
 export const asReceived = (row: RequestRow): Change => (row.moves === undefined ? markSent(row) : {});
-
-export const ERASED = "it was erased";
 
 /** A field that is not listed here is removed, so a new field cannot keep a customer's text by accident. */
 const KEPT_FIELDS: ReadonlySet<string> = new Set([

@@ -29,7 +29,7 @@ import {
   rightsIn,
 } from "./team-rights.ts";
 import type { CallerLimits } from "../../requests/contract/caller-limits.ts";
-import { type TeamRole, parseCallerLimits, parseRoles } from "./team-roles.ts";
+import { type TeamRole, parseCallerLimits, parseRoles, parseRolesKeepingText } from "./team-roles.ts";
 import {
   type FieldPath,
   Fields,
@@ -55,6 +55,8 @@ export type Team = {
   readonly roles: ReadonlyMap<string, TeamRole>;
   /** By role. */
   readonly callerLimits: ReadonlyMap<string, CallerLimits>;
+  /** The roles that keep the text of answered requests. */
+  readonly rolesKeepingText: readonly string[];
   readonly application: Application;
   readonly warnings: readonly string[];
   /** About agents whose rights differ from what the file's author may expect. */
@@ -96,6 +98,7 @@ const TeamFields = z.object({
   channels: Fields.default({}),
   defaults: z.unknown().optional(),
   roles: z.unknown().optional(),
+  keepRequestText: z.unknown().optional(),
   actors: z.unknown().optional(),
   services: z.unknown().optional(),
   publications: z.unknown().optional(),
@@ -158,6 +161,7 @@ export function readTeamFile(file: string): Team {
     personas,
     roles,
     callerLimits: parseCallerLimits(yaml, heldRoles),
+    rolesKeepingText: parseRolesKeepingText(yaml, heldRoles),
     application,
     rights: new Map(agents.map(({ persona, rights }) => [persona.name, rights])),
     urlVariables: new Map(names.map((name) => [name, urlVariablesOf(team.agents[name])])),

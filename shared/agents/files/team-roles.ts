@@ -1,8 +1,8 @@
-/** The section `roles` of a team file: how many agents hold a role, and its limits for each caller. See docs/reference/team-files.md. */
+/** The section `roles` of a team file: how many agents hold a role, its limits for each caller, and whether it keeps the text of requests. See docs/reference/team-files.md. */
 import { z } from "zod";
 import { isObject } from "../../core/contract/json.ts";
 import { type CallerLimits, DEFAULT_CALLER_LIMITS, MAX_OPEN_REQUESTS } from "../../requests/contract/caller-limits.ts";
-import { Duration, MAX_TEXT_LENGTH, type Persona, wholeNumber } from "./persona.ts";
+import { Duration, Flag, MAX_TEXT_LENGTH, type Persona, wholeNumber } from "./persona.ts";
 import { Fields, type YamlFile, parseKnownFields } from "./yaml-file.ts";
 
 export type TeamRole = {
@@ -33,6 +33,7 @@ const RoleFields = z.object({
   drainTimeout: Duration.default(DEFAULT_DRAIN_MS),
   testRequest: z.string("expected the text of a request").min(1).max(MAX_TEXT_LENGTH).optional(),
   perCaller: z.unknown().optional(),
+  keepRequestText: z.unknown().optional(),
 });
 
 const roleEntries = (yaml: YamlFile): [string, unknown][] =>
@@ -40,9 +41,30 @@ const roleEntries = (yaml: YamlFile): [string, unknown][] =>
 
 const hasLimits = (entry: unknown): entry is Record<string, unknown> => isObject(entry) && "perCaller" in entry;
 
-/** An entry with nothing but `perCaller` leaves the agents as they are. */
-const setsHolders = (entry: unknown): boolean =>
-  !hasLimits(entry) || Object.keys(entry).some((field) => field !== "perCaller" && !field.startsWith("x-"));
+const REQUEST_FIELDS = ["perCaller", "keepRequestText"];
+
+/** An entry with nothing but `REQUEST_FIELDS` leaves the agents as they are. */
+function setsHolders(entry: unknown): boolean {
+  const fields = isObject(entry) ? Object.keys(entry).filter((field) => !field.startsWith("x-")) : [];
+  return fields.length === 0 || fields.some((field) => !REQUEST_FIELDS.includes(field));
+}
+
+function assertHeld(yaml: YamlFile, role: string, heldRoles: readonly (string | undefined)[]): void {
+  if (!heldRoles.includes(role))
+    throw yaml.error(["roles", role], "no agent or actor has this role", `set role: ${role} in a persona`);
+}
+
+/** Returns those of `heldRoles` that have `keepRequestText`. The field of that name at the file's top is the default. */
+export function parseRolesKeepingText(yaml: YamlFile, heldRoles: readonly (string | undefined)[]): string[] {
+  const byDefault = yaml.parse(Flag, yaml.fields["keepRequestText"] ?? false, ["keepRequestText"]);
+  const keeps = new Map(heldRoles.filter((role) => role !== undefined).map((role) => [role, byDefault]));
+  for (const [role, entry] of roleEntries(yaml)) {
+    if (!isObject(entry) || !("keepRequestText" in entry)) continue;
+    assertHeld(yaml, role, heldRoles);
+    keeps.set(role, yaml.parse(Flag, entry["keepRequestText"], ["roles", role, "keepRequestText"]));
+  }
+  return [...keeps.keys()].filter((role) => keeps.get(role));
+}
 
 /** `heldRoles` are those of the file's agents and actors. */
 export function parseCallerLimits(
@@ -52,8 +74,7 @@ export function parseCallerLimits(
   const limits = new Map<string, CallerLimits>();
   for (const [role, entry] of roleEntries(yaml)) {
     if (!hasLimits(entry)) continue;
-    if (!heldRoles.includes(role))
-      throw yaml.error(["roles", role], "no agent or actor has this role", `set role: ${role} in a persona`);
+    assertHeld(yaml, role, heldRoles);
     const given = entry["perCaller"] || {};
     limits.set(role, parseKnownFields(yaml, PerCallerFields, given, ["roles", role, "perCaller"]));
   }

@@ -24,3 +24,6 @@ export const SecretFile = ActorSecret.extend({
   ...SpaceAddress.shape,
 });
 export type SecretFile = z.infer<typeof SecretFile>;
+
+/** What a caller of a publication sends. */
+export const bearerToken = ({ owner, actor, secret }: SecretFile): string => `${owner}.${actor}.${secret}`;

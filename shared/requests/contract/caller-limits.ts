@@ -1,8 +1,9 @@
-/** A role's limits for each of its callers, and the delivery service's commands that store them. */
+/** A role's limits for each of its callers, whether it keeps the text of requests, and the delivery service's commands that store them. */
 import { z } from "zod";
 import type { CotalError } from "../../core/contract/errors.ts";
 import { ROLE_TOKEN } from "../../core/contract/grammar.ts";
 import { defineBuiltinCluster, read, write } from "../../endpoints/contract/builtin.ts";
+import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 
 /** Each of a caller's requests is compared with its others, so their number is bounded. */
@@ -31,6 +32,12 @@ export const RoleLimits = z.object({
 });
 export type RoleLimits = z.infer<typeof RoleLimits>;
 
+/** Such a role keeps the text of an answered request as long as the result. `team` is as in `RoleLimits`. */
+export const RoleKeepingText = RoleLimits.pick({ role: true, team: true });
+export type RoleKeepingText = z.infer<typeof RoleKeepingText>;
+
+const RoleSettings = z.object({ roles: z.array(RoleLimits), keepingText: unlisted(z.array(RoleKeepingText)) });
+
 /** Error detail: the caller has reached a role's `maxOpenRequests`. It can try again when one of them has ended. */
 export const CALLER_LIMIT = "ai.cotal.caller-limit";
 
@@ -39,9 +46,13 @@ export const isCallerLimit = ({ details }: CotalError): boolean => details.some(
 export const ROLE_LIMITS_CLUSTER = defineBuiltinCluster({
   endpoint: EndpointName.Delivery,
   urn: "ai.cotal.role-limits.v1",
-  revision: 1,
+  revision: 2,
   commands: [
     write("role-limits-set", z.strictObject(RoleLimits.shape), z.object({}), { callers: ["operator"] }),
-    read("role-limits", z.strictObject({}), z.object({ roles: z.array(RoleLimits) }), { callers: ["operator"] }),
+    read("role-limits", z.strictObject({}), RoleSettings, { callers: ["operator"] }),
+    // It applies to the requests that are sent from then on, and leaves the role's limits as they are.
+    write("role-text-set", z.strictObject({ ...RoleKeepingText.shape, keeps: z.boolean() }), z.object({}), {
+      callers: ["operator"],
+    }),
   ],
 });

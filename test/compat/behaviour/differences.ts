@@ -55,7 +55,7 @@ const IN_CLI_TESTS: readonly Difference[] = [
       NEW_PUBLICATION_COMMANDS,
       [
         '"requests-waiting",',
-        '"request-cancel", "request-erase", "request-list", "request-of-task", "request-retry", "request-show", "request-status", "requests-waiting", "role-limits", "role-limits-set",',
+        '"request-cancel", "request-erase", "request-list", "request-of-task", "request-retry", "request-show", "request-status", "requests-waiting", "role-limits", "role-limits-set", "role-text-set",',
       ],
     ],
   },
@@ -70,7 +70,7 @@ const IN_CLI_TESTS: readonly Difference[] = [
       NEW_PUBLICATION_COMMANDS,
       [
         '"roster",\n          "watch",',
-        '"request", "request-cancel", "request-erase", "request-list", "request-of-task", "request-retry", "request-show", "request-status", "requests-waiting", "role-limits", "role-limits-set", "roster", "unread", "watch",',
+        '"request", "request-cancel", "request-erase", "request-list", "request-of-task", "request-retry", "request-show", "request-status", "requests-waiting", "role-limits", "role-limits-set", "role-text-set", "roster", "unread", "watch",',
       ],
     ],
   },

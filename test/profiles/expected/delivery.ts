@@ -39,6 +39,7 @@ const COMMANDS = [
   "request-erase",
   "file-usage",
   "role-limits-set",
+  "role-text-set",
   "role-limits",
   "publication-set",
   "publication-remove",

@@ -71,7 +71,7 @@ export function operator(who: Who): Expected[] {
           "handle-revoke",
         ),
         ...callsOf("delivery", who, "pending", "groups-show", "file-usage", "requests-waiting"),
-        ...callsOf("delivery", who, "role-limits-set", "role-limits"),
+        ...callsOf("delivery", who, "role-limits-set", "role-limits", "role-text-set"),
         ...callsOf("delivery", who, "publication-set", "publication-remove", "publication-changes", "publication-key"),
         ...callsOf("delivery", who, "publication-secret"),
         ...callsOf("delivery", who, "request-list", "request-show", "request-status", "request-of-task"),

@@ -416,6 +416,7 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
         "pub cotal.main.ep.one.delivery.file-usage.<me>.*",
         "pub cotal.main.ep.one.delivery.role-limits.<me>.*",
         "pub cotal.main.ep.one.delivery.role-limits-set.<me>.*",
+        "pub cotal.main.ep.one.delivery.role-text-set.<me>.*",
         ...["delivery.request", "workflow.run", "manager.agent", "provisioner.approval"].map(
           (what) => `pub cotal.main.ep.one.${what}-erase.<me>.*`,
         ),

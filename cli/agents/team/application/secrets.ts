@@ -17,7 +17,7 @@ import { parseJson } from "../../../../shared/core/contract/json.ts";
 import { readIfThere } from "../../../../shared/core/files.ts";
 import { withFileLock } from "../../../../shared/core/keys/file-lock.ts";
 import { writePrivate, writePrivateInSharedFolder } from "../../../../shared/identity/keys/folder.ts";
-import { SecretFile } from "../../../../shared/local/sign-in/secret-file.ts";
+import { SecretFile, bearerToken } from "../../../../shared/local/sign-in/secret-file.ts";
 import type { Target } from "../../../core/connection/target.ts";
 import { isInComposeContainer } from "../../../identity/space-address.ts";
 
@@ -36,8 +36,6 @@ export type Ending = z.infer<typeof Ending>;
 
 /** The digest of each service's name and schedule as it was last applied. */
 const Applied = z.record(z.string(), z.string());
-
-export const bearerToken = ({ owner, actor, secret }: SecretFile): string => `${owner}.${actor}.${secret}`;
 
 export class SecretFolder {
   readonly path: string;

@@ -10,6 +10,7 @@ import { type Principal, dotForm } from "../../../../shared/core/contract/princi
 import { type HandlerTable, handlersOf } from "../../../../shared/endpoints/server/serve.ts";
 import type { Delivery } from "../../../../shared/messaging/contract/message.ts";
 import { type RequestRef, requestIdOf } from "../../../../shared/requests/contract/requests.ts";
+import { ERASED } from "../../../../shared/requests/contract/erased.ts";
 import type { RequestRow } from "../../../../shared/requests/rows.ts";
 import {
   type ErasedRequest,
@@ -25,7 +26,6 @@ import { takerOf } from "../position.ts";
 import { endRequest } from "../settle.ts";
 import { hasStarted, phaseOf } from "../state.ts";
 import { advance } from "../threads.ts";
-import { ERASED } from "../transition.ts";
 import { readChildren } from "../tree.ts";
 import { agentsOf, copiesByAgent } from "./agents.ts";
 import { buryExpiredRequests } from "./expired-rows.ts";

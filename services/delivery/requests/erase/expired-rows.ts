@@ -6,13 +6,13 @@ import { unlessConflict } from "../../../../shared/core/broker/storage/write.ts"
 import { type Principal, dotForm, parseDotForm } from "../../../../shared/core/contract/principals.ts";
 import type { Delivery } from "../../../../shared/messaging/contract/message.ts";
 import { INHERITED_THREAD, requestIdOf } from "../../../../shared/requests/contract/requests.ts";
+import { ERASED } from "../../../../shared/requests/contract/erased.ts";
 import { type RequestRow, inheritedThread } from "../../../../shared/requests/rows.ts";
 import { type RequestContext, readRequest, writeRequest } from "../context.ts";
 import { currentLifecycle } from "../lifecycles.ts";
 import { threadKeys } from "../lookup/lookup.ts";
 import { messagesOf, ownMessageId } from "./messages.ts";
 import { erasedName } from "../erased-name.ts";
-import { ERASED } from "../transition.ts";
 
 type Threads = readonly string[] | "all";
 type Found = { readonly row: RequestRow; readonly thread: string | undefined };

@@ -71,6 +71,7 @@ async function retryOf(
     expiresAt: createdAt + timeoutMs,
     after: await context.recentSequences(),
     unsent: content,
+    keepsContent: original.keepsContent,
     files: filesIn(content.parts).map((file) => file.digest),
     traceparent,
     tracestate,
