@@ -101,7 +101,7 @@ LABEL org.opencontainers.image.title="cotal" \
 # deploy/rollback keeps the data only between images of the same format, and first looks for uses of the features that the
 # older image lacks (cli/deployment/release/data-features.ts).
 LABEL cotal-data-format="9" \
-      cotal-data-features="a2a conversations count-usage json-schema large-programs no-pass-on one-replica pool-targets requests role-limits stored-publications substitute-actors unattended-services"
+      cotal-data-features="a2a conversations count-usage json-schema large-programs mcp-publications no-pass-on one-replica pool-targets requests role-limits stored-publications substitute-actors unattended-services"
 ENV NODE_ENV=production \
     NODE_COMPILE_CACHE=/app/.compiled \
     # Return large buffers to the kernel after a burst of load (launcher/processes/daemon-memory.ts).

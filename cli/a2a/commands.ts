@@ -1,4 +1,4 @@
-/** `cotal agent publish`, `published` and `unpublish`: offers an agent, a role or a workflow to A2A clients. */
+/** `cotal agent publish`, `published` and `unpublish`: offers an agent, a role or a workflow to A2A and MCP clients. */
 import { basename } from "node:path";
 import { type Command, Option } from "commander";
 import { webhookPaths } from "../../launcher/stack/notifier.ts";
@@ -17,12 +17,12 @@ import { oneLine, tableWithHeader } from "../core/output/text.ts";
 import { type Invocation, handle } from "../program.ts";
 import { budgetOption } from "../workflows/run/budget.ts";
 import { languageOption, loadProgram } from "../workflows/run/program-file.ts";
-import { A2A_PATH } from "../../shared/a2a/contract/server.ts";
+import { A2A_PATH, MCP_PATH } from "../../shared/a2a/contract/server.ts";
 import type { Publication } from "../../shared/a2a/contract/publications.ts";
 import { isHeld, signInTarget } from "../webhooks/files.ts";
 import { mistakesOf } from "./doctor.ts";
 import { hasOperatorCredentials } from "./operator-calls.ts";
-import { waitUntilServed } from "./publication-store.ts";
+import { waitUntilServed, waitUntilServedOverMcp } from "./publication-store.ts";
 import { type Located, dropPublication, listAllPublications, savePublication } from "./publications.ts";
 
 type PublishOptions = LanguageOption & {
@@ -35,6 +35,7 @@ type PublishOptions = LanguageOption & {
   readonly description?: string;
   readonly rate: number;
   readonly maxOpen?: number;
+  readonly mcp?: boolean;
   readonly local?: boolean;
 };
 
@@ -64,6 +65,7 @@ export function registerPublish(agent: Command): void {
       "maximum messages whose results each caller waits for at once; stops agents that keep asking each other",
       wholeNumber("--max-open", 1, DEFAULT_OPEN_CALLS.perCaller),
     )
+    .option("--mcp", "also serve it to MCP clients, with the same callers and limits")
     .option("--local", "store it in this state directory, for cotal run trigger serve, and not in the space")
     .addHelpText("after", examples("agent publish support --role triage --caller shop"));
   handle(command, publish);
@@ -113,7 +115,7 @@ async function publish(invocation: Invocation<PublishOptions>, name = ""): Promi
   for (const who of options.caller) callers.push(await addressOf(target, who));
   const description = options.description || name;
   const limits = { callsPerMinute: options.rate, maxOpenMessages: options.maxOpen };
-  const publication = { name, description, to, callers, ...limits, publishedAt: Date.now() };
+  const publication = { name, description, to, callers, ...limits, mcp: options.mcp, publishedAt: Date.now() };
   const { storedIn, failure } = await savePublication(target, publication, options.local === true);
   if (failure !== undefined)
     out.note(oneLine(`Warning: the space's own publications are unchanged: ${failure.message}.`));
@@ -139,9 +141,14 @@ async function awaitServer(
 
 /** Says "Published" only if something serves it. */
 async function printPublished(target: Target, located: Located, out: Output): Promise<void> {
-  const { name, to } = located.publication;
+  const { name, to, mcp } = located.publication;
   const { url, reason } = await awaitServer(target, located);
   const item = itemOf(target, located, url);
+  if (url !== undefined && mcp === true) {
+    await waitUntilServedOverMcp(target, name);
+    out.item(item, oneLine(`Published the ${describe(to)} at ${url}, and for MCP clients at ${url}${MCP_PATH}.`));
+    return out.note(`For a client's settings, run: cotal mcp config claude --publication ${name}`);
+  }
   if (url !== undefined) return out.item(item, oneLine(`Published the ${describe(to)} at ${url}.`));
   if (hasListener(target))
     return out.item(item, oneLine(`Published the ${describe(to)} at ${A2A_PATH}${name} of the triggers' listener.`));
@@ -175,18 +182,20 @@ function describe(to: Publication["to"]): string {
 function itemOf(target: Target, { publication: { to, ...fields }, storedIn }: Located, url: string | undefined): Item {
   const recipient = "start" in to ? { workflow: to.start.name, checkpoints: to.checkpoints } : to;
   const isServed = url !== undefined || hasListener(target);
-  return { kind: "publication", ...fields, ...recipient, path: A2A_PATH + fields.name, storedIn, url, isServed };
+  const mcpUrl = fields.mcp === true && url !== undefined ? url + MCP_PATH : undefined;
+  const path = A2A_PATH + fields.name;
+  return { kind: "publication", ...fields, ...recipient, path, storedIn, url, mcpUrl, isServed };
 }
 
 async function list({ out, target: getTarget }: Invocation<object>): Promise<void> {
   const target = getTarget();
   const { located, baseUrl, serverFailure, failure } = await listAllPublications(target);
   const rows = located.map((entry) => {
-    const { name, to, callers } = entry.publication;
+    const { name, to, callers, mcp } = entry.publication;
     const url = entry.storedIn === "space" && baseUrl !== undefined ? baseUrl + name : undefined;
     out.item(itemOf(target, entry, url));
     const servedAt = url ?? (hasListener(target) ? "the triggers' listener" : "not served");
-    return [name, describe(to), callers.join(","), servedAt].map(oneLine);
+    return [name, describe(to), callers.join(","), mcp === true ? `${servedAt} (with MCP)` : servedAt].map(oneLine);
   });
   out.lines(...tableWithHeader(["name", "publishes", "callers", "at"], rows));
   if (serverFailure !== undefined && !hasListener(target)) out.note(oneLine(`Warning: ${withAdvice(serverFailure)}.`));

@@ -1,6 +1,7 @@
 /** Reads and changes the publications that a space stores, and asks its A2A server about them. Only the operator can. */
 import { deletePublication, readPublications, storePublication } from "../../shared/a2a/client.ts";
 import type { Publication } from "../../shared/a2a/contract/publications.ts";
+import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 import type { Call } from "../../shared/endpoints/client/caller.ts";
 import { watchRestarts } from "../../shared/endpoints/client/restart-wait.ts";
 import { EndpointName } from "../../shared/endpoints/contract/wire/names.ts";
@@ -33,8 +34,17 @@ export const removePublication = (target: Target, name: string): Promise<boolean
 
 /** The URL at which clients call the name. Waits for a server that is starting, and throws if there is none. */
 export const publicationUrl = async (target: Target, name: string): Promise<string> =>
-  (await waitForServer(target, undefined)) + name;
+  (await waitForServer(target, undefined)).baseUrl + name;
 
 /** Returns the URL once a server has served the card and can sign callers in. Otherwise it throws with the cause. */
 export const waitUntilServed = async (target: Target, name: string): Promise<string> =>
-  (await waitForServer(target, name)) + name;
+  (await waitForServer(target, name)).baseUrl + name;
+
+/** Like `waitUntilServed`, for a publication that has `mcp`. A space of 0.8.0 stores and serves it without that. */
+export async function waitUntilServedOverMcp(target: Target, name: string): Promise<string> {
+  const { baseUrl, servesMcp } = await waitForServer(target, name);
+  if (servesMcp === true) return baseUrl + name;
+  const next =
+    "publish it with --mcp, or with mcp: true in its team file; a space of version 0.8.0 needs an upgrade first";
+  throw notExecuted(ErrorCode.FailedPrecondition, `${name} is published only over A2A`, next);
+}

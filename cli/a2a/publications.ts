@@ -81,7 +81,7 @@ export async function listAllPublications(target: Target): Promise<Listing> {
     const located = await readAllPublications(target, call);
     if (!located.some(({ storedIn }) => storedIn === "space")) return { located };
     try {
-      return { located, baseUrl: await askServer(target, call, undefined) };
+      return { located, baseUrl: (await askServer(target, call, undefined)).baseUrl };
     } catch (thrown) {
       return { located, serverFailure: toCotalError(thrown) };
     }

@@ -1,5 +1,5 @@
 /** Asks a space's A2A server for its URL, and explains why it does not answer. */
-import { A2A_CLUSTER } from "../../shared/a2a/contract/server.ts";
+import { A2A_CLUSTER, type ServerStatus } from "../../shared/a2a/contract/server.ts";
 import { retry } from "../../shared/core/async/retry.ts";
 import {
   type CotalError,
@@ -42,14 +42,19 @@ function noServerError(target: Target): CotalError {
 }
 
 /**
- * Returns the URL that the space's names follow. With `name`, it throws unless that publication can be called. It tries
- * for `waitMs`, unless no server is going to start.
+ * With `name`, it throws unless that publication can be called. It tries for `waitMs`, unless no server is going to
+ * start.
  */
-export async function askServer(target: Target, call: Call, name: string | undefined, waitMs = 0): Promise<string> {
+export async function askServer(
+  target: Target,
+  call: Call,
+  name: string | undefined,
+  waitMs = 0,
+): Promise<ServerStatus> {
   const timeoutMs = launcherStartsServer(target) === false ? 0 : waitMs;
   const ask = () => callBuiltin(call, A2A_CLUSTER, "status", { name }, { deadlineMs: DEADLINE_MS });
   try {
-    return (await retry({ retryIf: isUnreachable, delay: POLL_MS, timeoutMs }, ask)).baseUrl;
+    return await retry({ retryIf: isUnreachable, delay: POLL_MS, timeoutMs }, ask);
   } catch (thrown) {
     const error = toCotalError(thrown);
     throw isNoRespondersError(error) || error.code === ErrorCode.DeadlineExceeded ? noServerError(target) : thrown;
@@ -68,5 +73,5 @@ export async function serverState(target: Target): Promise<"up" | "down" | "unus
   }
 }
 
-export const waitForServer = (target: Target, name: string | undefined): Promise<string> =>
+export const waitForServer = (target: Target, name: string | undefined): Promise<ServerStatus> =>
   withClient(target, operatorCredentials(target), ({ call }) => askServer(target, call, name, RESTART_MS));

@@ -1,11 +1,12 @@
 /**
- * Passes A2A calls to a service's containers, and moves a call to another one when its container stops or crashes. That
+ * Passes A2A and MCP calls to a service's containers, and moves a call to another one when its container stops or crashes. That
  * is safe because a task is stored in the space, and a repeated message starts nothing.
  *
  * Invariants
  * 1. A caller gets only complete events of a stream, so a resumed stream is valid.
  * 2. The bodies that are held for repeating have a total limit. Beyond it, a call is passed on only once.
  */
+import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import {
   type IncomingMessage,
@@ -33,6 +34,9 @@ const UNAVAILABLE = JSON.stringify({ result: "failed", message: "no A2A server a
 
 /** `body` is absent if the call is passed on only once. */
 type Call = {
+  readonly id: string;
+  /** By `performance.now`. */
+  readonly receivedAt: number;
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
   readonly body: Buffer | undefined;
@@ -59,7 +63,15 @@ export function relayA2a(connect: () => Socket): RequestListener {
   const handle = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
     const gone = new AbortController();
     response.once("close", () => gone.abort());
-    const call = { request, response, connect, signal: gone.signal, stream: { isOpen: false } };
+    const call = {
+      id: randomUUID(),
+      receivedAt: performance.now(),
+      request,
+      response,
+      connect,
+      signal: gone.signal,
+      stream: { isOpen: false },
+    };
     const isChunked = request.headers["transfer-encoding"] !== undefined;
     const size = isChunked ? MAX_BODY_BYTES : Number(request.headers["content-length"] ?? 0);
     if (size > MAX_BODY_BYTES || heldBytes + size > MAX_HELD_BYTES) return relay({ ...call, body: undefined });
@@ -97,6 +109,8 @@ async function attempt(call: Call): Promise<Outcome> {
   const { request, body, connect, signal, stream } = call;
   const headers = {
     ...endToEnd(request),
+    [RelayHeader.CallId]: call.id,
+    [RelayHeader.WaitedMs]: Math.round(performance.now() - call.receivedAt),
     ...(body !== undefined && { "content-length": body.length, [RelayHeader.Repeats]: "true" }),
     ...(stream.isOpen && { [RelayHeader.Resumes]: "true" }),
   };

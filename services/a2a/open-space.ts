@@ -73,7 +73,7 @@ export async function openSpace(scope: SpaceScope, options: SpaceOptions): Promi
       if (name === undefined) return { baseUrl };
       await checkDependencies();
       await assertCardIsServed(server.localUrl + server.pathOf(space), name);
-      return { baseUrl };
+      return { baseUrl, servesMcp: (await publications.find(name))?.mcp === true };
     },
   });
   // The endpoint is not registered. Only the operator calls it, and an earlier release would not know the registration.

@@ -5,6 +5,7 @@ import type { CallResult } from "./http/routes.ts";
 
 export type SpaceTelemetry = {
   readonly onResult: (result: CallResult) => void;
+  readonly onMcpResult: (result: CallResult) => void;
   readonly onFailure: (thrown: unknown) => void;
   readonly onOpenCalls: (count: number) => void;
   readonly onPublications: (count: number) => void;
@@ -18,7 +19,12 @@ export type A2aTelemetry = {
 export function a2aTelemetry({ log, metrics }: Pick<Context<unknown>, "log" | "metrics">): A2aTelemetry {
   const calls = metrics.counter({
     name: "cotal_a2a_calls_total",
-    help: "A2A calls by result: served, unauthenticated, not-found, wrong-method, rate-limited or failed.",
+    help: "A2A and MCP calls by result: served, unauthenticated, not-found, wrong-method, wrong-origin, rate-limited or failed.",
+    labels: ["space", "result"],
+  });
+  const mcpCalls = metrics.counter({
+    name: "cotal_a2a_mcp_calls_total",
+    help: "The MCP calls among `cotal_a2a_calls_total`.",
     labels: ["space", "result"],
   });
   const openCalls = metrics.gauge({
@@ -38,6 +44,7 @@ export function a2aTelemetry({ log, metrics }: Pick<Context<unknown>, "log" | "m
       calls.inc({ space, result: "failed" }, 0);
       return {
         onResult: (result) => calls.inc({ space, result }),
+        onMcpResult: (result) => mcpCalls.inc({ space, result }),
         onFailure: (err) => warn({ space, err }),
         onOpenCalls: (count) => openCalls.set({ space }, count),
         onPublications: (count) => publications.set({ space }, count),

@@ -6,10 +6,9 @@ import { concreteChannel } from "../core/contract/channels.ts";
 import { countFitting, formatObject, jsonLine, messageLines } from "./format.ts";
 import { describeMissingRole } from "./missing-role.ts";
 import { type SentByTool, type Tool, defineTool, isNotObserver, withoutAtSign } from "./tool.ts";
+import { MAX_WAIT_SECONDS } from "./wait-limit.ts";
 
 const DEFAULT_LIMIT = 20;
-/** Below the 60 s after which MCP clients commonly give up. */
-export const MAX_WAIT_SECONDS = 45;
 
 const Text = z.string().min(1);
 const ReplyTo = z.string().optional().describe("Id of the message you are answering");

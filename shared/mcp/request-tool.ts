@@ -8,9 +8,9 @@ import { AnswerJsonSchema, AnswerSchema } from "../requests/contract/answer-sche
 import type { RequestStatus } from "../requests/contract/status.ts";
 import { type RequestTarget, isOpenState } from "../requests/contract/requests.ts";
 import { fitPrefix } from "./format.ts";
-import { MAX_WAIT_SECONDS } from "./message-tools.ts";
 import { describeMissingRole } from "./missing-role.ts";
 import { type Tool, type ToolContext, defineTool, isNotObserver, withoutAtSign } from "./tool.ts";
+import { MAX_WAIT_SECONDS } from "./wait-limit.ts";
 
 /** Models often fill optional arguments with empty values, which therefore count as absent. */
 export const RequestInput = z.object({

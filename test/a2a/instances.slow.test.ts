@@ -5,16 +5,12 @@ import { type AddressInfo, connect } from "node:net";
 import { TaskState } from "@a2a-js/sdk";
 import { afterAll, afterEach, beforeAll, expect, test } from "vitest";
 import { relayA2a } from "../../launcher/container/a2a-relay.ts";
-import { daemonEnv } from "../../launcher/stack/settings.ts";
-import { freePort } from "../support/broker/nats-server.ts";
-import { type DaemonProcess, spawnDaemon } from "../support/spaces/daemon-process.ts";
 import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
-import { type Agent, clientOf, issueToken, messageOf, startAgent } from "./support.ts";
+import { askBody, mcpClientOf, postMcp } from "./mcp-support.ts";
+import { type Agent, type Instance, clientOf, issueToken, messageOf, spawnInstance, startAgent } from "./support.ts";
 
 const POLL = { timeout: 30_000 };
 const ANSWER = { artifacts: [{ parts: [{ text: "first second" }] }] };
-
-type Instance = DaemonProcess & { readonly port: number; readonly url: string };
 
 let space: LocalSpace;
 let agent: Agent;
@@ -25,12 +21,9 @@ let relayUrl: string;
 let instances: Instance[] = [];
 
 async function startInstance(env: Record<string, string> = {}): Promise<Instance> {
-  const port = await freePort();
-  const settings = daemonEnv("a2a", space.state, `nats://127.0.0.1:${space.port}`, { auth: "user", spaces: ["main"] });
-  const daemon = spawnDaemon("a2a", { ...settings, COTAL_A2A_PORT_FILE: "", COTAL_A2A_PORT: String(port), ...env });
-  const instance = { ...daemon, port, url: `http://127.0.0.1:${port}/a2a/support` };
+  const instance = await spawnInstance(space, env);
   instances.push(instance);
-  await daemon.ready;
+  await instance.ready;
   return instance;
 }
 
@@ -39,7 +32,8 @@ const untilReceived = (text: string) => expect.poll(() => agent.count(text), POL
 beforeAll(async () => {
   space = await startLocalSpace();
   tokens = [await issueToken(space, "shop", "--a2a-only"), await issueToken(space, "other")];
-  await space.json("agent", "publish", "support", "--role", "triage", "--caller", "shop,other", "--rate", "100000");
+  const options = ["--role", "triage", "--caller", "shop,other", "--rate", "100000", "--mcp"];
+  await space.json("agent", "publish", "support", ...options);
   agent = await startAgent(space);
   let turn = 0;
   relay = createServer(relayA2a(() => connect(instances[(turn += 1) % instances.length].port, "127.0.0.1")));
@@ -131,6 +125,47 @@ test.each(["SIGTERM", "SIGKILL"] as const)(
     expect(["call", "stream"].map((kind) => agent.count(`hold-${kind}-${signal}`))).toEqual([1, 1]);
   },
 );
+
+test.each(["SIGTERM", "SIGKILL"] as const)("after %s, an MCP call continues, and asks only once", async (signal) => {
+  const first = await startInstance();
+  const text = `hold-mcp-${signal}`;
+  const progress: number[] = [];
+  const client = await mcpClientOf(relayUrl, tokens[0]);
+  const waiting = client.ask({ text }, { onprogress: (each) => progress.push(each.progress) });
+  await expect.poll(() => progress.length, POLL).toBeGreaterThan(0);
+
+  await first.kill(signal);
+  const before = progress.length;
+  await startInstance();
+  await expect.poll(() => progress.length, POLL).toBeGreaterThan(before);
+  agent.release(text);
+
+  expect(await waiting).toMatchObject({ state: "answered", text: "first second" });
+  expect(agent.count(text)).toBe(1);
+  expect(progress).toEqual([...new Set(progress)].toSorted((a, b) => a - b));
+});
+
+test("a stopping instance gives an open MCP call the id, with which another instance answers", async () => {
+  const first = await startInstance({ COTAL_DRAIN_MS: "4000" });
+  const waiting = (await mcpClientOf(first.url, tokens[0])).ask({ text: "hold-mcp-drain" });
+  await untilReceived("hold-mcp-drain");
+
+  await first.kill("SIGTERM");
+  agent.release("hold-mcp-drain");
+
+  const { id, next } = await waiting;
+  expect(next).toContain("keep waiting");
+  const client = await mcpClientOf((await startInstance()).url, tokens[0]);
+  expect(await client.ask({ id })).toMatchObject({ state: "answered", text: "first second" });
+});
+
+test("an MCP call may come from the origin of the public address, and from no other", async () => {
+  const { url } = await startInstance({ COTAL_A2A_URL: "https://agents.example/cotal" });
+  const statusFrom = async (origin: string) =>
+    (await postMcp(url, tokens[0], askBody({}), { headers: { origin } })).status;
+  const origins = ["https://agents.example", "http://agents.example", "https://other.example"];
+  expect(await Promise.all(origins.map(statusFrom))).toEqual([200, 403, 403]);
+});
 
 test("a subscription whose task ends while no instance runs gets the result", async () => {
   const first = await startInstance();

@@ -6,10 +6,13 @@ import { SendMessageRequest } from "@a2a-js/sdk";
 import { ClientFactory, JsonRpcTransportFactory } from "@a2a-js/sdk/client";
 import { execa } from "execa";
 import { expect } from "vitest";
+import { daemonEnv } from "../../launcher/stack/settings.ts";
 import { whenAborted } from "../../shared/core/async/wait.ts";
 import { signedIn } from "../../shared/local/signed-in.ts";
 import type { Session } from "../../shared/sdk/index.ts";
+import { freePort } from "../support/broker/nats-server.ts";
 import { startCli } from "../support/programs/cli.ts";
+import { type DaemonProcess, spawnDaemon } from "../support/spaces/daemon-process.ts";
 import type { LocalSpace } from "../support/spaces/local-space.ts";
 
 /** For `hold…`, it writes half of its answer and waits for `release`. It asks back for `ask…`, and echoes the rest. */
@@ -64,6 +67,17 @@ export async function startListener(state: string, port = 0, ...flags: string[])
   await running.waitForOutput('"ready"');
   const kill = (signal: NodeJS.Signals = "SIGKILL") => (running.process.kill(signal), running.ended);
   return { url: `${String(running.items()[0]?.["url"])}/a2a`, kill };
+}
+
+/** `url` is that of the publication `support`. */
+export type Instance = DaemonProcess & { readonly port: number; readonly url: string };
+
+/** Starts an A2A server beside the launcher. Wait for its `ready`. */
+export async function spawnInstance(space: LocalSpace, env: Record<string, string> = {}): Promise<Instance> {
+  const port = await freePort();
+  const settings = daemonEnv("a2a", space.state, `nats://127.0.0.1:${space.port}`, { auth: "user", spaces: ["main"] });
+  const daemon = spawnDaemon("a2a", { ...settings, COTAL_A2A_PORT_FILE: "", COTAL_A2A_PORT: String(port), ...env });
+  return { ...daemon, port, url: `http://127.0.0.1:${port}/a2a/support` };
 }
 
 export const messageOf = (text: string, fields = {}) => ({

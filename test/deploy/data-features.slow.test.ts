@@ -154,6 +154,16 @@ test("an A2A publication counts until it is removed, and its task until the run 
   await expect.poll(uses).toEqual([]);
 });
 
+test("a publication with MCP counts as that too, until it is published without", async () => {
+  const publish = (...options: string[]) =>
+    notesOf("agent", "publish", "desk", "--role", "triage", "--caller", "shop", ...options);
+  await publish("--mcp");
+  expect(await uses()).toContainEqual(expect.stringContaining("desk is published over MCP"));
+  await publish();
+  expect(await uses()).toEqual([expect.stringContaining("desk is published in the space")]);
+  await space.json("agent", "unpublish", "desk");
+});
+
 test("a request counts only if its result is recorded, and sending one does not warn about an earlier release", async () => {
   await notesOf("ask", "helper", "hello");
   expect(await uses()).toEqual([]);

@@ -125,6 +125,13 @@ async function* storedPublications({ read }: SpaceData): AsyncGenerator<string> 
   }
 }
 
+async function* mcpPublications({ read }: SpaceData): AsyncGenerator<string> {
+  for await (const { name, publication } of read("records", ALL_PUBLICATIONS, PublicationRow)) {
+    if (publication?.mcp !== true) continue;
+    yield `${name} is published over MCP, which that release cannot serve. Publish it again without --mcp, or remove mcp from its team file.`;
+  }
+}
+
 async function* roleLimits({ read }: SpaceData): AsyncGenerator<string> {
   for await (const { role, perCaller } of read("records", recordFilter("rolelimits"), RoleLimitsRow)) {
     if (perCaller === undefined) continue;
@@ -226,6 +233,7 @@ export const DATA_FEATURES: Readonly<Record<string, (data: SpaceData) => AsyncIt
   "count-usage": countedRequests,
   "json-schema": jsonSchemas,
   "large-programs": largePrograms,
+  "mcp-publications": mcpPublications,
   "no-pass-on": keptServiceAccess,
   "one-replica": inboxesWithOneReplica,
   "pool-targets": targetedPoolItems,

@@ -1,7 +1,7 @@
 /** `cotal mcp` serves a space's tools to an AI agent. `cotal mcp config` prints the set-up for an MCP client. */
 import { realpathSync } from "node:fs";
 import { resolve } from "node:path";
-import { Argument, type Command } from "commander";
+import { Argument, type Command, Option } from "commander";
 import { projectSpaces } from "../../../shared/local/project-spaces.ts";
 import { nodeProgram } from "../../../shared/core/node-program.ts";
 import { stopSignals } from "../../../launcher/processes/stop-signals.ts";
@@ -14,7 +14,11 @@ import { type Output, outputFailureSignal } from "../../core/output/output.ts";
 import { oneLine } from "../../core/output/text.ts";
 import { type Invocation, handle } from "../../program.ts";
 
-type ConfigOptions = McpOptions & { readonly hooks?: boolean; readonly acceptFrom?: readonly string[] };
+type ConfigOptions = McpOptions & {
+  readonly hooks?: boolean;
+  readonly acceptFrom?: readonly string[];
+  readonly publication?: string;
+};
 
 const CLIENT_NAMES = [...MCP_CLIENTS.keys()];
 
@@ -29,8 +33,18 @@ export function registerMcp(program: Command): void {
     .addArgument(new Argument("<client>", "MCP client").choices(CLIENT_NAMES))
     .description("Print the configuration for an MCP client. --as defaults to the client's name.")
     .option("--hooks", "print the hooks that tell the agent of waiting messages (claude, codex and gemini)")
-    .addOption(acceptFromOption());
+    .addOption(acceptFromOption())
+    .addOption(
+      new Option(
+        "--publication <name-or-url>",
+        "print the settings with which the client asks this publication over HTTP, instead of joining the space",
+      ).conflicts(["hooks", "acceptFrom"]),
+    );
   handle<ConfigOptions>(config, printConfig);
+  const token = mcp
+    .command("token <file>")
+    .description("Print the bearer token for a publication, from the file that cotal actor secret has written.");
+  handle(token, async ({ out }, file = "") => (await import("../publication.ts")).printToken(out, file));
 }
 
 async function serve(invocation: Invocation<McpOptions>): Promise<void> {
@@ -61,6 +75,12 @@ async function serve(invocation: Invocation<McpOptions>): Promise<void> {
 async function printConfig({ options, out, target }: Invocation<ConfigOptions>, name = ""): Promise<void> {
   const client = MCP_CLIENTS.get(name);
   if (client === undefined) throw new UsageError(`unknown MCP client ${JSON.stringify(name)}`);
+  if (options.publication !== undefined) {
+    if ((options.as ?? options.role) !== undefined)
+      throw new UsageError("the token names the caller of a publication", { next: "leave out --as and --role" });
+    const { printHttpConfig } = await import("../publication.ts");
+    return printHttpConfig({ out, target }, { name, ...client }, options.publication);
+  }
   const named = options.creds === undefined ? { as: name, ...options } : options;
   validateOptions(named, target());
   if (options.hooks === true) return printHooks(out, name, named, target());

@@ -23,7 +23,7 @@ import { FILE_LIMIT } from "../../../shared/messaging/contract/files.ts";
 import type { CallContext } from "../tasks/context.ts";
 import { operationsOf } from "../tasks/operations.ts";
 
-type Call = {
+export type Call = {
   readonly request: Pick<IncomingMessage, "headers" | "url">;
   readonly body: Buffer;
   readonly response: ServerResponse;
@@ -37,7 +37,7 @@ const Envelope = z.object({
 });
 
 /** Python's HTTP client gives up after five silent seconds. */
-const HEARTBEAT_MS = 2000;
+export const HEARTBEAT_MS = 2000;
 const EVENT_HEADERS = { "content-type": "text/event-stream", "cache-control": "no-store", "x-accel-buffering": "no" };
 const VERSION_HEADER = "a2a-version";
 const JSON_TYPE = /^application\/(?:a2a\+)?json\s*(?:;|$)/i;
@@ -69,7 +69,7 @@ export function sendJson(
 }
 
 /** Returns `undefined` if the fault is not the caller's. */
-function refusalOf(thrown: unknown): Error | undefined {
+export function refusalOf(thrown: unknown): Error | undefined {
   if (thrown instanceof A2AError) return thrown;
   const { code, message, next, details } = toCotalError(thrown);
   if (details.some(({ kind }) => kind === CALLER_LIMIT || kind === FILE_LIMIT))

@@ -1,5 +1,5 @@
 /**
- * Serves one space's paths under `/a2a/NAME`: the card, the calls and the answers' files.
+ * Serves one space's paths under `/a2a/NAME`: the card, the calls of A2A and MCP, and the answers' files.
  *
  * Invariant: a body is parsed only after the space has accepted its caller's secret.
  */
@@ -12,6 +12,7 @@ import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts"
 import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { ID_TOKEN } from "../../../shared/core/contract/grammar.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
+import { isLoopback } from "../../../shared/core/http/proxy.ts";
 import { readBody } from "../../../shared/daemon/http/body.ts";
 import { type WithSession, parseBearer } from "../sessions.ts";
 import type { CallContext } from "../tasks/context.ts";
@@ -21,7 +22,14 @@ import { cardOf, legacyCardOf } from "./card.ts";
 import { INTERRUPTED, answerCall, sendJson } from "./json-rpc.ts";
 import type { CallLimits } from "./limits.ts";
 
-const STATUSES = { unauthenticated: 401, "not-found": 404, "wrong-method": 405, "rate-limited": 429, failed: 503 };
+const STATUSES = {
+  unauthenticated: 401,
+  "not-found": 404,
+  "wrong-origin": 403,
+  "wrong-method": 405,
+  "rate-limited": 429,
+  failed: 503,
+};
 export type CallResult = keyof typeof STATUSES | "served";
 
 /** A space, as a server or the triggers' listener serves it. */
@@ -30,6 +38,8 @@ export type Site = {
   readonly withSession: WithSession;
   readonly limits: CallLimits;
   readonly onResult: (result: CallResult) => void;
+  /** Is called for an MCP call, besides `onResult`. */
+  readonly onMcpResult?: (result: CallResult) => void;
   /** Gets the errors that are not the caller's fault. */
   readonly onFailure: (thrown: unknown) => void;
 };
@@ -46,7 +56,17 @@ export type HttpCall = {
 };
 
 const ROUTE =
-  /^(?<name>[^/]+)(?:(?<legacy>\/v0\.3)?(?:\/?|(?<card>\/\.well-known\/agent-card\.json))|\/files\/(?<task>\w+)\/(?<file>\w+))$/;
+  /^(?<name>[^/]+)(?:(?<legacy>\/v0\.3)?(?:\/?|(?<card>\/\.well-known\/agent-card\.json))|\/files\/(?<task>\w+)\/(?<file>\w+)|(?<mcp>\/mcp\/?))$/;
+
+/** The groups of `ROUTE`. */
+const pathOf = ({ request, basePath }: HttpCall): Partial<Record<string, string>> =>
+  ROUTE.exec(request.url?.split("?")[0]?.slice(basePath.length) ?? "")?.groups ?? {};
+
+function methodsOf(call: HttpCall): string[] {
+  const { card, file, mcp } = pathOf(call);
+  if (mcp !== undefined) return ["POST"];
+  return card === undefined && file === undefined ? ["POST", "GET"] : ["GET"];
+}
 
 /** Never rejects. */
 export async function serveSite(site: Site, call: HttpCall): Promise<void> {
@@ -65,20 +85,21 @@ export async function serveSite(site: Site, call: HttpCall): Promise<void> {
     return refuse(response, "failed", INTERRUPTED, { "retry-after": "5" });
   });
   site.onResult(result);
+  if (pathOf(call)["mcp"] !== undefined) site.onMcpResult?.(result);
 }
 
-async function route(
-  site: Site,
-  { request, response, basePath, publicUrl, stopping }: HttpCall,
-  body: Buffer,
-): Promise<CallResult> {
+async function route(site: Site, call: HttpCall, body: Buffer): Promise<CallResult> {
+  const { request, response, basePath, publicUrl, stopping } = call;
   const { limits } = site;
   const { headers } = request;
-  const path = request.url?.split("?")[0]?.slice(basePath.length) ?? "";
-  const { name = "", card, legacy, task = "", file } = ROUTE.exec(path)?.groups ?? {};
+  const { name = "", legacy, task = "", file, mcp } = pathOf(call);
   const publication = ID_TOKEN.test(name) ? await site.find(name) : undefined;
   if (publication === undefined) return refuse(response, "not-found", "nothing is published here");
-  const methods = card === undefined && file === undefined ? ["POST", "GET"] : ["GET"];
+  if (mcp !== undefined && publication.mcp !== true)
+    return refuse(response, "not-found", "this is published only over A2A; its operator can add --mcp");
+  if (mcp !== undefined && !isAllowedOrigin(headers.origin, publicUrl))
+    return refuse(response, "wrong-origin", "web pages of that origin may not call this server");
+  const methods = methodsOf(call);
   if (!methods.includes(request.method ?? ""))
     return refuse(response, "wrong-method", `use ${methods.join(" or ")}`, { allow: methods.join(", ") });
   const url = `${rootUrlOf(headers, publicUrl)}${basePath}${name}`;
@@ -103,7 +124,9 @@ async function route(
       const context = { session, publication, url, signal, admitMessage, isResumed, trace: traceHeadersOf(headers) };
       if (file !== undefined) return await sendFile(context, response, task, file);
       let result: CallResult = "served";
-      await answerCall(context, { request, body, response }, (thrown) => {
+      // Imported on demand, so that a server without MCP callers does not load the SDK.
+      const answer = mcp === undefined ? answerCall : (await import("../mcp/http.ts")).answerMcpCall;
+      await answer(context, { request, body, response }, (thrown) => {
         result = "failed";
         site.onFailure(thrown);
       });
@@ -113,6 +136,12 @@ async function route(
       limits.release(dotForm(bearer));
     }
   });
+}
+
+/** MCP requires this check against DNS rebinding. In such an attack `Host` matches `Origin`, so it proves nothing. */
+function isAllowedOrigin(origin: string | undefined, publicUrl: string | undefined): boolean {
+  if (origin === undefined || (publicUrl !== undefined && origin === new URL(publicUrl).origin)) return true;
+  return URL.canParse(origin) && isLoopback(new URL(origin).hostname);
 }
 
 /** The server's address as the caller reaches it, with the path that a proxy has removed. */

@@ -30,6 +30,13 @@ function checkHistoryLength(length = 0): void {
 const joinsAllUpdates = ({ publication }: CallContext, { configuration }: SendMessageRequest): boolean =>
   isDeepStrictEqual(configuration?.acceptedOutputModes, modesOf(publication));
 
+/** Throws at the publication's `maxOpenMessages`. */
+export function admitMessage(context: CallContext): void {
+  if (context.admitMessage()) return;
+  const limit = `you already have ${context.publication.maxOpenMessages} open calls with a message, which is the limit`;
+  throw new UnsupportedOperationError(`${limit}; answer with what you have, or wait until one has ended`);
+}
+
 /** `translate` gets the errors that the SDK would put in its reply. Those of streams reach their reader instead. */
 export function operationsOf(
   context: CallContext,
@@ -44,10 +51,7 @@ export function operationsOf(
     const { configuration } = request;
     checkHistoryLength(configuration?.historyLength);
     if (configuration?.taskPushNotificationConfig !== undefined) return refusePush();
-    if (!context.admitMessage()) {
-      const limit = `you already have ${context.publication.maxOpenMessages} open calls with a message, which is the limit`;
-      throw new UnsupportedOperationError(`${limit}; answer with what you have, or wait until one has ended`);
-    }
+    admitMessage(context);
     return acceptMessage(context, messageWithParent(request), { willFollow });
   };
 

@@ -2,6 +2,7 @@
 import { z } from "zod";
 import { ID_TOKEN } from "../../core/contract/grammar.ts";
 import { defineBuiltinCluster, read, write } from "../../endpoints/contract/builtin.ts";
+import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import { RequestTarget } from "../../requests/contract/requests.ts";
 
@@ -25,6 +26,8 @@ export const Publication = z.object({
   callsPerMinute: z.number(),
   /** How many calls that send a message each caller may have open. */
   maxOpenMessages: z.number().optional(),
+  /** Set if it is also an MCP server. Version 0.8.0 ignores it, and then serves only A2A. */
+  mcp: unlisted(z.boolean()),
   publishedAt: z.number(),
   /** The label of the team that created it. */
   team: z.string().max(MAX_TEAM_LENGTH).optional(),

@@ -1,6 +1,7 @@
 /** The A2A server's paths, and the contract of its endpoint. */
 import { z } from "zod";
 import { defineBuiltinCluster, read } from "../../endpoints/contract/builtin.ts";
+import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
 import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import { PublicationName } from "./publications.ts";
 
@@ -12,6 +13,9 @@ export const a2aPathOf = (space: string): string => `/spaces/${space}${A2A_PATH}
 
 export const CARD_PATH = "/.well-known/agent-card.json";
 
+/** Follows the address of a publication that is also an MCP server. */
+export const MCP_PATH = "/mcp";
+
 export const MAX_BODY_BYTES = 1024 * 1024;
 
 /** Between the servers and a proxy that moves open calls from one instance to another. Every call is safe to repeat. */
@@ -20,17 +24,29 @@ export const RelayHeader = {
   Repeats: "x-cotal-repeats",
   /** On a request: the caller already has the stream's first event. */
   Resumes: "x-cotal-resumes",
+  /** On a request: the same in every repeat. An MCP call has no id of its own by which to recognise a repeat. */
+  CallId: "x-cotal-call-id",
+  /** On a request: for how many milliseconds the caller has already waited. */
+  WaitedMs: "x-cotal-waited-ms",
   /** On a reply: this instance has not opened the space, but another may have. */
   NotReady: "x-cotal-not-ready",
 } as const;
+
+export const ServerStatus = z.object({
+  /** The URL that the space's names follow. */
+  baseUrl: z.string(),
+  /** Whether the named publication is served over MCP. */
+  servesMcp: unlisted(z.boolean()),
+});
+export type ServerStatus = z.infer<typeof ServerStatus>;
 
 export const A2A_CLUSTER = defineBuiltinCluster({
   endpoint: EndpointName.A2a,
   urn: "ai.cotal.a2a.v1",
   revision: 1,
   commands: [
-    // Returns the URL that the space's names follow. With `name`, it fails unless that publication can be called.
-    read("status", z.strictObject({ name: PublicationName.optional() }), z.object({ baseUrl: z.string() }), {
+    // With `name`, it fails unless that publication can be called.
+    read("status", z.strictObject({ name: PublicationName.optional() }), ServerStatus, {
       callers: ["operator"],
     }),
   ],

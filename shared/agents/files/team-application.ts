@@ -53,6 +53,7 @@ const PublicationFields = z.object({
   description: Text.optional(),
   rate: upTo(MAX_CALLS_PER_MINUTE).optional(),
   maxOpen: upTo(MAX_OPEN_MESSAGES).optional(),
+  mcp: Flag.optional(),
 });
 const ScheduleFields = PermissionFields.extend({
   workflow: z.string("expected the path of a workflow").min(1),

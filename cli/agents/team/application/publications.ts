@@ -11,6 +11,7 @@ import {
   removePublication,
   setPublication,
   waitUntilServed,
+  waitUntilServedOverMcp,
 } from "../../../a2a/publication-store.ts";
 import { DEFAULT_CALLS_PER_MINUTE } from "../../../a2a/commands.ts";
 import { listActors } from "../../../identity/list-actors.ts";
@@ -42,7 +43,7 @@ export async function planPublications(
     const isSame = found !== undefined && contentOf(found) === contentOf(publication);
     const apply = async (): Promise<{ url: string }> => {
       if (!isSame) await setPublication(target, publication);
-      return { url: await waitUntilServed(target, name) };
+      return { url: await (entry.mcp === true ? waitUntilServedOverMcp : waitUntilServed)(target, name) };
     };
     const change = found === undefined ? "create" : "update";
     const hasNoCaller = entry.callers.every((caller) => skipped.includes(caller));
@@ -93,6 +94,7 @@ function toPublication({ owner }: ApplicationContext, entry: TeamPublication, wo
     callers: entry.callers.map(addressOf),
     callsPerMinute: rate,
     maxOpenMessages: entry.maxOpen,
+    mcp: entry.mcp || undefined,
     publishedAt: Date.now(),
   };
 }
