@@ -6,7 +6,12 @@ import { TurnFiles } from "../../shared/agents/contract/uploads.ts";
 export const PROJECT_REQUESTS = {
   describe: {
     args: z.object({}),
-    result: z.object({ directory: z.string(), canSandbox: z.boolean() }),
+    result: z.object({
+      directory: z.string(),
+      canSandbox: z.boolean(),
+      /** Set if no task can start there. */
+      obstacle: z.object({ message: z.string(), next: z.string().optional() }).optional(),
+    }),
   },
   workflows: {
     args: z.object({}),

@@ -1,6 +1,6 @@
 /** Answers the console server's requests about the space's project, with the rights of the signed-in user. */
 import { join } from "node:path";
-import { ErrorCode, badRequest, notExecuted } from "../../shared/core/contract/errors.ts";
+import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../shared/core/contract/errors.ts";
 import type { Credentials } from "../../shared/identity/client/identity.ts";
 import { readWorkflow } from "../../shared/workflows/client/read-workflow.ts";
 import { sizeProblem } from "../../shared/workflows/language/syntax/bundle.ts";
@@ -9,6 +9,7 @@ import { localWorkspace } from "../core/connection/project-notices.ts";
 import { warnOfUnusedSettings } from "../core/connection/project-space.ts";
 import { withSession } from "../core/connection/session.ts";
 import type { Target } from "../core/connection/target.ts";
+import { requireBranch } from "../changes/task/checkout.ts";
 import { prepareTask } from "../changes/task/prepare.ts";
 import { parseTask } from "../changes/task/task.ts";
 import { preparePlan } from "../changes/plan/prepare.ts";
@@ -24,8 +25,22 @@ type Handlers = {
 
 const MAX_WORKFLOWS = 200;
 
+function obstacleIn(directory: string): ProjectResult<"describe">["obstacle"] {
+  try {
+    requireBranch(directory);
+    return undefined;
+  } catch (thrown) {
+    const { message, next } = toCotalError(thrown);
+    return { message, next };
+  }
+}
+
 const HANDLERS: Handlers = {
-  describe: async ({ directory }) => ({ directory, canSandbox: process.platform === "linux" }),
+  describe: async ({ directory }) => ({
+    directory,
+    canSandbox: process.platform === "linux",
+    obstacle: obstacleIn(directory),
+  }),
   workflows: async ({ directory }) => {
     const files = findWorkflows(directory);
     return { files: files.slice(0, MAX_WORKFLOWS), isCut: files.length > MAX_WORKFLOWS };

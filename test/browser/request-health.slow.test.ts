@@ -1,5 +1,4 @@
 /** What the operator's console says about an application: its failing roles, its A2A server and its requests. */
-import { join } from "node:path";
 import { beforeAll, expect, test } from "vitest";
 import { signedIn } from "../../shared/local/signed-in.ts";
 import type { RequestHandler, RequestTarget, Session } from "../../shared/sdk/index.ts";
@@ -12,6 +11,7 @@ import {
   expectMarkupAsText,
   headersOf,
   page,
+  screenshot,
   shareSpace,
   space,
   statusOf,
@@ -37,11 +37,6 @@ const ask = (count: number, to: RequestTarget, text: string) =>
   Promise.all(Array.from({ length: count }, async () => (await alice.request(to, text)).result()));
 
 const menuCounts = () => page.locator("nav a:has(.count)").allTextContents();
-
-async function screenshot(name: string): Promise<void> {
-  const directory = process.env["COTAL_TEST_SCREENSHOTS"];
-  if (directory !== undefined) await page.screenshot({ path: join(directory, `${name}.png`) });
-}
 
 shareSpace({ COTAL_DELIVERY_REQUEST_SLOW_SECONDS: "absent=1" }, ["a2a"]);
 beforeAll(() => holder("lead", "triage"));

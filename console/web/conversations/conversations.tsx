@@ -6,7 +6,7 @@ import { useLive, useQuery } from "../data/live.ts";
 import { navigate, useParam } from "../data/router.ts";
 import { ThreadList } from "../requests/list.tsx";
 import { RequestThread } from "../requests/thread.tsx";
-import { type ThreadRef, recipientOf, threadPath } from "../requests/threads.ts";
+import { type Recipient, recipientOf, threadPath, threadTitle, useSentRequests } from "../requests/threads.ts";
 import { SearchBox, SearchResults } from "../search/search.tsx";
 import { Empty, Header, Loaded } from "../ui/elements.tsx";
 import { DialogButton, Field, type Values } from "../ui/forms.tsx";
@@ -23,7 +23,7 @@ const CONTEXT = 20;
 const remembered = (me: Me): string[] => localStorage.getItem(`channels ${me.id}`)?.split(" ") ?? [];
 
 /** With a `recipient`, a thread of requests is open instead of `target`. */
-type Props = { me: Me; recipient: Omit<ThreadRef, "name"> | undefined; target: Target | undefined; isSearch: boolean };
+type Props = { me: Me; recipient: Recipient | undefined; target: Target | undefined; isSearch: boolean };
 
 export function Conversations({ me, target: chosen, recipient, isSearch }: Props): VNode {
   const channels = useQuery("channels", {}, ["channels"]);
@@ -37,6 +37,7 @@ export function Conversations({ me, target: chosen, recipient, isSearch }: Props
   ].toSorted();
   const first = names.includes("general") ? "general" : names[0];
   const fallback = !isSearch && channels.data && first ? { kind: "chat" as const, to: first } : undefined;
+  const [requests] = useSentRequests();
   const [threadName] = useParam("thread");
   const thread = recipient && { ...recipient, name: threadName || "console" };
   const target = thread ? undefined : (chosen ?? fallback);
@@ -66,7 +67,7 @@ export function Conversations({ me, target: chosen, recipient, isSearch }: Props
         </div>
       ) : thread ? (
         <div class="column" key={threadPath(thread)}>
-          <Header title={thread.name} detail={recipientOf(thread, me)}>
+          <Header title={threadTitle(thread, requests)} detail={recipientOf(thread, me)}>
             <BackLink />
           </Header>
           <RequestThread me={me} thread={thread} />

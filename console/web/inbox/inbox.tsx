@@ -1,4 +1,4 @@
-/** The first page: everything that needs the user, each with a link to its place. */
+/** The first page: a box to ask the team or start a task, and everything that needs the user, each with a link to its place. */
 import type { ComponentChildren, VNode } from "preact";
 import { useState } from "preact/hooks";
 import { hasDeadline } from "../../../shared/checkpoints/contract/deadline.ts";
@@ -12,12 +12,12 @@ import type { Unread } from "../conversations/unread.ts";
 import type { Me } from "../data/api.ts";
 import { staleQueries } from "../data/live.ts";
 import { pathOf } from "../data/router.ts";
-import { TaskBox } from "../review/task-box.tsx";
 import { SearchBox } from "../search/search.tsx";
 import { Badge, Empty, Header, ProblemBadge, useNow } from "../ui/elements.tsx";
 import { clock, duration } from "../ui/format.ts";
 import { useAttention } from "./attention.tsx";
 import { Item, counted } from "./item.tsx";
+import { StartBox } from "./start-box.tsx";
 
 const SHOWN = 10;
 
@@ -37,7 +37,7 @@ export function Inbox({ me }: { me: Me }): VNode {
         <SearchBox />
       </Header>
       <div class="page inbox">
-        <TaskBox me={me} />
+        <StartBox me={me} />
         {gaps.map(({ text, isFault }) => (
           <p key={text} class={`notice ${isFault ? "warn" : "neutral"}`} role="status">
             {text}

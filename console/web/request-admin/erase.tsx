@@ -2,6 +2,7 @@
 import type { VNode } from "preact";
 import type { RequestEntry } from "../../../shared/requests/contract/admin.ts";
 import { type Result, call } from "../data/api.ts";
+import { useErase } from "../requests/threads.ts";
 import { capitalise } from "../ui/format.ts";
 import { DialogButton } from "../ui/forms.tsx";
 
@@ -21,7 +22,11 @@ export function EraseButton({
   request: RequestEntry;
   onErased: (erasure: Erasure) => void;
 }): VNode {
-  const erase = async (): Promise<void> => onErased(await call("eraseRequest", { id: request.id }));
+  const eraseOwnCopy = useErase();
+  const erase = async (): Promise<void> => {
+    onErased(await call("eraseRequest", { id: request.id }));
+    eraseOwnCopy(request.id);
+  };
   const title = request.erasedAt === undefined ? "Erase" : "Erase again";
   return (
     <DialogButton title={title} confirm="Erase permanently" tone="danger" onSubmit={erase}>

@@ -144,7 +144,7 @@ function Texts({ details: { request, text, reply, whyNoRetry } }: { details: Det
   return (
     <>
       <div class="pair request-texts">
-        {/* A role's request is not kept once it is answered. */}
+        {/* A role's request is not kept once it is answered, unless the role keeps its text. */}
         {(text !== undefined || !hasAnswer) && (
           <div class="card">
             <h2>Request</h2>

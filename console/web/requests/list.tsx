@@ -5,7 +5,7 @@ import { type Me, call } from "../data/api.ts";
 import { navigate } from "../data/router.ts";
 import { DialogButton, Field, type Values } from "../ui/forms.tsx";
 import { Icon } from "../ui/icon.tsx";
-import { type ThreadRef, recipientOf, threadPath, useSentRequests } from "./threads.ts";
+import { type ThreadRef, newThreadName, recipientOf, threadPath, threadTitle, useSentRequests } from "./threads.ts";
 
 export function ThreadList({ me, current }: { me: Me; current: ThreadRef | undefined }): VNode {
   const [requests] = useSentRequests();
@@ -39,7 +39,7 @@ export function ThreadList({ me, current }: { me: Me; current: ThreadRef | undef
       {[...byPath].map(([path, thread]) => (
         <a key={path} href={path} aria-current={current && path === threadPath(current) && "page"}>
           <span class="clip">
-            {thread.name} · {recipientOf(thread, me)}
+            {threadTitle(thread, requests)} · {recipientOf(thread, me)}
           </span>
         </a>
       ))}
@@ -52,5 +52,5 @@ async function open(values: Values): Promise<void> {
   const typed = values("to")?.trim().replace(/^@/, "") ?? "";
   if (kind === "role" && !ROLE_TOKEN.test(typed)) throw new Error("a role has 1 to 64 letters, digits, _ or -");
   const to = kind === "role" ? typed : await call("resolve", { kind: "dm", name: typed });
-  navigate(threadPath({ kind, to, name: values("thread")?.trim() || crypto.randomUUID().slice(0, 8) }));
+  navigate(threadPath({ kind, to, name: values("thread")?.trim() || newThreadName() }));
 }

@@ -3,29 +3,45 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { useSaved } from "../conversations/saved.ts";
 import { type Me, type Result, call } from "../data/api.ts";
-import { useAction, useQuery } from "../data/live.ts";
+import { useAction, useLive } from "../data/live.ts";
 import { pathOf } from "../data/router.ts";
 import "../styles/task.css";
-import { Facts, Problem } from "../ui/elements.tsx";
+import { Facts, Problem, withCode } from "../ui/elements.tsx";
 import { capitalise } from "../ui/format.ts";
 import { type Uploaded, uploadFiles } from "./upload.ts";
 
-export function TaskBox({ me }: { me: Me }): VNode | null {
-  const { data: project, error } = useQuery("project", {}, []);
-  if (me.auth === "open") return null;
-  if (project === null) return <RepositoryTaskBox />;
-  return <TaskForm project={project} problem={project === undefined ? error : undefined} />;
+/** Where a task would run. With an `obstacle`, none can start. */
+export type TaskPlace = Props & { readonly obstacle?: { message: string; next?: string | undefined } | undefined };
+
+const NO_PLACE = {
+  message: "this console has no project, and finds no repository that you may work on",
+  next: 'run `cotal console` in the project of a local space, or use `cotal do "TASK"`. With Docker Compose, use `docker compose run --rm --no-deps cli do "TASK"`. You can review the change here',
+};
+
+/** Returns `undefined` until that is known, and `null` in an open space, which has no tasks. */
+export function useTaskPlace(me: Me): TaskPlace | null | undefined {
+  const load = async (): Promise<TaskPlace> => {
+    const project = await call("project", {});
+    if (project !== null) return { project, obstacle: project.obstacle };
+    const repositories = await call("repositories", {});
+    return repositories.length > 0 ? { repositories } : { obstacle: NO_PLACE };
+  };
+  const { data, error } = useLive("", async () => (me.auth === "open" ? null : load()), []);
+  if (error?.code === "permission-denied") return { obstacle: NO_PLACE };
+  return error === undefined ? data : (data ?? { obstacle: error });
 }
 
-function RepositoryTaskBox(): VNode | null {
-  const { data: repositories, error } = useQuery("repositories", {}, []);
-  if (repositories === undefined && error === undefined) return null;
-  if (repositories !== undefined && repositories.length > 0) return <TaskForm repositories={repositories} />;
+export function TaskBox({ me }: { me: Me }): VNode | null {
+  const place = useTaskPlace(me);
+  return place ? <TaskBoxIn place={place} /> : null;
+}
+
+export function TaskBoxIn({ place: { obstacle, ...place } }: { place: TaskPlace }): VNode {
+  if (obstacle === undefined) return <TaskForm {...place} />;
   return (
     <p class="card muted">
-      This console has no project, and finds no repository that you may work on, so it cannot start a task. Run{" "}
-      <code>cotal console</code> in the project of a local space, or use <code>cotal do "TASK"</code>. With Docker
-      Compose, use <code>docker compose run --rm --no-deps cli do "TASK"</code>. You can review the change here.
+      You cannot start a coding task here: {obstacle.message}.{" "}
+      {obstacle.next && withCode(`${capitalise(obstacle.next)}.`)}
     </p>
   );
 }
@@ -34,13 +50,12 @@ type Props = {
   project?: NonNullable<Result<"project">> | undefined;
   /** Present if the console has no project. */
   repositories?: readonly string[];
-  problem?: Error | undefined;
 };
 type Delivery = "follow" | "pr" | "push";
 
 type Draft = { task: string; key: string; files?: Uploaded[] };
 
-function TaskForm({ project, repositories, problem }: Props): VNode {
+function TaskForm({ project, repositories }: Props): VNode {
   // The key stays with the text, so that starting it again after a lost reply finds the same run.
   const [{ task, key, files = [] }, setDraft] = useSaved<Draft>("draft task", { task: "", key: "" });
   const [wantsSandbox, setSandbox] = useSaved("task sandbox", false);
@@ -164,7 +179,7 @@ function TaskForm({ project, repositories, problem }: Props): VNode {
           </label>
         )}
       </div>
-      <Problem error={action.error ?? problem} />
+      <Problem error={action.error} />
       <Problem error={upload.error} />
       {started && <Started {...started} />}
     </form>

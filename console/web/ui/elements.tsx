@@ -48,7 +48,7 @@ export function Empty({ icon, title, children }: Parent & { icon: IconName; titl
 }
 
 /** Advice from the workflow compiler has code between backticks. */
-const withCode = (text: string): ComponentChildren =>
+export const withCode = (text: string): ComponentChildren =>
   text.split(/`([^`\n]+)`/).map((part, index) => (index % 2 === 0 ? part : <code>{part}</code>));
 
 const MAX_OPEN_LINES = 5;

@@ -1,6 +1,7 @@
 /** The space, page and second user that all cases share, and their common assertions. */
 import { once } from "node:events";
 import { type IncomingMessage, request } from "node:http";
+import { join } from "node:path";
 import type { Page } from "playwright-core";
 import { afterAll, afterEach, beforeAll, expect } from "vitest";
 import { signedIn } from "../../../shared/local/signed-in.ts";
@@ -27,6 +28,11 @@ export function shareSpace(env: Readonly<Record<string, string>> = {}, otherDaem
   });
   afterEach(assertNoProblems);
   afterAll(() => space.stop());
+}
+
+export async function screenshot(name: string): Promise<void> {
+  const directory = process.env["COTAL_TEST_SCREENSHOTS"];
+  if (directory !== undefined) await page.screenshot({ path: join(directory, `${name}.png`) });
 }
 
 export async function expectAccessible(subject = page): Promise<void> {

@@ -1,0 +1,62 @@
+/** Asks a role on the first page, and shows that thread there. The URL names the thread, so a reload keeps it. */
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import { useSaved } from "../conversations/saved.ts";
+import type { Me } from "../data/api.ts";
+import { currentUrl, navigate } from "../data/router.ts";
+import { RequestComposer } from "./composer.tsx";
+import { Exchange } from "./thread.tsx";
+import { type SentRequest, type ThreadRef, requestsIn, threadTitle, useSentRequests } from "./threads.ts";
+
+const pathOnFirstPage = ({ to, name }: ThreadRef): string => `/?${new URLSearchParams({ role: to, thread: name })}`;
+
+export function useOpenThread(): ThreadRef | undefined {
+  const { searchParams } = currentUrl.use();
+  const [to, name] = [searchParams.get("role"), searchParams.get("thread")];
+  return to && name ? { kind: "role", to, name } : undefined;
+}
+
+export function NewThread({ roles }: { roles: readonly string[] }): VNode {
+  const [, add] = useSentRequests();
+  const [lastAsked, saveRole] = useSaved("asked role", "");
+  // The recipient must not change by itself while the user types, even if its holder leaves.
+  const [role, choose] = useState(roles.find((each) => each === lastAsked) ?? roles[0] ?? "");
+  const onSent = (request: SentRequest): void => {
+    add(request);
+    saveRole(role);
+    navigate(pathOnFirstPage(request.thread));
+  };
+  return (
+    <section class="card ask-box" aria-label="Ask the team">
+      <label class="row">
+        Role
+        <select value={role} onChange={(event) => choose(event.currentTarget.value)}>
+          {[...new Set([...roles, role])].map((each) => (
+            <option key={each}>{each}</option>
+          ))}
+        </select>
+      </label>
+      <RequestComposer thread={{ kind: "role", to: role }} placeholder={`Ask ${role}`} onSent={onSent} />
+    </section>
+  );
+}
+
+export function OpenThread({ me, thread }: { me: Me; thread: ThreadRef }): VNode {
+  const [all, add] = useSentRequests();
+  return (
+    <section class="card ask-box" aria-label="Ask the team">
+      <div class="row">
+        <h2 class="grow clip">{threadTitle(thread, all)}</h2>
+        <a class="button" href="/">
+          New thread
+        </a>
+      </div>
+      <div role="log" aria-label="Requests">
+        {requestsIn(thread, all).map((request) => (
+          <Exchange key={request.id} me={me} request={request} />
+        ))}
+      </div>
+      <RequestComposer thread={thread} placeholder={`Reply to ${thread.to}`} hasFocus onSent={add} />
+    </section>
+  );
+}
