@@ -8,8 +8,8 @@ import { requestKey } from "../../shared/requests/rows.ts";
 import type { Session } from "../../shared/sdk/index.ts";
 import { type TestSpace, startSpace } from "../support/spaces/space.ts";
 import { take } from "../support/spaces/sessions.ts";
-import { countReads } from "./support/reads.ts";
-import { storeTickets, times } from "./support/stored-history.ts";
+import { countReads } from "../support/spaces/store-reads.ts";
+import { OF_REQUESTS, storeTickets, times } from "./support/stored-history.ts";
 
 const POLL = { timeout: 60_000, interval: 200 };
 const WIDE = { maxOpenRequests: 10_000, maxRequestsPerHour: 100_000, maxFileMiB: 100 };
@@ -27,6 +27,7 @@ beforeAll(async () => {
 afterAll(() => space.stop());
 
 const call = async (endpoint, command, args) => ({ data: await space.call(command, args, { endpoint }) });
+const costOf = (work: () => Promise<unknown>, pattern = OF_REQUESTS) => countReads(store, work, pattern);
 const records = () => bucketOf({ store, space: "main" }, "records");
 const idsOf = async (filter: object, limit = 1000) =>
   (await listRequests(call, filter, { limit })).requests.map(({ id }) => id);
@@ -65,7 +66,7 @@ test("a request in a thread, with limits and two children, takes under 70 reads"
   });
   const caller = await actor();
   const tickets = 20;
-  const { reads } = await countReads(store, async () => {
+  const { reads } = await costOf(async () => {
     for (let sent = 0; sent < tickets; sent += 1) {
       const request = await caller.request(desk.to, "a ticket", { thread: `thread-${sent}` });
       expect(await request.result()).toMatchObject({ state: "answered", usage: { requests: 3 } });
@@ -85,16 +86,17 @@ test("a restart and a list of open requests read no old requests, and an hourly 
   await untilSwept(3);
 
   await space.delivery.kill();
-  const { requests } = await countReads(store, async () => {
+  const restart = async () => {
     space.delivery.restart();
     await space.delivery.ready();
     expect(await idsOf(OPEN)).toEqual([second.id, first.id]);
-  });
-  // The index reads its tail in larger pages, and the number of those does not depend on the history.
-  const pages = requests.filter((request) => /request\.\*.*"batch":256/.test(request));
-  expect(pages.length).toBeLessThan(finished / 256 / 2);
+  };
+  // This leaves out the index, which reads at most one segment, in pages of 1,000.
+  const { replies } = await costOf(restart, /request\.\*\.\*\.\*","batch":\d{1,3},/);
+  expect(replies).toBeGreaterThan(0);
+  expect(replies).toBeLessThan(finished / 3);
   await untilSwept(2);
-  const listing = await countReads(store, async () => {
+  const listing = await costOf(async () => {
     expect(await idsOf(OPEN, 1)).toEqual([second.id]);
     expect(await idsOf({ ...OPEN, sender: caller.me.id })).toEqual([second.id, first.id]);
     expect(await idsOf({ ...OPEN, sender: "nobody" })).toEqual([]);
@@ -121,7 +123,7 @@ test("waiting requests cost the sweep few reads, and still expire, find a reply 
   await untilSwept(2);
 
   const rounds = 2;
-  const { reads } = await countReads(store, () => untilSwept(rounds));
+  const { reads } = await costOf(() => untilSwept(rounds));
   expect(reads / rounds).toBeLessThan(waiting);
 
   const expiring = await caller.request(limited.to, "held until it expires", { timeoutMs: 6000 });

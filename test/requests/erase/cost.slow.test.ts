@@ -9,8 +9,8 @@ import { a2aRequestKey, a2aThread } from "../../../shared/requests/contract/a2a-
 import type { Session } from "../../../shared/sdk/index.ts";
 import { z } from "zod";
 import { type LocalSpace, startLocalSpace } from "../../support/spaces/local-space.ts";
-import { countReads } from "../support/reads.ts";
-import { storeMessage, storeTickets, times } from "../support/stored-history.ts";
+import { countReads } from "../../support/spaces/store-reads.ts";
+import { OF_REQUESTS, storeMessage, storeTickets, times } from "../support/stored-history.ts";
 import { runErase, searchStreams } from "./markers.ts";
 
 const POLL = { timeout: 60_000, interval: 200 };
@@ -21,6 +21,7 @@ let shop: Session;
 let desk: Session;
 let peer: Session;
 
+const costOf = (work: () => Promise<unknown>, pattern = OF_REQUESTS) => countReads(store, work, pattern);
 const file = (content: string) => ({ name: "note.txt", content: Buffer.from(content) });
 const erase = (customer: string) => runErase(space, "--caller", "shop", "--thread", `${customer}-context`);
 
@@ -87,21 +88,21 @@ test("a thread, a request or an A2A task is erased with few reads, before and af
   await erase("unknown");
   await space.json("task", "list", "--status", "open");
 
-  const listing = await countReads(store, async () => {
+  const listing = await costOf(async () => {
     expect(await space.json("task", "list", "--thread", "reqx-context")).toMatchObject([{ id: byRequest.requestId }]);
   });
   expect(listing.bytes).toBeLessThan(100_000);
 
   const removed = { requests: 2, tasks: 1, messages: 4, files: 2 };
   for (const customer of ["oldx", "newx"]) {
-    const cost = await countReads(store, async () => expect(await erase(customer)).toMatchObject({ removed }));
+    const cost = await costOf(async () => expect(await erase(customer)).toMatchObject({ removed }));
     expect(cost.reads).toBeLessThan(MAX_READS);
     expect(cost.bytes).toBeLessThan(500_000);
   }
   for (const id of [byRequest.requestId, byTask.taskId]) {
     const eraseById = async () =>
       expect(await runErase(space, id)).toMatchObject({ removed: { ...removed, messages: 3 } });
-    expect((await countReads(store, eraseById)).reads).toBeLessThan(MAX_READS);
+    expect((await costOf(eraseById)).reads).toBeLessThan(MAX_READS);
   }
   const markers = (await searchStreams(space, "(?:old|new|req|task|kept)x")).map((line) => line.split(" ")[0]);
   const kept = ["afterwards", "before", "context", "history", "receipt", "text", "upload"].map(
@@ -123,12 +124,12 @@ test("a restarted service does not look for late replies among the messages that
   const checked = async () => (await readCursor(records, "late-replies", Checked)).value?.position.seq;
   await expect.poll(checked, POLL).toBeGreaterThanOrEqual(lastSeq);
 
-  const { requests } = await countReads(store, async () => {
+  const restart = async () => {
     await restartDelivery();
     const { seq } = await storeMessage(store, peer.me.principal, shop.me.principal, {});
     await expect.poll(checked, POLL).toBeGreaterThanOrEqual(seq);
-  });
-  const searches = requests.filter((request) => request.includes(`inst.${shop.me.id}.`));
-  expect(searches.length).toBeGreaterThan(0);
-  expect(searches.length).toBeLessThan(10);
+  };
+  const { reads } = await costOf(restart, new RegExp(`inst\\.${shop.me.id}\\.`));
+  expect(reads).toBeGreaterThan(0);
+  expect(reads).toBeLessThan(10);
 });

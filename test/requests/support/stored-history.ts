@@ -60,3 +60,6 @@ export function storeTickets(nc: NatsConnection, sender: Principal, count: numbe
     await records.tryCreate(a2aTaskKey(sender, task.id), { v: 1, sender: row.sender, task });
   });
 }
+
+/** Matches the reads that requests cause. Leases and presence are polled all the time. */
+export const OF_REQUESTS = /\.(?:DM|TASK|OBJ_cotal_files|KV_cotal_(?:records|acl|anycast))_/;
