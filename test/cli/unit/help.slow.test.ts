@@ -23,13 +23,13 @@ const GROUPS: Readonly<Record<string, string>> = {
   trait: "list release sign",
   limits: "set show",
   manager: "guest list move platform remove start",
-  mcp: "config",
+  mcp: "config token",
   notify: "delete desktop serve set status test",
   run: "answer cancel check diff fork list migrate plan prune resume schedule show simulate start trigger worktree",
   serving: "cancel expire list policy publish result retire send status",
   persona: "add list remove show",
   space: "add inboxes list recreate-streams remove show",
-  task: "cancel erase limits list retry show status",
+  task: "cancel erase keep-text limits list retry show status",
   team: "check down secret up",
 };
 const OTHERS =
