@@ -22,7 +22,7 @@ import { ANSWER, PEERS, TICKET } from "./texts.ts";
 /** A runner's state reaches its full size after 1,000 tickets. */
 const WARM_UP = Number(process.env["BENCH_TICKETS"] ?? 1000);
 const ROUNDS = 3;
-const [AT_ONCE_TICKETS, SINGLE_TICKETS] = [sized(80, 400), sized(15, 50)];
+const [AT_ONCE_TICKETS, SINGLE_TICKETS] = [sized(64, 400), sized(11, 51)];
 /** The last notices and saves of a ticket follow its answer. */
 const SETTLE_MS = 500;
 
