@@ -173,10 +173,10 @@ export type ThreadState = ConversationState & { readonly thread: string; cost?: 
 
 export type StoredState = ConversationState & {
   sentMessages?: SentMessage[] | undefined;
-  /** The most recently used comes last. */
-  threads?: ThreadState[] | undefined;
+  /** The most recently used comes last. Each is frozen, and changed through `recallThread`. */
+  threads?: Readonly<ThreadState>[] | undefined;
   /** The latest messages that the agent has sent, with their threads, so that a reply returns to the same conversation. */
-  sentFrom?: [messageId: string, thread: string | null][];
+  sentFrom?: (readonly [messageId: string, thread: string | null])[];
   /** The value of `Launch.fallback.switches` for which `conversation` was opened. */
   switches?: number;
   /** The commands that need no more approval. */
@@ -246,6 +246,7 @@ export function openStore(dir: string): Store {
   const saved = readJournaled(dir) as SavedState | undefined;
   const restored = saved?.unread?.map(({ lines, ...input }) => ({ ...input, message: messageIn(lines) }));
   const state: StoredState = { ...empty, ...saved, unread: restored ?? [] };
+  for (const entry of [...(state.threads ?? []), ...(state.sentFrom ?? [])]) Object.freeze(entry);
   const journal = new Journal(dir);
   let timer: NodeJS.Timeout | undefined;
   const write = (how: "save" | "compact"): void => {

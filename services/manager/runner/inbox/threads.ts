@@ -64,17 +64,43 @@ export function threadOfMessage(
 
 /** Notes the conversation from which the agent has sent a message. */
 export function rememberThread(store: Store, messageId: string, thread: string | undefined): void {
-  pushBounded((store.state.sentFrom ??= []), [messageId, thread ?? null], MAX_SENT_MESSAGES);
+  pushBounded((store.state.sentFrom ??= []), Object.freeze([messageId, thread ?? null] as const), MAX_SENT_MESSAGES);
   store.saveSoon();
 }
 
-/** Returns a thread's stored state, and marks it as the most recently used. `inUse` is the state of an open conversation. */
+/** The changeable state of which a stored entry is a copy. */
+const originals = new WeakMap<Readonly<ThreadState>, ThreadState>();
+
+/** Each change replaces the thread's stored entry, unless that has been removed. A save thus need not look into 1,000 entries. */
+function changeableThread(store: Store, stored: Readonly<ThreadState>): ThreadState {
+  const memory: ThreadState = new Proxy(
+    { ...stored },
+    {
+      set: (fields, name, value) => {
+        Reflect.set(fields, name, value);
+        const threads = store.state.threads ?? [];
+        const index = threads.findLastIndex((each) => originals.get(each) === memory);
+        if (index !== -1) threads[index] = entryOf(memory);
+        return true;
+      },
+    },
+  );
+  return memory;
+}
+
+function entryOf(memory: ThreadState): Readonly<ThreadState> {
+  const entry = Object.freeze({ ...memory });
+  originals.set(entry, memory);
+  return entry;
+}
+
+/** Returns a thread's state, and marks it as the most recently used. `inUse` is the state of an open conversation. */
 export function recallThread(store: Store, thread: string, inUse?: ThreadState): ThreadState {
   const threads = (store.state.threads ??= []);
-  const index = threads.findIndex((each) => each.thread === thread);
+  const index = threads.findLastIndex((each) => each.thread === thread);
   const [stored] = index === -1 ? [] : threads.splice(index, 1);
-  const memory = inUse ?? stored ?? { thread };
-  threads.push(memory);
+  const memory = inUse ?? (stored && originals.get(stored)) ?? changeableThread(store, stored ?? { thread });
+  threads.push(entryOf(memory));
   if (threads.length <= THREAD_LIMITS.remembered) return memory;
   const waiting = threadsWithParents(store.state);
   const forgettable = threads.filter((each) => !waiting.has(each.thread));

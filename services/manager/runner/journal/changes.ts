@@ -4,12 +4,23 @@ import { isObject } from "../../../../shared/core/contract/json.ts";
 export type Fields = Readonly<Record<string, unknown>>;
 
 /** A part of a new list: `count` entries of the old list, or one new entry. */
-type Segment = { readonly from: number; count: number } | { readonly entry: unknown };
+type Segment = { readonly from: number; readonly count: number } | { readonly entry: unknown };
 
 /** By the name of each changed field. A field with neither `list` nor `value` has been removed. */
 export type Changes = Record<string, { readonly list?: readonly Segment[]; readonly value?: unknown }>;
 
-/** `saved` must be a parsed copy, so that it does not share the objects that are changed in place. */
+/**
+ * Copies what can be changed in place. A frozen entry of a list is shared instead, so that comparing it takes no time. Such an
+ * entry's own fields must not change either.
+ */
+export function copyFields(fields: Fields): Fields {
+  const copyField = (value: unknown): unknown => (Array.isArray(value) ? value.map(copyOf) : copyOf(value));
+  return Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, copyField(value)]));
+}
+
+const copyOf = (value: unknown): unknown => (Object.isFrozen(value) ? value : JSON.parse(JSON.stringify(value)));
+
+/** `saved` must come from `copyFields` or `applyChanges`. */
 export function findChanges(saved: Fields, current: Fields): Changes {
   const changes: Changes = {};
   for (const name of new Set([...Object.keys(saved), ...Object.keys(current)])) {
@@ -27,10 +38,10 @@ export function applyChanges(saved: Fields, changes: Changes): Fields {
   for (const [name, { list, value }] of Object.entries(changes)) {
     const before = saved[name] as readonly unknown[];
     const partOf = (segment: Segment): readonly unknown[] =>
-      "from" in segment ? before.slice(segment.from, segment.from + segment.count) : [segment.entry];
+      "from" in segment ? before.slice(segment.from, segment.from + segment.count) : [copyOf(segment.entry)];
     if (list !== undefined) result[name] = ([] as unknown[]).concat(...list.map(partOf));
     else if (value === undefined) delete result[name];
-    else result[name] = value;
+    else Object.assign(result, copyFields({ [name]: value }));
   }
   return result;
 }
@@ -39,19 +50,32 @@ export function applyChanges(saved: Fields, changes: Changes): Fields {
 function segmentsOf(before: readonly unknown[], current: readonly unknown[]): Segment[] {
   const segments: Segment[] = [];
   let next = 0;
-  for (const entry of current) {
+  for (let index = 0; index < current.length;) {
+    const entry = current[index];
     let from = next;
     while (from < before.length && !isSame(before[from], entry)) from += 1;
     if (from === before.length) {
       segments.push({ entry });
+      index += 1;
       continue;
     }
-    const last = segments.at(-1);
-    if (from === next && last !== undefined && "from" in last) last.count += 1;
-    else segments.push({ from, count: 1 });
-    next = from + 1;
+    const count = 1 + sameCount(before, from + 1, current, index + 1);
+    segments.push({ from, count });
+    next = from + count;
+    index += count;
   }
   return segments;
+}
+
+/** How many entries match from these indexes on. */
+function sameCount(before: readonly unknown[], from: number, current: readonly unknown[], index: number): number {
+  const limit = Math.min(before.length - from, current.length - index);
+  for (let count = 0; count < limit; count += 1) {
+    const saved = before[from + count];
+    const entry = current[index + count];
+    if (saved !== entry && !isSame(saved, entry)) return count;
+  }
+  return limit;
 }
 
 function isWholeList([first, second]: readonly Segment[], length: number): boolean {

@@ -13,7 +13,7 @@ import { createHash } from "node:crypto";
 import { appendFileSync, existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { AgentFile, parseOwn, readOptional, replaceFile } from "../files.ts";
-import { type Changes, type Fields, applyChanges, findChanges } from "./changes.ts";
+import { type Changes, type Fields, applyChanges, copyFields, findChanges } from "./changes.ts";
 
 /** A journal is compacted when it is this many times as long as its snapshot, unless it is still short. */
 const MAX_GROWTH = 8;
@@ -61,12 +61,13 @@ export class Journal {
   save(state: Fields): void {
     const written = this.#written;
     if (written === undefined || isLong(written)) return this.compact(state);
-    const line = JSON.stringify(findChanges(written.state, state));
+    const changes = findChanges(written.state, state);
+    const line = JSON.stringify(changes);
     if (line === "{}") return;
     const text = written.length === 0 ? `${written.snapshotDigest}\n${line}\n` : `${line}\n`;
     this.#written = undefined;
     appendFileSync(join(this.#dir, AgentFile.TurnsJournal), text, { mode: 0o600 });
-    written.state = applyChanges(written.state, JSON.parse(line) as Changes);
+    written.state = applyChanges(written.state, changes);
     written.length += text.length;
     this.#written = written;
     this.#timer ??= this.#compactLater(written);
@@ -80,7 +81,7 @@ export class Journal {
     replaceFile(join(this.#dir, AgentFile.Turns), snapshot);
     rmSync(join(this.#dir, AgentFile.TurnsJournal), { force: true });
     this.#written = {
-      state: JSON.parse(snapshot) as Fields,
+      state: copyFields(state),
       snapshotDigest: digestOf(snapshot),
       snapshotLength: snapshot.length,
       length: 0,

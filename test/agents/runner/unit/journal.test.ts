@@ -144,13 +144,14 @@ test("a change to full lists writes only their changed entries, wherever those a
     recallThread(store, idOf(index)).conversationId = idOf(index);
     pushBounded(store.state.handled, idOf(index), 512);
   };
+  const early = recallThread(store, idOf(10));
   for (let index = 0; index < 1000; index += 1) handle(index);
   store.save();
   const snapshot = readOptional(snapshotPath);
 
   handle(1000);
   handle(300);
-  Object.assign(store.state.threads?.[10] ?? {}, { cost: 1 });
+  early.cost = 1;
   store.save();
   store.save();
 
@@ -158,4 +159,19 @@ test("a change to full lists writes only their changed entries, wherever those a
   expect(readOptional(snapshotPath)).toBe(snapshot);
   expect(readOptional(journalPath).length).toBeLessThan(700);
   expect(openStore(dir).state).toEqual(store.state);
+  expect(openStore(dir).state.threads).toContainEqual({ thread: idOf(10), conversationId: idOf(10), cost: 1 });
+});
+
+test("an entry that is not frozen can be changed in place, and a removed thread stays removed", () => {
+  const store = openStore(dir);
+  const thread = recallThread(store, "erased");
+  store.save();
+  store.state.exchanges.push({ id: "e", turns: 1, holds: 0, until: 0 });
+  store.save();
+  store.state.exchanges[0].turns = 2;
+  store.state.threads = [];
+  thread.cost = 1;
+  store.save();
+
+  expect(openStore(dir).state).toMatchObject({ exchanges: [{ turns: 2 }], threads: [] });
 });
