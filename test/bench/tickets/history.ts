@@ -30,7 +30,7 @@ const SLOW_MS = 5000;
 /** The delivery service sweeps every 15 seconds. */
 const SWEEP_MS = 16_000;
 /** A space counts as quiet below this share of a core. */
-const QUIET = { share: 0.12, forMs: 2000 };
+const QUIET = { share: 0.12, forMs: 2000, limitMs: 120_000 };
 const AIMS: Readonly<Record<string, string>> = {
   erase_reads: "< 500",
   restart_cpu: "ratio <= 1.5",
@@ -90,7 +90,10 @@ async function answerRealTickets(desk: Desk): Promise<Original> {
 }
 
 async function untilQuiet(desk: Desk): Promise<void> {
-  while ((await costOf(desk.processes(), () => pause(QUIET.forMs))).cpuMs > QUIET.share * QUIET.forMs);
+  for (let waitedMs = 0; waitedMs < QUIET.limitMs; waitedMs += QUIET.forMs) {
+    if ((await costOf(desk.processes(), () => pause(QUIET.forMs))).cpuMs < QUIET.share * QUIET.forMs) return;
+  }
+  console.error("The space is still busy, which adds to the following figures.");
 }
 
 /** From a start until the space has answered a ticket and is quiet. Before it, the delivery service can save its position. */
@@ -110,6 +113,8 @@ async function measureSize(desk: Desk, copies: number): Promise<Figures> {
   const figures: Figures = new Map();
   await desk.upAgain();
   await untilQuiet(desk);
+  // This start indexes the copies, as the first one after an upgrade or a restore does.
+  record(figures, "first_start_cpu", "ms", sum(Object.values(desk.processes()).map(cpuMsOf)));
   await measureRestart(desk, figures);
 
   await using cleanup = new AsyncDisposableStack();
