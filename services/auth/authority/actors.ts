@@ -39,7 +39,7 @@ import { type ActorPermissions, excessPermission, normalisePermissions } from ".
 import { type NarrowedAcl, enforceNarrowing, awaitCopyRemoval } from "./narrowing.ts";
 import { type AuthorityDeps, assertPrimary, retryLedgerConflicts } from "./dependencies.ts";
 import { activateForRetirement, tryActorRetirement, finishActorRetirement } from "./retire.ts";
-import { listFrozenGates } from "./operations.ts";
+import { createFrozenGateList } from "./operations.ts";
 import { takeOverActor } from "./takeover.ts";
 import { withDeveloperCapabilities } from "./developer.ts";
 import { disconnectExcessAgents, hostedInstances } from "./disconnect.ts";
@@ -89,7 +89,7 @@ export function createAdministration(deps: AuthorityDeps): ActorAdministration {
       await assertPrimary(deps);
       return takeOverActor(deps, who, uid, epoch);
     },
-    operations: (cursor) => listFrozenGates(deps, cursor),
+    operations: createFrozenGateList(deps),
     list: (page) => list(deps, page),
     recordDaemonCredentials: (caller, args) => recordDaemonCredentials(deps, caller, args),
     registrationStep: createRegistrationStep(deps),

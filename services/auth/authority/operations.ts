@@ -31,8 +31,44 @@ export type UnfinishedOperationPage = {
 
 type Deps = Pick<AuthorityDeps, "ledger" | "ledgerPage">;
 
-export async function listFrozenGates({ ledger, ledgerPage }: Deps, from?: number): Promise<UnfinishedOperationPage> {
-  return classifyPage(await ledgerPage("auth", ledgerKey.allGates, from), async (key, value) => {
+const gatePage = ({ ledgerPage }: Deps, from?: number): Promise<LedgerPage> =>
+  ledgerPage("auth", ledgerKey.allGates, from);
+
+export async function listFrozenGates(deps: Deps, from?: number): Promise<UnfinishedOperationPage> {
+  return classifyGates(deps, await gatePage(deps, from));
+}
+
+/**
+ * Like `listFrozenGates`, but a listing skips the gates in which earlier ones have found nothing. Every finished run leaves a gate, and
+ * one that changes moves to the end.
+ */
+export function createFrozenGateList(deps: Deps): (from?: number) => Promise<UnfinishedOperationPage> {
+  /** No gate up to this one has a finding. It is retired, and so stays unchanged unless it is pruned or the broker loses rows. */
+  let checked: LedgerPage["rows"][number] | undefined;
+  /** The cursor of the next page, if no gate before that has a finding. */
+  let cleanCursor: number | undefined;
+  const firstPage = async (): Promise<LedgerPage> => {
+    const start = checked;
+    const page = await gatePage(deps, start?.seq);
+    const [first] = page.rows;
+    if (start === undefined || (first?.seq === start.seq && first.timeMs === start.timeMs)) return page;
+    checked = undefined;
+    return gatePage(deps);
+  };
+  return async (from) => {
+    const page = await (from === undefined ? firstPage() : gatePage(deps, from));
+    const found = await classifyGates(deps, page);
+    if (from !== undefined && from !== cleanCursor) return found;
+    const isClean = found.held.length + found.unreadable.length === 0;
+    const lastRetired = page.rows.findLast(({ value }) => GateRow.safeParse(value).data?.state === "retired");
+    if (isClean && lastRetired !== undefined) checked = lastRetired;
+    cleanCursor = isClean ? page.cursor : undefined;
+    return found;
+  };
+}
+
+function classifyGates({ ledger }: Deps, page: LedgerPage): Promise<UnfinishedOperationPage> {
+  return classifyPage(page, async (key, value) => {
     const uid = uidOfGate(key);
     const gate = GateRow.safeParse(value).data;
     if (uid === undefined || gate === undefined) return "unreadable";
