@@ -1,5 +1,6 @@
 /**
- * Fills a stopped space with copies of what real tickets have stored, in every stream.
+ * Fills a stopped space with copies of what real tickets have stored. It leaves out the rows that say who took a role's request, which
+ * last a day.
  *
  * An id belongs to those tickets if nothing that was stored before them has it. A copy changes each such id, and moves all times
  * into the past week. Ids that are digests of others then no longer match them, so copies can be listed and read, but not continued.

@@ -1,9 +1,9 @@
 /**
- * `history`: what one operation costs in a space with 100,000 stored tickets, beside 10,000. A tenth of the tickets are runs of a
- * published workflow. The space answers 100 real tickets, and is then filled with copies of those.
+ * `history`: what one operation costs in a space with 10,000 stored tickets, beside 1,000, or with `--full` 100,000 beside 10,000. A
+ * tenth of the tickets are runs of a published workflow. The space answers 100 real tickets, and is then filled with copies of those.
  *
  * CPU time is that of the broker, the daemons and the runners. Replies are those of the store, with one for each row of a page.
- * `BENCH_TICKETS` sets other sizes, such as `1000,10000`, and `BENCH_ONLY` is a pattern for the operations to measure.
+ * `BENCH_TICKETS` sets other sizes, such as `500,5000`, and `BENCH_ONLY` is a pattern for the operations to measure.
  */
 import { join } from "node:path";
 import type { NatsConnection } from "@nats-io/transport-node";
@@ -13,13 +13,14 @@ import { storedBytes } from "../../support/spaces/stored-work.ts";
 import { pause } from "../live/jobs.ts";
 import { type Metric, type Report, benchLine } from "../support/line.ts";
 import { proportionalMiB } from "../support/resident.ts";
+import { sized } from "../support/rounds.ts";
 import { openConsole } from "./console-client.ts";
 import { type Original, originalOf, readStored, storeCopies } from "./copies.ts";
 import { type Desk, startDesk, ticketMessage } from "./desk.ts";
 import { costOf, cpuMsOf, repeatWork, sum } from "./meter.ts";
 import { type Operation, listTasks, operationsOf } from "./operations.ts";
 
-const SIZES = (process.env["BENCH_TICKETS"] ?? "10000,100000").split(",").map(Number);
+const SIZES = (process.env["BENCH_TICKETS"] ?? sized("1000,10000", "10000,100000")).split(",").map(Number);
 const ONLY = new RegExp(process.env["BENCH_ONLY"] ?? "");
 const REAL = { support: 90, flow: 10 };
 const REAL_TICKETS = REAL.support + REAL.flow;
@@ -30,7 +31,7 @@ const SLOW_MS = 5000;
 /** The delivery service sweeps every 15 seconds. */
 const SWEEP_MS = 16_000;
 /** A space counts as quiet below this share of a core. */
-const QUIET = { share: 0.12, forMs: 2000, limitMs: 120_000 };
+const QUIET = { share: 0.12, forMs: 2000, limitMs: 900_000 };
 const AIMS: Readonly<Record<string, string>> = {
   erase_reads: "< 500",
   restart_cpu: "ratio <= 1.5",
