@@ -166,9 +166,9 @@ export type StartRequest = z.infer<typeof StartRequest>;
 export const Started = RunSummary.extend({ created: z.boolean() });
 export type Started = z.infer<typeof Started>;
 
-/** The filter of `Runs.list`. For the next page, pass the `cursor` of the previous one. */
 export const MAX_EXCEPTED_PROGRAMS = 100;
 
+/** The filter of `Runs.list`. For the next page, pass the `cursor` of the previous one. */
 export const ListArgs = z.strictObject({
   states: z.array(RunState).max(6).optional(),
   /** Matches any part of a run's name. */
