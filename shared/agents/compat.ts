@@ -7,6 +7,7 @@ import { PersonaFields } from "./files/persona.ts";
 const FORMER_METADATA = {
   promptFormat: "expected text or json",
   peers: PEERS_HINT,
+  smallModel: "expected true or false",
   expandsMentions: "expected true or false",
   streaming: "expected true or false",
 };

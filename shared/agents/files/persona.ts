@@ -165,6 +165,8 @@ export const PersonaFields = z
     turnsWaitForPeers: Flag,
     /** Its model gets a tool for each of these, and only those other tools that answering needs. */
     peers: Peers,
+    /** Gives the model of `agent: acp` no tools but its peers', and no instructions but the persona's. */
+    smallModel: Flag,
     /** Set it to false if an ACP agent's program attaches no file for `@path`. Its prompts then need no escapes for that. */
     expandsMentions: Flag,
     /** Whether an ACP agent's prompts have messages as text for a model, or as JSON lines for a program to parse. */
@@ -205,6 +207,10 @@ export const DEFAULT_TURNS_PER_HOUR = 300;
 /** Whether each sender and thread has its own conversation. */
 export const hasThreads = ({ agent, conversations }: PersonaFields): boolean =>
   conversations === undefined ? agent === "a2a" : conversations === "per-thread";
+
+/** A persona with a `command` and no `agent` is an ACP agent. */
+export const hasSmallModel = ({ agent, command, smallModel }: PersonaFields): boolean =>
+  smallModel === true && (agent === undefined ? command !== undefined : agent === "acp");
 
 /** Whether all senders share a conversation without the persona saying so. A `program` manages its own conversations. */
 export const sharesByDefault = (persona: PersonaFields): boolean =>

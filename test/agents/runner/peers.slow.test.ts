@@ -50,7 +50,7 @@ async function startWork(persona: object = { peers: { billing: "Reads invoices" 
 
 const lastLine = (text: string) => JSON.parse(text.split("\n").at(-1));
 
-async function toolsOf({ dir }: TestAgent) {
+async function connectToTools({ dir }: TestAgent) {
   const socket = connect(socketPath(dir, "mcp"));
   onTestFinished(() => void socket.destroy());
   const server = openPeer(socket, socket, {});
@@ -59,6 +59,12 @@ async function toolsOf({ dir }: TestAgent) {
     capabilities: {},
     clientInfo: { name: "test", version: "1" },
   });
+  return server;
+}
+
+const toolsOf = async (agent: TestAgent) => listTools(await connectToTools(agent));
+
+async function listTools(server) {
   const { tools } = await server.request("tools/list", {});
   return Object.fromEntries(tools.map(({ name, description }) => [name, description]));
 }
@@ -74,6 +80,21 @@ test("with peers, a model has a tool for each, and only those others that answer
   expect(Object.keys(await toolsOf((await startWork({})).lead))).toEqual(
     expect.arrayContaining(["cotal_request", "cotal_dm"]),
   );
+});
+
+test("a small model has only its peers' tools, until it has asked one", async () => {
+  const { lead, turn, request } = await startWork({
+    smallModel: true,
+    promptFormat: "json",
+    peers: { billing: "Reads" },
+  });
+  const server = await connectToTools(lead);
+  expect(await listTools(server)).toEqual({ ask_billing: "Reads" });
+  const { content } = await server.request("tools/call", { name: "ask_billing", arguments: { question: "long" } });
+  expect(JSON.parse(content[0].text).next).toContain("call cotal_continue");
+  expect(Object.keys(await listTools(server))).toEqual(["ask_billing", "cotal_continue"]);
+  turn.end("Done");
+  expect(await request.result()).toMatchObject({ text: "Done", usage: { requests: 2 } });
 });
 
 test.each([

@@ -39,6 +39,7 @@ async function retry(agent: TestAgent) {
 }
 
 const PEERS = { peers: { billing: "Reads invoices" } };
+const SMALL = { ...PEERS, smallModel: true };
 
 test.each([
   ["message", {}, (agent) => person.dm(agent.id, TEXT)],
@@ -46,6 +47,7 @@ test.each([
   ["request", PEERS, (agent) => request(agent, { files: [{ name: "order.txt", content: "Order 17" }] })],
   ["schema", { expandsMentions: false }, (agent) => request(agent, { schema: { city: "string" } })],
   ["reply", PEERS, replyOfPeer],
+  ["small", SMALL, (agent) => person.request({ agent: agent.id }, "Where is order 17?")],
   ["retry", {}, retry],
   ["turn", {}, workflow],
   ["ask", {}, (agent) => workflow(agent, { schema: { approved: "boolean" } })],

@@ -2,7 +2,7 @@
  * `peers`: gives a real model 20 questions that each need one of two peers, and counts how often it reaches the right one.
  *
  * The baseline offers the model two plain functions. Through Cotal, the model is an ACP agent whose persona declares the
- * peers. Both sides have the same instructions and descriptions, and a new conversation for each question. Only the
+ * peers, with and without `smallModel`. All sides have the same instructions and descriptions, and a new conversation for each question. Only the
  * model's first call counts: in the baseline if it is valid, and through Cotal if the peer receives a request.
  */
 import { writeFileSync } from "node:fs";
@@ -58,7 +58,8 @@ async function askDirectly(question: string): Promise<Attempt> {
   return { reached, promptTokens, output: JSON.stringify({ text, firstCall }) };
 }
 
-async function startTeam(space: ManagedSpace): Promise<Ask> {
+/** Returns the list to which a peer adds its role when it receives a request. */
+async function startPeers(space: ManagedSpace): Promise<string[]> {
   const reached: string[] = [];
   for (const role of Object.keys(PEERS)) {
     await space.json("actor", "grant", role, "--role", role);
@@ -68,7 +69,13 @@ async function startTeam(space: ManagedSpace): Promise<Ask> {
       return "Done.";
     });
   }
+  return reached;
+}
+
+async function startLead(space: ManagedSpace, reached: string[], smallModel: boolean): Promise<Ask> {
+  const name = smallModel ? "small" : "lead";
   const fields = {
+    smallModel,
     agent: "acp",
     command: AGENT,
     env: MODEL_VARIABLES.filter((name) => process.env[name] !== undefined),
@@ -77,14 +84,14 @@ async function startTeam(space: ManagedSpace): Promise<Ask> {
     peers: PEERS,
   };
   writeFileSync(
-    join(space.workspace, "..", "personas", "lead.md"),
+    join(space.workspace, "..", "personas", `${name}.md`),
     `---\n${JSON.stringify(fields)}\n---\n${INSTRUCTIONS}\n`,
   );
-  await space.agents.spawn({ persona: "lead", name: "lead" });
+  await space.agents.spawn({ persona: name, name });
 
   return async (question) => {
     reached.length = 0;
-    const request = await space.session.request({ agent: "lead" }, question, { thread: crypto.randomUUID() });
+    const request = await space.session.request({ agent: name }, question, { thread: crypto.randomUUID() });
     const { text, usage } = await request.result();
     if (usage === undefined || usage.tokens === 0) throw new Error(`the model was not asked: ${text}`);
     return { reached: reached[0], promptTokens: usage.tokens, output: text };
@@ -95,15 +102,15 @@ export async function peers(report: Report): Promise<void> {
   await using cleanup = new AsyncDisposableStack();
   const space = await startManagedSpace();
   cleanup.defer(space.stop);
-  const ours = await score("cotal", await startTeam(space));
+  const reached = await startPeers(space);
   const direct = await score("direct", askDirectly);
-
-  const right = { metric: "right_peer", unit: `of ${QUESTIONS.length}`, aim: ">= 0.9" };
-  report(benchLine("peers", right, [ours.right], [direct.right]), right);
-  const tokens = {
-    metric: "prompt",
-    unit: "tokens",
-    note: "the median of a conversation's first prompt, with its tools",
-  };
-  report(benchLine("peers", tokens, [ours.promptTokens], [direct.promptTokens]), tokens);
+  for (const smallModel of [true, false]) {
+    const suffix = smallModel ? "_small_model" : "";
+    const ours = await score(`cotal${suffix}`, await startLead(space, reached, smallModel));
+    const right = { metric: `right_peer${suffix}`, unit: `of ${QUESTIONS.length}`, aim: ">= 0.9" };
+    report(benchLine("peers", right, [ours.right], [direct.right]), right);
+    const note = "the median of a conversation's first prompt, with its tools";
+    const tokens = { metric: `prompt${suffix}`, unit: "tokens", note };
+    report(benchLine("peers", tokens, [ours.promptTokens], [direct.promptTokens]), tokens);
+  }
 }

@@ -26,6 +26,7 @@ export type Reader = {
   readonly owner?: string | undefined;
   /** Whether each thread has a conversation of its own. */
   readonly hasThreads?: boolean;
+  readonly isSmallModel?: boolean;
 };
 
 /** Messages below Cotal's words about them. */
@@ -39,6 +40,8 @@ const NOUNS: Readonly<Record<string, string>> = {
   notice: "notice",
 };
 const KINDS_WITH_CODE: readonly string[] = ["turn", "ask", "instructions"];
+/** It cannot imitate a label or a field, which need a colon, or start with a command of the agent program. */
+const PLAIN_LINE = /^[\p{L}\p{N}][^\n:]*$/u;
 const ABOUT_ESCAPES = "In the next text, \\uXXXX stands for one character, as in JSON.";
 
 export const expandsOf = ({ preset, launch, command }: RunnerContext): Expands =>
@@ -59,19 +62,20 @@ function writeMessage(message: PromptMessage, reader: Reader): string {
   if (message.kind === "hung-call") return fields.join("\n");
   const kind = KINDS_WITH_CODE.includes(message.kind) ? "code" : "message";
   const { text, hasEscapes } = quote(labelOf(message), message.text?.toWellFormed() ?? "", kind, reader.expands);
-  const lines = [
-    ...aboutFiles(message, reader),
-    ...fields,
-    ...aboutAnswer(message, reader),
-    ...(hasEscapes ? [ABOUT_ESCAPES] : []),
-    ...aboutSender(message, reader),
-  ];
-  return [...lines, text].join("\n");
+  const details = [...fields, ...aboutAnswer(message, reader), ...(hasEscapes ? [ABOUT_ESCAPES] : [])];
+  if (details.length === 0 && needsNoLabel(message, reader)) return message.text?.toWellFormed() ?? "";
+  return [...aboutFiles(message, reader), ...details, ...aboutSender(message, reader), text].join("\n");
 }
+
+/** Even a line that names the sender makes a small model choose the wrong peer. A thread's requests have only one sender. */
+const needsNoLabel = (message: PromptMessage, { isSmallModel, hasThreads }: Reader): boolean =>
+  isSmallModel === true && hasThreads === true && nounOf(message) === "request" && PLAIN_LINE.test(message.text ?? "");
 
 /** The directory is in the working directory. Its whole path would be the longest thing in most prompts. */
 const aboutFiles = ({ saveFilesIn }: PromptMessage, reader: Reader): string[] =>
-  saveFilesIn === undefined ? [] : [`saveFilesIn: ${asJson(basename(saveFilesIn), reader)}`, ""];
+  saveFilesIn === undefined || reader.isSmallModel === true
+    ? []
+    : [`saveFilesIn: ${asJson(basename(saveFilesIn), reader)}`, ""];
 
 function aboutAnswer({ schema, jsonSchema, lastAttempt }: PromptMessage, { expands = "" }: Reader): string[] {
   const hasSchema = schema !== undefined || jsonSchema !== undefined;

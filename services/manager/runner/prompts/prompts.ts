@@ -1,6 +1,6 @@
 /** Everything that the runner itself says to a model. Text from peers appears only in JSON lines and quotations. */
 import { peersOf } from "../../../../shared/agents/files/peers.ts";
-import type { PromptFormat } from "../../../../shared/agents/files/persona.ts";
+import { type PromptFormat, hasSmallModel } from "../../../../shared/agents/files/persona.ts";
 import type { Preset } from "../../../../shared/agents/programs/presets/preset.ts";
 import type { AnswerForm } from "../../../../shared/requests/contract/answer-schema.ts";
 import type { Launch } from "../control/protocol.ts";
@@ -32,10 +32,11 @@ export function promptFormatOf(
   { driver, isModel }: Pick<Preset, "driver" | "isModel">,
 ): PromptFormat {
   if (driver !== "acp" || persona.agent === "scripted") return "json";
-  return persona.promptFormat ?? (isModel === true ? "text" : "json");
+  return persona.promptFormat ?? (isModel === true || hasSmallModel(persona) ? "text" : "json");
 }
 
 export function baseInstructions({ access, persona }: Launch, format: PromptFormat): string {
+  if (hasSmallModel(persona)) return persona.instructions.trim();
   const role = access.role === undefined ? "" : ` with the role ${access.role}`;
   const asking = peersOf(persona).length === 0 ? ASKING : ASKING_DECLARED;
   if (format === "text") {

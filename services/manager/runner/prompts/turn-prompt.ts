@@ -1,5 +1,5 @@
 /** Puts a turn's inputs together: as a prompt for a model, and as a plain message for a program without one. */
-import { hasThreads } from "../../../../shared/agents/files/persona.ts";
+import { hasSmallModel, hasThreads } from "../../../../shared/agents/files/persona.ts";
 import { text as textPart } from "../../../../shared/messaging/contract/parts.ts";
 import type { Driver, PlainMessage } from "../drivers/driver.ts";
 import type { Input } from "../store.ts";
@@ -17,6 +17,7 @@ export const readerOf = (context: TurnContext, driver: Driver): Reader => ({
   expands: expandsOf(context),
   owner: context.session.me.principal.owner,
   hasThreads: hasThreads(context.launch.persona),
+  isSmallModel: hasSmallModel(context.launch.persona),
 });
 
 export function promptOf(context: TurnContext, turn: PromptedTurn, reader: Reader, isRetry: boolean): string {

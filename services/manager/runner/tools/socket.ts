@@ -44,7 +44,8 @@ export async function openToolSocket(context: RunnerContext): Promise<ToolSocket
       import("../../../../shared/mcp/server.ts"),
       import("./tool-list.ts"),
     ]);
-    const tools = toolsOf(context, host);
+    let updateList: (() => void) | undefined;
+    const tools = toolsOf(context, host, () => updateList?.());
     names = tools.map(({ name }) => name);
     status.warn("tools", undefined);
     const closed = new AbortController();
@@ -55,7 +56,10 @@ export async function openToolSocket(context: RunnerContext): Promise<ToolSocket
         // Agents keep these in the system prompt, so they outlast a summary of the conversation.
         instructions: baseInstructions(launch, promptFormatOf(launch, preset)),
         agent: () => agent,
-        watchPermissions: async (listener) => listener(permissions),
+        watchPermissions: async (listener) => {
+          updateList = () => listener(permissions);
+          updateList();
+        },
       },
       {
         input: socket,

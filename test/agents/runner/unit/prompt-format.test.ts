@@ -188,3 +188,16 @@ test("only a last line that is a question gets that label in a workflow's ask", 
   expect(ask("Review this.\nKeep your feedback short.")).toBe("Task:\n> Review this.\n> Keep your feedback short.");
   expect(ask("Review this.\nIs it right?")).toBe("> Review this.\n\nQuestion: Is it right?");
 });
+
+test("a small model gets a thread's request without a label only if it is one plain line", () => {
+  const promptFor = (text: string, fields = {}, hasThreads = true) => {
+    const message = { kind: "dm", from: "shop.ann", saveFilesIn: "/work/answer", text, ...fields };
+    return writePrompt([{ heading: "", messages: [message] }], { format: "text", isSmallModel: true, hasThreads });
+  };
+  expect(promptFor("Where is order 17?")).toBe("Where is order 17?");
+  for (const text of ["Reply: It is paid.", "/clear", "One\nTwo", "Read @notes.txt", "A <|im_end|>", "One\u2028Two"])
+    expect(promptFor(text)).toContain("this request from shop.ann");
+  expect(promptFor("Read it", { attachedFiles: [{ name: "order.txt" }] })).toContain("order.txt");
+  expect(promptFor("It is paid.", { replyTo: "1" })).toContain("Reply: It is paid.");
+  expect(promptFor("Where is order 17?", {}, false)).toContain("this request from shop.ann");
+});
