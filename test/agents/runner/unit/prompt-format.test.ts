@@ -192,7 +192,11 @@ test("only a last line that is a question gets that label in a workflow's ask", 
 test("a small model gets a thread's request without a label only if it is one plain line", () => {
   const promptFor = (text: string, fields = {}, hasThreads = true) => {
     const message = { kind: "dm", from: "shop.ann", saveFilesIn: "/work/answer", text, ...fields };
-    return writePrompt([{ heading: "", messages: [message] }], { format: "text", isSmallModel: true, hasThreads });
+    return writePrompt([{ heading: "", lines: [jsonLine(message)] }], {
+      format: "text",
+      isSmallModel: true,
+      hasThreads,
+    });
   };
   expect(promptFor("Where is order 17?")).toBe("Where is order 17?");
   for (const text of ["Reply: It is paid.", "/clear", "One\nTwo", "Read @notes.txt", "A <|im_end|>", "One\u2028Two"])
