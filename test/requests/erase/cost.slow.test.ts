@@ -5,6 +5,8 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { readCursor } from "../../../services/delivery/requests/cursors.ts";
 import { SEGMENT } from "../../../services/delivery/requests/lookup/stream-index.ts";
 import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
+import { leaderGet } from "../../../shared/core/broker/storage/leader.ts";
+import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { a2aRequestKey, a2aThread } from "../../../shared/requests/contract/a2a-tasks.ts";
 import type { Session } from "../../../shared/sdk/index.ts";
 import { z } from "zod";
@@ -45,7 +47,7 @@ async function ticket(customer: string) {
   expect(await request.result()).toMatchObject({ state: "answered" });
   const row = await bucketOf({ store, space: "main" }, "records").get(`request.${shop.me.id}.${request.id}`);
   await desk.dm(shop.me.id, `${customer}-afterwards`, { replyTo: row.value["messageId"] });
-  return { taskId: key, requestId: request.id };
+  return { taskId: key, requestId: request.id, messageId: row.value["messageId"] };
 }
 
 /** Whatever was stored before this is then in a stored segment of each index. */
@@ -132,4 +134,20 @@ test("a restarted service does not look for late replies among the messages that
   const { reads } = await costOf(restart, new RegExp(`inst\\.${shop.me.id}\\.`));
   expect(reads).toBeGreaterThan(0);
   expect(reads).toBeLessThan(10);
+});
+
+test("a late reply among thousands of unchecked messages is removed without reading each", async () => {
+  const { messageId } = await ticket("gapx");
+  await erase("gapx");
+  const sendToShop = (fields: object) => storeMessage(store, peer.me.principal, shop.me.principal, fields);
+  process.kill(space.pid("delivery"), "SIGSTOP");
+  await times(SEGMENT.messages, () => sendToShop({}));
+  const { seq } = await sendToShop({ replyTo: messageId });
+  const readReply = () => leaderGet(store, spaceNames("main").dm, seq);
+  expect(await readReply()).toBeDefined();
+  const removeReply = async () => {
+    await restartDelivery();
+    await expect.poll(readReply, POLL).toBeUndefined();
+  };
+  expect((await costOf(removeReply, new RegExp(`inst\\.${shop.me.id}\\.`))).reads).toBeLessThan(MAX_READS);
 });

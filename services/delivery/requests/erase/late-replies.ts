@@ -22,6 +22,8 @@ const INTERVAL_MS = pollInterval(15_000);
 const PAGE_ROWS = 256;
 /** With more senders than this, each is checked less often. */
 const MAX_CHECKS = 200;
+/** With more new direct messages than this, as after an outage, a search of the index costs less than reading them. */
+const MAX_SCANNED = 2000;
 const CURSOR = "late-replies";
 
 /** The erasure itself removes the direct messages up to the sequence `after`. */
@@ -75,7 +77,7 @@ export function removeLateReplies(context: RequestContext, signal: AbortSignal):
     const { lastSeq, atMs } = await streamState(context.store, spaceNames(context.space).dm);
     for (const [address, each] of [...bySender].slice(0, MAX_CHECKS)) {
       if (signal.aborted) return;
-      if (each.after < lastSeq) await check(context, each);
+      if (each.after < lastSeq) await check(context, each, lastSeq);
       each.after = lastSeq;
       for (const [messageId, until] of each.until) if (until < Date.now()) each.until.delete(messageId);
       bySender.delete(address);
@@ -120,11 +122,15 @@ async function saveChecked(context: RequestContext, watches: Watches, checked: C
   watches.checked = { revision, after: position.seq };
 }
 
-async function check(context: RequestContext, { sender, until, after }: WatchedSender): Promise<void> {
+async function check(context: RequestContext, { sender, until, after }: WatchedSender, lastSeq: number): Promise<void> {
   const idOf = (delivery: Delivery | undefined): string => (delivery && ownMessageId(sender, delivery)) ?? "";
   const isErased: MessageFilter = (delivery) => until.has(idOf(delivery));
-  const keys = new Set<string>();
-  for await (const { delivery } of directMessagesOf(context, sender, after))
-    if (isErased(delivery)) keys.add(lookupKey.message(sender, idOf(delivery)));
-  if (keys.size > 0) await removeMessages(context, sender, { among: [...keys], isErased });
+  const isFarBehind = lastSeq - after > MAX_SCANNED;
+  const messageIds = new Set(isFarBehind ? until.keys() : []);
+  if (!isFarBehind) {
+    for await (const { delivery } of directMessagesOf(context, sender, after))
+      if (isErased(delivery)) messageIds.add(idOf(delivery));
+  }
+  const among = [...messageIds].map((messageId) => lookupKey.message(sender, messageId));
+  if (among.length > 0) await removeMessages(context, sender, { among, isErased });
 }
