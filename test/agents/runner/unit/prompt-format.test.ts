@@ -191,7 +191,7 @@ test("only a last line that is a question gets that label in a workflow's ask", 
 
 test("a small model gets a thread's request without a label only if it is one plain line", () => {
   const promptFor = (text: string, fields = {}, hasThreads = true) => {
-    const message = { kind: "dm", from: "shop.ann", saveFilesIn: "/work/answer", text, ...fields };
+    const message = { kind: "dm", from: "shop.ann", saveFilesIn: "answer", text, ...fields };
     return writePrompt([{ heading: "", lines: [jsonLine(message)] }], {
       format: "text",
       isSmallModel: true,
