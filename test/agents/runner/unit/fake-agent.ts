@@ -38,6 +38,7 @@ export function startFakeAgent(dir = newDirectory()) {
     dm: async (_to, parts) => {
       const { state } = parts.find(({ kind }) => kind === REPLY_PART) ?? {};
       replies.push([state, parts[0].text].filter((each) => each !== undefined).join(": "));
+      return { seq: replies.length };
     },
     request: async () => child,
     requests: {
