@@ -6,7 +6,7 @@
 
 ARG KIND=manager
 ARG NODE_IMAGE=node:24-bookworm-slim
-# Any image that is based on Debian 12, Ubuntu 22.04 or a later release. See docs/operations/agent-host.md.
+# Any image that is based on Debian 12, Ubuntu 22.04 or a later release. See docs/operate/agent-host.md.
 ARG MANAGER_BASE_IMAGE=$NODE_IMAGE
 
 FROM $NODE_IMAGE AS node

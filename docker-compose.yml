@@ -1,4 +1,4 @@
-# Runs a space with `docker compose up`. See .env.example and docs/operations/deploy.md.
+# Runs a space with `docker compose up`. See .env.example and docs/operate/deploy.md.
 #
 #   trust, spaces   run once at each `up`, to create keys and accounts
 #   renewer         renews the credentials in the key volumes; it has no network
@@ -347,7 +347,7 @@ services:
     # The start script drops NET_ADMIN and SETPCAP once it has loaded the firewall rules for tasks.
     cap_add: [CHOWN, DAC_OVERRIDE, KILL, NET_ADMIN, SETGID, SETPCAP, SETUID]
     tmpfs: ["/tmp:mode=1777,size=512m,exec"]
-    # Agents run in this container. See docs/operations/agent-host.md for what they reach.
+    # Agents run in this container. See docs/operate/agent-host.md for what they reach.
     networks: [agents]
     volumes:
       - keys-manager:/keys:ro,nocopy

@@ -2,7 +2,7 @@
 #
 #   include: [cotal/include.yml]
 #
-# The application's own services are in containers.yaml, beside its team file. See docs/operations/application.md.
+# The application's own services are in containers.yaml, beside its team file. See docs/operate/application.md.
 include:
   - path:
       - docker-compose.yml

@@ -1,4 +1,4 @@
-# Adds Alertmanager, which sends alerts to the receivers that .env names. See docs/operations/monitoring.md.
+# Adds Alertmanager, which sends alerts to the receivers that .env names. See docs/operate/monitoring.md.
 services:
   alertmanager:
     image: ${COTAL_ALERTMANAGER_IMAGE:-prom/alertmanager:v0.34.2}

@@ -1,4 +1,4 @@
-# Applies the team file of the repository that contains this checkout, at each `up`. See docs/operations/application.md.
+# Applies the team file of the repository that contains this checkout, at each `up`. See docs/operate/application.md.
 #
 #   team-secrets   grants the file's actors, and writes their secrets; the application's programs start after it
 #   team           applies the rest; it starts after the services that containers.yaml makes it depend on

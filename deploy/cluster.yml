@@ -1,7 +1,7 @@
 # Three brokers and two of each daemon. Spaces get three stream replicas.
 # It refuses the data of a single broker. To move that, use deploy/grow instead.
 #   docker compose -f docker-compose.yml -f deploy/cluster.yml up -d
-# On one machine this protects only against process crashes. For several, see docs/operations/machines.md.
+# On one machine this protects only against process crashes. For several, see docs/operate/machines.md.
 x-servers: &servers nats://broker:4222,nats://broker-2:4222,nats://broker-3:4222
 # In lame-duck mode, a broker hands its streams to the others, and then closes its connections gradually.
 x-lame-duck: &lame-duck { stop_signal: SIGUSR2, stop_grace_period: 60s }

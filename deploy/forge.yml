@@ -1,5 +1,5 @@
 # Connects the manager to a repository. The image links /forge to /secrets/forge, which agents cannot enter.
-# See docs/operations/team.md.
+# See docs/operate/team.md.
 services:
   manager:
     volumes: ["./deploy/forge:/secrets/forge:ro"]

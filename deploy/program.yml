@@ -1,4 +1,4 @@
-# What an application's containers.yaml can extend. This is not an overlay. See docs/operations/application.md.
+# What an application's containers.yaml can extend. This is not an overlay. See docs/operate/application.md.
 services:
   # Has Node 24 and the package `cotal`.
   container:

@@ -48,7 +48,7 @@ begin_schedule() {
   set_cron_line "$times $search_path; $CRON_COMMAND $2 '$3' >.cotal/backup.log 2>&1"
   echo "Your crontab now has a backup $1, and $2 are kept. An alert fires if the newest is over $hours hours old."
   [ -n "$(services alertmanager)" ] ||
-    echo "This deployment has no Alertmanager to send it to you. See docs/operations/monitoring.md#receive-alerts."
+    echo "This deployment has no Alertmanager to send it to you. See docs/operate/monitoring.md#receive-alerts."
 }
 
 end_schedule() {

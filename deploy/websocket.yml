@@ -1,4 +1,4 @@
-# Turns on the broker's WebSocket listener, for a proxy that terminates TLS. See docs/operations/websocket.md.
+# Turns on the broker's WebSocket listener, for a proxy that terminates TLS. See docs/operate/websocket.md.
 #   docker compose -f docker-compose.yml -f deploy/websocket.yml up -d
 x-websocket: &websocket
   COTAL_BROKER_WEBSOCKET: "8080"

@@ -1,4 +1,4 @@
-/** An action and its caller. Kill this program at any point and run it again. Setup: docs/guides/actions.md. */
+/** An action and its caller. Kill this program at any point and run it again. Setup: docs/services/actions.md. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { connect } from "cotal";
 import { defineAction, defineCluster, handlersOf, hostEndpoint, z } from "cotal/endpoint";

@@ -1,6 +1,6 @@
 /**
  * `npm run test:helm`: tests deploy/helm/cotal against its own API server on 127.0.0.1. It is not part of CI.
- * See docs/operations/kubernetes.md.
+ * See docs/operate/kubernetes.md.
  */
 import assert from "node:assert/strict";
 import { checkAlerts } from "./helm/alert-checks.ts";

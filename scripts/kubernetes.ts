@@ -1,7 +1,7 @@
 /**
  * `npm run test:kubernetes`: runs the Helm chart's pods on one Kubernetes node, in private Linux namespaces. It is not
  * part of CI. With arguments, such as `bash`, it runs them next to the node instead of the checks.
- * See docs/operations/kubernetes.md.
+ * See docs/operate/kubernetes.md.
  */
 import {
   existsSync,

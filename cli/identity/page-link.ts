@@ -14,7 +14,7 @@ export function preparePageLink(target: Target, address: string): (secret: Secre
   if (!/^https?:\/\//i.test(address) || !URL.canParse(address))
     throw new UsageError("--page must be a URL", { next: "use one such as http://localhost:5173" });
   if (!isOwnSpace(target) || deploymentOf(target.state) !== "local") {
-    const next = "sign the page in at your identity provider, as docs/operations/websocket.md describes";
+    const next = "sign the page in at your identity provider, as docs/operate/websocket.md describes";
     throw notExecuted(ErrorCode.FailedPrecondition, "--page needs a space with sign-in that cotal up runs here", next);
   }
   const page = new URL(address);

@@ -1,5 +1,5 @@
 // A Cotal client that uses only nats.go. It reads commands from standard input and prints events as JSON lines.
-// docs/guides/build-a-client.md explains each step, and § refers to the wire specification.
+// docs/reference/build-a-client.md explains each step, and § refers to the wire specification.
 package main
 
 import (

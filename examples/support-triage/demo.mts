@@ -1,4 +1,4 @@
-/** Handles four tickets at once. Run it with `node demo.mts`, and see docs/guides/support-triage.md. */
+/** Handles four tickets at once. Run it with `node demo.mts`, and see docs/teams/support-triage.md. */
 import { createInterface } from "node:readline";
 import { startApp } from "./app.mts";
 

@@ -17,8 +17,8 @@ import { needsOwnMachine } from "../test/own-machine.ts";
 import { RULE_ID, type TitledRules, titledRules } from "./titles.ts";
 import { type Finding, type Tree } from "./tree.ts";
 
-const TABLE = "docs/appendix/conformance.md";
-const REQUIRED = "docs/appendix/required-rules.json";
+const TABLE = "docs/reference/conformance.md";
+const REQUIRED = "docs/reference/required-rules.json";
 const COLUMNS = 6;
 /** The statuses of a rule that is met, at least with a setting or because it has nothing to apply to. */
 const MET: readonly string[] = ["conforms", "strict only", "feature absent"];

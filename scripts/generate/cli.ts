@@ -8,7 +8,7 @@ import { code, codeBlock, page, table } from "./markdown.ts";
 export async function generateCli(): Promise<Generated[]> {
   const blocks = [
     "# CLI",
-    "The [glossary](glossary.md) defines the terms, such as space, actor and\noperator. See also the [capabilities](../guides/sign-in.md#grant-administrative-access) that some commands need, and the\n[exit codes](errors.md#cli-exit-codes).",
+    "The [glossary](glossary.md) defines the terms, such as space, actor and\noperator. See also the [capabilities](../operate/sign-in.md#grant-administrative-access) that some commands need, and the\n[exit codes](errors.md#cli-exit-codes).",
     "Every command accepts these options. A `COTAL_` name is an [environment variable](settings.md#the-command-line) that\nsets the same value.",
     table(
       ["Option", "Meaning"],

@@ -87,7 +87,7 @@ with code 2. Secrets are always given as file paths.
 
 Each daemon's table is complete, so shared settings are repeated. The [glossary](glossary.md) defines the
 terms, such as launcher, token exchange and trust program. The security model explains the
-[flood limits](../security/model.md#flood-limits).
+[flood limits](security.md#flood-limits).
 `;
 
 const CLI_ENVIRONMENT: readonly (readonly [string, string, string])[] = [
@@ -125,11 +125,11 @@ const CLI_ENVIRONMENT: readonly (readonly [string, string, string])[] = [
   [
     "COTAL_TEAM_FILES",
     "unset",
-    "A volume that the manager mounts at the same path, to which `cotal team up` copies personas and programs. An [application under Compose](../operations/application.md) sets it.",
+    "A volume that the manager mounts at the same path, to which `cotal team up` copies personas and programs. An [application under Compose](../operate/application.md) sets it.",
   ],
   ["COTAL_WITHOUT", "unset", "Optional services that `cotal up` does not start. Overridden by `--without`."],
   ["COTAL_SLEEP", "unset", "With `off` for `cotal up`, no [space sleeps](local-spaces.md#sleeping-spaces)."],
-  ["COTAL_BROKER_WEBSOCKET", "unset", "For `cotal up`: the [WebSocket](../operations/websocket.md) port, or `off`."],
+  ["COTAL_BROKER_WEBSOCKET", "unset", "For `cotal up`: the [WebSocket](../operate/websocket.md) port, or `off`."],
   ["COTAL_NOTIFY_DESKTOP", "unset", "With `off`, only `cotal notify desktop on` turns on desktop notifications."],
   ["COTAL_CONSOLE_URL", "unset", "The console that notifications link to. Overridden by `cotal notify set --console`."],
   ["COTAL_HEALTH_PORT", "unset", "The port of `/metrics` for `cotal notify serve` and `cotal run trigger serve`."],
@@ -147,7 +147,7 @@ const CLI_ENVIRONMENT: readonly (readonly [string, string, string])[] = [
   [
     "NATS_SERVER_BIN",
     "unset",
-    "Path to nats-server 2.12 or newer. It overrides the [other choices](../operations/broker.md).",
+    "Path to nats-server 2.12 or newer. It overrides the [other choices](../operate/broker.md).",
   ],
   [
     "COTAL_BROKER_MIRROR",

@@ -149,7 +149,7 @@ export function exchangeOpenApi() {
       title: "Cotal token exchange",
       version: "1",
       description:
-        "The routes with which a client signs in; see docs/guides/build-a-client.md. " +
+        "The routes with which a client signs in; see docs/reference/build-a-client.md. " +
         `Bodies are JSON of at most ${MAX_BODY_BYTES} bytes, unless a route says otherwise. Query strings are refused, and so are origins that are not in COTAL_WEB_ORIGINS. ` +
         "The routes for chat sessions, managers, retirement and closing sessions are not described here.",
     },

@@ -16,7 +16,7 @@ const INTRO = `# Metrics
 Each daemon serves these at \`/metrics\`, with the standard \`process_*\` and \`nodejs_*\` metrics. In a container,
 \`cotal_build_info\` has the digest of its source in the label \`build\`. Labels never contain a
 principal, channel or secret. After 100 distinct values of a label, further ones become \`other\`.
-[Monitoring](../operations/monitoring.md) says which to watch, and the [glossary](glossary.md) defines
+[Monitoring](../operate/monitoring.md) says which to watch, and the [glossary](glossary.md) defines
 the terms, such as primary auth process, ledger and member group.
 
 The label \`code\` is an [error code](errors.md#error-codes), \`group\` is a member group, and \`listener\` (or \`face\`) is a listener of the
@@ -29,15 +29,15 @@ export function generateMetrics(): Generated[] {
     metricsTable("shared", "<daemon>"),
     ...DAEMON_NAMES.flatMap((name) => [`## ${code(name)}`, metricsTable(`services/${name}`, name)]),
     "## `notifier`",
-    "[`cotal notify serve`](../guides/notifications.md) has only these metrics.",
+    "[`cotal notify serve`](../teams/notifications.md) has only these metrics.",
     metricsTable("cli/webhooks/notify", "notifier"),
     "## `triggers`",
-    "[`cotal run trigger serve`](../guides/triggers.md) has only these metrics.",
+    "[`cotal run trigger serve`](../coding/triggers.md) has only these metrics.",
     metricsTable("cli/webhooks/triggers", "triggers"),
-    "After its first [A2A](../guides/publish-a2a.md) call, it also has:",
+    "After its first [A2A](../teams/publish-a2a.md) call, it also has:",
     metricsTable("cli/a2a", "triggers"),
     "## `console`",
-    "The [console](../guides/console.md)'s server has only these metrics, on `COTAL_CONSOLE_METRICS_PORT`.",
+    "The [console](../teams/console.md)'s server has only these metrics, on `COTAL_CONSOLE_METRICS_PORT`.",
     metricsTable("console/server", "console"),
   );
   return [{ file: "docs/reference/metrics.md", text }];

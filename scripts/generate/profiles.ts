@@ -1,4 +1,4 @@
-/** Generates docs/appendix/profiles.md from the permission matrix in shared/profiles. */
+/** Generates docs/reference/profiles.md from the permission matrix in shared/profiles. */
 import { type BuiltProfile, PROFILES, isBuilt, type ProfileName, profileRows } from "../../shared/profiles/matrix.ts";
 import { pairedDeny } from "../../shared/profiles/permissions.ts";
 import type { Row } from "../../shared/core/contract/permission-row.ts";
@@ -8,7 +8,7 @@ import { EXAMPLE_HOLDERS } from "./example-holders.ts";
 import type { Generated } from "./generated.ts";
 import { code, duration, generatedNotice, table } from "./markdown.ts";
 
-export const PROFILES_FILE = "docs/appendix/profiles.md";
+export const PROFILES_FILE = "docs/reference/profiles.md";
 
 const INTRO = `# Permission profiles
 

@@ -4,23 +4,23 @@ import type { Generated } from "./generated.ts";
 import { code, codeBlock, page, table } from "./markdown.ts";
 
 const ENTRY_POINTS = [
-  ["cotal", "shared/sdk/index.ts", "Connect, [send and receive messages](../guides/sdk.md), and call endpoints."],
-  ["cotal/endpoint", "shared/sdk/endpoint/index.ts", "Declare and [host an endpoint](../guides/endpoints.md)."],
+  ["cotal", "shared/sdk/index.ts", "Connect, [send and receive messages](../teams/sdk.md), and call endpoints."],
+  ["cotal/endpoint", "shared/sdk/endpoint/index.ts", "Declare and [host an endpoint](../services/endpoints.md)."],
   [
     "cotal/signing",
     "shared/delegation/client/index.ts",
-    "Sign and verify JSON documents (artifacts), such as [handles](../guides/handles.md) and [receipts](../guides/receipts.md).",
+    "Sign and verify JSON documents (artifacts), such as [handles](../services/handles.md) and [receipts](../services/receipts.md).",
   ],
-  ["cotal/runs", "shared/workflows/client/index.ts", "Start and control [workflow runs](../guides/workflows.md)."],
-  ["cotal/serving", "shared/serving/index.ts", "Send and handle [signed commands over HTTP](../guides/serving.md)."],
-  ["cotal/agents", "shared/sdk/agents/index.ts", "Spawn and control [managed agents](../guides/teams.md)."],
+  ["cotal/runs", "shared/workflows/client/index.ts", "Start and control [workflow runs](../teams/workflows.md)."],
+  ["cotal/serving", "shared/serving/index.ts", "Send and handle [signed commands over HTTP](../services/serving.md)."],
+  ["cotal/agents", "shared/sdk/agents/index.ts", "Spawn and control [managed agents](../teams/teams.md)."],
   ["cotal/signed-in", "shared/local/signed-in.ts", "Connect with the sign-in that the CLI has stored."],
 ] as const;
 
 const INTRO = `# SDK
 
 The package's exports, as ES modules. Start with [connect](#connect), [SessionOptions](#sessionoptions) and
-[Session](#session), or with the [SDK guide](../guides/sdk.md). The [glossary](glossary.md) defines the terms.
+[Session](#session), or with the [SDK guide](../teams/sdk.md). The [glossary](glossary.md) defines the terms.
 Section signs (§) refer to the [protocol](protocol.md#section-numbers). The type declarations need \`@types/node\`.`;
 
 const NOTATION = `A type that you cannot import by name is shown after \`// Not exported\`, under the module's first export that uses it.

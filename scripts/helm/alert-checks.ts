@@ -31,7 +31,7 @@ export function checkAlerts({ list, sandbox }: Cluster): void {
     assert(expr.includes(OWN) && !expr.replaceAll(`{${OWN},`, "").includes("{"), `not limited to the release: ${expr}`);
     assert.doesNotMatch(expr, /proxy/, "needs the proxy of Compose");
     if (annotations === undefined) continue;
-    assert.match(annotations.runbook_url, /^https:\/\/example\.com\/cotal\/docs\/operations\/monitoring\.md#/);
+    assert.match(annotations.runbook_url, /^https:\/\/example\.com\/cotal\/docs\/operate\/monitoring\.md#/);
   }
   evaluate(sandbox, spec);
   checkInhibitRule();
@@ -111,7 +111,7 @@ function expectAlert(alert: string, series: Record<string, number>, labels?: str
 function checkInhibitRule(): void {
   const [compose] = (parse(readFileSync("deploy/alertmanager/routes.yml", "utf8")) as Routes).inhibit_rules;
   const target_matchers = ['alertname=~"Cotal.+"', ...compose.target_matchers];
-  assert.deepEqual(parse(blockWith("operations/kubernetes.md", "inhibit_rules")), {
+  assert.deepEqual(parse(blockWith("operate/kubernetes.md", "inhibit_rules")), {
     inhibit_rules: [{ ...compose, target_matchers, equal: ["namespace", "service"] }],
   });
 }

@@ -1,4 +1,4 @@
-/** Runs the commands of docs/operations/kubernetes.md next to the node of node.sh, and checks their effects. */
+/** Runs the commands of docs/operate/kubernetes.md next to the node of node.sh, and checks their effects. */
 import assert from "node:assert/strict";
 import { statSync } from "node:fs";
 import {

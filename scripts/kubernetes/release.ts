@@ -15,7 +15,7 @@ export const KUBECTL = "kubectl -n cotal";
 export const COTAL = `${KUBECTL} exec cotal-trust-0 -- cotal`;
 
 /** Returns the commands of the code block that contains the text. */
-export const documented = (text: string): string[] => commandsOf(blockWith("operations/kubernetes.md", text));
+export const documented = (text: string): string[] => commandsOf(blockWith("operate/kubernetes.md", text));
 
 const parseLines = (text: string): Item[] =>
   text.split("\n").flatMap((line) => (line === "" ? [] : (JSON.parse(line) as Item)));

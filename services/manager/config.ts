@@ -121,7 +121,7 @@ const SETTINGS = {
     env: "COTAL_MANAGER_MOVE_AFTER_SECONDS",
     schema: wholeNumber(0, 604_800),
     default: 300,
-    doc: "How long another manager may give no answer before this one [moves its tasks](../operations/managers.md#when-a-manager-is-lost). With 0, this manager moves none by itself. Give all managers of a space the same value.",
+    doc: "How long another manager may give no answer before this one [moves its tasks](../operate/managers.md#when-a-manager-is-lost). With 0, this manager moves none by itself. Give all managers of a space the same value.",
     example: "60",
   }),
   maxStoredMib: setting({
@@ -136,7 +136,7 @@ const SETTINGS = {
     schema: line
       .refine((list) => !parseOrigins(list).includes(undefined), "expected origins, separated by commas")
       .optional(),
-    doc: "The origins that [A2A agents](../guides/a2a.md#addresses-and-credentials) may call, besides the `url` in a persona file on this host.",
+    doc: "The origins that [A2A agents](../teams/a2a.md#addresses-and-credentials) may call, besides the `url` in a persona file on this host.",
     example: "http://triage:9000,https://files.example.com",
   }),
   keepAwake: setting({

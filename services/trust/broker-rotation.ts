@@ -83,7 +83,7 @@ function pushEveryAccount(state: string, server: string, trust: BrokerTrust, nex
       throw notExecuted(
         ErrorCode.FailedPrecondition,
         "not every server trusts the new operator key yet",
-        "restart the broker as docs/operations/rotate.md describes, then run this again",
+        "restart the broker as docs/operate/rotate.md describes, then run this again",
       );
     }
     const paths = trustPaths(state);

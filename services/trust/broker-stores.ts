@@ -12,7 +12,7 @@ import { parseJson } from "../../shared/core/contract/json.ts";
 import { listIfThere, readIfThere } from "../../shared/core/files.ts";
 import { readTrustJson, trustPaths, writePrivate } from "../../shared/identity/keys/folder.ts";
 
-const GUIDE = "docs/operations/scale.md#grow-to-three-brokers";
+const GUIDE = "docs/operate/scale.md#grow-to-three-brokers";
 
 const StreamFile = z.looseObject({ num_replicas: z.number() });
 

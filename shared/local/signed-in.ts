@@ -34,7 +34,7 @@ export type SignedInOptions = {
 /**
  * Returns credentials for `connect`. The stored login is read on each use, so a later `cotal login` takes effect.
  * Connecting wakes a local space that sleeps.
- * @see docs/guides/sdk.md#receive-and-reply
+ * @see docs/teams/sdk.md#receive-and-reply
  */
 export function signedIn({ actor, space, state = defaultState(process.env) }: SignedInOptions): UserCredentials {
   if (space !== undefined) return userCredentials({ state, space }, actor);
@@ -85,7 +85,7 @@ export type SecretLogin = {
  * Returns all the options for `connect` or `hostEndpoint` from a secret's file, which also says where the space is.
  * The default file is the one that `COTAL_SECRET_FILE` names.
  * @example const session = await connect(fromSecret());
- * @see docs/operations/application.md#connect-a-container
+ * @see docs/operate/application.md#connect-a-container
  */
 export function fromSecret(file = process.env["COTAL_SECRET_FILE"]): SecretLogin {
   if (!file) {

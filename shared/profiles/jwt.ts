@@ -51,7 +51,7 @@ export async function mintUser<Name extends BuiltProfile>(request: MintRequest<N
   if (!isBuilt(name)) {
     throw new CotalError(ErrorCode.Unimplemented, `no credential can be minted as ${name}`, {
       outcome: Outcome.NotExecuted,
-      next: "see docs/appendix/profiles.md for the available profiles",
+      next: "see docs/reference/profiles.md for the available profiles",
     });
   }
   const profile = PROFILES[request.profile];

@@ -82,7 +82,7 @@ test.each(["auto", "legacy"])(
 
 test("the manual's client gets an answer", async () => {
   const { port } = await startInstance();
-  const { text } = blocksOf(readPage("docs/guides/publish-mcp.md")).find(({ language }) => language === "python");
+  const { text } = blocksOf(readPage("docs/teams/publish-mcp.md")).find(({ language }) => language === "python");
   const { stdout } = await execa(python, ["-c", text.replace("7880", String(port))], { env });
   expect(stdout).toBe("answered Where is order 17?;");
 });

@@ -51,7 +51,7 @@ test("the manual's client gets a managed agent's answer", async () => {
   await space.json("spawn", "clerk");
   await space.json("actor", "secret", "shop", "--out", join(space.root, "shop.secret"));
   await space.json("agent", "publish", "support", "--role", "desk", "--caller", "shop");
-  const { text } = blocksOf(readPage("docs/guides/publish-a2a.md")).find(({ language }) => language === "python");
+  const { text } = blocksOf(readPage("docs/teams/publish-a2a.md")).find(({ language }) => language === "python");
   const { stdout } = await execa(python, ["-c", text.replace("7880", String(port))], { cwd: space.root });
   expect(stdout).toMatch(/\[scripted\].*TASK_STATE_COMPLETED/s);
 });

@@ -59,7 +59,7 @@ import { pool } from "./pool/pool.ts";
 
 type Benches = Readonly<Record<string, (report: Report) => Promise<void>>>;
 
-/** These give the figures of docs/performance.md, so they run the installed package. */
+/** These give the figures of docs/reference/performance.md, so they run the installed package. */
 const INSTALLED: Benches = {
   do: doTask,
   "do-large": largeRepository,
@@ -133,7 +133,7 @@ const FROM_CHECKOUT: Benches = {
 const BENCHES = { ...INSTALLED, ...FROM_CHECKOUT };
 const USAGE = `usage: npm run bench -- NAME [--json] [--full]
 
-Of the installed package, as in docs/performance.md:
+Of the installed package, as in docs/reference/performance.md:
   ${Object.keys(INSTALLED).join(", ")}
 
 Of the checkout, for development:

@@ -51,7 +51,7 @@ let peer: Session;
 const peerItems: InboxItem[] = [];
 
 async function bundlePage(): Promise<string> {
-  const chat = blockWith("operations/websocket.md", "// chat.js")
+  const chat = blockWith("operate/websocket.md", "// chat.js")
     .replace("wss://cotal.example.com/nats", `ws://127.0.0.1:${webSocketPort}`)
     .replace("https://cotal.example.com", exchange);
   writeFileSync(join(project.directory, "chat.js"), chat);

@@ -78,7 +78,7 @@ describe.skipIf(!hasRelease)("the SDK", { timeout: 600_000 }, () => {
   });
 });
 
-/** Does what `docs/guides/build-a-client.md` says, and counts the replies to each call. */
+/** Does what `docs/reference/build-a-client.md` says, and counts the replies to each call. */
 async function plainClient(cli: Cli, server: string) {
   const { principal, uid } = readCredsFile(operatorFile(cli)).view;
   const authenticator = credsAuthenticator(readFileSync(operatorFile(cli)));

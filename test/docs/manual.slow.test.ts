@@ -140,9 +140,9 @@ function expectLines(output: string, expected: string): void {
 }
 
 const RUNS_HERE: Record<string, boolean> = {
-  "docs/guides/sandbox.md": TESTS_SANDBOX,
+  "docs/coding/sandbox.md": TESTS_SANDBOX,
   // A plan takes 20 CPU seconds, so it is a long case.
-  "docs/guides/plans.md": Boolean(process.env["COTAL_TEST_THOROUGH"]),
+  "docs/coding/plans.md": Boolean(process.env["COTAL_TEST_THOROUGH"]),
 };
 
 /** The guides that a new user follows. The others are long cases. */

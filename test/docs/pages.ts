@@ -6,26 +6,39 @@ import type { CodeBlock } from "../support/programs/documented.ts";
 export const ROOT = join(import.meta.dirname, "..", "..");
 
 /** `tutorial.ts` runs this page, because its commands depend on the directory and ask several questions. */
-export const TUTORIAL = "docs/tutorial.md";
+export const TUTORIAL = "docs/coding/tutorial.md";
 
 /** Starting a space costs more than most pages' commands, so the pages of each list run in one space, in order. */
 const SHARED_SPACES = [
-  ["docs/guides/changes.md", "docs/guides/sandbox.md", "docs/guides/plans.md", "docs/guides/console.md"],
-  ["docs/guides/approvals.md", "docs/guides/endpoints.md", "docs/guides/handles.md"],
-  ["docs/guides/notifications.md", "docs/guides/guards.md", "docs/guides/records.md"],
-  ["docs/guides/actions.md", "docs/guides/receipts.md", "docs/guides/sessions.md"],
-  ["docs/operations/requests.md"],
-  ["docs/guides/triggers.md", "docs/operations/storage.md"],
-  ["docs/operations/local.md", "docs/operations/doctor.md", "docs/guides/messaging.md", "docs/operations/anchors.md"],
+  ["docs/coding/changes.md", "docs/coding/sandbox.md", "docs/coding/plans.md", "docs/teams/console.md"],
+  ["docs/teams/approvals.md", "docs/services/endpoints.md", "docs/services/handles.md"],
+  ["docs/teams/notifications.md", "docs/services/guards.md", "docs/services/records.md"],
+  ["docs/services/actions.md", "docs/services/receipts.md", "docs/services/sessions.md"],
+  ["docs/operate/requests.md"],
+  ["docs/coding/triggers.md", "docs/operate/storage.md"],
+  ["docs/operate/local.md", "docs/operate/doctor.md", "docs/teams/messaging.md", "docs/operate/anchors.md"],
 ];
 
 /** These guides need Python or a server, so the tests that their `run by` comments name run all of their commands. */
-const RUN_ELSEWHERE = ["docs/guides/a2a.md", "docs/guides/python.md", "docs/guides/support-triage.md"];
+const RUN_ELSEWHERE = ["docs/teams/a2a.md", "docs/teams/python.md", "docs/teams/support-triage.md"];
+
+/** The pages of the books for developers. Each has one task, and opens with an example. */
+export const GUIDES = globSync("docs/{teams,coding,services}/*.md", { cwd: ROOT }).filter(
+  (page) => page !== TUTORIAL && !page.endsWith("/README.md"),
+);
+
+const OTHER_PAGES = [
+  "README.md",
+  "docs/start/install.md",
+  "docs/start/concepts.md",
+  "docs/operate/sign-in.md",
+  "docs/reference/build-a-client.md",
+];
 
 /** The pages to run, as one list for each space. */
 export const PAGES_BY_SPACE = [
   ...SHARED_SPACES,
-  ...globSync(["README.md", "docs/install.md", "docs/concepts.md", "docs/guides/*.md"], { cwd: ROOT })
+  ...[...OTHER_PAGES, ...GUIDES]
     .filter((page) => !SHARED_SPACES.flat().includes(page) && !RUN_ELSEWHERE.includes(page))
     .map((page) => [page]),
 ];

@@ -1,4 +1,4 @@
-/** Sets up the project of docs/guides/python.md with the installed package, and runs that page's commands in it. */
+/** Sets up the project of docs/teams/python.md with the installed package, and runs that page's commands in it. */
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -10,7 +10,7 @@ import { projectWithTarball } from "../support/programs/installed-package.ts";
 import { startResponsesModel } from "./responses-model.ts";
 
 export const POLL = { timeout: 120_000, interval: 500 };
-export const block = (text: string): string => blockWith("guides/python.md", text);
+export const block = (text: string): string => blockWith("teams/python.md", text);
 
 export async function startPythonGuide() {
   const scratch = mkdtempSync(join(tmpdir(), "cotal-python-"));

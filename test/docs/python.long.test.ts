@@ -1,4 +1,4 @@
-/** Follows docs/guides/python.md with the installed package. It needs the registries of Python and npm. */
+/** Follows docs/teams/python.md with the installed package. It needs the registries of Python and npm. */
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { freePort } from "../support/broker/nats-server.ts";
 import { matching } from "../support/programs/cli.ts";

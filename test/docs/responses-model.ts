@@ -1,4 +1,4 @@
-/** A stand-in for OpenAI's Responses API, which plays the refund agent of docs/guides/python.md. */
+/** A stand-in for OpenAI's Responses API, which plays the refund agent of docs/teams/python.md. */
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { type IncomingMessage, type ServerResponse, createServer } from "node:http";

@@ -1,4 +1,4 @@
-/** Follows docs/guides/support-triage.md with the installed package. It needs the npm registry. */
+/** Follows docs/teams/support-triage.md with the installed package. It needs the npm registry. */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -11,7 +11,7 @@ test("the support application runs with one command, and its tests pass", { time
   onTestFinished(() => rmSync(scratch, { recursive: true }));
   const project = await projectWithTarball(scratch);
   const shell = (script: string) => project.run("sh", "-ec", `echo y | (${script})`);
-  const [demo, output, simulation, tests] = blocksOf(readPage("docs/guides/support-triage.md")).map(({ text }) => text);
+  const [demo, output, simulation, tests] = blocksOf(readPage("docs/teams/support-triage.md")).map(({ text }) => text);
 
   const printed = await shell(demo);
   for (const ticket of output.split(/\n(?=>)/)) expect(printed).toContain(ticket);

@@ -1,5 +1,5 @@
 /**
- * Follows docs/tutorial.md as a reader would, on a terminal.
+ * Follows docs/coding/tutorial.md as a reader would, on a terminal.
  *
  * - An `sh` block starts in the directory where the previous one ended. It must succeed, unless it ends in `# fails`.
  * - The `text` blocks after it list whole lines that the terminal must show, in that order. `…` matches anything, and

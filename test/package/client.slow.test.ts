@@ -72,9 +72,9 @@ test("it has the licence, and the notices of the libraries that it bundles", () 
 });
 
 test("install.md names the script that packs it, and the version of the addon that Node 20 needs", () => {
-  expect(blockWith("install.md", "cotal-client-")).toContain("npm run pack:client");
+  expect(blockWith("start/install.md", "cotal-client-")).toContain("npm run pack:client");
   const addon = `${LOCK_ADDON}@${manifest.dependencies[LOCK_ADDON]}`;
-  documentedCommand("install.md", `npm install ${addon}`);
+  documentedCommand("start/install.md", `npm install ${addon}`);
   expect(readFileSync(inPackage("README.md"), "utf8")).toContain(addon);
 });
 
@@ -114,7 +114,7 @@ describe.each([
   });
 
   test("the programs of the SDK guide run", async () => {
-    const programs = codeBlocks("docs/guides/sdk.md").filter(({ language }) => language === "js");
+    const programs = codeBlocks("docs/teams/sdk.md").filter(({ language }) => language === "js");
     const names = programs.map(({ text }) => /^\/\/ (\S+)/.exec(text)?.[1]);
     expect(names).toEqual(["answer.mjs", "greet.mjs", "echo.mjs"]);
     programs.forEach(({ text }, index) => save(names[index], text));
@@ -155,7 +155,7 @@ describe.each([
   });
 
   test("a program starts a run, and reads a workflow that imports the built-in one", async () => {
-    save("double.mjs", blockWith("guides/workflows.md", "// double.mjs"));
+    save("double.mjs", blockWith("teams/workflows.md", "// double.mjs"));
     expect(await run("double.mjs")).toBe("completed 42");
     writeFileSync(inProject("task.ts"), 'import * as task from "cotal/workflows/do";');
     const read = 'console.log(JSON.stringify((await import("cotal-client/runs")).readWorkflow("task.ts")))';

@@ -87,7 +87,7 @@ describe(`installed from ${isTarball ? "a tarball" : "a git URL"}`, () => {
       statSync(join(installed, file)).isFile(),
     );
     const read = (file: string): string => readFileSync(join(installed, file), "utf8");
-    expect(files).toContain("docs/tutorial.md");
+    expect(files).toContain("docs/coding/tutorial.md");
     expect(checkLinks({ files, read }).problems).toEqual([]);
   });
 
@@ -120,7 +120,7 @@ describe(`installed from ${isTarball ? "a tarball" : "a git URL"}`, () => {
   test.runIf(isTarball)(
     "a service goes from proposal to first call by the guide's commands",
     async ({ onTestFinished }) => {
-      const block = (text: string): string => blockWith("guides/services.md", text);
+      const block = (text: string): string => blockWith("services/services.md", text);
       const shell = (text: string) => project.run("bash", "-ec", withLocalCotal(block(text)));
       await shell("endpoint assign");
       writeFileSync(join(project.directory, "notes.mjs"), block("// notes.mjs").replace("127.0.0.1:4222", server));
@@ -205,7 +205,7 @@ describe(`installed from ${isTarball ? "a tarball" : "a git URL"}`, () => {
 
   // Last, because it replaces the grant of `cli`.
   test.runIf(isTarball)("a remote manager runs an agent by the guide's commands", async ({ onTestFinished }) => {
-    const block = (text: string): string => withLocalCotal(blockWith("guides/remote-manager.md", text));
+    const block = (text: string): string => withLocalCotal(blockWith("teams/remote-manager.md", text));
     await project.run("bash", "-ec", block("actor grant"));
     const manager = execa("bash", ["-c", `exec ${block("# keeps running")}`], {
       cwd: project.directory,

@@ -19,8 +19,8 @@ test(
     const installed = ["global/lib/node_modules/cotal", ".local/state/cotal", ".local/share/cotal"];
     const remaining = () => installed.filter((path) => existsSync(join(home, path)));
     expect(remaining()).toEqual(installed);
-    await shell(blockWith("install.md", "npm uninstall"));
-    await shell(blockWith("install.md", "rm -rf"));
+    await shell(blockWith("start/install.md", "npm uninstall"));
+    await shell(blockWith("start/install.md", "rm -rf"));
     expect(remaining()).toEqual([]);
   },
 );

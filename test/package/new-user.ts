@@ -1,4 +1,4 @@
-/** Follows docs/install.md and the tutorial as written, in a user's shell with the machine's Node and a new home directory. */
+/** Follows docs/start/install.md and the tutorial as written, in a user's shell with the machine's Node and a new home directory. */
 import { cpSync } from "node:fs";
 import { homedir } from "node:os";
 import { delimiter, join } from "node:path";
@@ -13,7 +13,7 @@ import { startMirror } from "../support/http/mirror.ts";
 import { git } from "../support/changes/repository.ts";
 
 export function installLine(start: string): string {
-  const lines = codeBlocks("docs/install.md").flatMap(({ text }) => commandsOf(text));
+  const lines = codeBlocks("docs/start/install.md").flatMap(({ text }) => commandsOf(text));
   const found = lines.filter((line) => line.startsWith(start));
   expect(found).toHaveLength(1);
   return found.join();

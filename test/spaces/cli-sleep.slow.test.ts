@@ -122,7 +122,7 @@ test("an unused space sleeps, status says so without waking it, and a command wa
   expect([sleeping(), (await daemonsOf("lab")).length]).toEqual([[], 5]);
 });
 
-/** Does what `docs/guides/build-a-client.md` says. It reads the exchange's file once, and uses nothing else of Cotal. */
+/** Does what `docs/reference/build-a-client.md` says. It reads the exchange's file once, and uses nothing else of Cotal. */
 function otherClient() {
   const { url, capability } = JSON.parse(readFileSync(launcherPaths(local.state).exchangeFile("lab"), "utf8"));
   const post = (path: string, body: object, more = {}): Promise<Response> => {

@@ -1,4 +1,4 @@
-/** The flow of docs/operations/team.md on a local space, with a real Gitea. */
+/** The flow of docs/operate/team.md on a local space, with a real Gitea. */
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";

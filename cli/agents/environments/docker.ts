@@ -128,7 +128,7 @@ function docker(args: readonly string[], input = ""): Promise<{ readonly stdout:
     const child = execFile("docker", args, { timeout: TIMEOUT_MS }, (error, stdout, stderr) => {
       if (error === null) return resolve({ stdout, stderr });
       const why = error.code === "ENOENT" ? "the command is not installed" : keepStart(oneLine(stderr.trim()), 500);
-      const next = "check that Docker is running and has the image; see docs/operations/environments.md";
+      const next = "check that Docker is running and has the image; see docs/operate/environments.md";
       reject(new CotalError(ErrorCode.FailedPrecondition, `docker ${args[0]} failed: ${why}`, { next }));
     });
     // A broken pipe means that the command has exited, which is reported above.

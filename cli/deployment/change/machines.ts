@@ -85,7 +85,7 @@ export async function beginGrowth(checkout: Checkout, args: readonly string[], o
 function replaced(checkout: Checkout, [name = "", text]: readonly string[]): Machine[] {
   const { cluster } = readDescription(checkout);
   if (cluster?.machines === undefined) {
-    const next = "to replace a broker on one machine, see docs/operations/replace-broker.md";
+    const next = "to replace a broker on one machine, see docs/operate/replace-broker.md";
     throw notExecuted(ErrorCode.FailedPrecondition, "the deployment does not run on three machines", next);
   }
   const isReplaced = (index: number): boolean => BROKERS[index] === name;

@@ -92,5 +92,5 @@ export async function scale(checkout: Checkout, [space, ...args]: readonly strin
   }
   const removed = before.services.filter(({ name }) => !layout.services.some((service) => service.name === name));
   for (const { name } of removed.filter(({ from }) => isManager(from)))
-    out.lines(`${name} stops with its agents, and its volumes stay. See docs/operations/scale.md#managers.`);
+    out.lines(`${name} stops with its agents, and its volumes stay. See docs/operate/scale.md#managers.`);
 }

@@ -26,7 +26,7 @@ export type RollbackRequest = {
   readonly plainVolumes: readonly string[];
 };
 
-const MANUAL = "see docs/operations/upgrade.md#go-back";
+const MANUAL = "see docs/operate/upgrade.md#go-back";
 
 /** What a backup has, and the keys, which a restore generates again. Prometheus's history and other volumes stay. */
 const DATA_VOLUME = /^(?:state|desk|key-copy|(?:keys|broker|cluster)-.*|(?:managed|workspace)(?:-.*)?)$/;

@@ -42,7 +42,7 @@ export function assertHasProvider({ kind, url }: Site, env: EnvFile): void {
   throw notExecuted(
     ErrorCode.FailedPrecondition,
     "people need an identity provider, and set-up can register Cotal only at a Gitea with HTTPS",
-    "set COTAL_IDP_ISSUER and COTAL_IDP_AUDIENCE in .env, as docs/operations/identity-providers.md describes",
+    "set COTAL_IDP_ISSUER and COTAL_IDP_AUDIENCE in .env, as docs/operate/identity-providers.md describes",
   );
 }
 

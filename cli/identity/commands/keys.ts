@@ -62,7 +62,7 @@ async function finish(invocation: Invocation<KeyOptions>): Promise<void> {
 }
 
 const brokerRestartHint = (state: string): string =>
-  runningStack(state) === undefined ? "restart the broker as docs/operations/rotate.md describes" : RESTART_HINT;
+  runningStack(state) === undefined ? "restart the broker as docs/operate/rotate.md describes" : RESTART_HINT;
 
 async function rotateBroker({ target, out }: Invocation<object>): Promise<void> {
   const { state } = target();

@@ -84,7 +84,7 @@ export function raftGroupFindings({ raftGroups }: Pick<ClusterHealth, "raftGroup
       check: BROKER_CHECK,
       level: "warning",
       message: `server ${server} holds ${count} Raft groups; beyond about ${ADVISED_RAFT_GROUPS}, a cluster is busy even while idle, and recovers slowly`,
-      next: "in a space with many agents, run cotal space inboxes --replicas 1: its inboxes then need no groups, but recently acknowledged messages can arrive again when a broker is lost; or move spaces to another cluster; see docs/operations/sizing.md",
+      next: "in a space with many agents, run cotal space inboxes --replicas 1: its inboxes then need no groups, but recently acknowledged messages can arrive again when a broker is lost; or move spaces to another cluster; see docs/operate/sizing.md",
     },
   ];
 }
@@ -97,7 +97,7 @@ function silentFindings(health: ClusterHealth): Finding[] {
     check: BROKER_CHECK,
     level: "error",
     message: `${server} does not answer: it is stopped, frozen, or cut off from ${others}`,
-    next: "bring it back, and stop no other server meanwhile; if it is lost for good, follow docs/operations/replace-broker.md",
+    next: "bring it back, and stop no other server meanwhile; if it is lost for good, follow docs/operate/replace-broker.md",
   }));
 }
 

@@ -65,8 +65,7 @@ const rotationFinding = (step: "restart" | "finish"): Finding => ({
   check: "broker keys",
   level: "warning",
   message: "a rotation of the broker's keys is unfinished, so the old keys still work",
-  next:
-    step === "finish" ? "run cotal keys finish --broker" : "restart the broker as docs/operations/rotate.md describes",
+  next: step === "finish" ? "run cotal keys finish --broker" : "restart the broker as docs/operate/rotate.md describes",
 });
 
 const ackFormatFinding = (name: string): Finding => ({
@@ -80,7 +79,7 @@ const missingServerFinding = (reason: string): Finding => ({
   check: "broker servers",
   level: "error",
   message: `not every server reported its limits: ${reason}`,
-  next: "bring all servers in the cluster back online; if one is lost for good, follow docs/operations/replace-broker.md",
+  next: "bring all servers in the cluster back online; if one is lost for good, follow docs/operate/replace-broker.md",
 });
 
 function limitFindings(name: string, limits: ServerLimits): Finding[] {

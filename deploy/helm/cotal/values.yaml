@@ -1,4 +1,4 @@
-# See docs/operations/kubernetes.md. Every `env` is a map of variables from docs/reference/settings.md.
+# See docs/operate/kubernetes.md. Every `env` is a map of variables from docs/reference/settings.md.
 # These values need three nodes. For a smaller cluster, start from values-small.yaml.
 
 # Build it from the Dockerfile. Use a new tag for each build, or pods are not replaced.
@@ -11,7 +11,7 @@ spaces: [main]
 # Starts only the brokers and the trust pod, and creates no space, so that `cotal restore` can.
 restoring: false
 
-# For all daemons, including the OTEL_* variables of docs/operations/tracing.md.
+# For all daemons, including the OTEL_* variables of docs/operate/tracing.md.
 # COTAL_MAX_CREDENTIAL_SECONDS also applies to the trust pod.
 env: {}
 # A ConfigMap whose `ca.crt` holds additional certificate authorities.

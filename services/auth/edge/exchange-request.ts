@@ -143,5 +143,5 @@ const RESERVED_ACTOR = invalidRequest(
 const UNKNOWN_VIEW = invalidRequest(
   "view-unknown",
   "the requested view does not exist",
-  "docs/appendix/profiles.md lists the views",
+  "docs/reference/profiles.md lists the views",
 );

@@ -242,7 +242,7 @@ async function authoriseView(
   function refusedView(reason: string, code: ErrorCode, detail: string): RouteResult {
     const error = `the view ${requested.view} ${detail}`;
     return {
-      answer: refuse({ code, reason, error, next: "see docs/appendix/profiles.md for the requirements of each view" }),
+      answer: refuse({ code, reason, error, next: "see docs/reference/profiles.md for the requirements of each view" }),
       result: reason,
     };
   }

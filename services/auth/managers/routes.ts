@@ -143,5 +143,5 @@ const LOOPBACK_ONLY = refuse({
   code: ErrorCode.PermissionDenied,
   reason: "view-face",
   error: "a manager can register only at the space's loopback exchange",
-  next: "forward its port with ssh -L and pass --register-at URL, or pass --register-at broker if the space allows it; see docs/guides/remote-manager.md",
+  next: "forward its port with ssh -L and pass --register-at URL, or pass --register-at broker if the space allows it; see docs/teams/remote-manager.md",
 });

@@ -1,5 +1,5 @@
 /**
- * Wraps a command so that it runs in a sandbox. See docs/guides/sandbox.md for what that allows.
+ * Wraps a command so that it runs in a sandbox. See docs/coding/sandbox.md for what that allows.
  *
  * Invariants
  * 1. If the sandbox cannot be made as described, this throws. It never returns a weaker one.

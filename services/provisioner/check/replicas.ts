@@ -25,7 +25,7 @@ function leaderlessFindings(streams: readonly NamedHealth[]): Finding[] {
   const message = `these streams have no leader, so writes to them fail: ${leaderless.join(", ")}`;
   const remedy =
     countStopped(streams) > 0
-      ? 'if a server is stopped, start it; if the brokers log "last msgid mismatch", do not restart them, but follow docs/operations/repair-stream.md'
+      ? 'if a server is stopped, start it; if the brokers log "last msgid mismatch", do not restart them, but follow docs/operate/repair-stream.md'
       : "if it lasts, read the brokers' logs";
   const next = `an election takes seconds, so check again; ${remedy}`;
   return [{ check: CHECK, level: "error", message, next }];

@@ -144,7 +144,7 @@ export function installCopy(root: string, text: string): void {
     throw notExecuted(
       ErrorCode.FailedPrecondition,
       "the first machine has the keys of another deployment, so this machine keeps its own",
-      "if the first machine has lost its volumes, follow docs/operations/machines.md#replace-the-first-machine",
+      "if the first machine has lost its volumes, follow docs/operate/machines.md#replace-the-first-machine",
     );
   }
   writePrivate(join(root, COPY_FILE), text);

@@ -41,7 +41,7 @@ const INTERRUPTIONS: readonly DetachReason[] = ["disconnected", "expired", "mana
 
 /**
  * Opens a terminal agent's screen, or another agent's transcript. Requires the capability `approve` or `admin`.
- * @see docs/guides/attach.md#from-a-program
+ * @see docs/teams/attach.md#from-a-program
  */
 export async function attach(session: Viewer, agent: AgentAddress, options: AttachOptions = {}): Promise<Attachment> {
   const { signal, reconnectMs = RECONNECT_MS } = options;

@@ -1,4 +1,4 @@
-/** The `commands` of a team file: the programs that workflows may run. See docs/guides/changes.md. */
+/** The `commands` of a team file: the programs that workflows may run. See docs/coding/changes.md. */
 import { z } from "zod";
 import { ID_TOKEN } from "../../core/contract/grammar.ts";
 import { isObject } from "../../core/contract/json.ts";

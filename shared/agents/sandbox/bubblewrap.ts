@@ -10,7 +10,7 @@ export const ISOLATION = ["--unshare-user", "--unshare-pid", "--unshare-ipc", "-
 
 const INSTALL = "install bubblewrap 0.5 or newer, as with: sudo apt install bubblewrap";
 const ALLOW_NAMESPACES =
-  "allow unprivileged user namespaces for bwrap; containers and Ubuntu's AppArmor forbid them by default (see docs/guides/sandbox.md)";
+  "allow unprivileged user namespaces for bwrap; containers and Ubuntu's AppArmor forbid them by default (see docs/coding/sandbox.md)";
 const CHECK_MOUNT = "try again; if the same mount fails again, repair or unmount it";
 const CHECK_MS = 30_000;
 /** Bubblewrap fails in this way if a mount disappears while it starts, as happens when any container stops. */

@@ -1,4 +1,4 @@
-/** A persona's `sandbox`. See docs/guides/sandbox.md. */
+/** A persona's `sandbox`. See docs/coding/sandbox.md. */
 import { z } from "zod";
 
 /** The hosts that a sandbox may connect to. Without a list, its network is not limited. */

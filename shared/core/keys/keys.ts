@@ -35,7 +35,7 @@ export function newKey(kind: KeyKind): SigningKey {
 
 /**
  * Parses a seed. Throws `bad-request` without quoting it.
- * @see docs/guides/receipts.md#try-it
+ * @see docs/services/receipts.md#try-it
  */
 export function keyFromSeed(seed: string): SigningKey {
   let pair: KeyPair;

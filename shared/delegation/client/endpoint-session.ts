@@ -32,7 +32,7 @@ const CLOSE_RETRY_MS = 300_000;
 /**
  * Calls a command that was declared with `defineSession`, and joins the session that it offers. The session ends with
  * `session` at the latest. Needs a space with sign-in.
- * @see docs/guides/sessions.md#try-it
+ * @see docs/services/sessions.md#try-it
  */
 export async function openEndpointSession(
   session: Omit<Session, "files" | "request" | "requests" | "onRequest">,

@@ -11,7 +11,7 @@ import { type ArtifactKey, keyIdOf, signArtifact } from "../client/artifacts.ts"
 
 /**
  * The trait of a command that runs only if this guard allows it within `timeoutMs` (default: 5,000).
- * @see docs/guides/guards.md#try-it
+ * @see docs/services/guards.md#try-it
  */
 export function guardedBy(endpoint: string, { timeoutMs }: { readonly timeoutMs?: number } = {}): TraitAttachment {
   return { urn: GovernedTrait.Guarded, value: timeoutMs === undefined ? { endpoint } : { endpoint, timeoutMs } };
@@ -19,7 +19,7 @@ export function guardedBy(endpoint: string, { timeoutMs }: { readonly timeoutMs?
 
 /**
  * The trait of an action that runs only once it is paid for. Cotal does not interpret the price.
- * @see docs/guides/receipts.md#try-it
+ * @see docs/services/receipts.md#try-it
  */
 export const priced = (price: Json): TraitAttachment => ({ urn: GovernedTrait.Priced, value: price });
 
@@ -38,7 +38,7 @@ export type GuardDecision = Omit<GuardAnswer, "obligations"> & { readonly limits
  * Returns the `clusters` and `handlers` of a guard, for `hostEndpoint`. If `decide` throws, the command is denied.
  * `call.from` is the actor that hosts the guarded command. `key` signs limits, and must be a trust anchor with the
  * role `obligations`.
- * @see docs/guides/guards.md#try-it
+ * @see docs/services/guards.md#try-it
  */
 export function defineGuard(
   decide: (request: GuardRequest, call: CallContext) => GuardDecision | Promise<GuardDecision>,

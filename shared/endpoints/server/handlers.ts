@@ -97,7 +97,7 @@ export type HandlerTable = Readonly<Record<string, Handler>>;
 
 /**
  * Type-checks handlers against their cluster. To serve several clusters, spread the results into one object.
- * @see docs/guides/endpoints.md#serve-it
+ * @see docs/services/endpoints.md#serve-it
  */
 export function handlersOf<C extends ClusterDeclaration>(_cluster: C, handlers: Handlers<C>): HandlerTable {
   // A journal command's handler is only ever called with an `ActionContext`.

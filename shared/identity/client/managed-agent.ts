@@ -22,7 +22,7 @@ export type AgentAccess = Pick<SessionOptions, "role" | "card" | "tls" | "accept
 
 /**
  * Returns the options for `connect` in a program that `cotal spawn` started: `await connect(managedAgent())`.
- * @see docs/guides/pools.md#try-it
+ * @see docs/services/pools.md#try-it
  */
 export function managedAgent(file: string | undefined = process.env[ACCESS_VARIABLE]): SessionOptions {
   if (file === undefined || file === "") {

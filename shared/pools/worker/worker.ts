@@ -69,7 +69,7 @@ type Work = (args: never, item: WorkItem) => Promise<unknown>;
 /**
  * Starts taking items from a work pool and running `work` on each. Resolves once the pool has answered. The session's
  * actor needs the capability `ENDPOINT:worker`.
- * @see docs/guides/pools.md#try-it
+ * @see docs/services/pools.md#try-it
  */
 export async function startWorker<P extends CommandDeclaration>(
   session: Pick<Session, "call" | "closed">,

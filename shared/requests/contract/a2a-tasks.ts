@@ -1,6 +1,6 @@
 /**
  * What a space stores about an A2A task: which requests or which run it consists of. Those have its state and result.
- * Only the actor that stored a task can read it. See docs/guides/publish-a2a.md.
+ * Only the actor that stored a task can read it. See docs/teams/publish-a2a.md.
  */
 import { z } from "zod";
 import { canonicalDigest } from "../../core/contract/canonical.ts";

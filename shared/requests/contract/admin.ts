@@ -1,4 +1,4 @@
-/** The operator's commands for every sender's requests. See docs/operations/requests.md. Times are epoch milliseconds. */
+/** The operator's commands for every sender's requests. See docs/operate/requests.md. Times are epoch milliseconds. */
 import { z } from "zod";
 import { PRINCIPAL_TOKEN, ROLE_TOKEN } from "../../core/contract/grammar.ts";
 import { parseDotForm } from "../../core/contract/principals.ts";

@@ -1,4 +1,4 @@
-/** How the requests to each role, agent and publication fare. See docs/operations/monitoring.md. */
+/** How the requests to each role, agent and publication fare. See docs/operate/monitoring.md. */
 import { z } from "zod";
 
 export const HEALTH_LIMITS = {

@@ -1,5 +1,5 @@
 /**
- * Requests: messages whose result the delivery service records. See docs/guides/requests.md.
+ * Requests: messages whose result the delivery service records. See docs/teams/requests.md.
  *
  * A request arrives as an ordinary direct message or role request, and a direct message with `replyTo` answers it.
  */

@@ -8,7 +8,7 @@ export type Agents = AgentControl & WorkspaceControl;
 
 /**
  * Returns the API for managed agents, acting as the session's actor.
- * @see docs/guides/teams.md#use-the-sdk
+ * @see docs/teams/teams.md#use-the-sdk
  */
 export function agentsOf(session: Transport): Agents {
   return { ...agentControlOf(session), ...workspaceControlOf(session) };

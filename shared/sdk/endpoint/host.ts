@@ -65,7 +65,7 @@ const EPOCH_CHECK_MS = pollInterval(5000);
 /**
  * Connects, registers the endpoint and resolves once it is serving. The actor needs the `serve` capability, unless
  * `hosted.service` is set.
- * @see docs/guides/endpoints.md#serve-it
+ * @see docs/services/endpoints.md#serve-it
  */
 export async function hostEndpoint(options: SessionOptions, hosted: HostedEndpoint): Promise<Host> {
   const contract = compileUserContract(hosted.clusters);

@@ -13,7 +13,7 @@ type PoolFields = Pick<CommandDeclaration, "name" | "input" | "output" | "capabi
  *
  * By default, `capacity` is 10,000, `leaseMs` is 15 seconds, `expiryMs` is one day and `maxAttempts` is 5. With `modes`,
  * each item has a target, and ends as `expired` if that actor is retired first.
- * @see docs/guides/pools.md#try-it
+ * @see docs/services/pools.md#try-it
  */
 export function definePool<const P extends PoolFields & Partial<PoolSettings>>(declaration: P) {
   const { capacity = 10_000, leaseMs = 15_000, expiryMs = 86_400_000, maxAttempts = 5 } = declaration;
@@ -24,7 +24,7 @@ export function definePool<const P extends PoolFields & Partial<PoolSettings>>(d
 
 /**
  * Registers an endpoint that needs no running instance, because all its commands are pools. Needs `serve`.
- * @see docs/guides/pools.md#try-it
+ * @see docs/services/pools.md#try-it
  */
 export async function registerVirtualEndpoint(
   options: SessionOptions,

@@ -18,7 +18,7 @@ export type RecordDeclaration<Spec = unknown, Status = unknown> = {
 
 /**
  * Declares a kind of record, with schemas for its desired state (`spec`) and its observed state (`status`).
- * @see docs/guides/records.md#declare-and-write-them
+ * @see docs/services/records.md#declare-and-write-them
  */
 export function defineRecord<Spec, Status>(
   kind: Omit<RecordDeclaration<Spec, Status>, "schema">,

@@ -38,7 +38,7 @@ const MAX_ERROR_LENGTH = 4096;
 /**
  * Declares a command that opens a session: a two-way stream with its caller. The handler returns `accept(…)`. `input`
  * gains the field `userKey`, which `openEndpointSession` fills in.
- * @see docs/guides/sessions.md#try-it
+ * @see docs/services/sessions.md#try-it
  */
 export function defineSession<const Name extends string, Shape extends z.ZodRawShape = Record<never, never>>(
   command: Pick<CommandDeclaration, "modes" | "capability" | "traits"> & {

@@ -25,7 +25,7 @@ export type ServiceOptions = {
   /**
    * Runs the service unattended: once it is approved, it needs no sign-in, and keeps its own credential in this file. Use
    * each file for one process. The service then has no actor, so `host.session` throws. The operator must allow this.
-   * @see docs/guides/services.md#run-while-you-are-signed-out
+   * @see docs/services/services.md#run-while-you-are-signed-out
    */
   readonly stateFile?: string;
   /** Called if the service has to wait for its owner. `approval` is the id for `cotal approve`. */

@@ -67,7 +67,7 @@ import { isOptionalDenial } from "../../messaging/compat.ts";
  *
  * By default it keeps retrying while the broker is unreachable; use `signal` or `reconnect` to limit the wait. Call
  * `drain` or `close` when you are done.
- * @see docs/guides/sdk.md#receive-and-reply
+ * @see docs/teams/sdk.md#receive-and-reply
  */
 export async function connect(options: SessionOptions): Promise<Session> {
   const random = pooledRandom();

@@ -127,7 +127,7 @@ export type Session = {
   readonly ask: (role: string, content: Content, options?: MessageOptions) => Promise<Sent>;
   /**
    * Asks an agent or one holder of a role, and resolves once the request is stored. Its `result` waits for the answer.
-   * @see docs/guides/requests.md#ask-from-a-program
+   * @see docs/teams/requests.md#ask-from-a-program
    */
   readonly request: (to: RequestTarget, content: Content, options?: RequestOptions) => Promise<SentRequest>;
   /** Reopens a request by its id. */

@@ -61,7 +61,7 @@ export type Recovered = { readonly operation: number; readonly receipt?: Receipt
 
 /**
  * Sends durable commands over HTTP. Its methods throw a `Refusal` if the service refuses a request.
- * @see docs/guides/serving.md#send-a-command
+ * @see docs/services/serving.md#send-a-command
  */
 export class ServingClient {
   readonly #profile: CallerProfile;

@@ -1,5 +1,5 @@
 /**
- * The commands with which the operator erases a request, a thread or a caller. See docs/operations/erase.md.
+ * The commands with which the operator erases a request, a thread or a caller. See docs/operate/erase.md.
  *
  * Each daemon erases its own data, and returns what the next one needs. What links the data outlives it, so every
  * command returns the same links when it is repeated. No answer contains a customer's text.

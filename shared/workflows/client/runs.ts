@@ -30,7 +30,7 @@ const RETRY_MS = 500;
 
 /**
  * Returns the workflow API of a session.
- * @see docs/guides/workflows.md#from-a-program-or-an-agent
+ * @see docs/teams/workflows.md#from-a-program-or-an-agent
  */
 export function runsOf(session: { readonly call: Call }): Runs {
   addBuiltinEndpoint(EndpointName.Workflow, WORKFLOW_CLUSTER);

@@ -1,6 +1,6 @@
 /**
  * One table of behaviours for ten frameworks, as members and as callers of a publication. The expected outcome is what
- * the framework's own client gets from its server directly. docs/guides/a2a.md shows the table. Needs nginx,
+ * the framework's own client gets from its server directly. docs/teams/a2a.md shows the table. Needs nginx,
  * and the registries of Python and npm.
  */
 import { join } from "node:path";
@@ -184,7 +184,7 @@ async function askMember(role: string, behaviour: Behaviour): Promise<string> {
 /** Puts the member below `/billing`, and the publications below `/cotal` as in the manual. */
 async function startProxy(memberUrl: string) {
   const port = await freePort();
-  const publications = blockWith("guides/publish-a2a.md", "X-Forwarded-Prefix");
+  const publications = blockWith("teams/publish-a2a.md", "X-Forwarded-Prefix");
   const nginx = plainNginx(join(space.root, "nginx"), port, [
     publications.replace("127.0.0.1:7880", new URL(sdkAgentUrl).host),
     `location /billing/ { proxy_pass ${memberUrl}/; proxy_http_version 1.1; proxy_buffering off; }`,

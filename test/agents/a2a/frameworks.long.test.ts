@@ -77,7 +77,7 @@ test.each([
 
 test("one file and two commands give the first answer, and ps says when the server is down", async () => {
   const own = await startA2aServer();
-  const [persona = "", script = ""] = codeBlocks("docs/guides/a2a.md").map(({ text }) => text);
+  const [persona = "", script = ""] = codeBlocks("docs/teams/a2a.md").map(({ text }) => text);
   space.writePersona("triage", ...persona.replace("http://127.0.0.1:9000", own.url).split("\n").slice(1, -1));
   expect(commandsOf(script)).toEqual(["cotal spawn triage", 'cotal ask triage "Where is order 17?" --wait']);
   await space.json("spawn", "triage");

@@ -1,4 +1,4 @@
-/** A web page's client, written from docs/guides/build-a-client.md. It lists the posts of #general. */
+/** A web page's client, written from docs/reference/build-a-client.md. It lists the posts of #general. */
 import { jwtAuthenticator, tokenAuthenticator, wsconnect } from "@nats-io/nats-core";
 
 const RENEW_MS = 10_000;

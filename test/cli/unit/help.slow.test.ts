@@ -103,6 +103,6 @@ test("W9.02 rotation help explains that all spaces share the broker's keys, and 
   expect(out.replaceAll(/\s+/g, " ")).toContain(
     "With --broker, rotate the operator and system-account keys, which all its spaces share",
   );
-  const page = readFileSync(join(ROOT, "docs", "operations", "rotate.md"), "utf8").replaceAll(/\s+/g, " ");
+  const page = readFileSync(join(ROOT, "docs", "operate", "rotate.md"), "utf8").replaceAll(/\s+/g, " ");
   expect(page).toContain("the operator key and the system account's signing key for all spaces at once");
 });

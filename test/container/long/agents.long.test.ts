@@ -63,7 +63,7 @@ beforeAll(async () => {
   writeSettings(".env", { COMPOSE_FILE: "docker-compose.yml:model.yml", COTAL_NPM_PACKAGES });
   writeSettings("agents.env", modelEnvironment("http://127.0.0.1:8099"));
   project = await composeProject({ root: place.root, settings: { COTAL_IMAGE: "cotal:test-agents" } });
-  await run(blockWith("operations/agent-host.md", "cotal team up"));
+  await run(blockWith("operate/agent-host.md", "cotal team up"));
   serving = await servingSetup(project, caller);
 });
 afterEach(() => sessions.closeAll());
@@ -134,7 +134,7 @@ async function restoreOnNewVolumes(beforeStart = "true"): Promise<void> {
   await sessions.closeAll();
   await run("docker compose down --volumes");
   await run(beforeStart);
-  await run(blockWith("operations/backup.md", "spaces cotal restore"));
+  await run(blockWith("operate/backup.md", "spaces cotal restore"));
   await project.desk();
 }
 
@@ -190,8 +190,8 @@ test("A.07 agents, waiting runs and Serving operations are restored on new volum
   const sending = project.start("serving", "send", "4712", "d670460", "--timeout", "50m", ...callerFiles);
   await expect.poll(() => operation("4712"), POLL).toMatchObject([{ phase: "pending" }]);
   sending.process.kill("SIGKILL");
-  await run(blockWith("operations/backup.md", "spaces cotal backup"));
-  await run(blockWith("operations/backup.md", "tar -c"));
+  await run(blockWith("operate/backup.md", "spaces cotal backup"));
+  await run(blockWith("operate/backup.md", "tar -c"));
 
   await restoreOnNewVolumes();
 
@@ -200,7 +200,7 @@ test("A.07 agents, waiting runs and Serving operations are restored on new volum
 });
 
 test("with a copy of the manager's volumes, a restored agent also keeps its conversation", async () => {
-  await restoreOnNewVolumes(blockWith("operations/backup.md", "tar -x"));
+  await restoreOnNewVolumes(blockWith("operate/backup.md", "tar -x"));
   await expectWorkFinishes();
   expect(await askCoder("recall")).toContain("answer by tool");
 });

@@ -1,4 +1,4 @@
-/** Follows docs/operations/application.md with a copy of the support example. Each test continues from the one before. */
+/** Follows docs/operate/application.md with a copy of the support example. Each test continues from the one before. */
 import { cpSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -12,7 +12,7 @@ import { type Compose, composeProject, removeImages } from "../support/compose.t
 
 vi.setConfig({ testTimeout: 900_000, hookTimeout: 900_000 });
 
-const PAGE = blocksOf(readPage("docs/operations/application.md")).map(({ text }) => text);
+const PAGE = blocksOf(readPage("docs/operate/application.md")).map(({ text }) => text);
 const IMAGE = "cotal:test-application";
 const UP = "docker compose up --wait";
 const TEAM = "docker compose run --rm --no-deps -T team";

@@ -80,7 +80,7 @@ test("a backup, even one that is killed, stops no service, restarts no agent and
 test("scheduled backups keep their number, and an overdue one raises an alert", STEP, async () => {
   const [table, parent] = [join(copy.root, "bin/crontab.txt"), join(copy.root, "my backups")];
   writeFileSync(table, "@daily mine\n");
-  await project.shell(blockWith("operations/backup.md", "--schedule").replace(" /backups", ` '${parent}'`));
+  await project.shell(blockWith("operate/backup.md", "--schedule").replace(" /backups", ` '${parent}'`));
   await project.shell(`deploy/backup --schedule hourly --keep 2 '${parent}'`);
   const [, second] = readdirSync(parent);
   const lines = readFileSync(table, "utf8").trim().split("\n");

@@ -25,8 +25,8 @@ import { alertSooner, alerts, scrapeOften } from "../prometheus.ts";
 vi.setConfig({ testTimeout: 900_000, hookTimeout: 900_000 });
 
 const BROKERS = ["broker", "broker-2", "broker-3"] as const;
-const FILES = documentedCommand("operations/deploy.md", "docker-compose.yml:deploy/cluster.yml");
-const UP = documentedCommand("operations/deploy.md", "docker compose up -d --wait");
+const FILES = documentedCommand("operate/deploy.md", "docker-compose.yml:deploy/cluster.yml");
+const UP = documentedCommand("operate/deploy.md", "docker compose up -d --wait");
 const PATIENCE_MS = 300_000;
 const PAUSE_MS = 100;
 /** Other warnings count past failures, so they last for minutes after a recovery. */

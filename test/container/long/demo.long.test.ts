@@ -22,7 +22,7 @@ test("the README's team answers with only Docker, also after a restart", { timeo
   expect(printed).not.toContain("Warning");
   expect(commands.split("\n").filter((line) => !line.startsWith("docker "))).toEqual([]);
   expect(existsSync(installation)).toBe(false);
-  expect(await project.shell(blockWith("operations/deploy.md", ":/app/examples/demo"))).toContain("Unchanged");
+  expect(await project.shell(blockWith("operate/deploy.md", ":/app/examples/demo"))).toContain("Unchanged");
 
   await project.compose("stop");
   expect(await project.shell(commands)).toContain(answer);

@@ -28,7 +28,7 @@ beforeAll(async () => {
 
 test("two spaces start, with clients that send and a run that waits", STEP, async () => {
   await project.shell("docker compose up -d --build --wait; deploy/add-space lab");
-  expect(await project.shell(blockWith("operations/deploy.md", "deploy/connect cotal send"))).toContain("Sent to");
+  expect(await project.shell(blockWith("operate/deploy.md", "deploy/connect cotal send"))).toContain("Sent to");
   for (const [space, { as }] of Object.entries(agents)) {
     for (const store of ["chat", "delivery"])
       await project.json("limits", "set", store, "--count", "none", "--space", space);
@@ -71,7 +71,7 @@ test("scaling a space spreads its fan-out, and restarts nothing", STEP, async ()
   }
   const before = await startsOf();
 
-  await expectNoFailedSend(`${blockWith("operations/scale.md", "deploy/scale lab").trim()} auth-edge=2`);
+  await expectNoFailedSend(`${blockWith("operate/scale.md", "deploy/scale lab").trim()} auth-edge=2`);
 
   const groups = 'sum by (instance) (cotal_delivery_group_held{space="lab"}) > 0';
   await expect.poll(() => query(project.prometheus, groups), POLL).toHaveLength(3);
@@ -100,7 +100,7 @@ test("a growth that was killed leaves the old broker usable, and can be repeated
   expect(await project.of("broker-2")).toEqual([]);
   await sendsFlow();
 
-  const output = await project.shell(blockWith("operations/scale.md", "deploy/grow"));
+  const output = await project.shell(blockWith("operate/scale.md", "deploy/grow"));
 
   expect(output).toMatch(/Space lab: .* match[^]*Space main: .* match[^]*now uses three brokers/);
   await sendsFlow();
@@ -131,7 +131,7 @@ test("an upgrade replaces every daemon and no broker, and a later `up` replaces 
   editFile(root, "docker-compose.yml", "services/provisioner/missing.ts", "services/provisioner/main.ts");
   commitAll(root);
 
-  await expectNoFailedSend(blockWith("operations/upgrade.md", "deploy/upgrade"));
+  await expectNoFailedSend(blockWith("operate/upgrade.md", "deploy/upgrade"));
 
   expect(await startsOf(/-(?:broker|prometheus)-/)).toEqual(unchanged);
   const images = await imagesByName();
@@ -151,7 +151,7 @@ test("a change of the brokers restarts them one at a time", STEP, async () => {
 });
 
 test("going back keeps the data and the scale", STEP, async () => {
-  const command = blockWith("operations/upgrade.md", "deploy/rollback").trim();
+  const command = blockWith("operate/upgrade.md", "deploy/rollback").trim();
   expect(await project.shell(command, 2)).toContain("Nothing is lost");
 
   await expectNoFailedSend(`${command} --yes`);

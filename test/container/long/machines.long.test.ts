@@ -1,4 +1,4 @@
-/** Follows docs/operations/machines.md, with Docker engines in network namespaces that are reached over SSH. */
+/** Follows docs/operate/machines.md, with Docker engines in network namespaces that are reached over SSH. */
 import { once } from "node:events";
 import { readFileSync, renameSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
@@ -18,7 +18,7 @@ import { SUBNET, canStartMachines, createMachines } from "../support/machines.ts
 import { commitAll, commitNextVersion, git } from "../support/versions.ts";
 
 const STEP = { timeout: 1_800_000 };
-const block = (words: string): string => blockWith("operations/machines.md", words).replaceAll("10.0.0", SUBNET);
+const block = (words: string): string => blockWith("operate/machines.md", words).replaceAll("10.0.0", SUBNET);
 
 describe.runIf(canStartMachines)("three machines", () => {
   let copy: ReturnType<typeof checkout>;

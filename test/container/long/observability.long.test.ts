@@ -19,7 +19,7 @@ import { prometheusApi, query, scrapeOften, targets } from "../prometheus.ts";
 
 vi.setConfig({ testTimeout: 420_000, hookTimeout: 900_000 });
 
-const UP = documentedCommand("operations/deploy.md", "docker compose up -d --wait");
+const UP = documentedCommand("operate/deploy.md", "docker compose up -d --wait");
 /** Started on demand. */
 const ONE_SHOTS = ["trust", "spaces", ""] as const;
 /** Images available only from a registry. */

@@ -1,5 +1,5 @@
 /**
- * Runs the commands in `docs/operations` from a separate checkout and checks their effects.
+ * Runs the commands in `docs/operate` from a separate checkout and checks their effects.
  *
  * The tests share one project, which is wiped and restored, and must run in order.
  */
@@ -44,9 +44,9 @@ const PAUSE_MS = 20;
 const IMAGE = "cotal:test-operator";
 const OFFICE = "office";
 
-const UP = documentedCommand("operations/deploy.md", "docker compose up -d --wait");
-const DOCTOR = documentedCommand("operations/deploy.md", "docker compose run --rm --no-deps cli doctor");
-const WIPE = documentedCommand("operations/backup.md", "docker compose down --volumes");
+const UP = documentedCommand("operate/deploy.md", "docker compose up -d --wait");
+const DOCTOR = documentedCommand("operate/deploy.md", "docker compose run --rm --no-deps cli doctor");
+const WIPE = documentedCommand("operate/backup.md", "docker compose down --volumes");
 
 const outside = mkdtempSync(join(tmpdir(), "cotal-operator-"));
 const backups = join(outside, "backups");
@@ -143,7 +143,7 @@ const VOLATILE: ReadonlySet<string> = new Set([
 
 test("A.05 the documented commands start and use a space, with no doctor findings", async () => {
   await run(UP);
-  await run(blockWith("operations/deploy.md", "export COTAL_STATE"));
+  await run(blockWith("operate/deploy.md", "export COTAL_STATE"));
   expect(await project.json("history", "general", "--as", "bob")).toMatchObject([{ from: { name: "alice" } }]);
   await run(DOCTOR);
 });
@@ -158,7 +158,7 @@ test("A.07 key rotation interrupts no traffic and invalidates old credentials", 
   const before = await readBackIds(member);
   const traffic = await startTraffic([await agents.as("sender_a"), await agents.as("sender_b")], member, PAUSE_MS);
   await traffic.waitForAcks(20);
-  for (const command of commandsOf(blockWith("operations/rotate.md", "spaces cotal keys rotate --state"))) {
+  for (const command of commandsOf(blockWith("operate/rotate.md", "spaces cotal keys rotate --state"))) {
     await run(command);
     await traffic.waitForAcks(20);
   }
@@ -184,7 +184,7 @@ test("A.03 a rolling upgrade under traffic loses nothing", async () => {
   const traffic = await startTraffic([await agents.as("sender_a"), await agents.as("sender_b")], member, PAUSE_MS);
   await traffic.waitForAcks(20);
   appendFileSync(join(place.root, "shared", "core", "contract", "errors.ts"), "\n// A newer version.\n");
-  for (const command of commandsOf(blockWith("operations/upgrade.md", "docker compose build"))) {
+  for (const command of commandsOf(blockWith("operate/upgrade.md", "docker compose build"))) {
     await run(command);
     await traffic.waitForAcks(20);
   }
@@ -197,7 +197,7 @@ test("A.03 a rolling upgrade under traffic loses nothing", async () => {
   // Each daemon was recreated once and the broker never. Scheduled commands restart neither.
   expect(await madeAt("broker")).toEqual(broker);
   const made = await Promise.all(DAEMON_SERVICES.map(madeAt));
-  await run(documentedCommand("operations/upgrade.md", "docker compose up -d --no-recreate"));
+  await run(documentedCommand("operate/upgrade.md", "docker compose up -d --no-recreate"));
   expect(await Promise.all(DAEMON_SERVICES.map(madeAt))).toEqual(made);
   expect(await madeAt("broker")).toEqual(broker);
   await run(DOCTOR);
@@ -237,7 +237,7 @@ test("A.07 backs up a running space, with no unexpected restarts or errors so fa
   trustBefore = await trustOf();
   picture = await eventually(pictureOf, owes(5), PATIENCE_MS);
   expect(owes(5)(picture)).toBe(true);
-  await run(blockWith("operations/backup.md", "spaces cotal backup"));
+  await run(blockWith("operate/backup.md", "spaces cotal backup"));
   const all = await project.containers();
   expect(all.filter(({ RestartCount, State }) => RestartCount > 0 || State.OOMKilled)).toEqual([]);
   expect(await project.errors()).toEqual([]);
@@ -247,12 +247,12 @@ test("W9.02 A.07 wiped and restored: every message, membership, limit and pendin
   await presentFile(project.server, former.file);
   await presentBearer(project.server, former.bearer);
   await run(WIPE);
-  for (const command of commandsOf(blockWith("operations/backup.md", "spaces cotal restore"))) {
+  for (const command of commandsOf(blockWith("operate/backup.md", "spaces cotal restore"))) {
     // Without --no-wait, restore exits with 3 because no daemon runs yet. agents.long.test.ts uses the flag.
     await run(command.replace("--no-wait", ""), command.includes("cotal restore") ? 3 : 0);
   }
   await run(DOCTOR);
-  await run(documentedCommand("operations/backup.md", "deploy/desk"));
+  await run(documentedCommand("operate/backup.md", "deploy/desk"));
   const found = await eventually(
     async () => promised(await pictureOf(), picture),
     (one) => isDeepStrictEqual(one, picture),
@@ -299,7 +299,7 @@ test("A.07 rotating the broker's keys under traffic loses nothing, and retiremen
   const member = await agents.as("member");
   const before = await readBackIds(member);
   const traffic = await startTraffic([await agents.as("sender_a")], member, PAUSE_MS);
-  await run(blockWith("operations/rotate.md", "spaces cotal keys rotate --broker"));
+  await run(blockWith("operate/rotate.md", "spaces cotal keys rotate --broker"));
   await traffic.waitForAcks(20);
   await expectCleanDoctor(project);
   expect(compare(await traffic.settle(() => readBackIds(member, before)))).toMatchObject(NOTHING_LOST);

@@ -22,7 +22,7 @@ import { doctor, expectReviewCompletes } from "../support/compose-team.ts";
 
 vi.setConfig({ testTimeout: 420_000, hookTimeout: 900_000 });
 
-const FILES = documentedCommand("operations/monitoring.md", "docker-compose.yml:deploy/alerts.yml");
+const FILES = documentedCommand("operate/monitoring.md", "docker-compose.yml:deploy/alerts.yml");
 const POLL = { timeout: 150_000, interval: 1000 };
 const HAS_REAL_DELAYS = process.env["COTAL_TEST_ALERT_DELAYS"] === "real";
 
@@ -95,7 +95,7 @@ test("one command adds a space and leaves every container as it is", async () =>
   const started = async () => (await project.containers()).map(({ Id, State }) => Id + State.StartedAt).toSorted();
   await project.json("send", "general", "of main", "--as", "alice");
   const before = await started();
-  expect(await project.shell(blockWith("operations/deploy.md", "deploy/add-space lab"))).toContain("No problems found");
+  expect(await project.shell(blockWith("operate/deploy.md", "deploy/add-space lab"))).toContain("No problems found");
   expect(await started()).toEqual(before);
   await project.json("send", "general", "of lab", "--as", "alice", "--space", "lab");
   for (const space of ["main", "lab"])
@@ -107,7 +107,7 @@ test("one command adds a space and leaves every container as it is", async () =>
 });
 
 test("the manual's first run completes", async () => {
-  const commands = `${blockWith("operations/deploy.md", "cotal run start")} --detach`;
+  const commands = `${blockWith("operate/deploy.md", "cotal run start")} --detach`;
   await project.shell(`export COTAL_STATE=${project.state} COTAL_SERVER=${project.server}\n${commands}`);
   const agents = agentsOf(() => project);
   const owner = await agents.as("cli");

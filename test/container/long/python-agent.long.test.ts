@@ -1,4 +1,4 @@
-/** The agent of docs/guides/python.md runs in its own container. It needs the registries of Debian, Python and npm. */
+/** The agent of docs/teams/python.md runs in its own container. It needs the registries of Debian, Python and npm. */
 import { join } from "node:path";
 import { execa } from "execa";
 import { expect, onTestFinished, test } from "vitest";

@@ -10,7 +10,7 @@ import { commitThisVersion, git, killWhen } from "../support/versions.ts";
 test("nothing from any stage is lost", { timeout: 3_600_000, skip: !hasRelease }, async () => {
   const { root, project, owner, images, expectTurnSurvives, expectNothingLost } = await deployRelease(SIXTH_RELEASE);
   const oldImages = await images();
-  const upgrade = blockWith("operations/upgrade.md", "deploy/upgrade");
+  const upgrade = blockWith("operate/upgrade.md", "deploy/upgrade");
   const newCommit = commitThisVersion(root);
 
   await expectTurnSurvives("first", async () => {

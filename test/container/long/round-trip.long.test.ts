@@ -33,7 +33,7 @@ test("nothing from any stage is lost", { timeout: 3_600_000, skip: !hasRelease }
   const deployment = await deployRelease(SEVENTH_RELEASE);
   const { root, project, owner, images } = deployment;
   const oldImages = await images();
-  const upgrade = blockWith("operations/upgrade.md", "deploy/upgrade");
+  const upgrade = blockWith("operate/upgrade.md", "deploy/upgrade");
   await project.shell(`${CLI} actor grant helper --role triage`);
   const holder = startHolder(await deployment.agents.as("helper", "triage"));
 

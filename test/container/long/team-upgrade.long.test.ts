@@ -1,4 +1,4 @@
-/** Upgrades a deployment that the team guide of 0.4.0 made, with the command of docs/operations/upgrade.md. */
+/** Upgrades a deployment that the team guide of 0.4.0 made, with the command of docs/operate/upgrade.md. */
 import { appendFileSync, readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
@@ -63,7 +63,7 @@ test(
     const [{ Image: oldImage } = expect.unreachable()] = await project.of("triggers");
 
     updateCheckout(root);
-    const report = await project.shell(blockWith("operations/upgrade.md", "deploy/upgrade"));
+    const report = await project.shell(blockWith("operate/upgrade.md", "deploy/upgrade"));
 
     expect(report).toMatch(
       /Added triggers and notify[^]*The backup is in[^]*No problems found.*notifications, triggers/,

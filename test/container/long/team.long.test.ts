@@ -1,4 +1,4 @@
-/** Runs docs/operations/team.md: set-up, two repositories, outages, a growth, a backup and a restore. */
+/** Runs docs/operate/team.md: set-up, two repositories, outages, a growth, a backup and a restore. */
 import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { execa } from "execa";
@@ -81,7 +81,7 @@ test(
     });
     for (const folder of ["deploy/personas", "deploy/repositories/acme-billing/personas"])
       writeScriptedPersonas(join(root, folder), SEARCHED);
-    const block = (words: string): string => blockWith("operations/team.md", words);
+    const block = (words: string): string => blockWith("operate/team.md", words);
     const setUp = block("--admin-token-file")
       .replace("https://git.example.com", `${gitea.url} --ca-file gitea-ca.pem`)
       .replace("cotal.example.com", "127.0.0.1")

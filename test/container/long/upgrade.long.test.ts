@@ -28,7 +28,7 @@ test("A.03 one command upgrades the first release under traffic, adds daemons an
   const traffic = await startTraffic([sender], member, PAUSE_MS);
   await traffic.waitForAcks(50);
 
-  await project.shell(documentedCommand("operations/upgrade.md", "docker compose up -d --build"));
+  await project.shell(documentedCommand("operate/upgrade.md", "docker compose up -d --build"));
 
   const healthy = { RestartCount: 0, State: { Health: { Status: "healthy" } } };
   for (const service of [...DAEMON_SERVICES, "renewer"])

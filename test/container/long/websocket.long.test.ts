@@ -18,7 +18,7 @@ import { composeProject } from "../support/compose.ts";
 
 vi.setConfig({ testTimeout: 1_200_000 });
 
-const PAGE = "operations/websocket.md";
+const PAGE = "operate/websocket.md";
 const UP = `${documentedCommand(PAGE, "docker compose up -d")} --wait`;
 const ORIGIN = "https://app.example.com";
 

@@ -200,10 +200,10 @@ test("PH.01 the broker configuration has the limits that credentials depend on",
 describe("alerts", () => {
   const rules = textOf("deploy", "rules.yml");
 
-  test("docs/operations/monitoring.md documents exactly the defined alerts", () => {
+  test("docs/operate/monitoring.md documents exactly the defined alerts", () => {
     const alerts = found(/alert: (\w+)/g, rules);
     expect(alerts.length).toBeGreaterThan(10);
-    const answered = found(/`(Cotal[A-Z]\w+)`/g, textOf("docs", "operations/monitoring.md"));
+    const answered = found(/`(Cotal[A-Z]\w+)`/g, textOf("docs", "operate/monitoring.md"));
     expect(answered.toSorted()).toEqual(alerts.toSorted());
   });
 

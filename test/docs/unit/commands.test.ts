@@ -1,7 +1,16 @@
 /** Every shell block of the manual is run by a test, or is marked as not run. See "Documentation" in CONTRIBUTING.md. */
 import { globSync } from "node:fs";
 import { expect, test } from "vitest";
-import { PAGES_BY_SPACE, ROOT, TUTORIAL, blocksOf, indentedBlocksOf, programNameOf, readPage } from "../pages.ts";
+import {
+  GUIDES,
+  PAGES_BY_SPACE,
+  ROOT,
+  TUTORIAL,
+  blocksOf,
+  indentedBlocksOf,
+  programNameOf,
+  readPage,
+} from "../pages.ts";
 
 const PAGES = globSync(["README.md", "docs/**/*.md"], { cwd: ROOT });
 const BLOCKS = PAGES.flatMap((page) => blocksOf(readPage(page)).map((block) => ({ page, ...block })));
@@ -39,7 +48,7 @@ test("the file that a `run by` comment names reads that page", () => {
 });
 
 test("each guide has an example that is run in its first 30 lines", () => {
-  const late = globSync("docs/guides/*.md", { cwd: ROOT }).filter((page) => {
+  const late = GUIDES.filter((page) => {
     const text = readPage(page);
     const first = blocksOf(text).find(
       ({ language, mark }) => ["sh", "js"].includes(language) && !mark?.startsWith("not run"),

@@ -33,9 +33,9 @@ test.each(globSync("exports/source/*.ts", { cwd: ROOT }))("every function of %s 
 });
 
 test("a comment does not count unless its example exists and calls the function", () => {
-  expect(calls("connect", "@see docs/guides/sdk.md#receive-and-reply")).toBe(true);
-  expect(calls("runsOf", "@see docs/guides/sdk.md#receive-and-reply")).toBe(false);
-  expect(calls("connect", "@see docs/guides/sdk.md#no-such-section")).toBe(false);
+  expect(calls("connect", "@see docs/teams/sdk.md#receive-and-reply")).toBe(true);
+  expect(calls("runsOf", "@see docs/teams/sdk.md#receive-and-reply")).toBe(false);
+  expect(calls("connect", "@see docs/teams/sdk.md#no-such-section")).toBe(false);
   expect(calls("connect", "Call connect() first.")).toBe(false);
   expect(() => calls("connect", "@see docs/guides/none.md#start")).toThrow("ENOENT");
 });

@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 
-const text = readFileSync(join(import.meta.dirname, "..", "..", "..", "docs", "security", "risks.md"), "utf8");
+const text = readFileSync(join(import.meta.dirname, "..", "..", "..", "docs", "reference", "risks.md"), "utf8");
 
 test("W9.20 each residual risk is documented by name", () => {
   const named = [...text.matchAll(/^- \*\*(.+?)\.?\*\*/gm)].map(([, name]) => name);

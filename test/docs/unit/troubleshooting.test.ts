@@ -1,4 +1,4 @@
-/** People search docs/troubleshooting.md for the text of an error, so its `text` blocks must quote the source. */
+/** People search docs/start/troubleshooting.md for the text of an error, so its `text` blocks must quote the source. */
 import { globSync } from "node:fs";
 import { expect, test } from "vitest";
 import { ROOT, blocksOf, readPage } from "../pages.ts";
@@ -14,7 +14,7 @@ const missingParts = (message: string): string[] =>
   message.split(JOINT).filter((part) => !source.includes(part.trim()));
 
 test("each message that the troubleshooting page quotes is in the source", () => {
-  const blocks = blocksOf(readPage("docs/troubleshooting.md")).filter(({ language }) => language === "text");
+  const blocks = blocksOf(readPage("docs/start/troubleshooting.md")).filter(({ language }) => language === "text");
   const messages = blocks.flatMap(({ text }) => text.split("\n"));
   expect(messages).toContain("port … is taken by another program");
   expect(messages.flatMap(missingParts)).toEqual([]);

@@ -142,7 +142,7 @@ test("erasing a context leaves none of its customer's markers, and all of the ot
   expect(words(ann.backup)).toEqual(inBackup.split(" "));
   expect(words(ann.manager)).toEqual(expect.arrayContaining(["address", "content", "name", "text", "ticket"]));
 
-  const [{ text: example }] = blocksOf(readPage("docs/operations/erase.md"));
+  const [{ text: example }] = blocksOf(readPage("docs/operate/erase.md"));
   const report = await erase(...example.trim().replace("customer-17", `${ANN}-context`).split(" ").slice(3));
   expect(report).toMatchObject({
     code: 5,

@@ -27,8 +27,8 @@ function check(
 ) {
   return checkConformance(
     memoryTree({
-      "docs/appendix/conformance.md": `${totals}${HEAD}${rows}\n${causes}`,
-      "docs/appendix/required-rules.json": JSON.stringify(owed),
+      "docs/reference/conformance.md": `${totals}${HEAD}${rows}\n${causes}`,
+      "docs/reference/required-rules.json": JSON.stringify(owed),
       [TEST]: tests,
       "test/unit/b.test.ts": "",
       "test/d.long.test.ts": `test("W99.08 holds", () => {});`,

@@ -19,7 +19,7 @@ const isListening = (port: number): Promise<boolean> =>
 /** Writes nginx's files to `folder`. Only the ports and the certificate's path differ from the manual. */
 export function configureNginx(folder: string, ports: NginxPorts, { cert, key }: Certificate): Nginx {
   mkdirSync(folder);
-  const server = blockWith("operations/websocket.md", "proxy_pass")
+  const server = blockWith("operate/websocket.md", "proxy_pass")
     .replace("listen 443", `listen 127.0.0.1:${ports.https}`)
     .replace("127.0.0.1:8080", `127.0.0.1:${ports.webSocket}`)
     .replace("127.0.0.1:8443", `127.0.0.1:${ports.exchange}`)

@@ -1,4 +1,4 @@
-/** Runs the example of docs/guides/serving.md against a running space that has the workflow host and the gateway. */
+/** Runs the example of docs/services/serving.md against a running space that has the workflow host and the gateway. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { execa } from "execa";
@@ -17,7 +17,7 @@ export type ExampleSetup = {
 /** Stands in for a global installation. */
 const COTAL = 'cotal() { node node_modules/cotal/cli/bin.js "$@"; }';
 
-const block = (text: string): string => blockWith("guides/serving.md", text);
+const block = (text: string): string => blockWith("services/serving.md", text);
 
 /** Checks that every retry prints the same run ID, and that exactly that run exists and does its work. */
 export async function expectServingExample({ directory, env, server }: ExampleSetup): Promise<void> {

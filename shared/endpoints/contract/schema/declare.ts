@@ -72,7 +72,7 @@ export type Result<C extends ClusterDeclaration, N extends CommandName<C>> =
 
 /**
  * Validates a cluster declaration and returns it with its exact type. Throws `contract-invalid`.
- * @see docs/guides/endpoints.md#serve-it
+ * @see docs/services/endpoints.md#serve-it
  */
 export function defineCluster<const C extends ClusterDeclaration>(cluster: C): C {
   assertValidCluster(cluster);
@@ -84,7 +84,7 @@ export const DEFAULT_CEILING: AdmissionCeiling = { maxBytes: 240 * 1024, maxDept
 
 /**
  * Declares an action: a command whose requests are stored, and whose work survives a crash.
- * @see docs/guides/actions.md#try-it
+ * @see docs/services/actions.md#try-it
  */
 export function defineAction<const A extends Omit<CommandDeclaration, "class" | "effect">>(action: A) {
   return { action: {}, admissionCeiling: DEFAULT_CEILING, ...action, class: "journal", effect: "write" } as const;

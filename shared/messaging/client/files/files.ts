@@ -25,7 +25,7 @@ export type FileUploadOptions = FileTransferOptions & {
 
 /**
  * Files that messages refer to with `artifact` parts.
- * @see docs/guides/files.md
+ * @see docs/teams/files.md
  */
 export type Files = {
   /** Stores a file, and returns the part to put in a message. */

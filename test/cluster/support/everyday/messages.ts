@@ -30,7 +30,7 @@ export function readInbox(user: User, session: Session): Request {
 }
 
 export async function echoAgent(user: User): Promise<Request> {
-  await startExample(user, "guides/sdk.md", "echo.mjs");
+  await startExample(user, "teams/sdk.md", "echo.mjs");
   const session = await openSession(user, "alice");
   const untilAnswered = readInbox(user, session);
   return async (id) => {

@@ -51,7 +51,7 @@ export const loopingRuns =
 
 export async function ownService(user: User): Promise<Request> {
   await cotal(user, "endpoint", "assign", NOTES, "--owner", "me");
-  await startExample(user, "guides/services.md", "notes.mjs");
+  await startExample(user, "services/services.md", "notes.mjs");
   const status = async () => (await cotal(user, "service", "list"))[0]!;
   await cotal(user, "approve", String((await status()).approval));
   await cotal(user, "whoami", "--as", "student");

@@ -29,7 +29,7 @@ async function scale({ space }: Week): Promise<void> {
   await Promise.all(added.map(({ stop }) => stop()));
 }
 
-/** The steps of docs/operations/rotate.md. */
+/** The steps of docs/operate/rotate.md. */
 async function rotateKeys({ space, user }: Week): Promise<void> {
   await cotal(user, "keys", "rotate");
   for (const name of ["provisioner", "auth", "delivery", "manager", "workflow", "serving", "a2a"] as const) {

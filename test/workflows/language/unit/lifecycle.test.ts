@@ -185,7 +185,7 @@ test.each([
 });
 
 test("the guide's trip cancels all three bookings if one fails, and otherwise none", async () => {
-  const page = readFileSync(new URL("../../../../docs/guides/workflows.md", import.meta.url), "utf8");
+  const page = readFileSync(new URL("../../../../docs/teams/workflows.md", import.meta.url), "utf8");
   const cancelled = async (last: object) => {
     const host = new TestHost({ book: [{}, {}, { after: "1s", ...last }] });
     await host.finish(/\/\/ trip\.js\n([^]*?)```/.exec(page)?.[1] ?? "");
