@@ -5,14 +5,14 @@
 import { webhookPaths } from "../../launcher/stack/notifier.ts";
 import { ErrorCode, isUnreachable, toCotalError } from "../../shared/core/contract/errors.ts";
 import { deploysDaemon } from "../../shared/core/keys/deployment.ts";
-import { eachPage } from "../../shared/core/async/each-page.ts";
 import { dotForm } from "../../shared/core/contract/principals.ts";
 import { CapabilityName } from "../../shared/endpoints/contract/wire/capabilities.ts";
-import { ActorListAnswer, type PublicActor } from "../../shared/identity/contract/shapes.ts";
+import type { PublicActor } from "../../shared/identity/contract/shapes.ts";
 import type { Finding } from "../../shared/spaces/contract/provisioner-shapes.ts";
 import { type CommandClient, operatorCredentials, withClient } from "../core/connection/operator.ts";
 import type { Target } from "../core/connection/target.ts";
 import type { Publication } from "../../shared/a2a/contract/publications.ts";
+import { listActiveActors } from "../identity/list-actors.ts";
 import { isLaunched } from "../spaces/doctor/silent-daemons.ts";
 import { isHeld } from "../webhooks/files.ts";
 import { type Located, readAllPublications } from "./publications.ts";
@@ -99,7 +99,7 @@ async function mistakesIn(
 ): Promise<Finding[]> {
   if (publications.length === 0) return [];
   const isChecked = (name: string): boolean => only === undefined || name === only;
-  const actors = await activeActors(client);
+  const actors = new Map((await listActiveActors(client)).map((actor) => [dotForm(actor), actor]));
   const exposures = agentsWithSeveralCallers([...actors.values()], publications).filter(({ names }) =>
     names.some(isChecked),
   );
@@ -108,14 +108,6 @@ async function mistakesIn(
     ...(await sharedConversationProblems(target, client, exposures)),
   ];
   return problems.map((problem): Finding => ({ check: PUBLICATIONS_CHECK, level: "warning", ...problem }));
-}
-
-async function activeActors({ askAuth }: CommandClient): Promise<Actors> {
-  const active = new Map<string, PublicActor>();
-  for await (const { actors } of eachPage((at) => askAuth("actor-list", { ...at }, ActorListAnswer))) {
-    for (const actor of actors) if (actor.state === "active") active.set(dotForm(actor), actor);
-  }
-  return active;
 }
 
 function actorProblems({ name, to, callers }: Publication, actors: Actors): Problem[] {

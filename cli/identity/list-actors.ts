@@ -2,11 +2,26 @@
 import { eachPage } from "../../shared/core/async/each-page.ts";
 import { ActorListAnswer, type PublicActor } from "../../shared/identity/contract/shapes.ts";
 import type { CommandClient } from "../core/connection/operator.ts";
+import { listsOnlyAllActors } from "./compat.ts";
 
-/** Includes revoked actors. Without `owner`, it lists those of every owner. */
-export async function listActors(client: Pick<CommandClient, "askAuth">, owner?: string): Promise<PublicActor[]> {
+type Client = Pick<CommandClient, "askAuth">;
+
+/** Includes revoked actors, of which each finished run leaves one. Without `owner`, it lists those of every owner. */
+export const listActors = (client: Client, owner?: string): Promise<PublicActor[]> => readPages(client, { owner });
+
+/** Its cost does not grow with the number of revoked actors. */
+export async function listActiveActors(client: Client, owner?: string): Promise<PublicActor[]> {
+  try {
+    return await readPages(client, { owner, onlyActive: true });
+  } catch (thrown) {
+    if (!listsOnlyAllActors(thrown)) throw thrown;
+    return (await listActors(client, owner)).filter(({ state }) => state === "active");
+  }
+}
+
+async function readPages({ askAuth }: Client, query: object): Promise<PublicActor[]> {
   const actors: PublicActor[] = [];
-  for await (const page of eachPage((at) => client.askAuth("actor-list", { owner, ...at }, ActorListAnswer)))
+  for await (const page of eachPage((at) => askAuth("actor-list", { ...query, ...at }, ActorListAnswer)))
     actors.push(...page.actors);
   return actors;
 }

@@ -3,17 +3,17 @@ import { dotForm } from "../../shared/core/contract/principals.ts";
 import type { PublicActor } from "../../shared/identity/contract/shapes.ts";
 import type { Finding } from "../../shared/spaces/contract/provisioner-shapes.ts";
 import type { CommandClient } from "../core/connection/operator.ts";
-import { listActors } from "./list-actors.ts";
+import { listActiveActors } from "./list-actors.ts";
 
 export const SECRETS_CHECK = "secrets";
 
 const MAX_NAMED = 10;
 
-const hasLostSecret = ({ state, secretFingerprint, secretExpiresAt }: PublicActor): boolean =>
-  state === "active" && secretFingerprint === undefined && (secretExpiresAt ?? Infinity) <= Date.now();
+const hasLostSecret = ({ secretFingerprint, secretExpiresAt }: PublicActor): boolean =>
+  secretFingerprint === undefined && (secretExpiresAt ?? Infinity) <= Date.now();
 
 export async function lostSecretFindings(client: Pick<CommandClient, "askAuth">): Promise<Finding[]> {
-  const names = (await listActors(client)).filter(hasLostSecret).map(dotForm);
+  const names = (await listActiveActors(client)).filter(hasLostSecret).map(dotForm);
   if (names.length === 0) return [];
   const others = names.length > MAX_NAMED ? ` and ${names.length - MAX_NAMED} more` : "";
   return [

@@ -5,17 +5,16 @@
  * Invariant: a name that belongs to one of the sender's own actors never resolves to another owner's peer.
  */
 import { existsSync } from "node:fs";
-import { eachPage } from "../../shared/core/async/each-page.ts";
 import { isCode } from "../../shared/core/broker/errors.ts";
 import { keepStart } from "../../shared/core/contract/shorten.ts";
 import { personAddress, parseAddress, resolveRecipient } from "../../shared/messaging/client/publish/recipient.ts";
 import type { Session } from "../../shared/sdk/session/types.ts";
-import { ActorListAnswer } from "../../shared/identity/contract/shapes.ts";
 import { defaultAgentName } from "../../shared/core/contract/agent-names.ts";
 import { type CotalError, ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 import { type Principal, dotForm, parseDotForm } from "../../shared/core/contract/principals.ts";
 import { trustPaths } from "../../shared/identity/keys/folder.ts";
 import { isUserSpace } from "../../shared/local/sign-in/sign-in.ts";
+import { listActiveActors } from "../identity/list-actors.ts";
 import { storedIdentities } from "../identity/stored-identities.ts";
 import { operatorCredentials, withClient } from "../core/connection/operator.ts";
 import type { Target } from "../core/connection/target.ts";
@@ -74,19 +73,10 @@ function storedActors(target: Target, name: string): Principal[] {
 /** Active grants whose actor token, name or address is one of `wanted`. Empty without the operator's credential. */
 export async function grantedActors(target: Target, ...wanted: string[]): Promise<Principal[]> {
   if (!existsSync(trustPaths(target.state).operatorCreds(target.space))) return [];
-  return withClient(target, operatorCredentials(target), async ({ askAuth }) => {
-    const matches: Principal[] = [];
-    for await (const page of eachPage((at) => askAuth("actor-list", at, ActorListAnswer))) {
-      for (const { owner, actor, name, state } of page.actors) {
-        if (
-          state === "active" &&
-          [actor, name, dotForm({ owner, actor })].some((key) => key !== undefined && wanted.includes(key))
-        )
-          matches.push({ owner, actor });
-      }
-    }
-    return matches;
-  });
+  const actors = await withClient(target, operatorCredentials(target), (client) => listActiveActors(client));
+  return actors
+    .filter((row) => [row.actor, row.name, dotForm(row)].some((key) => key !== undefined && wanted.includes(key)))
+    .map(({ owner, actor }) => ({ owner, actor }));
 }
 
 const single = (actors: readonly Principal[]): Principal | undefined => (actors.length === 1 ? actors[0] : undefined);

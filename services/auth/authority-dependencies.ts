@@ -28,6 +28,8 @@ import { systemOwner } from "../../shared/identity/keys/owner.ts";
 import type { AuthKeys } from "./keys.ts";
 import type { RunDeps } from "./managed/runs.ts";
 import type { ChatDeps } from "./authority/chat/dependencies.ts";
+import { actorKey } from "../../shared/identity/rows/actors.ts";
+import { createActorIndex } from "./authority/actor-index.ts";
 import { createDelegatedActors } from "./authority/delegated-actors.ts";
 import { createRemotePrimary } from "./authority/forwarding.ts";
 import { connectionLiveness, createServerWait, missingServer } from "./authority/liveness.ts";
@@ -118,6 +120,7 @@ export function createAuthorityDeps(source: AuthoritySource): AuthorityDeps {
     maxReplyRowBytes: () => Math.min(MAX_REPLY_BYTES, store.maxPayload - ENVELOPE_BYTES),
     ledgerPage: (bucket, filter, cursor) => ledgerPage(source, { bucket, filter, cursor, limit: PAGE_ROWS }),
     delegatedActors: createDelegatedActors(store.nc, space),
+    activeActors: createActorIndex(store.nc, space, actorKey.allActors, ({ state }) => state === "active"),
     assertPermissionsFitJwt: (row) => assertPermissionsFitJwt(source, row, trialUser),
     isReservedOwner: (owner) => owner === reserved,
     now: Date.now,

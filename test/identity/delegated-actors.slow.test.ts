@@ -1,7 +1,10 @@
-/** How the primary finds an owner's agents, on a real broker, among the rows of many revoked actors. */
+/** How the primary finds an owner's agents and lists the active actors, on a real broker, among the rows of many revoked actors. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { createAuthority } from "../../services/auth/authority/authority.ts";
+import { createActorIndex } from "../../services/auth/authority/actor-index.ts";
 import { createDelegatedActors } from "../../services/auth/authority/delegated-actors.ts";
+import { listActors } from "../../services/auth/authority/list-actors.ts";
+import { eachPage } from "../../shared/core/async/each-page.ts";
 import { mapConcurrent } from "../../shared/core/async/map-concurrent.ts";
 import type { Connection } from "../../shared/core/broker/connection/connect.ts";
 import { bucketOf } from "../../shared/core/broker/storage/bucket.ts";
@@ -87,4 +90,29 @@ test("a revocation disconnects the actor's agent, and does not read the actors t
   await mapConcurrent(earlier, 64, (actor) => write(owner, actor, { state: "revoked" }));
   expect(await requestsToRevoke("first")).toBeGreaterThan(earlier.length);
   expect(await requestsToRevoke("second")).toBeLessThan(50);
+});
+
+test("a listing of the active actors has each once, in pages, and reads no revoked actor twice", async () => {
+  const owner = ownerOf("e");
+  const activeActors = createActorIndex(store.nc, "main", actorKey.actorsOf(owner), ({ state }) => state === "active");
+  const deps = { activeActors, maxReplyRowBytes: () => 1000 };
+  const list = async (of = owner) => {
+    const before = store.nc.stats().outMsgs;
+    const pages = await Array.fromAsync(eachPage((at) => listActors(deps, { owner: of, onlyActive: true, ...at })));
+    const names = namesOf(pages.flatMap(({ actors }) => actors));
+    return { names, pages: pages.length, reads: store.nc.stats().outMsgs - before };
+  };
+  const active = numbered("active", 6);
+  for (const actor of active) await write(owner, actor);
+  await mapConcurrent(numbered("run", 300), 64, (actor) => write(owner, actor, { state: "revoked" }));
+  const first = await list();
+  expect(first).toMatchObject({ names: active, pages: 2 });
+  expect(first.reads).toBeGreaterThan(300);
+
+  await write(owner, "active0", { state: "revoked" });
+  await write(owner, "run0");
+  const second = await list();
+  expect(second.names).toEqual([...active.slice(1), "run0"]);
+  expect(second.reads).toBeLessThan(50);
+  expect((await list(ownerOf("f"))).names).toEqual([]);
 });

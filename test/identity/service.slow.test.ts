@@ -110,6 +110,8 @@ describe("one process, both roles", () => {
     const list = ActorListAnswer.parse(await say(space, "actor-list", { owner }));
     expect(list.actors.map(({ actor }) => actor)).toContain("bob");
     expect(list.unreadable).toEqual([]);
+    const active = ActorListAnswer.parse(await say(space, "actor-list", { owner, onlyActive: true }));
+    expect(active.actors).toEqual(list.actors.filter(({ state }) => state === "active"));
     const wider = say(space, "actor-narrow", { owner, actor: "bob", allowSubscribe: [">"] });
     expect(await failure(wider)).toMatchObject({ code: "failed-precondition" });
   });

@@ -27,11 +27,11 @@ import {
   grantedCapabilities,
   sortedCapabilities,
 } from "../../../shared/endpoints/contract/wire/capabilities.ts";
-import { ActorRow, actorKey } from "../../../shared/identity/rows/actors.ts";
+import { type ActorRow, actorKey } from "../../../shared/identity/rows/actors.ts";
 import { narrowAcl } from "./acl.ts";
 import { activationRequestFor } from "./activation.ts";
 import { delegationViolation, readActor } from "./actor-reads.ts";
-import type { ActorAdministration, Grant, ListedActors } from "./authority-type.ts";
+import type { ActorAdministration, Grant } from "./authority-type.ts";
 import { recordDaemonCredentials } from "./daemons.ts";
 import { createRegistrationStep } from "./instances.ts";
 import { assertNotReservedName, mayHaveSecret } from "./enrol.ts";
@@ -39,6 +39,7 @@ import { type ActorPermissions, excessPermission, normalisePermissions } from ".
 import { type NarrowedAcl, enforceNarrowing, awaitCopyRemoval } from "./narrowing.ts";
 import { type AuthorityDeps, assertPrimary, retryLedgerConflicts } from "./dependencies.ts";
 import { activateForRetirement, tryActorRetirement, finishActorRetirement } from "./retire.ts";
+import { listActors } from "./list-actors.ts";
 import { createFrozenGateList } from "./operations.ts";
 import { takeOverActor } from "./takeover.ts";
 import { withDeveloperCapabilities } from "./developer.ts";
@@ -90,31 +91,10 @@ export function createAdministration(deps: AuthorityDeps): ActorAdministration {
       return takeOverActor(deps, who, uid, epoch);
     },
     operations: createFrozenGateList(deps),
-    list: (page) => list(deps, page),
+    list: (query) => listActors(deps, query),
     recordDaemonCredentials: (caller, args) => recordDaemonCredentials(deps, caller, args),
     registrationStep: createRegistrationStep(deps),
   };
-}
-
-async function list(
-  deps: AuthorityDeps,
-  { owner, cursor }: { owner?: string | undefined; cursor?: number | undefined },
-): Promise<ListedActors> {
-  const filter = owner === undefined ? actorKey.allActors : actorKey.actorsOf(owner);
-  const page = await deps.ledgerPage("auth", filter, cursor);
-  const maxBytes = deps.maxReplyRowBytes();
-  const actors: ActorRow[] = [];
-  const unreadable: string[] = [];
-  let bytes = 0;
-  for (const { key, seq, value } of page.rows) {
-    const row = ActorRow.safeParse(value).data;
-    bytes += row === undefined ? key.length : Buffer.byteLength(JSON.stringify(row));
-    // The cursor is a stream sequence. The next page starts at the row that did not fit.
-    if (bytes > maxBytes && actors.length + unreadable.length > 0) return { actors, unreadable, cursor: seq };
-    if (row !== undefined && actorKey.actor(row) === key) actors.push(row);
-    else unreadable.push(key);
-  }
-  return { actors, unreadable, ...(page.cursor === undefined ? {} : { cursor: page.cursor }) };
 }
 
 async function addedTo({ ledger }: AuthorityDeps, row: ActorRow | undefined, grant: Grant): Promise<Grant> {

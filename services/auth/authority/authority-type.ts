@@ -182,7 +182,13 @@ export type ActorAdministration = {
   readonly recordDaemonCredentials: (caller: Caller, args: DaemonEnterArgs) => Promise<{ readonly epoch?: number }>;
   /** Runs one ledger step of an endpoint registration for the provisioner. */
   readonly registrationStep: (caller: Caller, args: RegistrationStepArgs) => Promise<RegistrationStepAnswer>;
-  readonly list: (page: { owner?: string | undefined; cursor?: number | undefined }) => Promise<ListedActors>;
+  readonly list: (query: ActorQuery) => Promise<ListedActors>;
+};
+
+export type ActorQuery = {
+  readonly owner?: string | undefined;
+  readonly cursor?: number | undefined;
+  readonly onlyActive?: boolean | undefined;
 };
 
 export type EnrolOptions = {

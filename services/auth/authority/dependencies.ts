@@ -8,6 +8,7 @@ import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/er
 import type { Principal, RandomBytes } from "../../../shared/core/contract/principals.ts";
 import type { Executor } from "../ledger/takeover-stage.ts";
 import type { ActorRow, ConnectionTuple } from "../../../shared/identity/rows/actors.ts";
+import type { ActorIndex } from "./actor-index.ts";
 import type { DelegatedActors } from "./delegated-actors.ts";
 import type { Liveness } from "./liveness.ts";
 import type { ActorPermissions } from "./envelope.ts";
@@ -80,6 +81,8 @@ export type AuthorityDeps = {
   readonly ledgerPage: (bucket: "auth" | "records", filter: string, cursor: number | undefined) => Promise<LedgerPage>;
   /** Returns an owner's active actors that are managed agents or have a parent. */
   readonly delegatedActors: DelegatedActors;
+  /** The active actors of all owners. */
+  readonly activeActors: ActorIndex;
   /** Throws if the actor's permissions do not fit in a JWT (§9). */
   readonly assertPermissionsFitJwt: (row: ActorRow) => Promise<void>;
   /** True for the space's system owner, which nobody can sign in as. */

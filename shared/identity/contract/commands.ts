@@ -8,7 +8,7 @@ import * as identity from "./managed-identities.ts";
 export const AUTH_CLUSTER = defineBuiltinCluster({
   endpoint: EndpointName.Auth,
   urn: "ai.cotal.auth.v1",
-  revision: 4,
+  revision: 5,
   commands: [
     write("actor-grant", shape.ActorGrantArgs, shape.ActorAnswer, { callers: ["operator"] }),
     write("actor-narrow", shape.ActorNarrowArgs, shape.ActorAnswer, { callers: ["operator"] }),

@@ -135,6 +135,8 @@ export const ActorListArgs = z.strictObject({
   cursor: z.number().int().nonnegative().optional(),
   /** In place of `owner`: the identity that the service derives the token from. */
   identity: added(4, OwnerIdentity),
+  /** Leaves out revoked actors and rows that do not parse, and does not read them. A page may be empty and have a cursor. */
+  onlyActive: added(5, z.boolean()),
 });
 export const ActorListAnswer = z.looseObject({
   /** The token of `identity`. */

@@ -2,8 +2,8 @@
 import { createHash } from "node:crypto";
 import type { LedgerStore } from "../../../shared/identity/server/store.ts";
 import { createKeyedQueue } from "../../../shared/core/async/keyed-queue.ts";
-import { actorKey } from "../../../shared/identity/rows/actors.ts";
-import { asDelegatedActor } from "../../../services/auth/authority/delegated-actors.ts";
+import { ActorRow, actorKey } from "../../../shared/identity/rows/actors.ts";
+import { isDelegatedActor } from "../../../services/auth/authority/delegated-actors.ts";
 import { GONE, LIVE, type Liveness } from "../../../services/auth/authority/liveness.ts";
 import type { AuthorityDeps } from "../../../services/auth/authority/dependencies.ts";
 import type { ActorPermissions } from "../../../services/auth/authority/envelope.ts";
@@ -24,7 +24,9 @@ export const EXECUTOR = { ledger: tuple(1), records: tuple(2) };
 export async function delegatedActorsIn(ledger: LedgerStore, owner: string) {
   const keys = await ledger.keys("auth", actorKey.actorsOf(owner));
   const rows = await Promise.all(keys.map((key) => ledger.read("auth", key)));
-  return rows.flatMap((row) => (row.kind === "value" ? (asDelegatedActor(row.value) ?? []) : []));
+  return rows
+    .flatMap((row) => (row.kind === "value" ? (ActorRow.safeParse(row.value).data ?? []) : []))
+    .filter(isDelegatedActor);
 }
 
 /** Possible results of a connection check. */

@@ -27,7 +27,7 @@ import {
 } from "../../../../shared/identity/contract/shapes.ts";
 import { markAsRestricted, newCallerSecret } from "../../../a2a/caller-token.ts";
 import { asOperator } from "../../../a2a/publication-store.ts";
-import { listActors } from "../../../identity/list-actors.ts";
+import { listActiveActors } from "../../../identity/list-actors.ts";
 import { spaceAddress } from "../../../identity/space-address.ts";
 import { type ApplicationContext, belongsToTeam } from "./context.ts";
 import { KEPT_SECRET, type StoredSecret } from "./secrets.ts";
@@ -101,7 +101,7 @@ export function planActorRemovals(context: ApplicationContext, wanted: Wanted): 
 /** Takes from the team's actor what neither the file nor any of its remaining children needs. */
 export async function narrowTeamActor(context: ApplicationContext, wanted: Wanted): Promise<void> {
   const { client, owner, team } = context;
-  const rows = (await listActors(client, owner)).filter(({ state }) => state === "active");
+  const rows = await listActiveActors(client, owner);
   const own = rows.find(({ actor }) => actor === teamActorName(team));
   const needed = unionOf([...neededBy(wanted), ...rows.filter((row) => belongsToTeam(context, row))]);
   if (own === undefined || hasPermissions(own, needed)) return;

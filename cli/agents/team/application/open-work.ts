@@ -14,7 +14,7 @@ import { runActor } from "../../../../shared/identity/rows/runs.ts";
 import type { RequestEntry } from "../../../../shared/requests/contract/admin.ts";
 import { WORKFLOW_CLUSTER } from "../../../../shared/workflows/contract/commands.ts";
 import type { RunSummary } from "../../../../shared/workflows/contract/shapes.ts";
-import { listActors } from "../../../identity/list-actors.ts";
+import { listActiveActors } from "../../../identity/list-actors.ts";
 import { listRequests } from "../../../requests/operator/connection.ts";
 import { type ApplicationContext, belongsToTeam } from "./context.ts";
 import type { OpenWork, WorkItem } from "./steps.ts";
@@ -145,12 +145,10 @@ async function readSnapshot(
   const [runs, requests, actors] = await Promise.all([
     orGap("open runs", readOpenRuns(context)),
     orGap("open requests", readRequests()),
-    orGap("the holders of roles", listActors(context.client)),
+    orGap("the holders of roles", listActiveActors(context.client)),
   ]);
   // The file says which of the team's own actors and agents stay.
-  const others = actors.filter(
-    (row) => row.state === "active" && !belongsToTeam(context, row) && !isAmong(dotForm(row), removed),
-  );
+  const others = actors.filter((row) => !belongsToTeam(context, row) && !isAmong(dotForm(row), removed));
   const holders = [...wanted.personas, ...wanted.application.actors, ...others];
   return { runs, requests, heldRoles: new Set(holders.map(({ role }) => role)), gaps };
 }

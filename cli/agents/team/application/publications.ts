@@ -14,7 +14,7 @@ import {
   waitUntilServedOverMcp,
 } from "../../../a2a/publication-store.ts";
 import { DEFAULT_CALLS_PER_MINUTE } from "../../../a2a/commands.ts";
-import { listActors } from "../../../identity/list-actors.ts";
+import { listActiveActors } from "../../../identity/list-actors.ts";
 import { nameLabel } from "../plan.ts";
 import type { ApplicationContext } from "./context.ts";
 import { createWorkFinder } from "./open-work.ts";
@@ -68,7 +68,7 @@ export async function assertRolesAreHeld(
   const declared = new Set([...personas, ...application.actors].map(({ role }) => role));
   const others = application.publications.filter(({ role }) => role !== undefined && !declared.has(role));
   if (others.length === 0) return;
-  const actors = (await listActors(client)).filter(({ state }) => state === "active");
+  const actors = await listActiveActors(client);
   const unheld = others.find(({ role }) => actors.every((actor) => actor.role !== role));
   if (unheld === undefined) return;
   throw notExecuted(
