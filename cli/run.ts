@@ -26,6 +26,7 @@ Examples:
   $ cotal init --agent scripted   # a team that needs no API key
   $ cotal spawn reviewer --name second
   $ cotal ask @second "Is the last commit safe?" --thread release --wait
+  $ cotal task list   # the requests, with their states
   $ cotal do "Add a greeting" --coder scripted   # a task without an API key
   $ cotal review my-branch
   $ cotal approvals

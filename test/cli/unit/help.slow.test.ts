@@ -66,7 +66,7 @@ test("A.12 the help lists every command and subcommand", async () => {
 
 test("the short help lists the everyday commands and says how to see the others", async () => {
   const everyday =
-    "approvals approve ask console deny dm do doctor down history init logs mcp ps review run send spawn status tail team up";
+    "approvals approve ask console deny dm do doctor down history init logs mcp ps review run send spawn status tail task team up";
   expect(await listed("--help")).toBe(everyday);
   const { out } = await cli(["help"]);
   expect(/(?<=\$ )cotal \w+/.exec(out)?.[0]).toBe("cotal init");
@@ -74,6 +74,12 @@ test("the short help lists the everyday commands and says how to see the others"
   expect(out).toContain("Run cotal help --all to list every command");
   expect(out).toBe((await cli(["--help"])).out);
   expect(await cli([])).toMatchObject({ code: 2, err: expect.stringContaining(out) });
+});
+
+test("the short help names the command that lists requests", async () => {
+  const { out } = await cli(["--help"]);
+  expect(out).toMatch(/^ {2}task +List.* requests/m);
+  expect(out).toContain("$ cotal task list");
 });
 
 test("a command that the short help omits has its own help, and is suggested after a typo", async () => {
