@@ -1,12 +1,13 @@
 /**
- * `node scripts/record-session.ts`: runs the tutorial's first task with the real CLI on a terminal, and writes the
- * recording to docs/images/session.svg. Run it again when the output of `cotal do` changes.
+ * `node scripts/record-session.ts`: runs the coding tutorial's first task with the real CLI on a terminal, and writes
+ * the recording to docs/images/session.svg. Run it again when the output of `cotal do` changes.
  */
 import { execFileSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 import { ensureBroker } from "../launcher/broker/install.ts";
+import { CODING_TUTORIAL } from "../test/docs/pages.ts";
 import { FIRST_TASK_END, followSteps, prepareHome, tutorialSteps } from "../test/docs/tutorial.ts";
 import { userEnv } from "../test/support/programs/installed-package.ts";
 import { ROOT } from "./generate/generated.ts";
@@ -16,7 +17,7 @@ import { toSvg } from "./record-session/svg.ts";
 const FILE = "docs/images/session.svg";
 const TITLE = "cotal do with the scripted agent, which has no model. Waits are shortened.";
 
-const steps = tutorialSteps(FIRST_TASK_END);
+const steps = tutorialSteps(CODING_TUTORIAL, { endHeading: FIRST_TASK_END });
 const taskIndex = steps.findIndex(({ script }) => script.startsWith("cotal do"));
 const task = steps[taskIndex];
 if (task === undefined) throw new Error("the tutorial has no task");

@@ -5,12 +5,20 @@ import type { CodeBlock } from "../support/programs/documented.ts";
 
 export const ROOT = join(import.meta.dirname, "..", "..");
 
-/** `tutorial.ts` runs this page, because its commands depend on the directory and ask several questions. */
-export const TUTORIAL = "docs/coding/tutorial.md";
+export const TEAM_TUTORIAL = "docs/start/tutorial.md";
+export const CODING_TUTORIAL = "docs/coding/tutorial.md";
+/** `tutorial.ts` runs these pages, because their commands depend on the directory and on an installed package. */
+export const TUTORIALS = [TEAM_TUTORIAL, CODING_TUTORIAL];
 
 /** Starting a space costs more than most pages' commands, so the pages of each list run in one space, in order. */
 const SHARED_SPACES = [
-  ["docs/coding/changes.md", "docs/coding/sandbox.md", "docs/coding/plans.md", "docs/teams/console.md"],
+  [
+    "docs/coding/changes.md",
+    "docs/coding/workflow.md",
+    "docs/coding/sandbox.md",
+    "docs/coding/plans.md",
+    "docs/teams/console.md",
+  ],
   ["docs/teams/approvals.md", "docs/services/endpoints.md", "docs/services/handles.md"],
   ["docs/teams/notifications.md", "docs/services/guards.md", "docs/services/records.md"],
   ["docs/services/actions.md", "docs/services/receipts.md", "docs/services/sessions.md"],
@@ -24,7 +32,7 @@ const RUN_ELSEWHERE = ["docs/teams/a2a.md", "docs/teams/python.md", "docs/teams/
 
 /** The pages of the books for developers. Each has one task, and opens with an example. */
 export const GUIDES = globSync("docs/{teams,coding,services}/*.md", { cwd: ROOT }).filter(
-  (page) => page !== TUTORIAL && !page.endsWith("/README.md"),
+  (page) => !TUTORIALS.includes(page) && !page.endsWith("/README.md"),
 );
 
 const OTHER_PAGES = [

@@ -1,10 +1,12 @@
 /**
- * Follows docs/coding/tutorial.md as a reader would, on a terminal.
+ * Follows docs/start/tutorial.md or docs/coding/tutorial.md as a reader would, on a terminal.
  *
  * - An `sh` block starts in the directory where the previous one ended. It must succeed, unless it ends in `# fails`.
  * - The `text` blocks after it list whole lines that the terminal must show, in that order. `…` matches anything, and
  *   ids and durations may differ.
  * - Those lines also give the answers: the key after `[l] later: `, and the note after the question for one.
+ * - A `js` block is saved under the name in its first line.
+ * - `ID` in a command is the first request id that the previous step showed.
  */
 import assert from "node:assert/strict";
 import { globSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -13,46 +15,57 @@ import { writeSavedSettings } from "../../shared/local/state-folder.ts";
 import { freePort } from "../support/broker/nats-server.ts";
 import { type Terminal, startTerminal } from "../support/programs/terminal.ts";
 import { until } from "../support/until.ts";
-import { TUTORIAL, blocksOf, readPage } from "./pages.ts";
+import { blocksOf, programNameOf, readPage } from "./pages.ts";
 
 export type Step = { readonly script: string; readonly lines: readonly string[] };
 export type Reader = { readonly home: string; readonly env: Readonly<Record<string, string | undefined>> };
 
-/** The heading after the first task. */
+/** The heading after the first task of the coding tutorial. */
 export const FIRST_TASK_END = "Send a change back";
 
 const KEY_PROMPT = "[l] later: ";
 const NOTE_PROMPT = "What should change? (Enter for no note): ";
 const STEP_TIMEOUT_MS = 300_000;
-/** Wide enough that no line wraps. */
+/** Wide enough that no line wraps, except the JSON that curl prints. */
 const COLUMNS = 200;
-/** Matches a commit such as `5f0c9a7`, or a run's id. */
-const ID = /\b(?:[\da-f]{7,40}|[a-z2-7]{16})\b/g;
+const JSON_COLUMNS = 4000;
+const REQUEST_ID = /req_[\da-f]+/;
+/** Matches a commit such as `5f0c9a7`, or the id of a request or a run. */
+const ID = /\b(?:(?:req_)?[\da-f]{7,40}|[a-z2-7]{16})\b/g;
 /** Matches ` 3 s` or ` 1 min 12 s` after a stage. */
 const DURATION = / +(?:\d+ min )?\d+ s\b/g;
 
-/** Returns the steps above a heading, or all of them. */
-export function tutorialSteps(endHeading?: string): Step[] {
-  const page = readPage(TUTORIAL);
+type StepOptions = {
+  /** Leaves out the steps from this heading on. */
+  readonly endHeading?: string;
+  /** Maps each default port that the page names to the one in use. */
+  readonly ports?: Readonly<Record<string, number>>;
+};
+
+export function tutorialSteps(file: string, { endHeading, ports = {} }: StepOptions = {}): Step[] {
+  const page = readPage(file).replaceAll(/(?<=127\.0\.0\.1:)\d+/g, (port) => String(ports[port] ?? port));
   const end = endHeading === undefined ? page.length : page.indexOf(`\n## ${endHeading}\n`);
-  assert(end > 0, `${TUTORIAL} has no heading ${endHeading}`);
+  assert(end > 0, `${file} has no heading ${endHeading}`);
   const steps: { script: string; lines: string[] }[] = [];
   for (const { language, text, mark } of blocksOf(page.slice(0, end))) {
     if (mark !== undefined) continue;
     if (language === "sh") steps.push({ script: text, lines: [] });
+    else if (language === "js") steps.push({ script: `cat > ${programNameOf(text)} <<'END'\n${text}\nEND`, lines: [] });
     else steps.at(-1)?.lines.push(...text.split("\n").filter((line) => !["", "…"].includes(line.trim())));
   }
   return steps;
 }
 
-/** Gives an empty home directory a Git identity, and a free port in place of the default one, which may be in use. */
-export async function prepareHome(home: string): Promise<void> {
+/** Gives an empty home directory a Git identity, and a free port in place of the default one, which may be in use. Returns that port. */
+export async function prepareHome(home: string): Promise<number> {
   writeFileSync(join(home, ".gitconfig"), "[user]\nname = Ada\nemail = ada@example.com\n[core]\npager = cat\n");
   // The tests' output would end with an advertisement for a newer npm.
   writeFileSync(join(home, ".npmrc"), "update-notifier=false\n");
   const state = join(home, ".local", "state", "cotal");
   mkdirSync(state, { recursive: true, mode: 0o700 });
-  writeSavedSettings(state, { v: 1, port: await freePort(), auth: "user" });
+  const port = await freePort();
+  writeSavedSettings(state, { v: 1, port, auth: "user" });
+  return port;
 }
 
 /** Returns what the terminal showed. */
@@ -60,16 +73,20 @@ export async function followSteps({ home, env }: Reader, steps: readonly Step[])
   const directoryFile = join(home, "directory");
   let cwd = home;
   let shown = "";
+  let requestId = "ID";
   for (const step of steps) {
     if (/^npm test/m.test(step.script)) await untilWorktreesAreRemoved(cwd);
-    const command = ["bash", "-ec", `trap 'pwd > "$0"' EXIT\n${step.script}`, directoryFile];
-    const terminal = startTerminal(command, { cwd, env, cols: COLUMNS }, STEP_TIMEOUT_MS);
+    const script = step.script.replaceAll(/\bID\b/g, requestId);
+    const command = ["bash", "-ec", `trap 'pwd > "$0"' EXIT\n${script}`, directoryFile];
+    const cols = script.includes("curl ") ? JSON_COLUMNS : COLUMNS;
+    const terminal = startTerminal(command, { cwd, env, cols }, STEP_TIMEOUT_MS);
     try {
       await answerQuestions(terminal, step);
       const hasFailed = (await terminal.exitCode()) !== 0;
       const rows = await terminal.rows();
       assert.equal(hasFailed, step.script.endsWith("# fails"), `${step.script}\n${rows.join("\n")}`);
       assertShows(rows, step.lines);
+      requestId = REQUEST_ID.exec(rows.join("\n"))?.[0] ?? "ID";
       shown += `${rows.join("\n")}\n`;
     } finally {
       terminal.kill();

@@ -1,7 +1,9 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
+import { CODING_TUTORIAL, TEAM_TUTORIAL } from "../docs/pages.ts";
 import { followSteps, tutorialSteps } from "../docs/tutorial.ts";
+import { freePort } from "../support/broker/nats-server.ts";
 import { git } from "../support/changes/repository.ts";
 import { blockWith } from "../support/programs/documented.ts";
 import { newUser } from "./new-user.ts";
@@ -25,10 +27,20 @@ test(
   },
 );
 
-test("the whole tutorial works with the installed package", { tags: "long", timeout: 900_000 }, async () => {
+test("the team tutorial works with the installed package", { timeout: 900_000 }, async () => {
+  const { home, env, brokerPort, installTarball } = await newUser();
+  await installTarball();
+  const a2aPort = await freePort();
+  const steps = tutorialSteps(TEAM_TUTORIAL, { ports: { 4222: brokerPort, 7880: a2aPort } });
+  const shown = await followSteps({ home, env: { ...env, COTAL_A2A_PORT: String(a2aPort) } }, steps);
+  expect(shown).toContain("TASK_STATE_COMPLETED");
+  expect(shown).not.toContain("Warning");
+});
+
+test("the whole coding tutorial works with the installed package", { tags: "long", timeout: 900_000 }, async () => {
   const user = await newUser();
   await user.installTarball();
-  await followSteps(user, tutorialSteps());
+  await followSteps(user, tutorialSteps(CODING_TUTORIAL));
   expect(git(join(user.home, "cart"), "status", "--short")).toBe("");
   expect(git(join(user.home, "cart-remote.git"), "log", "--all", "--format=%s")).toContain("Ship for free");
 });

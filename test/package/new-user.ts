@@ -1,4 +1,4 @@
-/** Follows docs/start/install.md and the tutorial as written, in a user's shell with the machine's Node and a new home directory. */
+/** Follows docs/start/install.md and the tutorials as written, in a user's shell with the machine's Node and a new home directory. */
 import { cpSync } from "node:fs";
 import { homedir } from "node:os";
 import { delimiter, join } from "node:path";
@@ -6,6 +6,7 @@ import { execa } from "execa";
 import { expect, onTestFinished } from "vitest";
 import manifest from "../../package.json" with { type: "json" };
 import { scratchDirectory } from "../compat/release.ts";
+import { CODING_TUTORIAL } from "../docs/pages.ts";
 import { FIRST_TASK_END, followSteps, prepareHome, tutorialSteps } from "../docs/tutorial.ts";
 import { codeBlocks, commandsOf } from "../support/programs/documented.ts";
 import { sharedTarball, userEnv } from "../support/programs/installed-package.ts";
@@ -37,7 +38,7 @@ export async function newUser() {
   };
   const shell = async (line: string, cwd = home) =>
     (await execa("bash", ["-ec", line], { cwd, env, extendEnv: false, stdin: "ignore" })).stdout;
-  await prepareHome(home);
+  const brokerPort = await prepareHome(home);
   onTestFinished(async () => void (await shell("test ! -e global/bin/cotal || cotal down")), 60_000);
 
   async function installTarball(): Promise<void> {
@@ -45,12 +46,12 @@ export async function newUser() {
     await shell(`npm_config_ignore_scripts=true ${installLine("npm install --global ./")}`);
   }
 
-  /** Follows the tutorial until its first task has landed. Returns what the terminal showed. */
+  /** Follows the coding tutorial until its first task has landed. Returns what the terminal showed. */
   async function expectTaskLands(): Promise<string> {
-    const shown = await followSteps({ home, env }, tutorialSteps(FIRST_TASK_END));
+    const shown = await followSteps({ home, env }, tutorialSteps(CODING_TUTORIAL, { endHeading: FIRST_TASK_END }));
     const landed = git(join(home, "cart"), "show", "--format=%s", "--name-only");
     expect(landed).toBe("[scripted] Count quantities in the total\n\ncart.js");
     return shown;
   }
-  return { home, env, shell, installTarball, expectTaskLands };
+  return { home, env, brokerPort, shell, installTarball, expectTaskLands };
 }

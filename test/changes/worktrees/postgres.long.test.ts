@@ -14,7 +14,7 @@ import { startPostgres } from "../support/postgres.ts";
 vi.setConfig({ testTimeout: 300_000 });
 
 const POLL = { timeout: 100_000, interval: 200 };
-const GUIDE = readFileSync(new URL("../../../docs/coding/changes.md", import.meta.url), "utf8");
+const GUIDE = readFileSync(new URL("../../../docs/coding/tests.md", import.meta.url), "utf8");
 /** The block that starts with "```yaml", "commands:" and "  setup:". */
 const GUIDE_COMMANDS = /```yaml\n(commands:\n {2}setup:\n[^`]+)```/;
 const COMMANDS = String(GUIDE_COMMANDS.exec(GUIDE)?.[1]);

@@ -5,7 +5,7 @@ import {
   GUIDES,
   PAGES_BY_SPACE,
   ROOT,
-  TUTORIAL,
+  TUTORIALS,
   blocksOf,
   indentedBlocksOf,
   programNameOf,
@@ -28,7 +28,7 @@ test("code blocks are fenced, and shell blocks have the language sh", () => {
 });
 
 test("a shell block that the manual's test does not run has a `not run: REASON` or `run by FILE` comment", () => {
-  const run = [...PAGES_BY_SPACE.flat(), TUTORIAL];
+  const run = [...PAGES_BY_SPACE.flat(), ...TUTORIALS];
   const unmarked = BLOCKS.filter(({ language, mark }) => language === "sh" && mark === undefined);
   expect(unmarked.filter(({ page }) => !run.includes(page))).toEqual([]);
 });
