@@ -1,6 +1,7 @@
 /** The operations of a history. Each has generated arguments, which are plain JSON, so that a history can be replayed. */
 import { setTimeout as sleep } from "node:timers/promises";
 import fc from "fast-check";
+import { waitSettled } from "../../../shared/core/async/wait.ts";
 import { type History, release } from "./history.ts";
 import { KINDS, isManaged } from "./holders.ts";
 import type { Holder, Item, Model, Tool } from "./model.ts";
@@ -10,8 +11,12 @@ type Operation = {
   readonly args: Record<string, fc.Arbitrary<unknown>>;
   /** Whether it can run now. */
   readonly check?: (model: Model) => boolean;
+  /** Tries to make `check` true, for an operation that could otherwise seldom run. */
+  readonly prepare?: (history: History) => Promise<unknown>;
   readonly run: (history: History, args) => Promise<unknown> | void;
 };
+
+const UNSUCCESSFUL_END_MS = 5000;
 
 /** Selects one of the candidates that exist when the operation runs. */
 const index = fc.nat(11);
@@ -44,6 +49,13 @@ function sendBurst(history: History, { count = 1, threads = 0, ...fields }, plan
   const threadOf = (at: number) => (threads === 0 ? undefined : `t${at % threads}`);
   const items = Array.from({ length: count }, (_, at) => history.addItem({ thread: threadOf(at), ...fields, plan }));
   return Promise.all(items.map((item) => history.send(item)));
+}
+
+/** The request fails, or expires if no holder takes it. */
+async function sendUnsuccessful(history: History): Promise<void> {
+  const item = history.addItem({ caller: 0, isShort: true, plan: { action: "fail" } });
+  await history.send(item);
+  if (item.request !== undefined) await waitSettled(item.request.result(), UNSUCCESSFUL_END_MS);
 }
 
 const askWith = (tool: Tool): Operation => ({
@@ -117,13 +129,16 @@ export const OPERATIONS: Record<string, Operation> = {
     return item.request.cancel();
   }),
   expire: { args: {}, run: (history) => history.waitForDeadlines() },
-  retry: onOneOf(retriable, async (history, item) => {
-    const { request, end, caller: sender } = item;
-    const { id } = (await history.space.mustOperate("task", "retry", request.id, "--timeout", "1h"))[0];
-    await rules.checkEndStays(history.model, item, end);
-    item.isRetried = true;
-    history.follow(item, sender.session.requests.get(id));
-  }),
+  retry: {
+    ...onOneOf(retriable, async (history, item) => {
+      const { request, end, caller: sender } = item;
+      const { id } = (await history.space.mustOperate("task", "retry", request.id, "--timeout", "1h"))[0];
+      await rules.checkEndStays(history.model, item, end);
+      item.isRetried = true;
+      history.follow(item, sender.session.requests.get(id));
+    }),
+    prepare: sendUnsuccessful,
+  },
   revoke: {
     args: { caller },
     run: async (history, args) => {
@@ -174,6 +189,8 @@ export const OPERATIONS: Record<string, Operation> = {
   doctor: { args: {}, run: (history) => rules.checkDoctor(history) },
 };
 
+const canRun = ({ check }: Operation, model: Model): boolean => check?.(model) ?? true;
+
 export class Command implements fc.AsyncCommand<Model, History> {
   readonly step: { readonly name: string; readonly pauseMs?: number };
 
@@ -185,14 +202,18 @@ export class Command implements fc.AsyncCommand<Model, History> {
   }
 
   check(model: Model): boolean {
-    return OPERATIONS[this.step.name].check?.(model) ?? true;
+    const operation = OPERATIONS[this.step.name];
+    return operation.prepare !== undefined || canRun(operation, model);
   }
 
   async run(model: Model, history: History): Promise<void> {
     const { name, pauseMs = 0, ...args } = this.step;
-    model.operations.push(name);
+    const operation = OPERATIONS[name];
     model.step = this.#place;
-    await OPERATIONS[name].run(history, args);
+    if (!canRun(operation, model)) await operation.prepare?.(history);
+    if (!canRun(operation, model)) return;
+    model.operations.push(name);
+    await operation.run(history, args);
     await sleep(pauseMs);
   }
 
