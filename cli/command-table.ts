@@ -34,11 +34,7 @@ export const COMMAND_GROUPS: Readonly<Record<string, readonly CommandEntry[]>> =
     command("team", "Check, start or stop the team in cotal.yaml", () => import("./agents/commands/team.ts")),
     command("spawn", "Start an agent from a persona", () => import("./agents/commands/spawn.ts")),
     command("ask", "Send a request to an agent or a role", () => import("./requests/commands/ask.ts")),
-    command(
-      "task",
-      "List, show or cancel requests (for coding tasks, see run)",
-      () => import("./requests/commands/task.ts"),
-    ),
+    command("task", "List, show or cancel requests (for tasks, see run)", () => import("./requests/commands/task.ts")),
     command("ps", "List your agents", () => import("./agents/commands/ps.ts")),
     command("logs", "Print an agent's log", () => import("./agents/commands/ps.ts")),
     command("attach", "Watch an agent and type to it", () => import("./agents/commands/attach.ts")),
