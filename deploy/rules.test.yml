@@ -18,7 +18,7 @@ tests:
           - exp_labels: { severity: critical, job: delivery, instance: a }
             exp_annotations:
               summary: "Cannot scrape delivery a"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotaldaemondown
 
   - name: CotalDaemonMissing, when a job has no targets
     interval: 15s
@@ -40,7 +40,7 @@ tests:
           - exp_labels: { severity: critical, job: auth-edge, space: "*" }
             exp_annotations:
               summary: "No auth-edge instance is running"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotaldaemonmissing
   - name: CotalDaemonMissing, not for a target that is only down
     interval: 15s
     input_series:
@@ -84,14 +84,14 @@ tests:
           - exp_labels: { severity: critical, job: delivery, space: lab }
             exp_annotations:
               summary: "No delivery instance is running for the space lab"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotaldaemonmissing
       - eval_time: 10m
         alertname: CotalDaemonMissing
         exp_alerts:
           - exp_labels: { severity: critical, job: delivery, space: lab }
             exp_annotations:
               summary: "No delivery instance is running for the space lab"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotaldaemonmissing
 
   - name: CotalDaemonMissing, not for the daemons that a static space does without
     interval: 15s
@@ -110,7 +110,7 @@ tests:
           - exp_labels: { severity: critical, job: provisioner, space: lab }
             exp_annotations:
               summary: "No provisioner instance is running for the space lab"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotaldaemonmissing
 
   - name: CotalDaemonMissing, for the A2A server, but not while a container of an earlier release stands in for it
     interval: 15s
@@ -128,7 +128,7 @@ tests:
           - exp_labels: { severity: critical, job: a2a, space: lab }
             exp_annotations:
               summary: "No a2a instance is running for the space lab"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotaldaemonmissing
 
   - name: CotalDaemonMissing, when users sign in and only the daemons of a static space are left
     interval: 15s
@@ -145,19 +145,19 @@ tests:
           - exp_labels: { severity: critical, job: auth-plane, space: lab }
             exp_annotations:
               summary: "No auth-plane instance is running for the space lab"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotaldaemonmissing
           - exp_labels: { severity: critical, job: auth-edge, space: lab }
             exp_annotations:
               summary: "No auth-edge instance is running for the space lab"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotaldaemonmissing
           - exp_labels: { severity: critical, job: manager, space: lab }
             exp_annotations:
               summary: "No manager instance is running for the space lab"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotaldaemonmissing
           - exp_labels: { severity: critical, job: workflow, space: lab }
             exp_annotations:
               summary: "No workflow instance is running for the space lab"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotaldaemonmissing
 
   - name: CotalInstanceLost, until half an hour has passed
     interval: 15s
@@ -175,7 +175,7 @@ tests:
           - exp_labels: { severity: warning, job: delivery, space: lab }
             exp_annotations:
               summary: "The space lab has lost an instance of delivery and has 1 left"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalinstancelost
       - eval_time: 31m
         alertname: CotalInstanceLost
 
@@ -202,11 +202,11 @@ tests:
           - exp_labels: { severity: warning, job: delivery, space: main }
             exp_annotations:
               summary: "The space main has lost an instance of delivery and has 1 left"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalinstancelost
           - exp_labels: { severity: warning, job: delivery, space: lab }
             exp_annotations:
               summary: "The space lab has lost an instance of delivery and has 1 left"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalinstancelost
 
   - name: CotalInstanceLost, not for the temporary instances of an upgrade, a rollback and an upgrade
     interval: 15s
@@ -260,7 +260,7 @@ tests:
           - exp_labels: { severity: warning, job: delivery, space: main }
             exp_annotations:
               summary: "The space main has lost an instance of delivery and has 1 left"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalinstancelost
 
   - name: CotalRoleFailing, for series that never were 0, and through a restart
     interval: 15s
@@ -279,11 +279,11 @@ tests:
           - exp_labels: { severity: critical, space: main, role: triage }
             exp_annotations:
               summary: "At least half of the latest requests to the role triage in main have failed or expired"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalrolefailing
           - exp_labels: { severity: critical, space: main, publication: support }
             exp_annotations:
               summary: "At least half of the latest requests to the publication support in main have failed or expired"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalrolefailing
       - eval_time: 5m
         alertname: CotalRoleFailing
 
@@ -303,7 +303,7 @@ tests:
           - exp_labels: { severity: warning, space: main, role: slow }
             exp_annotations:
               summary: "Requests to the role slow in main wait too long for an agent"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalrolestuck
 
   - name: CotalRoleSlow
     interval: 15s
@@ -321,11 +321,11 @@ tests:
           - exp_labels: { severity: warning, space: main, role: triage }
             exp_annotations:
               summary: "At least half of the latest requests to the role triage in main take too long to answer"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalroleslow
           - exp_labels: { severity: warning, space: main, publication: support }
             exp_annotations:
               summary: "At least half of the latest requests to the publication support in main take too long to answer"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalroleslow
       - eval_time: 4m
         alertname: CotalRoleSlow
 
@@ -343,7 +343,7 @@ tests:
           - exp_labels: { severity: critical }
             exp_annotations:
               summary: "The broker is down: no daemon can connect to it"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalbrokerdown
 
   - name: Failures that a broker outage causes, neither before CotalBrokerDown nor after it
     interval: 15s
@@ -372,7 +372,7 @@ tests:
           - exp_labels: { severity: critical, job: renewer }
             exp_annotations:
               summary: "The service renewer is down or failing"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalservicedown
 
   - name: CotalBrokerDisk
     interval: 15s
@@ -386,7 +386,7 @@ tests:
           - exp_labels: { severity: warning, server: broker }
             exp_annotations:
               summary: "The server broker is using 80% of its disk"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalbrokerdisk
 
   - name: CotalBrokerMemory
     interval: 15s
@@ -400,7 +400,7 @@ tests:
           - exp_labels: { severity: warning, server: broker }
             exp_annotations:
               summary: "The server broker is using 80% of its memory"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalbrokermemory
 
   - name: CotalRunsStuck
     interval: 1m
@@ -414,7 +414,7 @@ tests:
           - exp_labels: { severity: warning, space: main }
             exp_annotations:
               summary: Workflow runs in main are paused or keep being retried
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalrunsstuck
 
   - name: CotalScheduleFailing
     interval: 1m
@@ -428,7 +428,7 @@ tests:
           - exp_labels: { severity: warning, space: main }
             exp_annotations:
               summary: A schedule in main keeps failing
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalschedulefailing
 
   - name: CotalCleanUpFailed
     interval: 1m
@@ -442,7 +442,7 @@ tests:
           - exp_labels: { severity: warning, space: main }
             exp_annotations:
               summary: A run in main has ended with a failed clean-up
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalcleanupfailed
 
   - name: CotalServingStalled
     interval: 15s
@@ -456,7 +456,7 @@ tests:
           - exp_labels: { severity: critical, space: main }
             exp_annotations:
               summary: A Serving service in main is not handling its inputs
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalservingstalled
 
   - name: CotalA2aCallsFail
     interval: 15s
@@ -471,7 +471,7 @@ tests:
           - exp_labels: { severity: warning, space: main }
             exp_annotations:
               summary: A2A calls in main keep failing
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotala2acallsfail
 
   - name: CotalServingStorage
     interval: 15s
@@ -485,7 +485,7 @@ tests:
           - exp_labels: { severity: warning, space: main }
             exp_annotations:
               summary: A Serving service in main is close to its storage quota
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalservingstorage
 
   - name: CotalCheckFailing
     interval: 15s
@@ -502,7 +502,7 @@ tests:
           - exp_labels: { severity: warning, job: auth-edge, instance: a, check: "connection:main.front" }
             exp_annotations:
               summary: "Health check connection:main.front is failing on auth-edge a; see /readyz"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalcheckfailing
 
   - name: CotalNoPlane
     interval: 15s
@@ -523,11 +523,11 @@ tests:
           - exp_labels: { severity: critical, space: main }
             exp_annotations:
               summary: "The space main has 0 primary auth processes instead of 1"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalnoplane
           - exp_labels: { severity: critical, space: two }
             exp_annotations:
               summary: "The space two has 2 primary auth processes instead of 1"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalnoplane
 
   - name: CotalNoWriter
     interval: 15s
@@ -547,7 +547,7 @@ tests:
           - exp_labels: { severity: critical, space: main, group: "1" }
             exp_annotations:
               summary: "Member group 1 of main has no fan-out writer"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalnowriter
 
   - name: CotalPostsLost
     interval: 15s
@@ -566,11 +566,11 @@ tests:
           - exp_labels: { severity: critical, space: main, group: "0" }
             exp_annotations:
               summary: "Posts in main were deleted before they were copied to members"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalpostslost
           - exp_labels: { severity: critical, space: main, group: "1" }
             exp_annotations:
               summary: "Posts in main were deleted before they were copied to members"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalpostslost
   - name: CotalPostsLost, resolves after ten minutes
     interval: 15s
     input_series:
@@ -582,7 +582,7 @@ tests:
           - exp_labels: { severity: critical, space: main, group: "0" }
             exp_annotations:
               summary: "Posts in main were deleted before they were copied to members"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalpostslost
       - eval_time: 12m
         alertname: CotalPostsLost
 
@@ -599,7 +599,7 @@ tests:
           - exp_labels: { severity: critical, space: main }
             exp_annotations:
               summary: A stream of main lost its newest messages
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalstreamrolledback
 
   - name: CotalFanoutFails
     interval: 15s
@@ -614,7 +614,7 @@ tests:
           - exp_labels: { severity: warning, space: main, group: "0" }
             exp_annotations:
               summary: "Fan-out for group 0 of main keeps failing"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalfanoutfails
 
   # The value is the time at which the oldest post began waiting, or 0 if none is.
   - name: CotalCopiesLate
@@ -632,7 +632,7 @@ tests:
           - exp_labels: { severity: warning, space: main, group: "0" }
             exp_annotations:
               summary: "Fan-out for group 0 of main is 2m 0s behind"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalcopieslate
 
   - name: CotalRequestsFail
     interval: 15s
@@ -648,7 +648,7 @@ tests:
           - exp_labels: { severity: warning, job: provisioner, space: main, command: mint }
             exp_annotations:
               summary: "Command mint is failing on provisioner in main"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalrequestsfail
 
   - name: CotalOverload
     interval: 15s
@@ -663,11 +663,11 @@ tests:
           - exp_labels: { severity: warning, job: auth-edge, space: main }
             exp_annotations:
               summary: "auth-edge is rejecting requests in main because of rate or concurrency limits"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotaloverload
           - exp_labels: { severity: warning, job: delivery, space: main }
             exp_annotations:
               summary: "delivery is rejecting requests in main because of rate or concurrency limits"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotaloverload
 
   - name: CotalConnectsDenied
     interval: 15s
@@ -685,7 +685,7 @@ tests:
           - exp_labels: { severity: warning, space: main }
             exp_annotations:
               summary: "6 logins per second to main are being denied"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalconnectsdenied
 
   - name: CotalConnectsSlow
     interval: 15s
@@ -703,7 +703,7 @@ tests:
           - exp_labels: { severity: warning, space: main }
             exp_annotations:
               summary: "The p99 login time in main is over 1 second"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalconnectsslow
 
   - name: CotalUntaken
     interval: 15s
@@ -720,7 +720,7 @@ tests:
           - exp_labels: { severity: warning, space: main }
             exp_annotations:
               summary: "Role requests in main are being fetched but not taken"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotaluntaken
 
   - name: CotalClientOverLimit
     interval: 15s
@@ -734,7 +734,7 @@ tests:
           - exp_labels: { severity: warning, space: main, reason: wildcard-reply }
             exp_annotations:
               summary: "A client in main broke a flood limit: wildcard-reply"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalclientoverlimit
       - eval_time: 15m
         alertname: CotalClientOverLimit
 
@@ -752,7 +752,7 @@ tests:
           - exp_labels: { severity: warning, space: main }
             exp_annotations:
               summary: "Cannot list all connections to main, so revocations cannot complete"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalconnectionsunseen
 
   - name: CotalAgentEscalated
     interval: 15s
@@ -766,7 +766,7 @@ tests:
           - exp_labels: { severity: warning, space: main }
             exp_annotations:
               summary: "An agent in main was retired after repeated crashes"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalagentescalated
 
   - name: CotalAgentStuck
     interval: 15s
@@ -780,7 +780,7 @@ tests:
           - exp_labels: { severity: warning, space: main, reason: start }
             exp_annotations:
               summary: "An agent in main needs a person (start)"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalagentstuck
 
   - name: CotalManagersFull
     interval: 15s
@@ -795,7 +795,7 @@ tests:
           - exp_labels: { severity: warning, space: main }
             exp_annotations:
               summary: "No manager of main has room for another agent"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalmanagersfull
 
   # Expiry two hours before and after the 7-day threshold.
   - name: CotalEvictorEnds
@@ -810,7 +810,7 @@ tests:
           - exp_labels: { severity: warning, space: main }
             exp_annotations:
               summary: "The delivery service's system credential for main expires within 7 days"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalevictorends
 
   # Expiry two hours before and after the 14-day threshold.
   - name: CotalIssuerKeysFailing
@@ -825,7 +825,7 @@ tests:
           - exp_labels: { severity: warning, space: main }
             exp_annotations:
               summary: "The identity provider's keys for main cannot be fetched"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalissuerkeysfailing
 
   - name: CotalCertificateEnds
     interval: 15s
@@ -839,7 +839,7 @@ tests:
           - exp_labels: { severity: warning, space: main }
             exp_annotations:
               summary: "The public exchange's certificate for main expires within 14 days"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalcertificateends
 
   - name: CotalA2aCertificateEnds, until it is renewed
     interval: 15s
@@ -852,7 +852,7 @@ tests:
           - exp_labels: { severity: warning, job: proxy }
             exp_annotations:
               summary: "The A2A port's certificate expires within 14 days"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotala2acertificateends
       - eval_time: 2m
         alertname: CotalA2aCertificateEnds
 
@@ -869,7 +869,7 @@ tests:
           - exp_labels: { severity: critical, space: main }
             exp_annotations:
               summary: Submissions in main are not being decided
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalsubmissionsstalled
 
   - name: CotalPoolStalled
     interval: 15s
@@ -883,7 +883,7 @@ tests:
           - exp_labels: { severity: warning, space: main }
             exp_annotations:
               summary: A pool item in main has been unfinished for over an hour
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalpoolstalled
 
   - name: CotalLoopRestarts
     interval: 15s
@@ -898,7 +898,7 @@ tests:
           - exp_labels: { severity: warning, job: provisioner, instance: a, loop: "space:main" }
             exp_annotations:
               summary: "Loop space:main on provisioner keeps restarting"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotallooprestarts
 
   # Continuous failures, and one broker restart.
   - name: CotalTimersFail
@@ -913,7 +913,7 @@ tests:
           - exp_labels: { severity: warning, space: main }
             exp_annotations:
               summary: Timers in main cannot be scheduled or expired
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotaltimersfail
 
   - name: CotalStreamsUnavailable
     interval: 15s
@@ -927,7 +927,7 @@ tests:
           - exp_labels: { severity: critical, space: main }
             exp_annotations:
               summary: The broker cannot serve some streams of main
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalstreamsunavailable
 
   - name: CotalStreamStopped
     interval: 15s
@@ -941,7 +941,7 @@ tests:
           - exp_labels: { severity: critical, space: main }
             exp_annotations:
               summary: A stream of main has stopped while the others work; do not restart the brokers
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalstreamstopped
 
   - name: CotalReplicaMissing
     interval: 15s
@@ -955,7 +955,7 @@ tests:
           - exp_labels: { severity: warning, space: main }
             exp_annotations:
               summary: A broker server is not storing its replicas of main
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalreplicamissing
 
   - name: CotalReplicaBehind
     interval: 15s
@@ -969,7 +969,7 @@ tests:
           - exp_labels: { severity: warning, space: main }
             exp_annotations:
               summary: A broker server is still copying messages of main; stop no other server
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalreplicabehind
 
   # Just above and below the threshold of 350 MiB (367 million bytes), and a short burst.
   - name: CotalMemory
@@ -988,7 +988,7 @@ tests:
           - exp_labels: { severity: warning, job: auth-edge, instance: a }
             exp_annotations:
               summary: auth-edge a is close to its memory limit
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalmemory
 
   # Just under and over 14 days, which are 1,209,600 seconds.
   - name: CotalBrokerCertificateEnds
@@ -1003,7 +1003,7 @@ tests:
           - exp_labels: { severity: warning, server: a }
             exp_annotations:
               summary: The certificate of the server a expires within 14 days
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalbrokercertificateends
 
   # A revoked token, and a forge that restarts.
   - name: CotalRepositoryUnusable
@@ -1018,7 +1018,7 @@ tests:
           - exp_labels: { severity: critical, space: main, repository: acme/shop }
             exp_annotations:
               summary: The manager of acme/shop in main cannot use the forge; check its token
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalrepositoryunusable
 
   # At and below the threshold.
   - name: CotalManagerDisk
@@ -1033,7 +1033,7 @@ tests:
           - exp_labels: { severity: warning, space: main, instance: a }
             exp_annotations:
               summary: The manager a of main is using 90% of a volume
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalmanagerdisk
 
   # A long wait and a short one.
   - name: CotalTasksWait
@@ -1048,7 +1048,7 @@ tests:
           - exp_labels: { severity: critical, space: main, reason: token }
             exp_annotations:
               summary: Tasks in main wait for an operator to fix a manager's token
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotaltaskswait
 
   # Three failures. Neither two, nor declined tasks, nor failures beside a success are enough.
   - name: CotalTasksFail
@@ -1067,7 +1067,7 @@ tests:
           - exp_labels: { severity: warning, space: main, repository: acme/shop }
             exp_annotations:
               summary: Three or more tasks in main for acme/shop have failed in 6 hours, and none has succeeded
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotaltasksfail
 
   # Just over and under a day.
   - name: CotalQuestionUnanswered
@@ -1082,7 +1082,7 @@ tests:
           - exp_labels: { severity: warning, space: main }
             exp_annotations:
               summary: A question in main has waited over a day for an answer
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalquestionunanswered
 
   # The listener restarts at another address, and later stops answering. This deployment has no notifier.
   - name: CotalTriggersDown
@@ -1101,7 +1101,7 @@ tests:
           - exp_labels: { severity: critical, job: triggers }
             exp_annotations:
               summary: The trigger listener is down, so no event starts a run
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotaltriggersdown
       - eval_time: 6m
         alertname: CotalDaemonDown
       - eval_time: 6m
@@ -1122,11 +1122,11 @@ tests:
           - exp_labels: { severity: warning, space: main }
             exp_annotations:
               summary: The trigger listener of main cannot start runs, or cannot read the forge's labels
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotaltriggersfail
           - exp_labels: { severity: warning, space: ops }
             exp_annotations:
               summary: The trigger listener of ops cannot start runs, or cannot read the forge's labels
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotaltriggersfail
 
   # The notifier's container stops, which removes its target. This deployment has no listener.
   - name: CotalNotifierDown
@@ -1142,7 +1142,7 @@ tests:
           - exp_labels: { severity: warning, job: notifier }
             exp_annotations:
               summary: The notifier is down, so nobody is told of questions
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalnotifierdown
       - eval_time: 4m
         alertname: CotalTriggersDown
 
@@ -1160,11 +1160,11 @@ tests:
           - exp_labels: { severity: warning, space: main }
             exp_annotations:
               summary: The notifier of main cannot read events or send notifications
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalnotifierfails
           - exp_labels: { severity: warning, space: ops }
             exp_annotations:
               summary: The notifier of ops cannot read events or send notifications
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalnotifierfails
 
   - name: CotalBrokerMissing
     interval: 15s
@@ -1183,7 +1183,7 @@ tests:
           - exp_labels: { severity: critical, server: broker-2 }
             exp_annotations:
               summary: "The server broker-2 is stopped, frozen or cut off from its cluster"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalbrokermissing
 
   - name: CotalBrokerIsolated
     interval: 15s
@@ -1202,7 +1202,7 @@ tests:
           - exp_labels: { severity: critical, server: broker-2 }
             exp_annotations:
               summary: "The server broker-2 has lost its peers, and can store nothing"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalbrokerisolated
 
   - name: CotalBrokerRaftGroups
     interval: 15s
@@ -1221,7 +1221,7 @@ tests:
           - exp_labels: { severity: warning, server: broker-2 }
             exp_annotations:
               summary: "The server broker-2 holds 800 Raft groups, and about 1000 are advised"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalbrokerraftgroups
 
   - name: CotalInboxChecksFailing
     interval: 15s
@@ -1238,7 +1238,7 @@ tests:
           - exp_labels: { severity: warning, space: main }
             exp_annotations:
               summary: "The auth service cannot save or repair the inboxes of main"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalinboxchecksfailing
 
   - name: CotalStreamsLost
     interval: 15s
@@ -1255,7 +1255,7 @@ tests:
           - exp_labels: { severity: critical, space: main }
             exp_annotations:
               summary: "The broker has lost streams of main; they are not recreated automatically"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalstreamslost
 
   - name: CotalRunTakeovers
     interval: 15s
@@ -1272,7 +1272,7 @@ tests:
           - exp_labels: { severity: warning, space: main }
             exp_annotations:
               summary: "Runs in main keep being taken over by another workflow host"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalruntakeovers
 
   - name: CotalRunsStalled
     interval: 15s
@@ -1289,7 +1289,7 @@ tests:
           - exp_labels: { severity: critical, space: main }
             exp_annotations:
               summary: "Runs in main should be moving, but are not"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalrunsstalled
 
   - name: CotalPrimaryTakeovers
     interval: 15s
@@ -1306,7 +1306,7 @@ tests:
           - exp_labels: { severity: warning, space: main }
             exp_annotations:
               summary: "The primary auth process of main keeps being replaced"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalprimarytakeovers
 
   - name: CotalPermissionViolation
     interval: 15s
@@ -1326,11 +1326,11 @@ tests:
           - exp_labels: { severity: warning, job: delivery }
             exp_annotations:
               summary: "The broker denied delivery a permission that it needs; its log names the subject"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalpermissionviolation
           - exp_labels: { severity: warning, job: manager }
             exp_annotations:
               summary: "The broker denied manager a permission that it needs; its log names the subject"
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalpermissionviolation
 
   - name: A busy instance needs scaling for the space that causes its work
     interval: 15s
@@ -1388,7 +1388,7 @@ tests:
           - exp_labels: { severity: critical, space: main, reason: forge }
             exp_annotations:
               summary: Tasks in main wait for an operator to fix a manager's forge
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotaltaskswait
 
   - name: CotalTasksStranded
     interval: 1m
@@ -1403,7 +1403,7 @@ tests:
           - exp_labels: { severity: critical, space: main }
             exp_annotations:
               summary: Tasks in main wait for a manager that does not answer
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotaltasksstranded
 
   # A backup is due after five minutes, and is taken after ten.
   - name: CotalBackupOld
@@ -1419,6 +1419,6 @@ tests:
           - exp_labels: { severity: warning }
             exp_annotations:
               summary: The newest backup is too old, or there is none
-              runbook: docs/operate/monitoring.md#respond-to-an-alert
+              runbook: docs/operate/alerts.md#cotalbackupold
       - eval_time: 11m
         alertname: CotalBackupOld

@@ -27,11 +27,11 @@ export function checkAlerts({ list, sandbox }: Cluster): void {
       (name) => !["CotalBrokerCertificateEnds", "CotalA2aCertificateEnds", "CotalBackupOld"].includes(name ?? ""),
     ),
   );
-  for (const { expr, annotations } of rulesOf(spec)) {
+  for (const { alert, expr, annotations } of rulesOf(spec)) {
     assert(expr.includes(OWN) && !expr.replaceAll(`{${OWN},`, "").includes("{"), `not limited to the release: ${expr}`);
     assert.doesNotMatch(expr, /proxy/, "needs the proxy of Compose");
     if (annotations === undefined) continue;
-    assert.match(annotations.runbook_url, /^https:\/\/example\.com\/cotal\/docs\/operate\/monitoring\.md#/);
+    assert.equal(annotations.runbook_url, `https://example.com/cotal/docs/operate/alerts.md#${alert?.toLowerCase()}`);
   }
   evaluate(sandbox, spec);
   checkInhibitRule();

@@ -2,6 +2,7 @@
 import { existsSync, readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
+import { parse } from "yaml";
 import { FEW_CLOSED_CLIENTS, NO_SUBJECT_CACHE } from "../../../services/trust/server-config.ts";
 import { MAX_LOGIN_SECONDS, REQUIRED_CONTROL_LINE, REQUIRED_PAYLOAD } from "../../../shared/profiles/size-limits.ts";
 
@@ -200,11 +201,20 @@ test("PH.01 the broker configuration has the limits that credentials depend on",
 describe("alerts", () => {
   const rules = textOf("deploy", "rules.yml");
 
-  test("docs/operate/monitoring.md documents exactly the defined alerts", () => {
+  test("every alert has one runbook, and every runbook has an alert", () => {
     const alerts = found(/alert: (\w+)/g, rules);
     expect(alerts.length).toBeGreaterThan(10);
-    const answered = found(/`(Cotal[A-Z]\w+)`/g, textOf("docs", "operate/monitoring.md"));
-    expect(answered.toSorted()).toEqual(alerts.toSorted());
+    const runbooks = textOf("docs", "operate/alerts.md").match(/(?<=^### ).+(?=\n\n[^#])/gm);
+    expect(runbooks?.toSorted()).toEqual(alerts.toSorted());
+  });
+
+  test("each links to its own runbook", () => {
+    const { groups } = parse(rules) as {
+      groups: { rules: { alert?: string; annotations?: { runbook?: string } }[] }[];
+    };
+    for (const { alert, annotations } of groups.flatMap((group) => group.rules)) {
+      if (alert !== undefined) expect(annotations?.runbook).toBe(`docs/operate/alerts.md#${alert.toLowerCase()}`);
+    }
   });
 
   test("those of the trigger listener and the notifier use metrics that exist", () => {
