@@ -58,7 +58,7 @@ export function removal(
   findOpenWork?: Step["findOpenWork"],
 ): Step {
   if (prune) return { type, name, action: "remove", apply: remove, findOpenWork };
-  return { type, name, action: "leave", detail: "the file no longer has it; add --prune to remove it" };
+  return { type, name, action: "leave", detail: "the team no longer uses it; add --prune to remove it" };
 }
 
 export async function runSteps(out: Output, steps: readonly Step[], applied: boolean): Promise<void> {
