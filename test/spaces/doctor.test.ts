@@ -8,6 +8,7 @@ import { lifecycles } from "../../services/provisioner/check/lifecycles.ts";
 import { queues } from "../../services/provisioner/check/queues.ts";
 import { leaderLast } from "../../shared/core/broker/storage/reads.ts";
 import { spaceNames } from "../../shared/core/contract/names.ts";
+import { removeReadList } from "../../shared/messaging/server/lifecycle-cleanup.ts";
 import { CheckAnswer, type Finding } from "../../shared/spaces/contract/provisioner-shapes.ts";
 import { api, put } from "../support/broker/raw-jetstream.ts";
 import type { Sessions } from "../support/spaces/sessions.ts";
@@ -87,9 +88,7 @@ describe("A.08 the space check", () => {
       stream_name: "DLV_main",
       config: info["config"] as object,
     });
-    await api(store, `STREAM.PURGE.KV_cotal_acl_main`, {
-      filter: `$KV.cotal_acl_main.${one.view.principal.owner}.missing.>`,
-    });
+    await removeReadList(store, store, { space: "main", ...one.view });
   });
 
   test("finds a gate that has been frozen for longer than an operation takes", async () => {

@@ -11,9 +11,9 @@ import type { BucketRow } from "../../../shared/core/broker/storage/reads.ts";
 import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { type RosterEntry, readPresence } from "../../../shared/messaging/contract/presence.ts";
-import { type FollowedRow, follow } from "../../../shared/core/broker/storage/follow.ts";
+import { currentReadLists } from "../../../shared/identity/server/read-lists.ts";
 import { findCandidateRecipients } from "../status/audience.ts";
-import { type ActorInbox, parseActorInbox } from "../status/pending.ts";
+import { type ActorInbox, inboxOf } from "../status/pending.ts";
 import type { Mediator } from "./dependencies.ts";
 
 export type Directory = {
@@ -42,19 +42,7 @@ const BUSY_CHANNELS = { max: 1024, ttl: 2000 } as const;
 const MANY_SENDERS = { max: 100, ttl: 30_000 } as const;
 
 export function createDirectory({ store, space, names }: Mediator): Directory {
-  // The ACL bucket keeps a delete marker for every retired actor, so only its changes are read, not all of its rows.
-  // `owners` holds the lifecycles that own an inbox.
-  const owners = new Map<string, ActorInbox>();
-  const onRow = ({ key, value }: FollowedRow): void => {
-    const [owner] = parseActorInbox(key, value);
-    if (owner === undefined) owners.delete(key);
-    else owners.set(key, owner);
-  };
-  const acls = follow(store, names.bucket.acl, onRow, () => owners.clear());
-  const inboxes = cached(async () => {
-    await acls.refresh();
-    return [...owners.values()];
-  });
+  const inboxes = cached(async () => (await currentReadLists(store, space)).flatMap(inboxOf));
   const senders = new LRUCache<string, true>(MANY_SENDERS);
   return {
     countSender: (uid) => {

@@ -1,11 +1,10 @@
 /** Looks up a request's parties in the ledger. An open space has no ledger, so there everyone exists and has every role. */
-import { type Bucket, bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
+import type { Bucket } from "../../../shared/core/broker/storage/bucket.ts";
 import { type Caller, dotForm } from "../../../shared/core/contract/principals.ts";
 import { AclRow } from "../../../shared/identity/rows/ledger.ts";
+import { currentReadLists } from "../../../shared/identity/server/read-lists.ts";
 import type { RequestRow } from "../../../shared/requests/rows.ts";
 import type { Lifecycle, RequestContext } from "./context.ts";
-
-const PAGE_ROWS = 256;
 
 /** `address` is `owner.actor`. With `uid`, returns only that lifecycle. */
 const activeLifecycles = (context: RequestContext, address: string, uid = "*"): Promise<readonly Lifecycle[]> =>
@@ -64,10 +63,8 @@ export async function hasOtherHolder(
   if (context.isOpen) return false;
   const isSame = (key: string): boolean =>
     uid === undefined ? key.startsWith(`${address}.`) : key === `${address}.${uid}`;
-  const page = { filter: "*.*.*", cursor: 1, limit: PAGE_ROWS, via: "leader" } as const;
-  for await (const { key, value } of bucketOf(context, "acl").scan(AclRow, page))
-    if (value.role === role && !isSame(key)) return true;
-  return false;
+  const lists = await currentReadLists(context.store, context.space);
+  return lists.some(({ key, row }) => row.role === role && !isSame(key));
 }
 
 /** Returns undefined unless exactly one actor has the address. */

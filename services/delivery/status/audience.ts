@@ -11,7 +11,8 @@ import { canonicalDigest, digestHex } from "../../../shared/core/contract/canoni
 import { covers } from "../../../shared/core/contract/channels.ts";
 import { CopyKind } from "../../../shared/core/contract/headers.ts";
 import { type Lifecycle, MemberRow, memberOf } from "../../../shared/messaging/rows.ts";
-import { parseActorInbox } from "./pending.ts";
+import { currentReadLists } from "../../../shared/identity/server/read-lists.ts";
+import { inboxOf } from "./pending.ts";
 
 export type CandidateRecipient = { readonly lifecycle: Lifecycle; readonly why: CopyKind };
 
@@ -19,7 +20,7 @@ export type CandidateRecipient = { readonly lifecycle: Lifecycle; readonly why: 
 export type CandidateRecipients = { readonly candidates: readonly CandidateRecipient[]; readonly whole: boolean };
 
 const PAGE = 500;
-/** Maximum rows scanned in each of the membership and read list buckets. */
+/** Maximum rows scanned in the membership bucket. */
 const MAX_ROWS = 10_000;
 /** Each segment of a channel name costs one filtered scan. With more segments than this, scan all rows once instead. */
 const MAX_FILTERS = 16;
@@ -38,7 +39,8 @@ export async function findCandidateRecipients(
   post: PostRouting,
 ): Promise<CandidateRecipients> {
   const found = new Map<string, CandidateRecipient>();
-  const whole = (await addMembers(nc, space, post, found)) && (await addMentioned(nc, space, post, found));
+  const whole = await addMembers(nc, space, post, found);
+  await addMentioned(nc, space, post, found);
   const candidates = [...found.values()].toSorted((a, b) => (a.lifecycle.key < b.lifecycle.key ? -1 : 1));
   return { candidates, whole };
 }
@@ -90,18 +92,11 @@ async function addMentioned(
   space: string,
   { channel, mentions }: PostRouting,
   found: Map<string, CandidateRecipient>,
-): Promise<boolean> {
-  if (mentions.length === 0) return true;
+): Promise<void> {
+  if (mentions.length === 0) return;
   const names = new Set(mentions.flatMap((name) => [name, defaultAgentName(name)]).map((name) => name.toLowerCase()));
-  let rows = 0;
-  for await (const { key, kind, data } of bucketOf({ store: nc, space }, "acl").rows({ limit: PAGE })) {
-    rows += 1;
-    if (rows > MAX_ROWS) return false;
-    const [inbox] = kind === "marker" ? [] : parseActorInbox(key, parseJson(data));
-    if (inbox === undefined || found.has(key) || !names.has(inbox.row.name.toLowerCase())) continue;
-    if (covers(inbox.row.allowSubscribe, channel)) {
-      found.set(key, { lifecycle: inbox.lifecycle, why: CopyKind.Mention });
-    }
+  for (const { lifecycle, row } of (await currentReadLists(nc, space)).flatMap(inboxOf)) {
+    if (found.has(lifecycle.key) || !names.has(row.name.toLowerCase())) continue;
+    if (covers(row.allowSubscribe, channel)) found.set(lifecycle.key, { lifecycle, why: CopyKind.Mention });
   }
-  return true;
 }

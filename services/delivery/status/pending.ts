@@ -8,7 +8,6 @@
 import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
-import { parseJson } from "../../../shared/core/contract/json.ts";
 import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
 import { dotForm, principal as principalOf, type Caller } from "../../../shared/core/contract/principals.ts";
 import type {
@@ -21,6 +20,7 @@ import type {
 } from "../../../shared/messaging/contract/delivery-status-shapes.ts";
 import { type Lifecycle, parseLifecycle } from "../../../shared/messaging/rows.ts";
 import { AclRow, ledgerKey } from "../../../shared/identity/rows/ledger.ts";
+import { type ReadList, currentReadLists } from "../../../shared/identity/server/read-lists.ts";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { INBOX_PARTS } from "../../../shared/identity/rows/inboxes.ts";
 import { type DeliveryStatusDeps, fanoutProgress, inboxPending, queuesOf, rolePending } from "./tiers.ts";
@@ -34,14 +34,14 @@ export type ActorInbox = { readonly lifecycle: Lifecycle; readonly row: AclRow }
 /** One page of all inboxes, or of those of the principal `of`. The first unfiltered page also lists role queues. */
 export async function pendingPage(deps: DeliveryStatusDeps, { of, cursor }: PendingArgs): Promise<PendingAnswer> {
   const progress = await fanoutProgress(deps);
-  const page = await bucketOf(deps, "acl").page({ limit: PAGE, filter: of && `${dotForm(of)}.*`, cursor });
-  const inboxes = page.rows.flatMap(({ key, kind, data }) =>
-    // Here, a `marker` is the tombstone of a deleted row.
-    kind === "marker" ? [] : parseActorInbox(key, parseJson(data)),
-  );
+  const isWanted = ({ key, seq }: ReadList): boolean =>
+    seq >= (cursor ?? 0) && (of === undefined || key.startsWith(`${dotForm(of)}.`));
+  const lists = (await currentReadLists(deps.store, deps.space)).filter(isWanted);
+  const inboxes = lists.slice(0, PAGE).flatMap(inboxOf);
+  const next = lists[PAGE]?.seq;
   const members = await pendingOf(deps, inboxes);
   const queues = of === undefined && cursor === undefined ? await queuesOf(deps) : {};
-  return { ...progress, members, ...queues, ...(page.cursor === undefined ? {} : { cursor: page.cursor }) };
+  return { ...progress, members, ...queues, ...(next === undefined ? {} : { cursor: next }) };
 }
 
 /** The version is read first, so a message that the counts miss changes the next version. */
@@ -87,12 +87,16 @@ export async function readInboxOwner(
   return parseActorInbox(lifecycle.key, (await bucketOf({ store, space }, "acl").get(lifecycle.key))?.value)[0];
 }
 
-/** Parses an ACL row. The result is empty unless it belongs to a lifecycle with an inbox. */
+/** Like `inboxOf`, for an ACL row that has not been parsed. */
 export function parseActorInbox(key: string, value: unknown): ActorInbox[] {
-  const lifecycle = parseLifecycle(key);
-  if (lifecycle === undefined) return [];
   const row = AclRow.safeParse(value).data;
-  return row?.durables === true ? [{ lifecycle, row }] : [];
+  return row === undefined ? [] : inboxOf({ key, row });
+}
+
+/** The result is empty unless the lifecycle has an inbox. */
+export function inboxOf({ key, row }: Pick<ReadList, "key" | "row">): ActorInbox[] {
+  const lifecycle = parseLifecycle(key);
+  return lifecycle !== undefined && row.durables ? [{ lifecycle, row }] : [];
 }
 
 /** Counts each inbox's pending messages by "tier": direct messages, copies of posts (`durable`) and role requests. */

@@ -3,8 +3,6 @@
  * gates that are missing or stay frozen.
  */
 import type { DurableState } from "../../../shared/core/broker/consumers/durable-state.ts";
-import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
-import { eachPage } from "../../../shared/core/async/each-page.ts";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { retry } from "../../../shared/core/async/retry.ts";
 import { isUnreachable } from "../../../shared/core/contract/errors.ts";
@@ -15,7 +13,8 @@ import { type Drift, consumerDrift } from "../../../shared/core/broker/streams/e
 import { isStartDrift } from "../../../shared/messaging/server/lifecycle-durables.ts";
 import { dotForm, parseDotForm } from "../../../shared/core/contract/principals.ts";
 import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
-import { AclRow, GateRow } from "../../../shared/identity/rows/ledger.ts";
+import { type ReadList, currentReadLists } from "../../../shared/identity/server/read-lists.ts";
+import { GateRow } from "../../../shared/identity/rows/ledger.ts";
 import type { GateReader, SpaceContext } from "../context.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { unsavedPositions } from "./inbox-positions.ts";
@@ -40,14 +39,15 @@ type Member = { readonly who: string; readonly uid: string; readonly durables: r
 
 /** `brokerNow` is in epoch milliseconds. Gates are checked only in static spaces, whose ledger this service writes. */
 export async function lifecycles(context: SpaceContext, brokerNow: number): Promise<Finding[]> {
-  const { store, names } = context;
+  const { store, space } = context;
   // A consumer that is created or deleted while the list is made does not answer.
   const durables = await retry({ retryIf: isUnreachable, attempts: 2 }, () => listDurables(context));
   const findings = await unsavedPositions(context, durables.values(), brokerNow);
   // In a space with sign-in, the auth service owns the ledger.
   const usesSignIn = context.authority === undefined;
-  for await (const page of eachPage((at) => bucketOf({ store, names }, "acl").page({ limit: PAGE, ...at }))) {
-    const members = page.rows.flatMap((row) => (row.kind === "value" ? memberOf(context, row.key, row.data) : []));
+  const lists = await currentReadLists(store, space);
+  for (let first = 0; first < lists.length; first += PAGE) {
+    const members = lists.slice(first, first + PAGE).flatMap((list) => memberOf(context, list));
     const expected = await mapConcurrent(members, INBOX_CONCURRENCY, (member) =>
       withoutSleepingConsumers(context, member, durables),
     );
@@ -86,12 +86,11 @@ async function withoutSleepingConsumers(
   return { ...member, durables };
 }
 
-function memberOf({ space }: SpaceContext, key: string, data: Uint8Array): Member[] {
+function memberOf({ space }: SpaceContext, { key, row }: ReadList): Member[] {
   const [owner = "", actor = "", uid = ""] = key.split(".");
   const who = parseDotForm(`${owner}.${actor}`);
-  const row = AclRow.safeParse(parseJson(data));
-  if (who === undefined || !row.success) return [];
-  const { durables, role } = row.data;
+  if (who === undefined) return [];
+  const { durables, role } = row;
   // `durables` says whether the lifecycle has an inbox. The start sequence 1 is a placeholder and is not compared.
   const specs = durables
     ? [
