@@ -25,7 +25,7 @@ const ONLY = new RegExp(process.env["BENCH_ONLY"] ?? "");
 const REAL = { support: 90, flow: 10 };
 const REAL_TICKETS = REAL.support + REAL.flow;
 const WAITING = { requests: 2000, streams: 500 };
-const ROUNDS = 3;
+const ROUNDS = 7;
 /** An operation that takes longer has no rounds of its own for its times. */
 const SLOW_MS = 5000;
 /** The delivery service sweeps every 15 seconds. */
