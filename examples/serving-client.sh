@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # A Serving client that needs only curl and OpenSSL 3. It submits an operation and prints its result.
-# The records are described in docs/services/serving.md, under "Write your own client".
+# The records are described in docs/reference/serving.md, under "Write your own client".
 set -euo pipefail
 
 fail() { echo "$1" >&2; exit 1; }

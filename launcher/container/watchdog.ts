@@ -9,7 +9,7 @@ const SILENCE_MS = 40_000;
 
 async function alertWhileSilent(job: string, summary: string, answers: () => Promise<boolean>): Promise<void> {
   const labels = { alertname: "CotalServiceDown", job, severity: "critical" };
-  const annotations = { summary, runbook: "docs/operate/monitoring.md#respond-to-an-alert" };
+  const annotations = { summary, runbook: "docs/operate/alerts.md#cotalservicedown" };
   for (let seenAt = performance.now(); ; await sleep(CHECK_MS)) {
     if (await answers()) seenAt = performance.now();
     if (performance.now() - seenAt < SILENCE_MS) continue;

@@ -63,7 +63,7 @@ export function openApiDocument() {
     info: {
       title: "Cotal Serving",
       version: String(DEFINITION),
-      description: "docs/services/serving.md gives the layout of the signed records.",
+      description: "docs/reference/serving.md gives the layout of the signed records.",
     },
     paths: {
       [shape.ServingRoute.Command]: { post: COMMAND },
@@ -83,7 +83,7 @@ ${generatedNotice()}
 Every error response of [\`/serving/v1\`](../services/serving.md) has one of these values in \`reason\`.
 The SDK throws it as a \`Refusal\`. "Status" is the HTTP status code, and the last column is the response's \`next\`.
 
-The [Serving guide](../services/serving.md) defines the terms used here, such as input, binding and proof. An operation's
+The [Serving reference](serving.md) defines the terms used here, such as input, binding and proof. An operation's
 "wait" is the time from its admission until the reply, a cancellation or its deadline. Table, Flight and the reactive
 browser profile are parts of the Serving specification that Cotal does not implement.
 

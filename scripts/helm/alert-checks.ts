@@ -111,7 +111,7 @@ function expectAlert(alert: string, series: Record<string, number>, labels?: str
 function checkInhibitRule(): void {
   const [compose] = (parse(readFileSync("deploy/alertmanager/routes.yml", "utf8")) as Routes).inhibit_rules;
   const target_matchers = ['alertname=~"Cotal.+"', ...compose.target_matchers];
-  assert.deepEqual(parse(blockWith("operate/kubernetes.md", "inhibit_rules")), {
+  assert.deepEqual(parse(blockWith("reference/kubernetes.md", "inhibit_rules")), {
     inhibit_rules: [{ ...compose, target_matchers, equal: ["namespace", "service"] }],
   });
 }

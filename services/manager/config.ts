@@ -136,7 +136,7 @@ const SETTINGS = {
     schema: line
       .refine((list) => !parseOrigins(list).includes(undefined), "expected origins, separated by commas")
       .optional(),
-    doc: "The origins that [A2A agents](../teams/a2a.md#addresses-and-credentials) may call, besides the `url` in a persona file on this host.",
+    doc: "The origins that [A2A agents](a2a-members.md#addresses-and-credentials) may call, besides the `url` in a persona file on this host.",
     example: "http://triage:9000,https://files.example.com",
   }),
   keepAwake: setting({

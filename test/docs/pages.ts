@@ -40,6 +40,7 @@ const OTHER_PAGES = [
   "docs/start/install.md",
   "docs/start/concepts.md",
   "docs/operate/sign-in.md",
+  "docs/operate/credentials-files.md",
   "docs/reference/build-a-client.md",
 ];
 

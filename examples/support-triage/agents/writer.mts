@@ -1,6 +1,6 @@
 /**
  * An agent for a model at any OpenAI-compatible endpoint, with threads, streaming, schemas and a tool.
- * It needs `npm install openai`. See docs/reference/own-model.md.
+ * It needs `npm install openai`. See docs/teams/own-model.md.
  */
 import { readFileSync } from "node:fs";
 import { type IncomingRequest, type RequestAnswer, connect, managedAgent } from "cotal";

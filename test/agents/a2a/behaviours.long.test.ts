@@ -1,6 +1,6 @@
 /**
  * One table of behaviours for ten frameworks, as members and as callers of a publication. The expected outcome is what
- * the framework's own client gets from its server directly. docs/teams/a2a.md shows the table. Needs nginx,
+ * the framework's own client gets from its server directly. docs/reference/a2a-members.md has the table. Needs nginx,
  * and the registries of Python and npm.
  */
 import { join } from "node:path";

@@ -25,7 +25,7 @@ import { alertSooner, alerts, scrapeOften } from "../prometheus.ts";
 vi.setConfig({ testTimeout: 900_000, hookTimeout: 900_000 });
 
 const BROKERS = ["broker", "broker-2", "broker-3"] as const;
-const FILES = documentedCommand("operate/deploy.md", "docker-compose.yml:deploy/cluster.yml");
+const FILES = documentedCommand("reference/deployments.md", "docker-compose.yml:deploy/cluster.yml");
 const UP = documentedCommand("operate/deploy.md", "docker compose up -d --wait");
 const PATIENCE_MS = 300_000;
 const PAUSE_MS = 100;

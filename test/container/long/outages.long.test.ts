@@ -95,7 +95,7 @@ test("one command adds a space and leaves every container as it is", async () =>
   const started = async () => (await project.containers()).map(({ Id, State }) => Id + State.StartedAt).toSorted();
   await project.json("send", "general", "of main", "--as", "alice");
   const before = await started();
-  expect(await project.shell(blockWith("operate/deploy.md", "deploy/add-space lab"))).toContain("No problems found");
+  expect(await project.shell(blockWith("operate/spaces.md", "deploy/add-space lab"))).toContain("No problems found");
   expect(await started()).toEqual(before);
   await project.json("send", "general", "of lab", "--as", "alice", "--space", "lab");
   for (const space of ["main", "lab"])

@@ -124,7 +124,7 @@ test("one command removes an added space after naming its work, and leaves every
   // An interrupted removal does not keep the deployment from starting.
   await inNewContainer("cd /state/spaces/trial; mv trust removing");
   await project.compose("run", "--rm", "-T", "--no-deps", "spaces");
-  const removal = blockWith("operate/deploy.md", "deploy/remove-space trial");
+  const removal = blockWith("operate/spaces.md", "deploy/remove-space trial");
   expect(await project.shell(removal)).toContain("Removed space trial.");
 
   expect(await inNewContainer("find /state /keys /desk -name '*trial*'")).toBe("");
@@ -188,7 +188,7 @@ test("a space's own daemon scales alone and mounts only that space's keys", asyn
     project.compose("exec", "-T", service, "sh", "-c", `cd ${directory}; find . -type f | sort | xargs sha256sum`);
   const [main, lab] = [await digests("delivery", "/keys/main"), await digests("delivery", "/keys/lab")];
   settings({ COMPOSE_FILE: [...FILES.slice(0, 2), "deploy/space-daemons.yml"].join(":"), ...TWO_SPACES });
-  await project.shell(`${documentedCommand("operate/deploy.md", `${AGAIN} --scale delivery-lab=3`)} --wait`);
+  await project.shell(`${documentedCommand("reference/deployments.md", `${AGAIN} --scale delivery-lab=3`)} --wait`);
   expect([await digests("delivery", "/keys"), await digests("delivery-lab", "/keys")]).toEqual([main, lab]);
   await project.desk();
   for (const [space, count] of Object.entries({ main: 1, lab: 3 })) {

@@ -41,7 +41,7 @@ test(
     const alive = async () =>
       (await inManager(project, 'for pid; do [ ! -e "/proc/$pid" ] || echo "$pid"; done', ...pids)).trim();
     expect(await alive()).toBe(pids.join("\n"));
-    await project.shell(blockWith("operate/deploy.md", "cotal deprovision"));
+    await project.shell(blockWith("operate/credentials-files.md", "spaces cotal deprovision"));
     await expect.poll(alive, POLL).toBe("");
     await expect
       .poll(() => project.json("run", "list", "--operator"), POLL)

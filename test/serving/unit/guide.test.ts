@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { decode } from "../../../shared/serving/contract/codec.ts";
 import { Proof, Read, Send, sha256 } from "../../../shared/serving/rows/records.ts";
 
-const guide = readFileSync(new URL("../../../docs/services/serving.md", import.meta.url), "utf8");
+const guide = readFileSync(new URL("../../../docs/reference/serving.md", import.meta.url), "utf8");
 
 /** Joins the example column of the table that describes a record. */
 function exampleOf(record: string): Buffer {
