@@ -7,7 +7,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 files=$(cat)
 exec 3>&1 >&2
 
-CHROMIUM_TESTS='^test/(browser/|console/.*\.long\.|webhooks/.*\.(slow|long)\.)'
+CHROMIUM_TESTS='^test/(browser/|site/.*\.long\.|console/.*\.long\.|webhooks/.*\.(slow|long)\.)'
 GITEA_TESTS='^test/(changes|container|deploy|package|webhooks)/.*\.(slow|long)\.'
 LANGUAGE_TESTS='^test/(changes/(evidence|setup|worktrees)/[^.]*|package/projects)\.long\.'
 A2A_FRAMEWORK_TESTS='^test/agents/a2a/.*\.long\.'

@@ -27,6 +27,7 @@ const AFFECTED: readonly (readonly [source: RegExp, folders: readonly string[]])
   [/^cli\/(?:core\/|[\w-]+\.\w+$)/, ["cli"]],
   [/^(?:exports|scripts\/(?:build|client))\b|^package(?:-lock)?\.json$/, ["package"]],
   [/^scripts\//, ["scripts"]],
+  [/^site\/|^scripts\/site\b|^docs\/README\.md$/, ["site"]],
   [/^(?:docs|examples)\/|^README\.md$/, ["docs"]],
 ];
 

@@ -22,6 +22,14 @@ describe("the lockfile check", () => {
     expect(problemsOf({ "node_modules/zod": {} })).toEqual([expect.stringContaining("zod has no checksum")]);
   });
 
+  test("checks a lockfile in a folder too", () => {
+    const tree = memoryTree({
+      "package-lock.json": JSON.stringify({ packages: {} }),
+      "site/package-lock.json": JSON.stringify({ packages: { "node_modules/vue": {} } }),
+    });
+    expect(checkLockfile(tree).problems).toEqual(["site/package-lock.json: node_modules/vue has no checksum"]);
+  });
+
   test("rejects a missing lockfile", () => {
     expect(checkLockfile(memoryTree({})).problems).toHaveLength(1);
   });
