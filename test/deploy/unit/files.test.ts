@@ -212,9 +212,9 @@ describe("alerts", () => {
     const { groups } = parse(rules) as {
       groups: { rules: { alert?: string; annotations?: { runbook?: string } }[] }[];
     };
-    for (const { alert, annotations } of groups.flatMap((group) => group.rules)) {
-      if (alert !== undefined) expect(annotations?.runbook).toBe(`docs/operate/alerts.md#${alert.toLowerCase()}`);
-    }
+    const alerts = groups.flatMap((group) => group.rules).filter(({ alert }) => alert !== undefined);
+    for (const { alert = "", annotations } of alerts)
+      expect(annotations?.runbook).toBe(`docs/operate/alerts.md#${alert.toLowerCase()}`);
   });
 
   test("those of the trigger listener and the notifier use metrics that exist", () => {
