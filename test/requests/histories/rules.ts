@@ -240,7 +240,9 @@ const hasWatchdog = ({ kind }: Holder): boolean => ["acp", "declared", "forgetfu
 export async function checkDoctorIsQuiet(history: History): Promise<void> {
   const { model } = history;
   const mayHaveFailed = (item: Item): boolean => !isAnswer(rootOf(item).end) || item.recipient?.state === "retired";
-  const failures = [...model.items, ...childrenOf(model)].filter((item) => mayHaveFailed(item) || item.isRetried);
+  // A retry is a request of its own, so both attempts can fail.
+  const firstAttempts = allItems(model).filter((item) => rootOf(item).isRetried);
+  const failures = [...allItems(model).filter(mayHaveFailed), ...firstAttempts];
   const isExpected = (message: string): boolean =>
     message.includes("failed") && (failures.length >= 5 || model.emptiedRoles.size > 0);
   if (childrenOf(model).some(isHandedOver)) await sleep(STUCK_MS);
