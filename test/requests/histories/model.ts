@@ -109,6 +109,18 @@ export class Model {
     return () => this.#countKills() - before >= 2;
   }
 
+  /** Repeats a call of the SDK only if it has given up for the reason that `watchSend` describes. */
+  async despiteKills<T>(call: () => Promise<T>): Promise<T> {
+    for (;;) {
+      const mayBeLost = this.watchSend();
+      try {
+        return await call();
+      } catch (error) {
+        if (error.outcome !== "unknown" || !mayBeLost()) throw error;
+      }
+    }
+  }
+
   tick(): number {
     return (this.#clock += 1);
   }

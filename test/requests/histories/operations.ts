@@ -124,9 +124,9 @@ export const OPERATIONS: Record<string, Operation> = {
     args: { caller, thread },
     run: (history, send) => sendBurst(history, send, { action: "askCustomer" }),
   },
-  cancel: onOneOf(accepted, (_history, item) => {
+  cancel: onOneOf(accepted, ({ model }, item) => {
     item.isCancelled = true;
-    return item.request.cancel();
+    return model.despiteKills(() => item.request.cancel());
   }),
   expire: { args: {}, run: (history) => history.waitForDeadlines() },
   retry: {

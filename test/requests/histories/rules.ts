@@ -42,7 +42,7 @@ export async function checkAllEnd({ model, space }: History): Promise<void> {
 }
 
 export async function checkEndStays(model: Model, { request, marker, isErased }: Item, end): Promise<void> {
-  const { state, text } = await request.status();
+  const { state, text } = await model.despiteKills(() => request.status());
   if (!isErased && (state !== end.state || text !== end.text))
     model.report(1, "a request ends twice", `${marker}: ${end.state}, then ${state}`);
 }
@@ -79,7 +79,7 @@ export function checkWorkingIsTrue(model: Model): Promise<void> {
   return model.eventually(3, "a request is working without a holder", async () => {
     const names = model.holders.filter(({ state }) => state === "online").map(({ name }) => name);
     for (const { request, marker } of model.openItems()) {
-      const { state, agent } = await request.status();
+      const { state, agent } = await model.despiteKills(() => request.status());
       if (state === "working" && !names.includes(agent.split(".")[1])) return `${marker} at ${agent}`;
     }
     return undefined;
