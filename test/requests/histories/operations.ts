@@ -51,6 +51,15 @@ function sendBurst(history: History, { count = 1, threads = 0, ...fields }, plan
   return Promise.all(items.map((item) => history.send(item)));
 }
 
+async function sendTwiceAtOnce(history: History, sender: number): Promise<void> {
+  const { name } = history.callers[sender];
+  const hasOpenRequest = history.model.items.some((other) => other.caller.name === name && other.request && !other.end);
+  const item = history.addItem({ caller: sender, plan: { action: "answer" } });
+  await Promise.all([history.send(item), history.send(item)]);
+  // Such a request can end between the two calls. The first is then rightly refused at the limit, and the second accepted.
+  if (hasOpenRequest && item.request !== undefined) item.isRefused = false;
+}
+
 /** The request fails, or expires if no holder takes it. */
 async function sendUnsuccessful(history: History): Promise<void> {
   const item = history.addItem({ caller: 0, isShort: true, plan: { action: "fail" } });
@@ -98,10 +107,7 @@ export const OPERATIONS: Record<string, Operation> = {
     args: { caller, at: optional(index) },
     run: (history, args) => {
       const earlier = args.at === undefined ? undefined : pick(history.model.items, args.at);
-      if (earlier?.request === undefined) {
-        const item = history.addItem({ caller: args.caller, plan: { action: "answer" } });
-        return Promise.all([history.send(item), history.send(item)]);
-      }
+      if (earlier?.request === undefined) return sendTwiceAtOnce(history, args.caller);
       if (!earlier.isRevoked) return earlier.recipient?.state === "retired" ? undefined : history.send(earlier);
       // A later actor of the caller's name uses the key for a request of its own.
       const successor = history.callers.findIndex(({ name }) => name === earlier.caller.name);
