@@ -9,11 +9,11 @@ const contractsOf = async (root: string) => [...sourceContracts(root), ...(await
 /** Returns a function that lists what the version under `root` breaks for the programs of a release. */
 export async function compareWith(root: string) {
   const current = await contractsOf(root);
-  return async (releaseRoot: string, { allowsRequiredFields = false } = {}): Promise<string[]> => {
+  return async (releaseRoot: string): Promise<string[]> => {
     const released = await contractsOf(releaseRoot);
     return [
       ...breakingTypeChanges(released, current),
-      ...(allowsRequiredFields ? [] : newRequiredFields(released, current)),
+      ...newRequiredFields(released, current),
       ...breakingFileChanges(releaseRoot, root),
     ];
   };

@@ -47,7 +47,7 @@ test("the largest A2A calls work", async () => {
   onTestFinished(() => space.stop());
   const token = await issueToken(space, "shop");
   await startAgent(space);
-  await space.json("agent", "publish", "desk", "--role", "triage", "--caller", "shop");
+  await space.json("agent", "publish", "desk", "--role", "triage", "--caller", "shop", "--rate", "1000");
   const listener = await startListener(space.state);
   onTestFinished(async () => void (await listener.kill()));
   expect(await brokenLimits(A2A_LIMITS, clientOf(`${listener.url}/desk`, token))).toEqual([]);

@@ -4,8 +4,8 @@ import { join, matchesGlob, posix } from "node:path";
 import { fromMarkdown } from "mdast-util-from-markdown";
 
 const PAGES = ["README.md", "docs/**/*.md", "examples/**/README.md"];
-/** These describe the source, for contributors. */
-const CONTRIBUTOR_PAGES = ["docs/development/**", "docs/appendix/{conformance,profiles}.md", "docs/performance.md"];
+/** These describe the source, for contributors. The last three pages have moved since 0.8.0. */
+const CONTRIBUTOR_PAGES = ["docs/development/**", "docs/**/{conformance,profiles,performance}.md"];
 /** Outside a shell block, a page may name a file only to explain it. Those that users run are in these places. */
 const USER_FILES = ["{examples,deploy,workflows/templates}/**", "cli/bin.js", "*.{yml,conf}", "Dockerfile", ".env.*"];
 /** The manual offers every program in this folder. */

@@ -34,8 +34,9 @@ export const RELEASES = [
   FIFTH_RELEASE,
   SIXTH_RELEASE,
   SEVENTH_RELEASE,
+  EIGHTH_RELEASE,
 ];
-export const NEWEST_RELEASE = SEVENTH_RELEASE;
+export const NEWEST_RELEASE = EIGHTH_RELEASE;
 export const LAST_TWO_RELEASES = RELEASES.slice(-2);
 
 /** A copy of Cotal: its package directory and the program that runs its CLI. */

@@ -14,7 +14,6 @@ import {
   CHECKOUT,
   LAST_TWO_RELEASES,
   POLL,
-  SIXTH_RELEASE,
   approvalFrom,
   cliAt,
   follow,
@@ -66,8 +65,7 @@ test.runIf(hasRelease).for(LAST_TWO_RELEASES)(
     await released.json("approve", String((await approvalFrom(released, `run ${runId}`))["id"]));
     expect(await follow(released, runId)).toMatchObject({ state: "completed", output: "hello again" });
     await expect.poll(() => receiver.accepted("run.completed"), POLL).toHaveLength(1);
-    // Version 0.6.0 does not know the notification's type, but delivers its text.
-    expect(receiver.accepted(commit === SIXTH_RELEASE ? "test" : "schedule.failing")).toMatchObject([
+    expect(receiver.accepted("schedule.failing")).toMatchObject([
       { body: { text: expect.stringContaining("The schedule throws") } },
     ]);
   },

@@ -10,6 +10,7 @@ import { readTeamFile } from "../../shared/agents/files/team-file.ts";
 import { compareWith } from "./compare.ts";
 import {
   CHECKOUT,
+  EIGHTH_RELEASE,
   FIFTH_RELEASE,
   FOURTH_RELEASE,
   LAST_TWO_RELEASES,
@@ -67,11 +68,8 @@ test("every released name still exists, and endpoint commands and personas keep 
 
 test.runIf(hasRelease)("the last two releases' fields keep their types, and their manuals' files exist", async () => {
   const breaksOf = await compareWith(CHECKOUT.root);
-  for (const release of LAST_TWO_RELEASES) {
-    // Version 0.7.0 added required fields to the exported types of 0.6.0.
-    const options = { allowsRequiredFields: release === SIXTH_RELEASE };
-    expect.soft(await breaksOf(await extractRelease(release), options), release).toEqual([]);
-  }
+  for (const release of LAST_TWO_RELEASES)
+    expect.soft(await breaksOf(await extractRelease(release)), release).toEqual([]);
 });
 
 test("a team file and a persona with every released field keep their meaning", () => {
@@ -130,6 +128,7 @@ test.runIf(hasRelease).each([
   { release: FIFTH_RELEASE, expected: ["audit.js", "release.js", "review.js"] },
   { release: SIXTH_RELEASE, expected: ["audit.js", "do-plan.js", "do.js", "release.js", "review.js"] },
   { release: SEVENTH_RELEASE, expected: ["audit.js", "do-plan.js", "do.js", "release.js", "review.js"] },
+  { release: EIGHTH_RELEASE, expected: ["audit.js", "do-plan.js", "do.js", "release.js", "review.js"] },
 ])("the example workflows of $release still compile", async ({ release, expected }) => {
   const examples = join(await extractRelease(release, "examples/workflows"), "examples", "workflows");
   const files = globSync("*.js", { cwd: examples }).sort();

@@ -5,7 +5,7 @@
  * only with today's behaviour. The test then fails if the difference no longer occurs. An edit that only removes a race
  * from the release's test has the kind `internal`, and passes with either behaviour.
  */
-import { SEVENTH_RELEASE, SIXTH_RELEASE } from "../release.ts";
+import { EIGHTH_RELEASE, SEVENTH_RELEASE } from "../release.ts";
 
 export type Difference = {
   readonly releases: readonly string[];
@@ -18,14 +18,9 @@ export type Difference = {
   readonly edits: readonly (readonly [released: string, today: string])[];
 };
 
-const SIXTH = [SIXTH_RELEASE];
 const SEVENTH = [SEVENTH_RELEASE];
-const BOTH = [SIXTH_RELEASE, SEVENTH_RELEASE];
-
-const NEW_PUBLICATION_COMMANDS: Difference["edits"][number] = [
-  '"recipients",',
-  '"publication-changes", "publication-key", "publication-remove", "publication-secret", "publication-set", "recipients",',
-];
+const EIGHTH = [EIGHTH_RELEASE];
+const BOTH = [SEVENTH_RELEASE, EIGHTH_RELEASE];
 
 const DIGESTS = 'builtinContract("provisioner").clusterDigests';
 const newProvisionerDigests = (count: number): Difference["edits"][number] => [
@@ -39,7 +34,7 @@ const newProvisionerCommands = (...names: string[]): Difference["edits"][number]
 
 const IN_CLI_TESTS: readonly Difference[] = [
   {
-    releases: BOTH,
+    releases: SEVENTH,
     file: "test/checkpoints/cli-approvals.*",
     kind: "text for people",
     reason: "The error now speaks of giving an approval, where it spoke of approving a request.",
@@ -52,7 +47,10 @@ const IN_CLI_TESTS: readonly Difference[] = [
     reason:
       "The delivery service has new commands for requests, roles and publications, and the test allows no others.",
     edits: [
-      NEW_PUBLICATION_COMMANDS,
+      [
+        '"recipients",',
+        '"publication-changes", "publication-key", "publication-remove", "publication-secret", "publication-set", "recipients",',
+      ],
       [
         '"requests-waiting",',
         '"request-cancel", "request-erase", "request-list", "request-of-task", "request-retry", "request-show", "request-status", "requests-waiting", "role-limits", "role-limits-set", "role-text-set",',
@@ -60,18 +58,13 @@ const IN_CLI_TESTS: readonly Difference[] = [
     ],
   },
   {
-    releases: SIXTH,
+    releases: EIGHTH,
     file: "test/messaging/cli-delivery.*",
     kind: "addition",
-    reason:
-      "The delivery service has `unread` and new commands for files, requests, roles and publications, and the test allows no others.",
+    reason: "The delivery service has two new commands for the operator, and the test allows no others.",
     edits: [
-      ['"frontier",', '"file-read", "file-usage", "file-write", "frontier",'],
-      NEW_PUBLICATION_COMMANDS,
-      [
-        '"roster",\n          "watch",',
-        '"request", "request-cancel", "request-erase", "request-list", "request-of-task", "request-retry", "request-show", "request-status", "requests-waiting", "role-limits", "role-limits-set", "role-text-set", "roster", "unread", "watch",',
-      ],
+      ['"publication-set",', '"publication-secret", "publication-set",'],
+      ['"role-limits-set",', '"role-limits-set", "role-text-set",'],
     ],
   },
   {
@@ -81,25 +74,6 @@ const IN_CLI_TESTS: readonly Difference[] = [
     reason:
       "The provisioner has two new commands, and `endpoint-assign` has a new argument, so two of its digests differ. The test allows no other commands.",
     edits: [newProvisionerDigests(2), newProvisionerCommands("approval-erase", "pool-withdraw")],
-  },
-  {
-    releases: SIXTH,
-    file: "test/endpoints/cli-endpoints.*",
-    kind: "addition",
-    reason:
-      "The provisioner has four new commands, and `endpoint-assign` has a new argument, so four of its digests differ. The test allows no other commands.",
-    edits: [
-      newProvisionerDigests(4),
-      newProvisionerCommands("approval-erase", "inbox-replicas", "pool-withdraw", "service-pass-on"),
-    ],
-  },
-  {
-    releases: SIXTH,
-    file: "test/spaces/cli-projects.*",
-    kind: "internal",
-    reason:
-      "The test reads /proc for a sleeping run's agent. If the file takes over a minute, that agent is on standby, and has no process until its next turn.",
-    edits: [["local.state], { cwd });", 'local.state], { cwd, env: { COTAL_MANAGER_STANDBY_SECONDS: "0" } });']],
   },
 ];
 
@@ -112,7 +86,7 @@ const IN_MANUALS: readonly Difference[] = [
     edits: [["%B\nnpm test", "%B\nwhile ls .git/worktrees/* >/dev/null 2>&1; do sleep 0.1; done\nnpm test"]],
   },
   {
-    releases: BOTH,
+    releases: SEVENTH,
     file: "docs/guides/messaging.md",
     kind: "internal",
     reason: "On a slow machine, a post has been redelivered by then, which widens this column of `cotal pending`.",
@@ -133,20 +107,6 @@ const IN_MANUALS: readonly Difference[] = [
       "The package now has another support example. A user's program is a copy of the release's, so the test runs that one.",
     edits: [
       ["await shell(demo)", 'await shell(demo.replace("node_modules/cotal", join(import.meta.dirname, "../..")))'],
-    ],
-  },
-  {
-    releases: SIXTH,
-    file: "docs/tutorial.md",
-    kind: "corrected result",
-    reason:
-      "No test takes one branch of the second task's line, so the line ran only partly. The coder gets one more turn, in which the scripted agent writes a note to a third file.",
-    edits: [
-      [
-        "1 of 1 changed line ran.\n    Before the change: passed",
-        "0 of 1 changed line ran completely. Partly ran: cart.js:2\n    Before the change: passed",
-      ],
-      ["2 files changed, +2 -1", "3 files changed, +3 -1"],
     ],
   },
 ];

@@ -16,7 +16,7 @@ import { z } from "zod";
 import { ADMISSION_FOLDER } from "../../support/harness/admission.ts";
 import { TERMINAL_WAIT_LIMIT_MS } from "../../support/programs/terminal.ts";
 import { WAIT_LIMIT_MS } from "../../support/until.ts";
-import { CHECKOUT, FIFTH_RELEASE, SEVENTH_RELEASE, extractInto, replaceIn } from "../release.ts";
+import { CHECKOUT, FIFTH_RELEASE, LAST_TWO_RELEASES, extractInto, replaceIn } from "../release.ts";
 import type { Difference } from "./differences.ts";
 
 const VITEST = join(CHECKOUT.root, "node_modules", "vitest", "vitest.mjs");
@@ -72,8 +72,8 @@ export async function prepareReleasedTests(root: string, commit: string, differe
   // Later releases already wait this long.
   if (commit === FIFTH_RELEASE)
     replaceIn(root, onlyFile(root, "test/support/**/terminal.ts"), "60_000", String(TERMINAL_WAIT_LIMIT_MS));
-  // The copy has no Git history, which this release refuses in CI. None of the files that run here needs it.
-  if (commit === SEVENTH_RELEASE)
+  // The copy has no Git history, which these releases refuse in CI. None of the files that run here needs it.
+  if (LAST_TWO_RELEASES.includes(commit))
     replaceIn(root, "test/compat/release.ts", "hasReleasesIn(CHECKOUT.root, process.env)", "false");
   for (const { file, edits } of differences.filter(({ releases }) => releases.includes(commit))) {
     for (const [released, today] of edits) replaceIn(root, onlyFile(root, file), released, today);

@@ -38,10 +38,17 @@ async function fillTask(caller: Caller) {
   expect(task).toMatchObject({ id: taskId, status: { state: "TASK_STATE_INPUT_REQUIRED" } });
 }
 
+async function listLargestPages(caller: Caller) {
+  for (let sent = 0; sent < 100; sent += 1) await caller.send(messageOf("hello"));
+  expect((await caller.call("ListTasks", { pageSize: 100 })).tasks).toHaveLength(100);
+  expect((await caller.call("ListTasks", { pageSize: 10, includeArtifacts: true })).tasks).toHaveLength(10);
+}
+
 const PAGE = "guides/publish-a2a.md";
 
 export const A2A_LIMITS: readonly Limit<Caller>[] = [
   [PAGE, "1 MiB and 32 parts", sendLargestCall],
   [PAGE, "256 KiB in all are included", receiveFileInAnswer],
   [PAGE, "Messages to one task | 100", fillTask],
+  [PAGE, "A page has at most 100, or 10 with artifacts", listLargestPages],
 ];

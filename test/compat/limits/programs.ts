@@ -81,6 +81,24 @@ const LARGEST_CHECKLIST = listOf(
   (n) => `- [${n === 0 ? " " : "x"}] Task ${n}${`\n  ${text(24)}`.repeat(9)}`,
 ).join("\n");
 
+const entriesOf = (prefix: string, entry: object) => Object.fromEntries(listOf(100, (n) => [prefix + n, entry]));
+
+function expectLargestApplicationLoads({ readTeamFile }: Code) {
+  const team = {
+    apiVersion: "cotal/v1",
+    kind: "Mesh",
+    name: "large",
+    agents: { a: { agent: "scripted", role: "triage", instructions: "Help." } },
+    roles: { triage: { perCaller: { maxOpenRequests: 10_000 } } },
+    actors: entriesOf("a", { capabilities: ["serve"] }),
+    services: Object.fromEntries(listOf(100, (n) => [`com.example.s${n}`, `a${n}`])),
+    publications: entriesOf("p", { role: "triage", callers: ["a0"] }),
+    schedules: entriesOf("s", { workflow: "report.js", cron: "0 9 * * *" }),
+  };
+  const { application } = readTeamFile(write({ "cotal.yaml": JSON.stringify(team), "report.js": "log(1);" }));
+  for (const section of ["services", "publications", "schedules"]) expect(application[section]).toHaveLength(100);
+}
+
 export const PROGRAM_LIMITS: readonly Limit<Code>[] = [
   [STEPS, "The program's source | 256 KiB", runs("log(1);".padEnd(256 * KIB))],
   [LANGUAGE, "Together they may have 256 KiB", expectLargestDoJsWorks],
@@ -149,6 +167,11 @@ export const PROGRAM_LIMITS: readonly Limit<Code>[] = [
     "`message` | Text of up to 16,384",
     runs('await cotal.diff("work", { name: "d", message: cotal.input });', text(16_384)),
   ],
+  [
+    STEPS,
+    "`attempts` | 1 to 100",
+    withAgent('await ask(agent, { name: "a", prompt: "Ready?", schema: { ready: "boolean" }, attempts: 100 });'),
+  ],
   [PLANS, "200 tasks, with 2,000 dependencies and 150 kB", plans({ tasks: LARGEST_PLAN, jobs: 16 })],
   [PLANS, "10,000 characters", plans({ task: text(10_000), tasks: [taskOf("a", text(10_000))] })],
   [PLANS, "A task's id | 40 characters", plans({ tasks: [taskOf(text(40))] })],
@@ -164,6 +187,7 @@ export const PROGRAM_LIMITS: readonly Limit<Code>[] = [
     "up to 32 servers",
     loadsPersona({ mcpServers: Object.fromEntries(listOf(32, (n) => [`s${n}`, { command: "a" }])) }),
   ],
+  [TEAMS, "four more sections, each with up to 100 entries", expectLargestApplicationLoads],
   [TEAMS, "a turn at once, up to 64", loadsPersona({ conversations: "per-thread", maxConcurrentTurns: 64 })],
   [
     "reference/agents.md",

@@ -145,7 +145,35 @@ async function uploadLargestFile({ session }: ManagedSpace) {
   expect(await session.files.upload(new Uint8Array(size), { name: "large.bin", to })).toMatchObject({ size });
 }
 
-const REQUESTS = "guides/requests.md";
+async function sendDeepestSchema(space: ManagedSpace) {
+  const holder = await space.openSession(signedIn({ actor: "schemas", state: space.state }));
+  holder.onRequest(() => ({ text: "none", value: { list: [] } }));
+  // The root and its `properties` are the first two levels.
+  let list: object = { type: "array" };
+  for (let level = 3; level < 32; level += 1) list = { type: "array", items: list };
+  const jsonSchema = { type: "object", properties: { list } };
+  const request = await space.session.request({ agent: holder.me.id }, "list", { jsonSchema });
+  expect(await request.result()).toMatchObject({ state: "answered", value: { list: [] } });
+}
+
+/** Sends the first request of a tree. A request has one child for each entry of its text, which is a nested JSON list. */
+async function expectTreeAnswers(space: ManagedSpace, actor: string, tree: unknown[], requests: number) {
+  const open = (name: string) => space.openSession(signedIn({ actor: name, state: space.state }));
+  const holders = [await open(`${actor}_a`), await open(`${actor}_b`)];
+  for (const [index, holder] of holders.entries())
+    holder.onRequest(async ({ text, ask }) => {
+      for (const child of JSON.parse(text)) await ask({ agent: holders[1 - index].me.id }, JSON.stringify(child));
+      return "done";
+    });
+  const request = await space.session.request({ agent: holders[0].me.id }, JSON.stringify(tree));
+  expect(await request.result()).toMatchObject({ state: "answered", usage: { requests } });
+}
+
+const leaves = (count: number) => listOf(count, () => []);
+/** Five children have 199 children each. */
+const LARGEST_TREE = listOf(5, () => leaves(199));
+
+const [REQUESTS, PEERS] = ["guides/requests.md", "guides/peers.md"];
 const STEPS = "reference/workflow-steps.md";
 const VIA_SIGNAL = `await cotal.signal("topic", cotal.input, { name: "send" });
   cotal.output((await cotal.receive("topic", 0, { name: "receive" })).value);`;
@@ -161,6 +189,15 @@ export const REQUEST_LIMITS: readonly Limit<ManagedSpace>[] = [
   [REQUESTS, "A request's text and data | 240 KiB", sendLargestRequest],
   [REQUESTS, "Open requests in a thread | 100", fillThread],
   [REQUESTS, "request or answer | 32", attachFiles],
+  [
+    REQUESTS,
+    "`maxOpenRequests`, at most 10,000",
+    (space) => space.json("task", "limits", "busy", "--max-open-requests", "10000"),
+  ],
+  ["reference/structured-answers.md", "nested more than 32 levels deep", sendDeepestSchema],
+  [PEERS, "including the first request | 8", (space) => expectTreeAnswers(space, "deep", [[[[[[[[]]]]]]]], 8)],
+  [PEERS, "or workflow turn | 200", (space) => expectTreeAnswers(space, "wide", leaves(200), 201)],
+  [PEERS, "Descendants of one request | 1,000", (space) => expectTreeAnswers(space, "large", LARGEST_TREE, 1001)],
   ["guides/files.md", "a file may have 256 MiB", uploadLargestFile],
   ["guides/actions.md", "One submission | 240 KiB", submitAction],
   ["guides/records.md", "at most 64 KiB of JSON", storeRecord],
