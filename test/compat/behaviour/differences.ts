@@ -31,6 +31,7 @@ const newProvisionerCommands = (...names: string[]): Difference["edits"][number]
   "[...commands.keys()].toSorted()",
   `[...commands.keys(), ...${JSON.stringify(names)}].toSorted()`,
 ];
+const SINCE_EIGHTH = ["exact-mint", "service-host", "service-instance"];
 
 const IN_CLI_TESTS: readonly Difference[] = [
   {
@@ -72,8 +73,21 @@ const IN_CLI_TESTS: readonly Difference[] = [
     file: "test/endpoints/cli-endpoints.*",
     kind: "addition",
     reason:
-      "The provisioner has two new commands, and `endpoint-assign` has a new argument, so two of its digests differ. The test allows no other commands.",
-    edits: [newProvisionerDigests(2), newProvisionerCommands("approval-erase", "pool-withdraw")],
+      "The provisioner has five new commands, and `endpoint-assign` has a new argument, so two of its digests differ. The test allows no other commands.",
+    edits: [newProvisionerDigests(2), newProvisionerCommands("approval-erase", "pool-withdraw", ...SINCE_EIGHTH)],
+  },
+  {
+    releases: EIGHTH,
+    file: "test/endpoints/cli-endpoints.*",
+    kind: "addition",
+    reason: "The provisioner has three new commands in two new clusters, and the test allows no others.",
+    edits: [
+      [
+        `clusterDigests: ${DIGESTS}`,
+        `clusterDigests: expect.toSatisfy((today) => today.length === ${DIGESTS}.length + 2 && ${DIGESTS}.every((each) => today.includes(each)))`,
+      ],
+      newProvisionerCommands(...SINCE_EIGHTH),
+    ],
   },
 ];
 
