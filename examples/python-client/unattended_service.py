@@ -117,6 +117,9 @@ class UnattendedService(UserService):
             else:
                 if status < 300:
                     return answer
+                if status == 404 and "state" not in answer:
+                    advice = "the operator must set COTAL_AUTH_SERVICE_ENDPOINTS=true, in a version after 0.8.0"
+                    raise CotalError("unimplemented", f"this space does not run unattended services; {advice}")
                 is_busy = status >= 500 or (status == 429 and answer.get("state") != "denied")
                 if not is_busy and answer.get("reason") not in TEMPORARY:
                     raise CotalError(answer.get("reason", str(status)), f"{answer.get('error')}; {answer.get('next')}")
