@@ -81,10 +81,15 @@ async function search(customer: string, backup: string) {
   };
 }
 
-/** The provisioner's logs of commits have copies of its latest writes, and it removes those after a few seconds. */
+/**
+ * The provisioner's logs of commits have copies of its latest writes, and it removes those after a few seconds. An erasure merges a
+ * runner's journal into its `turns.json`.
+ */
 async function searchLasting(customer: string, backup: string) {
   const found = await search(customer, backup);
-  return { ...found, streams: found.streams.filter((line) => !/\.(?:resultlog|statelog)\./.test(line)) };
+  const merged = new Set(found.manager.map((line) => line.replace("turns.journal", "turns.json")));
+  const streams = found.streams.filter((line) => !/\.(?:resultlog|statelog)\./.test(line));
+  return { ...found, manager: [...merged].toSorted(), streams };
 }
 
 const erase = (...args: string[]) => runErase(space, ...args);
