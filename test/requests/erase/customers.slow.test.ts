@@ -124,6 +124,8 @@ beforeAll(async () => {
   [desk, tickets] = ["desk", "tickets"].map((name) => clientOf(`${url}/${name}`, token));
   // At the same time, so that their turns overlap in the agent's transcript.
   tasks = await Promise.all([ANN, BOB].map(useTeam));
+  // A run's helper ends after the run, and its files then move. The desk, the peer and the waiting runs' two helpers stay.
+  await until("the finished runs' helpers have ended", async () => (await space.agents.list()).agents.length === 4);
 }, 240_000);
 afterAll(() => space.stop());
 
