@@ -9,6 +9,8 @@ export type PublicationRow = z.infer<typeof PublicationRow>;
 
 export const publicationKey = (name: string): string => recordKey("publication", { id: name });
 export const ALL_PUBLICATIONS = recordFilter("publication");
+/** Reads publications without searching the bucket's many other rows. */
+export const PUBLICATION_ROWS = { filter: ALL_PUBLICATIONS, limit: 16, via: "leader", hasFewKeys: true } as const;
 
 export const CallerKeyRow = z.looseObject({ v: z.literal(1), key: z.string() });
 export type CallerKeyRow = z.infer<typeof CallerKeyRow>;

@@ -9,6 +9,7 @@
  * 3. A retirement that cannot finish yet is reported and retried for as long as this process is the primary.
  */
 import { eachPage } from "../../../shared/core/async/each-page.ts";
+import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { repeat } from "../../../shared/core/async/retry.ts";
 import { readReservation } from "../../../shared/identity/server/lifecycle/reservation.ts";
 import { managedRetirementOpId } from "../../../shared/identity/server/lifecycle/retirement.ts";
@@ -153,6 +154,7 @@ async function tryResume(
 }
 
 const RETRY_MS = 30_000;
+const RETRIES_AT_ONCE = 64;
 
 /** Resumes interrupted retirements, retrying until all are finished or it is stopped. */
 export function startResumingRetirements(
@@ -161,9 +163,24 @@ export function startResumingRetirements(
   retryMs = RETRY_MS,
 ): { readonly stop: () => Promise<void> } {
   const stopping = new AbortController();
+  /** By lifecycle UID. */
+  const waiting = new Map<string, UnfinishedOperation>();
+  const onProgress = (event: ResumeEvent): void => {
+    if (event.kind === "waiting") waiting.set(event.gate.lifecycleUid, event.gate);
+    if (event.kind === "resumed") waiting.delete(event.gate.lifecycleUid);
+    onEvent(event);
+  };
+  let hasScanned = false;
+  // The scan reads a gate and a head for every finished run, so a retry does not repeat it.
+  const attempt = async (): Promise<void> => {
+    if (hasScanned)
+      await mapConcurrent([...waiting.values()], RETRIES_AT_ONCE, (gate) => tryResume(deps, gate, onProgress));
+    else await resumeRetirements(deps, onProgress, stopping.signal);
+    hasScanned = true;
+  };
   const ended = repeat({ delay: retryMs, signal: stopping.signal }, () =>
-    resumeRetirements(deps, onEvent, stopping.signal).then(
-      (workRemains) => workRemains || "done",
+    attempt().then(
+      () => waiting.size > 0 || "done",
       (cause: unknown) => onEvent({ kind: "failed", cause }),
     ),
   );

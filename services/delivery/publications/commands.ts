@@ -14,7 +14,7 @@ import {
   type PublicationChanges,
 } from "../../../shared/a2a/contract/publications.ts";
 import {
-  ALL_PUBLICATIONS,
+  PUBLICATION_ROWS,
   CALLER_KEY,
   CallerKeyRow,
   type CallerSecretRow,
@@ -28,7 +28,6 @@ import { type HandlerTable, handlersOf } from "../../../shared/endpoints/server/
 
 /** A page ends with the row that exceeds this. A row has at most 256 KiB. */
 const PAGE_BYTES = 128 * 1024;
-const ROWS_PER_READ = 16;
 
 /** A command returns only after `onChange` has. */
 export function publicationHandlers(records: Bucket, onChange: () => Promise<void>): HandlerTable {
@@ -58,7 +57,7 @@ export function publicationHandlers(records: Bucket, onChange: () => Promise<voi
 async function readChanges(records: Bucket, after: number): Promise<PublicationChanges> {
   const changes: PublicationChange[] = [];
   let [revision, bytes] = [after, 0];
-  const request = { filter: ALL_PUBLICATIONS, cursor: after + 1, limit: ROWS_PER_READ, via: "leader" } as const;
+  const request = { ...PUBLICATION_ROWS, cursor: after + 1 };
   for await (const row of records.scan(PublicationRow, request)) {
     const { name, publication } = row.value;
     changes.push({ name, publication });

@@ -2,8 +2,9 @@
 import pLimit from "p-limit";
 import type { z } from "zod";
 import type { Publication } from "../../../../shared/a2a/contract/publications.ts";
-import { ALL_PUBLICATIONS, PublicationRow } from "../../../../shared/a2a/rows.ts";
+import { PUBLICATION_ROWS, PublicationRow } from "../../../../shared/a2a/rows.ts";
 import { type Bucket, bucketOf } from "../../../../shared/core/broker/storage/bucket.ts";
+import type { RowPageRequest } from "../../../../shared/core/broker/storage/rows.ts";
 import { AclRow } from "../../../../shared/identity/rows/ledger.ts";
 import { HEALTH_LIMITS, type RequestHealth, type SubjectHealth } from "../../../../shared/requests/contract/health.ts";
 import { A2aTaskRow } from "../../../../shared/requests/rows.ts";
@@ -17,7 +18,7 @@ import { RequestHistory } from "./history.ts";
 import { isCallOf } from "./publications.ts";
 import type { HealthThresholds } from "./thresholds.ts";
 
-const PAGE_ROWS = 64;
+const ACL_ROWS = { filter: "*.*.*", limit: 64 };
 
 export type HealthMonitor = RowObserver & {
   /** Call it once `onRow` has had all changes. */
@@ -35,10 +36,10 @@ export function monitorHealth(
   const publications = new Map<string, Publication | undefined>();
   const oneAtATime = pLimit(1);
 
-  const readRoles = follow(bucketOf(context, "acl"), "*.*.*", AclRow, (_key, { role }) => {
+  const readRoles = follow(bucketOf(context, "acl"), ACL_ROWS, AclRow, (_key, { role }) => {
     if (role !== undefined) telemetry.onRole(role);
   });
-  const readPublications = follow(records, ALL_PUBLICATIONS, PublicationRow, (_key, { name, publication }) => {
+  const readPublications = follow(records, PUBLICATION_ROWS, PublicationRow, (_key, { name, publication }) => {
     publications.set(name, publication);
     if (publication !== undefined) telemetry.onPublication(publication);
   });
@@ -84,13 +85,13 @@ async function markIfRetired(context: RequestContext, subject: SubjectHealth): P
 /** Returns a function that passes on the rows that have changed since its last call. */
 function follow<T>(
   bucket: Bucket,
-  filter: string,
+  rows: RowPageRequest,
   schema: z.ZodType<T>,
   onRow: (key: string, row: T) => void,
 ): () => Promise<void> {
   let cursor = 1;
   return async () => {
-    for await (const { key, value, revision } of bucket.scan(schema, { filter, cursor, limit: PAGE_ROWS })) {
+    for await (const { key, value, revision } of bucket.scan(schema, { ...rows, cursor })) {
       onRow(key, value);
       cursor = revision + 1;
     }

@@ -9,7 +9,7 @@ import {
   entriesAfter,
   leaderNext,
 } from "../../../../shared/core/broker/storage/leader.ts";
-import { directPage } from "../../../../shared/core/broker/storage/pages.ts";
+import { bucketPage } from "../../../../shared/core/broker/storage/pages.ts";
 import { jsApi } from "../../../../shared/core/contract/broker-subjects.ts";
 
 export type Entry = Pick<StoredEntry, "subject" | "seq" | "data">;
@@ -37,7 +37,7 @@ export async function readRows(nc: NatsConnection, reading: Reading, pageRows = 
     return onEntry(entry);
   };
   for (;;) {
-    const { messages, done } = await directPage(nc, stream, { filter, fromSeq: after + 1, batch: pageRows });
+    const { messages, done } = await bucketPage(nc, stream, { filter, fromSeq: after + 1, batch: pageRows });
     if (!messages.every(passOn)) return;
     if (!done) continue;
     if (messages.length > 0 && after >= lastSeq) return;

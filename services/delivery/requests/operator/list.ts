@@ -111,10 +111,13 @@ function isActor(address: string | undefined, pattern: string): boolean {
 async function* newestFirst(context: RequestContext, keys: string, before?: number): AsyncGenerator<StoredEntry> {
   const records = bucketOf(context, "records");
   const [stream, filter] = [records.stream, records.subject(keys)];
+  // To find the last of all requests, the broker would visit each one. That request is usually near the bucket's end.
+  const lastOf = keys === keyFilterOf({}) ? ">" : filter;
   const lastRevision = async (): Promise<number> =>
-    (await leaderRead(context.store, stream, { last_by_subj: filter }))?.seq ?? 0;
+    (await leaderRead(context.store, stream, { last_by_subj: lastOf }))?.seq ?? 0;
   let upToSeq = before === undefined ? await lastRevision() : before - 1;
-  let length = RANGE_ROWS;
+  // At most about half of the revisions are current rows of requests.
+  let length = 2 * RANGE_ROWS;
   while (upToSeq > 0) {
     const fromSeq = Math.max(1, upToSeq - length + 1);
     const page = await directPage(context.store, stream, { filter, fromSeq, upToSeq, batch: RANGE_ROWS });

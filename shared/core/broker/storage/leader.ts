@@ -57,6 +57,29 @@ export async function* entriesAfter(
   for (let entry = await next(after); entry !== undefined; entry = await next(entry.seq)) yield entry;
 }
 
+/**
+ * Like `entriesAfter`, for a filter that few subjects match. To find that no match follows an old message, the broker
+ * searches the rest of a large stream. It finds the last match in its index of subjects, so this stops there instead.
+ */
+export async function* fewEntriesAfter(
+  nc: NatsConnection,
+  position: StreamPosition,
+): AsyncGenerator<StoredEntry, undefined> {
+  const { stream, filter } = position;
+  let { after } = position;
+  // A row that is rewritten meanwhile moves to the end, so the last match is read again.
+  for (;;) {
+    const lastSeq = (await leaderRead(nc, stream, { last_by_subj: filter }))?.seq ?? 0;
+    if (lastSeq <= after) return;
+    while (after < lastSeq) {
+      const entry = await leaderNext(nc, stream, filter, after + 1);
+      if (entry === undefined) return;
+      yield entry;
+      after = entry.seq;
+    }
+  }
+}
+
 /** A read waits mostly for its round trip, so this many at once make a long scan much faster. */
 const MAX_RANGES = 32;
 /** Each range costs one extra read, to find its end. */

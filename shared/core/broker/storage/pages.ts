@@ -49,21 +49,56 @@ const MAX_BATCH = 1000;
 const MAX_BYTES = 4 * 1024 * 1024;
 
 /** One page in stream order, by a batched direct get (a replica may answer). */
-export async function directPage(nc: NatsConnection, stream: string, request: PageRequest): Promise<Page> {
-  const batch = Math.max(1, Math.min(request.batch, MAX_BATCH));
+export function directPage(nc: NatsConnection, stream: string, request: PageRequest): Promise<Page> {
+  return directGet(nc, stream, request, Math.max(1, Math.min(request.batch, MAX_BATCH)));
+}
+
+/** A batch from a bucket costs the broker about as much as one single read for each so many of the bucket's sequences. */
+const SEQUENCES_PER_SINGLE_READ = 20_000;
+/** Some buckets have few keys in spite of high sequences, so that a batch is cheap. */
+const MAX_SINGLE_READS = 64;
+
+/**
+ * A page of a bucket. For each batch, the broker counts all the bucket's matching keys, even if the page is empty. So in a
+ * large bucket this begins with single reads, which are enough for a reader that is near the end.
+ */
+export async function bucketPage(
+  nc: NatsConnection,
+  stream: string,
+  { filter, fromSeq, batch }: { readonly filter: string; readonly fromSeq: number; readonly batch: number },
+): Promise<Page> {
+  const singleReads = Math.min(Math.floor(fromSeq / SEQUENCES_PER_SINGLE_READ), MAX_SINGLE_READS);
+  const messages: PageEntry[] = [];
+  let [nextSeq, bytes] = [fromSeq, 0];
+  while (messages.length < singleReads) {
+    const [entry] = (await directGet(nc, stream, { filter, fromSeq: nextSeq })).messages;
+    if (entry === undefined) return { messages, done: true };
+    messages.push(entry);
+    nextSeq = entry.seq + 1;
+    bytes += entry.data.length;
+    if (messages.length >= batch || bytes >= MAX_BYTES) return { messages, done: false, nextSeq };
+  }
+  const rest = await directPage(nc, stream, { filter, fromSeq: nextSeq, batch: batch - messages.length });
+  return { ...rest, messages: [...messages, ...rest.messages] };
+}
+
+type Read = Omit<PageRequest, "batch">;
+
+/** Without `batch`, it reads one message. The broker then does not say whether more follow. */
+async function directGet(nc: NatsConnection, stream: string, request: Read, batch?: number): Promise<Page> {
+  const maxBytes = Math.max(1, Math.min(request.maxBytes ?? MAX_BYTES, MAX_BYTES));
   const body = {
     next_by_subj: request.filter,
-    batch,
-    max_bytes: Math.max(1, Math.min(request.maxBytes ?? MAX_BYTES, MAX_BYTES)),
+    ...(batch !== undefined && { batch, max_bytes: maxBytes }),
     ...(request.startTimeMs === undefined
       ? { seq: Math.max(1, request.fromSeq ?? 1) }
       : { start_time: new Date(request.startTimeMs).toISOString() }),
   };
   const action = `read a page of ${stream}`;
-  const subscription = subscribeToReplies(nc, batch + 1);
+  const subscription = subscribeToReplies(nc, (batch ?? 0) + 1);
   try {
     nc.publish(jsApi.directGet(stream), JSON.stringify(body), { reply: subscription.getSubject() });
-    const read = await collect(subscription, action, request);
+    const read = await collect(subscription, action, request, batch === undefined);
     return read.unreadable ? await appendUnreadable(nc, stream, request, read.messages) : pageOf(read);
   } catch (thrown) {
     throw fromNats(thrown, action);
@@ -111,7 +146,7 @@ function pageOf({ messages, remaining }: Batch): Page {
   return { messages, done: false, nextSeq: last.seq + 1 };
 }
 
-async function collect(replies: Subscription, action: string, request: PageRequest): Promise<Batch> {
+async function collect(replies: Subscription, action: string, request: Read, isSingle: boolean): Promise<Batch> {
   const { upToSeq = Infinity, rawHeaders = false } = request;
   const messages: PageEntry[] = [];
   const deadline = setTimeout(() => replies.unsubscribe(), API_TIMEOUT_MS);
@@ -136,6 +171,7 @@ async function collect(replies: Subscription, action: string, request: PageReque
   } finally {
     clearTimeout(deadline);
   }
+  if (isSingle && messages.length === 1) return { messages, remaining: 1, unreadable: false };
   throw timeoutError(action);
 }
 
@@ -174,7 +210,7 @@ function remainingCount(status: MsgHdrs | undefined, action: string): number {
 async function appendUnreadable(
   nc: NatsConnection,
   stream: string,
-  request: PageRequest,
+  request: Read,
   messages: readonly StoredEntry[],
 ): Promise<Page> {
   const last = messages.at(-1)?.seq;

@@ -8,8 +8,8 @@
 import type { NatsConnection } from "@nats-io/transport-node";
 import { kvKey, kvKeyOf } from "../../contract/broker-subjects.ts";
 import { bucketStream } from "../../contract/names.ts";
-import { type StoredEntry, entriesAfter } from "./leader.ts";
-import { type Page, directPage } from "./pages.ts";
+import { type StoredEntry, entriesAfter, fewEntriesAfter } from "./leader.ts";
+import { type Page, bucketPage } from "./pages.ts";
 import { isKvTombstone, isPruned } from "./stored-headers.ts";
 
 export type BucketRow = {
@@ -30,6 +30,8 @@ export type RowPageRequest = {
   readonly limit: number;
   /** Use "leader" if the bucket has no direct gets or the result must not be stale (§13.9). */
   readonly via?: "direct" | "leader";
+  /** With "leader", makes the read cheaper if few keys match, and more costly if many do. Default: true for a first page. */
+  readonly hasFewKeys?: boolean;
 };
 
 /** `cursor` is absent on the last page. */
@@ -39,10 +41,12 @@ export async function rowPage(nc: NatsConnection, bucket: string, request: RowPa
   const stream = bucketStream(bucket);
   const filter = kvKey(bucket, request.filter ?? ">");
   const fromSeq = request.cursor ?? 1;
+  // A read from the start makes the broker visit every matching key anyway.
+  const readEntries = (request.hasFewKeys ?? fromSeq <= 1) ? fewEntriesAfter : entriesAfter;
   const page =
     request.via === "leader"
-      ? await leaderPage(nc, stream, filter, fromSeq, request.limit)
-      : await directPage(nc, stream, { filter, fromSeq, batch: request.limit });
+      ? await pageOf(readEntries(nc, { stream, filter, after: fromSeq - 1 }), request.limit)
+      : await bucketPage(nc, stream, { filter, fromSeq, batch: request.limit });
   const rows = page.messages.flatMap((entry) => rowOf(bucket, entry));
   return page.nextSeq === undefined ? { rows } : { rows, cursor: page.nextSeq };
 }
@@ -61,15 +65,9 @@ export async function* allRows(
   } while (cursor !== undefined);
 }
 
-async function leaderPage(
-  nc: NatsConnection,
-  stream: string,
-  filter: string,
-  fromSeq: number,
-  limit: number,
-): Promise<Page> {
+async function pageOf(entries: AsyncIterable<StoredEntry>, limit: number): Promise<Page> {
   const messages: StoredEntry[] = [];
-  for await (const entry of entriesAfter(nc, { stream, filter, after: fromSeq - 1 })) {
+  for await (const entry of entries) {
     // Copy the data out of Node's buffer pool. In a busy process, each row would keep another 64 KiB block alive.
     messages.push({ ...entry, data: new Uint8Array(entry.data) });
     if (messages.length >= limit) return { messages, done: false, nextSeq: entry.seq + 1 };
