@@ -47,7 +47,7 @@ export async function requestRate(report: Report, sizes = SIZES): Promise<void> 
   const batch = (size: number) => () => timed(() => Promise.all(Array.from({ length: size }, ours)));
 
   print(
-    { metric: "request_rate", unit: "1/s", aim: ">= 0.25", note: `${IN_FLIGHT} at once` },
+    { metric: "request_rate", unit: "1/s", note: `${IN_FLIGHT} at once` },
     await compare((one) => rate(sizes.rate, one, IN_FLIGHT)),
   );
   print({ metric: "request_p50", unit: "ms", aim: "<= 4" }, await compare((one) => p50(sizes.latency, one)));

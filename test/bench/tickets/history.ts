@@ -86,6 +86,8 @@ async function answerRealTickets(desk: Desk): Promise<Original> {
   await untilQuiet(desk);
   const before = await readStored(nc);
   await Promise.all([repeatWork(REAL.support, desk.ticket), repeatWork(REAL.flow, () => desk.ticket("flow"), 1)]);
+  // A finished run's retirement waits some seconds without using the processor. Each copy of it would have to be resumed.
+  await pause(SWEEP_MS);
   await untilQuiet(desk);
   return originalOf(before, await readStored(nc));
 }

@@ -5,7 +5,7 @@ import type { RunDeps } from "../../../services/auth/managed/runs.ts";
 import { createAuthority } from "../../../services/auth/authority/authority.ts";
 import type { AuthorityDeps } from "../../../services/auth/authority/dependencies.ts";
 import { upgradeDeveloperGrant } from "../../../services/auth/compat.ts";
-import { resumeRetirements } from "../../../services/auth/authority/operations.ts";
+import { resumeRetirements, startResumingRetirements } from "../../../services/auth/authority/operations.ts";
 import type { AgentEnrolArgs, AgentRef, RunAdmitArgs } from "../../../shared/identity/contract/managed-identities.ts";
 import { DEFAULT_LIMITS } from "../../../shared/core/contract/space-settings.ts";
 import { runActor } from "../../../shared/identity/rows/runs.ts";
@@ -93,6 +93,24 @@ describe("while a broker is missing", () => {
     await enrol(bob);
     await expect(takeOver(BOB)).rejects.toThrow("still connected");
     expect(head("bob")).toMatchObject({ processEpoch: 1 });
+  });
+
+  test("a new primary retries a retirement until the broker is back, and scans the ledger only once", async () => {
+    const { enrol, bob, authority, deps, head } = await setUp(undefined, MISSING);
+    await enrol(bob);
+    await authority.revoke(BOB);
+    const events: string[] = [];
+    const ledgerPage = vi.fn(deps.ledgerPage);
+    const evictAndVerify = async () => (events.length < 5 ? NO_ANSWER : ({ kind: "none" } as const));
+    const { stop } = startResumingRetirements(
+      { ...deps, ledgerPage, evictAndVerify },
+      ({ kind }) => events.push(kind),
+      1,
+    );
+    onTestFinished(stop);
+    await expect.poll(() => events).toEqual([...Array(5).fill("waiting"), "resumed"]);
+    expect(head("bob")).toMatchObject({ state: "retired" });
+    expect(ledgerPage.mock.calls.map(([bucket]) => bucket)).toEqual(["auth", "records"]);
   });
 
   test("an agent can be retired during a takeover, but its name stays reserved", async () => {
