@@ -52,7 +52,7 @@ const storedStateOf = async ({ me }: Session, id: string) =>
 async function untilSwept(rounds: number) {
   let seen = 0;
   const callback = (_error, message) => void (seen += Number(message.string().includes(".publication.")));
-  const subscription = store.subscribe("$JS.API.DIRECT.GET.>", { callback });
+  const subscription = store.subscribe("$JS.API.STREAM.MSG.GET.>", { callback });
   await expect.poll(() => seen, POLL).toBeGreaterThanOrEqual(rounds);
   subscription.unsubscribe();
 }
