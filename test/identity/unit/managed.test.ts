@@ -100,7 +100,7 @@ describe("while a broker is missing", () => {
     await enrol(bob);
     await authority.revoke(BOB);
     const events: string[] = [];
-    const ledgerPage = vi.fn(deps.ledgerPage);
+    const ledgerPage = vi.fn<typeof deps.ledgerPage>(deps.ledgerPage);
     const evictAndVerify = async () => (events.length < 5 ? NO_ANSWER : ({ kind: "none" } as const));
     const { stop } = startResumingRetirements(
       { ...deps, ledgerPage, evictAndVerify },
