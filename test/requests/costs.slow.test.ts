@@ -115,6 +115,20 @@ test("a restart and a list of open requests read no old requests, and an hourly 
   await Promise.all([second, held].map((request) => request.cancel()));
 }, 180_000);
 
+test("a list of one sender's requests searches only as far back as its first request", async () => {
+  const [early, late, { to }] = [await actor(), await actor(), await newRole()];
+  const first = await early.request(to, "before the history");
+  await storeTickets(store, (await actor()).me.principal, 3000);
+  const [second, only] = [await early.request(to, "after the history"), await late.request(to, "the only one")];
+  const rangesRead = async ({ me }: Session, ids: string[]) => {
+    const list = async () => expect(await idsOf({ sender: me.id })).toEqual(ids);
+    return (await costOf(list, /DIRECT\.GET.*request\.\w+\.actor\d+\.\*/)).reads;
+  };
+  expect(await rangesRead(early, [second.id, first.id])).toBeGreaterThan(3);
+  expect(await rangesRead(late, [only.id])).toBe(1);
+  await Promise.all([first, second, only].map((request) => request.cancel()));
+});
+
 test("waiting requests cost the sweep few reads, and still expire, find a reply and end with their sender", async () => {
   const [caller, limited, plain] = [await actor(), await newRole({}), await newRole()];
   const waiting = 300;

@@ -7,7 +7,7 @@
  */
 import { waitAtMost } from "../../../../shared/core/async/wait.ts";
 import { type Row, bucketOf, parseStored } from "../../../../shared/core/broker/storage/bucket.ts";
-import { type StoredEntry, leaderRead } from "../../../../shared/core/broker/storage/leader.ts";
+import { type StoredEntry, leaderNext, leaderRead } from "../../../../shared/core/broker/storage/leader.ts";
 import { directPage } from "../../../../shared/core/broker/storage/pages.ts";
 import { isKvTombstone, isPruned } from "../../../../shared/core/broker/storage/stored-headers.ts";
 import { parseJson } from "../../../../shared/core/contract/json.ts";
@@ -111,14 +111,16 @@ function isActor(address: string | undefined, pattern: string): boolean {
 async function* newestFirst(context: RequestContext, keys: string, before?: number): AsyncGenerator<StoredEntry> {
   const records = bucketOf(context, "records");
   const [stream, filter] = [records.stream, records.subject(keys)];
+  const isOfOneSender = keys !== keyFilterOf({});
   // To find the last of all requests, the broker would visit each one. That request is usually near the bucket's end.
-  const lastOf = keys === keyFilterOf({}) ? ">" : filter;
+  const lastOf = isOfOneSender ? filter : ">";
   const lastRevision = async (): Promise<number> =>
     (await leaderRead(context.store, stream, { last_by_subj: lastOf }))?.seq ?? 0;
   let upToSeq = before === undefined ? await lastRevision() : before - 1;
   // At most about half of the revisions are current rows of requests.
   let length = 2 * RANGE_ROWS;
-  while (upToSeq > 0) {
+  let firstSeq: number | undefined;
+  while (upToSeq >= (firstSeq ?? 1)) {
     const fromSeq = Math.max(1, upToSeq - length + 1);
     const page = await directPage(context.store, stream, { filter, fromSeq, upToSeq, batch: RANGE_ROWS });
     const isWholeRange = page.nextSeq === undefined || page.nextSeq > upToSeq;
@@ -128,6 +130,9 @@ async function* newestFirst(context: RequestContext, keys: string, before?: numb
     }
     yield* page.messages.toReversed();
     upToSeq = fromSeq - 1;
-    if (page.messages.length < RANGE_ROWS / 4) length *= 2;
+    if (page.messages.length >= RANGE_ROWS / 4) continue;
+    length *= 2;
+    // A sender with few requests, such as a run, would otherwise have the rest of the bucket searched.
+    if (isOfOneSender) firstSeq ??= (await leaderNext(context.store, stream, filter, 1))?.seq ?? Infinity;
   }
 }
