@@ -8,7 +8,7 @@ import { operatorCredentials, withClient } from "../../cli/core/connection/opera
 import { withDaemon } from "../../cli/spaces/doctor/silent-daemons.ts";
 import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 import { MAX_RESULT_BYTES } from "../../shared/mcp/format.ts";
-import { cli, withDaemons } from "../support/programs/cli.ts";
+import { cli, matching, withDaemons } from "../support/programs/cli.ts";
 import { freePort } from "../support/broker/nats-server.ts";
 import { type LocalSpace, localSpaceAt, startLocalSpace } from "../support/spaces/local-space.ts";
 
@@ -68,6 +68,12 @@ test("init --demo starts a lead that answers from its two peers, and fails if on
     err: "",
   });
   expect(await space.json("init", "--demo", demo)).toContainEqual(expect.objectContaining({ created: [] }));
+  expect(await space.run("ask", "lead", "ask policy How long?", "--wait")).toMatchObject({
+    code: 0,
+    out: "[scripted] policy says: Deliveries take three days.\n",
+  });
+  const stranger = await space.run("ask", "lead", "ask coder How long?", "--wait");
+  expect([stranger.code, stranger.out + stranger.err]).toEqual([1, matching(/my peers are orders, policy/)]);
 
   await space.json("agent", "pause", "policy");
   const asking = ask();
@@ -77,6 +83,17 @@ test("init --demo starts a lead that answers from its two peers, and fails if on
   await space.json("task", "cancel", (await openChild()).id);
   const { code, out, err } = await asking;
   expect([code, out + err]).toEqual([1, expect.stringContaining("policy has ended as cancelled")]);
+});
+
+test("a test request that fails for lack of a peer names that peer", async () => {
+  const lonely = join(folder, "no-peer.yaml");
+  const front = { role: "front", peers: { absent: "Nobody" }, instructions: "Ask the roles absent about each request" };
+  const fields = { agent: "scripted", agents: { front }, roles: { front: { testRequest: "hello" } } };
+  writeFileSync(lonely, JSON.stringify({ apiVersion: "cotal/v1", kind: "Mesh", ...fields }));
+  expect(await space.run("team", "up", lonely)).toMatchObject({
+    code: 1,
+    err: matching(/test request to front.* ended as failed: .*I got no answer from absent/),
+  });
 });
 
 test("the demo's lead passes on all of an answer that is longer than one tool result", async () => {

@@ -75,6 +75,7 @@ export function prepareCommand(dir: string, launch: Launch, managerEnv: NodeJS.P
   const line = { file: found.file, args: [...args, ...presetArgs, ...options] };
   // An A2A agent whose server runs elsewhere has no program.
   const hasProgram = found.file !== "";
+  const peerNames = peersOf(persona).map(({ name }) => name);
   const command = {
     ...found,
     ...(user === undefined || !hasProgram ? line : inSharedWorkspace(launch.cwd, line, user.gid)),
@@ -94,7 +95,7 @@ export function prepareCommand(dir: string, launch: Launch, managerEnv: NodeJS.P
       ...(found.preset === "scripted"
         ? {
             COTAL_SCRIPTED_INSTRUCTIONS: write("instructions.txt", persona.instructions),
-            ...(peersOf(persona).length > 0 && { COTAL_SCRIPTED_PEERS: "1" }),
+            ...(peerNames.length > 0 && { COTAL_SCRIPTED_PEERS: peerNames.join(",") }),
           }
         : {}),
       ...(driver === "terminal"

@@ -4,6 +4,7 @@ import { sampleAnswer } from "../../../../shared/requests/contract/sample-answer
 import { type Edit, appendLine, dictatedEdits } from "./edits.ts";
 import { followInstructions } from "./instructions.ts";
 import type { CallTool } from "./json-rpc.ts";
+import { HAS_DECLARED_PEERS, askPeers } from "./peers.ts";
 
 /** The message that a turn is for, from a JSON line in the prompt. `name` is its sender's name. */
 export type Line = {
@@ -42,6 +43,7 @@ const COMMANDS: readonly (readonly [RegExp, (agent: Abilities, ...words: string[
   [
     /^ask (?:the )?@?([\w.]+)[:,]? (?:to )?(.+)/is,
     async ({ callTool }, to, text) => {
+      if (HAS_DECLARED_PEERS) return askPeers(callTool, [to], text);
       const sent = await callTool("cotal_dm", { to, text });
       return sent.ok ? `I asked ${to} and will pass on the answer.` : `I could not ask ${to}: ${sent.text}`;
     },
