@@ -1,21 +1,31 @@
 /** Checks that every member group has a fan-out writer. */
 import { retry } from "../../../shared/core/async/retry.ts";
 import { LEASE_TTL_MS, groupLease, readLease } from "../../../shared/core/broker/leases/lease.ts";
+import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
+import { MAX_GROUPS } from "../../../shared/core/contract/space-settings.ts";
+import { parseSettings } from "../../../shared/daemon/space-settings.ts";
+import { SPACE_KEY } from "../../../shared/messaging/contract/channel-config.ts";
 import { type Finding, GROUP_CHECK } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import type { SpaceContext } from "../context.ts";
-import { readCurrentSettings } from "../messaging/groups.ts";
 import { error, warning } from "./finding.ts";
-import { MAX_GROUPS } from "../../../shared/core/contract/space-settings.ts";
 
 /** Retries allow for a service that is starting or taking over. */
 const RETRY_MS = 400;
 const ATTEMPTS = 5;
+/**
+ * How long the delivery service may take to switch to a new number of groups. It reads the setting every 5 seconds, and
+ * copies posts with the old number until then. The number also changes without an operator, after an instance is added.
+ */
+const SWITCH_MS = 15_000;
 
 export async function groups(context: SpaceContext, brokerNow: () => Promise<number>): Promise<Finding[]> {
   // An open space stores no copies for offline members, so it has no writers.
   if (context.settings.auth === "open") return [];
-  const { groups: wanted } = await readCurrentSettings(context);
-  let unserved = Array.from({ length: wanted }, (_, n) => n);
+  const stored = await bucketOf(context, "channels").get(SPACE_KEY);
+  const { groups: wanted } = parseSettings(stored?.value);
+  const maySwitch = stored !== undefined && (await brokerNow()) - stored.timeMs < SWITCH_MS;
+  // Group 0 exists with every number of groups. The process that writes it also takes any other group that is free.
+  let unserved = Array.from({ length: maySwitch ? 1 : wanted }, (_, n) => n);
   await retry({ until: () => unserved.length === 0, attempts: ATTEMPTS, delay: RETRY_MS }, async () => {
     const now = await brokerNow();
     const active = await Promise.all(unserved.map((n) => hasWriter(context, n, now)));
@@ -28,6 +38,7 @@ export async function groups(context: SpaceContext, brokerNow: () => Promise<num
       "start the delivery service, or check its log if it is running; a short gap is normal after cotal groups set",
     ),
   );
+  if (maySwitch) return findings;
   const now = await brokerNow();
   // A writer for a group beyond the configured count means that the delivery service still uses a larger count.
   const surplus = Array.from({ length: MAX_GROUPS - wanted }, (_, n) => wanted + n);
