@@ -11,6 +11,7 @@ CHROMIUM_TESTS='^test/(browser/|site/.*\.long\.|console/.*\.long\.|webhooks/.*\.
 GITEA_TESTS='^test/(changes|container|deploy|package|webhooks)/.*\.(slow|long)\.'
 LANGUAGE_TESTS='^test/(changes/(evidence|setup|worktrees)/[^.]*|package/projects)\.long\.'
 A2A_FRAMEWORK_TESTS='^test/agents/a2a/.*\.long\.'
+NATS_PYTHON_TESTS='^test/(conformance/python-client|user-services/unattended|container/long/(services-and-mcp|rollback-features))\.'
 NETWORK_TESTS='^test/(cluster/|agent-programs/|agents/remote|container/long/machines)'
 
 runs() { grep -qE "$1" <<<"$files"; }
@@ -101,7 +102,7 @@ if runs '^test/conformance/go-client' && [[ -z ${GO_BIN:-} && -e /etc/debian_ver
   provide GO_BIN "$go/go"
 fi
 
-if runs '^test/conformance/python-client' && [[ -z ${NATS_PYTHON_BIN:-} ]]; then
+if runs "$NATS_PYTHON_TESTS" && [[ -z ${NATS_PYTHON_BIN:-} ]]; then
   /usr/bin/python3 -m venv node_modules/.python
   node_modules/.python/bin/pip install -q --disable-pip-version-check -r examples/python-client/requirements.txt
   provide NATS_PYTHON_BIN "$PWD/node_modules/.python/bin/python"
