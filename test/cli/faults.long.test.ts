@@ -103,6 +103,8 @@ describe("recovery", () => {
     await tail.ended;
     expect(running.err().match(/"kind":"died","child":"broker"/g)).toHaveLength(1);
     expect(space.pid("broker")).not.toBe(first);
+    // A renewal that the kill has interrupted makes its daemon unhealthy until the next attempt, 5 seconds later.
+    await expect.poll(async () => (await space.run("status")).code).toBe(0);
     const [status] = await space.json("status");
     expect((status?.["parts"] as Item[] | undefined)?.[0]).toMatchObject({ name: "broker", health: "ok", restarts: 1 });
     ctrlC(running);

@@ -33,7 +33,16 @@ const newProvisionerCommands = (...names: string[]): Difference["edits"][number]
 ];
 const SINCE_EIGHTH = ["exact-mint", "service-host", "service-instance"];
 
+const READ_STATUS = 'const [status] = await space.json("status");';
+
 const IN_CLI_TESTS: readonly Difference[] = [
+  {
+    releases: BOTH,
+    file: "test/cli/faults.*",
+    kind: "internal",
+    reason: "If killing the broker interrupts a renewal, that daemon is unhealthy until its next attempt.",
+    edits: [[READ_STATUS, `await expect.poll(async () => (await space.run("status")).code).toBe(0);\n${READ_STATUS}`]],
+  },
   {
     releases: SEVENTH,
     file: "test/checkpoints/cli-approvals.*",
