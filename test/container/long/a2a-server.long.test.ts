@@ -127,7 +127,9 @@ test("while the service is stopped, publish does not say Published, and doctor r
 
   const output = await project.shell(`${CLI} agent publish support ${TRIAGE.join(" ")} 2>&1`);
 
-  expect(output).toMatch(/nothing serves it[^]*docker compose logs a2a/);
+  // Docker does not keep the order of standard output and standard error.
+  expect(output).toContain("nothing serves it");
+  expect(output).toContain("docker compose logs a2a");
   expect(output).not.toContain("Published");
   expect(await project.shell(`${CLI} doctor || true`)).toContain(
     "the A2A server does not answer, so it does not serve support",
