@@ -19,29 +19,37 @@ async function spaceWith({ wanted, held }) {
   }
   await inGroups(store, wanted);
   const context = { store, space: "main", names: spaceNames("main"), settings: { auth: "static" } };
+  // The clock stands still, so that the leases do not expire.
   const now = Date.now();
-  // The check first reads the clock to find the age of the setting. Its later reads are for the age of the leases.
-  const findingsAfter = async (ageMs) => {
-    const times = [now + ageMs];
-    const findings = await checkGroups(context, async () => times.shift() ?? now);
+  const findingsWithin = async (switchMs) => {
+    const findings = await checkGroups(context, () => now, switchMs);
     return findings.map(({ level, message }) => `${level}: ${message}`);
   };
-  return findingsAfter;
+  return { during: () => findingsWithin(AN_HOUR), overdue: () => findingsWithin(0) };
 }
 
-test("a new group without a writer is an error only once the switch is overdue", async () => {
-  const findingsAfter = await spaceWith({ wanted: 2, held: [0] });
-  expect(await findingsAfter(0)).toEqual([]);
-  expect(await findingsAfter(AN_HOUR)).toEqual([expect.stringMatching(/^error: member group 1 has no writer/)]);
+const pending = (count) => `warning: the delivery service has not yet switched to ${count} member groups`;
+const noWriter = (group) => expect.stringContaining(`error: member group ${group} has no writer`);
+
+test("a new group without a writer is a warning, and an error once the switch is overdue", async () => {
+  const { during, overdue } = await spaceWith({ wanted: 2, held: [0] });
+  expect(await during()).toEqual([pending(2)]);
+  expect(await overdue()).toEqual([noWriter(1)]);
 });
 
-test("a removed group that still has a writer is a warning only once the switch is overdue", async () => {
-  const findingsAfter = await spaceWith({ wanted: 1, held: [0, 1] });
-  expect(await findingsAfter(0)).toEqual([]);
-  expect(await findingsAfter(AN_HOUR)).toEqual([expect.stringMatching(/^warning: .* not yet switched to 1/)]);
+test("a removed group that still has a writer is a warning", async () => {
+  const { during, overdue } = await spaceWith({ wanted: 1, held: [0, 1] });
+  expect(await during()).toEqual([pending(1)]);
+  expect(await overdue()).toEqual([pending(1)]);
 });
 
 test("a recent change does not hide that no process writes any group", async () => {
-  const findingsAfter = await spaceWith({ wanted: 2, held: [] });
-  expect(await findingsAfter(0)).toEqual([expect.stringMatching(/^error: member group 0 has no writer/)]);
+  const { during } = await spaceWith({ wanted: 2, held: [] });
+  expect(await during()).toEqual([noWriter(0), pending(2)]);
+});
+
+test("there is no finding once every group has a writer", async () => {
+  const { during, overdue } = await spaceWith({ wanted: 2, held: [0, 1] });
+  expect(await during()).toEqual([]);
+  expect(await overdue()).toEqual([]);
 });

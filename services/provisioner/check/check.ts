@@ -61,7 +61,7 @@ export async function check(context: SpaceContext) {
     recordWriter(context),
     overdueTimers(context),
     lifecycles(context, brokerNow()),
-    groups(context, () => Promise.resolve(brokerNow())),
+    groups(context, brokerNow),
     queues(context, brokerNow()),
     goals(context),
     pools(context),

@@ -18,32 +18,41 @@ const ATTEMPTS = 5;
  */
 const SWITCH_MS = 15_000;
 
-export async function groups(context: SpaceContext, brokerNow: () => Promise<number>): Promise<Finding[]> {
+/**
+ * The number in force is stored beside members' messages, which the provisioner may not read. So until a switch is
+ * overdue, it cannot tell a new group from one that has lost its writer, and it gives a warning for both.
+ */
+export async function groups(context: SpaceContext, brokerNow: () => number, switchMs = SWITCH_MS): Promise<Finding[]> {
   // An open space stores no copies for offline members, so it has no writers.
   if (context.settings.auth === "open") return [];
   const stored = await bucketOf(context, "channels").get(SPACE_KEY);
   const { groups: wanted } = parseSettings(stored?.value);
-  const maySwitch = stored !== undefined && (await brokerNow()) - stored.timeMs < SWITCH_MS;
-  // Group 0 exists with every number of groups. The process that writes it also takes any other group that is free.
-  let unserved = Array.from({ length: maySwitch ? 1 : wanted }, (_, n) => n);
-  await retry({ until: () => unserved.length === 0, attempts: ATTEMPTS, delay: RETRY_MS }, async () => {
-    const now = await brokerNow();
-    const active = await Promise.all(unserved.map((n) => hasWriter(context, n, now)));
-    unserved = unserved.filter((_, at) => active[at] !== true);
-  });
-  const findings = unserved.map((n) =>
-    error(
-      GROUP_CHECK,
-      `member group ${n} has no writer, so posts are not being copied for its offline members`,
-      "start the delivery service, or check its log if it is running; a short gap is normal after cotal groups set",
-    ),
-  );
-  if (maySwitch) return findings;
-  const now = await brokerNow();
+  const maySwitch = stored !== undefined && Math.max(0, brokerNow() - stored.timeMs) < switchMs;
+  const unserved = await groupsWithoutWriter(context, wanted, brokerNow);
+  // Group 0 exists with every number of groups.
+  const mayBeNew = unserved.filter((n) => maySwitch && n > 0);
+  const findings = unserved.filter((n) => !mayBeNew.includes(n)).map(noWriter);
   // A writer for a group beyond the configured count means that the delivery service still uses a larger count.
   const surplus = Array.from({ length: MAX_GROUPS - wanted }, (_, n) => wanted + n);
-  const active = await Promise.all(surplus.map((n) => hasWriter(context, n, now)));
-  return active.includes(true) ? [...findings, regroupPending(wanted)] : findings;
+  const active = await Promise.all(surplus.map((n) => hasWriter(context, n, brokerNow())));
+  return mayBeNew.length > 0 || active.includes(true) ? [...findings, regroupPending(wanted)] : findings;
+}
+
+async function groupsWithoutWriter(context: SpaceContext, count: number, brokerNow: () => number): Promise<number[]> {
+  let unserved = Array.from({ length: count }, (_, n) => n);
+  await retry({ until: () => unserved.length === 0, attempts: ATTEMPTS, delay: RETRY_MS }, async () => {
+    const active = await Promise.all(unserved.map((n) => hasWriter(context, n, brokerNow())));
+    unserved = unserved.filter((_, at) => active[at] !== true);
+  });
+  return unserved;
+}
+
+function noWriter(n: number): Finding {
+  return error(
+    GROUP_CHECK,
+    `member group ${n} has no writer, so posts are not being copied for its offline members`,
+    "start the delivery service, or check its log if it is running; a short gap is normal after cotal groups set",
+  );
 }
 
 function regroupPending(wanted: number): Finding {

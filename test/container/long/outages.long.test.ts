@@ -103,7 +103,10 @@ test("one command adds a space and leaves every container as it is", async () =>
   writeFileSync(join(copy.root, "deploy", "personas", "helper.md"), "---\nagent: scripted\n---\n");
   expect(await project.json("spawn", "helper", "--space", "lab")).toMatchObject([{ state: "idle" }]);
   await project.json("despawn", "helper", "--space", "lab");
-  expect(await findings()).toEqual([]);
+  // With two delivery instances the new space gets more member groups, and doctor warns for the seconds of that change.
+  const others = (await findings()).filter((text) => !text.includes("has not yet switched to"));
+  expect(others).toEqual([]);
+  await expect.poll(findings, POLL).toEqual([]);
 });
 
 test("the manual's first run completes", async () => {
