@@ -74,6 +74,8 @@ test("init --demo starts a lead that answers from its two peers, and fails if on
   });
   const stranger = await space.run("ask", "lead", "ask coder How long?", "--wait");
   expect([stranger.code, stranger.out + stranger.err]).toEqual([1, matching(/my peers are orders, policy/)]);
+  const hyphenated = await space.run("ask", "lead", "ask help-desk How long?", "--wait");
+  expect([hyphenated.code, hyphenated.out + hyphenated.err]).toEqual([1, matching(/I cannot ask help-desk/)]);
 
   await space.json("agent", "pause", "policy");
   const asking = ask();

@@ -29,6 +29,7 @@ export async function askPeers(callTool: CallTool, names: readonly string[], que
   const reports = await Promise.all(names.map((name) => askPeer(callTool, name, question)));
   const missing = reports.find(({ isAnswered }) => !isAnswered);
   if (missing === undefined) return reports.map(({ text }) => text).join("\n");
+  // This is refused for a plain message, which has no state to fail. Its sender reads the reason in the reply.
   await callTool("cotal_yield", { status: "blocked", note: missing.text });
   return missing.text;
 }

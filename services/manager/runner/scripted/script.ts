@@ -41,7 +41,7 @@ const MAX_WORK_SECONDS = 3600;
 
 const COMMANDS: readonly (readonly [RegExp, (agent: Abilities, ...words: string[]) => Promise<string>])[] = [
   [
-    /^ask (?:the )?@?([\w.]+)[:,]? (?:to )?(.+)/is,
+    /^ask (?:the )?@?([\w.-]+)[:,]? (?:to )?(.+)/is,
     async ({ callTool }, to, text) => {
       if (HAS_DECLARED_PEERS) return askPeers(callTool, [to], text);
       const sent = await callTool("cotal_dm", { to, text });
