@@ -6,6 +6,7 @@ import { DEFAULT_OPEN_CALLS } from "../../services/a2a/http/limits.ts";
 import { type CotalError, ErrorCode, notExecuted, toCotalError } from "../../shared/core/contract/errors.ts";
 import { ID_TOKEN, ROLE_TOKEN } from "../../shared/core/contract/grammar.ts";
 import { dotForm } from "../../shared/core/contract/principals.ts";
+import { deploysDaemon } from "../../shared/core/keys/deployment.ts";
 import { isUserSpace, signedInOwner } from "../../shared/local/sign-in/sign-in.ts";
 import { parseAddress } from "../../shared/messaging/client/publish/recipient.ts";
 import type { LanguageOption } from "../../shared/workflows/contract/language.ts";
@@ -155,7 +156,9 @@ async function printPublished(target: Target, located: Located, out: Output): Pr
   const place = located.storedIn === "space" ? "the space" : "this state directory";
   out.item(item, oneLine(`Saved the ${describe(to)} as ${name} in ${place}, but nothing serves it.`));
   out.note(oneLine(`The space's A2A server does not serve it: ${reason}.`));
-  out.note("Serve it with: cotal run trigger serve");
+  // Under Compose, the reason already says how to start the server.
+  const hasServer = located.storedIn === "space" && deploysDaemon("a2a", target.state);
+  if (!hasServer) out.note("Serve it with: cotal run trigger serve");
 }
 
 const hasListener = (target: Target): boolean => isHeld(webhookPaths(target).listenerLock);

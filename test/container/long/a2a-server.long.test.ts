@@ -131,6 +131,7 @@ test("while the service is stopped, publish does not say Published, and doctor r
   expect(output).toContain("nothing serves it");
   expect(output).toContain("docker compose logs a2a");
   expect(output).not.toContain("Published");
+  expect(output).not.toContain("trigger serve");
   expect(await project.shell(`${CLI} doctor || true`)).toContain(
     "the A2A server does not answer, so it does not serve support",
   );
