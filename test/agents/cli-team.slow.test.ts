@@ -87,6 +87,21 @@ test("init --demo starts a lead that answers from its two peers, and fails if on
   expect([code, out + err]).toEqual([1, expect.stringContaining("policy has ended as cancelled")]);
 });
 
+test("the scripted agent asks a declared peer whose name has a hyphen", async () => {
+  const file = join(folder, "hyphen.yaml");
+  const agents = {
+    reception: { role: "reception", peers: ["help-desk"] },
+    helper: { role: "help-desk", instructions: 'Answer each request with "Restart it."' },
+  };
+  writeFileSync(file, JSON.stringify({ apiVersion: "cotal/v1", kind: "Mesh", agent: "scripted", agents }));
+  await space.json("team", "up", file);
+  onTestFinished(async () => void (await space.json("team", "down", file)));
+  expect(await space.run("ask", "reception", "ask help-desk What now?", "--wait")).toMatchObject({
+    code: 0,
+    out: "[scripted] help-desk says: Restart it.\n",
+  });
+});
+
 test("a test request that fails for lack of a peer names that peer", async () => {
   const lonely = join(folder, "no-peer.yaml");
   const front = { role: "front", peers: { absent: "Nobody" }, instructions: "Ask the roles absent about each request" };
