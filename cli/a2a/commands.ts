@@ -156,9 +156,9 @@ async function printPublished(target: Target, located: Located, out: Output): Pr
   const place = located.storedIn === "space" ? "the space" : "this state directory";
   out.item(item, oneLine(`Saved the ${describe(to)} as ${name} in ${place}, but nothing serves it.`));
   out.note(oneLine(`The space's A2A server does not serve it: ${reason}.`));
-  // Under Compose, the reason already says how to start the server.
-  const hasServer = located.storedIn === "space" && deploysDaemon("a2a", target.state);
-  if (!hasServer) out.note("Serve it with: cotal run trigger serve");
+  // In containers, the reason already says how to start the server.
+  const isServerDeployed = located.storedIn === "space" && deploysDaemon("a2a", target.state);
+  if (!isServerDeployed) out.note("Serve it with: cotal run trigger serve");
 }
 
 const hasListener = (target: Target): boolean => isHeld(webhookPaths(target).listenerLock);
