@@ -1,4 +1,4 @@
-/** Keeps the files of notifications readable after a rollback. Tested in test/compat/rollback.slow.long.test.ts. */
+/** Keeps the files of notifications readable after a rollback. Tested in test/upgrade/rollback.slow.long.test.ts. */
 
 /** Version 0.6.0 takes a file for damaged if it finds another type where it expects one of these. */
 export const ORIGINAL_TYPES = [

@@ -22,7 +22,7 @@ const AFFECTED: readonly (readonly [source: RegExp, folders: readonly string[]])
   [/^scripts\/build\/(?:loaders\/)?image\.ts$/, ["container"]],
   [/^shared\/(?:core|daemon|sdk)\//, ["cluster"]],
   [/^shared\/(?:sdk|endpoints)\//, ["conformance"]],
-  [/^shared\/[\w-]+\/(?:contract|rows|permissions)\b/, ["compat"]],
+  [/^shared\/[\w-]+\/(?:contract|rows|permissions)\b/, ["upgrade"]],
   [/^shared\/workflows\/language\//, ["fuzz"]],
   [/^cli\/(?:core\/|[\w-]+\.\w+$)/, ["cli"]],
   [/^(?:exports|scripts\/(?:build|client))\b|^package(?:-lock)?\.json$/, ["package"]],

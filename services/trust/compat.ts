@@ -14,7 +14,7 @@ import { streamsOfVersion } from "../../shared/spaces/compat.ts";
 
 /**
  * False for a static space that 0.5.0 or earlier created, until its accounts are next updated.
- * Tested in test/compat/static-agents.slow.test.ts.
+ * Tested in test/upgrade/static-agents.slow.test.ts.
  */
 export function hasAuthTrust(state: string, space: string): boolean {
   return existsSync(join(trustPaths(state).auth(space), AuthFile.AuthSigner));

@@ -1,4 +1,4 @@
-/** Reads the backups of earlier releases. test/compat/stored-data.long.test.ts restores them. */
+/** Reads the backups of earlier releases. test/upgrade/stored-data.long.test.ts restores them. */
 import type { Manifest } from "./format.ts";
 
 /** A backup has no file for a feature that came after its release. */

@@ -6,5 +6,5 @@ import { ErrorCode } from "../core/contract/errors.ts";
 export const languageUnlessDefault = (language: string): { language?: string } =>
   language === "1" ? {} : { language };
 
-/** Hosts up to 0.6.0 take only plain text. Tested in test/compat/conflicts.long.test.ts. */
+/** Hosts up to 0.6.0 take only plain text. Tested in test/upgrade/conflicts.long.test.ts. */
 export const refusesCompressedSource = (thrown: unknown): boolean => isCode(thrown, ErrorCode.ContractMismatch);

@@ -1,6 +1,6 @@
 /** The fault test for inboxes with one replica. The primary auth process is the one that saves their positions. */
 import { expect, onTestFinished, test, vi } from "vitest";
-import { SIXTH_RELEASE, extractRelease, hasRelease } from "../compat/release.ts";
+import { SIXTH_RELEASE, extractRelease, hasRelease } from "../upgrade/release.ts";
 import { namedFault } from "./support/faults.ts";
 import { eventsOf } from "./support/history.ts";
 import { canCreateNetwork } from "./support/network.ts";

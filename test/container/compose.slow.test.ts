@@ -11,7 +11,7 @@ import { exchangeOnce } from "../../shared/local/sign-in/sign-in.ts";
 import { signedIn } from "../../shared/local/signed-in.ts";
 import { connect } from "../../shared/sdk/index.ts";
 import { DAEMON_NAMES } from "../../shared/identity/keys/daemons.ts";
-import { scratchDirectory } from "../compat/release.ts";
+import { scratchDirectory } from "../upgrade/release.ts";
 import { agentsOf, expectDurable } from "./support/agents.ts";
 import { stopAllProcesses, eventually, textsOf } from "../support/programs/cli.ts";
 import { type Compose, type Container, DAEMON_SERVICES, composeProject } from "./support/compose.ts";

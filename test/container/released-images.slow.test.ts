@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { execa } from "execa";
 import { describe, expect, onTestFinished, test } from "vitest";
-import { CHECKOUT, FIFTH_RELEASE, FOURTH_RELEASE, extractRelease, hasRelease } from "../compat/release.ts";
+import { CHECKOUT, FIFTH_RELEASE, FOURTH_RELEASE, extractRelease, hasRelease } from "../upgrade/release.ts";
 import { checkout } from "../support/programs/documented.ts";
 
 type Service = { image: string; build?: { args: Record<string, string> } };

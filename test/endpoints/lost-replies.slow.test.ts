@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { runsOf } from "../../shared/workflows/client/runs.ts";
-import { SIXTH_RELEASE, extractRelease, hasRelease } from "../compat/release.ts";
+import { SIXTH_RELEASE, extractRelease, hasRelease } from "../upgrade/release.ts";
 import { startLink } from "../support/broker/tcp-link.ts";
 import { until } from "../support/until.ts";
 import { type WorkflowSpace, startWorkflowSpace } from "../support/workflows/workflow-space.ts";

@@ -156,7 +156,7 @@ test("W132.08 the mode any reaches another owner's actor only with any-target an
 test("W132.08 the mode any is not passed on to a run, an agent or a handle", async () => {
   const sweeper = await openActor("sweeper", `any-target,run,spawn,${ENDPOINT}`);
   const runs = runsOf(sweeper);
-  // A workflow's steps cannot name a target. test/compat/rights.slow.test.ts checks the run's credential as well.
+  // A workflow's steps cannot name a target. test/upgrade/rights.slow.test.ts checks the run's credential as well.
   const { runId } = await runs.start({
     source: `cotal.output(await cotal.call("${ENDPOINT}", "view", null, { name: "v" }));`,
   });

@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { execa } from "execa";
 import { expect, onTestFinished, test } from "vitest";
-import { scratchDirectory } from "../compat/release.ts";
+import { scratchDirectory } from "../upgrade/release.ts";
 import { processesUsing } from "../support/programs/cli.ts";
 import { freePort } from "../support/broker/nats-server.ts";
 import { programFile } from "../support/programs/programs.ts";

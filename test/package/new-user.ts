@@ -5,7 +5,7 @@ import { delimiter, join } from "node:path";
 import { execa } from "execa";
 import { expect, onTestFinished } from "vitest";
 import manifest from "../../package.json" with { type: "json" };
-import { scratchDirectory } from "../compat/release.ts";
+import { scratchDirectory } from "../upgrade/release.ts";
 import { CODING_TUTORIAL } from "../docs/pages.ts";
 import { FIRST_TASK_END, followSteps, prepareHome, tutorialSteps } from "../docs/tutorial.ts";
 import { codeBlocks, commandsOf } from "../support/programs/documented.ts";

@@ -3,7 +3,7 @@ import { cpSync, existsSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect, test } from "vitest";
 import manifest from "../../package.json" with { type: "json" };
-import { scratchDirectory } from "../compat/release.ts";
+import { scratchDirectory } from "../upgrade/release.ts";
 import { commitToRepository, installInEmptyProject } from "../support/programs/installed-package.ts";
 import { newUser, installLine } from "./new-user.ts";
 

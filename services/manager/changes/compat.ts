@@ -8,7 +8,7 @@ import type { Reservations } from "./worktrees/resources/reservations.ts";
 /**
  * Keeps a teardown running that 0.5.0 ran by itself, or had stored for an unfinished task. Only the first start after
  * that release looks, because later records also come from commands that were marked.
- * Tested in test/compat/teardown.long.test.ts.
+ * Tested in test/upgrade/teardown.long.test.ts.
  */
 export function adoptEarlierTeardown(data: string, records: WorktreeRecords, reservations: Reservations): void {
   if (readTeardownChoice(data) !== undefined) return;

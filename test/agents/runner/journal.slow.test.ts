@@ -8,7 +8,7 @@ import { readOptional } from "../../../services/manager/runner/files.ts";
 import { readJournaled } from "../../../services/manager/runner/journal/journal.ts";
 import { openStore } from "../../../services/manager/runner/store.ts";
 import type { Session } from "../../../shared/sdk/index.ts";
-import { EIGHTH_RELEASE, extractRelease, hasRelease, scratchDirectory } from "../../compat/release.ts";
+import { EIGHTH_RELEASE, extractRelease, hasRelease, scratchDirectory } from "../../upgrade/release.ts";
 import { OWNER, type Runners, type TestAgent, runnersOf } from "../../support/agents/runners.ts";
 import { savedState } from "../../support/agents/saved-state.ts";
 import { take } from "../../support/spaces/sessions.ts";

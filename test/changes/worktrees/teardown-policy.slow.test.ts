@@ -1,4 +1,4 @@
-/** Which commands named `teardown` run by themselves. `test/compat/teardown.long.test.ts` has upgraded projects. */
+/** Which commands named `teardown` run by themselves. `test/upgrade/teardown.long.test.ts` has upgraded projects. */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";

@@ -10,7 +10,7 @@ import { join } from "node:path";
 import { execa } from "execa";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { clientOf, messageOf } from "../../a2a/support.ts";
-import { EIGHTH_RELEASE, extractRelease, hasRelease } from "../../compat/release.ts";
+import { EIGHTH_RELEASE, extractRelease, hasRelease } from "../../upgrade/release.ts";
 import { freePort } from "../../support/broker/nats-server.ts";
 import { checkout } from "../../support/programs/documented.ts";
 import { query } from "../prometheus.ts";

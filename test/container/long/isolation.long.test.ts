@@ -5,7 +5,7 @@
 import { readFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { FIFTH_RELEASE, extractRelease, hasRelease } from "../../compat/release.ts";
+import { FIFTH_RELEASE, extractRelease, hasRelease } from "../../upgrade/release.ts";
 import { freePort } from "../../support/broker/nats-server.ts";
 import { writeFiles } from "../../support/changes/repository.ts";
 import { stopAllProcesses } from "../../support/programs/cli.ts";

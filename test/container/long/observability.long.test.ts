@@ -6,7 +6,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { runsOf } from "../../../shared/workflows/client/index.ts";
-import { scratchDirectory } from "../../compat/release.ts";
+import { scratchDirectory } from "../../upgrade/release.ts";
 import { agentsOf, expectDurable } from "../support/agents.ts";
 import { stopAllProcesses, eventually } from "../../support/programs/cli.ts";
 import { POLL, definePersonas, finishWaitingRun, servingSetup, startWaitingRun } from "../support/compose-team.ts";

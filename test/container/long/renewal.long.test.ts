@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { agentsOf as managedAgents } from "../../../shared/sdk/agents/agents.ts";
 import { runsOf } from "../../../shared/workflows/client/index.ts";
-import { scratchDirectory } from "../../compat/release.ts";
+import { scratchDirectory } from "../../upgrade/release.ts";
 import { agentsOf } from "../support/agents.ts";
 import {
   POLL,

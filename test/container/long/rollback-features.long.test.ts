@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { clientOf, messageOf, serveAgent, tokenIn } from "../../a2a/support.ts";
-import { EIGHTH_RELEASE, extractRelease, hasRelease } from "../../compat/release.ts";
+import { EIGHTH_RELEASE, extractRelease, hasRelease } from "../../upgrade/release.ts";
 import { agentsOf } from "../support/agents.ts";
 import { composeProject } from "../support/compose.ts";
 import { pythonService, sdkService, startApproved } from "../support/unattended.ts";

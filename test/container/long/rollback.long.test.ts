@@ -1,6 +1,6 @@
 /** A deployment of 0.5.0 is upgraded to this version, and goes back through the upgrade's own backup. */
 import { expect, onTestFinished, test } from "vitest";
-import { FIFTH_RELEASE, extractRelease, hasRelease } from "../../compat/release.ts";
+import { FIFTH_RELEASE, extractRelease, hasRelease } from "../../upgrade/release.ts";
 import { NOTHING_LOST, compare, readBackIds, startTraffic } from "../../support/messaging/traffic.ts";
 import { agentsOf } from "../support/agents.ts";
 import { definePersonas, finishWaitingRun, startWaitingRun } from "../support/compose-team.ts";

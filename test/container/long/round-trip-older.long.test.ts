@@ -1,6 +1,6 @@
 /** A deployment of 0.7.0 upgrades, goes back and upgrades again. Its first upgrade is killed. */
 import { expect, test } from "vitest";
-import { SEVENTH_RELEASE, hasRelease } from "../../compat/release.ts";
+import { SEVENTH_RELEASE, hasRelease } from "../../upgrade/release.ts";
 import { blockWith } from "../../support/programs/documented.ts";
 import { POLL, doctor } from "../support/compose-team.ts";
 import { CLI, PUBLISH, deployRelease } from "../support/round-trip.ts";

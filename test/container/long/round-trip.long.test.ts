@@ -1,6 +1,6 @@
 /** A deployment of 0.8.0 upgrades, goes back and upgrades again, while requests are being handled and others wait. */
 import { expect, test } from "vitest";
-import { EIGHTH_RELEASE, hasRelease } from "../../compat/release.ts";
+import { EIGHTH_RELEASE, hasRelease } from "../../upgrade/release.ts";
 import { blockWith } from "../../support/programs/documented.ts";
 import { CLI, PUBLISH, deployRelease } from "../support/round-trip.ts";
 import { commitThisVersion, git } from "../support/versions.ts";

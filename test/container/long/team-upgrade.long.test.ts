@@ -2,7 +2,7 @@
 import { appendFileSync, readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { FOURTH_RELEASE, extractRelease, hasRelease } from "../../compat/release.ts";
+import { FOURTH_RELEASE, extractRelease, hasRelease } from "../../upgrade/release.ts";
 import { freePort } from "../../support/broker/nats-server.ts";
 import { writeFiles } from "../../support/changes/repository.ts";
 import { stopAllProcesses } from "../../support/programs/cli.ts";

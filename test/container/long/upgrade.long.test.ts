@@ -1,6 +1,6 @@
 /** Upgrades a compose project of the first release with Compose alone. */
 import { expect, onTestFinished, test } from "vitest";
-import { extractRelease, hasRelease, scratchDirectory } from "../../compat/release.ts";
+import { extractRelease, hasRelease, scratchDirectory } from "../../upgrade/release.ts";
 import { agentsOf, expectDurable } from "../support/agents.ts";
 import { POLL, definePersonas, expectReviewCompletes, servingSetup, startReview } from "../support/compose-team.ts";
 import { DAEMON_SERVICES, composeProject } from "../support/compose.ts";

@@ -5,7 +5,7 @@ import { expect, onTestFinished } from "vitest";
 import type { Session } from "../../../shared/sdk/index.ts";
 import { runsOf } from "../../../shared/workflows/client/index.ts";
 import { clientOf, messageOf, tokenIn } from "../../a2a/support.ts";
-import { extractRelease } from "../../compat/release.ts";
+import { extractRelease } from "../../upgrade/release.ts";
 import { writeFiles } from "../../support/changes/repository.ts";
 import { NOTHING_LOST, compare, readBackIds, startTraffic } from "../../support/messaging/traffic.ts";
 import { personaText } from "../../support/spaces/managed-space.ts";

@@ -1,6 +1,6 @@
 /** Runs the same generated histories on the previous release and on this checkout. */
 import { expect, test } from "vitest";
-import { EIGHTH_RELEASE, hasRelease } from "../../compat/release.ts";
+import { EIGHTH_RELEASE, hasRelease } from "../../upgrade/release.ts";
 import { achievementsOf, lossesIn } from "./rules.ts";
 import { FIXED_SEEDS, runSeeds } from "./run.ts";
 import { buildVersion } from "./version.ts";

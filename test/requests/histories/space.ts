@@ -3,7 +3,7 @@ import { randomUUID } from "node:crypto";
 import { mkdirSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join, relative } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { cliAt, scratchDirectory } from "../../compat/release.ts";
+import { cliAt, scratchDirectory } from "../../upgrade/release.ts";
 import { runInProcess } from "../../support/programs/cli-in-process.ts";
 import { withDaemons } from "../../support/programs/cli.ts";
 import { recordedPid } from "../../support/spaces/local-space.ts";

@@ -2,7 +2,7 @@
 import { cpSync, existsSync, globSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { execa } from "execa";
-import { CHECKOUT, extractRelease, scratchDirectory } from "../../compat/release.ts";
+import { CHECKOUT, extractRelease, scratchDirectory } from "../../upgrade/release.ts";
 import { bundledChild } from "../../support/programs/bundled-child.ts";
 
 export type HistoryVersion = Awaited<ReturnType<typeof buildVersion>>;

@@ -53,7 +53,7 @@ function breakingChanges(released: ReadonlySet<string>, current: ReadonlySet<str
 function recordedSurfaces(): string[] {
   const newest = readFileSync(join(import.meta.dirname, "surface.txt"), "utf8");
   if (!hasRelease) return [newest];
-  return [newest, execaSync({ cwd: CHECKOUT.root })`git show ${NEWEST_RELEASE}:test/compat/surface.txt`.stdout];
+  return [newest, execaSync({ cwd: CHECKOUT.root })`git show ${NEWEST_RELEASE}:test/upgrade/surface.txt`.stdout];
 }
 
 test("every released name still exists, and endpoint commands and personas keep their fields", async () => {

@@ -1,6 +1,6 @@
 /**
  * Lists the public names of this checkout, one per line. To record a release, start a space from it and run
- * `node test/compat/surface.ts STATE_DIRECTORY > test/compat/surface.txt`.
+ * `node test/upgrade/surface.ts STATE_DIRECTORY > test/upgrade/surface.txt`.
  */
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";

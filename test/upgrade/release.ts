@@ -26,6 +26,8 @@ export const SIXTH_RELEASE = "d07077f6";
 export const SEVENTH_RELEASE = "ebe3e48a";
 /** Adds children, limits for each caller, draining and erasing. */
 export const EIGHTH_RELEASE = "7d086193";
+/** Adds MCP publications, unattended services and the text of answered requests. */
+export const NINTH_RELEASE = "22ad7f66";
 export const RELEASES = [
   FIRST_RELEASE,
   SECOND_RELEASE,
@@ -35,8 +37,9 @@ export const RELEASES = [
   SIXTH_RELEASE,
   SEVENTH_RELEASE,
   EIGHTH_RELEASE,
+  NINTH_RELEASE,
 ];
-export const NEWEST_RELEASE = EIGHTH_RELEASE;
+export const NEWEST_RELEASE = NINTH_RELEASE;
 export const LAST_TWO_RELEASES = RELEASES.slice(-2);
 
 /** A copy of Cotal: its package directory and the program that runs its CLI. */
