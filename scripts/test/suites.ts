@@ -35,7 +35,7 @@ const SOLO = "**/*.solo.long.test.ts";
 /** Long tests that have the environment and the timings of slow ones. */
 const SLOW_LONG = "**/*.slow.long.test.ts";
 /** Folders whose tests use the installed package, a release or a real agent program. */
-const RELEASE = "test/{package,agent-programs,compat}";
+const RELEASE = "test/{package,agent-programs,upgrade}";
 const CONTAINER = "test/container";
 /** Three brokers with two of each daemon, whose tests fail if a request times out. */
 const CLUSTER = "test/cluster";

@@ -23,7 +23,7 @@ export const MAIN_FILES: ReadonlySet<string> = new Set([
   "test/changes/review/cli-review.slow.test.ts",
   "test/agent-programs/claude.slow.test.ts",
   "test/upgrade/projects.slow.test.ts",
-  "test/upgrade/surface.slow.test.ts",
+  "test/upgrade/previous-sdk.slow.test.ts",
   "test/cluster/week.slow.test.ts",
   // These are too slow for `npm test`, and cover code that most changes depend on.
   "test/agents/runner/delegation.slow.test.ts",
@@ -36,10 +36,9 @@ export const MAIN_FILES: ReadonlySet<string> = new Set([
 /** A release runs these and every `.slow.test.ts` file. */
 export const RELEASE_FILES: ReadonlySet<string> = new Set([
   "test/upgrade/stored-data.long.test.ts",
-  "test/upgrade/rollback.slow.long.test.ts",
+  "test/upgrade/interrupted-runs.long.test.ts",
   "test/cluster/soak.solo.long.test.ts",
   "test/fuzz/fuzz.long.test.ts",
-  "test/requests/histories/release.slow.long.test.ts",
 ]);
 
 export const isMain = (file: string): boolean => MAIN_FILES.has(file) || QUICK.includes(projectOf(file));

@@ -1,8 +1,6 @@
 /** A caller without retries gets its reply although a connection is cut, and a write runs once. */
-import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { runsOf } from "../../shared/workflows/client/runs.ts";
-import { SIXTH_RELEASE, extractRelease, hasRelease } from "../upgrade/release.ts";
 import { startLink } from "../support/broker/tcp-link.ts";
 import { until } from "../support/until.ts";
 import { type WorkflowSpace, startWorkflowSpace } from "../support/workflows/workflow-space.ts";
@@ -105,25 +103,6 @@ test.each(["stopped", "restarted"])("the outcome stays unknown if the instance t
   link.block(false);
   expect(await calling).toMatchObject({ code: "deadline-exceeded", outcome: "unknown" });
   expect(service.executed).toEqual(["payment"]);
-});
-
-test.skipIf(!hasRelease)("an instance of 0.6.0 executes no inquiry, and its lost reply stays unknown", async () => {
-  const { link, service, call, lose } = await setUp("caller");
-  const root = await extractRelease(SIXTH_RELEASE, "shared", "package.json");
-  const { hostEndpoint } = await import(join(root, "shared/sdk/endpoint/index.ts"));
-  const { instanceId: instance } = await service.start({ serve: hostEndpoint });
-  await pastClockMargin();
-  const [releaseSlow, releaseLost] = [service.hold("slow"), service.hold("payment")];
-  const slow = call("put", "slow", { instance });
-  const lost = call("put", "payment", { instance, deadlineMs: 8000 }).catch((error) => error);
-  await service.untilExecuted("payment");
-  link.stall();
-  releaseLost();
-  await lose("payment");
-  expect(await lost).toMatchObject({ code: "deadline-exceeded", outcome: "unknown" });
-  releaseSlow();
-  expect((await slow).data).toEqual({ text: "slow" });
-  expect(service.executed).toEqual(["slow", "payment"]);
 });
 
 test("a run fetches a reply that its service could not send", async () => {

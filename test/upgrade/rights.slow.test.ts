@@ -1,38 +1,34 @@
-/** What a release's grants and personas allow does not grow, except as rights/widenings.ts explains. */
+/** What the previous release's grants and personas allow does not grow, except as rights/widenings.ts explains. */
 import { describe, expect, test } from "vitest";
 import { including } from "../support/programs/cli.ts";
-import { CHECKOUT, FIFTH_RELEASE, RELEASES, copyCheckout, hasRelease, replaceIn } from "./release.ts";
-import { type Gain, gainsSince, isBefore } from "./rights/compare.ts";
+import { CHECKOUT, NEWEST_RELEASE, copyCheckout, hasRelease, replaceIn } from "./release.ts";
+import { type Gain, gainsSince } from "./rights/compare.ts";
 import { rightsOfGrant, storeGrant } from "./rights/grants.ts";
 import { loadVersion } from "./rights/version.ts";
 import { WIDENINGS } from "./rights/widenings.ts";
 
-function unexplained(commit: string, gains: readonly Gain[]): string[] {
-  const later = WIDENINGS.filter(({ after }) => !isBefore(after, commit));
+function unexplained(gains: readonly Gain[]): string[] {
   const isExplained = ({ holds, right }: Gain): boolean =>
-    later.some(({ given, rights }) => rights.includes(right) && given.some((each) => holds.includes(each)));
+    WIDENINGS.some(({ given, rights }) => rights.includes(right) && given.some((each) => holds.includes(each)));
   return gains.filter((gain) => !isExplained(gain)).map(({ holder, right }) => `${holder}: ${right}`);
 }
 
 describe.runIf(hasRelease)("the grants and personas", () => {
-  test.each(RELEASES)("of %s have gained exactly the listed rights", async (commit) => {
-    const gains = await gainsSince(commit, CHECKOUT.root);
-    expect(unexplained(commit, gains)).toEqual([]);
-    const listed = WIDENINGS.filter(({ after }) => after === commit).flatMap(({ rights }) => rights);
+  test("of the previous release have gained exactly the listed rights", async () => {
+    const gains = await gainsSince(NEWEST_RELEASE, CHECKOUT.root);
+    expect(unexplained(gains)).toEqual([]);
+    const listed = WIDENINGS.flatMap(({ rights }) => rights);
     expect(listed.filter((right) => !gains.some((gain) => gain.right === right))).toEqual([]);
   });
 
   test("fail the check if an actor, a run, an agent or a persona gains a right", async () => {
     const root = copyCheckout();
-    replaceIn(root, "shared/user-services/rows.ts", "passOn ?? true", "true");
     replaceIn(root, "shared/identity/server/capabilities.ts", "CapabilityName.AnyTarget", '"admin"');
     replaceIn(root, "shared/user-services/contract/commands.ts", '"cap:approve"', '"agent"');
     replaceIn(root, "services/auth/managed/delegator.ts", "CapabilityName.Review,", "");
     replaceIn(root, "shared/agents/files/persona-file.ts", '"ask"', '"allow"');
-    expect(unexplained(FIFTH_RELEASE, await gainsSince(FIFTH_RELEASE, root))).toEqual(
+    expect(unexplained(await gainsSince(NEWEST_RELEASE, root))).toEqual(
       including(
-        "grant service-allow, run: pub ep.one.com_example_notes.write.OWNER.ACTOR.UID.*",
-        "grant service-allow, agent with com.example.notes: pub ep.one.com_example_notes.write.OWNER.ACTOR.UID.*",
         "grant everything, actor: pub ep.one.com_example_fleet.stop.any.*.OWNER.ACTOR.UID.*",
         "grant nothing, actor: pub ep.one.provisioner.service-pass-on.OWNER.ACTOR.UID.*",
         "grant everything, run: has review",

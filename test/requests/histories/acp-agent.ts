@@ -37,10 +37,7 @@ export function playAcpAgent(model: Model, holder: Holder, canReopen: boolean): 
     const request = (to: Target, text: string, tool: Tool) => {
       if (holder.kind !== "declared")
         return tool === "cotal_request" ? call(tool, { ...to, text, files }) : send(to, text);
-      // An earlier release ignores `peers`.
-      const orWithoutPeers = (error) =>
-        /not found/.test(error.message) ? call("cotal_request", { ...to, text }) : Promise.reject(error);
-      return call(`cotal_ask_${model.roleName("peer")}`, { question: text, files }).catch(orWithoutPeers);
+      return call(`cotal_ask_${model.roleName("peer")}`, { question: text, files });
     };
     let hasHandedOver = false;
     const means: Means = {

@@ -250,30 +250,3 @@ export async function checkDoctorIsQuiet(history: History): Promise<void> {
     (await warningsOf(history)).filter((message) => !isExpected(message)).join("; "),
   );
 }
-
-/** `id` is the same for the same step of a history, whatever its version has done before. */
-export type Achievement = { readonly id: string; readonly what: "delivered" | "answered" };
-
-const allItems = (model: Model): Item[] => [...model.items, ...childrenOf(model)];
-const idOf = (item: Item): string => `${rootOf(item).origin}${item.parent === undefined ? "" : ", its child"}`;
-const isDone = (item: Item, what: Achievement["what"]): boolean =>
-  what === "answered" ? isAnswer(item.end) : item.visits.length > 0;
-
-export const achievementsOf = (model: Model): Achievement[] =>
-  allItems(model).flatMap((item) =>
-    (["delivered", "answered"] as const).flatMap((what) => (isDone(item, what) ? { id: idOf(item), what } : [])),
-  );
-
-/** Leaves out what depends on timing: work that races with its own end, with a limit, or with its role's last holder. */
-export function lossesIn(model: Model, earlier: readonly Achievement[]): string[] {
-  const isRacing = (item: Item): boolean =>
-    !isDue(item) && (mayBeGivenUp(item) || rootOf(item).isRefused === true || hasFailedWithCause(rootOf(item)));
-  const hasFailedWithCause = (item: Item): boolean =>
-    item.end?.state === "failed" && mayFail(model, item, "desk", item.end.text);
-  return earlier.flatMap(({ id, what }) => {
-    const item = allItems(model).find((each) => idOf(each) === id);
-    // Another holder, of a kind that asks no peers, can have got the parent.
-    const isLost = item !== undefined && !isDone(item, what) && !isRacing(item) && item.recipient?.state !== "retired";
-    return isLost ? `${id} is no longer ${what}` : [];
-  });
-}

@@ -62,16 +62,7 @@ export async function startHistorySpace(version: HistoryVersion) {
     });
   const owner = await connect("cli");
 
-  let nextRestart = Promise.withResolvers<undefined>();
-  const erase = async (...target: string[]) => {
-    const eraseOnce = () => operate("task", "erase", ...target, "--yes");
-    if (!version.isRelease) return eraseOnce();
-    // The command of version 0.8.0 waits ten minutes for a service that has died, so an operator would run it again.
-    for (;;) {
-      const result = await Promise.race([eraseOnce(), nextRestart.promise]);
-      if (result !== undefined) return result;
-    }
-  };
+  const erase = (...target: string[]) => operate("task", "erase", ...target, "--yes");
   let kills = 0;
   const restartDelivery = async () => {
     kills += 1;
@@ -80,8 +71,6 @@ export async function startHistorySpace(version: HistoryVersion) {
     const isBack = async () =>
       ![0, killed].includes(recordedPid(state, "delivery")) && (await run("task", "limits")).code === 0;
     while (!(await isBack())) await sleep(200);
-    nextRestart.resolve(undefined);
-    nextRestart = Promise.withResolvers();
   };
   const doctor = async (): Promise<string[]> => {
     for (;;) {

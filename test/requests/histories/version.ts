@@ -1,8 +1,8 @@
-/** Builds a copy of this checkout or of a release, with limits so low that a short history passes them. */
+/** Builds a copy of this checkout, with limits so low that a short history passes them. */
 import { cpSync, existsSync, globSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { execa } from "execa";
-import { CHECKOUT, extractRelease, scratchDirectory } from "../../upgrade/release.ts";
+import { CHECKOUT, scratchDirectory } from "../../upgrade/release.ts";
 import { bundledChild } from "../../support/programs/bundled-child.ts";
 
 export type HistoryVersion = Awaited<ReturnType<typeof buildVersion>>;
@@ -21,9 +21,9 @@ const CHANGED_LIMITS = [
   ["owner: { burst: 600, perMinute: 600 }", "owner: { burst: 10_000, perMinute: 10_000 }"],
 ];
 
-/** Without `commit`, it copies this checkout. The copy is removed after the current test. */
-export async function buildVersion(commit?: string) {
-  const root = commit === undefined ? await copyWorkingTree() : await extractRelease(commit);
+/** The copy is removed after the current test. */
+export async function buildVersion() {
+  const root = await copyWorkingTree();
   changeLimits(root);
   await execa(process.execPath, [join(root, "scripts", "build.ts"), "--js-only"]);
   const entry = (name: string) => join(root, "exports", "source", `${name}.ts`);
@@ -36,7 +36,6 @@ export async function buildVersion(commit?: string) {
   );
   return {
     root,
-    isRelease: commit !== undefined,
     program: join(root, "dist", "cli", "main.js"),
     cliModule: join(root, "cli", "run.ts"),
     holderProgram: await bundledChild(holderSource),

@@ -84,17 +84,3 @@ describe("detects stale generated files", () => {
     ]);
   });
 });
-
-test("the reference pages include every released export, command and metric", () => {
-  const read = (file: string) => readFileSync(join(ROOT, file), "utf8");
-  const pages = ["sdk", "cli", "metrics"].map((name) => read(`docs/reference/${name}.md`)).join("");
-  const surface = read("test/upgrade/surface.txt");
-  // The modules for workflows, `cotal/workflow` and `cotal/workflows/do`, have pages of their own.
-  const headings =
-    surface.match(/(?<=^export (?!cotal\/workflow(?:s\/do)? )\S+ )\w+|(?<=^command )cotal(?: [a-z][a-z-]*)+/gm) ?? [];
-  const metrics = surface.match(/(?<=^metric cotal_[a-z]+)_\w+/gm) ?? [];
-  expect(headings).toEqual(expect.arrayContaining(["connect", "cotal actor grant"]));
-  expect(metrics).toContain("_plane_held");
-  expect(headings.filter((name) => !pages.includes(`### ${name}\n`))).toEqual([]);
-  expect(metrics.filter((name) => !pages.includes(`${name}\` |`))).toEqual([]);
-});

@@ -1,4 +1,4 @@
-/** Sends holder.mjs every kind of request of version 0.7.0, and prints the results as JSON. Argument: SERVER. */
+/** Sends holder.mjs every kind of request, and prints the results as JSON. Argument: SERVER. */
 import { randomUUID } from "node:crypto";
 import { text as readText } from "node:stream/consumers";
 import { connect } from "cotal";

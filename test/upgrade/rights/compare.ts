@@ -1,5 +1,5 @@
 /** Finds what a release's grants, profiles and personas allow in another version, and did not allow in that release. */
-import { RELEASES, SIXTH_RELEASE, extractRelease } from "../release.ts";
+import { extractRelease } from "../release.ts";
 import { grantsOf, rightsOfGrant, rightsOfProfiles, storeGrant } from "./grants.ts";
 import { rightsOfPersonas } from "./personas.ts";
 import { loadVersion } from "./version.ts";
@@ -7,8 +7,6 @@ import { loadVersion } from "./version.ts";
 /** `holds` is what the holder had in the release, such as `has spawn`. */
 export type Gain = { readonly holder: string; readonly holds: readonly string[]; readonly right: string };
 type Rights = Record<string, string[]>;
-
-export const isBefore = (commit: string, other: string): boolean => RELEASES.indexOf(commit) < RELEASES.indexOf(other);
 
 const gained = (label: string, then: Rights, now: Rights): Gain[] =>
   Object.entries(then).flatMap(([name, holds]) =>
@@ -24,11 +22,7 @@ export async function gainsSince(commit: string, root: string): Promise<Gain[]> 
   ];
   for (const [name, grant] of Object.entries(grantsOf(release))) {
     const then = await rightsOfGrant(release, release, await storeGrant(release, grant));
-    const now = await rightsOfGrant(
-      current,
-      release,
-      await storeGrant(release, grant, isBefore(commit, SIXTH_RELEASE)),
-    );
+    const now = await rightsOfGrant(current, release, await storeGrant(release, grant));
     gains.push(...gained(`grant ${name},`, then, now));
   }
   return gains;

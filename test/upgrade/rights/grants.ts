@@ -1,6 +1,5 @@
 /** Has a release store grants, and lists what a version lets their actors, runs and agents do on the broker. */
 import { decodeJwt } from "jose";
-import { markedAsEarlier } from "../../../services/provisioner/user-services/earlier-grants.ts";
 import { newKey } from "../../../shared/core/keys/keys.ts";
 import { newAgentSecret } from "../../../shared/daemon/managed-identities.ts";
 import { recordKey } from "../../../shared/endpoints/rows/record-kinds.ts";
@@ -40,7 +39,7 @@ export function grantsOf(release: LoadedVersion): Record<string, Grant> {
 }
 
 /** With `isUpgraded`, the service's grant is as the provisioner leaves one from before 0.6.0. */
-export async function storeGrant(release: LoadedVersion, { isAllowed, ...grant }: Grant, isUpgraded = false) {
+export async function storeGrant(release: LoadedVersion, { isAllowed, ...grant }: Grant) {
   const ledger = release.memoryLedger();
   const registration = { opId: "op", instanceId: "i".repeat(26), specDigest: `sha256:${"0".repeat(64)}` };
   for (const [endpoint, commands] of Object.entries(COMMANDS)) {
@@ -52,7 +51,7 @@ export async function storeGrant(release: LoadedVersion, { isAllowed, ...grant }
   const { uid } = await authority.enrol(ACTOR, SIGN_IN);
   if (isAllowed) {
     const policy = { grantee: { ...ACTOR, uid }, grants: [{ endpoint: NOTES, command: "write", owner: STRANGER }] };
-    ledger.put("records", recordKey("servicepolicy", { uid }), isUpgraded ? markedAsEarlier(policy, false) : policy);
+    ledger.put("records", recordKey("servicepolicy", { uid }), policy);
   }
   return ledger;
 }

@@ -1,4 +1,4 @@
-/** Loads the code with which a version decides what is allowed. Files have moved, and early releases lack some. */
+/** Loads the code with which a version decides what is allowed. The patterns must match it in both versions. */
 import { randomBytes } from "node:crypto";
 import { globSync } from "node:fs";
 import { join } from "node:path";
@@ -7,23 +7,26 @@ import { newKey } from "../../../shared/core/keys/keys.ts";
 import type { MemoryLedger } from "../../support/identity/memory-ledger.ts";
 
 const MODULES = [
-  "shared/{profiles,grants}/matrix.ts",
-  "shared/{endpoints/contract/wire,protocol/endpoint}/capabilities.ts",
+  "shared/profiles/matrix.ts",
+  "shared/endpoints/contract/wire/capabilities.ts",
   "shared/agents/**/persona-file.ts",
-  "services/auth/{authority,plane}/authority.ts",
+  "services/auth/authority/authority.ts",
   "services/auth/managed/{runs,agents}.ts",
   "services/manager/runner/{permissions,turns}/rules.ts",
-  "test/support/**/{authority-dependencies,plane-dependencies,plane-parts,memory-ledger}.ts",
+  "test/support/**/{authority-dependencies,memory-ledger}.ts",
 ];
 
 export async function loadVersion(root: string) {
   const code = {};
   for (const file of globSync(MODULES, { cwd: root })) Object.assign(code, await import(join(root, file)));
-  const memoryDeps = code.memoryAuthorityDeps ?? code.memoryPlaneDeps ?? code.memoryParts;
   const signer = newKey("account");
   const keys = { file: { front: signer.publicKey }, frontSigner: signer };
   const open = (ledger: MemoryLedger) => {
-    const deps = { ...memoryDeps(ledger.store(), { random: randomBytes }), keys, limits: () => DEFAULT_LIMITS.agent };
+    const deps = {
+      ...code.memoryAuthorityDeps(ledger.store(), { random: randomBytes }),
+      keys,
+      limits: () => DEFAULT_LIMITS.agent,
+    };
     return { deps, authority: code.createAuthority(deps) };
   };
   // A version recognises only its own class of error, so it needs a ledger of its own.

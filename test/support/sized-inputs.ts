@@ -4,6 +4,8 @@ import { hash } from "node:crypto";
 export const KIB = 1024;
 /** Leaves room for the few bytes that go with a value, such as its quotation marks. */
 export const justUnder = (bytes: number): string => "x".repeat(bytes - 64);
+/** For a limit that includes the request's envelope. */
+export const withinEnvelope = (bytes: number): string => justUnder(bytes - KIB);
 export const listOf = <T>(length: number, entry: (index: number) => T): T[] =>
   Array.from({ length }, (_, index) => entry(index));
 

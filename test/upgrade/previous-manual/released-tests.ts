@@ -1,5 +1,5 @@
 /**
- * Runs a release's own test files against this checkout.
+ * Runs the previous release's tests of its manual against this checkout.
  *
  * Invariants
  * 1. The copy of the release cannot start the release's CLI or daemons, and `cotal` resolves to this checkout's SDK in
@@ -14,32 +14,22 @@ import { stripVTControlCharacters } from "node:util";
 import { execa, execaSync } from "execa";
 import { z } from "zod";
 import { ADMISSION_FOLDER } from "../../support/harness/admission.ts";
-import { TERMINAL_WAIT_LIMIT_MS } from "../../support/programs/terminal.ts";
 import { WAIT_LIMIT_MS } from "../../support/until.ts";
-import { CHECKOUT, FIFTH_RELEASE, LAST_TWO_RELEASES, extractInto, replaceIn } from "../release.ts";
+import { CHECKOUT, NEWEST_RELEASE, extractInto, replaceIn } from "../release.ts";
 import type { Difference } from "./differences.ts";
 
 const VITEST = join(CHECKOUT.root, "node_modules", "vitest", "vitest.mjs");
 const ENTRY_POINTS = ["cli/{bin.js,main.ts,run.ts}", "services/**/main.ts", "exports/*.js"];
 
-/** These compare the version that the CLI reports with the one in `package.json`. */
-const VERSION_TESTS = ["test/cli/input.*", "test/messaging/cli-conversation.*"];
+/** They run the README, the manual's pages, the examples and the tutorials. */
+const RELEASED_TESTS = ["test/docs/*.test.ts", "test/package/new-user.slow.test.ts"];
 
-/** The manual's pages, the examples and the tutorial, and the CLI's tests other than those of single modules. */
-const RELEASED_TESTS = [
-  "test/docs/*.test.ts",
-  "test/package/{readme,new-user}.slow.test.ts",
-  "test/cli/*.test.ts",
-  "test/**/cli-*.test.ts",
-];
-
-export function releasedTestFiles(commit: string): string[] {
-  const { stdout } = execaSync({ cwd: CHECKOUT.root, lines: true })`git ls-tree -r --name-only ${commit} test`;
-  const files = stdout.filter((file) => !file.includes("/unit/"));
-  return [...new Set(RELEASED_TESTS.flatMap((pattern) => files.filter((file) => matchesGlob(file, pattern))))];
+export function releasedTestFiles(): string[] {
+  const { stdout } = execaSync({ cwd: CHECKOUT.root, lines: true })`git ls-tree -r --name-only ${NEWEST_RELEASE} test`;
+  return stdout.filter((file) => RELEASED_TESTS.some((pattern) => matchesGlob(file, pattern)));
 }
 
-/** Files have moved between releases. */
+/** Files move between releases. */
 function onlyFile(root: string, pattern: string): string {
   const [file, ...others] = globSync(pattern, { cwd: root });
   if (file === undefined || others.length > 0) throw new Error(`${pattern} must match exactly one file of the release`);
@@ -55,28 +45,16 @@ function redirectToCheckout(root: string): void {
   // This module packs the directory that it calls ROOT.
   const packer = onlyFile(root, "test/support/**/installed-package.ts");
   replaceIn(root, packer, "const ROOT = ", `const ROOT = ${JSON.stringify(CHECKOUT.root)};\nconst RELEASE_ROOT = `);
-  for (const pattern of VERSION_TESTS) {
-    replaceIn(
-      root,
-      onlyFile(root, pattern),
-      '"../../package.json"',
-      JSON.stringify(join(CHECKOUT.root, "package.json")),
-    );
-  }
 }
 
-/** Extracts a release into an empty directory, points its tests at this checkout, and applies the differences. */
-export async function prepareReleasedTests(root: string, commit: string, differences: readonly Difference[]) {
-  await extractInto(root, commit);
+/** Extracts the release into an empty directory, points its tests at this checkout, and applies the differences. */
+export async function prepareReleasedTests(root: string, differences: readonly Difference[]): Promise<void> {
+  await extractInto(root, NEWEST_RELEASE);
   redirectToCheckout(root);
-  // Later releases already wait this long.
-  if (commit === FIFTH_RELEASE)
-    replaceIn(root, onlyFile(root, "test/support/**/terminal.ts"), "60_000", String(TERMINAL_WAIT_LIMIT_MS));
-  // The copy has no Git history, which these releases refuse in CI. None of the files that run here needs it.
-  if (LAST_TWO_RELEASES.includes(commit))
-    replaceIn(root, "test/compat/release.ts", "hasReleasesIn(CHECKOUT.root, process.env)", "false");
-  for (const { file, edits } of differences.filter(({ releases }) => releases.includes(commit))) {
-    for (const [released, today] of edits) replaceIn(root, onlyFile(root, file), released, today);
+  // The copy has no Git history, which the release refuses in CI. None of the files that run here needs it.
+  replaceIn(root, onlyFile(root, "test/*/release.ts"), "hasReleasesIn(CHECKOUT.root, process.env)", "false");
+  for (const { file, edits } of differences) {
+    for (const [released, today] of edits) replaceIn(root, file, released, today);
   }
 }
 
