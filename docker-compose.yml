@@ -210,7 +210,7 @@ services:
   auth-plane:
     <<: *daemon
     command: [node, --max-semi-space-size=8, services/auth/main.ts]
-    environment: { <<: *auth, COTAL_AUTH_ROLES: plane }
+    environment: { <<: *auth, COTAL_AUTH_ROLES: primary }
     volumes: ["keys-auth:/keys:ro,nocopy"]
     deploy: { resources: { limits: { cpus: "1", memory: 384m } } }
 
@@ -220,10 +220,9 @@ services:
     environment:
       <<: *auth
       COTAL_AUTH_ROLES: edge
-      # These are the earlier names of COTAL_AUTH_LOOPBACK*, so that an override file can set either.
-      COTAL_AUTH_FACE: ${COTAL_AUTH_LOOPBACK:-${COTAL_AUTH_FACE:-0.0.0.0:7480}}
-      COTAL_AUTH_FACE_CAPABILITY: /keys/{space}/face.capability
-      COTAL_AUTH_FACE_FILE: /tmp/exchange-{space}.json
+      COTAL_AUTH_LOOPBACK: ${COTAL_AUTH_LOOPBACK:-0.0.0.0:7480}
+      COTAL_AUTH_LOOPBACK_SECRET_FILE: /keys/{space}/face.capability
+      COTAL_AUTH_LOOPBACK_FILE: /tmp/exchange-{space}.json
       COTAL_AUTH_PUBLIC: ${COTAL_AUTH_PUBLIC:-}
       COTAL_AUTH_PUBLIC_PLAIN: ${COTAL_AUTH_PUBLIC_PLAIN:-}
       COTAL_AUTH_PUBLIC_PROXIES: ${COTAL_AUTH_PUBLIC_PROXIES:-}
@@ -372,7 +371,7 @@ services:
     networks: [plane, outside]
     # Plain HTTP, so they must stay on 127.0.0.1.
     ports:
-      - "127.0.0.1:${COTAL_LOOPBACK_PORT:-${COTAL_FACE_PORTS:-7480}}:7480"
+      - "127.0.0.1:${COTAL_LOOPBACK_PORT:-7480}:7480"
       - "127.0.0.1:${COTAL_SERVING_PORTS:-7580}:7580"
       - "127.0.0.1:${COTAL_A2A_PORT:-7880}:7880"
     healthcheck: { test: [CMD, bash, -c, "</dev/tcp/127.0.0.1/7480"] }

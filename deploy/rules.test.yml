@@ -507,13 +507,13 @@ tests:
   - name: CotalNoPlane
     interval: 15s
     input_series:
-      - { series: 'cotal_auth_plane_held{space="main", instance="a"}', values: "1 1 0x12" }
-      - { series: 'cotal_auth_plane_held{space="main", instance="b"}', values: "0x14" }
-      - { series: 'cotal_auth_plane_held{space="two", instance="a"}', values: "1x14" }
-      - { series: 'cotal_auth_plane_held{space="two", instance="b"}', values: "1x14" }
+      - { series: 'cotal_auth_is_primary{space="main", instance="a"}', values: "1 1 0x12" }
+      - { series: 'cotal_auth_is_primary{space="main", instance="b"}', values: "0x14" }
+      - { series: 'cotal_auth_is_primary{space="two", instance="a"}', values: "1x14" }
+      - { series: 'cotal_auth_is_primary{space="two", instance="b"}', values: "1x14" }
       # A normal handover.
-      - { series: 'cotal_auth_plane_held{space="lab", instance="a"}', values: "1 1 0x12" }
-      - { series: 'cotal_auth_plane_held{space="lab", instance="b"}', values: "0 0 0 1x11" }
+      - { series: 'cotal_auth_is_primary{space="lab", instance="a"}', values: "1 1 0x12" }
+      - { series: 'cotal_auth_is_primary{space="lab", instance="b"}', values: "0 0 0 1x11" }
     alert_rule_test:
       - eval_time: 45s
         alertname: CotalNoPlane
@@ -655,7 +655,7 @@ tests:
     input_series:
       - { series: 'cotal_auth_connects_total{job="auth-edge", instance="a", space="main", result="limited"}', values: "0+30x60" }
       - { series: 'cotal_delivery_requests_total{job="delivery", instance="a", space="main", command="history", result="resource-exhausted"}', values: "0+30x60" }
-      - { series: 'cotal_auth_exchanges_total{job="auth-edge", instance="a", space="lab", face="public", result="busy"}', values: "0+12x60" }
+      - { series: 'cotal_auth_exchanges_total{job="auth-edge", instance="a", space="lab", listener="public", result="busy"}', values: "0+12x60" }
     alert_rule_test:
       - eval_time: 12m
         alertname: CotalOverload

@@ -187,7 +187,7 @@ groups:
           summary: "A broker server is still copying messages of {{ $labels.space }}; stop no other server"
           runbook: docs/operate/alerts.md#cotalreplicabehind
       - alert: CotalNoPlane
-        expr: sum by (space) (cotal_auth_plane_held) != 1
+        expr: sum by (space) (cotal_auth_is_primary) != 1
         for: 1m
         labels: { severity: critical }
         annotations:

@@ -5,4 +5,4 @@ services:
     ports: ["127.0.0.1::7481"]
 
   proxy:
-    ports: ["127.0.0.1:${COTAL_SECOND_LOOPBACK_PORT:-${COTAL_SECOND_FACE_PORTS:-7490}}:7481"]
+    ports: ["127.0.0.1:${COTAL_SECOND_LOOPBACK_PORT:-7490}:7481"]

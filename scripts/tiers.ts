@@ -8,8 +8,7 @@ import { allTestFiles } from "./test/suites.ts";
 import { TIERS, type Tier, filesInTier, tiersOf } from "./test/tiers.ts";
 
 const { values, positionals: paths } = parseArgs({
-  // `npm run slices` is this script too, and its callers may pass the last two.
-  options: { files: { type: "boolean" }, next: { type: "boolean" }, rebalance: { type: "boolean" } },
+  options: { files: { type: "boolean" } },
   allowPositionals: true,
 });
 const durations = readDurations();
@@ -35,7 +34,5 @@ function printFiles(): void {
   }
 }
 
-if (values.next === true || values.rebalance === true)
-  console.log("Nothing to change: the tiers follow from the recorded durations.");
 if (values.files === true || paths.length > 0) printFiles();
 else console.log(TIERS.map(describeTier).join("\n"));

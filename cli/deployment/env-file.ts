@@ -71,6 +71,17 @@ export class EnvFile {
     if (current.includes(entry)) this.set(name, current.filter((each) => each !== entry).join(separator));
   }
 
+  /** Changes only the name in each line that assigns it. */
+  rename(name: string, newName: string): void {
+    this.#lines = this.#lines.map((line) =>
+      ASSIGNED_NAME.exec(line)?.[1] === name ? line.replace(name, newName) : line,
+    );
+  }
+
+  remove(name: string): void {
+    this.#lines = this.#lines.filter((line) => ASSIGNED_NAME.exec(line)?.[1] !== name);
+  }
+
   save(): void {
     if (this.#lines.length > 0) this.#checkout.write(this.#file, `${this.#lines.join("\n")}\n`, "secret");
   }

@@ -7,6 +7,7 @@ import { restoreSpaces, resumeWork, unpackHostFiles } from "./backup/restore.ts"
 import { saveBackup } from "./backup/save.ts";
 import { Checkout } from "./checkout.ts";
 import { EnvFile } from "./env-file.ts";
+import { renameSettings } from "./migrations/setting-names.ts";
 import { configure } from "./setup/configure.ts";
 import { connect } from "./setup/connect.ts";
 import { terminalQuestions } from "./setup/questions.ts";
@@ -53,6 +54,8 @@ async function runStep([step, ...args]: readonly string[], out: Output): Promise
       return resumeWork({ keepsPaused: args.includes("--keep-paused") }, out);
     case "enable-profiles":
       return enableProfiles(checkout, args, out);
+    case "rename-settings":
+      return renameSettings(checkout, out);
     case "base-files":
       return out.lines(baseFiles(checkout).join(":"));
     case "generate":

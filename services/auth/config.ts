@@ -36,9 +36,9 @@ const DEFAULT_LIMITS = { concurrency: 64, perCaller: 16 };
 export const authConfig = defineDaemonConfig("auth", DEFAULT_LIMITS, {
   roles: setting({
     env: "COTAL_AUTH_ROLES",
-    schema: oneOf(["both", "edge", "primary", "plane"]).transform((role) => (role === "plane" ? "primary" : role)),
+    schema: oneOf(["both", "edge", "primary"]),
     default: "both",
-    doc: "`edge` authenticates clients, `primary` maintains the identity ledger if it is elected, and `both` does both. `plane` is the earlier name of `primary`.",
+    doc: "`edge` authenticates clients, `primary` maintains the identity ledger if it is elected, and `both` does both.",
     example: "edge",
   }),
   policy: setting({
@@ -210,7 +210,6 @@ export const authConfig = defineDaemonConfig("auth", DEFAULT_LIMITS, {
   }),
   exchangeFile: setting({
     env: "COTAL_AUTH_LOOPBACK_FILE",
-    alias: "COTAL_AUTH_FACE_FILE",
     schema: line,
     default: "/run/cotal/exchange-{space}.json",
     doc: "File in which local programs find the loopback exchange's address and access secret.",
@@ -218,7 +217,6 @@ export const authConfig = defineDaemonConfig("auth", DEFAULT_LIMITS, {
   }),
   loopbackPort: setting({
     env: LISTENER_SETTING.port,
-    alias: "COTAL_AUTH_FACE_PORT",
     schema: listenPort,
     default: 0,
     doc: "Port of the loopback exchange. 0 picks a free port, and is required if the process serves several spaces.",
@@ -226,14 +224,12 @@ export const authConfig = defineDaemonConfig("auth", DEFAULT_LIMITS, {
   }),
   loopback: setting<readonly PublicEntry[] | undefined>({
     env: LISTENER_SETTING.loopback,
-    alias: "COTAL_AUTH_FACE",
     schema: publicEntries.optional(),
     doc: "For containers: each space's loopback exchange address, in the format of `COTAL_AUTH_PUBLIC`. Publish the port only to the host's 127.0.0.1. If unset, it listens on 127.0.0.1.",
     example: "main=0.0.0.0:7480",
   }),
   secretFile: setting<string | undefined>({
     env: LISTENER_SETTING.secretFile,
-    alias: "COTAL_AUTH_FACE_CAPABILITY",
     schema: line.optional(),
     doc: "For containers: file containing the loopback exchange's access secret, shared by all instances; `{space}` is replaced by the space's name. If unset, each start generates one.",
     example: "/keys/{space}/face.capability",

@@ -43,7 +43,7 @@ export function edgeSettings(
   const exchanges = metrics.counter({
     name: `${metrics.prefix}exchanges_total`,
     help: "Token exchanges, by listener and result.",
-    labels: ["space", "listener", "face", "result"],
+    labels: ["space", "listener", "result"],
   });
   const exchangeSeconds = metrics.histogram({
     name: `${metrics.prefix}exchange_duration_seconds`,
@@ -105,8 +105,7 @@ export function edgeSettings(
       }
     },
     onExchange: ({ listener, result, principal, milliseconds, cause }) => {
-      // `face` is the earlier name of `listener`.
-      const labels = { space, listener, face: listener, result };
+      const labels = { space, listener, result };
       exchanges.inc(labels);
       exchangeSeconds.observe({ space }, milliseconds / 1000);
       const fields = { ...labels, principal };

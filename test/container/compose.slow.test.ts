@@ -197,7 +197,7 @@ test("A.03 when scaled out, every edge enrols users and each member has one writ
   const scale = ["delivery=3", "auth-edge=2", "auth-plane=2"].flatMap((one) => ["--scale", one]);
   await project.compose("up", "--detach", "--no-recreate", "--wait", "--wait-timeout", "300", ...scale);
   await expectScraped({ "auth-plane": 2, "auth-edge": 2, delivery: 3 });
-  await expectFigure("sum by (space) (cotal_auth_plane_held)", [1]);
+  await expectFigure("sum by (space) (cotal_auth_is_primary)", [1]);
   await expectFigure("sum by (space, group) (cotal_delivery_group_held)", [1, 1, 1]);
   const instances = await eventually(
     async () => (await project.json("endpoints", "--as", "alice")).filter(({ endpoint }) => endpoint === "delivery"),

@@ -19,6 +19,7 @@ import { isUserSpace } from "../../../shared/local/sign-in/sign-in.ts";
 import { issueIdentity } from "../../webhooks/identity.ts";
 import { CONTAINER_USER, type Checkout, setOwner } from "../checkout.ts";
 import { type Project, readProject } from "../docker-facts.ts";
+import { renameSettings } from "../migrations/setting-names.ts";
 import { becomeContainerUser, runProgram } from "../programs.ts";
 import { restoreHostFiles } from "./host-files.ts";
 import { recordBackup } from "./live/archives.ts";
@@ -42,6 +43,7 @@ export async function unpackHostFiles(
   const replaced = await restoreHostFiles(checkout, { archive: join(folder, ARCHIVES.host), formerRoot, aside });
   out.lines(`Verified the backup of ${takenAt}, and restored the host's files.`);
   if (replaced.length > 0) out.lines(`These had changed since, and are now in ${aside}: ${replaced.join(", ")}`);
+  renameSettings(checkout, out);
 }
 
 async function assertHasCallers(folder: string): Promise<void> {

@@ -111,9 +111,8 @@ function keepOwnListeners(layout: Layout, edge: Placed, space: string): void {
   const isFirst = listedSpaces(layout)[0] === space;
   const listenerIn = (setting: string): string | undefined =>
     listOf(environment[setting]).find((entry) => (entry.includes("=") ? entry.startsWith(`${space}=`) : isFirst));
-  const loopback = environment["COTAL_AUTH_LOOPBACK"] ? "COTAL_AUTH_LOOPBACK" : "COTAL_AUTH_FACE";
   // An added space takes its address from its key folder instead.
-  edge.environment[loopback] = listenerIn(loopback) ?? `127.0.0.1:${FIRST_EXCHANGE_PORT}`;
+  edge.environment["COTAL_AUTH_LOOPBACK"] = listenerIn("COTAL_AUTH_LOOPBACK") ?? `127.0.0.1:${FIRST_EXCHANGE_PORT}`;
   const publicListener = listenerIn("COTAL_AUTH_PUBLIC");
   for (const setting of Object.keys(environment).filter((name) => name.startsWith("COTAL_AUTH_PUBLIC")))
     if (publicListener === undefined) edge.environment[setting] = "";

@@ -47,8 +47,8 @@ export const NO_ACCESS_SECRET = notExecuted({
 
 /** Raw response for input that is not HTTP. */
 export const NO_HTTP = "HTTP/1.1 400 Bad Request\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
-/** Raw response for a request that arrives too slowly. It is not 408, because that ends a session of a released SDK. */
-export const TOO_SLOW = "HTTP/1.1 503 Service Unavailable\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
+/** Raw response for a request that arrives too slowly. */
+export const TOO_SLOW = "HTTP/1.1 408 Request Timeout\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
 
 const BY_STATUS: Readonly<Record<number, readonly [reason: string, error: string, next: string]>> = {
   400: ["malformed", "the request body is not valid JSON", "send one JSON object"],

@@ -25,19 +25,11 @@ export function claimTelemetry({
     help: "1 if this is the space's primary auth process, otherwise 0. The sum over all processes should be 1.",
     labels: ["space"],
   });
-  const alias = metrics.gauge({
-    name: `${metrics.prefix}plane_held`,
-    help: "The earlier name of `cotal_auth_is_primary`, with the same value.",
-    labels: ["space"],
-  });
   const takeovers = metrics.counter({
     name: `${metrics.prefix}primary_takeovers_total`,
     help: "Times that this process replaced a primary that had died, frozen or lost its broker.",
     labels: ["space"],
   });
-  const setPrimary = (space: string, isPrimary: boolean): void => {
-    for (const gauge of [primary, alias]) gauge.set({ space }, isPrimary ? 1 : 0);
-  };
   const checks = new Map<string, Check>();
   return (space) => {
     const clearFailure = (): void => {
@@ -45,11 +37,11 @@ export function claimTelemetry({
       checks.delete(space);
     };
     clearFailure();
-    setPrimary(space, false);
+    primary.set({ space }, 0);
     takeovers.inc({ space }, 0);
     return (state) => {
       const { kind, ...rest } = state;
-      setPrimary(space, kind === "held");
+      primary.set({ space }, kind === "held" ? 1 : 0);
       if (state.kind === "held" && state.tookOver) takeovers.inc({ space });
       const [level, text] = MESSAGES[kind];
       log[level](text, { space, plane: kind, ...("cause" in rest ? { err: rest.cause } : rest) });

@@ -18,8 +18,6 @@ export type VariableName = `COTAL_${string}`;
 
 export type Setting<T> = {
   readonly env: VariableName;
-  /** The name in earlier releases. It is read if `env` is unset. */
-  readonly alias?: VariableName;
   /** Accepts either the variable's text or a typed value. `settings.ts` has common schemas. */
   readonly schema: z.ZodType<T>;
   readonly default?: T;
@@ -57,9 +55,8 @@ export type Config<V> = {
 /** The `kind` of each entry in the error's `details`. */
 const CONFIG_PROBLEM = "ai.cotal.config.problem";
 
-/** Lists every variable that the settings read, including aliases. */
 export function variableNames(settings: Settings): VariableName[] {
-  return Object.values(settings).flatMap(({ env, alias }) => (alias === undefined ? [env] : [env, alias]));
+  return Object.values(settings).map(({ env }) => env);
 }
 
 export function defineConfig<const S extends Settings>(prefix: VariableName, settings: S): Config<SettingValues<S>> {
@@ -75,7 +72,7 @@ export function defineConfig<const S extends Settings>(prefix: VariableName, set
       const warnings: string[] = [];
       const values: Record<string, unknown> = {};
       for (const [key, spec] of Object.entries(settings)) {
-        const variable = spec.alias !== undefined && !env[spec.env] && env[spec.alias] ? spec.alias : spec.env;
+        const variable = spec.env;
         const raw = rawValue(spec, Reflect.get(options, key), env[variable]);
         const parsed = spec.schema.safeParse(raw);
         if (!parsed.success) {
@@ -140,18 +137,14 @@ export type ConfigRow = {
   readonly example: string;
 };
 
-/** Lists settings in definition order, each followed by its alias. */
+/** Lists settings in definition order. */
 export function describeConfig(config: Pick<Config<unknown>, "settings">): readonly ConfigRow[] {
-  return Object.values(config.settings).flatMap((spec) => {
-    const row = {
-      name: spec.env,
-      default: defaultText(spec),
-      meaning: spec.secretFile === true ? `${spec.doc} Give the path of a file that contains the secret.` : spec.doc,
-      example: spec.example,
-    };
-    if (spec.alias === undefined) return [row];
-    return [row, { ...row, name: spec.alias, meaning: `The earlier name of \`${spec.env}\`, read if that is unset.` }];
-  });
+  return Object.values(config.settings).map((spec) => ({
+    name: spec.env,
+    default: defaultText(spec),
+    meaning: spec.secretFile === true ? `${spec.doc} Give the path of a file that contains the secret.` : spec.doc,
+    example: spec.example,
+  }));
 }
 
 function defaultText(spec: Setting<unknown>): string {

@@ -22,7 +22,6 @@ export const LABEL_NAMES = [
   "command",
   "endpoint",
   "listener",
-  "face", // The earlier name of `listener`.
   "family",
   "class",
   "profile",

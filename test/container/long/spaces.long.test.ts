@@ -30,7 +30,7 @@ const authority = newAuthority();
 let project: Compose;
 
 beforeAll(async () => {
-  project = await composeProject({ root: place.root, settings: { COTAL_SECOND_FACE_PORTS: "0" } });
+  project = await composeProject({ root: place.root, settings: { COTAL_SECOND_LOOPBACK_PORT: "0" } });
   await project.compose("build");
   await project.shell(UP);
   await project.desk();

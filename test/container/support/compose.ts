@@ -101,14 +101,16 @@ export type Compose = {
 export async function composeProject(options: ComposeOptions = {}): Promise<Compose> {
   const { root = ROOT, settings = {}, writesEnvFile = false } = options;
   const name = `cotal-test-${process.pid}`;
-  const [port, prometheusPort] = [await freePort(), await freePort()];
+  const [port, prometheusPort, loopbackPort] = [await freePort(), await freePort(), await freePort()];
   const env = {
     COMPOSE_PROJECT_NAME: name,
     ...imageSettings(settings["COTAL_IMAGE"]),
     COTAL_BROKER_PUBLISH: `127.0.0.1:${port}`,
     COTAL_CONSOLE_PORT: String(await freePort()),
     COTAL_PROMETHEUS_PUBLISH: `127.0.0.1:${prometheusPort}`,
-    COTAL_FACE_PORTS: String(await freePort()),
+    COTAL_LOOPBACK_PORT: String(loopbackPort),
+    // The same setting in the Compose files of 0.3.0 and earlier.
+    COTAL_FACE_PORTS: String(loopbackPort),
     COTAL_SERVING_PORTS: String(await freePort()),
     COTAL_A2A_PORT: String(await freePort()),
     // Any free port for each instance.

@@ -30,30 +30,6 @@ const config = defineConfig("COTAL_TEST_", {
 
 const good = { COTAL_SERVER: "nats://broker:4222" };
 
-describe("an alias", () => {
-  const port = { schema: listenPort, default: 7, doc: "Which.", example: "8080" };
-  const renamed = defineConfig("COTAL_TEST_", {
-    port: setting({ ...port, env: "COTAL_TEST_NEW", alias: "COTAL_TEST_OLD" }),
-  });
-
-  test.each([
-    [{ COTAL_TEST_OLD: "1" }, 1],
-    [{ COTAL_TEST_OLD: "1", COTAL_TEST_NEW: "" }, 1],
-    [{ COTAL_TEST_OLD: "1", COTAL_TEST_NEW: "2" }, 2],
-    [{ COTAL_TEST_OLD: "" }, 7],
-  ])("is read only if the current name is unset: %o", (env, expected) => {
-    expect(renamed.read({ env })).toEqual({ values: { port: expected }, warnings: [] });
-  });
-
-  test("is named in the error about its value", () => {
-    expect(refusal(() => renamed.read({ env: { COTAL_TEST_OLD: "x" } })).message).toContain("COTAL_TEST_OLD: ");
-  });
-
-  test("is listed after its setting", () => {
-    expect(describeConfig(renamed).map(({ name }) => name)).toEqual(["COTAL_TEST_NEW", "COTAL_TEST_OLD"]);
-  });
-});
-
 describe("precedence", () => {
   test("option over environment over default; an empty variable is an unset one", () => {
     const env = { ...good, COTAL_TEST_PORT: "8", COTAL_TEST_LOUD: "" };

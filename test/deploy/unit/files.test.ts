@@ -30,21 +30,8 @@ const compose = [
   ...["images.yml", ...overlays].map((name) => textOf("deploy", name)),
 ].join("\n");
 
-/** The names that variables had in earlier releases. */
-const ALIASES: Readonly<Record<string, string>> = {
-  COTAL_AUTH_FACE: "COTAL_AUTH_LOOPBACK",
-  COTAL_FACE_PORTS: "COTAL_LOOPBACK_PORT",
-  COTAL_SECOND_FACE_PORTS: "COTAL_SECOND_LOOPBACK_PORT",
-};
-
-test.each(Object.entries(ALIASES))("%s is read if %s is unset", (alias, name) => {
-  expect(compose).toContain(`\${${name}:-\${${alias}:-`);
-});
-
 test("A.05 .env.example lists exactly the variables that compose files read", () => {
-  const read = found(/\$\{(COTAL_[A-Z0-9_]+)/g, compose + textOf("deploy", "program.yml")).filter(
-    (name) => !(name in ALIASES),
-  );
+  const read = found(/\$\{(COTAL_[A-Z0-9_]+)/g, compose + textOf("deploy", "program.yml"));
   const documented = found(/^#?(COTAL_[A-Z0-9_]+)=/gm, textOf(".env.example"));
   expect(overlays.length).toBe(9);
   expect(documented.toSorted()).toEqual(read.toSorted());

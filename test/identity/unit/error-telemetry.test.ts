@@ -44,10 +44,10 @@ test("logs the cause of a failed exchange, but not rejections or successes", () 
   expect(JSON.stringify(said())).toContain("a fault of ours");
 });
 
-test("counts an exchange under the label listener and its alias face", async () => {
+test("counts an exchange under the label listener", async () => {
   const { edge, metrics } = made();
   edge.onExchange({ ...event, result: "ok", listener: ListenerKind.Public });
-  expect(await metrics.text()).toContain('exchanges_total{space="main",listener="public",face="public",result="ok"} 1');
+  expect(await metrics.text()).toContain('exchanges_total{space="main",listener="public",result="ok"} 1');
 });
 
 test("logs the cause of a failed chat session request", () => {

@@ -204,7 +204,7 @@ describe("malformed input", () => {
   test("answers a request that arrives too slowly with a status that clients retry", async () => {
     const socket = connect(listener.port, "127.0.0.1");
     socket.write("POST /exchange HTTP/1.1\r\n");
-    expect((await socket.toArray()).join("")).toMatch(/^HTTP\/1\.1 503 /);
+    expect((await socket.toArray()).join("")).toMatch(/^HTTP\/1\.1 408 /);
   });
 
   test("survives a thousand malformed requests per route without leaking memory", async () => {

@@ -17,19 +17,18 @@ const TLS = {
   COTAL_AUTH_PUBLIC_TLS_KEY: "/tls/{space}.key",
 };
 
-test("the role plane is an alias of primary", () => {
-  expect(read({ COTAL_AUTH_ROLES: "plane" })).toEqual(read({ COTAL_AUTH_ROLES: "primary" }));
-  expect(read({ COTAL_AUTH_ROLES: "plane" }).roles).toBe("primary");
+test("an unknown role is refused, with the roles that exist", () => {
+  expect(read({ COTAL_AUTH_ROLES: "primary" }).roles).toBe("primary");
+  expect(() => read({ COTAL_AUTH_ROLES: "plane" })).toThrow(/COTAL_AUTH_ROLES: .*primary/);
 });
 
-test.each([
-  ["COTAL_AUTH_FACE", "COTAL_AUTH_LOOPBACK", "main=0.0.0.0:7480"],
-  ["COTAL_AUTH_FACE_PORT", "COTAL_AUTH_LOOPBACK_PORT", "8443"],
-  ["COTAL_AUTH_FACE_FILE", "COTAL_AUTH_LOOPBACK_FILE", "/tmp/exchange.json"],
-  ["COTAL_AUTH_FACE_CAPABILITY", "COTAL_AUTH_LOOPBACK_SECRET_FILE", "/keys/secret"],
-])("%s is an alias of %s", (alias, name, value) => {
-  expect(authConfig.read({ env: { [alias]: value } })).toEqual({ values: read({ [name]: value }), warnings: [] });
-  expect(read({ [alias]: value })).not.toEqual(read({}));
+test("a variable that is no setting has no effect, and causes a warning", () => {
+  const address = "main=0.0.0.0:7480";
+  expect(read({ COTAL_AUTH_LOOPBACK: address })).not.toEqual(read({}));
+  expect(authConfig.read({ env: { COTAL_AUTH_FACE: address } })).toEqual({
+    values: read({}),
+    warnings: [expect.stringContaining("COTAL_AUTH_FACE is set, but there is no such setting")],
+  });
 });
 
 describe("identity providers", () => {

@@ -26,7 +26,7 @@ NODE_EXTRA_CA_CERTS: /etc/cotal/ca.crt
 {{- end }}
 
 {{- if hasPrefix "auth-" $name }}
-COTAL_AUTH_ROLES: {{ trimPrefix "auth-" $name }}
+COTAL_AUTH_ROLES: {{ if eq $name "auth-edge" }}edge{{ else }}primary{{ end }}
 COTAL_AUTH_POLICY: {{ if .Values.auth.issuer }}granted{{ else }}auto{{ end }}
 COTAL_AUTH_DEV_ISSUER: {{ .Values.auth.devIssuer }}
 COTAL_SPACE_AUTH: {{ .Values.auth.mode | default "user" }}
@@ -35,9 +35,9 @@ COTAL_IDP_AUDIENCE: {{ quote .Values.auth.audience }}
 {{- end }}
 
 {{- if eq $name "auth-edge" }}
-COTAL_AUTH_FACE: {{ include "cotal.listeners" (list . 7480) }}
-COTAL_AUTH_FACE_CAPABILITY: /keys/{space}/face.capability
-COTAL_AUTH_FACE_FILE: /tmp/exchange-{space}.json
+COTAL_AUTH_LOOPBACK: {{ include "cotal.listeners" (list . 7480) }}
+COTAL_AUTH_LOOPBACK_SECRET_FILE: /keys/{space}/face.capability
+COTAL_AUTH_LOOPBACK_FILE: /tmp/exchange-{space}.json
 {{- if or .Values.exchange.tlsSecret .Values.exchange.proxies }}
 COTAL_AUTH_PUBLIC: {{ include "cotal.listeners" (list . 8443) }}
 COTAL_AUTH_PUBLIC_PROXIES: {{ join "," .Values.exchange.proxies | quote }}
