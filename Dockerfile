@@ -98,10 +98,10 @@ FROM $KIND
 LABEL org.opencontainers.image.title="cotal" \
       org.opencontainers.image.description="Services and CLI of Cotal, which lets AI agents work as a team" \
       org.opencontainers.image.licenses="Apache-2.0"
-# deploy/rollback keeps the data only between images of the same format, and first looks for uses of the features that the
-# older image lacks (cli/deployment/release/data-features.ts).
-LABEL cotal-data-format="9" \
-      cotal-data-features="a2a conversations count-usage json-schema large-programs mcp-publications no-pass-on one-replica pool-targets requests role-limits stored-publications substitute-actors unattended-services"
+# cotal-data-format: raise it in each release that adds a migration. deploy/rollback keeps the data only within one format.
+# cotal-rolling-from: the previous release. From an older one, deploy/upgrade stops all daemons first.
+LABEL cotal-data-format="10" \
+      cotal-rolling-from="0.9.0"
 ENV NODE_ENV=production \
     NODE_COMPILE_CACHE=/app/.compiled \
     # Return large buffers to the kernel after a burst of load (launcher/processes/daemon-memory.ts).

@@ -257,7 +257,7 @@ services:
   workflow:
     <<: *daemon
     command: [node, --max-semi-space-size=16, services/workflow/main.ts]
-    # deploy/upgrade never runs hosts with different values together. Those of 0.5.0 would take each other's runs.
+    # deploy/upgrade never runs hosts with different values together. Raise it if they would take each other's runs.
     labels: { cotal-compatibility: "2" }
     environment:
       <<: *space
@@ -287,15 +287,6 @@ services:
 
   a2a:
     <<: *daemon
-    # The images of 0.7.0 and earlier lack this daemon. After a rollback to one, the container only answers its health check.
-    entrypoint:
-      - sh
-      - -c
-      - |
-        [ ! -e services/a2a ] || exec "$$@"
-        echo "This release has no A2A server. The service triggers serves its publications."
-        exec node -e 'http.createServer((_, reply) => reply.writeHead(200, { "content-type": "text/plain" }).end()).listen(9464)'
-      - a2a
     command: [node, --max-semi-space-size=8, services/a2a/main.ts]
     # The proxy moves its calls to another instance at once. Those that came directly get this long to finish.
     stop_grace_period: 35s

@@ -76,7 +76,7 @@ manager_image() { lenient_config manager | sed -n '/^  manager:$/,/^  [a-z]/s/^ 
 image_label() { docker image inspect --format "{{index .Config.Labels \"$2\"}}" "$1"; }
 
 # Usage: has_steps IMAGE
-# False for the versions before 0.5.0.
+# Whether the image has the program that runs the steps. One from which a deployment upgrades may lack it.
 has_steps() { docker run --rm --network none "$1" test -e cli/deployment/main.ts; }
 
 # If .env names one image for all services, both `trust` and `manager` can build it. The scripts use only the manager,

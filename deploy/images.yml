@@ -1,8 +1,8 @@
 # Parts of docker-compose.yml that depend on which variables .env sets. This is not an overlay.
 #
 # Compose has no conditions, so docker-compose.yml extends the service whose name ends in what is set: `-manager` for
-# COTAL_IMAGE, `-core` for COTAL_CORE_IMAGE, and `-base` for COTAL_MANAGER_BASE_IMAGE. A deployment from before there
-# were two images has neither of the last two, and its overlays may need Git and the added packages in any service.
+# COTAL_IMAGE, `-core` for COTAL_CORE_IMAGE, and `-base` for COTAL_MANAGER_BASE_IMAGE. Without the last two, a
+# deployment's overlays may need Git and the added packages in any service.
 services:
   # Anyone can publish an image under the default names, so they are never pulled.
   policy: &never

@@ -51,15 +51,17 @@ start_brokers() {
 }
 
 # Usage: back_up IMAGE DIRECTORY
+# An image without steps cannot take a backup, so the planner's takes it instead.
 back_up() {
   if has_steps "$1"; then image=$1; else image=$planner; fi
   with_core_image "$image" deploy/backup "$2"
 }
 
-# Usage: upgrade_containers OLD_IMAGE
-# Before 0.5.0, other services had some of the ports, so the containers cannot be replaced one at a time.
-upgrade_containers() {
-  if has_steps "$1"; then roll_out; else docker compose up --detach --wait >&2; fi
+stop_and_replace_containers() {
+  plan_rollout stop-first
+  echo "Stopping all daemons. The spaces are unavailable until the new ones have started."
+  stop_substitutes
+  follow_plan
 }
 
 return_containers() {
@@ -77,13 +79,6 @@ with_core_image() (
   "$@"
 )
 
-# Usage: check_data IMAGE FEATURE...
-check_data() {
-  image=$1
-  shift
-  with_core_image "$image" step spaces release check-data "$@"
-}
-
 check_commit() {
   git update-index -q --refresh && git read-tree --dry-run -m -u HEAD "$1^{commit}"
 }
@@ -99,14 +94,6 @@ copy_files() {
   # A copy of a deployment's directory must not bring its settings back.
   { echo .git && sed -n 's#/$##; s#^/#./#; /^[^#!]/p' .gitignore; } >"$facts/own-files"
   tar -c -C "$1" --exclude-from="$facts/own-files" . | tar -xm
-}
-
-# Usage: change_files COMMAND...
-# The Compose files that the command brings back may have another name for the manager's image.
-change_files() {
-  former_name=$(manager_image)
-  "$@"
-  [ "$(manager_image)" = "$former_name" ] || docker tag "$former_name" "$(manager_image)"
 }
 
 describe_backup() {
@@ -161,9 +148,7 @@ take_action() {
     back-up) back_up $2 ;;
     try-back-up) back_up $2 || echo "Continuing the unfinished upgrade without a further backup." ;;
     back-up-current) deploy/backup || fail "nothing was changed; to go back without this backup, add --no-backup" ;;
-    check-data) check_data $2 || fail "nothing was changed; to go back all the same, add --force or --restore" ;;
     check-commit) check_commit "$2" || fail "Git cannot check out $2; name that version's commit or files with --to" ;;
-    require-steps) has_steps "$2" || fail "versions before 0.5.0 cannot restore a deployment's backup" ;;
     describe-backup) describe_backup "$2" ;;
     count-losses) step spaces count-losses || echo "The spaces did not answer, so the loss cannot be counted." ;;
     confirm) confirm ;;
@@ -175,13 +160,13 @@ take_action() {
     mark-finished) mark_finished ;;
     delete-data) delete_data ;;
     restore-image-names) planner_step release restore-image-names ;;
-    check-out) change_files check_out "$2" ;;
-    copy-files) change_files copy_files "$2" ;;
+    check-out) check_out "$2" ;;
+    copy-files) copy_files "$2" ;;
     generate) generate ;;
-    upgrade-containers) upgrade_containers "$2" ;;
+    replace-containers) roll_out ;;
+    stop-and-replace-containers) stop_and_replace_containers ;;
     return-containers) return_containers ;;
     restore-backup)
-      scale_options=$2
       # shellcheck disable=SC2119 # The runs resume.
       restore_backup
       ;;

@@ -3,6 +3,8 @@
 # Lists of container ids, services and machines have no special characters, and are split on purpose. Commands in single
 # quotes are for a container's shell.
 # shellcheck disable=SC2016,SC2046,SC2086
+. deploy/migrations/manager-image.sh
+
 facts=.cotal/deploy
 HEALTH_SECONDS=300
 # A broker may first have to copy all the data.
@@ -23,22 +25,6 @@ begin_change() {
   [ -n "$project" ] || fail "Compose cannot read its files"
   adopt_manager_image
 }
-
-# Up to 0.8.0, the manager's image was cotal:local in every project. This gives it the project's own name.
-adopt_manager_image() {
-  [ "$project" != cotal ] && [ -z "$(image_id broker "$project:local")" ] || return 0
-  [ "$(manager_image)" = "$project:local" ] || return 0
-  for id in $(containers_on broker manager | head -n 1); do
-    if docker tag "$(docker inspect --format '{{.Image}}' "$id")" "$project:local" 2>/dev/null; then return 0; fi
-  done
-  # Another project may have built that image since.
-  if own_build=$(build_of "$(core_image)") && [ "$(build_of cotal:local)" = "$own_build" ]; then
-    docker tag cotal:local "$project:local"
-  fi
-}
-
-# Prints the digest of an image's source, or `none` for a version without one. Fails if the image is missing.
-build_of() { docker run --rm --pull never --network none "$1" sh -c 'cat .cotal-build || echo none' 2>/dev/null; }
 
 end_change() {
   [ $? = 0 ] || [ -z "$advice" ] || echo "$advice" >&2
@@ -70,7 +56,7 @@ mark_finished() { mark_unfinished ''; }
 
 require_current_image() {
   [ -n "$(image_id broker "$(core_image)")" ] || fail "the images are missing; run docker compose up -d --wait first"
-  has_current_image || fail "the images are of another version than this checkout; run deploy/upgrade first"
+  has_current_image || fail "the images are of another version than this checkout; run deploy/upgrade first, or check their version out"
 }
 
 require_machines() {
@@ -231,6 +217,7 @@ follow_plan() {
     title=$service
     [ "$machine" = broker ] || title="$service on the machine $machine"
     case $verb in
+      stop) docker_on "$machine" stop "$container" >/dev/null ;;
       remove) remove "$container" ;;
       start)
         create
@@ -249,10 +236,8 @@ follow_plan() {
   done 3<$facts/plan </dev/null
 }
 
-# Tells the proxy how many instances there are to be, so that those which are removed next raise no alert. The images of
-# 0.8.0 and earlier do not count them.
+# Tells the proxy how many instances there are to be, so that those which are removed next raise no alert.
 announce_instances() {
-  [ -e $facts/instances.json ] || return 0
   quietly run --rm --no-deps -T --user root --entrypoint sh spaces \
     -c 'umask 022 && cat >/status/instances.new && mv /status/instances.new /status/instances.json' <$facts/instances.json ||
     echo "Cannot record the numbers of instances, so CotalInstanceLost may fire for those that are removed." >&2
@@ -261,7 +246,6 @@ announce_instances() {
 # Usage: plan_rollout [SELECTION...]
 plan_rollout() {
   describe_machines
-  rm -f $facts/ports
   step_without_service plan "$@"
   check_ports "$(core_image)"
 }
@@ -292,7 +276,7 @@ check_machines() {
 }
 
 # Usage: restore_backup [--keep-paused] [--keep-caller-tokens]
-# Fills empty volumes from $backup, and starts everything. On one machine, it also works with the images of 0.5.0.
+# Fills empty volumes from $backup, and starts everything.
 # shellcheck disable=SC2094,SC2120 # It only reads the archives, and its options are optional.
 restore_backup() {
   if [ -n "$(other_machines)" ]; then roll_out brokers; else docker compose up --detach --wait $(services "$BROKERS") >&2; fi
@@ -303,7 +287,7 @@ restore_backup() {
   step spaces restore "$@"
   backup=''
   # The listener and the notifier start last, when they have their identities again.
-  COMPOSE_PROFILES='' docker compose up --detach --wait ${scale_options:-} >&2
+  COMPOSE_PROFILES='' docker compose up --detach --wait >&2
   step cli resume "$@"
   clients=$(services 'triggers|notifier')
   [ -z "$clients" ] || docker compose up --detach --wait --no-deps $clients >&2

@@ -112,13 +112,13 @@ tests:
               summary: "No provisioner instance is running for the space lab"
               runbook: docs/operate/alerts.md#cotaldaemonmissing
 
-  - name: CotalDaemonMissing, for the A2A server, but not while a container of an earlier release stands in for it
+  - name: CotalDaemonMissing, for the A2A server
     interval: 15s
     input_series:
       - { series: 'cotal_provisioner_check_state{job="provisioner", check="loop:space:lab"}', values: "1x20" }
       - { series: 'cotal_delivery_check_state{job="delivery", check="loop:space:lab"}', values: "1x20" }
       - { series: 'cotal_serving_check_state{job="serving", check="loop:space:lab"}', values: "1x20" }
-      - { series: 'up{job="a2a", instance="a"}', values: "1x8 stale" }
+      - { series: 'cotal_a2a_check_state{job="a2a", check="loop:space:lab"}', values: "1x8 stale" }
     alert_rule_test:
       - eval_time: 2m
         alertname: CotalDaemonMissing

@@ -19,19 +19,15 @@ groups:
           summary: "Cannot scrape {{ $labels.job }} {{ $labels.instance }}"
           runbook: docs/operate/alerts.md#cotaldaemondown
       - alert: CotalDaemonMissing
-        # Each daemon has a check for each of its spaces. Every space needs the first three daemons, and one in which
-        # users sign in, or that one of the other four serves, also needs those four. Every space needs the A2A server
-        # too, unless its container only stands in for it, with an image from before that daemon.
+        # Each daemon has a check for each of its spaces. Every space needs the first four daemons, and one in which
+        # users sign in, or that one of the other four serves, also needs those four.
         expr: |
           group by (job, space) (label_replace(
             (
               label_replace(group by (check) ({__name__=~"cotal_[a-z0-9]+_check_state", check=~"loop:space:.+"}), "job", "provisioner", "", "")
               or label_replace(group by (check) ({__name__=~"cotal_[a-z0-9]+_check_state", check=~"loop:space:.+"}), "job", "delivery", "", "")
               or label_replace(group by (check) ({__name__=~"cotal_[a-z0-9]+_check_state", check=~"loop:space:.+"}), "job", "serving", "", "")
-              or (
-                label_replace(group by (check) ({__name__=~"cotal_[a-z0-9]+_check_state", check=~"loop:space:.+"}), "job", "a2a", "", "")
-                unless on () (up{job="a2a"} == 1 unless on (instance) cotal_a2a_check_state)
-              )
+              or label_replace(group by (check) ({__name__=~"cotal_[a-z0-9]+_check_state", check=~"loop:space:.+"}), "job", "a2a", "", "")
               or (
                 label_replace(group by (check) ({__name__=~"cotal_[a-z0-9]+_check_state", check=~"loop:space:.+"}), "job", "auth-plane", "", "")
                 or label_replace(group by (check) ({__name__=~"cotal_[a-z0-9]+_check_state", check=~"loop:space:.+"}), "job", "auth-edge", "", "")

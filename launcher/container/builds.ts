@@ -2,7 +2,7 @@
 import { z } from "zod";
 import { DAEMONS, DAEMON_NAMES } from "../../shared/identity/keys/daemons.ts";
 
-/** `build` is the digest of the image's source. Versions up to 0.6.0 report none. */
+/** `build` is the digest of the image's source. It is absent for a daemon that is up and has no `cotal_build_info`. */
 export const RunningBuild = z.object({ service: z.string(), build: z.string().optional() });
 export type RunningBuild = z.infer<typeof RunningBuild>;
 

@@ -2,7 +2,6 @@
 import { readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
-import { findUses } from "../../cli/deployment/release/check-data.ts";
 import { managerEnv } from "../../launcher/stack/managed-agents.ts";
 import { daemonEnv } from "../../launcher/stack/settings.ts";
 import { AgentFile } from "../../services/manager/runner/files.ts";
@@ -106,13 +105,9 @@ beforeAll(async () => {
 }, 300_000);
 afterAll(() => space?.stop());
 
-const rollbackObstacles = () =>
-  findUses({ state: space.state, server: String(space.servers[0]), space: "main" }, ["substitute-actors"]);
-
 test("a moved run's agent keeps its name under another actor, and its predecessor cannot sign in", async () => {
   const predecessor = await moveTo("second");
   expect((await space.agents.get(name)).actor).toMatch(`${name}__`);
-  expect(await rollbackObstacles()).toEqual([expect.stringContaining(name)]);
   await space.approvals.approve(await question("moved"));
   expect((await question("Reply")).approval.prompt).toBe(`Reply from ${name}`);
   await expect(connect(predecessor)).rejects.toMatchObject({

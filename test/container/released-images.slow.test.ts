@@ -121,20 +121,3 @@ test("building trust gives an overlay's service Git and the added packages", { t
   const label = '{{index .Config.Labels "com.docker.compose.service"}}';
   expect((await execa`docker image inspect --format ${label} ${project}:one`).stdout).toBe("trust");
 });
-
-describe("the manager's image of a project that 0.8.0 started", () => {
-  const project = `cotal-test-${process.pid}`;
-  const [own, other] = [`${project}:local`, `${project}:other`];
-  const idOf = async (image: string) =>
-    (await execa({ reject: false })`docker image inspect -f {{.Id}} ${image}`).stdout;
-
-  test("is named as in the Compose files that a rollback brings back", async () => {
-    const { root, remove } = checkout();
-    onTestFinished(async () => (remove(), void (await execa({ reject: false })`docker image rm ${own} ${other}`)));
-    await execa({ input: Buffer.alloc(1024) })`docker import - ${own}`;
-    const script = `. deploy/common.sh; . deploy/release.sh; change_files sed -i 's/}:local}/}:other}/' docker-compose.yml`;
-    await execa({ cwd: root, env: { COMPOSE_PROJECT_NAME: project } })`sh -c ${script} deploy/rollback`;
-    expect(await idOf(other)).toMatch(/^sha256:/);
-    expect(await idOf(other)).toBe(await idOf(own));
-  });
-});

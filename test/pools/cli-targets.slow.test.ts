@@ -1,7 +1,6 @@
-/** Pool items with targets in a space with sign-in, where the auth service retires: the CLI, a backup and a rollback. */
+/** Pool items with targets in a space with sign-in, where the auth service retires: the CLI and a backup. */
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { findUses } from "../../cli/deployment/release/check-data.ts";
 import { bucketOf } from "../../shared/core/broker/storage/bucket.ts";
 import { ledgerKey } from "../../shared/identity/rows/ledger.ts";
 import { signedIn } from "../../shared/local/signed-in.ts";
@@ -31,15 +30,10 @@ async function newActor(actor: string) {
   return { ...me.principal, lifecycleUid: me.uid };
 }
 
-const rollbackUses = () =>
-  findUses({ state: space.state, operatorState: space.state, server: `127.0.0.1:${space.port}`, space: "main" }, [
-    "pool-targets",
-  ]);
 const items = async () => (await space.json("pool", endpoint)).filter(({ kind }) => kind === "item");
 
 test("W131.11 revoking an actor ends all its items before the command returns, and a restore keeps their results", async () => {
   const [ann, bob] = [await newActor("ann"), await newActor("bob")];
-  expect(await rollbackUses()).toEqual([]);
   for (const { owner, actor, lifecycleUid } of [ann, bob]) {
     const target = ["--target", `${owner}.${actor}`, "--uid", lifecycleUid, "--mode", "owner"];
     await space.json(
@@ -62,9 +56,7 @@ test("W131.11 revoking an actor ends all its items before the command returns, a
     user.submit(endpoint, "audit", "x", { target: { mode: "owner", ...ann }, deadlineMs: 60_000 }),
   );
   const goals = await Promise.all(more);
-  await expect
-    .poll(rollbackUses)
-    .toEqual([expect.stringContaining(`${endpoint} audit has unfinished items with a target (152)`)]);
+  await expect.poll(items).toHaveLength(152);
 
   await space.json("actor", "revoke", "ann");
   expect(await items()).toMatchObject([{ id: "bob", target: bob }]);
@@ -73,7 +65,6 @@ test("W131.11 revoking an actor ends all its items before the command returns, a
   const folder = join(space.root, "backup");
   await space.json("backup", "main", folder);
   await space.json("goal", "cancel", "bob", "--as", "user");
-  expect(await rollbackUses()).toEqual([]);
   const restored = await startLocalSpace("--space", "other");
   onTestFinished(restored.stop);
   await restored.json("restore", folder);

@@ -2,7 +2,6 @@
 import { copyFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
-import { findUses } from "../../cli/deployment/release/check-data.ts";
 import { tryReadFile } from "../../shared/core/files.ts";
 import { freePort } from "../support/broker/nats-server.ts";
 import { withDaemons } from "../support/programs/cli.ts";
@@ -46,7 +45,6 @@ async function startVersion(version: Version, home: string, ...serviceArgs: stri
   return {
     ...cli,
     warnings: up.stderr,
-    rollbackObstacles: () => findUses({ state: cli.state, server: `127.0.0.1:${port}`, space: "main" }, ["no-pass-on"]),
     addCaller: async (actor: string) => {
       await cli.json("actor", "grant", actor, "--capability", "run");
       await cli.json("whoami", "--as", actor);
@@ -146,9 +144,7 @@ describe.runIf(hasRelease)("a service's caller", { timeout: 600_000 }, () => {
       for (const text of ["early (no longer", "late (still", `cotal service pass-on ${NOTES} off`])
         expect(output).toContain(text);
     }
-    expect(await upgraded.rollbackObstacles()).toEqual([]);
     expect(await upgraded.json("service", "pass-on", NOTES, "off", "--operator")).toHaveLength(2);
-    expect(await upgraded.rollbackObstacles()).toEqual(Array(2).fill(expect.stringContaining(NOTES)));
     expect([await upgraded.callWrites("late"), await upgraded.runWrites("late")]).toEqual([true, false]);
     expect((await upgraded.run("doctor")).stderr).not.toContain("pass-on");
 

@@ -5,7 +5,6 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { execa } from "execa";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
-import { findUses } from "../../cli/deployment/release/check-data.ts";
 import { deferred } from "../../shared/core/async/deferred.ts";
 import { signedIn } from "../../shared/local/signed-in.ts";
 import { launcherPaths } from "../../shared/local/state-folder.ts";
@@ -47,8 +46,6 @@ async function json(...args) {
 const user = () => signedIn({ actor: "cli", state: space.state });
 const listed = async (endpoint) => (await json("service", "list")).filter((one) => one.endpoint === endpoint);
 const call = (endpoint) => cotal("call", endpoint, "upper", "--args", '"a call"', "--as", "cli");
-const rollbackObstacles = () =>
-  findUses({ state: space.state, server: space.url, space: "main" }, ["unattended-services"]);
 
 async function assigned(label) {
   await json("endpoint", "assign", `com.example.${label}`, "--owner", "me");
@@ -162,11 +159,9 @@ test.each(PROGRAMS)(
     expect(await listed(endpoint)).toMatchObject([
       { instanceId, state: "ready", host: `${owner}.cli`, unattended: true },
     ]);
-    expect(await rollbackObstacles()).toEqual([expect.stringContaining(`${endpoint} (default) would stop`)]);
 
     await json("service", "revoke", endpoint);
     expect(await second.ended).toContain(`the service ${endpoint} was revoked`);
-    expect(await rollbackObstacles()).toEqual([]);
   },
   120_000,
 );

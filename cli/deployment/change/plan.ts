@@ -3,7 +3,8 @@
  *
  * Invariants
  * 1. A running container whose image, settings and mounted files are current is left alone.
- * 2. Healthy containers are replaced one at a time, and each replacement must be healthy before the next begins.
+ * 2. Except in `planStopFirst`, healthy containers are replaced one at a time, and each replacement must be healthy before
+ *    the next begins.
  * 3. A healthy broker of a cluster is stopped only while every replica is current.
  * 4. The plan depends only on what runs now, so an interrupted rollout continues where it stopped.
  */
@@ -35,6 +36,7 @@ export type Unit = {
 };
 
 type Verb =
+  | "stop"
   | "remove"
   | "start"
   | "wait"
@@ -76,6 +78,25 @@ export function planRollout(units: readonly Unit[], { backwards = false } = {}):
     ...unwanted.flatMap((unit) => unit.instances.map((each) => remove(unit, each))),
     ...stages.flatMap(planStage),
   ];
+}
+
+/** Stops every outdated container but the brokers, callers first, before anything starts. */
+export function planStopFirst(units: readonly Unit[]): Action[] {
+  const mustStop = ({ kind }: Unit, instance: Instance): boolean =>
+    kind !== FIRST_BROKER && instance.outdated === "definition" && instance.state !== "finished";
+  const stops = units
+    .toSorted((a, b) => rank(b) - rank(a))
+    .flatMap((unit) =>
+      unit.instances
+        .filter((instance) => mustStop(unit, instance))
+        .map(({ id }): Action => ["stop", unit.machine, unit.service, id]),
+    );
+  const stopped = units.map((unit): Unit => {
+    const afterStop = (instance: Instance): Instance =>
+      mustStop(unit, instance) ? { ...instance, state: "stopped" } : instance;
+    return { ...unit, instances: unit.instances.map(afterStop) };
+  });
+  return [...stops, ...planRollout(stopped)];
 }
 
 /** What is not running starts together, because none of a stage's services may be healthy without the others. */

@@ -78,7 +78,6 @@ export function neededPorts(
   });
 }
 
-/** An image of 0.8.0 or earlier writes no such file, and the scripts then check nothing. */
 export function writeNeededPorts(checkout: Checkout, byMachine: ReadonlyMap<string, readonly NeededPort[]>): void {
   const rows = [...byMachine].flatMap(([machine, ports]) =>
     ports.map(({ service, publish, setting = "-", rival = "-" }) => [machine, service, publish, setting, rival]),

@@ -15,7 +15,7 @@ import {
   serviceOf,
   writeFact,
 } from "../docker-facts.ts";
-import { type Instance, type Unit, planRollout } from "./plan.ts";
+import { type Instance, type Unit, planRollout, planStopFirst } from "./plan.ts";
 import { type NeededPort, neededPorts, writeNeededPorts } from "./ports.ts";
 
 /** The services that the brokers need in order to start. */
@@ -89,7 +89,7 @@ function unitsOn(checkout: Checkout, machine: string): Selectable[] {
   });
 }
 
-/** The arguments are nothing or `backwards` for every service, `brokers`, `space NAME`, or `daemons NAME=COUNT...`. */
+/** The arguments are nothing, `backwards` or `stop-first` for every service, `brokers`, `space NAME`, or `daemons NAME=COUNT...`. */
 function selector([scope, ...names]: readonly string[]): (unit: Selectable) => boolean {
   if (scope === "brokers") return ({ kind }) => BROKER_KINDS.includes(kind);
   if (scope === "space") return ({ space }) => space === names[0];
@@ -106,9 +106,10 @@ function portsOn(checkout: Checkout, machine: string, units: readonly Unit[]): N
 export function writePlan(checkout: Checkout, args: readonly string[]): void {
   const machines = parseRows(readFact(checkout, "machine-names")).flat();
   const units = machines.flatMap((machine) => unitsOn(checkout, machine)).filter(selector(args));
-  const rows = planRollout(units, { backwards: args[0] === "backwards" }).map((action) =>
-    action.filter((field) => field !== undefined),
-  );
+  const [scope] = args;
+  const actions =
+    scope === "stop-first" ? planStopFirst(units) : planRollout(units, { backwards: scope === "backwards" });
+  const rows = actions.map((action) => action.filter((field) => field !== undefined));
   writeFact(checkout, "plan", formatRows(rows));
   writeNeededPorts(checkout, new Map(machines.map((machine) => [machine, portsOn(checkout, machine, units)])));
 }

@@ -6,13 +6,11 @@ import { type Release, type Upgrade, tagOf } from "./release.ts";
 /** Only an action's single argument may contain spaces. */
 export type Action =
   | readonly ["print", text: string]
-  | readonly ["pull" | "pull-if-missing" | "untag" | "require-steps" | "upgrade-containers", image: string]
+  | readonly ["pull" | "pull-if-missing" | "untag", image: string]
   | readonly ["tag", image: string, name: string]
   | readonly ["build", ...services: string[]]
   | readonly ["back-up" | "try-back-up", image: string, directory: string]
-  | readonly ["check-data", image: string, ...features: string[]]
   | readonly ["describe-backup" | "check-commit" | "check-out" | "copy-files", target: string]
-  | readonly ["restore-backup", ...composeOptions: string[]]
   | readonly [
       | "start-brokers"
       | "count-losses"
@@ -24,11 +22,19 @@ export type Action =
       | "delete-data"
       | "restore-image-names"
       | "generate"
-      | "return-containers",
+      | "replace-containers"
+      | "stop-and-replace-containers"
+      | "return-containers"
+      | "restore-backup",
     ];
 
 /** What the action `record` stores. Until then, a failure leaves the deployment as it was. */
-export type Outcome = { readonly release: Release; readonly upgrade?: Upgrade | undefined };
+export type Outcome = {
+  readonly release: Release;
+  readonly upgrade?: Upgrade | undefined;
+  /** True after a rollback to another data format. That release cannot read what this one stores about a release. */
+  readonly hasOtherFormat?: boolean | undefined;
+};
 
 export type Plan = Outcome & { readonly actions: readonly Action[] };
 

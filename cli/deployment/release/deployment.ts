@@ -1,6 +1,6 @@
 /** What the planners know about a deployment, and which releases they find in it. */
 import type { Project } from "../docker-facts.ts";
-import { type Labels, type Release, type ReleaseImage, type Upgrade, releaseOf } from "./release.ts";
+import { type Labels, type Release, type ReleaseImage, type Upgrade, canRunTogether, releaseOf } from "./release.ts";
 
 export type Deployment = {
   readonly project: Project;
@@ -99,6 +99,10 @@ export function currentRelease(deployment: Deployment): Release | undefined {
     return stored.find((image) => image.role === role && labels.has(image.id)) ?? { name, id: imageIds.get(name) };
   });
 }
+
+/** Whether containers can be replaced one at a time. False also if an image is gone, because its version is then unknown. */
+export const isRolling = ({ labels }: Deployment, older: Release, newer: Release): boolean =>
+  canRunTogether(labels.get(older.core) ?? {}, labels.get(newer.core) ?? {});
 
 const hasDaemons = ({ containers }: Deployment): boolean => containers.some(({ service }) => service === CORE_SERVICE);
 

@@ -1,4 +1,5 @@
 /** Plans how a release's images are built or pulled, tagged and removed. No name that a container uses is built. */
+import { isObsoleteTag } from "../migrations/images.ts";
 import { type Action, keepImages, refusal } from "./actions.ts";
 import {
   type Deployment,
@@ -10,7 +11,6 @@ import {
   releaseRepository,
 } from "./deployment.ts";
 import { type Release, tagOf } from "./release.ts";
-import { isKeptByEarlierRelease } from "./compat.ts";
 
 /** A Compose overlay that sends each build to its `buildTag`. */
 export function buildOverlay({ project }: Deployment): { services: Record<string, { image: string }> } {
@@ -70,10 +70,10 @@ export function planCleanUp({ project, imageIds }: Deployment, kept: readonly Re
   const repository = releaseRepository(project);
   const wanted = kept.flatMap((release) => release.images.map((image) => tagOf(repository, release, image)));
   return [...imageIds.keys()]
-    .filter((name) => name.startsWith(`${repository}:`) || isKeptByEarlierRelease(project, name))
+    .filter((name) => name.startsWith(`${repository}:`) || isObsoleteTag(project.name, name))
     .filter((name) => !wanted.includes(name) && name !== plannerTag(repository))
     .map((name) => ["untag", name]);
 }
 
-/** The image in which `deploy/rollback` plans, because the release to which it goes back may lack those steps. */
+/** The image in which `deploy/rollback` plans, because only the newer release knows which releases it can go back to. */
 export const plannerTag = (repository: string): string => `${repository}:planner`;

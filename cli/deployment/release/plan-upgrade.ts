@@ -5,6 +5,7 @@
  * 1. The names in the Compose files move only after the backup is complete and the way back is recorded.
  * 2. The release that wrote the data takes the backup, so that it can restore it.
  * 3. Repeating an upgrade, finished or not, keeps the way back that was first recorded.
+ * 4. Daemons of a release that is too old for a rolling upgrade all stop before a new one starts, and so before any migration.
  */
 import { type Action, type Plan, keepImages, moveNames, refusal } from "./actions.ts";
 import {
@@ -13,10 +14,11 @@ import {
   currentRelease,
   isBrokerRunning,
   isRestoreUnfinished,
+  isRolling,
   releaseRepository,
 } from "./deployment.ts";
 import { plannerTag } from "./plan-images.ts";
-import { type Release, type Upgrade, featuresMissingFrom, hasSameImages } from "./release.ts";
+import { type Release, type Upgrade, hasSameImages } from "./release.ts";
 
 /** `backup` is the directory for the backup, if one is wanted. */
 export function planUpgrade(deployment: Deployment, backup: string | undefined): Plan {
@@ -28,6 +30,10 @@ export function planUpgrade(deployment: Deployment, backup: string | undefined):
   const actions: Action[] = [["print", `Upgrading to ${release.name}.`], ...keepImages(repository, release)];
   if (upgrade === undefined) actions.push(["print", "There is no earlier release that deploy/rollback could start."]);
   else actions.push(...keepImages(repository, existingImages(deployment, upgrade.from)));
+  // After an interruption, some containers may still run the release from which the first attempt started.
+  const running = upgrade?.stage === "replacing" ? upgrade.from : current;
+  const stopsFirst = running !== undefined && !isRolling(deployment, running, release);
+  if (stopsFirst) actions.push(...announceDowntime(running));
   if (backup !== undefined) actions.push(...planBackup(deployment, current, backup));
   actions.push(
     ["tag", release.core, plannerTag(repository)],
@@ -35,10 +41,15 @@ export function planUpgrade(deployment: Deployment, backup: string | undefined):
     ["mark-unfinished"],
     ...moveNames(release),
     ["generate"],
-    ["upgrade-containers", (current ?? release).core],
+    [stopsFirst ? "stop-and-replace-containers" : "replace-containers"],
   );
   return { release, upgrade, actions };
 }
+
+const announceDowntime = ({ name }: Release): Action[] => [
+  ["print", `${name} is too old for an upgrade without downtime, so all daemons stop before the new ones start.`],
+  ["print", "deploy/rollback cannot go back to that release; see docs/operate/upgrade.md#go-back."],
+];
 
 const existingImages = ({ labels }: Deployment, release: Release): Release => ({
   ...release,
@@ -46,9 +57,8 @@ const existingImages = ({ labels }: Deployment, release: Release): Release => ({
 });
 
 function assertNotOlder(release: Release, current: Release): void {
-  if (release.format > current.format) return;
-  if (release.format === current.format && featuresMissingFrom(release, current).length === 0) return;
-  throw refusal(`${release.name} may not understand the data of ${current.name}`, "to go back, use deploy/rollback");
+  if (release.format >= current.format) return;
+  throw refusal(`${release.name} cannot read the data of ${current.name}`, "to go back, use deploy/rollback --restore");
 }
 
 function planBackup(deployment: Deployment, current: Release | undefined, directory: string): Action[] {
@@ -65,7 +75,7 @@ function planBackup(deployment: Deployment, current: Release | undefined, direct
 }
 
 function wayBack(
-  { upgrade, machines, containers }: Deployment,
+  { upgrade, machines }: Deployment,
   from: Release | undefined,
   to: Release,
   backup: string | undefined,
@@ -73,8 +83,5 @@ function wayBack(
   if (upgrade?.stage === "replacing") return { ...upgrade, to };
   if (from === undefined) return undefined;
   if (hasSameImages(to, from)) return upgrade;
-  const counts = new Map<string, number>();
-  for (const { service } of containers) counts.set(service, (counts.get(service) ?? 0) + 1);
-  const scale = Object.fromEntries([...counts].filter(([, count]) => count > 1));
-  return { stage: "replacing", from, to, backup, machines: [...machines], scale };
+  return { stage: "replacing", from, to, backup, machines: [...machines] };
 }

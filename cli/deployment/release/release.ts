@@ -1,13 +1,16 @@
 /** A release is the set of images that a deployment runs. Its name depends on their ids, so it never means other images. */
 import { createHash } from "node:crypto";
+import gte from "semver/functions/gte.js";
+import valid from "semver/functions/valid.js";
 import { z } from "zod";
+import { hasOwnVersionLabels } from "../migrations/images.ts";
 
 /** Set in the Dockerfile. */
 const ImageLabel = {
   Version: "org.opencontainers.image.version",
   Commit: "org.opencontainers.image.revision",
   DataFormat: "cotal-data-format",
-  DataFeatures: "cotal-data-features",
+  RollingFrom: "cotal-rolling-from",
 } as const;
 
 const ReleaseImage = z.object({
@@ -22,36 +25,41 @@ const ReleaseImage = z.object({
 export type ReleaseImage = z.infer<typeof ReleaseImage>;
 
 export const Release = z.object({
-  /** Such as `0.7.0-5d41402a-7c211433`: the version, the commit, and a digest of the images' ids. */
+  /** `VERSION-COMMIT-DIGEST`, with a digest of the images' ids. */
   name: z.string(),
   commit: z.string().optional(),
   /** The id of the daemons' image. */
   core: z.string(),
-  /** 0 up to version 0.5.0. */
+  /** It rises with each release that adds a migration. 0 for images without the label. */
   format: z.int(),
-  /** The additions to that format which it understands (`data-features.ts`). */
-  features: z.array(z.string()),
   images: z.array(ReleaseImage),
 });
 export type Release = z.infer<typeof Release>;
 
 export type Labels = Readonly<Record<string, string>>;
 
+function originOf(labels: Labels): { readonly version?: string | undefined; readonly commit?: string | undefined } {
+  if (!hasOwnVersionLabels(labels)) return {};
+  return { version: labels[ImageLabel.Version], commit: labels[ImageLabel.Commit] || undefined };
+}
+
+/** Whether the daemons of two core images can run side by side, and with the newer one's Compose files. */
+export function canRunTogether(older: Labels, newer: Labels): boolean {
+  const [version, oldest] = [valid(originOf(older).version), valid(newer[ImageLabel.RollingFrom])];
+  return version !== null && oldest !== null && gte(version, oldest);
+}
+
 /** `labels` are those of the image `core`. */
 export function releaseOf(core: string, labels: Labels, images: readonly ReleaseImage[]): Release {
   const format = Number(labels[ImageLabel.DataFormat] ?? 0);
-  const features = labels[ImageLabel.DataFeatures]?.split(" ").filter((feature) => feature !== "");
-  // An image up to 0.6.0 has the standard labels only if it inherits them from its base.
-  const ownLabels = features === undefined ? {} : labels;
-  const version = ownLabels[ImageLabel.Version] ?? (format === 0 ? "before-0.6.0" : "0.6.0");
-  const commit = ownLabels[ImageLabel.Commit] || undefined;
+  const { version = "unversioned", commit } = originOf(labels);
   const ids = new Set([core, ...images.filter(({ isBuilt }) => isBuilt).map(({ id }) => id)]);
   const digest = createHash("sha256")
     .update([...ids].toSorted().join())
     .digest("hex");
   const shortCommit = commit?.replace(/^[0-9a-f]+/, (hash) => hash.slice(0, 8));
   const name = [version, shortCommit, digest.slice(0, 8)].filter((part) => part !== undefined).join("-");
-  return { name, commit, core, format, features: features ?? [], images: [...images] };
+  return { name, commit, core, format, images: [...images] };
 }
 
 /** The tag that keeps an image, whatever happens to its name in the Compose files. */
@@ -62,9 +70,6 @@ export function tagOf(repository: string, release: Release, { role, id, isBuilt 
 
 export const hasSameImages = (a: Release, b: Release): boolean =>
   a.images.every(({ id }) => b.images.some((image) => image.id === id));
-
-export const featuresMissingFrom = (older: Release, newer: Release): string[] =>
-  newer.features.filter((feature) => !older.features.includes(feature));
 
 /** The last upgrade. It is not in the description, because a restore replaces that, and the images are on this machine. */
 export const UPGRADE_FILE = ".cotal/upgrade.json";
@@ -78,7 +83,5 @@ export const Upgrade = z.object({
   backup: z.string().optional(),
   /** The addresses of the machines at that time. */
   machines: z.array(z.string()),
-  /** The services that had several containers. Version 0.5.0 has no description that would store them. */
-  scale: z.record(z.string(), z.int()),
 });
 export type Upgrade = z.infer<typeof Upgrade>;

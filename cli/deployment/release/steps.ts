@@ -18,19 +18,16 @@ import {
   writeFact,
 } from "../docker-facts.ts";
 import { EnvFile } from "../env-file.ts";
+import { removeObsoleteRecords } from "../migrations/upgrade-records.ts";
 import { type Action, type Plan, refusal } from "./actions.ts";
-import { checkData } from "./check-data.ts";
 import { type Deployment, strayServices } from "./deployment.ts";
 import { buildOverlay, planBuild, planCleanUp, planImages, planTags } from "./plan-images.ts";
 import { type RollbackRequest, dataVolumes, planRollback } from "./plan-rollback.ts";
 import { planUpgrade } from "./plan-upgrade.ts";
 import { Release, UPGRADE_FILE, Upgrade } from "./release.ts";
-import { hasDescription } from "./compat.ts";
 
 /** `deploy/upgrade` creates it before it has an image in which to run a step. */
 const ATTEMPT_FILE = ".cotal/upgrade-attempt";
-/** Where version 0.6.0 recorded its upgrades. */
-const EARLIER_RECORDS = [".cotal/upgrade", ".cotal/deployed-commit"];
 
 /** The setting that names the image of each of these roles. */
 const IMAGE_SETTINGS = new Map([
@@ -45,7 +42,12 @@ const Texts = z.record(z.string(), z.string()).nullish();
 const Images = z.array(z.object({ Id: z.string(), Config: z.object({ Labels: Texts }).nullish() }));
 const Volumes = z.array(z.object({ Name: z.string(), Options: Texts }));
 /** What a plan leaves for the steps that follow it. */
-const Staged = z.object({ release: Release, upgrade: Upgrade.optional(), isHeld: z.boolean() });
+const Staged = z.object({
+  release: Release,
+  upgrade: Upgrade.optional(),
+  hasOtherFormat: z.boolean().optional(),
+  isHeld: z.boolean(),
+});
 type Staged = z.infer<typeof Staged>;
 
 const readList = (checkout: Checkout, name: string): unknown => JSON.parse(readFact(checkout, name) || "[]");
@@ -97,12 +99,14 @@ function readRequest(checkout: Checkout, [files, ...flags]: readonly string[]): 
   };
 }
 
-function store(checkout: Checkout, { release, upgrade, isHeld }: Staged): void {
+function store(checkout: Checkout, { release, upgrade, hasOtherFormat, isHeld }: Staged): void {
   if (upgrade === undefined) rmSync(checkout.path(UPGRADE_FILE), { force: true });
   else checkout.write(UPGRADE_FILE, `${JSON.stringify(upgrade, undefined, 2)}\n`, "public");
   const heldImage = isHeld ? release.core : undefined;
-  if (hasDescription(release)) saveDescription(checkout, { ...readDescription(checkout), release, heldImage });
-  for (const path of [ATTEMPT_FILE, ...EARLIER_RECORDS]) rmSync(checkout.path(path), { recursive: true, force: true });
+  const described = hasOtherFormat === true ? undefined : release;
+  saveDescription(checkout, { ...readDescription(checkout), release: described, heldImage });
+  rmSync(checkout.path(ATTEMPT_FILE), { force: true });
+  removeObsoleteRecords(checkout);
 }
 
 function finish(checkout: Checkout, deployment: Deployment, { keepsWayBack }: { keepsWayBack: boolean }): Action[] {
@@ -184,8 +188,6 @@ export async function runReleaseStep(
       return writeFact(checkout, "actions", formatRows(plan(checkout, args)));
     case "record":
       return store(checkout, readStaged(checkout));
-    case "check-data":
-      return checkData(checkout, args, out);
     case "data-volumes":
       return out.lines(...dataVolumes(readProject(checkout, "project.json")));
     case "restore-image-names":

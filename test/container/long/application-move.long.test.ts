@@ -103,16 +103,15 @@ describe.skipIf(!hasRelease)("an application", () => {
     expect([await ids(), existsSync(join(root, "backups"))]).toEqual([before, false]);
   });
 
-  test("upgrades and goes back without using or changing the image of another project", async () => {
+  test("upgrades without using or changing the image of another project", async () => {
     const released = await managerImage();
     await execa({ input: Buffer.alloc(1024) })`docker import - ${SHARED_NAME}`;
     const foreign = await idOf(SHARED_NAME);
 
     await shell("cotal/deploy/upgrade");
     expect([released, foreign]).not.toContain(await managerImage());
-    await shell("cotal/deploy/rollback --yes");
-    expect(await managerImage()).toBe(released);
-    await shell(`cotal/deploy/upgrade --no-backup; ${UP}`);
+    expect(await shell("cotal/deploy/rollback --yes --restore", 1)).toContain("too old");
+    await shell(UP);
 
     expect(await managerImage()).toBe(await idOf(`${project.name}:local`));
     expect(await idOf(SHARED_NAME)).toBe(foreign);

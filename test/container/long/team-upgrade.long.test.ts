@@ -66,7 +66,7 @@ test(
     const report = await project.shell(blockWith("operate/upgrade.md", "deploy/upgrade"));
 
     expect(report).toMatch(
-      /Added triggers and notify[^]*The backup is in[^]*No problems found.*notifications, triggers/,
+      /Added triggers and notify[^]*The backup is in[^]*Stopping all daemons[^]*No problems found.*notifications, triggers/,
     );
     expect(readdirSync(join(root, "backups"))).toHaveLength(1);
     expect((await project.containers()).filter(({ Image }) => Image === oldImage).map(({ Name }) => Name)).toEqual([]);

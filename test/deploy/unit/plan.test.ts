@@ -1,6 +1,6 @@
 /** The order in which a rollout starts and replaces containers. */
 import { expect, test } from "vitest";
-import { type Instance, type Unit, planRollout } from "../../../cli/deployment/change/plan.ts";
+import { type Instance, type Unit, planRollout, planStopFirst } from "../../../cli/deployment/change/plan.ts";
 
 const CURRENT = { outdated: undefined };
 
@@ -56,6 +56,32 @@ test("a rollback replaces them in the opposite order", () => {
     "manager",
     "provisioner",
   ]);
+});
+
+test("a rollout that stops first stops every outdated container but the brokers, on every machine, before any starts", () => {
+  const units = [
+    unit("broker"),
+    unit("spaces", [{ state: "finished" }], { runsOnce: true }),
+    unit("provisioner", [{}, CURRENT]),
+    unit("delivery-2", [{ state: "unhealthy" }], { machine: "broker-2" }),
+    unit("manager", [{}], { hasAnonymousVolume: true }),
+  ];
+  const actions = planStopFirst(units).filter(([verb]) => !/^(?:wait|report-replaced)$/.test(verb));
+  expect(actions.map(([verb, , service, id]) => `${verb} ${id ?? service}`)).toEqual([
+    "stop manager#0",
+    "stop delivery-2#0",
+    "stop provisioner#0",
+    "remove broker#0",
+    "start broker",
+    "remove spaces#0",
+    "run spaces",
+    "remove provisioner#0",
+    "start provisioner",
+    "remove delivery-2#0",
+    "start delivery-2",
+    "recreate manager",
+  ]);
+  expect(actions[1]).toEqual(["stop", "broker-2", "delivery-2", "delivery-2#0"]);
 });
 
 test("instances that cannot run beside the new version all stop first", () => {

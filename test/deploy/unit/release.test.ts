@@ -1,25 +1,38 @@
 /** The decisions of deploy/upgrade and deploy/rollback. */
-import { readFileSync } from "node:fs";
+import { globSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { execaSync } from "execa";
 import { describe, expect, test } from "vitest";
+import { parse } from "yaml";
 import { Project } from "../../../cli/deployment/docker-facts.ts";
 import type { Plan } from "../../../cli/deployment/release/actions.ts";
-import { DATA_FEATURES } from "../../../cli/deployment/release/data-features.ts";
 import { type Deployment, currentRelease, strayServices } from "../../../cli/deployment/release/deployment.ts";
 import { buildOverlay, planCleanUp, planImages, planTags } from "../../../cli/deployment/release/plan-images.ts";
 import { type RollbackRequest, dataVolumes, planRollback } from "../../../cli/deployment/release/plan-rollback.ts";
 import { planUpgrade } from "../../../cli/deployment/release/plan-upgrade.ts";
 import type { Labels, Upgrade } from "../../../cli/deployment/release/release.ts";
 import { rolloutFindings } from "../../../cli/spaces/doctor/unfinished-rollout.ts";
+import { CHECKOUT, NEWEST_RELEASE, hasRelease } from "../../upgrade/release.ts";
 import { checkoutWith } from "../support.ts";
 
-const SEVENTH = {
-  "cotal-data-format": "9",
-  "cotal-data-features": "large-programs",
-  "org.opencontainers.image.version": "0.7.0",
+const VERSION = "org.opencontainers.image.version";
+const FORMAT_9 = { "cotal-data-format": "9", "cotal-data-features": "requests" };
+const FORMAT_10 = {
+  "cotal-data-format": "10",
+  "cotal-rolling-from": "0.9.0",
+  [VERSION]: "0.10.0",
   "org.opencontainers.image.revision": "0123456789abcdef",
 };
-/** A version's images have the ids `VERSION-core` and `VERSION-manager`. */
-const VERSIONS: Record<string, Labels> = { v5: {}, v6: { "cotal-data-format": "9" }, v7: SEVENTH, v8: SEVENTH };
+/** A version's images have the ids `VERSION-core` and `VERSION-manager`. `v11` is another build of `v10`. */
+const VERSIONS: Record<string, Labels> = {
+  v5: {},
+  // It inherits this version from its base image.
+  v6: { "cotal-data-format": "9", [VERSION]: "24.1.0" },
+  v8: { ...FORMAT_9, [VERSION]: "0.8.0" },
+  v9: { ...FORMAT_9, [VERSION]: "0.9.0" },
+  v10: FORMAT_10,
+  v11: FORMAT_10,
+};
 
 const projectWith = (core = "core:local", policy = "never") =>
   Project.parse({
@@ -72,55 +85,56 @@ const upgraded = (from: string, to: string, more: Partial<Upgrade> = {}): Upgrad
 describe("images", () => {
   test("a build writes no name of the Compose files, and builds a shared image once", () => {
     const manager = { image: "shop-release:build-manager" };
-    expect(buildOverlay(deployment("v6", "v7")).services).toEqual({
+    expect(buildOverlay(deployment("v9", "v10")).services).toEqual({
       trust: { image: "shop-release:build-core" },
       manager,
     });
-    expect(buildOverlay(deployment("v6", "v7", { project: projectWith("cotal:local") })).services).toEqual({ manager });
+    expect(buildOverlay(deployment("v9", "v10", { project: projectWith("cotal:local") })).services).toEqual({
+      manager,
+    });
   });
 
   test("two builds of one commit share a name only if they have the same images", () => {
-    const name = (built: string) => planTags(deployment("v6", built), "hub/cotal").at(-1)?.[1];
-    expect(name("v7")).toMatch(/^hub\/cotal:0\.7\.0-01234567-[0-9a-f]{8}$/);
-    expect(new Set(["v7", "v7", "v8"].map(name)).size).toBe(2);
+    const name = (built: string) => planTags(deployment("v9", built), "hub/cotal").at(-1)?.[1];
+    expect(name("v10")).toMatch(/^hub\/cotal:0\.10\.0-01234567-[0-9a-f]{8}$/);
+    expect(new Set(["v10", "v10", "v11"].map(name)).size).toBe(2);
   });
 
   test("a named release is pulled instead of built, unless Compose would pull another over it", () => {
-    const actions = planImages(deployment("v6", "v7"), "hub/cotal:1").filter(([verb]) => verb !== "tag");
+    const actions = planImages(deployment("v9", "v10"), "hub/cotal:1").filter(([verb]) => verb !== "tag");
     expect(actions).toEqual(
       ["hub/cotal:1-core", "hub/cotal:1-manager", "nats:2"].map((name) => ["pull-if-missing", name]),
     );
-    const pulling = deployment("v6", "v7", { project: projectWith("hub/core", "always") });
+    const pulling = deployment("v9", "v10", { project: projectWith("hub/core", "always") });
     expect(planImages(pulling)).toContainEqual(["pull", "hub/core"]);
     expect(() => planImages(pulling, "hub/cotal:1")).toThrow("would have no effect");
   });
 
   test("only this project's older releases are removed", () => {
-    const { from, to } = upgraded("v7", "v8");
+    const { from, to } = upgraded("v10", "v11");
     const old = ["shop-release:0.6.0-1-core", "shop-kept:1"];
     const kept = [`shop-release:${from.name}-core`, "shop-release:planner", "other-release:1", "core:local"];
     const imageIds = new Map([...old, ...kept].map((name) => [name, "id"]));
-    expect(planCleanUp(deployment("v8", "v8", { imageIds }), [from, to])).toEqual(old.map((name) => ["untag", name]));
+    expect(planCleanUp(deployment("v11", "v11", { imageIds }), [from, to])).toEqual(old.map((name) => ["untag", name]));
   });
 
   test("containers decide which release is current, and without them the description does, unless its format is old", () => {
-    const { from: described } = upgraded("v6", "v7");
-    expect(currentRelease(deployment("v7", "v8", { described }))?.core).toBe("v7-core");
-    expect(currentRelease(deployment("v7", "v8", { described, ...DOWN }))?.core).toBe("v6-core");
-    expect(currentRelease(deployment("v7", "v8", { described: upgraded("v5", "v7").from, ...DOWN }))?.core).toBe(
-      "v7-core",
-    );
+    const { from: described } = upgraded("v10", "v11");
+    expect(currentRelease(deployment("v11", "v11", { described }))?.core).toBe("v11-core");
+    expect(currentRelease(deployment("v11", "v11", { described, ...DOWN }))?.core).toBe("v10-core");
+    const { from: older } = upgraded("v9", "v11");
+    expect(currentRelease(deployment("v11", "v11", { described: older, ...DOWN }))?.core).toBe("v11-core");
   });
 
   test("services that run another release are found", () => {
-    const { from, to } = upgraded("v6", "v7");
-    expect(strayServices(deployment("v7", "v7"), to)).toEqual([]);
-    expect(strayServices(deployment("v7", "v7"), from)).toEqual(["provisioner", "delivery", "manager"]);
+    const { from, to } = upgraded("v9", "v10");
+    expect(strayServices(deployment("v10", "v10"), to)).toEqual([]);
+    expect(strayServices(deployment("v10", "v10"), from)).toEqual(["provisioner", "delivery", "manager"]);
   });
 
-  test("the image's label lists every feature that a rollback can look for", () => {
-    const dockerfile = readFileSync(new URL("../../../Dockerfile", import.meta.url), "utf8");
-    expect(dockerfile).toContain(`cotal-data-features="${Object.keys(DATA_FEATURES).join(" ")}"`);
+  test.runIf(hasRelease)("the image's label names the previous release as the oldest for a rolling upgrade", () => {
+    const { version } = JSON.parse(execaSync({ cwd: CHECKOUT.root })`git show ${NEWEST_RELEASE}:package.json`.stdout);
+    expect(readFileSync(join(CHECKOUT.root, "Dockerfile"), "utf8")).toContain(`cotal-rolling-from="${version}"`);
   });
 });
 
@@ -129,48 +143,71 @@ describe("an upgrade", () => {
     ["running", {}, []],
     ["stopped", DOWN, ["start-brokers"]],
   ])("of a %s deployment moves the names only after the old release's backup", (_state, more, first) => {
-    const plan = planUpgrade(deployment("v6", "v7", more), "backups/1");
+    const plan = planUpgrade(deployment("v9", "v10", more), "backups/1");
     expect(lines(plan).filter((line) => !/^print|shop-release:|nats/.test(line))).toEqual([
       ...first,
-      "back-up v6-core backups/1",
+      "back-up v9-core backups/1",
       "record",
       "mark-unfinished",
-      "tag v7-core core:local",
-      "tag v7-manager cotal:local",
+      "tag v10-core core:local",
+      "tag v10-manager cotal:local",
       "generate",
-      "upgrade-containers v6-core",
+      "replace-containers",
     ]);
-    expect(plan.upgrade).toMatchObject({ from: { core: "v6-core" }, backup: "backups/1" });
+    expect(plan.upgrade).toMatchObject({ from: { core: "v9-core" }, backup: "backups/1" });
   });
 
   test.each([
-    ["replacing", "v8", "v6-core", "backups/1"],
-    ["done", "v7", "v6-core", "backups/1"],
-    ["done", "v8", "v7-core", "backups/2"],
+    ["replacing", "v11", "v9-core", "backups/1"],
+    ["done", "v10", "v9-core", "backups/1"],
+    ["done", "v11", "v10-core", "backups/2"],
   ] as const)("after one that is %s, to %s, can go back to %s", (stage, built, core, backup) => {
-    const { upgrade } = planUpgrade(deployment("v7", built, { upgrade: upgraded("v6", "v7", { stage }) }), "backups/2");
+    const { upgrade } = planUpgrade(
+      deployment("v10", built, { upgrade: upgraded("v9", "v10", { stage }) }),
+      "backups/2",
+    );
     expect(upgrade).toMatchObject({ from: { core }, backup });
+  });
+
+  test.each([
+    ["v5", true],
+    ["v6", true],
+    ["v8", true],
+    ["v9", false],
+    ["v10", false],
+  ])("from %s stops all daemons first: %s", (from, stopsFirst) => {
+    // After an interruption, the provisioner may already be new while other daemons are not.
+    const interrupted = deployment("v11", "v11", { upgrade: upgraded(from, "v11", { stage: "replacing" }) });
+    for (const plan of [planUpgrade(deployment(from, "v11"), "1"), planUpgrade(interrupted, "2")]) {
+      expect(verbs(plan).at(-1)).toBe(stopsFirst ? "stop-and-replace-containers" : "replace-containers");
+      expect(lines(plan).join().includes("all daemons stop")).toBe(stopsFirst);
+    }
+  });
+
+  test("that has finished stops nothing when it is repeated", () => {
+    const plan = planUpgrade(deployment("v10", "v10", { upgrade: upgraded("v8", "v10") }), "2");
+    expect(verbs(plan).at(-1)).toBe("replace-containers");
   });
 
   test("continues without a backup only if its first attempt took one", () => {
     const again = (backup?: string) =>
       verbs(
-        planUpgrade(deployment("v7", "v7", { upgrade: upgraded("v6", "v7", { stage: "replacing", backup }) }), "2"),
+        planUpgrade(deployment("v10", "v10", { upgrade: upgraded("v9", "v10", { stage: "replacing", backup }) }), "2"),
       );
     expect([again("1")[0], again()[0]]).toEqual(["try-back-up", "back-up"]);
   });
 
   test("without the old images needs --no-backup", () => {
-    const bare = deployment("deleted", "v7", DOWN);
+    const bare = deployment("deleted", "v10", DOWN);
     expect(() => planUpgrade(bare, "backups/1")).toThrow("cannot take a backup");
-    expect(planUpgrade(bare, undefined)).toMatchObject({ upgrade: undefined, release: { core: "v7-core" } });
+    expect(planUpgrade(bare, undefined)).toMatchObject({ upgrade: undefined, release: { core: "v10-core" } });
   });
 
   test("refuses an older release, and half-restored data", () => {
-    for (const older of ["v5", "v6"])
-      expect(() => planUpgrade(deployment("v7", older), "1")).toThrow("may not understand");
-    const upgrade = upgraded("v6", "v7", { stage: "restoring" });
-    expect(() => planUpgrade(deployment("v7", "v8", { upgrade, ...DOWN }), "1")).toThrow("has not finished");
+    for (const older of ["v5", "v9"])
+      expect(() => planUpgrade(deployment("v10", older), "1")).toThrow("cannot read the data");
+    const upgrade = upgraded("v9", "v10", { stage: "restoring" });
+    expect(() => planUpgrade(deployment("v10", "v11", { upgrade, ...DOWN }), "1")).toThrow("has not finished");
   });
 });
 
@@ -185,38 +222,41 @@ describe("a rollback", () => {
   };
   const RESTORE = { restores: true };
   const back = (upgrade: Upgrade, request: Partial<RollbackRequest> = {}, more: Partial<Deployment> = {}) =>
-    planRollback(deployment("v8", "v8", { upgrade, ...more }), { ...REQUEST, ...request });
+    planRollback(deployment("v11", "v11", { upgrade, ...more }), { ...REQUEST, ...request });
 
-  test("keeps the data and the checkout, and first looks for the features that the older release lacks", () => {
-    const change = ["confirm", "record", "mark-unfinished", "restore-image-names", "generate", "return-containers"];
-    expect(verbs(back(upgraded("v7", "v8")))).toEqual(change);
-    expect(verbs(back(upgraded("v6", "v8"), {}, DOWN))).toEqual(["start-brokers", "check-data", ...change]);
-    expect(lines(back(upgraded("v6", "v8")))).toEqual(
-      expect.arrayContaining(["check-data v8-core large-programs", "tag v6-core core:local"]),
+  test("to the same data format swaps the images, and keeps the data and the checkout", () => {
+    const plan = back(upgraded("v10", "v11"));
+    expect(verbs(plan).join()).toBe("confirm,record,mark-unfinished,restore-image-names,generate,return-containers");
+    expect(lines(plan)).toContain("tag v10-core core:local");
+  });
+
+  test.each(["done", "replacing"] as const)(
+    "to another format needs --restore, after an upgrade that is %s",
+    (stage) => {
+      const upgrade = upgraded("v9", "v11", { stage });
+      for (const request of [{}, { isForced: true }, { files: "22ad7f66" }])
+        expect(() => back(upgrade, request)).toThrow(/nothing was changed.*format 9 and cannot read format 10/);
+      expect(verbs(back(upgrade, RESTORE)).join()).toBe(
+        "describe-backup,count-losses,confirm,back-up-current,record,delete-data,restore-image-names,generate,restore-backup",
+      );
+    },
+  );
+
+  test("with --to also returns the checkout", () => {
+    const upgrade = upgraded("v9", "v11");
+    expect(lines(back(upgrade, { ...RESTORE, files: "22ad7f66" })).join()).toMatch(
+      /check-commit 22ad7f66.*confirm.*delete-data.*check-out 22ad7f66,generate/,
     );
+    expect(lines(back(upgrade, { ...RESTORE, files: "/old files" }))).toContain("copy-files /old files");
   });
 
-  test("gives the manager's image the project's own name, and leaves cotal:local to other projects", () => {
-    const project = projectWith();
-    Object.assign(project.services["manager"], { image: "shop:local" });
-    const tags = lines(back(upgraded("v7", "v8"), {}, { project })).filter((line) => line.startsWith("tag v7-manager"));
-    expect(tags).toEqual(["tag v7-manager shop:local"]);
-  });
-
-  test("with --force does not claim that nothing is lost", () => {
-    expect(lines(back(upgraded("v6", "v8"))).join()).toContain("Nothing is lost");
-    expect(lines(back(upgraded("v6", "v8"), { isForced: true })).join()).not.toMatch(/Nothing is lost|check-data/);
-  });
-
-  test("to another format restores the backup, with that release's files and scale", () => {
-    expect(lines(back(upgraded("v5", "v8"))).join()).toMatch(
-      /check-commit 92cbe911.*count-losses.*confirm,back-up-current,record,delete-data.*check-out 92cbe911,restore-backup --scale=delivery=2$/,
-    );
-    expect(lines(back(upgraded("v5", "v8"), { files: "/old files" }))).toContain("copy-files /old files");
+  test.each(["v5", "v6", "v8"])("to %s is refused, with the backup that its own checkout can restore", (from) => {
+    const refusal = { message: expect.stringContaining("too old"), next: expect.stringContaining("restore backups/1") };
+    expect(() => back(upgraded(from, "v11"), RESTORE)).toThrow(expect.objectContaining(refusal));
   });
 
   test("continues an interrupted restore, and backs the data up again only if daemons have run since", () => {
-    const upgrade = upgraded("v6", "v8", { stage: "restoring" });
+    const upgrade = upgraded("v9", "v11", { stage: "restoring" });
     expect(verbs(back(upgrade, { plainVolumes: [] }, DOWN)).join()).toContain("confirm,record,delete-data");
     expect(verbs(back(upgrade)).join()).toContain("confirm,back-up-current,record,delete-data");
   });
@@ -225,8 +265,19 @@ describe("a rollback", () => {
     expect(dataVolumes(projectWith())).toEqual(REQUEST.plainVolumes);
   });
 
+  test("deletes every volume of the Compose files that can have a store's data", () => {
+    const files = globSync(["docker-compose.yml", "deploy/*.yml"], { cwd: CHECKOUT.root });
+    const read = (file: string) => parse(readFileSync(join(CHECKOUT.root, file), "utf8"), { logLevel: "error" });
+    const volumes = Object.assign({}, ...files.map((file) => read(file).volumes));
+    const deleted = dataVolumes({ ...projectWith(), volumes });
+    const kept = Object.keys(volumes).filter((name) => !deleted.includes(`shop_${name}`));
+    expect(kept.toSorted().join(" ")).toBe(
+      "alertmanager backup-status grafana prometheus renewer-status team-files team-secrets",
+    );
+  });
+
   test("refuses what it could not complete", () => {
-    const upgrade = upgraded("v6", "v8", { machines: ["10.0.0.1"] });
+    const upgrade = upgraded("v10", "v11", { machines: ["10.0.0.1"] });
     expect(verbs(back(upgrade, RESTORE, { machines: ["10.0.0.1"] }))).toContain("delete-data");
     expect(() => back(upgrade, RESTORE, { machines: ["10.0.0.4"] })).toThrow("has been replaced");
     expect(() => back({ ...upgrade, backup: undefined }, RESTORE)).toThrow("took no backup");
@@ -236,9 +287,9 @@ describe("a rollback", () => {
 
   test("after an upgrade that replaced nothing undoes the one before only with --force", () => {
     const failed = { isAfterFailedUpgrade: true };
-    expect(() => back(upgraded("v7", "v8"), failed)).toThrow("replaced no container");
-    expect(back(upgraded("v7", "v8"), { ...failed, isForced: true }).release.core).toBe("v7-core");
-    expect(back(upgraded("v7", "v8", { stage: "replacing" }), failed).release.core).toBe("v7-core");
+    expect(() => back(upgraded("v10", "v11"), failed)).toThrow("replaced no container");
+    expect(back(upgraded("v10", "v11"), { ...failed, isForced: true }).release.core).toBe("v10-core");
+    expect(back(upgraded("v10", "v11", { stage: "replacing" }), failed).release.core).toBe("v10-core");
   });
 });
 
