@@ -2,7 +2,7 @@
  * Usage: main.ts [NAME KEEP]
  * Takes the backup of `deploy/backup` while everything runs. See "Backups" in ../../README.md.
  *
- * It runs from the checkout, in the image of any release since 0.5.0, so this folder imports only Node's own modules.
+ * It runs from the checkout, in the image of whichever release is deployed, so this folder imports only Node's own modules.
  */
 import { execFileSync, spawnSync } from "node:child_process";
 import * as fs from "node:fs";
