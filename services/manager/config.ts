@@ -1,6 +1,6 @@
 /** Settings of the manager. */
 import { type SettingValues, setting } from "../../shared/daemon/process/config.ts";
-import { STRICT, line, onOff, oneOf, wholeNumber } from "../../shared/daemon/process/settings.ts";
+import { line, onOff, oneOf, wholeNumber } from "../../shared/daemon/process/settings.ts";
 import { defineDaemonConfig } from "../../shared/daemon/config.ts";
 import { ORIGINS_VARIABLE, parseOrigins } from "../../shared/agents/programs/a2a-server.ts";
 import { FORGE_SETTINGS } from "./changes/forge/settings.ts";
@@ -78,10 +78,9 @@ const SETTINGS = {
   execution: setting<"local" | "forward" | "none" | undefined>({
     env: "COTAL_MANAGER_EXECUTION",
     schema: oneOf(["local", "forward", "none"]).optional(),
-    doc: "With `local`, this manager runs agents. With `forward`, it runs none and passes requests to other managers. With `none` and `COTAL_STRICT`, it refuses them; without that, `none` means `forward`. The first start saves whether it runs agents (by default it does), which cannot change afterwards.",
+    doc: "With `local`, this manager runs agents. With `forward`, it runs none and passes requests to other managers. With `none`, it refuses them. The first start saves whether it runs agents (by default it does), which cannot change afterwards.",
     example: "forward",
   }),
-  isStrict: STRICT,
   retire: setting({
     env: "COTAL_MANAGER_RETIRE",
     schema: onOff,

@@ -115,18 +115,13 @@ const TURN = [
   WAITS,
 ] as const;
 
-/** Returns the oldest operation, of a manager or a runner, that ignores none of a turn's arguments. */
-export function turnOperationFor({ files, jsonSchema }: Pick<HostArgs<"turn">, "files" | "jsonSchema">) {
-  if (jsonSchema !== undefined) return "turnWithJsonSchema";
-  return files?.length ? "turnWithFiles" : "turn";
-}
-
 /** The argument and result schemas of each operation. `by` says who asked for it. */
 const OPERATIONS = {
   /**
    * Asks whether this manager could take a spawn, and throws if it cannot run the persona. `hasRun` says whether it has
    * other agents of the same workflow run.
    */
+  /** Only managers of the previous release read `sandbox`. Without it, they refuse to place a sandboxed agent here. */
   offer: [SpawnGoal, z.object({ freeSlots: z.number(), hasRun: z.boolean(), sandbox: z.boolean().optional() })],
   /** `declined` means that this manager is full, or that another one has claimed the goal. */
   launch: [SpawnGoal, z.union([z.enum(["declined", "starting"]), shape.AgentInfo]), WAITS],
@@ -136,12 +131,10 @@ const OPERATIONS = {
   control: [Agent.extend({ action: shape.ControlAction, by: text }), shape.AgentInfo, WAITS],
   steer: [Agent.extend({ ...SteerArgs.omit({ agent: true }).shape, from: text }), SteerAnswer, WAITS],
   despawn: [Agent.extend({ by: text, reason: text }), shape.AgentInfo, WAITS],
-  /** Has its own name because an older manager would ignore the `drainMs` of `despawn`. */
   drain: [Agent.extend({ by: text, reason: text, drainMs: z.int().min(0) }), shape.AgentInfo, WAITS],
   turn: TURN,
-  /** Has its own name because an older manager would ignore the `files` of `turn`. */
+  /** The same as `turn`. Managers of the previous release send these two names during a rolling upgrade. */
   turnWithFiles: TURN,
-  /** The same for `jsonSchema`. It takes `files` too. */
   turnWithJsonSchema: TURN,
   /** Returns whether the file is complete. */
   upload: [UploadArgs.extend({ owner: shape.AgentInfo.shape.owner }), z.boolean()],

@@ -49,7 +49,7 @@ export async function joinSpace(
 ): Promise<JoinedSpace> {
   const { space, servers, log } = scope;
   const settings = settingsFor(space, settingsTemplate);
-  const { instanceId, runsAgents } = claimInstance(scope, settings);
+  const { instanceId, runsAgents } = await claimInstance(scope, settings);
   const instance = await joinWithoutKeys(scope, "supervisor", {
     instanceId,
     onFrontStatus: ({ type }) => {

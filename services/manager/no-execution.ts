@@ -41,7 +41,7 @@ const ANSWERED_WITHOUT_FORWARDING: ReadonlySet<string> = new Set([
   "agent-erase",
 ]);
 
-/** For `execution: none` in strict mode: refuses launches and other work on agents, instead of forwarding them. */
+/** For `execution: none`: refuses launches and other work on agents, instead of forwarding them. */
 export function withoutForwarding(handlers: HandlerTable): HandlerTable {
   return Object.fromEntries(
     Object.entries(handlers).map(([name, handler]) => [

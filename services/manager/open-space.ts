@@ -81,12 +81,7 @@ export async function openSpace(
   void repeatMaintenance(routing, SAMPLE_MS, managerWatch(routing, telemetry));
   void repeatMaintenance(routing, EXPIRY_MS, () => removeExpiredGroups(services.state.assignments));
   const buckets = bucketAccess(scope, instance);
-  const forwards = settings.execution !== "none" || !settings.isStrict;
-  if (forwards && settings.execution === "none") {
-    scope.log.warn("Without COTAL_STRICT, a manager with execution none forwards requests", {
-      next: "set COTAL_MANAGER_EXECUTION=forward to keep that, or COTAL_STRICT=true to refuse them",
-    });
-  }
+  const forwards = settings.execution !== "none";
   if (forwards) void repeatMaintenance(routing, REPAIR_MS, () => removeIdleUploads(buckets));
   const ownReads = instanceReads(local, routing.workspace, (caller) => assertAdmin(routing, caller));
   const handlers = {

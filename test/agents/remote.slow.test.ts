@@ -100,7 +100,7 @@ async function startRemote(options: Pick<RemoteOptions, "register"> & Partial<Re
 beforeAll(async () => {
   addBuiltinEndpoint("auth", AUTHORITY_CLUSTER);
   addBuiltinEndpoint("manager", REMOTE_CLUSTER);
-  space = await startManagedSpace({ COTAL_MANAGER_EXECUTION: "none" }, undefined, ["workflow"]);
+  space = await startManagedSpace({ COTAL_MANAGER_EXECUTION: "forward" }, undefined, ["workflow"]);
   cleanup.defer(space.stop);
   const session = await space.openStranger("ana", CAPABILITIES);
   const link = await startLink(space.port, (close) => cleanup.defer(close));
@@ -121,7 +121,7 @@ beforeAll(async () => {
 
 afterAll(() => cleanup.disposeAsync());
 
-test("W9.21 W9.23 W9.24 W9.25 a manager with execution none starts nothing and resolves no path", async () => {
+test("W9.21 W9.23 W9.24 W9.25 a manager that runs no agents starts nothing and resolves no path", async () => {
   expect(await space.agents.managers()).toMatchObject({
     managers: [{ execution: "none", capacity: 0 }],
     unreachable: [],
@@ -132,7 +132,7 @@ test("W9.21 W9.23 W9.24 W9.25 a manager with execution none starts nothing and r
   for (const cwd of [".", "missing"])
     await expect(space.session.call("manager", "resolve-cwd", { cwd })).rejects.toMatchObject(refusal);
   expect(readdirSync(launcherPaths(space.state).managed("main"))).not.toContain("agents");
-  // Without strict mode it still forwards requests and stores personas.
+  // With execution forward, it still forwards requests and stores personas.
   await expect(space.agents.spawn({ persona: "helper", on: "missing" })).rejects.toMatchObject(NOT_FOUND);
   for (const text of ["---\nagent: scripted\n---\nHello", null])
     expect((await space.session.call("manager", "persona-set", { name: "new", text })).data.changed).toBe(true);
@@ -248,19 +248,19 @@ test.each([
   ["none", "local"],
   ["local", "forward"],
   ["forward", "local"],
-] as const)("W9.22 a manager that was created with execution %s cannot change to %s", (first, second) => {
-  const claim = (execution: "local" | "forward" | "none" | undefined) => {
+] as const)("W9.22 a manager that was created with execution %s cannot change to %s", async (first, second) => {
+  const claim = async (execution: "local" | "forward" | "none" | undefined) => {
     using releases = new DisposableStack();
-    return claimInstance(
-      { onClose: (release) => releases.defer(release) },
+    return await claimInstance(
+      { onClose: (release) => releases.defer(release), log: console },
       { data: join(space.root, first), execution },
     );
   };
-  const created = claim(first);
-  expect(() => claim(second)).toThrow("cannot be changed");
-  expect(claim(undefined)).toEqual(created);
+  const created = await claim(first);
+  await expect(claim(second)).rejects.toThrow("cannot be changed");
+  expect(await claim(undefined)).toEqual(created);
   expect(created.runsAgents).toBe(first === "local");
-  expect(claim(first === "none" ? "forward" : first)).toEqual(created);
+  expect(await claim(first === "none" ? "forward" : first)).toEqual(created);
 });
 
 test("a remote agent takes part in a workflow", () => expectWorkflowTurn(laptop));

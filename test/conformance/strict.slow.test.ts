@@ -65,8 +65,8 @@ test("W133.02 W134.06 W131.07 a strict static space requires digests, repeats no
   await expect(third).rejects.toMatchObject({ code: "failed-precondition", outcome: "not-executed" });
 });
 
-test("W9.23 W9.24 a strict manager with execution none refuses work on agents instead of forwarding it", async () => {
-  const space = await startManagedSpace({ ...STRICT, COTAL_MANAGER_EXECUTION: "none" });
+test("W9.23 W9.24 a manager with execution none refuses work on agents instead of forwarding it", async () => {
+  const space = await startManagedSpace({ COTAL_MANAGER_EXECUTION: "none" });
   onTestFinished(space.stop);
   const { agents, session } = space;
   const refusal = { code: "failed-precondition", message: "this manager runs no agents" };

@@ -59,15 +59,6 @@ test.each(["0.3.0", "0.4.0"] as const)("with the unedited copy from %s", { tags:
   expect(await landTask(`Follow ${version}`)).toEqual({ isBuiltIn: true, screen });
 });
 
-test.each(["examples", "dist/examples"])("%s has the workflows that 0.4.0 shipped", async (folder) => {
-  const examples = join(cotal, "../../cotal", folder, "workflows");
-  const { stdout } = await execa(cotal, ["run", "check", "do.js", "do-plan.js", "--json"], {
-    ...options,
-    cwd: examples,
-  });
-  expect(stdout.match(/"valid":true/g)).toHaveLength(2);
-});
-
 test("with an edited copy", { tags: "long" }, async () => {
   writeFileSync(doJs, editedDo("0.4.0"));
   const screen = expect.stringContaining("replaces the built-in workflow");

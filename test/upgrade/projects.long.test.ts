@@ -1,9 +1,12 @@
 import { test } from "vitest";
 import { expectProjectContinues } from "./projects.ts";
-import { FIFTH_RELEASE, FOURTH_RELEASE, SEVENTH_RELEASE, SIXTH_RELEASE, THIRD_RELEASE, hasRelease } from "./release.ts";
+import { RELEASES, THIRD_RELEASE, hasRelease } from "./release.ts";
 
-test.runIf(hasRelease).each([THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE, SIXTH_RELEASE, SEVENTH_RELEASE])(
-  "the work in a project of %s continues, and its CLI still works",
+/** Those that have projects, except the newest, which is in the slow file. */
+const OLDER_RELEASES = RELEASES.slice(RELEASES.indexOf(THIRD_RELEASE), -1);
+
+test.runIf(hasRelease).each(OLDER_RELEASES)(
+  "the work in a project of %s continues",
   (release) => expectProjectContinues(release),
   900_000,
 );

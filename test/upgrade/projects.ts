@@ -12,6 +12,7 @@ import {
   CHECKOUT,
   type Cli,
   POLL,
+  NEWEST_RELEASE,
   THIRD_RELEASE,
   approvalFrom,
   cliAt,
@@ -111,14 +112,6 @@ async function expectTriggerStarts(cli: Cli) {
   await listener;
 }
 
-/** An older host serves this CLI, unless a request has an argument that was added since. */
-async function expectNewArgumentsRefused(cli: Cli) {
-  expect(await cli.run("run", "start", "standard.js", ...OPTIONS)).toMatchObject({
-    exitCode: 1,
-    stderr: matching(/upgrade the daemon, or omit language, budget/),
-  });
-}
-
 export async function expectProjectContinues(commit: string) {
   const home = scratchDirectory();
   const release = await installRelease(commit);
@@ -127,8 +120,6 @@ export async function expectProjectContinues(commit: string) {
   await released.up(DAEMONS);
   const stored = await populate(released, home);
   const plan = commit === THIRD_RELEASE ? undefined : await leavePlanWaiting(released);
-  expect(await last(upgraded, "run", "start", "echo.js", "--input", "7")).toMatchObject({ output: 7 });
-  if (commit === THIRD_RELEASE) await expectNewArgumentsRefused(upgraded);
   const keyed = ["run", "start", "standard.js", "--key", "once", ...OPTIONS];
   const keyedRun = await start(released, ...keyed);
   const submit = ["submit", "manager", "diff", "--id", "once", "--args", '{"worktree":"other"}'];
@@ -152,6 +143,7 @@ export async function expectProjectContinues(commit: string) {
   for (const name of ["released", "current"]) await expectTicks(upgraded, name, upgradedAt);
   if (plan !== undefined) await expectPlanCompletes(upgraded, plan);
 
+  if (commit !== NEWEST_RELEASE) return;
   renameSync(moved, release.root);
   const runId = await start(released, "run", "start", "standard.js", ...OPTIONS);
   expect(await follow(released, runId)).toMatchObject(WITH_OPTIONS);

@@ -32,7 +32,7 @@ export type PartOfPlan = {
   readonly id: string;
   /** The plan's goal and the reports of earlier tasks, for the coder. */
   readonly context: string;
-  /** The goal alone, for the reviewer. A plan that an earlier release started does not give it. */
+  /** The goal alone, for the reviewer. A stored plan, which has its own copy of the program, may not give it. */
   readonly goal?: string;
   /** The issue that the task stands for, if the plan is a list of issues. */
   readonly issue?: number;

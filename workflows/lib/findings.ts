@@ -142,7 +142,7 @@ function statusOf({ result }: Cotal.TestTrial): Finding["status"] {
   return result === "passes" || result === "flaky" ? "not-reproduced" : "opinion";
 }
 
-/** Returns one trial for each test. If the step fails, as with a manager of an earlier release, none has run. */
+/** Returns one trial for each test. If the step fails, none has run. */
 export async function tryOrExplain(
   change: Change,
   check: Check,

@@ -1,5 +1,4 @@
 /** Chooses the manager of a run. If that manager is lost, the run's steps continue on another. */
-import { asStepError } from "./errors.ts";
 import type { Change, Check } from "./worktrees.ts";
 
 export type Needs = {
@@ -32,11 +31,5 @@ export async function reserveAgents(agents: number, base: Change | null): Promis
 }
 
 async function reserve(args: object): Promise<void> {
-  try {
-    await cotal.call("manager", "reserve", args, { name: "reserve" });
-  } catch (error) {
-    // The managers of earlier releases lack this command.
-    if (["not-found", "unimplemented"].includes(asStepError(error).kind ?? "")) return;
-    throw error;
-  }
+  await cotal.call("manager", "reserve", args, { name: "reserve" });
 }

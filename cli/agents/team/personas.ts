@@ -10,7 +10,6 @@ import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts"
 import { readIfThere } from "../../../shared/core/files.ts";
 import { writePrivate } from "../../../shared/identity/keys/folder.ts";
 import type { Target } from "../../core/connection/target.ts";
-import { assertSandboxKnown } from "../../../shared/agents/sandbox/manager-support.ts";
 
 /** Whether the space's manager uses this state directory, judged by whether its data directory exists here. */
 export const isLocal = ({ auth, state, space }: Target): boolean =>
@@ -44,7 +43,6 @@ export async function storePersona(agents: Agents, target: Target, name: string,
     await (text === undefined ? agents.removePersona(name) : agents.definePersona(name, text));
     return;
   }
-  await assertSandboxKnown(text ?? "", agents.managers);
   const path = join(folder, `${name}.md`);
   if (text === undefined) rmSync(path, { force: true });
   else writePrivate(path, text);

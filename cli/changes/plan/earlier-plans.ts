@@ -6,12 +6,11 @@ import type { Session } from "../../../shared/sdk/session/types.ts";
 import { runsOf } from "../../../shared/workflows/client/runs.ts";
 import type { Run } from "../../../shared/workflows/contract/shapes.ts";
 import { type Board, PlanClient } from "./board.ts";
-import { isPlanOfFile } from "../compat.ts";
 
 /** Each has to be read with its program, so the search is limited. */
 const MAX_PLANS = 50;
 
-/** Plans of 0.4.0 have only `task`, which is the goal. */
+/** A stored plan's input can have only `task`, which is the goal. */
 const PlanInput = z.object({
   task: z.string(),
   file: z.string().optional(),
@@ -94,4 +93,9 @@ export function isSameTask(
 ): boolean {
   if (titleOf(task) !== titleOf(earlier)) return false;
   return task.id === earlier.id || all.filter((each) => titleOf(each) === titleOf(task)).length === 1;
+}
+
+/** A plan that has not recorded its file is known by its goal. */
+function isPlanOfFile(input: z.infer<typeof PlanInput>, file: string, goal: string): boolean {
+  return input.file === undefined ? input.task === goal : input.file === file;
 }

@@ -1,7 +1,7 @@
 /**
  * Describes one step of a task or a plan in the user's words.
  *
- * A project's `do.js` may be any program, such as an edited copy from an earlier release. So a step's name only chooses
+ * A project's `do.js` may be any program. So a step's name only chooses
  * the words, and its result alone decides the state.
  */
 import { stripVTControlCharacters } from "node:util";

@@ -16,7 +16,7 @@ import { checkAgents, chooseAgents, installAgent, presetOf } from "../task/agent
 import { withDefaults } from "../task/defaults.ts";
 import { reviewerChoice } from "../task/models.ts";
 import { agentsIn, chooseRepository } from "../task/repository.ts";
-import { settleTeardown } from "../task/teardown.ts";
+import { warnOfSkippedTeardown } from "../task/teardown.ts";
 import type { Context, TaskOptions } from "../task/task.ts";
 import { type Commits, checkoutOf, findCommits, hasCheckedOut } from "./commits.ts";
 
@@ -58,7 +58,7 @@ export async function prepareReview(
   const local = isLocal(target) ? project : undefined;
   const { name: repository } = (await chooseRepository(context, typed.repository)) ?? {};
   const subject = await findSubject(context, local, wanted, { ...typed, repository });
-  await settleTeardown(context, repository);
+  await warnOfSkippedTeardown(context, repository);
   const isForeign = wanted.kind === "any-pull-request" || subject.pull?.isOwn === false;
   const mustConfine = isForeign && typed.trust !== true && local !== undefined;
   if (mustConfine) out.note("Someone else's code runs only in a sandbox. To accept the risk instead, add --trust.");

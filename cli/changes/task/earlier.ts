@@ -21,7 +21,7 @@ import { chooseTaskRepository } from "./repository.ts";
 import { type Context, type TaskOptions, WORKFLOW } from "./task.ts";
 import { TurnFiles } from "../../../shared/agents/contract/uploads.ts";
 import { queryGit } from "../../core/git.ts";
-import { storedChoices } from "../compat.ts";
+import { storedChoices } from "./stored-choices.ts";
 
 const ModelSetting = z.string().regex(MODEL_SETTING).optional();
 

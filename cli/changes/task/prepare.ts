@@ -24,7 +24,7 @@ import { type Chosen, followUp } from "./earlier.ts";
 import { choosePermissions } from "./permission-choice.ts";
 import { agentsIn, chooseTaskRepository } from "./repository.ts";
 import { type Context, type TaskOptions, WORKFLOW, commitMessage, parseAttempts } from "./task.ts";
-import { settleTeardown } from "./teardown.ts";
+import { warnOfSkippedTeardown } from "./teardown.ts";
 import { chooseWorkflow } from "./workflow.ts";
 import { FEATURES, requireFeature } from "./workflow-features.ts";
 import { chooseTests } from "../setup/test-command.ts";
@@ -121,7 +121,7 @@ export async function prepareTask(
   }
   const destination = await checkDestination(context, { ...options, repository }, firstCoder.persona);
   // This comes before the search for tests, which may already create a worktree.
-  await settleTeardown(context, repository);
+  await warnOfSkippedTeardown(context, repository);
   const { fallback, permissions, budget } = options;
   // A follow-up that asks again does not take over the earlier task's command.
   const { reconfigure } = given;

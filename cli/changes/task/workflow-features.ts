@@ -5,12 +5,11 @@
  *
  *     export const doVersion = 4;
  *
- * To add a feature that needs something of the workflow, list it with the next version, and without `releasedField`.
+ * Without that line it has version 1. To add a feature that needs something of the workflow, list it with the next version.
  */
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
-import { filesOf, mainSource } from "../../../shared/workflows/language/syntax/bundle.ts";
+import { mainSource } from "../../../shared/workflows/language/syntax/bundle.ts";
 import { parseProgram } from "../../../shared/workflows/language/syntax/parse.ts";
-import { type Node, nodesIn } from "../../../shared/workflows/language/syntax/tree.ts";
 
 export type Feature = {
   /** The first `doVersion` that has it. */
@@ -19,19 +18,14 @@ export type Feature = {
   readonly name: string;
   /** Completes "it cannot". */
   readonly action: string;
-  /**
-   * The input's field for a feature that was released before `doVersion` existed. A workflow without a version has the
-   * feature if it uses this name.
-   */
-  readonly releasedField?: string;
 };
 
 export const FEATURES = {
-  continue: { since: 2, name: "--continue", action: "continue a task", releasedField: "earlier" },
-  attempts: { since: 2, name: "--attempts", action: "make several attempts", releasedField: "coders" },
-  attach: { since: 2, name: "--attach", action: "attach files", releasedField: "attachedFiles" },
-  follow: { since: 2, name: "--follow", action: "follow a pull request", releasedField: "follow" },
-  plan: { since: 2, name: "--plan", action: "run the tasks of a plan", releasedField: "partOfPlan" },
+  continue: { since: 2, name: "--continue", action: "continue a task" },
+  attempts: { since: 2, name: "--attempts", action: "make several attempts" },
+  attach: { since: 2, name: "--attach", action: "attach files" },
+  follow: { since: 2, name: "--follow", action: "follow a pull request" },
+  plan: { since: 2, name: "--plan", action: "run the tasks of a plan" },
   quickChecks: { since: 3, name: "quick checks", action: "run the quick checks of cotal.yaml" },
   repository: { since: 3, name: "--repository", action: "choose one of several repositories" },
   fix: { since: 3, name: "cotal review --fix", action: "fix what a review found" },
@@ -44,10 +38,8 @@ const HOW_TO_UPDATE = "move it away, run cotal init, and put your edits in the n
 /** `bundle` is a valid program that does not import the built-in workflow. */
 export function missingFeatures(bundle: string): Feature[] {
   const features: readonly Feature[] = Object.values(FEATURES);
-  const version = declaredVersion(mainSource(bundle));
-  if (version !== undefined) return features.filter(({ since }) => since > version);
-  const names = namesIn(bundle);
-  return features.filter(({ releasedField }) => releasedField === undefined || !names.has(releasedField));
+  const version = declaredVersion(mainSource(bundle)) ?? 1;
+  return features.filter(({ since }) => since > version);
 }
 
 export function describeMissing(file: string, missing: readonly Feature[]): string {
@@ -80,14 +72,4 @@ function declaredVersion(source: string): number | undefined {
   if (typeof value === "number" && Number.isInteger(value)) return value;
   const next = `write it like: export const ${VERSION_EXPORT} = 3;`;
   throw notExecuted(ErrorCode.FailedPrecondition, `${VERSION_EXPORT} in do.js is not a whole number`, next);
-}
-
-/** Returns every identifier and every whole string. A word in a comment or in a longer text does not count. */
-function namesIn(bundle: string): Set<unknown> {
-  const sources = [mainSource(bundle), ...filesOf(bundle).map(({ source }) => source)];
-  const nodes: Node[] = sources.flatMap((source) => {
-    const tree = parseProgram(source, []);
-    return tree === undefined ? [] : nodesIn(tree);
-  });
-  return new Set(nodes.map((node) => (node.type === "Identifier" ? node.name : node.type === "Literal" && node.value)));
 }

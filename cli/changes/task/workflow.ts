@@ -8,7 +8,7 @@ import { readWorkflow } from "../../../shared/workflows/client/read-workflow.ts"
 import { filesOf, isBuiltInFile, mainSource, pack, unpack } from "../../../shared/workflows/language/syntax/bundle.ts";
 import type { Output } from "../../core/output/output.ts";
 import { loadProgram } from "../../workflows/run/program-file.ts";
-import { releaseOfCopy } from "./released-copies.ts";
+import { releaseOfCopy } from "../migrations/copied-workflows.ts";
 import { WORKFLOW } from "./task.ts";
 import { type Feature, describeMissing, missingFeatures } from "./workflow-features.ts";
 

@@ -24,7 +24,6 @@ import { Worktrees } from "./worktrees/worktrees.ts";
 import { type Copy, withSandboxes } from "../sandbox/worktree.ts";
 import { commandFiles, installedCommandFile } from "../../../shared/agents/files/command-files.ts";
 import { Clones } from "./isolation/clones.ts";
-import { adoptEarlierTeardown } from "./compat.ts";
 
 export type WorkspaceSettings = ForgeSettings & {
   readonly data: string;
@@ -65,7 +64,6 @@ export function openWorkspace(settings: WorkspaceSettings): {
   const onRequest = settings.telemetry?.forgeAnswered;
   const remotes = new Remotes({ ...settings, isolatesAgents: users !== undefined, onRequest }, git, run);
   const reservations: Reservations = new Reservations({ ...settings, root }, () => teardownPolicy(tools).command);
-  adoptEarlierTeardown(data, records, reservations);
   const teardowns = new Teardowns({
     ...settings,
     reservations,

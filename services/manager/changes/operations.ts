@@ -99,7 +99,7 @@ export function workspaceOperations(
       if (step.kind !== "exec" && step.kind !== "diff") {
         const { repository } = worktrees.tools.remotes.settings;
         if (repository !== undefined) {
-          // A run of an earlier release has chosen no repository, so its issue's address decides.
+          // A run need not have chosen a repository, so its issue's address decides.
           return step.kind !== "comment" || isIssueOf(repositoryName(repository), step.args.issue) ? "has-run" : "able";
         }
         await repositoryOf(context, request);

@@ -2,12 +2,13 @@
  * The manager's data directory.
  *
  * - `instance`, `lock`: its instance id, and the lock that keeps a second process from using the directory
+ * - `data-version`: how many of `../migrations` have run
  * - `agents/ID/agent.json`: an agent's record, next to its runner's files
  * - `ended.json`: the most recently ended agents
  * - `transcripts/`, `uploads/`: transcripts, and files for turns, that were transferred here
  * - `personas/`: persona files that `cotal team up` installed
  * - `permission-choice.json`: an answer that `cotal do` remembers
- * - `worktrees/`, `reservations/`, `teardown.json`, `jobs/`, `processes/`: see `../changes/`
+ * - `worktrees/`, `reservations/`, `jobs/`, `processes/`: see `../changes/`
  *
  * Invariant: a record is written before the agent has an identity or a process, and removed after it has neither.
  */
@@ -57,8 +58,7 @@ const Fallback = z.object({
 export type Fallback = z.infer<typeof Fallback>;
 
 const AgentRecord = z.object({
-  /** 2 for a sandboxed agent, so that a manager of an earlier release does not start it. */
-  v: z.literal([1, 2]),
+  v: z.literal(1),
   agentId: z.string(),
   owner: z.string(),
   name: z.string(),

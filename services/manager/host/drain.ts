@@ -5,22 +5,15 @@
  * 1. The drain is stored before the runner hears of it, so the next manager process continues it.
  * 2. A draining agent is never started again. If its runner stops, it ends, and its role's requests move.
  */
-import { ErrorCode, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
 import type { HostArgs } from "../host-api.ts";
 import type { Drain } from "./agent-files.ts";
 import type { Agent } from "./agent.ts";
 
 /** A repeat can only shorten the time. */
 export function beginDrain(agent: Agent, { by, reason, drainMs }: HostArgs<"drain">): void {
-  const { name, end, drain } = agent.record;
+  const { end, drain } = agent.record;
   if (end !== undefined) return;
-  if (drain === undefined && agent.readyRunner !== undefined && agent.readyRunner.status().canDrain !== true) {
-    throw notExecuted(
-      ErrorCode.FailedPrecondition,
-      `${name} has run since before the upgrade, and cannot be drained`,
-      `run cotal agent restart ${name} first, or despawn it without draining`,
-    );
-  }
   const until = Math.min(Date.now() + drainMs, drain?.until ?? Infinity);
   agent.save({ drain: { by, reason, ...drain, until } });
 }

@@ -85,8 +85,6 @@ async function erasePresent(agent: Agent, selection: EraseSelection): Promise<Ou
     ];
     return [{ agent: address, agentId, work, remaining }];
   } catch (thrown) {
-    if (isCode(thrown, ErrorCode.FailedPrecondition))
-      return failed("was started by a release that cannot erase", `run cotal agent restart ${name}`);
     if (isCode(thrown, ErrorCode.Unavailable)) return failed("is starting, or does not answer", "see cotal ps");
     throw thrown;
   }

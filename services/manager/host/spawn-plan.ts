@@ -58,7 +58,7 @@ export async function planSpawn(
           (next) => checkLaunch(next, args.cwd === undefined ? own : requestedDirectory(next, own, args.cwd)).preset,
         );
   return {
-    v: sandbox === undefined ? 1 : 2,
+    v: 1,
     agentId: agentIdOf(goal),
     owner,
     name: args.name ?? defaultAgentName(persona.name),

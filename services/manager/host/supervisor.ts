@@ -150,7 +150,7 @@ async function enrol(agent: Agent): Promise<string> {
     const actor = agent.record.isReplacement && substituteActor(agent.record);
     if (actor === undefined || !isNameAwaitingBroker(thrown)) throw thrown;
     agent.save({ actor });
-    agent.context.log.warn("A broker is missing, so an agent gets another actor, which version 0.6.0 would not know", {
+    agent.context.log.warn("A broker is missing, so an agent gets another actor", {
       agent: agent.record.name,
       actor,
     });

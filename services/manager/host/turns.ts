@@ -11,7 +11,7 @@ import { CotalError, ErrorCode, notExecuted } from "../../../shared/core/contrac
 import { parseDotForm } from "../../../shared/core/contract/principals.ts";
 import { isRunActor } from "../../../shared/identity/rows/runs.ts";
 import { agentDownError, agentError } from "../errors.ts";
-import { type HostArgs, type HostResult, turnOperationFor } from "../host-api.ts";
+import type { HostArgs, HostResult } from "../host-api.ts";
 import type { TurnResult } from "../runner/control/protocol.ts";
 import { readStatus } from "../runner/files.ts";
 import { notAcceptedError, senderFilter } from "../../../shared/messaging/contract/accept-from.ts";
@@ -89,7 +89,7 @@ async function awaitOutcome(agent: Agent, args: HostArgs<"turn">, waitMs: number
   const stopped = agent.until(() => waiting.signal.aborted || hasChanged(), waitMs).then(() => waiting.abort());
   try {
     return await runner.call(
-      turnOperationFor(args),
+      "turn",
       { id, from, files, prompt, schema, jsonSchema, attempts, traceparent, run: agent.record.goal.args.run },
       waiting.signal,
     );

@@ -14,7 +14,7 @@ const accountOf = ({ agent, command, env, launchOptions, model }: Persona): stri
   JSON.stringify([agent, command, env, launchOptions, model]);
 
 function tell(runner: Runner, limit: UsageLimit | undefined): void {
-  // A runner that is exiting, or of an earlier release, finds the limit with a request.
+  // A runner that is exiting misses this, and its successor finds the limit with a request.
   runner.call("usageLimit", { limit }).catch(() => undefined);
 }
 

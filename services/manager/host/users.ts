@@ -12,6 +12,7 @@
  *
  * Invariant: an id is reused only after all its processes have been killed and its home directory has been removed.
  */
+import { execFileSync } from "node:child_process";
 import { randomInt } from "node:crypto";
 import {
   chmodSync,
@@ -31,7 +32,6 @@ import type { OsUser } from "../runner/control/protocol.ts";
 import { killListed, killUser, removeTree } from "./leftovers.ts";
 import { CLONE_IDS, TASK_UIDS, WORKSPACE_ID, WORKSPACE_UIDS, idsOf } from "./user-ids.ts";
 import { removeTemporaryFiles, setTemporaryFilesAside } from "./temporary-files.ts";
-import { takeOverEarlierHome } from "../compat.ts";
 
 const SLOTS = idsOf(WORKSPACE_UIDS);
 /** Others may open a path that they know, but not list the directory. */
@@ -71,7 +71,7 @@ export function agentUsers(homes: string): AgentUsers {
       const uid = cloneId === undefined ? slot : taskUidOf(slot);
       const home = join(homes, String(slot));
       mkdirSync(home, { recursive: true, mode: 0o700 });
-      if (uid !== slot) takeOverEarlierHome(home, slot, uid);
+      if (uid !== slot) takeOverHome(home, slot, uid);
       chownSync(home, uid, uid);
       for (const parent of [dirname(directory), dirname(dirname(directory))]) chmodSync(parent, ENTER_ONLY);
       return { uid, gid: cloneId ?? WORKSPACE_ID, home };
@@ -99,6 +99,14 @@ export function agentUsers(homes: string): AgentUsers {
       if (!existsSync(link)) unlessFailing(() => unlinkSync(link));
     },
   };
+}
+
+/**
+ * An agent's home belongs to the slot's own id if it started before its worktree became a clone, as after a change of
+ * `COTAL_MANAGER_ISOLATION`. `chown` changes the directory itself last, so this is safe to repeat.
+ */
+function takeOverHome(home: string, slot: number, uid: number): void {
+  if (ownerOf(home) === slot) execFileSync("chown", ["-hR", `--from=${slot}`, String(uid), home]);
 }
 
 function findSlot(homes: string, directory: string): number | undefined {

@@ -5,7 +5,8 @@
 import { existsSync, readdirSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { DO_COPY, CANDIDATE_PREFIX } from "../../../shared/agents/contract/persona-label.ts";
-import { MAX_PERSONA_BYTES, parsePersona } from "../../../shared/agents/files/persona-file.ts";
+import { MAX_PERSONA_BYTES, type ParsedPersona, parsePersona } from "../../../shared/agents/files/persona-file.ts";
+import { parseLenientPersona } from "../../../shared/agents/files/lenient-persona.ts";
 import type { Persona } from "../../../shared/agents/files/persona.ts";
 import { toPersonaName } from "../../../shared/agents/files/subagent-fields.ts";
 import { readTextFile } from "../../../shared/core/text-file.ts";
@@ -29,7 +30,13 @@ export type Catalog = {
   readonly countBrokenFiles: () => number;
 };
 
-type Entry = Pick<PersonaInfo, "name" | "source"> & { readonly file: string; readonly read: () => string };
+type Parser = (text: string, file: string) => ParsedPersona;
+
+type Entry = Pick<PersonaInfo, "name" | "source"> & {
+  readonly file: string;
+  readonly read: () => string;
+  readonly parse: Parser;
+};
 
 /** The manager's settings that decide whether a persona can start. */
 export type CatalogHost = { readonly workspace: string; readonly homes?: string | undefined };
@@ -42,11 +49,14 @@ const PERSONA_FILE = /^(?!readme\.|\.)(.+)\.md$/i;
 export function createCatalog(
   directories: readonly string[],
   state: Pick<HostState, "personas">,
-  host: CatalogHost,
+  host: CatalogHost & { readonly teamPersonas?: string | undefined },
 ): Catalog {
+  // Another container writes `teamPersonas`, so the manager's migrations cannot convert its files.
+  const files = (): Entry[] =>
+    directories.flatMap((folder) => filesIn(folder, folder === host.teamPersonas ? parseLenientPersona : parsePersona));
   /** The personas that the owner may use, one per name. `wanted` limits the result to that name. */
   const entriesOf = (owner: string, defined: readonly Entry[], wanted?: string): Entry[] => {
-    const entries = [...directories.flatMap(filesIn), ...defined].filter(
+    const entries = [...files(), ...defined].filter(
       (entry) =>
         (wanted === undefined
           ? !entry.name.startsWith(CANDIDATE_PREFIX) && !DO_COPY.test(entry.name)
@@ -81,8 +91,7 @@ export function createCatalog(
       const defined = await definedBy(owner);
       return (name) => find(owner, defined, name);
     },
-    countBrokenFiles: () =>
-      directories.flatMap(filesIn).filter((entry) => describe(entry, "", false)?.problem !== undefined).length,
+    countBrokenFiles: () => files().filter((entry) => describe(entry, "", false)?.problem !== undefined).length,
   };
 }
 
@@ -91,28 +100,29 @@ const definedEntry = (name: string, text: string): Entry => ({
   source: "defined",
   file: `${name}.md`,
   read: () => text,
+  parse: parseStoredPersona,
 });
 
 /** Loads a definition that came with a spawn. */
 export const loadDefinition = (name: string, text: string): LoadedPersona => load(definedEntry(name, text));
 
-function filesIn(directory: string): Entry[] {
+function filesIn(directory: string, parse: Parser): Entry[] {
   if (!existsSync(directory)) return [];
   const entries = readdirSync(directory).flatMap((fileName): Entry[] => {
     const name = toPersonaName(PERSONA_FILE.exec(fileName)?.[1] ?? "");
     const file = join(directory, fileName);
     return name === undefined
       ? []
-      : [{ name, source: "file", file, read: () => readTextFile(file, MAX_PERSONA_BYTES) }];
+      : [{ name, source: "file", file, read: () => readTextFile(file, MAX_PERSONA_BYTES), parse }];
   });
   // `a-b.md` takes precedence over `a.b.md`, which has the same name.
   const isRenamed = ({ name, file }: Entry): number => Number(file !== join(directory, `${name}.md`));
   return entries.toSorted((a, b) => isRenamed(a) - isRenamed(b));
 }
 
-function load({ source, file, read }: Entry): LoadedPersona {
+function load({ source, file, read, parse }: Entry): LoadedPersona {
   const text = read();
-  const { persona, warnings } = source === "file" ? parsePersona(text, file) : parseStoredPersona(text, file);
+  const { persona, warnings } = parse(text, file);
   return { source, version: digestOf(text), persona, warnings: [...warnings] };
 }
 

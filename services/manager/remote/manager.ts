@@ -11,6 +11,7 @@ import { handlersOf, serveEndpoint } from "../../../shared/endpoints/server/serv
 import { type HostApi, runHostOperation } from "../host-api.ts";
 import { lockDirectory, stopUnadoptedRunners } from "../instance.ts";
 import { instanceReads } from "../instance-reads.ts";
+import { migrateManagerData } from "../migrations/index.ts";
 import { operationsWithoutExecution, refuseExecution } from "../no-execution.ts";
 import { type Hosting, startRemoteHosting } from "./hosting.ts";
 import { Link, type LinkOptions } from "./link.ts";
@@ -53,6 +54,7 @@ export async function runRemoteManager(options: RemoteOptions): Promise<void> {
     },
   });
   try {
+    if (settings) await migrateManagerData({ data: settings.data, log });
     await link.start(signal, (err) => log.warn("Cannot sign in yet; retrying", { err }));
     options.onReady(instanceId);
     await link.maintain(signal);

@@ -24,6 +24,7 @@ import { retireAndReleaseName } from "../host/claims.ts";
 import { modelsOf } from "../instance-reads.ts";
 import { isNoExecution, refuseExecution } from "../no-execution.ts";
 import { directoryInWorkspace, storePersona } from "../personas/defined.ts";
+import { asksForSandbox } from "../../../shared/agents/sandbox/in-text.ts";
 import { parseDefinedPersona } from "../../../shared/agents/files/defined-persona.ts";
 import {
   type RoutingContext,
@@ -38,7 +39,6 @@ import { ALL_OWNERS, type Gathered } from "./fleet.ts";
 import { poll, spawn, turn } from "./goals.ts";
 import { managersOfRepository } from "./repositories.ts";
 import { workspaceHandlers } from "./workspace.ts";
-import { asksForSandbox } from "../../../shared/agents/sandbox/manager-support.ts";
 import type { Persona } from "../../../shared/agents/files/persona.ts";
 import { variableDigest } from "../../../shared/agents/programs/variables.ts";
 import { loadDefinition } from "../personas/catalog.ts";

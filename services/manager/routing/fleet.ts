@@ -23,7 +23,6 @@ import type { HostContext } from "../host/context.ts";
 import { MANAGER_CLUSTER } from "../../../shared/agents/contract/manager.ts";
 import { AUTHORITIES, type AuthorityRow, isInForce } from "../../../shared/identity/rows/authorities.ts";
 import type { SharedState } from "../shared-state.ts";
-import { explainPeerError } from "./compat.ts";
 
 export type Gathered<T> = {
   readonly answers: { readonly manager: string; readonly result: T }[];
@@ -70,7 +69,7 @@ export function createFleet(
       .catch((thrown: unknown) => {
         throw noAnswerError(manager, toCotalError(thrown));
       });
-    if (!response.reply.ok) throw explainPeerError(replyError(response.reply), manager, args);
+    if (!response.reply.ok) throw replyError(response.reply);
     const result = parseHostResult(operation, PeerAnswer.parse(resultOf(response).data).result);
     const remote = await state.remote(manager);
     if (remote !== undefined && ![result].flat().every((item) => describesOnly(remote, item))) {

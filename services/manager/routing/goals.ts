@@ -26,7 +26,7 @@ import type { AuthorityRow } from "../../../shared/identity/rows/authorities.ts"
 import { runActor } from "../../../shared/identity/rows/runs.ts";
 import type { ActionContext } from "../../../shared/endpoints/server/handlers.ts";
 import { agentError, isTransient } from "../errors.ts";
-import { type Found, type HostResult, WAIT_MS, turnOperationFor } from "../host-api.ts";
+import { type Found, type HostResult, WAIT_MS } from "../host-api.ts";
 import { agentIdOf, claimLaunch } from "../host/claims.ts";
 import { isNoExecution, refuseExecution } from "../no-execution.ts";
 import { type RoutingContext, locate } from "./access.ts";
@@ -36,7 +36,6 @@ import { assertOneRepository, managersOfRun } from "./repositories.ts";
 import { assignmentOfCaller, assignmentOfWorktree, onAssignedManager, reservedManager } from "../assignments/routes.ts";
 import type { Assignment } from "../assignments/rows.ts";
 import { takeStoredTurn } from "../assignments/turns.ts";
-import { keepingSandbox } from "./compat.ts";
 
 const RETRY_MS = 250;
 /** How long a cancellation waits for the agent's manager. */
@@ -180,8 +179,7 @@ async function chooseManager(
 ): Promise<string> {
   const { owner } = goal.caller.principal;
   const only = wanted ?? (await managersOfRun(context, goal.caller));
-  const { answers: offers, failures } = await context.fleet.gather("offer", goal, { owner, only });
-  const answers = await keepingSandbox(context.state, goal, offers);
+  const { answers, failures } = await context.fleet.gather("offer", goal, { owner, only });
   if (only === undefined && goal.args.worktree !== undefined && !answers.some(({ result }) => result.hasRun))
     await assertOneRepository(
       context,
@@ -244,7 +242,7 @@ export async function turn(
     signal.throwIfAborted();
     const waitMs = Math.min(WAIT_MS, deadline - Date.now());
     const forwarded = { ...request, prompt, agentId, turnId, from, traceparent, waitMs };
-    return (await context.fleet.call(info.manager, turnOperationFor(args), forwarded)) ?? undefined;
+    return (await context.fleet.call(info.manager, "turn", forwarded)) ?? undefined;
   };
   const attempt = async (): Promise<TurnOutcome | undefined> => {
     const { prompt } = request;

@@ -71,7 +71,6 @@ export function workspaceHandlers(context: RoutingContext): HandlerTable {
     repositories: async (args, { caller }) => {
       await assertNotAgent(context, caller, "list the repositories");
       const { answers, failures } = await fleet.gather("repositories", args, caller.principal);
-      // A manager of an earlier release has a repository too, but cannot name it.
       return {
         repositories: answers.flatMap(({ result }) => result),
         unreachable: failures.map(({ manager }) => manager),

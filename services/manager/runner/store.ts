@@ -26,7 +26,7 @@ export type TrackedRequest = Pick<
   RequestPart,
   "ownExpiresAt" | "schema" | "jsonSchema" | "isFollowUp" | "traceparent" | "tracestate"
 > & {
-  /** Absent if an earlier release has received the request. */
+  /** A stored request can lack it. */
   readonly expiresAt?: number;
   /** The `conversationId` of the conversation in which its latest turn ended. */
   conversationId?: string | undefined;

@@ -1,15 +1,19 @@
 /** The runner's part in a sandbox: it serves the proxy, and stops the agent if the sandbox is no longer intact. */
 import { lstatSync, watch } from "node:fs";
 import { dirname } from "node:path";
+import type { Persona } from "../../../shared/agents/files/persona.ts";
 import { sandboxOf } from "../../../shared/agents/sandbox/settings.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import type { RunnerContext } from "../runner/context.ts";
 import { signalGroup } from "../runner/drivers/child.ts";
 import { agentSocketPath } from "../runner/files.ts";
 import { shareLogin } from "./login.ts";
-import { wasSandboxIgnored } from "../compat.ts";
 
 const MAX_REPORTED_HOSTS = 10;
+
+/** An agent's stored persona can have `sandbox` as text in its metadata. Its command is then not confined. */
+const wasSandboxIgnored = ({ metadata }: Pick<Persona, "metadata">): boolean =>
+  !/^(?:false|no|off)$/i.test(metadata["sandbox"] ?? "false");
 
 /** Call in the runner before it starts the program. */
 export async function superviseSandbox(context: RunnerContext): Promise<void> {

@@ -11,7 +11,6 @@ import { EndpointName } from "../../endpoints/contract/wire/names.ts";
 import { retryTransient } from "../../endpoints/client/transient.ts";
 import { MANAGER_CLUSTER, refusePersonaPath } from "../contract/manager.ts";
 import type { CommandName } from "../../endpoints/contract/schema/declare.ts";
-import { assertSandboxKnown } from "../sandbox/manager-support.ts";
 import { CHUNK_BYTES } from "../contract/transfer.ts";
 import { MAX_UPLOAD_BYTES } from "../contract/upload-limits.ts";
 import { UploadAnswer, UploadedFile } from "../contract/uploads.ts";
@@ -60,7 +59,7 @@ export type AgentControl = {
    * sent, so this does not show that its answers are right.
    *
    * Throws `failed-precondition` if it ends, and `deadline-exceeded` if it does not serve in time. Throws `unimplemented` if
-   * it keeps running but cannot tell, because its manager or its program's SDK is of version 0.7.0 or earlier.
+   * it keeps running but cannot tell, because its program does not report that.
    */
   readonly waitUntilServing: (agent: AgentAddress, options?: ServingOptions) => Promise<shape.AgentInfo>;
   /** Resolves when the agent has ended for good, with the cause if still known. A restart does not count. */
@@ -173,7 +172,7 @@ const agentName = (name: string): string => (typeof name === "string" ? defaultA
 
 const withRef = <T extends { readonly agent: shape.AgentRef }>(args: T): T => ({ ...args, agent: refOf(args.agent) });
 
-/** The released command requires `schema`. */
+/** The command always requires `schema`. */
 function withSchema(args: shape.AskArgs | shape.JsonSchemaAskArgs): shape.AskArgs {
   const jsonSchema = jsonSchemaIn(args);
   return jsonSchema === undefined ? (args as shape.AskArgs) : { ...args, jsonSchema, schema: fieldsOf(jsonSchema) };
@@ -259,7 +258,6 @@ async function upload(request: Request, name: string, bytes: Uint8Array): Promis
 }
 
 async function setPersona(request: Request, name: string, text: string | null): Promise<shape.PersonaSetAnswer> {
-  await assertSandboxKnown(text ?? "", () => request("status", {}, shape.StatusAnswer));
   try {
     return await request("persona-set", checked(shape.PersonaSetArgs, { name, text }), shape.PersonaSetAnswer);
   } catch (thrown) {

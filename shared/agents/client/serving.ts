@@ -59,7 +59,7 @@ const unknownError = ({ name }: AgentInfo): CotalError =>
   notExecuted(
     ErrorCode.Unimplemented,
     `${name} is running, but does not report whether it takes requests`,
-    "upgrade its manager and, for agent: program, the cotal package that the program imports",
+    "for agent: program, upgrade the cotal package that the program imports",
   );
 
 function notServingError(info: AgentInfo): CotalError {

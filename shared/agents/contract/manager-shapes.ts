@@ -65,7 +65,7 @@ export const SpawnArgs = z.strictObject({
 });
 export type SpawnArgs = z.infer<typeof SpawnArgs>;
 
-/** The argument of `spawn-custom`. Released clients fix the schema of `spawn`, so it cannot gain these fields. */
+/** The argument of `spawn-custom`. Callers send the digest of the schema of `spawn`, so that cannot gain these fields. */
 export const CustomSpawnArgs = SpawnArgs.extend({
   /** The working directory, which must be inside the persona's own. */
   cwd: z.string().min(1).max(4096).optional(),
@@ -321,7 +321,7 @@ export const PersonaInfo = z.object({
   problem: z.string().optional(),
   /** The instructions, if one persona was requested by name. */
   instructions: z.string().optional(),
-  /** One entry for each manager that reported on the persona. Older managers do not. */
+  /** One entry for each manager that reported on the persona. */
   checks: unlisted(z.array(LaunchCheck)),
 });
 export type PersonaInfo = z.infer<typeof PersonaInfo>;
@@ -352,11 +352,11 @@ export const ManagerInfo = z.object({
   sharingByDefault: unlisted(z.array(uid)),
   /** Why some `commands` of `cotal.yaml` cannot run. Absent if there is no problem. */
   commandProblems: unlisted(z.array(z.object({ message: z.string().max(1000), next: z.string().max(1000) })).max(20)),
-  /** Present if it does not run the command `teardown` by itself, because nothing says whether it should. */
+  /** Present if it does not run the command `teardown` by itself, because that lacks the field `automatic`. */
   skipsTeardown: unlisted(z.literal(true)),
   /** Present if the manager pushes what lands, because `COTAL_MANAGER_REPOSITORY` is set. */
   pushes: unlisted(z.literal(true)),
-  /** The name of `COTAL_MANAGER_REPOSITORY`, such as `acme/shop`. Managers of earlier releases do not report it. */
+  /** The name of `COTAL_MANAGER_REPOSITORY`, such as `acme/shop`. */
   repository: unlisted(z.string()),
   /** What weakens the isolation of its tasks, such as unexpected Git settings. Absent if there is no problem. */
   isolationProblems: unlisted(z.array(z.object({ message: z.string(), next: z.string() }))),
@@ -368,7 +368,7 @@ export const ManagerInfo = z.object({
   queuedTasks: unlisted(count),
   /** Why it cannot take over tasks that were moved to it. Absent if there is no problem. */
   takeoverProblems: unlisted(z.array(z.object({ message: z.string(), next: z.string() }))),
-  /** Present if the manager obeys a persona's `sandbox`. Those of earlier releases ignore that field. */
+  /** Present if the manager runs agents. Clients of the previous release require it before they store a sandboxed persona. */
   knowsSandbox: unlisted(z.literal(true)),
   /** Present if the manager runs no agents itself. */
   execution: z.literal("none").optional(),

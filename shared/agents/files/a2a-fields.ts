@@ -42,7 +42,7 @@ export const A2aFields = z
     /** Whether data parts are written into the text of messages and answers. Default: `text`. */
     messageParts: z.enum(["text", "intact"]),
     /** Whether answers are read as a stream, if the server's card offers that. Default: true. */
-    streaming: z.union([z.boolean(), z.stringbool()]),
+    streaming: z.union([z.boolean(), z.stringbool()], "expected true or false"),
   })
   .partial();
 export type A2aFields = z.infer<typeof A2aFields>;

@@ -1,5 +1,6 @@
 /** Rules for personas that clients define. Unlike a file on the host, they must not choose what the manager executes. */
 import { ErrorCode, notExecuted } from "../../core/contract/errors.ts";
+import { parseLenientPersona } from "./lenient-persona.ts";
 import { type ParsedPersona, parsePersona } from "./persona-file.ts";
 
 const FILE_ONLY_FIELDS = [
@@ -21,12 +22,12 @@ export const MAX_TOTAL_KIB = 512;
 export const parseDefinedPersona = (text: string, file: string): ParsedPersona =>
   withoutFileOnlyFields(parsePersona(text, file), file);
 
-/** Earlier releases stored definitions that have `mcpServers`, and ignored that field. */
+/** A stored definition can have `mcpServers`, which is ignored with a warning. */
 export function parseStoredPersona(text: string, file: string): ParsedPersona {
   const {
     persona: { mcpServers, ...persona },
     warnings,
-  } = parsePersona(text, file);
+  } = parseLenientPersona(text, file);
   const ignored =
     mcpServers === undefined ? [] : [`${file}: mcpServers: has an effect only in a file on the manager's host`];
   const marked = persona.agent === "a2a" ? { ...persona, isFromClient: true as const } : persona;

@@ -13,7 +13,6 @@ import { type FieldPath, type YamlFile, omitEmpty, similarName } from "./yaml-fi
 import { workerEndpointsOf } from "../../pools/contract/subjects.ts";
 import { ruleProblem } from "./rules/problems.ts";
 import { sandboxOf } from "../sandbox/settings.ts";
-import { separateFormerMetadata } from "../compat.ts";
 
 export const MAX_PERSONA_BYTES = 64 * 1024;
 const ASK_NOT_ENFORCED = "ask is not enforced, because Cotal cannot make agent: program ask; remove this field";
@@ -23,12 +22,15 @@ export type ParsedPersona = { readonly persona: Persona; readonly warnings: read
 /** What a file states, before defaults are filled in. */
 export type PersonaDraft = PersonaFields & A2aFields & Pick<Persona, "name" | "instructions" | "metadata">;
 
+/** Chooses which fields of the front matter are used. */
+type FieldFilter = (fields: Readonly<Record<string, unknown>>, yaml: YamlFile) => Readonly<Record<string, unknown>>;
+
 export const readPersonaFile = (path: string): ParsedPersona =>
   parsePersona(readTextFile(path, MAX_PERSONA_BYTES), path);
 
 /** Throws `bad-request` with the file, line and field. The name defaults to `file` without its folder and extension. */
-export function parsePersona(text: string, file: string): ParsedPersona {
-  const { draft, yaml } = parsePersonaDraft(text, file);
+export function parsePersona(text: string, file: string, filter?: FieldFilter): ParsedPersona {
+  const { draft, yaml } = parsePersonaDraft(text, file, undefined, filter);
   const persona = completePersona(draft, yaml);
   // `formatPersona` writes out the default. Omitting it there would change the version of every running program.
   const isAboutDefault = (warning: string): boolean =>
@@ -41,6 +43,7 @@ export function parsePersonaDraft(
   text: string,
   file: string,
   agent?: PresetName,
+  filter: FieldFilter = (fields) => fields,
 ): { draft: PersonaDraft; yaml: YamlFile } {
   if (Buffer.byteLength(text) > MAX_PERSONA_BYTES) {
     throw badRequest(`${file} is too large: the limit is ${MAX_PERSONA_BYTES} bytes`, "shorten the instructions");
@@ -57,7 +60,7 @@ export function parsePersonaDraft(
   // The empty lines keep YAML's line numbers equal to the file's.
   const yaml = parseFrontMatter(lines.slice(0, end).fill("", 0, start + 1), file);
   const name = chooseName(yaml, parsePath(file).name);
-  const fields = parsePersonaFields({ ...omitEmpty(yaml.fields), name }, yaml, [], agent);
+  const fields = parsePersonaFields({ ...filter(omitEmpty(yaml.fields), yaml), name }, yaml, [], agent);
   const instructions = lines.slice(end + 1).join("\n");
   return { draft: { ...fields, name, instructions: instructions.trim() }, yaml };
 }
@@ -80,8 +83,8 @@ export function parsePersonaFields(
   agent: unknown = given["agent"],
 ): PersonaFields & A2aFields & Pick<Persona, "metadata"> {
   const warn = (key: string, problem: string): void => void yaml.warnings.push(yaml.describe([...path, key], problem));
-  const { remaining, metadata } = separateFormerMetadata(given, warn, agent);
-  const a2aFields = agent === "a2a" ? yaml.parse(A2aFields, remaining, path) : {};
+  const metadata: [string, string][] = [];
+  const a2aFields = agent === "a2a" ? yaml.parse(A2aFields, given, path) : {};
   const knownNames = agent === "a2a" ? [...FIELD_NAMES, ...Object.keys(A2aFields.shape)] : FIELD_NAMES;
   for (const [key, value] of Object.entries(given)) {
     if (knownNames.includes(key)) continue;
@@ -91,7 +94,7 @@ export function parsePersonaFields(
     const hint = similar === undefined ? IGNORED_FIELDS.get(key) : `did you mean ${similar}?`;
     warn(key, `this field has no effect${hint === undefined ? "" : `; ${hint}`}`);
   }
-  const fields = yaml.parse(PersonaFields, convertSubagentFields(remaining, warn), path);
+  const fields = yaml.parse(PersonaFields, convertSubagentFields(given, warn), path);
   fields.permissionRules?.forEach((rule, index, rules) => {
     const problem = ruleProblem(rule, rules);
     if (problem !== undefined) yaml.warnings.push(yaml.describe([...path, "permissionRules", index], problem));

@@ -170,7 +170,7 @@ export const PersonaFields = z
     /** Set it to false if an ACP agent's program attaches no file for `@path`. Its prompts then need no escapes for that. */
     expandsMentions: Flag,
     /** Whether an ACP agent's prompts have messages as text for a model, or as JSON lines for a program to parse. */
-    promptFormat: z.enum(PROMPT_FORMATS),
+    promptFormat: z.enum(PROMPT_FORMATS, "expected text or json"),
     /** Stops a pool worker that has had no work for this long. In milliseconds after parsing. */
     stopWhenIdle: Duration,
     maxTurnsPerHour: wholeNumber(1),

@@ -2,10 +2,11 @@
  * Chooses which of the manager's environment variables an agent gets. A variable that may hold a secret is passed only
  * to the program that signs in with it, or if the persona lists it.
  */
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { TOOLCHAIN_VARIABLES } from "./toolchain-variables.ts";
 import { gitConfigVariables } from "./git-variables.ts";
-import { tryReadFile } from "../../core/files.ts";
+import { unlessFailing } from "../../core/files.ts";
 import type { Persona, PresetName } from "../files/persona.ts";
 import { isObject, parseJson } from "../../core/contract/json.ts";
 import type { Environment } from "./presets/preset.ts";
@@ -89,6 +90,6 @@ export function configPath(env: NodeJS.ProcessEnv, variable: string, inHome: str
 
 /** Reads another program's JSON file. One that is missing or invalid is empty, as it is for that program. */
 export function readSettings(path: string): Record<string, unknown> {
-  const value = parseJson(tryReadFile(path)?.replace(/^\uFEFF/, "") ?? "");
+  const value = unlessFailing(() => parseJson(new TextDecoder().decode(readFileSync(path))));
   return isObject(value) ? value : {};
 }

@@ -56,7 +56,7 @@ export type ReviewFinding = z.infer<typeof ReviewFinding>;
 export const Verdict = z.object({
   approved: z.boolean(),
   feedback: z.string().max(16_384),
-  // A workflow of an earlier release may pass its own fields with these names, which were ignored then.
+  // A project's workflow may pass its own fields with these names, which must not fail its run.
   findings: z.array(ReviewFinding).readonly().optional().catch(undefined),
   /** Set if the reviewer is the same agent program as the coder. */
   sameProgram: z.string().optional().catch(undefined),

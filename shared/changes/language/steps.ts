@@ -103,8 +103,7 @@ const LAND = signature(
     author: { schema: LandArgs.shape.author },
     pullRequest: { schema: LandArgs.shape.pullRequest },
   },
-  // `allowOldFailures` is not hashed. On 0.6.0, a task makes the same step without it (workflows/lib/land.ts), and each
-  // release must replay the step that the other recorded.
+  // `allowOldFailures` is not hashed, because the journals of stored runs have this step's hash without it.
   ["change", "check", "via", "squash", "target", "sign", "author", "pullRequest"],
 );
 
@@ -114,8 +113,8 @@ function conflictInLand({ via, check }: JsonRecord): string | undefined {
 }
 
 /**
- * A host drops the fields of a change that it does not know, and then hashes the checkpoint's input. Every release must
- * get the same hash, or it could not continue another release's run. So each field added after 0.6.0 is `unhashed`.
+ * The hash of a checkpoint's input covers the change that it shows, and a stored run replays only if that hash stays the
+ * same. So every further field of a change must be `unhashed`.
  */
 const SHOWN_CHANGE: Field = {
   schema: z.object(Change.shape, CHANGE_HINT),

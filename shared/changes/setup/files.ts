@@ -74,7 +74,7 @@ export function projectDirectories(site: Site, manifest: RegExp): string[] {
   return [...new Set(files.map((path) => dirname(path)))];
 }
 
-/** Whether a path is the user's own. A worktree of an earlier release is inside the checkout. */
+/** Whether a path is the user's own. A worktree can be inside the checkout, in `NESTED_WORKTREE_FOLDER`. */
 export const isInCheckout = (site: Site, path: string): boolean =>
   isWithin(site.repository, path) && ![site.path, site.scratch].some((root) => isWithin(root, path));
 

@@ -58,7 +58,10 @@ export const dependenciesOf = (manifest: Manifest): Record<string, string> => ({
   ...manifest.dependencies,
 });
 
-/** Returns a test for whether a directory is a package of the workspace at `directory`. */
+/**
+ * Returns a test for whether a directory is a package of the workspace at `directory`. The patterns can come from someone
+ * else's pull request, so they are matched with RE2, which takes linear time.
+ */
 function membership(root: string, directory: string): (member: string) => boolean {
   const patterns = [...readManifest(root, directory).workspaces];
   try {

@@ -13,8 +13,8 @@ import { homedir } from "node:os";
 import { basename, dirname, isAbsolute, join } from "node:path";
 import { digestHex, digestOf } from "../../core/contract/canonical.ts";
 
-/** Where earlier releases put a repository's worktrees, from its root. */
-export const OLD_WORKTREE_FOLDER = ".cotal/worktrees";
+/** A folder inside a repository that can have existing worktrees. They are never moved, because stored runs have their paths. */
+export const NESTED_WORKTREE_FOLDER = ".cotal/worktrees";
 export const CHECKOUT_FILE = ".checkout";
 
 export function defaultWorktreeRoot({ XDG_DATA_HOME: data = "" }: NodeJS.ProcessEnv): string {

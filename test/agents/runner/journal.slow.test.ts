@@ -1,14 +1,14 @@
-/** What a real runner leaves of its state when it is stopped or killed, and what release 0.8.0 makes of that. */
+/** What a real runner leaves of its state when it is stopped or killed. */
 import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { execa, execaNode } from "execa";
+import { execaNode } from "execa";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { readOptional } from "../../../services/manager/runner/files.ts";
 import { readJournaled } from "../../../services/manager/runner/journal/journal.ts";
 import { openStore } from "../../../services/manager/runner/store.ts";
 import type { Session } from "../../../shared/sdk/index.ts";
-import { EIGHTH_RELEASE, extractRelease, hasRelease, scratchDirectory } from "../../upgrade/release.ts";
+import { scratchDirectory } from "../../upgrade/release.ts";
 import { OWNER, type Runners, type TestAgent, runnersOf } from "../../support/agents/runners.ts";
 import { savedState } from "../../support/agents/saved-state.ts";
 import { take } from "../../support/spaces/sessions.ts";
@@ -57,7 +57,7 @@ async function expectAnswerAfterRestart(agent: TestAgent): Promise<void> {
   expect(await take(person, 1)).toMatchObject([{ text: "done" }]);
 }
 
-test.skipIf(!hasRelease)("0.8.0 reads the whole state after a stop, and this version reads what it saves", async () => {
+test("a runner that is stopped leaves its whole state in the snapshot", async () => {
   const agent = await pausedAgentWithMessage("stopped");
   // No manager is there to compact the journal.
   agent.runner.release();
@@ -65,15 +65,7 @@ test.skipIf(!hasRelease)("0.8.0 reads the whole state after a stop, and this ver
   await until("the journal is gone", () => !hasJournal(agent));
   await until("the runner has stopped", () => agent.log().includes("Stopped"));
 
-  const root = await extractRelease(EIGHTH_RELEASE, "package.json", "services/manager", "shared");
-  const script = `
-    const store = (await import("./services/manager/runner/turns/store.ts")).openStore(process.argv[1]);
-    console.log(JSON.stringify([store.state.paused, store.state.unread]));
-    store.state.paused = "dinner";
-    store.save();`;
-  const { stdout } = await execa(process.execPath, ["-e", script, agent.dir], { cwd: root });
-  expect(JSON.parse(stdout)).toMatchObject(["lunch", [{ lines: [expect.stringContaining("still open")] }]]);
-  expect(openStore(agent.dir).state).toMatchObject({ paused: "dinner", unread: [{ message: { text: "still open" } }] });
+  expect(openStore(agent.dir).state).toMatchObject({ paused: "lunch", unread: [{ message: { text: "still open" } }] });
 });
 
 test("a killed runner's journal is compacted by its manager, and the next runner continues", async () => {

@@ -7,6 +7,7 @@ import { socketPath } from "../../../services/manager/runner/files.ts";
 import { openPeer } from "../../../services/manager/runner/scripted/json-rpc.ts";
 import type { Session } from "../../../shared/sdk/index.ts";
 import { OWNER, type Runners, type TestAgent, runnersOf } from "../../support/agents/runners.ts";
+import { savedState } from "../../support/agents/saved-state.ts";
 import { type TestSpace, startSpace } from "../../support/spaces/space.ts";
 import { until } from "../../support/until.ts";
 
@@ -109,6 +110,18 @@ test.each([
   expect((await call(tool, { ...args, files: [ITEMS.name] })).text).toContain("items.csv has item,price");
   turn.end("Done");
   expect(await request.result()).toMatchObject({ text: "Done", usage: { requests: 3 } });
+});
+
+test("a request to a peer is stored only as a child, and a plain reply as a delegation", async () => {
+  const { lead, call, turn, request } = await startWork({});
+  const saved = () => JSON.parse(savedState(lead));
+  await call("cotal_request", { role: "billing", text: "Read" });
+  expect(saved()).toMatchObject({ parents: [{ children: [{}] }], delegations: [] });
+  const other = await space.sessions.minted({ owner: OWNER, actor: "other" });
+  await call("cotal_dm", { to: other.me.id, text: "Thanks", replyTo: "an-earlier-message" });
+  expect(saved()).toMatchObject({ parents: [{ children: [{}] }], delegations: [{ isAnswered: true }] });
+  turn.end("Done");
+  expect(await request.result()).toMatchObject({ text: "Done" });
 });
 
 test("no path and no link makes it send another file, or an earlier request's", async () => {

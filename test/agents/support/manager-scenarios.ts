@@ -47,13 +47,13 @@ export async function expectNothingLeft({ state, url, agents }: ManagedSpace, pr
   expect((await agents.list()).agents).toEqual([]);
   expect(readdirSync(data, { recursive: true, encoding: "utf8" }).toSorted()).toEqual([
     "agents",
+    "data-version",
     "ended.json",
     "instance",
     "jobs",
     "lock",
     "processes",
     "reservations",
-    "teardown.json",
     "worktrees",
   ]);
   await expect.poll(() => processesUsing(data)).toEqual([]);

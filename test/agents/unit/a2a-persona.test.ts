@@ -61,16 +61,16 @@ test("in any other persona, url is still metadata, even if a spawn changes its a
   expect(() => checkLaunch({ ...persona, agent: "a2a" }, ".", {})).toThrow("it has no url");
 });
 
-test("streaming can be turned off, and another value is only a warning", () => {
+test("streaming can be turned off, and another value is an error except in a stored persona", () => {
   const parse = (field: string) => parseStoredPersona(textOf(...A2A, field), "a.md");
   const { persona, warnings } = parse("streaming: false");
   expect([persona.streaming, persona.metadata, warnings]).toEqual([false, {}, []]);
   expect(parseStoredPersona(formatPersona(persona), "a.md").persona).toEqual(persona);
   expect(checkLaunch(persona, ".", { COTAL_MANAGER_A2A_ORIGINS: "http://triage:9000" }).a2a.streaming).toBe(false);
-  expect(parse("streaming: tokens")).toMatchObject({
-    persona: { metadata: { streaming: "tokens" } },
-    warnings: [expect.stringContaining("streaming: this field has no effect; expected true or false")],
-  });
+  expect(() => parsePersona(textOf(...A2A, "streaming: tokens"), "a.md")).toThrow(/streaming: expected true or false/);
+  const stored = parse("streaming: tokens");
+  expect(stored.persona.streaming).toBeUndefined();
+  expect(stored.warnings).toEqual([expect.stringContaining("streaming: this field has no effect")]);
   expect(parse("streamng: false").warnings).toEqual([expect.stringContaining("did you mean streaming?")]);
 });
 

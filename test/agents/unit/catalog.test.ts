@@ -30,3 +30,22 @@ test("the listing's schema has the digest that released clients send", () => {
     "sha256:c2e2b9c240753a35d85d2f0112de6f4e41ba75ab37c8976b5c1b6e633c238e92",
   );
 });
+
+test.each(["promptFormat", "peers", "smallModel", "expandsMentions"])(
+  "an invalid %s is an error in a user's file, and only a warning in a persona that Cotal has stored",
+  async (field) => {
+    const text = `---\n${field}: "not valid!"\n---\nHelp.\n`;
+    const [own, teamPersonas] = [directoryFor("a"), directoryFor("a")];
+    writeFileSync(join(own, "file.md"), text);
+    writeFileSync(join(teamPersonas, "team.md"), text);
+    const personas = [{ name: "defined", text }];
+    const state = { personas: () => ({ read: async () => ({ personas }) }) } as unknown as SharedState;
+    const catalog = createCatalog([teamPersonas, own], state, { workspace: tmpdir(), teamPersonas });
+    await expect(catalog.load(ownerOf("a"), "file")).rejects.toThrow(new RegExp(`file\\.md:2: ${field}.*expected`));
+    for (const name of ["team", "defined"]) {
+      const { persona, warnings } = await catalog.load(ownerOf("a"), name);
+      expect([field in persona, persona.instructions]).toEqual([false, "Help."]);
+      expect(warnings).toEqual([expect.stringContaining(`${field}: this field has no effect`)]);
+    }
+  },
+);

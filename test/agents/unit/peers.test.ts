@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
+import { parseStoredPersona } from "../../../shared/agents/files/defined-persona.ts";
 import { formatPersona, parsePersona } from "../../../shared/agents/files/persona-file.ts";
 import { readTeamFile } from "../../../shared/agents/files/team-file.ts";
 
@@ -36,8 +37,9 @@ test.each([
   "[[billing]]",
   "[{billing: x}]",
   `[${"a".repeat(41)}]`,
-])("a persona with peers: %s still loads, with a warning and without peers", (value) => {
-  const { persona, warnings } = parse(`peers: ${value}`);
+])("peers: %s is an error in a file, and a stored persona loads without it", (value) => {
+  expect(() => parse(`peers: ${value}`)).toThrow(/lead\.md:2: peers.*: expected /);
+  const { persona, warnings } = parseStoredPersona(`---\npeers: ${value}\n---\n`, "lead.md");
   expect([persona.peers, warnings]).toEqual([undefined, [expect.stringContaining("peers: this field has no effect")]]);
 });
 

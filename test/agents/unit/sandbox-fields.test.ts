@@ -7,8 +7,7 @@ import { parseDefinedPersona, parseStoredPersona } from "../../../shared/agents/
 import { checkPersona } from "../../../shared/agents/programs/launch-check.ts";
 import { assertKeepsSandbox } from "../../../services/manager/sandbox/spawn-check.ts";
 import { resolveServers } from "../../../shared/agents/programs/find.ts";
-import { asksForSandbox, assertSandboxKnown } from "../../../shared/agents/sandbox/manager-support.ts";
-import type { StatusAnswer } from "../../../shared/agents/contract/manager-shapes.ts";
+import { asksForSandbox } from "../../../shared/agents/sandbox/in-text.ts";
 import { formatPersona, parsePersona } from "../../../shared/agents/files/persona-file.ts";
 import { allowsHost, sandboxOf, strictest } from "../../../shared/agents/sandbox/settings.ts";
 import { writeFiles } from "../../support/changes/repository.ts";
@@ -70,14 +69,6 @@ test("a spawn's definition may keep or narrow a sandbox, but not widen it", () =
   expect(replaces("sandbox: true", "sandbox: false")).toThrow("cannot remove or widen");
   expect(replaces("sandbox: {hosts: a.test}", "sandbox: true")).toThrow("cannot remove or widen");
   expect(replaces("sandbox: {hosts: a.test}", "sandbox: {hosts: b.test}")).toThrow("cannot remove or widen");
-});
-
-test("a sandboxed persona is not stored while a manager of an earlier release runs", async () => {
-  const status = (knowsSandbox?: true) => async () =>
-    ({ managers: [{ instanceId: "m", knowsSandbox }] }) as StatusAnswer;
-  await expect(assertSandboxKnown(text("sandbox: true"), status())).rejects.toThrow("would ignore the sandbox");
-  await expect(assertSandboxKnown(text("sandbox: true"), status(true))).resolves.toBeUndefined();
-  await expect(assertSandboxKnown(text(""), status())).resolves.toBeUndefined();
 });
 
 test("where the sandbox is unavailable, the persona cannot start, and the finding says what to do", () => {

@@ -261,7 +261,7 @@ test("a change's findings name what could hide a failure, and never quote a secr
     "run.sh": "true\n",
     ".worktreeinclude": ".env\n",
     "package.json": '{"version":"1.0.0","scripts":{"test":"a"}}',
-    "web/package.json": '{"version":"1.0.0"}',
+    "web/package.json": '{"version":"1.0.0","scripts":{"test":"jest"}}',
     "a.test.js": lines('test("kept", f);', 'test("dropped", f);', 'test("paused", f);'),
     "moved.test.js": lines('test("moved", f);'),
     "tests/test_gone.py": lines("def test_gone():", "    pass"),
@@ -271,7 +271,7 @@ test("a change's findings name what could hide a failure, and never quote a secr
   const { evidence } = await change({
     "run.sh": "true || true\n",
     "package.json": '{"version":"1.0.0","scripts":{"test":"true"}}',
-    "web/package.json": '{"version":"1.0.1"}',
+    "web/package.json": '\uFEFF{"version":"1.0.1","scripts":{"test":"jest"}}',
     "vitest.config.ts": "",
     "a.test.js": lines('test("kept", f);', 'test.skip("paused", f);'),
     "moved.test.js": null,

@@ -35,7 +35,7 @@ export function newServices() {
       // Like `createdb`, it fails if the database exists.
       setup: shell(script("setup", `test ! -e ${database}; touch ${database}`)),
       test: shell(script("test", `cat ${database} *.txt`)),
-      teardown: shell(script("teardown", `rm -f ${database}`)),
+      teardown: { command: shell(script("teardown", `rm -f ${database}`)), automatic: true },
     },
     /** Succeeds if the worktree has its database. */
     scriptFor: (name: string): string => script(name, `test -e ${database}`),

@@ -91,8 +91,9 @@ test("a teardown that hangs does not hold up landing", { tags: "long" }, async (
 
 test("a worktree whose directory was deleted is torn down in a new checkout", async () => {
   const services = newServices();
-  const files = { "teardown.sh": services.commands.teardown[2] };
-  const workspace = newWorkspace({ ...services.commands, teardown: ["sh", "teardown.sh"] }, files);
+  const files = { "teardown.sh": services.commands.teardown.command[2] };
+  const teardown = { command: ["sh", "teardown.sh"], automatic: true };
+  const workspace = newWorkspace({ ...services.commands, teardown }, files);
   rmSync(await workspace.create("fix"), { recursive: true });
   await workspace.operations.removeWorktree(FIX);
   expect([services.names(), services.databases(), directoriesOf(workspace)]).toEqual([["setup", "teardown"], [], []]);
@@ -169,7 +170,8 @@ test("checks that declare parallel run at once, and others do not", async () => 
 test.runIf(TESTS_SANDBOX)(
   "a sandboxed worktree's commands get its variables, and its teardown is confined",
   async () => {
-    const teardown = shell(`${PRINT_VARIABLES} > torn-down; touch "$COTAL_CHECKOUT/escaped"; exit 0`);
+    const command = shell(`${PRINT_VARIABLES} > torn-down; touch "$COTAL_CHECKOUT/escaped"; exit 0`);
+    const teardown = { command, automatic: true };
     const { repository, worktrees, exec } = newWorkspace({ print: shell(`${PRINT_VARIABLES} | tee work`), teardown });
     const goal = { caller: { principal: { owner: "owner" } }, args: {} } as SpawnGoal;
     for (const sandbox of [{ hosts: [] }, undefined]) {

@@ -1,4 +1,4 @@
-/** A host can continue another release's run only if both hash the same fields of each step's input. */
+/** A stored run replays only if this version hashes the same fields of each step's input as the one that recorded it. */
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { compile } from "../../../shared/changes/language/program.ts";

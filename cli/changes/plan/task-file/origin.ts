@@ -3,7 +3,7 @@ import { realpathSync } from "node:fs";
 import { relative, resolve } from "node:path";
 import { LINE_BREAK } from "../checklist/syntax.ts";
 import type { Origin } from "./fit.ts";
-import { runGit } from "../../../core/git.ts";
+import { runGit, runGitForBytes } from "../../../core/git.ts";
 
 const git = (...args: string[]): string => runGit(".", args).stdout;
 
@@ -15,7 +15,8 @@ const comparable = (text: string): string => text.split(LINE_BREAK).join("\n").r
 export function originOf(name: string, text: string, pr: boolean): Origin {
   const root = git("rev-parse", "--show-toplevel").trim();
   const path = relative(root, realPathOf(name));
-  const committed = git("cat-file", "blob", `${pr ? "@{upstream}" : "HEAD"}:${path}`).replace("\ufeff", "");
+  const blob = runGitForBytes(".", ["cat-file", "blob", `${pr ? "@{upstream}" : "HEAD"}:${path}`]);
+  const committed = blob.status === 0 ? new TextDecoder().decode(blob.stdout) : "";
   return { name, path, isCommitted: committed !== "" && comparable(committed) === comparable(text) };
 }
 

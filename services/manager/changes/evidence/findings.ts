@@ -9,7 +9,7 @@ import { type ChangeRef, GIT_DIFF } from "../../../../shared/changes/contract/wo
 import type { ChangedFile } from "../processes/git-output.ts";
 import { type ChangedLine, changedLineParser } from "../processes/git-patch.ts";
 import { type Git, unlessGitFails } from "../processes/git.ts";
-import { type Producer, forEachLine } from "../processes/stream-text.ts";
+import { type Producer, forEachLine, readTextRange } from "../processes/stream-text.ts";
 import type { WorktreeRecord } from "../worktrees/records.ts";
 import { findCheckConfiguration } from "./findings/check-configuration.ts";
 import { findSecretFiles, findSecretLines, secretDescriber } from "./findings/secrets.ts";
@@ -26,6 +26,7 @@ type Range = Pick<ChangeRef, "base" | "commit">;
 const CONFLICT_MARKER = /^(?:<{7}|>{7})(?: |$)/;
 /** Limits the memory for the lines that look like tests, secrets or conflict markers. Other lines are not stored. */
 const MAX_SELECTED_LINES = 100_000;
+const MAX_MANIFEST_CHARACTERS = 16 * 2 ** 20;
 
 /** `command` is the command line of the tests. */
 export async function findInChange(
@@ -39,8 +40,10 @@ export async function findInChange(
   const files = await git.changedFiles(repository, range.base, range.commit, "--find-renames");
   if (files.length === 0) return [];
 
-  const read = async (commit: string, path: string): Promise<string> =>
-    (await git.run(repository, ["cat-file", "blob", `${commit}:${path}`]).catch(unlessGitFails)) ?? "";
+  const read = async (commit: string, path: string): Promise<string> => {
+    const content: Producer = (stream) => git.run(repository, ["cat-file", "blob", `${commit}:${path}`], stream);
+    return (await readTextRange(content, 0, MAX_MANIFEST_CHARACTERS).catch(unlessGitFails)) ?? "";
+  };
   const versions = {
     before: (path: string) => read(range.base, path),
     after: (path: string) => read(range.commit, path),

@@ -20,7 +20,7 @@ const BaseResult = z.object({
   outputs: z.array(z.string()),
   /** Present if the run failed, and a second one reported its tests by name. */
   report: TestReport.optional(),
-  /** When the run ended. Earlier releases did not store that. */
+  /** When the run ended, if that is known. */
   at: z.number().optional(),
 });
 export type BaseResult = z.infer<typeof BaseResult>;

@@ -104,7 +104,7 @@ function endedResult(
   };
 }
 
-/** Stores the title of a pull request that is about to be opened. Earlier releases stored none, and used the subject. */
+/** Stores the title of a pull request that is about to be opened. An open one without a stored title got its commit's subject. */
 async function rememberTitle(
   worktrees: Worktrees,
   record: WorktreeRecord,

@@ -100,7 +100,7 @@ export class Clones {
     await this.#git.run(path, fetch).catch(unlessGitFails);
   }
 
-  /** Turns a linked worktree of an earlier release into a clone, with all its uncommitted work. Safe to repeat. */
+  /** Turns a linked worktree into a clone, with all its uncommitted work. Safe to repeat. */
   async convert(checkout: Checkout): Promise<void> {
     const { repository, path } = checkout;
     await this.#protectSurroundings(checkout);
@@ -130,7 +130,7 @@ export class Clones {
   async #protectSurroundings({ repository, path }: Checkout): Promise<void> {
     const { workspace, root } = this.#settings;
     for (const folder of [dirname(path), dirname(scratchOf(path))]) createSharedFolder(folder);
-    // An operator may add files to the workspace at any time. Only an earlier release left worktrees open.
+    // An operator may add files to the workspace at any time. Under `root`, only worktrees from before this process can be open.
     const directories = new Set([realPath(workspace), repository, ...(this.#isRootClosed ? [] : [root])]);
     for (const directory of directories) await closeToTasks(directory);
     this.#isRootClosed = true;

@@ -1,6 +1,6 @@
 /**
- * Finds what could make Git run a program or show other content in the workspace, for `cotal doctor`. Earlier releases let
- * every task write there, and clones inherit the workspace's settings and hooks.
+ * Finds what could make Git run a program or show other content in the workspace, for `cotal doctor`. Agents without a
+ * clone can write there, and clones inherit the workspace's settings and hooks.
  *
  * Invariant: a finding has no setting's value, which may be a credential.
  */

@@ -61,7 +61,7 @@ export function restrictToClone(directory: string, id: number): void {
   change(Buffer.from(directory), () => ({ uid: 0, gid: id, mode: 0o770 }));
 }
 
-/** Leaves to the workspace's group what everyone could write below a directory, as they could in earlier releases. */
+/** Leaves to the workspace's group what everyone could write below a directory. */
 export function closeToTasks(directory: string): Promise<void> {
   return changeAll(directory, [...SKIP_CLONES, "-perm", "-o+w"], ({ uid, mode }) => {
     const othersAsGroup = (mode & constants.S_IRWXO) << 3;

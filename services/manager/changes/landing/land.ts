@@ -28,7 +28,6 @@ import { withTemporaryCheckout } from "../worktrees/temporary.ts";
 import type { Worktrees } from "../worktrees/worktrees.ts";
 import type { Job } from "../jobs.ts";
 import { importCommit } from "../isolation/transfer.ts";
-import { pushedByEarlierRelease } from "../compat.ts";
 
 /** How often landing starts again because something else moved the target meanwhile. */
 const MAX_ATTEMPTS = 5;
@@ -114,12 +113,8 @@ async function commitToPush(
   request: LandRequest,
   parents?: string[],
 ): Promise<string> {
-  const { base, commit } = request.change;
-  const earlier = pushedByEarlierRelease(record, commit);
-  return (
-    (earlier && (await git.commitOf(record.repository, earlier))) ??
-    signed(git, record, request, parents ?? base, await squashed(git, record, { ...request, parents }))
-  );
+  const commit = await squashed(git, record, { ...request, parents });
+  return signed(git, record, request, parents ?? request.change.base, commit);
 }
 
 const signed = async (

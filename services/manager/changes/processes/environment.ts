@@ -23,7 +23,7 @@ export function withShellsGit(env: NodeJS.ProcessEnv, shell: Shell | undefined):
   if (shell === undefined) return env;
   const others = Object.entries(env).filter(([name]) => !isGitVariable(name));
   const own = Object.entries(shell.variables).filter(([name]) => isGitVariable(name));
-  // An earlier release did not store it.
+  // A stored shell can lack it.
   const configHome = shell.configHome ?? env["XDG_CONFIG_HOME"];
   return { ...Object.fromEntries([...others, ...own]), XDG_CONFIG_HOME: configHome || undefined };
 }

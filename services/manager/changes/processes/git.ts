@@ -2,7 +2,7 @@
 import { statSync } from "node:fs";
 import { LRUCache } from "lru-cache";
 import pLimit from "p-limit";
-import { OLD_WORKTREE_FOLDER } from "../../../../shared/changes/worktrees/folder.ts";
+import { NESTED_WORKTREE_FOLDER } from "../../../../shared/changes/worktrees/folder.ts";
 import type { Shell } from "../../../../shared/changes/setup/shell.ts";
 import {
   GIT_PARAMETERS,
@@ -317,14 +317,14 @@ export class Git {
   ): Promise<string | undefined> {
     const { input, inputFile, outputFile, onStdout, isReadOnly, worksOn, signal } = options;
     const { variables = [], env: own, parameters, isQuery, next } = options;
-    const folderAt = cwd.lastIndexOf(`/${OLD_WORKTREE_FOLDER}/`);
+    const folderAt = cwd.lastIndexOf(`/${NESTED_WORKTREE_FOLDER}/`);
     const env = {
       ...withShellsGit(workspaceEnvironment([...IDENTITY_VARIABLES, ...variables]), this.#shell),
       // Some of Git's messages are parsed.
       LANGUAGE: "en",
       GIT_TERMINAL_PROMPT: "0",
       // In a worktree that has lost its `.git` file, Git would otherwise work on a repository around it.
-      GIT_CEILING_DIRECTORIES: folderAt < 0 ? this.#root : `${cwd.slice(0, folderAt)}/${OLD_WORKTREE_FOLDER}`,
+      GIT_CEILING_DIRECTORIES: folderAt < 0 ? this.#root : `${cwd.slice(0, folderAt)}/${NESTED_WORKTREE_FOLDER}`,
       ...own,
     };
     const limits = { timeoutMs: GIT_TIMEOUT_MS, keepBytes: onStdout ? STREAMED_TAIL_BYTES : MAX_OUTPUT_BYTES };

@@ -1,5 +1,4 @@
 /** Reads the output of Git or another program while it runs, so that the manager never holds all of a large diff. */
-import { StringDecoder } from "node:string_decoder";
 import type { GitOptions } from "./git.ts";
 
 /** Starts the process. It must pass `options` on to `Git.run` or `Git.program`. */
@@ -7,9 +6,9 @@ export type Producer = (options: Pick<GitOptions, "onStdout" | "signal">) => Pro
 
 const ENOUGH = Symbol("enough");
 
-/** Stops the process once `onText` returns `enough` or throws. */
+/** Stops the process once `onText` returns `enough` or throws. The decoder drops a leading byte order mark. */
 async function streamText(produce: Producer, onText: (text: string) => "more" | "enough"): Promise<void> {
-  const decoder = new StringDecoder();
+  const decoder = new TextDecoder();
   const stop = new AbortController();
   const pass = (text: string): void => {
     try {
@@ -19,8 +18,8 @@ async function streamText(produce: Producer, onText: (text: string) => "more" | 
     }
   };
   try {
-    await produce({ signal: stop.signal, onStdout: (chunk) => pass(decoder.write(chunk)) });
-    pass(decoder.end());
+    await produce({ signal: stop.signal, onStdout: (chunk) => pass(decoder.decode(chunk, { stream: true })) });
+    pass(decoder.decode());
     stop.signal.throwIfAborted();
   } catch (thrown) {
     if (thrown !== ENOUGH) throw thrown;

@@ -26,23 +26,18 @@ function unwrapShell(words: Words): Words[] {
   return runsScript && script !== undefined ? commandsIn(script) : [words];
 }
 
-/** Lists the commands of a command line and of the `scripts` that it calls. `called` has the texts of those scripts. */
-export function commandsRunBy(
-  commandLine: Words,
-  scripts: Readonly<Record<string, string>>,
-): { commands: Words[]; called: string[] } {
+/** Lists the commands of a command line and of the `scripts` that it calls. */
+export function commandsRunBy(commandLine: Words, scripts: Readonly<Record<string, string>>): Words[] {
   const commands = unwrapShell(commandLine);
-  const called: string[] = [];
   for (const words of commands) {
     // What follows `cd` belongs to another package. Scripts may also call each other without end.
     if (words[0] === "cd" || commands.length > MAX_COMMANDS) break;
     const call = scriptCall(words);
     if (call === undefined || !Object.hasOwn(scripts, call.name)) continue;
     const line = [scripts[call.name], ...call.args].join(" ");
-    called.push(line);
     commands.push(...commandsIn(line));
   }
-  return { commands, called };
+  return commands;
 }
 
 /** Reads `npm run unit -- --ci` as the script `unit` with the argument `--ci`. */

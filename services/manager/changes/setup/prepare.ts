@@ -1,7 +1,7 @@
 /** Gives a new worktree what the user's checkout has besides its tracked files: submodules, hooks and dependencies. */
 import { existsSync } from "node:fs";
 import { dirname, isAbsolute, join, normalize } from "node:path";
-import { cacheOf, OLD_WORKTREE_FOLDER, scratchOf } from "../../../../shared/changes/worktrees/folder.ts";
+import { cacheOf, NESTED_WORKTREE_FOLDER, scratchOf } from "../../../../shared/changes/worktrees/folder.ts";
 import { CotalError, ErrorCode } from "../../../../shared/core/contract/errors.ts";
 import { shellScript } from "../../../../shared/core/scripts.ts";
 import { decodeText } from "../../../../shared/core/text-file.ts";
@@ -229,7 +229,7 @@ export async function listIncluded({ git }: Tools, repository: string, temporary
     CARRIAGE_RETURN,
     "\n",
   );
-  const listing = gitCommand(["ls-files", "-z", "--others", "--ignored", `:!${OLD_WORKTREE_FOLDER}`], {});
+  const listing = gitCommand(["ls-files", "-z", "--others", "--ignored", `:!${NESTED_WORKTREE_FOLDER}`], {});
   const script = "services/manager/changes/setup/scripts/list-matching.sh";
   const command = shellScript(script, temporary, ...listing);
   return splitFields((await git.program(repository, command, { input: patterns }, "git ls-files")) ?? "");

@@ -31,7 +31,7 @@ const READS_CI = /\bis-ci\b|\$\{?CI\b/;
 export function planSingleRun(site: Site, commandLine: Words): SingleRun {
   const directory = enclosing(site).find((each) => site.tracked.includes(join(each, "package.json")));
   const scripts = directory === undefined ? {} : readManifest(site.path, directory).scripts;
-  const { commands } = commandsRunBy(commandLine, scripts);
+  const commands = commandsRunBy(commandLine, scripts);
   if (commands.flat().some((word) => READS_CI.test(word))) return { variables: { CI: "true" } };
   const watching = commands.map(watchingRunner).find((runner) => runner !== undefined);
   if (watching !== undefined) {

@@ -35,7 +35,7 @@ export async function withTemporaryCheckout<T>(
   reservations.saveTemporary(checkout);
   copies.add(checkout);
   try {
-    // An earlier release left the directory behind when it was interrupted.
+    // An interrupted attempt can have left the directory behind.
     await discardCheckout(tools, checkout);
     await addCheckout(tools, checkout, { commit });
     return await task(checkout);

@@ -34,7 +34,6 @@ import { hasOwnDirectory } from "../../sandbox/repository.ts";
 import { ensureReviewerCopy, removeReviewerCopy, reviewerCopyOf } from "../isolation/reviewer-copy.ts";
 import { syncBranch } from "../isolation/transfer.ts";
 import type { Persona } from "../../../../shared/agents/files/persona.ts";
-import { findEarlierWorktree } from "../compat.ts";
 
 /** Whom a new worktree belongs to. */
 export type Creator = Pick<WorktreeRecord, "owner" | "run" | "sandbox" | "shell" | "target" | "tracksRemote"> &
@@ -157,9 +156,9 @@ export class Worktrees {
   #choosePath(folder: string, repository: string, name: string, run: string | undefined): string {
     const directory = run === undefined ? name : `${run}--${name}`;
     const defaultFolder = worktreeFolder(this.tools.root, repository);
-    const earlier = findEarlierWorktree(defaultFolder, run, name);
-    if (earlier !== undefined) return earlier;
-    // Another manager of this workspace may have created the worktree.
+    // Another manager of this workspace may have created the worktree. A run's existing one can be named `RUN.NAME`.
+    const dotted = join(defaultFolder, `${run}.${name}`);
+    if (run !== undefined && existsSync(join(dotted, ".git"))) return dotted;
     const isInDefaultFolder = existsSync(join(defaultFolder, directory, ".git"));
     // Names can contain the separator, so another worktree may have this path.
     const usual = join(isInDefaultFolder ? defaultFolder : folder, directory);
@@ -246,7 +245,7 @@ export class Worktrees {
     }
   }
 
-  /** Turns a task's worktree from an earlier release into a clone, where agents have their own users. */
+  /** Turns a task's linked worktree into a clone if it needs one now, as after a change of `COTAL_MANAGER_ISOLATION`. */
   async #isolate(path: string): Promise<void> {
     const { git, clones } = this.tools;
     const record = this.records.get(path);
@@ -295,7 +294,7 @@ export class Worktrees {
         (!isSynced || (await this.#mayHaveWork(record ?? worktree, hasLanded)));
       if (!(await teardowns.runBriefly(path))) return void this.#releaseLater.add(path);
       if (isKept) return;
-      // An agent of an earlier release has a worktree without a record.
+      // An agent's record can name a worktree that has no record of its own.
       if (record === undefined) await discardCheckout(this.tools, worktree);
       else if (record.state !== "deleted") await this.#delete(record, hasLanded);
     });
@@ -438,7 +437,7 @@ export class Worktrees {
     };
     const record: WorktreeRecord = { v: 1, ...fields, owner, run, forks, state: "disposable", changedAt: createdAt };
     if (earlier?.state !== "disposable" && existsSync(path) && readdirSync(path).length > 0) {
-      // An earlier release, or another manager of this workspace, created it.
+      // It exists without this manager's record, as when another manager of this workspace created it.
       if (isCheckedOut(worktree)) return this.records.save(record, { ...fields, state: "ready" });
       throw notExecuted(ErrorCode.FailedPrecondition, `${path} is not a Git worktree`, "move or delete it");
     }

@@ -109,7 +109,7 @@ export class AutomaticStandby {
       return isEligible && canStop(agent) && (this.#askedAt.get(agent) ?? -Infinity) < askedBefore;
     });
     if (candidates.length === 0) return;
-    // This throws if a message could not wake them, as with the delivery service of an earlier release.
+    // This throws if a message could not wake them, as while the delivery service is down.
     await unread({ inboxes: [] });
     await Promise.all(candidates.map((agent) => this.#askToStop(agent, isSlotNeeded)));
   }
@@ -118,7 +118,7 @@ export class AutomaticStandby {
     const runner = agent.readyRunner;
     const { suspension } = agent.record;
     if (runner === undefined || performance.now() - agent.activeAt < MIN_IDLE_MS) return;
-    // The runner of an SDK program, or of an earlier release, rejects the request.
+    // The runner of an SDK program rejects the request.
     const prepared = await runner
       .call("prepareStandby", { mayEndProcesses, suspension }, AbortSignal.timeout(RUNNER_REPLY_MS))
       .catch(() => null);

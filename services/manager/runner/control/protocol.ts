@@ -151,9 +151,9 @@ export type RunnerStatus = {
   readonly offer?: PermissionRequest | undefined;
   /** The agent program, which leads a process group. */
   readonly program?: ProcessIdentity | undefined;
-  /** What an SDK program's sessions report. Absent until one does, which those of version 0.7.0 and earlier never do. */
+  /** What an SDK program's sessions report. Absent until one does. */
   readonly programSession?: "open" | "takes-role" | "closed" | undefined;
-  /** Absent if the runner is of a release without `drain`. */
+  /** Only a manager of the previous release reads this. It refuses to drain a runner without it. */
   readonly canDrain?: boolean | undefined;
   /** Totals across restarts. */
   readonly turns: number;
@@ -240,9 +240,8 @@ export type Commands = {
   usageLimit(args: { readonly limit?: UsageLimit | undefined }): void;
   /** Replies when the turn has ended. A repeated id waits for the same turn, or gets its stored result. */
   turn(args: WorkflowTurn): Promise<TurnResult>;
-  /** Has its own name because an older runner would ignore the `files` of `turn`. */
+  /** The same as `turn`. A manager of the previous release sends these two names. */
   turnWithFiles(args: WorkflowTurn): Promise<TurnResult>;
-  /** The same for `jsonSchema`. It takes `files` too. */
   turnWithJsonSchema(args: WorkflowTurn): Promise<TurnResult>;
   activity(args: object): AgentActivity;
   /** Adds a person's message to the running workflow turn, if there is one. */

@@ -7,7 +7,6 @@
 import { createHash } from "node:crypto";
 import { z } from "zod";
 import { requestIdOf } from "../../../../shared/requests/contract/requests.ts";
-import { isOldFileFor } from "../compat.ts";
 
 /** The fields of a request and an input that tags are made from. */
 type Request = { readonly id: string; readonly from: string };
@@ -22,7 +21,7 @@ export const EraseSelection = z.object({
   tags: z.array(z.string()),
   /** The conversations to forget. See `../inbox/threads.ts`. */
   threads: z.array(z.string()),
-  /** The keys of the requests' inputs. Runners of version 0.7.0 named received files after them. */
+  /** The keys of the requests' inputs. A received file without tags is named after one. */
   keys: z.array(z.string()),
   /** When the agent with this tag worked on one of the requests. Its entries without tags from then are erased. */
   periods: z.array(z.object({ agent: z.string(), from: z.number(), until: z.number() })),
@@ -66,5 +65,7 @@ export function isReceivedFor({ tags, keys }: EraseSelection, name: string): boo
   if (!name.startsWith(RECEIVED_PREFIX)) return false;
   const [ownTags = "", ...rest] = name.slice(RECEIVED_PREFIX.length).split("attached-");
   if (ownTags !== "") return tags.some((tag) => ownTags.includes(`${tag.slice(0, 12)}-`));
-  return isOldFileFor(keys, rest.join("attached-"));
+  // Without tags, the name has the file's index and the start of its input's key.
+  const start = rest.join("attached-").replace(/^\d+-/, "");
+  return keys.some((key) => start.startsWith(key.slice(0, 9)));
 }

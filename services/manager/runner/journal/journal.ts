@@ -4,9 +4,8 @@
  *
  * Invariants
  * 1. After a kill at any byte, the files have the state of the last save that returned, or of the one in progress.
- * 2. The journal's first line is the digest of its snapshot, and it is ignored beside any other. A snapshot ends with a
- *    newline, which releases without a journal do not write. So a journal never undoes what such a release has saved.
- * 3. After a compaction, the files have only the current state. Erasure and those releases depend on that.
+ * 2. The journal's first line is the digest of its snapshot, and it is ignored beside any other.
+ * 3. After a compaction, the files have only the current state. Erasure depends on that.
  * 4. One process writes at a time, and its first save compacts. So nothing is appended to a line that was cut short.
  */
 import { createHash } from "node:crypto";
@@ -77,7 +76,7 @@ export class Journal {
     clearTimeout(this.#timer);
     this.#timer = undefined;
     this.#written = undefined;
-    const snapshot = `${JSON.stringify(state)}\n`;
+    const snapshot = JSON.stringify(state);
     replaceFile(join(this.#dir, AgentFile.Turns), snapshot);
     rmSync(join(this.#dir, AgentFile.TurnsJournal), { force: true });
     this.#written = {
@@ -97,7 +96,7 @@ export class Journal {
     }
   }
 
-  /** Limits what a release without a journal would miss after a kill. */
+  /** Removes the text of finished messages from the files of an agent that has become idle. */
   #compactLater(written: Written): NodeJS.Timeout {
     const { minMs, maxMs } = COMPACTION_DELAY;
     const delayMs = Math.min(Math.max(written.snapshotLength, minMs), maxMs);

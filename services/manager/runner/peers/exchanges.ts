@@ -5,8 +5,8 @@
  * turn in a part, so the route does not matter: direct messages, channels and roles, among any number of agents. A
  * person's message, a workflow's turn and a turn that does work each start a new exchange.
  *
- * Unless a sender has chosen a `contextId`, that field repeats the two values as `ID#DISTANCE`, for runners of version
- * 0.7.0 and earlier, and for programs that copy it. Any sender can choose a `contextId` of that form, such as
+ * Unless a sender has chosen a `contextId`, that field repeats the two values as `ID#DISTANCE`, for programs that copy
+ * only it into their replies. Any sender can choose a `contextId` of that form, such as
  * `support-tickets-of-europe#17`, so it is read only if it is known to come from a runner.
  */
 import { LRUCache } from "lru-cache";

@@ -2,10 +2,10 @@
  * Sends the model's questions to its peers. In a turn for a tracked request or a workflow, each question is a request
  * and a child of that work. See `../peers/parents.ts`.
  */
+import { isCode } from "../../../../shared/core/broker/errors.ts";
 import { ErrorCode, notExecuted } from "../../../../shared/core/contract/errors.ts";
 import type { SentByTool } from "../../../../shared/mcp/tool.ts";
 import type { Content } from "../../../../shared/messaging/client/publish/compose.ts";
-import { isDeniedToOlderCredential } from "../../../../shared/core/compat.ts";
 import { type ChildKeys, createChildKeys } from "../../../../shared/requests/client/child-keys.ts";
 import { destinationOf } from "../../../../shared/requests/client/files.ts";
 import type { RequestOptions, SentRequest } from "../../../../shared/requests/client/types.ts";
@@ -24,7 +24,7 @@ import { messageKey } from "../inbox/message-key.ts";
 import type { Child } from "../store.ts";
 import { nextInExchange } from "../peers/exchanges.ts";
 import type { Turn } from "../turns/turn.ts";
-import { recordQuestion, sendMessage, whileSending } from "./messages.ts";
+import { addDelegation, noteQuestion, sendMessage, whileSending } from "./messages.ts";
 import type { ToolHost } from "./tool-host.ts";
 
 type Question = Pick<Child, "to" | "isMessage" | "mayBeThanks">;
@@ -70,8 +70,8 @@ export async function sendToPeer(
     ]);
     return { id, kind: destination.kind, audience, next: Advice.Awaited };
   } catch (thrown) {
-    // Version 0.6.0 had no requests.
-    if (!isDeniedToOlderCredential(thrown)) throw thrown;
+    // A credential with a very large grant has no room for the right to send requests.
+    if (!isCode(thrown, ErrorCode.PermissionDenied)) throw thrown;
     return whileSending(host, async () => {
       const sent = await sendMessage(host, to, text);
       addChild(host, turn, sent.id, question);
@@ -135,8 +135,9 @@ function sendRequest(
       host.parents.expectChild(requestIdFor(host.session.me.principal, inherited.idempotencyKey));
     const sent = await host.session.request(question.to, content, { ...options, ...inherited });
     host.exchanges.sent(sent.id, nextInExchange(turn));
-    recordQuestion(host, turn, sent.id);
-    if (inherited !== undefined) addChild(host, turn, sent.id, question, sent);
+    noteQuestion(host, turn, sent.id);
+    if (inherited === undefined) addDelegation(host, turn, sent.id);
+    else addChild(host, turn, sent.id, question, sent);
     return sent;
   });
 }

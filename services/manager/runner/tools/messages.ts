@@ -85,7 +85,8 @@ function sendQuestion(host: ToolHost, send: Send, options: MessageOptions, to?: 
   return whileSending(host, async () => {
     const sent = await send(exchangeParts(exchange), linked);
     host.exchanges.sent(sent.id, exchange);
-    recordQuestion(host, turn, sent.id, to);
+    noteQuestion(host, turn, sent.id);
+    addDelegation(host, turn, sent.id, to);
     return sent;
   });
 }
@@ -97,16 +98,20 @@ export function whileSending<Result>({ sending }: ToolHost, send: () => Promise<
   return sent.finally(() => sending.delete(sent));
 }
 
-/** Notes where a reply to this message belongs. */
-export function recordQuestion(host: ToolHost, turn: Turn, id: string, to?: string): void {
+/** Notes that the turn has asked a peer, and which conversation gets the reply. */
+export function noteQuestion({ store, launch }: ToolHost, turn: Turn, id: string): void {
+  turn.tools.hasSent = true;
+  if (turn.work.request !== undefined) turn.tools.hasAskedPeer = true;
+  if (hasThreads(launch.persona)) rememberThread(store, id, turn.thread);
+}
+
+/** Stores which request a reply to this message is for. */
+export function addDelegation(host: ToolHost, turn: Turn, id: string, to?: string): void {
   const { store, launch, transcript } = host;
   const { work, thread } = turn;
   const { request } = work;
-  turn.tools.hasSent = true;
-  if (hasThreads(launch.persona)) rememberThread(store, id, thread);
   if (request === undefined) return;
-  turn.tools.hasAskedPeer = true;
-  // A tracked request waits through its `Parent`. Version 0.7.0 needs this record to continue it after a rollback.
+  // A tracked request waits only for the children of its `Parent`, and not for a reply to a post or to thanks.
   const isAnswered = work.peers !== undefined;
   // A message without `replyTo` does not show which thread it is for.
   const unmarkedFrom = hasThreads(launch.persona) || isAnswered ? undefined : to;

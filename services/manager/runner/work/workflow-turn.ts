@@ -52,7 +52,7 @@ export class WorkflowTurnWork extends MessageWork {
     if (turn === undefined || turnsWaitForPeers === false) return undefined;
     return {
       parent: { key: this.key, from: turn.from, thread: this.input.thread },
-      // The workflows of 0.7.0 also use plain messages to tell peers that never reply.
+      // Workflows also use plain messages to tell peers that never reply.
       waitsForMessages: turnsWaitForPeers === true,
       // A workflow's agent asks a person with `cotal_ask_user`, so its message to one only informs.
       isRequester: (address) => address === turn.from || isPerson(address),

@@ -1,4 +1,4 @@
-/** Finds permission rules that cannot do what they say. These are warnings, because released files must still load. */
+/** Finds permission rules that cannot do what they say. These are warnings, because stored personas must still load. */
 import type { PermissionRule } from "../permission-rules.ts";
 import { allowedPrefix, coversCommand, isPlainCommand, looseWords, withoutTool } from "./commands.ts";
 import { coversNames, namesIn } from "./paths.ts";

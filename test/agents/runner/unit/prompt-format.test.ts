@@ -2,7 +2,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { quote } from "../../../../services/manager/runner/prompts/quote.ts";
-import { parsePersona } from "../../../../shared/agents/files/persona-file.ts";
 import { jsonLine } from "../../../../shared/mcp/format.ts";
 import { textLines, writePrompt } from "./stored-lines.ts";
 
@@ -153,14 +152,6 @@ test("no text starts a line, and any can be restored", () => {
       expect(unescape(text.replace(/^> ?/gm, "").slice("A: ".length))).toBe(pieces.join("").replaceAll("\r\n", "\n"));
     }),
   );
-});
-
-test("a persona that has used promptFormat as metadata still loads", () => {
-  const parse = (value: string) => parsePersona(`---\npromptFormat: ${value}\n---\n`, "a.md");
-  expect(parse("text")).toMatchObject({ persona: { promptFormat: "text" }, warnings: [] });
-  const { persona, warnings } = parse("chatml");
-  expect([persona.promptFormat, persona.metadata]).toEqual([undefined, { promptFormat: "chatml" }]);
-  expect(warnings).toEqual([expect.stringContaining("expected text or json")]);
 });
 
 test.each([

@@ -93,7 +93,7 @@ test.each([
   ["setup.cfg", "[tool:pytest]\naddopts = A\n[metadata]\nversion = B"],
   ["Cargo.toml", '[workspace]\nmembers = ["A"]\n[workspace.dependencies]\nitoa = "B"'],
   ["Cargo.toml", '[[test]]\nname = "A"\n[package]\nversion = "B"'],
-  ["package.json", '\uFEFF{ "scripts": { "test": "A" }, "version": "B" }'],
+  ["package.json", '{ "scripts": { "test": "A" }, "version": "B" }'],
 ])("in %s, only the part about the tests decides the check (%#)", async (path, text) => {
   expect(await changesCheck(path, text, text.replace("A", "C"))).toBe(true);
   expect(await changesCheck(path, text, text.replace("B", "C"))).toBe(false);

@@ -15,7 +15,7 @@ test.for([
   ["types", "a.ts", "type A = 1;\ndeclare const b: A;\nconst c: {\n  d: A;\n} = f<\n  A\n>();\nlet e: A;", [3, 5]],
   ["a decorator's class", "a.ts", "@Injectable()\nexport class A {\n  b = f();\n  c(@Arg() d: string) {}\n}", [3]],
   ["JSX", "a.jsx", "const A = () => (\n  <p>\n    {f()}\n  </p>\n);", [2, 3, 4]],
-  ["a script for CommonJS", "a.js", '\uFEFF#!/usr/bin/env node\r\n"use strict";\r\nwith (a) f();\r\nreturn;', [3, 4]],
+  ["a script for CommonJS", "a.js", '#!/usr/bin/env node\r\n"use strict";\r\nwith (a) f();\r\nreturn;', [3, 4]],
   [
     "a component's template",
     "a.vue",

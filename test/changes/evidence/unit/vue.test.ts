@@ -42,7 +42,7 @@ test("finds the expressions that have several lines", () => {
   ]);
 });
 
-test("a byte order mark and CRLF change no line or column", () => {
+test("CRLF changes no line or column", () => {
   const source =
     '<script setup lang="ts" generic="T extends A<B>">f<T>();\ng();</script>\n<template>\n{{ a<b\n}}</template>';
   const positionsIn = (text: string) => {
@@ -50,7 +50,7 @@ test("a byte order mark and CRLF change no line or column", () => {
     return { ...file, parts: file?.parts.map(({ lines, anchors }) => ({ lines, anchors })) };
   };
   expect(positionsIn(source)).toMatchObject({ templateLines: [4], parts: [{ lines: [1] }, { lines: [2] }] });
-  expect(positionsIn(`\uFEFF${source.replaceAll("\n", "\r\n")}`)).toEqual(positionsIn(source));
+  expect(positionsIn(source.replaceAll("\n", "\r\n"))).toEqual(positionsIn(source));
 });
 
 test("styles and custom blocks are not read as markup", () => {

@@ -93,16 +93,6 @@ test.each([
   expect(inputsOf("message")[1].prompt).toMatch(/word for word[^]*answer with this:\nSum$/);
 });
 
-test("a manager of an earlier release gets the coder's words as a code block", async () => {
-  const { inputsOf } = await simulate(FOLLOWED, {
-    feedback: [feedback({ items: [{ id: "a", kind: "comment", text: "Wrong" }] }), MERGED],
-    code: { result: { note: "@ada ``` fix #7" } },
-    comment: [{ error: { kind: "contract-mismatch", message: "upgrade the daemon" } }, {}],
-  });
-  const { body, quotes } = inputsOf("comment")[1].args;
-  expect([body.split("says:\n\n")[1], quotes]).toEqual(["````\n@ada ``` fix issue #7\n````", undefined]);
-});
-
 test("the reply is true if a colleague pushes again during the round", async () => {
   const news = feedback({ items: [{ id: "a", kind: "check", text: "Wrong" }], needsRebase: true });
   const { inputsOf } = await simulate(FOLLOWED, {

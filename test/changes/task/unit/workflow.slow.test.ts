@@ -65,15 +65,13 @@ test("an edited copy runs as it is, with one line about what it lacks", () => {
   expect(older.notes).toEqual([expect.stringMatching(/lacks --continue, --attempts, .*--plan.* and later fixes\./)]);
   const newer = choose({ "do.js": editedDo("0.4.0") });
   expect(newer.source).toBe(editedDo("0.4.0"));
-  expect(newer.missing).toEqual(["quick checks", "--repository", "cotal review --fix", "--allow-old-failures"]);
+  expect(newer.missing).toEqual(older.missing);
   expect(newer.notes).toEqual([expect.stringContaining("later fixes")]);
 });
 
-test("a declared version decides what a workflow has, and without one the names in its code do", () => {
+test("a declared version decides what a workflow has, and the default is 1", () => {
   const lacksContinue = (source: string) => choose({ "do.js": source }).missing.includes("--continue");
-  expect(lacksContinue("// earlier\nlog(`[earlier text omitted]`);")).toBe(true);
-  expect(lacksContinue("const { earlier } = cotal.input;")).toBe(false);
-  expect(lacksContinue('log(cotal.input["earlier"]);')).toBe(false);
+  expect(lacksContinue("const { earlier } = cotal.input;")).toBe(true);
   expect(lacksContinue("export const doVersion = 1;\nlog(cotal.input.earlier);")).toBe(true);
   expect(lacksContinue("export const doVersion = 2;\nlog(cotal.input);")).toBe(false);
   expect(() => lacksContinue('export const doVersion = "2";')).toThrow("not a whole number");

@@ -40,14 +40,18 @@ export async function readReports(sources: readonly ReportSource[], checkout: st
       },
     });
     try {
-      if (typeof content === "string") for (const line of content.split("\n")) parser.write(line);
-      else await forEachLine(content, parser.write);
+      await forEachLine(typeof content === "string" ? producerOf(content) : content, parser.write);
       parser.end();
     } catch (thrown) {
       gaps.add(`${label} cannot be read: ${printable(toCotalError(thrown).message, 200)}`);
     }
   }
   return { tests, gaps: [...gaps], output };
+}
+
+/** A report on standard output is decoded like a file, because it can start with a byte order mark too. */
+function producerOf(text: string): Producer {
+  return async ({ onStdout }) => onStdout?.(Buffer.from(text));
 }
 
 function stableName(name: string, roots: readonly string[]): string {

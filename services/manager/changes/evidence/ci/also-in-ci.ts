@@ -28,7 +28,7 @@ export async function findAlsoInCi(
   const texts = new Map<string, string>();
   const read: ReadFile = async (path) => {
     if (paths.has(path) && !texts.has(path)) texts.set(path, await readFile(revision, path));
-    return texts.get(path)?.replace(/^\uFEFF/, "") ?? "";
+    return texts.get(path) ?? "";
   };
   const hidden = [...paths].filter((path) => path.startsWith("."));
   const namesIn = (folder: string): string[] =>

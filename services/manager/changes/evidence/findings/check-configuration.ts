@@ -51,7 +51,6 @@ const PACKAGE_JSON_FIELDS = ["scripts", "workspaces", "jest", "mocha", "ava", "l
 const PYTHON_RUNNER = /pytest|tox/;
 /** The position before a line such as `[tool:pytest]`. */
 const INI_SECTION_START = /^(?=\[)/m;
-const BYTE_ORDER_MARK = /^\uFEFF/;
 
 /** What separates the words of `sh ./run.sh && node "check.js"`. */
 const WORD_SEPARATOR = /[\s;&|"'\\]+/;
@@ -94,7 +93,7 @@ function scriptsNamedIn(commandLine: string): Set<string> {
 
 const asTable = (value: unknown): Table => (isObject(value) ? value : {});
 
-const parsePackageJson = (text: string): Table => asTable(parseJson(text.replace(BYTE_ORDER_MARK, "")));
+const parsePackageJson = (text: string): Table => asTable(parseJson(text));
 
 function testScriptOf(packageJson: string): string {
   const script = asTable(parsePackageJson(packageJson)["scripts"])["test"];

@@ -67,7 +67,7 @@ async function mayAgentRepair(worktrees: Worktrees, path: string, { signal, isFo
 async function reserve({ tools, records }: Worktrees, record: WorktreeRecord): Promise<WorktreeRecord> {
   const resources = await tools.reservations.reserve(record);
   if (isDeepStrictEqual(resources, record.resources)) return record;
-  // The setup may have written the earlier ports into a file. A record of an earlier release has none.
+  // The setup may have written the earlier ports into a file. A record without ports needs no further setup.
   return records.save(record, { resources, ...(record.resources !== undefined && { needsSetup: true }) });
 }
 

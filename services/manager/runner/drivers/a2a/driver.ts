@@ -80,7 +80,7 @@ function driveConversation(shared: Shared, memory: ConversationState, thread?: s
   let updates = 0;
   let takeQuestions: (questions: readonly AgentQuestion[]) => boolean = () => false;
 
-  // Version 0.7.0 advised `permissions: allow` to silence a warning, so that alone must not approve a call.
+  // A persona can have `permissions: allow` for other reasons, so that alone must not approve a call.
   const needsPerson = connection.server.confirmations !== "permissions";
   const askOwner = async (confirmation: Confirmation): Promise<boolean> =>
     (await permit(toolCallOf(confirmation), thread, { needsPerson })).allow === true;

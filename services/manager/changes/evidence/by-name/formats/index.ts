@@ -5,7 +5,6 @@ import type { ReportListener, TestParser } from "./parser.ts";
 import { isTapLine, tapParser } from "./tap.ts";
 
 const XML_START = /^\s*<(?:\?xml|!--|testsuites?\b)/;
-const BYTE_ORDER_MARK = /^\uFEFF/;
 /** How many lines may precede a report, such as those in which npm repeats the command. */
 const MAX_PREAMBLE_LINES = 10_000;
 
@@ -24,7 +23,7 @@ export function testParser(listener: ReportListener): TestParser {
   const unknownFormat = (): Error => new Error("it is not JUnit XML, TAP or the output of go test -json, in UTF-8");
   return {
     write(text) {
-      const line = text.replace(BYTE_ORDER_MARK, "").replace(/\r$/, "");
+      const line = text.replace(/\r$/, "");
       parser ??= start(line);
       if (parser !== undefined) parser.write(line);
       else if (preamble.push(line) > MAX_PREAMBLE_LINES) throw unknownFormat();

@@ -35,9 +35,8 @@ const MAX_ANCHOR_CHARACTERS = 60;
 const TOKEN = /[\p{ID_Continue}$]+|./uy;
 
 /** Returns nothing if the file cannot be parsed. */
-export function divideFile(path: string, text: string, changed: readonly number[]): ChangedFile | undefined {
-  if (OTHER_LINE_BREAK.test(text)) return undefined;
-  const source = text.replace(/^\uFEFF/, "");
+export function divideFile(path: string, source: string, changed: readonly number[]): ChangedFile | undefined {
+  if (OTHER_LINE_BREAK.test(source)) return undefined;
   const component = path.endsWith(".vue") ? splitComponent(source) : { scripts: [{ path, source }], ...NO_TEMPLATE };
   if (component === undefined) return undefined;
 
