@@ -120,7 +120,7 @@ class UnattendedService(UserService):
                 if status == 404 and "state" not in answer:
                     advice = "the operator must set COTAL_AUTH_SERVICE_ENDPOINTS=true, in a version after 0.8.0"
                     raise CotalError("unimplemented", f"this space does not run unattended services; {advice}")
-                is_busy = status >= 500 or (status == 429 and answer.get("state") != "denied")
+                is_busy = status >= 500 or status == 408 or (status == 429 and answer.get("state") != "denied")
                 if not is_busy and answer.get("reason") not in TEMPORARY:
                     raise CotalError(answer.get("reason", str(status)), f"{answer.get('error')}; {answer.get('next')}")
                 logging.warning("%s answered %s: %s", ROUTE, status, answer.get("error"))
