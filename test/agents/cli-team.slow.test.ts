@@ -49,7 +49,7 @@ test("the starter team answers a request with a result, and a plain one, under a
   expect(await space.json("ask", "reviewer", "Ready?", "--wait")).toContainEqual(
     expect.objectContaining({ state: "answered", text: expect.stringContaining("I am reviewer") }),
   );
-  await space.json("ask", "coder", "Ready too?");
+  await space.json("ask", "coder", "Ready too?", "--plain");
   await expect.poll(async () => (await space.run("logs", "coder")).out).toContain('You said: "Ready too?"');
 });
 

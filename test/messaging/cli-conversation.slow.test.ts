@@ -126,7 +126,7 @@ describe("messaging", () => {
     expect((await space.run("status")).out).toContain("Message delivery: available");
     const file = join(space.state, "reviewer.creds");
     await space.json("mint", "--owner", "acme", "--actor", "holder", "--role", "reviewer", "--out", file);
-    const [asked] = await space.json("ask", "reviewer", "never mind", "--as", "alice");
+    const [asked] = await space.json("ask", "reviewer", "never mind", "--plain", "--as", "alice");
     expect(asked).toMatchObject({ kind: "sent", role: "reviewer", stream: "TASK_main" });
     expect(asked).not.toHaveProperty("waitsFor");
     const seq = String(asked?.["seq"]);
@@ -139,7 +139,7 @@ describe("messaging", () => {
     expect([stranger.code, stranger.out]).toEqual([1, matching(/No record of request/)]);
 
     const tail = space.start("tail", "--json", "--role", "--creds", file, "--count", "1", "--timeout", "30");
-    const [second] = await space.json("ask", "reviewer", "please look", "--as", "alice");
+    const [second] = await space.json("ask", "reviewer", "please look", "--plain", "--as", "alice");
     const shown = (await tail.ended).items();
     expect(textsOf(shown)).toEqual(["please look"]);
     expect(shown.find(({ kind }) => kind === "anycast")).toMatchObject({ role: "reviewer", seq: second?.["seq"] });
@@ -150,6 +150,17 @@ describe("messaging", () => {
       notice: { event: "taken", seq: second?.["seq"], taker: { name: "holder" } },
     });
     expect((await space.run("task", "status", "x", "--as", "alice")).code).toBe(2);
+  });
+
+  test("without --plain, a holder that never replies gets the text, and the request stays open", async () => {
+    const file = join(space.state, "silent.creds");
+    await space.json("mint", "--owner", "acme", "--actor", "silent", "--role", "indexer", "--out", file);
+    const sent = (await space.json("ask", "indexer", "rebuild", "--as", "alice")).at(-1);
+    expect(sent).toMatchObject({ kind: "request-sent", id: matching(/^req_/), role: "indexer" });
+    const shown = await space.json("tail", "--role", "--creds", file, "--count", "1", "--timeout", "30");
+    expect(textsOf(shown)).toEqual(["rebuild"]);
+    const status = await space.run("task", "status", String(sent?.["id"]), "--as", "alice", "--json");
+    expect([status.code, status.items()[0]?.["state"]]).toEqual([5, "waiting"]);
   });
 
   test("who lists online agents but not one-shot commands", async () => {
@@ -409,6 +420,8 @@ describe("scripting", () => {
     ["an invalid actor name", ["send", "#general", "x", "--as", "a.b"]],
     ["--as with --creds", ["send", "#general", "x", "--as", "a", "--creds", "b"]],
     ["an empty message", ["send", "#general", "", "--as", "alice"]],
+    ["--plain with an agent", ["ask", "@bob", "x", "--plain", "--as", "alice"]],
+    ["--plain with --wait", ["ask", "reviewer", "x", "--plain", "--wait", "--as", "alice"]],
     ["an invalid role", ["ask", "a.b", "x", "--as", "alice"]],
     ["nothing to set", ["limits", "set", "dm"]],
     ["a mode that does not exist", ["up", "--auth", "magic"]],

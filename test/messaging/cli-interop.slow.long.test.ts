@@ -135,7 +135,7 @@ test("W12.04 W12.01 steps 1-7 where people sign in: durable members, a request t
       (members) => members.filter(({ role }) => role === "reviewer").length === 2,
       PATIENCE_MS,
     );
-    const [asked] = await space.json("ask", "reviewer", "Look at the diff.", "--as", "alice");
+    const [asked] = await space.json("ask", "reviewer", "Look at the diff.", "--plain", "--as", "alice");
     expect(asked).toMatchObject({ kind: "sent", role: "reviewer", stream: "TASK_main" });
     const shown = (): Item[] => holders.flatMap((holder) => holder.items());
     await eventually(shown, (items) => items.length > 0, PATIENCE_MS);

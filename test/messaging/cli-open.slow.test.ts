@@ -25,7 +25,7 @@ describe("an open space", () => {
     );
     const sent = ["one", "two", "three"];
     for (const text of sent) {
-      const [item] = await local.json("ask", "reviewer", text, "--as", "alice");
+      const [item] = await local.json("ask", "reviewer", text, "--plain", "--as", "alice");
       expect(item).toMatchObject({ kind: "sent", role: "reviewer", stream: "TASK_main" });
       expect(item).not.toHaveProperty("waitsFor");
     }

@@ -71,7 +71,7 @@ describe("delivery status", () => {
 
   test("traces direct messages and role requests, and explains usage errors", async () => {
     const [dm] = await space.json("dm", "bob", "psst", "--as", "alice");
-    const [asked] = await space.json("ask", "nobodys", "anyone?", "--as", "alice");
+    const [asked] = await space.json("ask", "nobodys", "anyone?", "--plain", "--as", "alice");
     const ids = [dm, asked].map((one) => String(one?.["id"]));
     expect((await space.run("trace", ids[0] ?? "", "--as", "alice")).out).toMatch(/^To bob: stored at 20/);
     expect((await space.run("trace", ids[1] ?? "", "--as", "alice")).out).toContain("no one has ever held this role");

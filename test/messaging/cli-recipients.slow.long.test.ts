@@ -43,7 +43,10 @@ async function checkSendResults(): Promise<void> {
   const bob = await sessionOf("bob", { limits: { pullExpiresMs: 500 } });
   await bob.listen();
   await expectRefused(`${bob.me.principal.owner}.never`, "not-found", /\.never cannot receive messages/);
-  const output = (command: string, to: string) => async () => (await space.run(command, to, "hi", "--as", "alice")).out;
+  const output =
+    (command: string, to: string, ...flags: string[]) =>
+    async () =>
+      (await space.run(command, to, "hi", ...flags, "--as", "alice")).out;
   await expect.poll(output("dm", "bob"), POLL).toMatch(/^Sent to bob \(id \w+\)\. The recipient is online/);
   await bob.drain();
   // A slow lookup is reported as unknown. The first definite answer must be offline.
@@ -53,7 +56,9 @@ async function checkSendResults(): Promise<void> {
   );
   expect(sent).toMatchObject([{ audience: { state: "offline" } }]);
   await expect.poll(output("send", "empty"), POLL).toMatch(/^Sent to #empty \(id \w+\)\. No one else has joined/);
-  await expect.poll(output("ask", "idle"), POLL).toMatch(/^Sent to role idle \(request \d+, id \w+\)\. No one holds/);
+  await expect
+    .poll(output("ask", "idle", "--plain"), POLL)
+    .toMatch(/^Sent to role idle \(request \d+, id \w+\)\. No one holds/);
 }
 
 async function expectRetiredIsRefused(...command: string[]): Promise<void> {

@@ -56,6 +56,15 @@ test("cotal ask prints only the answer, and its exit code gives the state", asyn
   expect(unheld).toMatchObject({ code: 4, err: expect.stringContaining("Nobody has the role") });
 });
 
+test("cotal ask without an option returns at once, and its result is recorded", async () => {
+  const sent = await space.run("ask", "triage", "no options");
+  expect(sent).toMatchObject({ code: 0, out: expect.stringMatching(/^Sent request req_\w+ to triage\.\n$/) });
+  const [id] = /req_\w+/.exec(sent.out);
+  expect(sent.err).toContain(`cotal task status ${id} --wait`);
+  expect(await space.run("task", "status", id, "--wait")).toMatchObject({ code: 0, out: "no options;\n" });
+  expect(await space.json("ask", "triage", "plain", "--plain")).toMatchObject([{ kind: "sent", role: "triage" }]);
+});
+
 test("cotal task fetches a result with its files, and cancels a request", async () => {
   const [{ id }] = await space.json("ask", "triage", "copy", "--file", writeFile("invoice.pdf", "an invoice"));
   expect(await space.json("task", "status", id, "--wait", "--save", join(space.root, "saved"))).toMatchObject([

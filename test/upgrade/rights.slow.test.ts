@@ -1,6 +1,6 @@
 /** What the previous release's grants and personas allow does not grow, except as rights/widenings.ts explains. */
 import { describe, expect, test } from "vitest";
-import { including } from "../support/programs/cli.ts";
+import { including, matching } from "../support/programs/cli.ts";
 import { CHECKOUT, NEWEST_RELEASE, copyCheckout, hasRelease, replaceIn } from "./release.ts";
 import { type Gain, gainsSince } from "./rights/compare.ts";
 import { rightsOfGrant, storeGrant } from "./rights/grants.ts";
@@ -23,13 +23,18 @@ describe.runIf(hasRelease)("the grants and personas", () => {
 
   test("fail the check if an actor, a run, an agent or a persona gains a right", async () => {
     const root = copyCheckout();
-    replaceIn(root, "shared/identity/server/capabilities.ts", "CapabilityName.AnyTarget", '"admin"');
+    replaceIn(
+      root,
+      "shared/identity/server/capabilities.ts",
+      "capabilities.includes(CapabilityName.AnyTarget)",
+      "true",
+    );
     replaceIn(root, "shared/user-services/contract/commands.ts", '"cap:approve"', '"agent"');
     replaceIn(root, "services/auth/managed/delegator.ts", "CapabilityName.Review,", "");
     replaceIn(root, "shared/agents/files/persona-file.ts", '"ask"', '"allow"');
     expect(unexplained(await gainsSince(NEWEST_RELEASE, root))).toEqual(
       including(
-        "grant everything, actor: pub ep.one.com_example_fleet.stop.any.*.OWNER.ACTOR.UID.*",
+        matching(/^grant .+, actor: pub ep\.one\.com_example_fleet\.stop\.any\./),
         "grant nothing, actor: pub ep.one.provisioner.service-pass-on.OWNER.ACTOR.UID.*",
         "grant everything, run: has review",
         "persona plain: execute git push",

@@ -1,5 +1,5 @@
 /** `cotal ask`: sends a request to one holder of a role, or to an agent. */
-import type { Command } from "commander";
+import { type Command, Option } from "commander";
 import { isCode } from "../../../shared/core/broker/errors.ts";
 import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { roleDurable } from "../../../shared/core/contract/names.ts";
@@ -24,6 +24,7 @@ import { printSent, textArgument } from "../../messaging/send.ts";
 
 type Options = FileOption &
   ResultOptions & {
+    readonly plain?: boolean;
     readonly thread?: string;
     readonly schema?: string;
     readonly jsonSchema?: string;
@@ -31,7 +32,7 @@ type Options = FileOption &
     readonly idempotencyKey?: string;
   };
 
-/** With any of these, the result is recorded. Without them, scripts rely on getting a plain role request's number. */
+/** These need a recorded result, which a plain role request lacks. */
 const REQUEST_OPTIONS = [
   "wait",
   "stream",
@@ -42,14 +43,12 @@ const REQUEST_OPTIONS = [
   "timeout",
   "idempotencyKey",
   "save",
-] as const;
+];
 
 export function registerAsk(program: Command): void {
   const command = program
     .command("ask <role> <text...>")
-    .description(
-      "Send a request to one holder of a role, or with @NAME to an agent. Use - as the text to read stdin. With none of the options below, a request to a role has no recorded result.",
-    )
+    .description("Send a request to one holder of a role, or with @NAME to an agent. Use - as the text to read stdin.")
     .option("--wait", "print the answer; exits with 5 if the agent needs input, 4 on expiry and 1 on failure")
     .option("--stream", "wait, and print the text as it is written (default with --wait on a terminal)")
     .option("--thread <name>", "continue this conversation")
@@ -59,11 +58,18 @@ export function registerAsk(program: Command): void {
     .option("--json-schema <json>", "a JSON Schema that the answer must match, or @FILE")
     .option("--timeout <time>", "let the request expire after this time (default: 1d)", lifetimeOption("--timeout"))
     .option("--idempotency-key <key>", "a repeat with the same key sends nothing, and gets the same result")
+    .addOption(
+      new Option(
+        "--plain",
+        "queue the text for the role as a plain role request, without a result or deadline",
+      ).conflicts(REQUEST_OPTIONS),
+    )
     .addHelpText(
       "after",
       examples(
         "ask @reviewer 'Please check the latest commit' --wait",
         "ask triage 'Where is order 17?' --thread ticket-17 --file invoice.pdf --wait",
+        "ask indexer 'Rebuild the index' --plain",
       ),
     );
   handle<Options>(command, ask);
@@ -75,6 +81,8 @@ async function ask(
   ...words: string[]
 ): Promise<Exit> {
   const namesAgent = who.startsWith("@");
+  if (namesAgent && options.plain === true)
+    throw new UsageError("--plain needs a role", { next: "to tell one agent something, use cotal dm" });
   // Only validates the role's name, so that an invalid one is a usage error.
   if (!namesAgent) argument(() => roleDurable(who));
   if ((options.timeout ?? 0) > REQUEST_LIMITS.maxTimeoutMs) throw new UsageError("--timeout can be at most 7d");
@@ -87,8 +95,7 @@ async function ask(
   const credentials = await memberCredentials(target, options, out);
 
   return withSession({ target, credentials, out, isLongRunning: false }, async (session) => {
-    if (!namesAgent && REQUEST_OPTIONS.every((name) => options[name] === undefined))
-      return askRole(session, out, who, text);
+    if (options.plain === true) return sendPlain(session, out, who, text);
     const to = await findTarget(target, session, out, who);
     const { content } = await withFiles(session, text, destinationOf(to), options.file);
     const { thread, timeout: timeoutMs, idempotencyKey } = options;
@@ -102,7 +109,7 @@ async function ask(
   });
 }
 
-async function askRole(session: Session, out: Output, role: string, text: string): Promise<Exit> {
+async function sendPlain(session: Session, out: Output, role: string, text: string): Promise<Exit> {
   const sent = await session.ask(role, text);
   printSent(out, sent, { role }, `role ${role}`);
   if (sent.waitsFor !== undefined) {

@@ -31,7 +31,7 @@ export function registerTask(program: Command): void {
   const task = program
     .command("task")
     .description(
-      "Check or cancel your requests. The operator can list, show, cancel and retry everyone's. <seq> is the id with req_, or the request number, that cotal ask printed. For the tasks of cotal do, use cotal run.",
+      "Check or cancel your requests. The operator can list, show, cancel and retry everyone's. <seq> is the id that cotal ask printed, or the number that cotal ask --plain printed. For the tasks of cotal do, use cotal run.",
     )
     .addHelpText(
       "after",
@@ -108,7 +108,7 @@ async function run(
   const seq = parseRequestNumber(text);
   if ((options.wait ?? options.stream ?? options.save) !== undefined) {
     throw new UsageError("a request that has only a number has no recorded result", {
-      next: "send it with cotal ask --wait",
+      next: "send it with cotal ask, without --plain",
     });
   }
   const { id } = options;
@@ -123,11 +123,11 @@ async function run(
   return status.state === "unknown" || (name === "cancel" && status.state !== "cancelled") ? Exit.Refused : Exit.Done;
 }
 
-/** `cotal ask` prints both a number and an id, so passing the id is a likely mistake. */
+/** `cotal ask --plain` prints both a number and an id, so passing the id is a likely mistake. */
 function parseRequestNumber(text: string): number {
   if (/^\d+$/.test(text)) return wholeNumber("SEQ", 1, 999_999_999_999_999)(text);
   throw new UsageError(`SEQ must be a request number, not ${JSON.stringify(text)}`, {
-    next: "use the request number that cotal ask printed, or look up an id with cotal trace ID",
+    next: "use the id with req_ or the request number that cotal ask printed, or look up an id with cotal trace ID",
   });
 }
 

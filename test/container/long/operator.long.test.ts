@@ -230,7 +230,7 @@ test("A.07 backs up a running space, with no unexpected restarts or errors so fa
   await project.json("limits", "set", "dm", "--age", "7d");
   for (let n = 0; n < 5; n += 1) await project.json("send", OFFICE, `away ${n}`, "--as", "keeper");
   await project.json("dm", away.me.id, "unread", "--as", "keeper");
-  await project.json("ask", "work", "waits", "--as", "keeper");
+  await project.json("ask", "work", "waits", "--plain", "--as", "keeper");
   await project.json("whoami", "--as", "gone");
   await project.json("actor", "revoke", "gone");
   former = await openingOf("before-wipe");
