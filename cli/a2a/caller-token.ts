@@ -6,7 +6,6 @@ import type { Call } from "../../shared/endpoints/client/caller.ts";
 import { secretFingerprint } from "../../shared/identity/contract/secret-fingerprint.ts";
 import type { Target } from "../core/connection/target.ts";
 import { asOperator } from "./publication-store.ts";
-import { isUnknownCommand } from "../../shared/core/compat.ts";
 
 /** `secretDigest` is for the auth service's `actor-grant`. The caller's bearer token is `OWNER.ACTOR.${secret}`. */
 export type CallerSecret = { readonly secret: string; readonly secretDigest: string };
@@ -18,15 +17,7 @@ export async function callerSecretVia(call: Call): Promise<CallerSecret> {
   const secret = newRestrictedSecret();
   const actorSecret = actorSecretFor(await readCallerKey(call), secret);
   const secretDigest = createHash("sha256").update(actorSecret).digest("hex");
-  await markAsRestricted(call, secretFingerprint(secretDigest));
+  // This lets a restore keep the secret.
+  await recordCallerSecret(call, secretFingerprint(secretDigest));
   return { secret, secretDigest };
-}
-
-/** Lets a restore keep the secret. A space of 0.8.0 cannot record that, and a restore then says that the token has ended. */
-export async function markAsRestricted(call: Call, fingerprint: string): Promise<void> {
-  try {
-    await recordCallerSecret(call, fingerprint);
-  } catch (thrown) {
-    if (!isUnknownCommand(thrown)) throw thrown;
-  }
 }

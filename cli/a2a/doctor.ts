@@ -18,7 +18,6 @@ import { isHeld } from "../webhooks/files.ts";
 import { type Located, readAllPublications } from "./publications.ts";
 import { askServer, launcherStartsServer } from "./server-status.ts";
 import { type Problem, agentsWithSeveralCallers, sharedConversationProblems } from "./shared-conversations.ts";
-import { isDeniedToOlderCredential } from "../../shared/core/compat.ts";
 
 export const PUBLICATIONS_CHECK = "publications";
 
@@ -53,7 +52,7 @@ export function mistakesOf(target: Target, name: string): Promise<Finding[]> {
   });
 }
 
-/** An earlier release stores none in the space. Another check reports a silent delivery service. */
+/** Another check reports a silent delivery service. */
 async function readWhatCanBeRead(
   target: Target,
   { call }: CommandClient,
@@ -61,7 +60,7 @@ async function readWhatCanBeRead(
   try {
     return { located: await readAllPublications(target, call), hasStore: true };
   } catch (thrown) {
-    if (!isDeniedToOlderCredential(thrown) && !isUnreachable(thrown)) throw thrown;
+    if (!isUnreachable(thrown)) throw thrown;
     return { located: await readAllPublications(target), hasStore: false };
   }
 }

@@ -18,13 +18,6 @@ import type { Output } from "../core/output/output.ts";
 import type { ClientProcess } from "../webhooks/process.ts";
 import { hasOperatorCredentials, operatorCalls } from "./operator-calls.ts";
 import { readPublicationFile } from "./publication-files.ts";
-import { isDeniedToOlderCredential } from "../../shared/core/compat.ts";
-
-/** The credential of an earlier release may not read them, and that release stores none. */
-function ignoreDenial(thrown: unknown): undefined {
-  if (!isDeniedToOlderCredential(thrown)) throw thrown;
-  return undefined;
-}
 
 export function listenerSite(
   target: Target,
@@ -42,7 +35,7 @@ export function listenerSite(
 
   const stored = storedPublications(operatorCalls(target, host.stopping));
   const ifOperator = async <T>(read: () => Promise<T>): Promise<T | undefined> =>
-    hasOperatorCredentials(target) ? read().catch(ignoreDenial) : undefined;
+    hasOperatorCredentials(target) ? read() : undefined;
   const exchange = (): ReturnType<typeof exchangeAt> => exchangeAt(target, exchangeUrl(readLogin(target)));
   const signIn: SignIn = (bearer) => {
     const credentials = { kind: "agent", space: target.space, ...bearer, exchange } as const;

@@ -40,11 +40,10 @@ export const publicationUrl = async (target: Target, name: string): Promise<stri
 export const waitUntilServed = async (target: Target, name: string): Promise<string> =>
   (await waitForServer(target, name)).baseUrl + name;
 
-/** Like `waitUntilServed`, for a publication that has `mcp`. A space of 0.8.0 stores and serves it without that. */
+/** Like `waitUntilServed`, for a publication that has `mcp`. */
 export async function waitUntilServedOverMcp(target: Target, name: string): Promise<string> {
   const { baseUrl, servesMcp } = await waitForServer(target, name);
   if (servesMcp === true) return baseUrl + name;
-  const next =
-    "publish it with --mcp, or with mcp: true in its team file; a space of version 0.8.0 needs an upgrade first";
+  const next = "publish it with --mcp, or with mcp: true in its team file";
   throw notExecuted(ErrorCode.FailedPrecondition, `${name} is published only over A2A`, next);
 }

@@ -13,7 +13,6 @@ import { hasOperatorCredentials } from "./operator-calls.ts";
 import { readPublicationFiles, removePublicationFile, writePublicationFile } from "./publication-files.ts";
 import { asOperator } from "./publication-store.ts";
 import { askServer } from "./server-status.ts";
-import { isDeniedToOlderCredential } from "../../shared/core/compat.ts";
 
 const LISTING_MS = 3000;
 
@@ -34,7 +33,7 @@ async function trySpace<T>(target: Target, use: (call: Call) => Promise<T>): Pro
     });
     return { value };
   } catch (thrown) {
-    if (isConnected && !isDeniedToOlderCredential(thrown)) throw thrown;
+    if (isConnected) throw thrown;
     return { failure: toCotalError(thrown) };
   }
 }

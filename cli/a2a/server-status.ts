@@ -16,7 +16,6 @@ import { runningStack } from "../../shared/local/stack-record.ts";
 import { launcherPaths } from "../../shared/local/state-folder.ts";
 import { operatorCredentials, withClient } from "../core/connection/operator.ts";
 import type { Target } from "../core/connection/target.ts";
-import { isDeniedToOlderCredential } from "../../shared/core/compat.ts";
 
 const DAEMON = "a2a";
 const DEADLINE_MS = 10_000;
@@ -66,8 +65,7 @@ export async function serverState(target: Target): Promise<"up" | "down" | "unus
   try {
     await withClient(target, operatorCredentials(target), ({ call }) => askServer(target, call, undefined));
     return "up";
-  } catch (thrown) {
-    if (isDeniedToOlderCredential(thrown)) return undefined;
+  } catch {
     if (launcherStartsServer(target) !== true) return deploysDaemon(DAEMON, target.state) ? "down" : undefined;
     return runningStack(target.state)?.onDemand?.includes(DAEMON) === true ? "unused" : "down";
   }

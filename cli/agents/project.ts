@@ -12,7 +12,6 @@ import { addBuiltinEndpoint } from "../../shared/endpoints/client/builtin-digest
 import type { Session } from "../../shared/sdk/session/types.ts";
 import { MANAGER_CLUSTER } from "../../shared/agents/contract/manager.ts";
 import { type AgentInfo, CwdShape } from "../../shared/agents/contract/manager-shapes.ts";
-import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
 import { EndpointName } from "../../shared/endpoints/contract/wire/names.ts";
 import {
   isInCurrentProject,
@@ -21,10 +20,9 @@ import {
   noteOtherWorkspace,
 } from "../core/connection/project-notices.ts";
 import { enterProject } from "../core/connection/project-space.ts";
-import { type CommonOptions, type Target, choosesSpace } from "../core/connection/target.ts";
+import { type CommonOptions, type Target } from "../core/connection/target.ts";
 import { type Output, createOutput } from "../core/output/output.ts";
 import type { Invocation } from "../program.ts";
-import { predatesProjects } from "../../shared/local/compat.ts";
 
 const ASK_TIMEOUT_MS = 3000;
 
@@ -39,26 +37,17 @@ export async function workspaceOf(target: Target, session: Pick<Session, "call">
   return CwdShape.safeParse(reply?.data).data?.cwd;
 }
 
-/** Like `workspaceOf`, for a command that starts work. Warns or throws if the work would happen somewhere unexpected. */
+/** Like `workspaceOf`, for a command that starts work. Warns if the work would happen somewhere unexpected. */
 export async function checkedWorkspace(
-  { options, out }: Invocation<object>,
+  { out }: Invocation<object>,
   target: Target,
   session: Pick<Session, "call">,
 ): Promise<string | undefined> {
   const workspace = await workspaceOf(target, session);
   if (workspace === undefined) return undefined;
-  const stack = runningStack(target.state);
-  if (stack?.server !== target.server) {
+  if (runningStack(target.state)?.server !== target.server) {
     noteOtherDirectory(out, `the agents of space ${target.space}`, workspace);
     return workspace;
-  }
-  const isOtherProject = findProject(".") !== undefined && !isInCurrentProject(workspace);
-  if (isOtherProject && predatesProjects(stack) && !choosesSpace(options)) {
-    throw notExecuted(
-      ErrorCode.FailedPrecondition,
-      `the agents of space ${target.space} work in ${workspace}, because an earlier version started it there`,
-      `run cotal down and cotal up to give each project a space, or pass --space ${target.space}`,
-    );
   }
   noteOtherWorkspace(out, target.space, workspace);
   return workspace;

@@ -28,10 +28,10 @@ export const LoginRequest = z.object({
   ]),
   /** Whether the command can supply an `OperatorReport`. */
   isOperator: z.boolean(),
-  /** Whether the command answers a `ProjectRequest`. Earlier releases do not, and fail if they receive one. */
-  hasProject: z.boolean().optional(),
+  /** Whether the command answers a `ProjectRequest`. */
+  hasProject: z.boolean(),
   /** Whether the command answers a request with `asOperator`. */
-  actsAsOperator: z.boolean().optional(),
+  actsAsOperator: z.boolean(),
 });
 export type LoginRequest = z.infer<typeof LoginRequest>;
 
@@ -69,8 +69,7 @@ export type Answer = z.infer<typeof Answer>;
 /** The results of `cotal doctor` and of `cotal pending` (`members` and `queues`). */
 export const OperatorReport = PendingAnswer.pick({ members: true, queues: true }).extend({
   findings: z.array(z.object({ check: z.string(), level: z.string(), message: z.string(), next: z.string() })),
-  /** A command of version 0.7.0 does not say which checks it has run. */
-  checked: z.array(z.string()).optional(),
+  checked: z.array(z.string()),
   /** The checks that the user's permissions do not allow. */
   skipped: z.array(z.string()).optional(),
   requests: RequestHealth.optional(),

@@ -18,8 +18,8 @@ export const SendingRun = z.object({ runId: z.string(), name: z.string() });
 export type SendingRun = z.infer<typeof SendingRun>;
 
 export const OPERATOR_REQUESTS = {
-  /** `runs` has the senders that are workflow runs, by address. A command of version 0.8.0 does not return it. */
-  list: { args: RequestListArgs, result: RequestPage.extend({ runs: z.record(z.string(), SendingRun).optional() }) },
+  /** `runs` has the senders that are workflow runs, by address. */
+  list: { args: RequestListArgs, result: RequestPage.extend({ runs: z.record(z.string(), SendingRun) }) },
   /** The check `requests` of `cotal doctor`. If it has no `health`, the messages say why. */
   health: {
     args: z.strictObject({}),

@@ -2,7 +2,6 @@
 import { eachPage } from "../../shared/core/async/each-page.ts";
 import { ActorListAnswer, type PublicActor } from "../../shared/identity/contract/shapes.ts";
 import type { CommandClient } from "../core/connection/operator.ts";
-import { listsOnlyAllActors } from "./compat.ts";
 
 type Client = Pick<CommandClient, "askAuth">;
 
@@ -10,14 +9,8 @@ type Client = Pick<CommandClient, "askAuth">;
 export const listActors = (client: Client, owner?: string): Promise<PublicActor[]> => readPages(client, { owner });
 
 /** Its cost does not grow with the number of revoked actors. */
-export async function listActiveActors(client: Client, owner?: string): Promise<PublicActor[]> {
-  try {
-    return await readPages(client, { owner, onlyActive: true });
-  } catch (thrown) {
-    if (!listsOnlyAllActors(thrown)) throw thrown;
-    return (await listActors(client, owner)).filter(({ state }) => state === "active");
-  }
-}
+export const listActiveActors = (client: Client, owner?: string): Promise<PublicActor[]> =>
+  readPages(client, { owner, onlyActive: true });
 
 async function readPages({ askAuth }: Client, query: object): Promise<PublicActor[]> {
   const actors: PublicActor[] = [];

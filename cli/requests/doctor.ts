@@ -1,5 +1,5 @@
 /** The check of `cotal doctor` for roles, agents and publications whose requests fail or wait. */
-import { isUnreachable, toCotalError } from "../../shared/core/contract/errors.ts";
+import { isUnreachable, malformedReply, toCotalError } from "../../shared/core/contract/errors.ts";
 import { type Call, callBuiltin } from "../../shared/endpoints/client/caller.ts";
 import { DELIVERY_CLUSTER } from "../../shared/messaging/contract/delivery.ts";
 import type { RequestHealth, SubjectHealth } from "../../shared/requests/contract/health.ts";
@@ -10,7 +10,7 @@ import { formatAge } from "../core/output/time.ts";
 import type { Note } from "../spaces/doctor/server-findings.ts";
 
 export const REQUESTS_CHECK = "requests";
-/** For a delivery service of version 0.7.0. A later one has a setting for it. */
+/** The command requires this argument. It does not affect `health`, for which the delivery service has a setting. */
 const MAX_WAIT_MS = 10 * 60_000;
 /** A delivery service that has just started reads the stored requests first. */
 const DEADLINE = { deadlineMs: 8000 };
@@ -43,10 +43,9 @@ export async function checkRequests({ call }: { readonly call: Call }): Promise<
     const message = `failing and waiting requests were not checked: ${toCotalError(thrown).message}`;
     return { results: [note(message, "check again once the delivery service answers")] };
   }
-  const { recipients, health } = answer;
-  if (health !== undefined) return { results: healthFindings(health), health };
-  const unchecked = "failing requests were not checked, because the delivery service is from an earlier version";
-  return { results: [...waitingFindings(recipients), note(unchecked, "upgrade the space")] };
+  const { health } = answer;
+  if (health === undefined) throw malformedReply("the reply to requests-waiting has no health");
+  return { results: healthFindings(health), health };
 }
 
 function healthFindings({ subjects, omitted }: RequestHealth): Finding[] {
@@ -91,11 +90,6 @@ export function describeSubject({ kind, name }: SubjectHealth): string {
   if (kind === "other") return "other recipients";
   return kind === "agent" ? name : `the ${kind} ${name}`;
 }
-
-const waitingFindings = (recipients: WaitingRequests["recipients"]): Finding[] =>
-  recipients.map(({ to, count, oldestAgeMs }) =>
-    waitingFinding("role" in to ? `the role ${to.role}` : to.agent, count, oldestAgeMs),
-  );
 
 const waitingFinding = (recipient: string, count: number, oldestMs: number): Finding =>
   warning(

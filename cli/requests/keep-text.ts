@@ -13,9 +13,8 @@ import { type Invocation, handle } from "../program.ts";
 
 type Options = { readonly off?: boolean };
 
-/** Returns `undefined` for a space of 0.8.0, which keeps no such text. */
-export const listRolesKeepingText = async (call: Call): Promise<RoleKeepingText[] | undefined> =>
-  (await callBuiltin(call, ROLE_LIMITS_CLUSTER, "role-limits", {})).keepingText;
+export const listRolesKeepingText = async (call: Call): Promise<RoleKeepingText[]> =>
+  (await callBuiltin(call, ROLE_LIMITS_CLUSTER, "role-limits", {})).keepingText ?? [];
 
 export async function storeKeepsText(call: Call, { role, team }: RoleKeepingText, keeps: boolean): Promise<void> {
   await callBuiltin(call, ROLE_LIMITS_CLUSTER, "role-text-set", { role, keeps, ...(team !== undefined && { team }) });
@@ -39,7 +38,7 @@ async function run({ options, out, target: getTarget }: Invocation<Options>, rol
   const target = getTarget();
   await withClient(target, await adminCredentials(target, options, out), async (client) => {
     const call = watchRestarts(client.call, [EndpointName.Delivery]).waiting();
-    const stored = (await listRolesKeepingText(call)) ?? [];
+    const stored = await listRolesKeepingText(call);
     if (role === undefined) {
       for (const each of stored) out.item({ kind: "role-text", ...each, keeps: true }, each.role);
       if (stored.length === 0) out.note("No role keeps the text of answered requests.");

@@ -1,5 +1,5 @@
 /** Reads across all the channels that the caller may read, whether they are registered or not. */
-import { ErrorCode, malformedReply, notExecuted } from "../../shared/core/contract/errors.ts";
+import { malformedReply } from "../../shared/core/contract/errors.ts";
 import type { Call } from "../../shared/endpoints/client/caller.ts";
 import type { ReadCommand } from "../../shared/endpoints/client/builtin-digests.ts";
 import { EndpointName } from "../../shared/endpoints/contract/wire/names.ts";
@@ -52,5 +52,5 @@ export async function readActiveChannels({ call }: Client): Promise<{ channels: 
   const { data } = await call(EndpointName.Delivery, "channels" satisfies ReadCommand, { active: true });
   const { active } = ChannelsAnswer.parse(data);
   if (active !== undefined) return active;
-  throw notExecuted(ErrorCode.FailedPrecondition, "the delivery service is too old", "upgrade the space");
+  throw malformedReply("the reply to channels lacks the active ones");
 }

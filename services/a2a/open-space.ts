@@ -76,7 +76,7 @@ export async function openSpace(scope: SpaceScope, options: SpaceOptions): Promi
       return { baseUrl, servesMcp: (await publications.find(name))?.mcp === true };
     },
   });
-  // The endpoint is not registered. Only the operator calls it, and an earlier release would not know the registration.
+  // The endpoint is not registered, because only the operator calls it.
   const served = await serveBuiltin(scope, instance, {
     endpoint: EndpointName.A2a,
     handlers,

@@ -7,7 +7,6 @@
  *    revocation would report success and have no effect.
  */
 import { ErrorCode, notExecuted } from "../../shared/core/contract/errors.ts";
-import { isObject } from "../../shared/core/contract/json.ts";
 import type { Handler, HandlerTable } from "../../shared/endpoints/server/serve.ts";
 import type { EdgeSettings } from "./open-edge.ts";
 
@@ -38,7 +37,7 @@ export function refuseSignInCommands(handlers: HandlerTable): HandlerTable {
   const guarded =
     (command: string, handler: Handler): Handler =>
     (args, call) => {
-      if (SERVED.has(command) || isGenerationQuery(command, args)) return handler(args, call);
+      if (SERVED.has(command)) return handler(args, call);
       throw notExecuted(
         ErrorCode.FailedPrecondition,
         `${command} needs a space with sign-in, and this space uses credentials files`,
@@ -47,7 +46,3 @@ export function refuseSignInCommands(handlers: HandlerTable): HandlerTable {
     };
   return Object.fromEntries(Object.entries(handlers).map(([command, handler]) => [command, guarded(command, handler)]));
 }
-
-/** The provisioner learns this service's `DAEMON_GENERATION` from the one step of a registration that only reads. */
-const isGenerationQuery = (command: string, args: unknown): boolean =>
-  command === "serving" && isObject(args) && args["step"] === "held";

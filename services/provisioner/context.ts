@@ -47,8 +47,6 @@ export type Registration = {
   readonly recordLogin: (login: InstanceLogin) => Promise<string | undefined>;
   /** Has the auth service run a ledger step of a user-owned service. Present only with sign-in. */
   readonly serviceStep?: (args: StepArgs) => Promise<StepAnswer>;
-  /** The auth service's `DAEMON_GENERATION`, or `undefined` if none is running. */
-  readonly authGeneration: () => Promise<number | undefined>;
   /** Set if `ledger` acts on an instance authority of this family. */
   readonly family?: AuthorityFamily;
   /** The front account's public key. */

@@ -18,7 +18,7 @@ import { OPEN_OWNER, dotForm, principal } from "../../shared/core/contract/princ
 import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
 import type { AuthMode } from "../../shared/core/contract/space-settings.ts";
 import { createBuckets } from "../../shared/endpoints/server/token-buckets.ts";
-import { daemonCalls, oneShotCalls } from "../../shared/daemon/calls.ts";
+import { daemonCalls } from "../../shared/daemon/calls.ts";
 import { disconnectViaDelivery } from "../../shared/daemon/evictions.ts";
 import { connectStore } from "../../shared/daemon/heartbeat.ts";
 import { createIdentity } from "../../shared/daemon/identity.ts";
@@ -47,7 +47,6 @@ import { keyFolder } from "../../shared/identity/keys/daemon-folder.ts";
 import { readStreamRecord, recordStreams, streamNames } from "../../shared/spaces/stream-record.ts";
 import { type BrokerHealthListener, watchBrokerHealth } from "./broker-health.ts";
 import { withdrawPoolItems } from "../../shared/pools/server.ts";
-import { readAuthGeneration } from "./endpoints/remote-ledger.ts";
 import { withdrawItems } from "./pools/retired-targets.ts";
 import { spreadGroups } from "./messaging/spread-groups.ts";
 import { recordedOrAllStreams } from "./compat.ts";
@@ -138,7 +137,6 @@ export async function openSpace(scope: SpaceScope, options: ProvisionerOptions):
       lifeSeconds: options.serveSeconds,
       recordLogin: access.recordLogin,
       ownerOf: access.ownerOf,
-      authGeneration: () => readAuthGeneration(oneShotCalls(scope, identity, "registrar")),
       ...(access.serviceStep && { serviceStep: access.serviceStep }),
     },
     daemon: (name) => daemonPrincipal(keys.ownerSecret, space, name),

@@ -1,13 +1,10 @@
 /**
- * Strict mode enforces the rules of the specification that would break a released client or deployment. It is read from
- * the environment, so that one variable applies to the daemons, the CLI and the SDK.
+ * Strict mode enforces the rules of the specification that cost availability, speed or convenience. It is read from the
+ * environment, so that one variable applies to the daemons, the CLI and the SDK.
  */
 import { badRequest } from "./contract/errors.ts";
 
 export const STRICT_VARIABLE = "COTAL_STRICT";
-
-/** Like `isStrict`, for code that released programs run even with an invalid value. */
-export const isStrictRequested = (): boolean => process.env[STRICT_VARIABLE] === "true";
 
 export function isStrict(): boolean {
   const text = process.env[STRICT_VARIABLE] ?? "";

@@ -15,8 +15,7 @@ import { alignedDelay, pause, waitAtMost } from "../core/async/wait.ts";
 import { type HeldLease, LEASE_RENEW_MS, type LeaseHolder, listHeld, takeLease } from "../core/broker/leases/lease.ts";
 import { CotalError, ErrorCode, Outcome, notExecuted } from "../core/contract/errors.ts";
 import { MAX_DAEMON_INSTANCES, daemonInstance } from "../endpoints/contract/wire/instances.ts";
-import { DAEMON_GENERATION } from "./generation.ts";
-import { formatHolder, parseHolder } from "./lease-holder.ts";
+import { formatHolder } from "./lease-holder.ts";
 
 export type Instance = {
   readonly id: string;
@@ -31,20 +30,11 @@ export type Instance = {
 /** How long `stop` waits for an unreachable broker. */
 const STOP_MS = 1500;
 
-/** Names the process that holds a slot. It includes the generation, because released daemons reject a new field. */
-export const instanceHolder = (uid: string, epoch: number): string =>
-  formatHolder(uid, epoch, String(DAEMON_GENERATION));
+/** During a rolling upgrade, the previous release's provisioners refuse pools with targets beside a lease without it. */
+const INSTANCE_DETAIL = "1";
 
-/** Counts a service's running processes that are from before a generation. */
-export async function countOlderInstances(
-  nc: NatsConnection,
-  service: { readonly space: string; readonly service: string },
-  generation: number,
-): Promise<number> {
-  const held = await listHeld(nc, { ...service, duty: "instance" }, MAX_DAEMON_INSTANCES);
-  const generations = held.map(({ row }) => Number(parseHolder(row.holder).detail ?? 0));
-  return generations.filter((own) => own < generation).length;
-}
+/** Names the process that holds a slot. */
+export const instanceHolder = (uid: string, epoch: number): string => formatHolder(uid, epoch, INSTANCE_DETAIL);
 
 /** `nc` must be in the store account. `uid` is the lifecycle shared by all processes of the service. */
 export async function takeInstance(

@@ -1,7 +1,7 @@
 /**
  * Writes and parses the `holder` of an instance lease or a member group's lease: `uid.epoch.detail`.
  *
- * One process has a different detail in each kind of lease: its generation in its instance lease, and its instance id in
+ * One process has a different detail in each kind of lease: a constant in its instance lease, and its instance id in
  * a member group's. To recognise a process, compare `process` and never the complete text.
  */
 
@@ -10,7 +10,6 @@ export type DaemonHolder = {
   readonly uid: string;
   /** Higher in a newer process. `NaN` if the holder has none, so that it is neither older nor newer. */
   readonly epoch: number;
-  /** Absent in an instance lease of 0.7.0 or earlier. */
   readonly detail: string | undefined;
   /** `uid.epoch`, which is the same in all leases of one process. */
   readonly process: string;

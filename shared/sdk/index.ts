@@ -81,7 +81,7 @@ export type {
 export type { Expected, InstanceAnswer, Scattered } from "../endpoints/client/scatter.ts";
 export type { ReconnectPolicy } from "../core/broker/connection/connect.ts";
 export { CotalError, ErrorCode, Outcome } from "../core/contract/errors.ts";
-export { Plane, ProbedService } from "../core/contract/subjects.ts";
+export { ProbedService } from "../core/contract/subjects.ts";
 export { parseJoinLink, formatJoinLink, type JoinLink } from "../identity/contract/join-link.ts";
 export type { FileSource } from "../messaging/client/files/chunks.ts";
 export { saveFile, uploadFile } from "../messaging/client/files/disk.ts";

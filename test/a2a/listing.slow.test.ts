@@ -2,10 +2,8 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { ListTasksRequest } from "@a2a-js/sdk";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { listTasks } from "../../services/a2a/tasks/list.ts";
 import { mapConcurrent } from "../../shared/core/async/map-concurrent.ts";
 import { bucketOf } from "../../shared/core/broker/storage/bucket.ts";
 import { signedIn } from "../../shared/local/signed-in.ts";
@@ -94,7 +92,7 @@ test("a task takes its place by the end of its request, although nobody has read
   expect(await list(shop, inState("INPUT_REQUIRED"))).toEqual([0]);
 });
 
-test("a delivery service that ignores the query, as 0.8.0 does, or that has restarted, gives the same pages", async () => {
+test("a delivery service that has restarted gives the same pages", async () => {
   const shop = await publish("same");
   for (const text of ["one", "fail", "ask", "two"]) await shop.send(messageOf(text, { contextId: text }));
   const queries = [{}, { pageSize: 3 }, { contextId: "ask" }, { status: "TASK_STATE_FAILED" }];
@@ -104,18 +102,18 @@ test("a delivery service that ignores the query, as 0.8.0 does, or that has rest
   queries.push({ pageToken: before[1].nextPageToken });
   const expected = await pages();
 
-  const own = await space.sessions.own({ credentials: signedIn({ actor: "shop", state: space.state }) });
-  const call = (endpoint, command, { query: _query, ...args }) => own.call(endpoint, command, args);
-  const session = { call, requests: own.requests };
-  const context = { session, publication: { name: "same" }, signal: new AbortController().signal };
-  const listed = await Promise.all(queries.map((query) => listTasks(context, ListTasksRequest.fromJSON(query))));
-  const idsOf = ({ tasks, totalSize, nextPageToken }) => [tasks.map(({ id }) => id), totalSize, nextPageToken];
-  expect(listed.map(idsOf)).toEqual(expected.map(idsOf));
-
   const pid = space.pid("delivery");
   process.kill(pid, "SIGKILL");
   await expect.poll(() => [0, pid].includes(space.pid("delivery")), POLL).toBe(false);
   await expect.poll(pages, POLL).toEqual(expected);
+});
+
+test("the delivery service refuses to list tasks without a query", async () => {
+  const own = await space.sessions.own({ credentials: signedIn({ actor: "shop", state: space.state }) });
+  const listWith = (more: object) => own.call("delivery", "request", { op: "task-list", cursor: 1, ...more });
+  await expect(listWith({})).rejects.toMatchObject({ code: "bad-request", message: "task-list needs a query" });
+  const query = { publication: "none", since: 0, limit: 1, startedAt: Date.now(), checks: [] };
+  expect((await listWith({ query })).data).toHaveProperty("listing");
 });
 
 test("an erased task is no longer found by its context", async () => {

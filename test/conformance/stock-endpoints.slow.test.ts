@@ -428,9 +428,9 @@ test("W133.02 reserved commands are described with published schemas, and a wron
       expect(await artifact((await artifact(digest)).root)).toHaveProperty("$schema");
     const client = namesOf(described[0]).includes(command) ? ann : narrow;
     const codeWith = async (digests) => (await client.invoke({ endpoint: SHOP, command, ...digests }, {})).error.code;
-    // The empty arguments are checked after the digests, which released clients do not send.
-    for (const digests of [{ inputDigest, outputDigest }, {}]) expect(await codeWith(digests)).toBe("bad-request");
-    for (const digests of [{ inputDigest }, { inputDigest: outputDigest, outputDigest }])
+    // The empty arguments are checked after the digests.
+    expect(await codeWith({ inputDigest, outputDigest })).toBe("bad-request");
+    for (const digests of [{}, { inputDigest }, { inputDigest: outputDigest, outputDigest }])
       expect(await codeWith(digests)).toBe("contract-mismatch");
   }
 });

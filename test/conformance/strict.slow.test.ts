@@ -1,16 +1,15 @@
 /** The rules that need `COTAL_STRICT`. Other tests with the same ids show what happens without it. */
-import { expect, onTestFinished, test, vi } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 import { defineAction, defineCluster, hostEndpoint, startWorker, z } from "../../shared/sdk/endpoint/index.ts";
 import { aborted } from "../support/endpoints/jobs-endpoint.ts";
 import { textPool } from "../support/endpoints/pool-endpoint.ts";
 import { startManagedSpace } from "../support/spaces/managed-space.ts";
-import { take } from "../support/spaces/sessions.ts";
 import { startMembers } from "./support/members.ts";
 
 const STRICT = { COTAL_STRICT: "true" };
 const SHOP = "com.example.shop";
 
-test("W133.02 W134.06 W131.07 a strict static space requires digests, repeats no decision for a conflict, and allows a takeover only after a drain", async () => {
+test("W134.06 W131.07 a strict static space repeats no decision for a conflict, and allows a takeover only after a drain", async () => {
   const space = await startMembers({ auth: "static", env: STRICT });
   onTestFinished(space.stop);
   await space.call("endpoint-assign", { endpoint: SHOP, owner: space.owner });
@@ -33,11 +32,6 @@ test("W133.02 W134.06 W131.07 a strict static space requires digests, repeats no
   expect(await stock.invoke({ endpoint: SHOP, command: "describe" })).toMatchObject({
     subject: expect.stringContaining(`.${host.instanceId}.1.`),
   });
-  for (const command of ["cancel", "resume", "lease", "commit"]) {
-    expect((await stock.invoke({ endpoint: SHOP, command }, {})).error.code).toBe("contract-mismatch");
-    // The empty arguments are checked after the digests.
-    expect((await stock.call(SHOP, command, {})).error.code).toBe("bad-request");
-  }
 
   const decisions = stock.nc.subscribe(`cotal.main.epf.com_example_shop.dec.${stock.caller}.>`, { max: 3 });
   const next = decisions[Symbol.asyncIterator]();
@@ -78,22 +72,4 @@ test("W9.23 W9.24 a manager with execution none refuses work on agents instead o
     await expect(session.call("manager", command, {})).rejects.toMatchObject(refusal);
   expect(await agents.managers()).toMatchObject({ managers: [{ execution: "none", capacity: 0 }] });
   expect((await session.call("manager", "ps", {})).data).toEqual({ agents: [], unreachable: [] });
-});
-
-test("W5.08 a fractional size cannot be sent in strict mode, but is still received, as is any valid extension", async () => {
-  const space = await startMembers({ auth: "static" });
-  onTestFinished(() => space.stop());
-  onTestFinished(() => void vi.unstubAllEnvs());
-  const [ann, bob] = [await space.sdk("ann"), await space.sdk("bob")];
-  const file = { kind: "artifact", name: "a", mediaType: "text/plain", digest: `sha256:${"0".repeat(64)}`, size: 1.5 };
-  const parts = [file, { kind: "Com.Acme.Snapshot" }, { kind: "3m.scan" }];
-  await ann.dm(bob.me.id, parts);
-
-  vi.stubEnv("COTAL_STRICT", "true");
-  const refusal = { code: "bad-request", message: "parts[0].size must be an integer" };
-  await expect(ann.dm(bob.me.id, parts)).rejects.toMatchObject(refusal);
-  await expect(ann.request({ agent: bob.me.id }, parts)).rejects.toMatchObject(refusal);
-  await ann.dm(bob.me.id, [{ ...file, size: 2 }]);
-  await bob.listen();
-  expect(await take(bob, 2)).toMatchObject([{ parts }, { parts: [{ size: 2 }] }]);
 });

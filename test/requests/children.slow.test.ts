@@ -46,7 +46,7 @@ async function changeRow(sender: Session, id: string, fields: object) {
   await records.put(key, { ...value, ...fields }, { ifRevision: revision });
 }
 
-test("the command has the digests that clients of 0.7.0 send", () => {
+test("the command has the digests that installed clients send", () => {
   expect(builtinDigests("delivery", "request")).toEqual({
     inputDigest: "sha256:44b757bc023cff49befba44be8b81d17fdc70317e89520f1efb28b2a3adc73f0",
     outputDigest: "sha256:e70d9a2e2f3d5696c64d0164cc0bd8f2b31df66697e5888fd741786b86471702",

@@ -179,20 +179,13 @@ describe("a request with a JSON Schema", () => {
   });
 });
 
-test.each([
-  ["NAME did not handle your message: you are not in its acceptFrom list", "failed"],
-  ["NAME ended its turn without an answer; see cotal logs NAME", "failed"],
-  ["NAME was given your message, and has gone quiet without answering; see cotal logs NAME", "failed"],
-  ["NAME read your message, but gave no final text; see cotal logs NAME", "failed"],
-  ["Half of\n[The agent stopped early: the model refused]", "failed"],
-  ["The shop did not handle your message: it was closed", "answered"],
-])("the reply %j, in the form of a runner of 0.6.0, counts as %s", async (template, state) => {
+test("a reply without a state is an answer, whatever its text says", async () => {
   const { session, agent } = await holder();
   const request = await alice.request(agent, "hello");
   const [{ id: replyTo }] = await take(session, 1);
-  const reply = template.replaceAll("NAME", session.me.name);
+  const reply = `${session.me.name} did not handle your message: it was closed`;
   await session.dm(alice.me.id, [text(reply), { kind: "ai.cotal.automatic" }], { replyTo });
-  expect(await request.result()).toMatchObject({ state, text: reply });
+  expect(await request.result()).toMatchObject({ state: "answered", text: reply });
 });
 
 test("the largest request arrives, and invalid ones are refused", async () => {

@@ -4,7 +4,6 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { execa } from "execa";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { readStackRecord, writeStackRecord } from "../../shared/local/stack-record.ts";
 import { launcherPaths } from "../../shared/local/state-folder.ts";
 import { type CliResult, type Item, cli, textsOf, withDaemons } from "../support/programs/cli.ts";
 import { personaText } from "../support/spaces/managed-space.ts";
@@ -157,19 +156,6 @@ test("a second up names the keys and options that the agents do not get", async 
   const { err } = await cli([...args, "--personas", outside], { cwd: second, env: { OPENAI_API_KEY: "another" } });
   expect(err).toContain("agents do not get your --personas, OPENAI_API_KEY");
   expect(err).not.toContain("another");
-});
-
-test("services that an earlier version started refuse work for another project", { tags: "long" }, async () => {
-  const record = readStackRecord(local.state);
-  if (record === undefined) throw new Error("no space is running");
-  const fourth = join(root, "fourth");
-  createRepository(fourth);
-  writeStackRecord(local.state, { ...record, manager: undefined });
-  const refused = await run(fourth, "run", "start", join(root, "empty.js"));
-  const chosen = await run(fourth, "run", "start", join(root, "empty.js"), "--space", "main");
-  writeStackRecord(local.state, record);
-  expect([refused.code, chosen.code]).toEqual([1, 0]);
-  expect(refused.err).toContain("run cotal down and cotal up");
 });
 
 test("down names every project, and each keeps its space and agents after up in another", async () => {

@@ -88,8 +88,7 @@ export function agentFindings(agent: AgentInfo): (Finding | Note)[] {
 async function byRepository(client: Agents, personas: readonly PersonaInfo[]): Promise<readonly PersonaInfo[]> {
   const hasFindings = personas.some(({ checks = [] }) => checks.some(({ findings }) => findings.length > 0));
   if (!hasFindings) return personas;
-  // An older manager does not have this command.
-  const { repositories = [] } = (await client.repositories().catch(() => undefined)) ?? {};
+  const { repositories } = await client.repositories();
   const names = [...new Set(repositories.map(({ name }) => name))];
   if (names.length < 2) return personas;
   const personasOf = async (repository: string): Promise<PersonaInfo[]> =>
@@ -104,11 +103,8 @@ function personaFindings(personas: readonly PersonaInfo[]): (Finding | Note)[] {
   const named = personas.map(({ name, problem, warnings, checks }) => {
     const usable = checks?.filter(({ agent }) => agent !== undefined) ?? [];
     const findings = (usable.length > 0 ? usable : (checks ?? [])).flatMap((check) => check.findings);
-    if (problem !== undefined) {
+    if (problem !== undefined)
       findings.push({ level: "warning", about: "file", message: problem, next: "correct the file" });
-    } else if (checks === undefined) {
-      findings.push({ level: "note", about: "launch", message: "not checked", next: "upgrade the manager" });
-    }
     if (warnings.length > 0) findings.push({ level: "note", about: "file", message: "the file has warnings", next });
     return [name, findings] as const;
   });

@@ -68,7 +68,7 @@ export async function createEnvironment(
     await ask(host, EndpointName.Auth, "environment-admit", terms),
   );
   try {
-    const broker = usesBroker ? { instanceId: manager, sentinel: sentinel ?? throwTooOld() } : undefined;
+    const broker = usesBroker ? { instanceId: manager, sentinel: sentinel ?? throwWithoutSentinel() } : undefined;
     await host.provider.create({ id, manager, agent: name, expires, variables });
     const { secret, secretDigest } = newAgentSecret();
     await ask(host, EndpointName.Auth, "environment-admit", { ...terms, bootstrapDigest: secretDigest });
@@ -93,9 +93,9 @@ export async function createEnvironment(
   }
 }
 
-function throwTooOld(): never {
-  throw new CotalError(ErrorCode.Unimplemented, "this space's version cannot register an environment at the broker", {
-    next: "upgrade the space, or omit --register-at",
+function throwWithoutSentinel(): never {
+  throw new CotalError(ErrorCode.Internal, "the auth service gave the environment no login for the broker", {
+    next: "check the auth service's log, or omit --register-at",
   });
 }
 

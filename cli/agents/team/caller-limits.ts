@@ -9,7 +9,6 @@ import type { Output } from "../../core/output/output.ts";
 import { canActAsOperator } from "../../requests/operator/connection.ts";
 import { describeLimits, listRoleLimits, storeRoleLimits } from "../../requests/limits.ts";
 import type { WantedAgents } from "./plan.ts";
-import { isUnknownCommand } from "../../../shared/core/compat.ts";
 
 /** Also removes the limits that the team has set earlier, and no longer has. Anyone but the operator gets a warning. */
 export async function applyCallerLimits(
@@ -25,11 +24,7 @@ export async function applyCallerLimits(
   }
   await withClient(target, operatorCredentials(target), async (client) => {
     const call = watchRestarts(client.call, [EndpointName.Delivery]).waiting();
-    // A space of an earlier release has no limits, and a file without any must still work there.
-    const stored = await listRoleLimits(call).catch((error: unknown) => {
-      if (wanted.size === 0 && isUnknownCommand(error)) return [];
-      throw error;
-    });
+    const stored = await listRoleLimits(call);
     for (const change of planLimits(stored, labels, wanted)) {
       if (!dryRun) await storeRoleLimits(call, change);
       out.item({ kind: "team-role-limits", ...change, applied: !dryRun }, describeChange(change, dryRun));

@@ -189,7 +189,7 @@ async function askManagers(context: TeamContext, change: TeamChange, hostCount: 
   const message = "its program was not checked on every manager";
   return [
     ...checks.flatMap(({ findings }) => findings).map((finding) => withLevel(finding, "warning")),
-    { level: "note", about: "launch", message, next: "upgrade the managers" },
+    { level: "note", about: "launch", message, next: "check with cotal doctor that every manager answers" },
   ];
 }
 

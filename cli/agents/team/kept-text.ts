@@ -1,5 +1,4 @@
 /** Applies a team file's `keepRequestText`, as `cotal task keep-text` would. */
-import { isUnknownCommand } from "../../../shared/core/compat.ts";
 import { watchRestarts } from "../../../shared/endpoints/client/restart-wait.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { operatorCredentials, withClient } from "../../core/connection/operator.ts";
@@ -17,19 +16,15 @@ export async function applyKeptText(
   labels: WantedAgents["labels"],
   wanted: readonly string[],
 ): Promise<void> {
-  const warn = (reason: string, next: string): void => {
-    const message = `the team file's keepRequestText is not applied, because ${reason}`;
+  if (!canActAsOperator(target)) {
+    const message = "the team file's keepRequestText is not applied, because only the operator can set it";
+    const next = "ask the space's operator to run cotal task keep-text";
     if (wanted.length > 0) out.notice({ kind: "warning", message, next }, `Warning: ${message}\n  next: ${next}`);
-  };
-  if (!canActAsOperator(target))
-    return warn("only the operator can set it", "ask the space's operator to run cotal task keep-text");
+    return;
+  }
   await withClient(target, operatorCredentials(target), async (client) => {
     const call = watchRestarts(client.call, [EndpointName.Delivery]).waiting();
-    const stored = await listRolesKeepingText(call).catch((error: unknown) => {
-      if (!isUnknownCommand(error)) throw error;
-      return undefined;
-    });
-    if (stored === undefined) return warn("the space runs an earlier release", "upgrade the space");
+    const stored = await listRolesKeepingText(call);
 
     const apply = async (roles: readonly string[], keeps: boolean): Promise<void> => {
       if (roles.length === 0) return;

@@ -153,8 +153,8 @@ function parseAddress(text: string): string {
 }
 
 /**
- * In a Compose container, the first broker of `COTAL_SERVERS` stands for all. Its `COTAL_SERVER` cannot list them,
- * because after a rollback the same settings must work for version 0.6.0, which takes only one address.
+ * In a Compose container, the first broker of `COTAL_SERVERS` stands for all. The cluster's Compose file then has to set
+ * only that variable, for daemons and commands alike.
  */
 function withOtherBrokers(text: string): string {
   const { COTAL_DEPLOYMENT: deployment, COTAL_SERVERS: all = "" } = process.env;

@@ -16,7 +16,6 @@ import { type Invocation, handle } from "../../program.ts";
 import { oneLine, plural, table } from "../../core/output/text.ts";
 import { examples } from "../../core/output/help.ts";
 import type { WorkLimits, WorkLimitsChange } from "../../../shared/spaces/contract/retention.ts";
-import { isDeniedToOlderCredential } from "../../../shared/core/compat.ts";
 import { changeWorkLimits } from "../work-limits.ts";
 
 type SetOptions = { readonly age?: string; readonly count?: string; readonly dryRun?: boolean };
@@ -56,17 +55,8 @@ async function showLimits({ options, out, target: getTarget }: Invocation<object
   const target = getTarget();
   await withClient(target, await adminCredentials(target, options, out), async (client) => {
     const history = await client.ask("limits-show", {}, LimitsAnswer);
-    const work = await changeWorkLimits(client, {}).catch((error: unknown) => {
-      if (!isDeniedToOlderCredential(error)) throw error;
-      out.note(
-        "This credential cannot show the limits on work and agents. Use the one in the space's state directory.",
-      );
-    });
-    out.item(
-      { kind: "limits", ...history, ...(work && { work }) },
-      ...historyLines(history),
-      ...(work ? ["", ...workLines(work)] : []),
-    );
+    const work = await changeWorkLimits(client, {});
+    out.item({ kind: "limits", ...history, work }, ...historyLines(history), "", ...workLines(work));
   });
 }
 

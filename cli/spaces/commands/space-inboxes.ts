@@ -39,7 +39,6 @@ async function showOrSet({ options, out, target: getTarget }: Invocation<Options
   out.note("The auth service changes the consumers while every broker is up. Follow it with cotal space inboxes.");
   if (answer.replicas === 1) {
     out.note("When a broker is lost, recently acknowledged messages can arrive again.");
-    out.note("Set --replicas 3 before you roll back to 0.6.0, which does not replace a lost broker's consumers.");
   } else if (answer.consumers.single >= MANY_RAFT_GROUPS) {
     out.note(`This adds up to ${answer.consumers.single} Raft groups, and fewer than ${MANY_RAFT_GROUPS} are advised.`);
   }

@@ -23,7 +23,6 @@ import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes
 import { describeLoss, streamNames } from "../../../shared/spaces/stream-record.ts";
 import { connectAs } from "../../core/connection/operator.ts";
 import type { Target } from "../../core/connection/target.ts";
-import { mayListStreams, mayPredateStream } from "../compat.ts";
 
 export const BROKER_CHECK = "broker servers";
 
@@ -40,11 +39,10 @@ const ELECTION_MS = 12_000;
 
 const Names = z.looseObject({ total: z.int(), streams: z.array(z.string()).nullable() });
 
-/** Returns `undefined` without an operator's credential, or if it or the accounts are from an earlier version. */
+/** Returns `undefined` without an operator's credential, or if no server reports its health. */
 export async function findBrokerFaults(target: Target): Promise<BrokerFaults | undefined> {
   const file = trustPaths(target.state).operatorCreds(target.space);
   if (!existsSync(file)) return undefined;
-  if (!mayListStreams(file, target.space)) return undefined;
   const { connection } = await connectAs(target, { kind: "static", file });
   try {
     const gather = createGather(connection);
@@ -105,8 +103,7 @@ async function lostStreamFindings(connection: Connection, space: string): Promis
   try {
     const present = await listStreams(connection, space);
     const lost = streamNames(space).filter((name) => !present.includes(name));
-    const isIntact = lost.every((name) => mayPredateStream(space, name));
-    return isIntact ? [] : [{ check: "store shape", level: "error", ...describeLoss(space, lost) }];
+    return lost.length === 0 ? [] : [{ check: "store shape", level: "error", ...describeLoss(space, lost) }];
   } catch (thrown) {
     // No answer is not a loss. The provisioner's checks report streams that are unavailable.
     if (isUnreachable(thrown)) return [];

@@ -61,7 +61,6 @@ import { BUILDS_CHECK, buildFindings } from "./mixed-builds.ts";
 import { ROLLOUT_CHECK, rolloutFindings } from "./unfinished-rollout.ts";
 import { WEBSOCKET_CHECK, websocketFindings } from "./websocket.ts";
 import { BROKER_CHECK, type BrokerFaults, findBrokerFaults } from "./broker-faults.ts";
-import { isDeniedToOlderCredential } from "../../../shared/core/compat.ts";
 
 export type Diagnosis = {
   readonly findings: readonly Finding[];
@@ -87,8 +86,6 @@ type Check = {
   readonly name: CheckName;
   readonly needs: readonly Need[];
   readonly run: (target: Target) => Promise<Results | undefined>;
-  /** Set if the operator credential of an earlier version lacks the permission. */
-  readonly mayBeDenied?: true;
 };
 
 /** The report of both `cotal doctor` and the console. Without `credentials`, it is the operator's. */
@@ -170,9 +167,9 @@ export async function diagnose(
     {
       name: "workflows",
       needs: ["broker", "auth", "operator"],
-      ...viaDaemon("workflow", everyService ? workflowFindings : runFindings),
+      run: viaDaemon("workflow", everyService ? workflowFindings : runFindings),
     },
-    { name: "agents", needs: ["broker", "auth", "operator"], ...viaDaemon("manager", managers) },
+    { name: "agents", needs: ["broker", "auth", "operator"], run: viaDaemon("manager", managers) },
     { name: "agents", needs: ["broker", "sign-in", "user"], run: async () => (await checkOwn?.())?.findings },
     { name: "space", needs: ["broker"], run: checkSpaceOnce },
     {
@@ -186,25 +183,21 @@ export async function diagnose(
               () => undefined,
             )
           : undefined,
-      mayBeDenied: true,
     },
     {
       name: LOST_CALLS_CHECK,
       needs: ["broker", "operator"],
       run: (at) => withClient(at, operatorCredentials(at), lostCallFindings),
-      mayBeDenied: true,
     },
     {
       name: FILES_CHECK,
       needs: ["broker", "operator"],
       run: async (at) => (everyService ? withClient(at, operatorCredentials(at), fileFindings) : undefined),
-      mayBeDenied: true,
     },
     {
       name: REQUESTS_CHECK,
       needs: ["broker", "operator"],
       run: async (at) => (everyService ? withClient(at, operatorCredentials(at), requestResults) : undefined),
-      mayBeDenied: true,
     },
     {
       name: "notifications",
@@ -220,9 +213,8 @@ export async function diagnose(
       name: PUBLICATIONS_CHECK,
       needs: ["broker", "sign-in", "operator"],
       run: async (at) => (everyService ? publicationFindings(at) : undefined),
-      mayBeDenied: true,
     },
-    { name: "serving", needs: ["broker", "auth", "operator"], ...viaDaemon("serving", servingFindings) },
+    { name: "serving", needs: ["broker", "auth", "operator"], run: viaDaemon("serving", servingFindings) },
   ];
   const checks = all.filter(({ needs }) => needs.every((need) => has[need]));
   const results = await Promise.all(checks.map((entry) => runCheck(entry, target, hasBrokerFault)));
@@ -273,14 +265,13 @@ async function checkAgentsAsAnyone(target: Target, out: Output, credentials?: Cr
     : checkOwnAgents({ target, out, credentials: actorCredentials(target, trigger.actor) });
 }
 
-function viaDaemon(daemon: OptionalDaemon, check: (client: CommandClient) => Promise<Results>) {
-  const run: Check["run"] = (at) =>
+function viaDaemon(daemon: OptionalDaemon, check: (client: CommandClient) => Promise<Results>): Check["run"] {
+  return (at) =>
     withClient(at, operatorCredentials(at), (client) => withDaemon(at, client, daemon, () => check(client)));
-  return { run, mayBeDenied: true } as const;
 }
 
 async function runCheck(
-  { name, needs, run, mayBeDenied }: Check,
+  { name, needs, run }: Check,
   target: Target,
   hasBrokerFault: boolean,
 ): Promise<{ found: Results; ran: boolean }> {
@@ -292,9 +283,9 @@ async function runCheck(
       const next = "the broker's fault can cause this, so repair that first, and then check again";
       return { found: [{ ...asFinding(name, thrown), next }], ran: false };
     }
-    if (!mayBeDenied || !isDeniedToOlderCredential(thrown)) return { found: [asFinding(name, thrown)], ran: false };
-    const message = `${name} could not be checked, because the operator's credential is from an earlier version`;
-    return { found: [{ check: name, level: "note", message, next: operatorRenewalAdvice(target) }], ran: false };
+    if (needs.includes("operator") && isCode(thrown, ErrorCode.PermissionDenied))
+      return { found: [{ ...asFinding(name, thrown), next: operatorRenewalAdvice(target) }], ran: false };
+    return { found: [asFinding(name, thrown)], ran: false };
   }
 }
 

@@ -8,7 +8,7 @@ export const BUILDS_CHECK = "builds";
 export function buildFindings(builds: Status["builds"] = []): Finding[] | undefined {
   if (builds.length === 0) return undefined;
   const servicesByBuild = new Map<string, Set<string>>();
-  for (const { service, build = "0.6.0 or earlier" } of builds)
+  for (const { service, build = "unknown" } of builds)
     servicesByBuild.set(build, (servicesByBuild.get(build) ?? new Set<string>()).add(service));
   if (servicesByBuild.size === 1) return [];
   const groups = [...servicesByBuild].map(([build, services]) => `${build} (${[...services].toSorted().join(", ")})`);

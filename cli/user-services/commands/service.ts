@@ -47,7 +47,7 @@ export function registerService(program: Command): void {
   handle(
     add("pass-on <endpoint>", "Choose whether a caller's workflow runs and agents may call a service too.")
       .addArgument(new Argument("<choice>", "whether they may").choices(["on", "off"]))
-      .argument("[actor]", "default: the callers from earlier releases for which you have not chosen"),
+      .argument("[actor]", "default: the callers for which you have not chosen"),
     choosePassOn,
   );
   handle(add("disallow <endpoint> <actor>", "Stop letting an actor call a service."), disallow);
@@ -195,9 +195,7 @@ function disallow(invocation: Invocation<Options>, endpoint = "", actor = ""): P
 }
 
 function passOnText({ passOn, needsChoice }: ServiceCaller): string {
-  // A provisioner of an earlier release does not say.
-  if (passOn === undefined) return "unknown";
-  return `${passOn ? "on" : "off"}${needsChoice === true ? " (not chosen)" : ""}`;
+  return `${passOn === true ? "on" : "off"}${needsChoice === true ? " (not chosen)" : ""}`;
 }
 
 const grantStateText = ({ cause, ended }: CallerGrant): string =>

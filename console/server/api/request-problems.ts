@@ -1,8 +1,6 @@
 /** The problems of roles, agents and publications, in the words of `cotal doctor`. Only the operator can see them. */
 import { z } from "zod";
 import { REQUESTS_CHECK, describeSubject, findingOf } from "../../../cli/requests/doctor.ts";
-import { isCode } from "../../../shared/core/broker/errors.ts";
-import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import type { RequestHealth, SubjectHealth } from "../../../shared/requests/contract/health.ts";
 import type { OperatorResult } from "../../../cli/console/operator-messages.ts";
 import type { Login } from "../logins.ts";
@@ -29,17 +27,12 @@ export const REQUEST_PROBLEMS = {
   }),
 };
 
-/** A command that cannot run this check alone, such as one of version 0.8.0, has it in its full report. */
+/** A command that does not act as the operator, as with an https address, has this check only in its full report. */
 async function checkRequests(login: Login): Promise<OperatorResult<"health">> {
-  try {
-    return await askOperator("health")(login, {});
-  } catch (thrown) {
-    const isUnsupported = isCode(thrown, ErrorCode.NotFound) || login.operator === undefined;
-    if (login.operatorReport === undefined || !isUnsupported) throw thrown;
-    const { requests: health, findings } = await login.operatorReport();
-    const messages = findings.filter(({ check }) => check === REQUESTS_CHECK).map(({ message }) => message);
-    return { health, messages: messages.length > 0 ? messages : ["requests were not checked; see Health for why"] };
-  }
+  if (login.operator !== undefined || login.operatorReport === undefined) return askOperator("health")(login, {});
+  const { requests: health, findings } = await login.operatorReport();
+  const messages = findings.filter(({ check }) => check === REQUESTS_CHECK).map(({ message }) => message);
+  return { health, messages: messages.length > 0 ? messages : ["requests were not checked; see Health for why"] };
 }
 
 export function problemsIn({ subjects, omitted }: RequestHealth, canListRequests: boolean): RequestProblems {

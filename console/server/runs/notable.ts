@@ -1,7 +1,4 @@
 /** Reads the runs that the inbox has to look at when a page loads. Most runs of a busy space have simply completed. */
-import { changedRuns } from "../../../cli/webhooks/notify/sources.ts";
-import { isCode } from "../../../shared/core/broker/errors.ts";
-import { ErrorCode } from "../../../shared/core/contract/errors.ts";
 import type { Session } from "../../../shared/sdk/session/types.ts";
 import { runsOf } from "../../../shared/workflows/client/index.ts";
 import { FROM_NOW, changesCursor } from "../../../shared/workflows/contract/changes.ts";
@@ -19,14 +16,8 @@ type Found = { readonly runs: RunSummary[]; readonly cursor: string };
  * without an error, if its program cannot land a change.
  */
 export async function notableRuns(session: Session): Promise<Found> {
-  try {
-    const { cursor = changesCursor(0) } = await runsOf(session).list(FROM_NOW);
-    return { runs: (await readNotable(session)).toSorted((a, b) => (a.endedAt ?? 0) - (b.endedAt ?? 0)), cursor };
-  } catch (thrown) {
-    // A workflow host of version 0.8.0 or earlier does not have `exceptPrograms`.
-    if (isCode(thrown, ErrorCode.ContractMismatch)) return changedRuns(session, changesCursor(0));
-    throw thrown;
-  }
+  const { cursor = changesCursor(0) } = await runsOf(session).list(FROM_NOW);
+  return { runs: (await readNotable(session)).toSorted((a, b) => (a.endedAt ?? 0) - (b.endedAt ?? 0)), cursor };
 }
 
 async function readNotable(session: Session): Promise<RunSummary[]> {

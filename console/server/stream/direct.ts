@@ -13,7 +13,7 @@ type Page = Awaited<ReturnType<typeof CONVERSATIONS.directMessages>>;
 export type NewDirectMessages = { readonly fromSeq: number; readonly page: Page };
 
 const GAP_MS = 50;
-/** The interval of reads while waiting fails, as with an earlier release's delivery service, or is not possible. */
+/** The interval of reads while waiting fails, or no slot is free for it. */
 const POLL_MS = 500;
 /** Each wait uses one of the delivery service's 128 slots for watches, which other clients also need. */
 const waits = pLimit(32);

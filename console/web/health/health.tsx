@@ -66,18 +66,12 @@ function Report({
   const backlogs = members.flatMap(({ owner, actor, tiers }) =>
     tiers.filter(({ tier }) => tier !== "role").map((queue) => ({ name: shortId(`${owner}.${actor}`, me), queue })),
   );
-  const isComplete = checked !== undefined && skipped.length === 0;
+  const isComplete = skipped.length === 0;
   return (
     <>
       <h2>Doctor</h2>
       {findings.length === 0 && isComplete && <p class="notice good">No problems found.</p>}
-      {!isComplete && (
-        <p class="notice">
-          {checked === undefined
-            ? "The cotal console command is from an earlier version, which leaves out some checks. Run cotal doctor."
-            : `This is not a check of the whole space. Not checked: ${skipped.join(", ")}.`}
-        </p>
-      )}
+      {!isComplete && <p class="notice">This is not a check of the whole space. Not checked: {skipped.join(", ")}.</p>}
       {findings.map(({ level, check, message, next }) => (
         <div class="card finding">
           <div class="row">
@@ -88,7 +82,7 @@ function Report({
           <p class="muted">Next: {next}</p>
         </div>
       ))}
-      {checked !== undefined && <p class="muted checked">Checked: {checked.join(", ") || "nothing"}.</p>}
+      <p class="muted checked">Checked: {checked.join(", ") || "nothing"}.</p>
       {requests !== undefined && <RequestFigures health={requests} me={me} />}
       {me.auth === "open" ? (
         <p class="muted">An open space does not report backlogs or role queues.</p>

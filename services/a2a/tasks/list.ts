@@ -12,12 +12,11 @@ import {
   type TaskPosition,
   compareTasks,
 } from "../../../shared/requests/contract/a2a-tasks.ts";
-import { listByReadingAll } from "./compat.ts";
 import type { CallContext } from "./context.ts";
 import { type PageQuery, matchesStatus } from "./page-query.ts";
 import type { Snapshot, State } from "./progress.ts";
 import { TASK_STATES, taskOf } from "./render.ts";
-import { readTaskPage } from "./task-store.ts";
+import { readTaskListing } from "./task-store.ts";
 import { findSnapshot } from "./tasks.ts";
 
 const DEFAULT_PAGE_SIZE = 50;
@@ -80,8 +79,7 @@ async function readListing(context: CallContext, query: PageQuery): Promise<Omit
   };
   let checks: TaskCheck[] = [];
   for (;;) {
-    const { listing } = await readTaskPage(context, 1, { ...query, startedAt, checks });
-    if (listing === undefined) return listByReadingAll(context, query);
+    const listing = await readTaskListing(context, { ...query, startedAt, checks });
     if (listing === null) continue;
     if (listing.unchecked.length === 0) return listing;
     checks = await mapConcurrent(listing.unchecked, CONCURRENCY, checkOnce);

@@ -1,6 +1,6 @@
 /** Reads and writes the caller's tasks in the space. */
 import { isCode } from "../../../shared/core/broker/errors.ts";
-import { ErrorCode } from "../../../shared/core/contract/errors.ts";
+import { ErrorCode, malformedReply } from "../../../shared/core/contract/errors.ts";
 import type { DeliveryCommand } from "../../../shared/endpoints/client/builtin-digests.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import {
@@ -8,6 +8,7 @@ import {
   type A2aTask,
   type A2aTaskArgs,
   A2aTaskPage,
+  type A2aTaskListing,
   type A2aTaskQuery,
   StoredA2aTask,
 } from "../../../shared/requests/contract/a2a-tasks.ts";
@@ -35,7 +36,10 @@ export async function putTask(context: CallContext, task: A2aTask, revision?: nu
   );
 }
 
-export async function readTaskPage(context: CallContext, cursor: number, query?: A2aTaskQuery): Promise<A2aTaskPage> {
+/** Returns null while the delivery service is still reading the caller's tasks. */
+export async function readTaskListing(context: CallContext, query: A2aTaskQuery): Promise<A2aTaskListing | null> {
   context.signal.throwIfAborted();
-  return A2aTaskPage.parse(await command(context, { op: "task-list", cursor, ...(query !== undefined && { query }) }));
+  const { listing } = A2aTaskPage.parse(await command(context, { op: "task-list", cursor: 1, query }));
+  if (listing === undefined) throw malformedReply("the reply to task-list has no listing");
+  return listing;
 }

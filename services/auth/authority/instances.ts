@@ -14,7 +14,6 @@ import { registrationLedger } from "../../../shared/identity/server/instances/re
 import { expiryBarrier } from "../../../shared/identity/server/instances/barrier.ts";
 import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { dotForm, principal, type Caller } from "../../../shared/core/contract/principals.ts";
-import { DAEMON_GENERATION } from "../../../shared/daemon/generation.ts";
 import type { RegistrationStepAnswer, RegistrationStepArgs } from "../../../shared/identity/contract/shapes.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { endpointKey } from "../../../shared/identity/rows/endpoints.ts";
@@ -47,7 +46,7 @@ export function createRegistrationStep(
         "register with the provisioner",
       );
     }
-    return { ...(await runStep(ledger, args, Math.floor(deps.now() / 1000))), generation: DAEMON_GENERATION };
+    return runStep(ledger, args, Math.floor(deps.now() / 1000));
   };
 }
 

@@ -49,7 +49,6 @@ import { type Caller, type Principal, samePrincipal } from "../../../shared/core
 import { CONNECTION_CHECK_DEADLINE_MS } from "../../../shared/messaging/contract/delivery-shapes.ts";
 import { DELIVERY_CLUSTER } from "../../../shared/messaging/contract/delivery.ts";
 import { builtinContract } from "../../../shared/profiles/builtin-contracts.ts";
-import { isRefusedByOlderProvisioner } from "../compat.ts";
 
 type CheckDeps = AuthorityDeps & { readonly authority: Pick<Authority, "check"> };
 
@@ -141,12 +140,7 @@ function bootstrapSentinel({ file, authSigner }: AuthKeys, owner: string, instan
 async function registerWithProvisioner(call: Call | undefined, instanceId: string, epoch: number): Promise<number> {
   if (call === undefined) throw notExecuted(ErrorCode.Unavailable, "the auth service is starting", "try again");
   const args = { endpoint: EndpointName.Manager, instanceId, epoch, state: "ready" };
-  try {
-    return (await callBuiltin(call, PROVISIONER_CLUSTER, "register", args)).registrationRevision;
-  } catch (thrown) {
-    if (isRefusedByOlderProvisioner(thrown)) return 0;
-    throw thrown;
-  }
+  return (await callBuiltin(call, PROVISIONER_CLUSTER, "register", args)).registrationRevision;
 }
 
 async function livenessOf(call: Call | undefined, who: Principal): ReturnType<RegistrationDeps["liveness"]> {

@@ -41,7 +41,7 @@ export async function stageTerms(ledger: LedgerStore, instanceId: string, staged
   await update(ledger, instanceId, (row) => ({ ...row, staged }));
 }
 
-/** Returns `undefined` if a later process has prepared, or if a release up to 0.8.0 answered this key's `prepare`. */
+/** Returns `undefined` if a later process has prepared, or if the row has no staged terms. */
 export async function readStagedTerms(
   ledger: LedgerStore,
   instanceId: string,

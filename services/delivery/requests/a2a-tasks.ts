@@ -6,14 +6,11 @@ import {
   A2A_TASK_LIMITS,
   type A2aTaskArgs,
   type A2aTaskPage,
-  A2aTaskSummary,
   type StoredA2aTask,
 } from "../../../shared/requests/contract/a2a-tasks.ts";
-import { A2aTaskRow, type Sender, a2aTaskKey, a2aTaskTtlSeconds, a2aTasksOf } from "../../../shared/requests/rows.ts";
+import { A2aTaskRow, type Sender, a2aTaskKey, a2aTaskTtlSeconds } from "../../../shared/requests/rows.ts";
 import type { RequestContext } from "./context.ts";
 import { confirmPublication } from "./health/publications.ts";
-
-const PAGE_ROWS = 64;
 
 export async function handleA2aTask(
   context: RequestContext,
@@ -21,7 +18,7 @@ export async function handleA2aTask(
   sender: Sender,
 ): Promise<StoredA2aTask | A2aTaskPage> {
   if (args.op === "task-list") {
-    if (args.query === undefined) return listTasks(context, sender, args.cursor);
+    if (args.query === undefined) throw badRequest("task-list needs a query", "upgrade the A2A server");
     return { tasks: [], listing: (await context.taskListings(sender))?.list(args.query) ?? null };
   }
   const records = bucketOf(context, "records");
@@ -45,15 +42,4 @@ export async function handleA2aTask(
   if (hasRunEnded && (await confirmPublication(context, task.publication, sender, "workflow")) !== undefined)
     context.telemetry.onWorkflowTaskEnded(task);
   return { task, revision };
-}
-
-/** For the A2A servers of version 0.8.0 and earlier. */
-async function listTasks(context: RequestContext, sender: Sender, cursor: number): Promise<A2aTaskPage> {
-  const tasks: A2aTaskSummary[] = [];
-  const page = { filter: a2aTasksOf(sender), cursor, limit: PAGE_ROWS };
-  for await (const { value, revision } of bucketOf(context, "records").scan(A2aTaskRow, page)) {
-    if (value.sender.uid === sender.uid) tasks.push(A2aTaskSummary.parse(value.task));
-    if (tasks.length === PAGE_ROWS) return { tasks, cursor: revision + 1 };
-  }
-  return { tasks };
 }

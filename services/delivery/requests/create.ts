@@ -16,7 +16,6 @@ import type { AnswerJsonSchema } from "../../../shared/requests/contract/answer-
 import { type Part, checkParts, withWellFormedText } from "../../../shared/messaging/contract/parts.ts";
 import {
   JsonSchemaPart,
-  OWN_PART_REFUSAL,
   REQUEST_LIMITS,
   type RequestRef,
   type SendRequestArgs,
@@ -75,7 +74,7 @@ function readJsonSchema(args: SendRequestArgs): NewRequest {
   checkParts(given);
   const { jsonSchema } = JsonSchemaPart.safeParse(given.at(-1)).data ?? {};
   const parts = jsonSchema === undefined ? [...given] : given.slice(0, -1);
-  if (parts.some(isControlPart)) throw badRequest(OWN_PART_REFUSAL);
+  if (parts.some(isControlPart)) throw badRequest("a request cannot have one of Cotal's own parts");
   if (parts.length === 0) throw badRequest("the request has no content");
   if (jsonSchema !== undefined && args.schema !== undefined) throw badRequest("give either schema or jsonSchema");
   return { ...args, parts, jsonSchema };

@@ -13,7 +13,6 @@ import type { Usage } from "../../../shared/requests/contract/usage.ts";
 import type { RequestEnd, RequestRow } from "../../../shared/requests/rows.ts";
 import type { RequestContext } from "./context.ts";
 import { holdsRole } from "./lifecycles.ts";
-import { isOldRunnersFailure } from "./compat.ts";
 import { takerOf } from "./position.ts";
 import { mismatchOf } from "./schema-checks.ts";
 
@@ -54,7 +53,7 @@ export async function endOf(request: RequestRow, { entry, message }: Reply): Pro
   const at = entry.timeMs;
   const part = message.parts.find(({ kind }) => kind === REPLY_PART) ?? {
     kind: REPLY_PART,
-    state: isOldRunnersFailure(message) ? "failed" : "answered",
+    state: "answered",
   };
   const declared = ReplyPart.safeParse(part).data;
   if (declared === undefined) return { state: "failed", at, reason: `the reply has an invalid ${REPLY_PART} part` };

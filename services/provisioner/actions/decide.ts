@@ -107,7 +107,7 @@ async function record(
   notify(journal, ref, goalStatusOf(ref.endpoint, decision));
   const repeat = decision.fingerprint === checked.fingerprint ? "duplicate" : "conflict";
   if (repeat === "conflict") announceConflict(journal, ref, checked, copyCorrelation(correlation));
-  // A released client waits for the first decision, and compares its fingerprint.
+  // A client that follows only decisions waits for the first one, and compares its fingerprint.
   if (repeat === "duplicate" || journal.isStrict !== true) announceDecision(journal, ref, decision);
   if (checked.kind === "valid" && checked.target !== undefined && journal.ledger !== undefined) {
     await recordDecision(journal.ledger, ref, checked.target, decision);

@@ -109,11 +109,7 @@ export function serveRequests(journal: Journal, deps: RequestDeps): ServedReques
       if (!parsed.ok) throw parsed.error;
       if (message.data.length > maxBytes) throw badRequest(`the request exceeds ${maxBytes} bytes`);
       const contract = { ...DESCRIBE_CONTRACT, ...RESERVED_DIGESTS.get(subject.command) };
-      const { op } = parsed.request;
-      const hasDigests = (op.inputDigest ?? op.outputDigest) !== undefined;
-      // Released clients send a reserved command without digests.
-      const { inputDigest, outputDigest } = hasDigests || journal.isStrict === true ? op : contract;
-      checkRequest(subject, { ...parsed.request, op: { ...op, inputDigest, outputDigest } }, contract, self);
+      checkRequest(subject, parsed.request, contract, self);
       return { v: ENVELOPE_VERSION, id, ok: true, data: await run(subject, parsed.request.args, id) };
     }).catch((thrown: unknown) => errorReply(id, toCotalError(thrown)));
     if (replyExpected) send(front, deriveReply(subject, self), reply);

@@ -44,7 +44,6 @@ import { assertCustomEndpointName } from "./endpoint-names.ts";
 import { checkGovernanceHead, updateGovernanceHead } from "./governance.ts";
 import { readSubmittedContract, type SubmittedContract } from "./submitted-contract.ts";
 import { assertTakeoverAllowed } from "./strict-takeover.ts";
-import { assertPoolTargetsSupported } from "../pools/target-support.ts";
 import { assertKeepsTraits } from "../delegation/traits.ts";
 import { AuthorityRow, authorityKey } from "../../../shared/identity/rows/authorities.ts";
 import { describeReserved } from "../../../shared/endpoints/contract/schema/descriptor.ts";
@@ -74,7 +73,6 @@ export async function registerService(
         commands: names,
       });
     await checkGovernanceHead(context, { spec, submitted: contract, published });
-    await assertPoolTargetsSupported(context, contract.commands);
     return { submitted: contract, commands: names };
   });
 

@@ -6,7 +6,6 @@ import type { RegistrationLedger } from "../../../shared/identity/server/instanc
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import { RegistrationStepAnswer, type RegistrationStepArgs } from "../../../shared/identity/contract/shapes.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
-import { isNoRespondersError } from "../../../shared/endpoints/client/call-errors.ts";
 import type { OneShotCall } from "../../../shared/daemon/calls.ts";
 import { InstanceLoginAnswer } from "../../../shared/identity/contract/managed-identities.ts";
 import type { InstanceLogin } from "../../../shared/identity/rows/logins.ts";
@@ -17,7 +16,6 @@ import {
   type StepArgs,
 } from "../../../shared/user-services/contract/commands.ts";
 import type { CommandName } from "../../../shared/endpoints/contract/schema/declare.ts";
-import { isRefusedByOlderAuthService } from "../compat.ts";
 
 /** Long enough for a takeover, which waits for pending logins before it counts connections. */
 const DEADLINE_MS = 20_000;
@@ -52,20 +50,6 @@ export function remoteRegistrationLedger(send: OneShotCall): RegistrationLedger 
       return { gates, unreadable, ...(next === undefined ? {} : { cursor: next }) };
     },
   };
-}
-
-/** The primary auth service's `DAEMON_GENERATION`, or `undefined` if none is running. */
-export async function readAuthGeneration(send: OneShotCall): Promise<number | undefined> {
-  // Every step's answer has it, and this step changes nothing.
-  const args: RegistrationStepArgs = { step: "held" };
-  try {
-    const answer = await send(EndpointName.Auth, "serving" satisfies AuthCommand, args, DEADLINE_MS);
-    return RegistrationStepAnswer.parse(answer).generation ?? 0;
-  } catch (thrown) {
-    if (isNoRespondersError(thrown)) return undefined;
-    if (isRefusedByOlderAuthService(thrown)) return 0;
-    throw thrown;
-  }
 }
 
 /** Records an endpoint instance's login, and returns its sentinel: the JWT that sends it to the auth callout. */

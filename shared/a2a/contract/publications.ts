@@ -26,7 +26,7 @@ export const Publication = z.object({
   callsPerMinute: z.number(),
   /** How many calls that send a message each caller may have open. */
   maxOpenMessages: z.number().optional(),
-  /** Set if it is also an MCP server. Version 0.8.0 ignores it, and then serves only A2A. */
+  /** Set if it is also an MCP server. */
   mcp: unlisted(z.boolean()),
   publishedAt: z.number(),
   /** The label of the team that created it. */

@@ -1,6 +1,6 @@
 /**
  * A workflow's checkpoint with `choices`. Approving picks one, by default the first. Denying with a note sends that
- * note, and denying without one means stop. It has no schema, so that released clients can still answer it.
+ * note, and denying without one means stop. It has no schema, so that any client can answer it.
  */
 import { isObject } from "../../core/contract/json.ts";
 

@@ -1,6 +1,6 @@
 /**
- * Denials with a long note, such as the comments of a review. Released clients fix the length of `note`, so the complete
- * text travels in `value`, which a denial does not otherwise use.
+ * Denials with a long note, such as the comments of a review. The published schema fixes the length of `note`, so the
+ * complete text travels in `value`, which a denial does not otherwise use.
  */
 import { isObject } from "../../core/contract/json.ts";
 import { keepStart } from "../../core/contract/shorten.ts";
@@ -9,14 +9,11 @@ import type { Checkpoint, CheckpointResponse } from "./shapes.ts";
 /** At three bytes a character, this fits in a request together with the short note. */
 export const MAX_LONG_NOTE_LENGTH = 16_000;
 const MAX_NOTE_LENGTH = 2000;
-/** For a workflow host of an earlier release, which passes on only `note`. */
-const CUT_NOTICE = "\n[The rest of this note is missing.]";
 
 export function denialWith(text: string): CheckpointResponse {
   const note = text.toWellFormed();
   if (note.length <= MAX_NOTE_LENGTH) return { deny: true, note: note || undefined };
-  const start = keepStart(note, MAX_NOTE_LENGTH - CUT_NOTICE.length);
-  return { deny: true, note: start + CUT_NOTICE, value: { fullNote: note } };
+  return { deny: true, note: keepStart(note, MAX_NOTE_LENGTH, "…"), value: { fullNote: note } };
 }
 
 export function fullNoteOf({ state, answer }: Pick<Checkpoint, "state" | "answer">): string | undefined {

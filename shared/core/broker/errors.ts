@@ -184,7 +184,7 @@ function permissionDenied(violation: PermissionViolationError, action: string, c
     `${action}: the broker denied permission ${operation === "publish" ? "to publish on" : "to subscribe to"} ${subject}`,
     {
       outcome: Outcome.NotExecuted,
-      next: "use a credential that has this permission",
+      next: "use a credential that has this permission; if a credentials file should have it, renew the file",
       details: [{ kind: PERMISSION_DETAIL, operation, subject }],
       cause,
     },

@@ -38,12 +38,12 @@ export type Row = { readonly isExtra?: true; readonly isRecent?: true } & (
 );
 
 /**
- * Marks a row that was added to grants after their size limit was released. It does not count towards that limit, and a
- * credential that would be too large with such rows is minted without them, so that every existing grant stays valid.
+ * Marks a row that does not count towards a grant's size limit. A credential that would be too large with such rows is
+ * minted without them, so that every stored grant stays valid.
  */
 export const extra = (row: Row): Row => ({ ...row, isExtra: true });
 
-/** An extra row that was added after version 0.6.0. Such rows are left out first, so they never displace a released one. */
+/** An extra row that is left out first, so that it never displaces another extra row. */
 export const recent = (row: Row): Row => ({ ...row, isExtra: true, isRecent: true });
 
 export const pub = (account: Account, subject: string, why: string): Row => ({ account, op: "pub", subject, why });

@@ -30,10 +30,6 @@ export type DeliveryKind = (typeof DeliveryKind)[keyof typeof DeliveryKind];
 export const ProbedService = { Manager: "manager", Delivery: "delivery" } as const;
 export type ProbedService = (typeof ProbedService)[keyof typeof ProbedService];
 
-/** The earlier name of `ProbedService`. */
-export const Plane = ProbedService;
-export type Plane = ProbedService;
-
 export function isProbedService(value: unknown): value is ProbedService {
   return value === ProbedService.Manager || value === ProbedService.Delivery;
 }

@@ -131,7 +131,7 @@ export const STRICT = setting({
   env: STRICT_VARIABLE,
   schema: onOff,
   default: false,
-  doc: "Enforces the rules of the specification that released clients or deployments may break. See [strict mode](protocol.md#strict-mode).",
+  doc: "Enforces the rules of the specification that cost availability, speed or convenience. See [strict mode](protocol.md#strict-mode).",
   example: "true",
 });
 

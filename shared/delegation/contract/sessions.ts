@@ -32,7 +32,7 @@ export const SessionGrant = z.strictObject({
 });
 export type SessionGrant = z.infer<typeof SessionGrant>;
 
-/** The grant of an attach session. Released commands have it in their schemas. */
+/** The grant of an attach session. Its shape is part of published schemas, and so of their digests. */
 export const AttachGrant = SessionGrant.extend({ endpoint: z.literal("manager") });
 export type AttachGrant = z.infer<typeof AttachGrant>;
 

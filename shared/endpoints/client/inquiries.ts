@@ -49,7 +49,7 @@ type Answers = Map<string, Answer>;
 export class RequestSearch {
   readonly #deps: InquiryDependencies;
   readonly #request: LostRequest;
-  /** Older credentials, and those for built-in endpoints, must leave the choice of the instance to the broker. */
+  /** A credential without the `extra` rows, and one for a built-in endpoint, must leave the choice of the instance to the broker. */
   #mayAddress: boolean;
   #isDenied = false;
   /** The instance that has reported the handler as running. */

@@ -14,7 +14,7 @@ type Denied = { readonly endpoint: string; readonly command: string; readonly ro
 
 export const WRONG_PROFILE: MissingGrant = {
   reason: "its profile does not allow that",
-  next: "use a credential whose profile allows this command",
+  next: "use a credential whose profile allows this command; if a credentials file should allow it, renew the file",
 };
 
 export function missingGrant(who: Principal, { endpoint, command, route }: Denied): MissingGrant {

@@ -16,7 +16,7 @@
 import type { Msg, NatsConnection, Subscription } from "@nats-io/transport-node";
 import { TransientMap } from "../../core/async/transient-map.ts";
 import type { CotalError } from "../../core/contract/errors.ts";
-import { isStrictRequested } from "../../core/strict.ts";
+import { isStrict } from "../../core/strict.ts";
 import { type RandomBytes, generateNonce, type Caller } from "../../core/contract/principals.ts";
 import { type AwaitedCall, readAnswer } from "../contract/wire/answer.ts";
 import { tailOf } from "../contract/wire/rails.ts";
@@ -118,7 +118,7 @@ export function createTransport(options: TransportOptions, recovery?: Recovery):
   const { nc, space, caller, denials, maxPending = MAX_PENDING, epochs = new KnownEpochs() } = options;
   enablePooledWrites(nc);
   const subjectsOf = createCallSubjects(space, caller);
-  const replies = new ReplySubscriptions(isStrictRequested() ? 0 : maxPending);
+  const replies = new ReplySubscriptions(isStrict() ? 0 : maxPending);
   const deadlines = createDeadlines();
   /** Pending requests by nonce. */
   const pending = new TransientMap<string, PendingRequest>();

@@ -23,7 +23,7 @@ export const ArtifactsAnswer = z.looseObject({
 /** Requests a page of registered endpoint instances. */
 export const EndpointsArgs = z.looseObject({
   cursor: sequence.optional(),
-  /** Lists only this endpoint, from the stream's leader and with `stateAgeMs`. Daemons up to 0.6.0 ignore it. */
+  /** Lists only this endpoint, from the stream's leader and with `stateAgeMs`. */
   instancesOf: unlisted(z.string().refine(isEndpointName)),
 });
 

@@ -56,10 +56,7 @@ export const RegistrationStatus = z.looseObject({
 });
 export type RegistrationStatus = z.infer<typeof RegistrationStatus>;
 
-/**
- * The name of a cluster in the governance head. A URN without a version is replaced by one with its digest. Releases up
- * to 0.7.0 would otherwise take the head for corrupt, and refuse every login of an actor that may call the endpoint.
- */
+/** A cluster's name in the stored governance head always has a version, so a URN without one is stored by its digest. */
 export function storedUrn(urn: string): string {
   return hasVersionLabel(urn) ? urn : `unversioned.${digestOf(urn).slice(-40)}.v1`;
 }

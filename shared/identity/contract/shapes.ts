@@ -254,7 +254,5 @@ export const FrozenEndpointGates = z.looseObject({
 export const RegistrationStepAnswer = z.looseObject({
   held: FrozenEndpointGates.optional(),
   begun: z.looseObject({ instanceId: instanceFields.instanceId, opId: z.string(), epoch }).optional(),
-  /** The auth service's `DAEMON_GENERATION`. */
-  generation: unlisted(z.int()),
 });
 export type RegistrationStepAnswer = z.infer<typeof RegistrationStepAnswer>;

@@ -29,7 +29,7 @@ export type LeaseRef = z.infer<typeof LeaseRef>;
 
 export const Lease = LeaseRef.extend({
   leaseDeadline: count,
-  /** Counts the item's leases. Earlier releases omit it and `worker`. */
+  /** Counts the item's leases. */
   attempt: count.optional(),
   worker: z.object({ id: z.string(), lifecycleUid: z.string() }).optional(),
   args: z.unknown().optional(),

@@ -11,7 +11,7 @@ import type { Session } from "../../sdk/session/types.ts";
 import { CotalError, ErrorCode, badRequest, isErrorCode, toCotalError } from "../../core/contract/errors.ts";
 import { dotForm } from "../../core/contract/principals.ts";
 import type { CommandDeclaration } from "../../endpoints/contract/schema/declare.ts";
-import type { GoalError, GoalOutcome } from "../../actions/contract/goal.ts";
+import { type GoalError, type GoalOutcome, refusedBeforeHandler } from "../../actions/contract/goal.ts";
 import { type Lease, type LeaseRef, MAX_LEASE_WAIT_MS, type TakeAnswer } from "../contract/commands.ts";
 import { submissionOfItem } from "../contract/subjects.ts";
 import { failed, succeeded } from "../../actions/server/outcome.ts";
@@ -19,7 +19,6 @@ import { hidingExceptions } from "../../endpoints/server/exceptions.ts";
 import { parseArgs, parseResult } from "../../endpoints/server/payloads.ts";
 import { type PoolClient, createPoolClient } from "./requests.ts";
 import { type TraceContext, traceOf } from "../../endpoints/contract/wire/envelope.ts";
-import { missingTarget } from "../compat.ts";
 
 /** The second argument of a worker's function. */
 export type WorkItem = TraceContext & {
@@ -192,3 +191,11 @@ class WorkLoop {
 
 const errorOf = ({ code, message }: GoalError): CotalError =>
   new CotalError(isErrorCode(code) ? code : ErrorCode.Internal, message);
+
+/** The item was accepted without a target, so nothing has checked that its actor still exists. */
+function missingTarget(attempt: number): CotalError {
+  const error = new CotalError(ErrorCode.FailedPrecondition, "the item was leased without its target", {
+    next: "check that the pool is registered with its modes, then submit the item with a new id",
+  });
+  return refusedBeforeHandler(error, attempt);
+}

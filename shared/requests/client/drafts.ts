@@ -80,7 +80,7 @@ export class DraftReader {
   receive({ draft, offset, text }: TextUpdate): boolean {
     const known = draft === this.#current.draft ? this.#current.text : "";
     if (offset > known.length) return false;
-    // Other clients and earlier releases can end an update inside a character, so its first half is stored unchanged.
+    // Other clients can end an update inside a character, so its first half is stored unchanged.
     this.#current = { draft, text: (known + text.slice(known.length - offset)).slice(0, MAX_DRAFT_LENGTH) };
     return true;
   }

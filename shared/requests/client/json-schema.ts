@@ -1,7 +1,6 @@
 /** Sends a request that may have a JSON Schema. */
 import { badRequest } from "../../core/contract/errors.ts";
 import { isObject } from "../../core/contract/json.ts";
-import { explainOldServiceRefusal } from "../compat.ts";
 import type { AnswerForm, AnswerJsonSchema } from "../contract/answer-schema.ts";
 import { REQUEST_PART, type RequestReport, type SendRequestArgs, checkRequestSize } from "../contract/requests.ts";
 
@@ -22,7 +21,5 @@ export async function sendWithJsonSchema(
   if (jsonSchema === undefined) return send(args);
   const parts = [...args.parts, { kind: REQUEST_PART, jsonSchema }];
   checkRequestSize(parts);
-  return send({ ...args, parts }).catch((thrown: unknown) =>
-    Promise.reject(explainOldServiceRefusal(thrown, args.parts)),
-  );
+  return send({ ...args, parts });
 }

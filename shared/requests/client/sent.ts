@@ -20,7 +20,7 @@ import { type RequestStatus, statusOfReport } from "../contract/status.ts";
 import { type Content, partsOf } from "../../messaging/client/publish/compose.ts";
 import { warnOfLargeIntegers } from "../../messaging/client/publish/large-integer-warning.ts";
 import { resolveRecipient } from "../../messaging/client/publish/recipient.ts";
-import { checkPartsIfStrict } from "../../messaging/client/publish/strict-parts.ts";
+import { checkFileSizes } from "../../messaging/client/publish/file-sizes.ts";
 import { uploadAll } from "./files.ts";
 import { type Follow, type TakeKnownState, collectUpdates } from "./follow.ts";
 import { jsonSchemaIn, sendWithJsonSchema } from "./json-schema.ts";
@@ -118,7 +118,7 @@ function validPartsOf(content: Content): readonly Part[] {
   const parts = partsOf(content);
   if (!Array.isArray(parts)) throw badRequest("a request's content must be a string or a list of parts");
   checkParts(parts);
-  checkPartsIfStrict(parts);
+  checkFileSizes(parts);
   warnOfLargeIntegers(parts);
   checkRequestSize(parts);
   return parts as Part[];

@@ -6,7 +6,6 @@ import { isCode } from "../../core/broker/errors.ts";
 import { ErrorCode, notExecuted } from "../../core/contract/errors.ts";
 import { RESTART_MS } from "../../endpoints/client/restart-wait.ts";
 import type { Part } from "../../messaging/contract/parts.ts";
-import { isDeniedToOlderCredential } from "../../core/compat.ts";
 import { REQUEST_PART, RequestPart, type RequestState, isOpenState, requestIdOf } from "../contract/requests.ts";
 import { DraftWriter } from "./drafts.ts";
 import type { RequestLink } from "./link.ts";
@@ -87,7 +86,9 @@ export async function beginWork(link: RequestLink, message: ReceivedMessage): Pr
     } catch (error) {
       // Only now does this machine's clock decide, because it may differ from the service's.
       if (Date.now() >= ownExpiresAt) endAs("expired");
-      return isDeniedToOlderCredential(error) || isCode(error, ErrorCode.NotFound) ? "untracked" : "unknown";
+      // The credential of a very large grant is minted without the right to this command.
+      const isDenied = isCode(error, ErrorCode.PermissionDenied);
+      return isDenied || isCode(error, ErrorCode.NotFound) ? "untracked" : "unknown";
     }
   };
   const isDecided = (read: string): boolean => read !== "unknown" || unneeded.signal.aborted || Date.now() < expiresAt;

@@ -84,8 +84,7 @@ const Tracestate = z.string().max(512);
 export const RequestRef = z.object({ sender: Address, messageId: MessageId });
 export type RequestRef = z.infer<typeof RequestRef>;
 
-// The input of `request` is a union, in which `added` cannot be used. Its later arguments are therefore unlisted, and
-// the delivery service of version 0.7.0 ignores them.
+// The input of `request` is a union, in which `added` cannot be used. Its later arguments are therefore unlisted.
 export const SendRequestArgs = z.object({
   op: z.literal("send"),
   /** A repeat with the same key returns the same request. */
@@ -183,12 +182,8 @@ export const RequestPart = z.object({
 });
 export type RequestPart = z.infer<typeof RequestPart>;
 
-/**
- * A sender adds this to the `parts` of `send`. It is no argument, because the delivery service of version 0.7.0 would
- * ignore that, and report an answer that it has not checked. It refuses this part with `OWN_PART_REFUSAL`.
- */
+/** A sender adds this to the `parts` of `send`. */
 export const JsonSchemaPart = z.strictObject({ kind: z.literal(REQUEST_PART), jsonSchema: AnswerJsonSchema });
-export const OWN_PART_REFUSAL = "a request cannot have one of Cotal's own parts";
 
 /** An optional part of a reply. Without it, the reply is the answer. `working` leaves the request open. */
 export const REPLY_PART = "ai.cotal.reply";

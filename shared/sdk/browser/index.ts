@@ -6,7 +6,7 @@ export { type BrowserSessionOptions, connect } from "./connect.ts";
 export { localSpace } from "./local-space.ts";
 export type * from "../index.ts";
 export { CotalError, ErrorCode, Outcome } from "../../core/contract/errors.ts";
-export { Plane, ProbedService } from "../../core/contract/subjects.ts";
+export { ProbedService } from "../../core/contract/subjects.ts";
 export { openChatSession } from "../../identity/client/chat-session.ts";
 export { formatJoinLink, parseJoinLink } from "../../identity/contract/join-link.ts";
 export { readChannelMembers, readChannelReached } from "../../messaging/client/channels/members.ts";

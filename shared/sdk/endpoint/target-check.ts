@@ -37,8 +37,7 @@ export function defaultTargetCheck(
     const { state, allowed } = await asked.catch((thrown: unknown) => {
       const error = toCotalError(thrown);
       onFault(error);
-      const next =
-        "try again; if it keeps failing, upgrade the daemons and renew the credential of the endpoint's host";
+      const next = "try again; if it keeps failing, run cotal doctor, and renew the credential of the endpoint's host";
       throw notExecuted(ErrorCode.Unavailable, `${endpoint} cannot check the target (${error.code})`, next);
     });
     if (state === "current") {

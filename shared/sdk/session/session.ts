@@ -60,7 +60,7 @@ import { rememberConnection } from "./connection-of.ts";
 import { rememberLeaveRole } from "./leave-role.ts";
 import { linkToRunner } from "./runner-link.ts";
 import { CLUSTER_PUBLISH_TIMEOUT_MS, type Limits, resolveLimits } from "../../messaging/client/limits.ts";
-import { isOptionalDenial } from "../../messaging/compat.ts";
+import { isOptionalDenial } from "../../messaging/client/optional-denials.ts";
 
 /**
  * Authenticates, connects to a space and returns the session. Throws a `CotalError` on failure.

@@ -1,8 +1,7 @@
 /**
  * Lets a workflow import the built-in workflow of `cotal do`, as "cotal/workflows/do".
  *
- * A run stores that workflow's files like any other imports, so an upgrade never changes a run that has started. The
- * stored import is a relative path, so hosts of earlier releases can run it too.
+ * A run stores that workflow's files like any other imports, so an upgrade never changes a run that has started.
  */
 import { readFileSync, readdirSync } from "node:fs";
 import { shippedFile } from "../../core/shipped-files.ts";

@@ -16,7 +16,6 @@ import { mayRetryCall } from "../../endpoints/client/retry.ts";
 import { compressSource } from "../source-encoding.ts";
 import { startOnce } from "./start-once.ts";
 import type { FollowOptions, RunEvent, Runs } from "./types.ts";
-import { languageUnlessDefault, refusesCompressedSource } from "../compat.ts";
 
 const DEADLINE_MS = 30_000;
 /**
@@ -41,21 +40,21 @@ export function runsOf(session: { readonly call: Call }): Runs {
     deadlineMs = DEADLINE_MS,
   ): Promise<z.output<S>> => {
     assertExactJson(args, "args");
-    const send = (sent: object) => session.call(EndpointName.Workflow, command, sent, { deadlineMs });
-    const parsed = reply.safeParse((await compressIfLarge(args, send)).data);
+    const { data } = await session.call(EndpointName.Workflow, command, compressSource(args) ?? args, { deadlineMs });
+    const parsed = reply.safeParse(data);
     if (parsed.success) return parsed.data;
     throw malformedReply(`the reply to ${command} is malformed`);
   };
   const sendProgram = async <S extends z.ZodType>(
     command: "run-start" | "schedule-set",
-    { language = "1", budget, ...args }: LanguageOption & BudgetOption & Partial<shape.StartArgs>,
+    { language, budget, ...args }: LanguageOption & BudgetOption & Partial<shape.StartArgs>,
     reply: S,
     deadlineMs?: number,
   ): Promise<z.output<S>> => {
-    if (language !== "1" && language !== "2")
+    if (language !== undefined && language !== "1" && language !== "2")
       throw badRequest(`the language ${JSON.stringify(language)} is unknown`, 'use "1" or "2"');
     const options = {
-      ...languageUnlessDefault(language),
+      ...(language !== undefined && { language }),
       ...(budget !== undefined && { budget: typeof budget === "string" ? parseBudget(budget) : checkBudget(budget) }),
     };
     return call(command, { ...args, ...options }, reply, deadlineMs);
@@ -93,15 +92,6 @@ export function runsOf(session: { readonly call: Call }): Runs {
     deleteSchedule: (schedule, options) => call("schedule-delete", { ...options, schedule }, shape.Schedule),
   };
   return runs;
-}
-
-async function compressIfLarge<Reply>(args: object, send: (args: object) => Promise<Reply>): Promise<Reply> {
-  const compressed = compressSource(args);
-  if (compressed === undefined) return send(args);
-  return send(compressed).catch((thrown: unknown) => {
-    if (refusesCompressedSource(thrown)) return send(args);
-    throw thrown;
-  });
 }
 
 /**

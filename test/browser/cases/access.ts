@@ -29,7 +29,16 @@ export function accessCases(): void {
     ]);
     expect(await statusOf("/cli/login", headers)).toBe(403);
     expect(
-      await statusOf("/cli/login", {}, { credentials: { kind: "static", file: "a.creds" }, isOperator: false }),
+      await statusOf(
+        "/cli/login",
+        {},
+        {
+          credentials: { kind: "static", file: "a.creds" },
+          isOperator: false,
+          hasProject: false,
+          actsAsOperator: false,
+        },
+      ),
     ).toBe(400);
     expect((await fetch(space.url)).headers.get("content-security-policy")).toMatch(/^default-src 'none'(?!.*unsafe)/);
   });

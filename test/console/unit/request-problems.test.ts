@@ -2,7 +2,6 @@
 import { expect, test } from "vitest";
 import { REQUEST_PROBLEMS } from "../../../console/server/api/request-problems.ts";
 import { parentsFirst } from "../../../console/web/request-admin/order.ts";
-import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 
 const healthWith = (kind: string, problems: string[], withProblems = 0) => {
   const results = { count: 20, failed: 20 };
@@ -29,12 +28,9 @@ test("what could not be checked or listed is a gap", async () => {
   expect(gaps).toEqual([expect.stringContaining("3 more")]);
 });
 
-test.each([
-  ["a console with an https address", undefined],
-  ["a command of version 0.8.0", () => Promise.reject(notExecuted(ErrorCode.NotFound, "it is older"))],
-])("%s uses the full report", async (_name, operator) => {
+test("a console with an https address uses the full report", async () => {
   const operatorReport = async () => ({ findings: [], requests: healthWith("publication", ["failing"]) });
-  const { concerns } = await problemsOf({ operator, operatorReport });
+  const { concerns } = await problemsOf({ operatorReport });
   expect(concerns).toMatchObject([{ name: "Publication triage", state: "failing", path: "/health" }]);
 });
 

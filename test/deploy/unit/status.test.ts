@@ -133,7 +133,7 @@ test("doctor compares the builds of the daemons that have both samples", () => {
   expect(findings()).toBeUndefined();
   expect(findings(series("delivery", "aa"), series("manager", "aa"), series("manager", "bb", 1))).toEqual([]);
   expect(findings(series("delivery", "aa"), series("delivery", "bb"), series("manager"))).toMatchObject([
-    { message: expect.stringContaining("aa (delivery); bb (delivery); 0.6.0 or earlier (manager)") },
+    { message: expect.stringContaining("aa (delivery); bb (delivery); unknown (manager)") },
   ]);
 });
 

@@ -117,7 +117,6 @@ function servingOf(ledger: MemoryLedger, over: Partial<Parameters<typeof registr
     signer: account,
     lifeSeconds: 600,
     recordLogin: () => Promise.resolve(undefined),
-    authGeneration: () => Promise.resolve(undefined),
     ownerOf: (text) => text,
   };
 }

@@ -425,14 +425,6 @@ describe("W81.19 W81.20 diagnostics when takes fail", () => {
         return {};
       },
     ],
-    [
-      "a daemon that answers describe but not the command",
-      "old-daemon",
-      (command) => {
-        if (command === "anycast-takes") throw fault(ErrorCode.Unavailable, Outcome.NotExecuted);
-        return {};
-      },
-    ],
     ["a malformed reply", "old-daemon", () => ({ takes: false })],
     [
       "a credential without permission",
@@ -464,7 +456,7 @@ describe("W81.19 W81.20 diagnostics when takes fail", () => {
     },
   );
 
-  test("W81.20 a take with no responders checks whether the daemon is down, outdated or just restarted", async () => {
+  test("W81.20 a take with no responders checks whether the daemon is down or just restarted", async () => {
     const one = await ready();
     one.arrives("a", 1);
     const got = reading(one.mailbox);
@@ -472,13 +464,12 @@ describe("W81.19 W81.20 diagnostics when takes fail", () => {
     const gone = (): never => {
       throw fault(ErrorCode.Unavailable, Outcome.NotExecuted);
     };
-    const old = (command: string): unknown => (command === "describe" ? {} : gone());
-    for (const daemon of [gone, old, works]) {
+    for (const daemon of [gone, works]) {
       one.state.daemon = daemon;
       one.asked.at(-1)?.answer({ kind: "nobody" });
       await vi.advanceTimersByTimeAsync(15_000);
     }
-    expect(one.causes()).toEqual(["no-daemon", "old-daemon", "no-answer"]);
+    expect(one.causes()).toEqual(["no-daemon", "no-answer"]);
     one.asked.at(-1)?.answer(said("ok"));
     await settle();
     expect(got).toEqual(["a"]);

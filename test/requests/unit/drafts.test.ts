@@ -22,7 +22,7 @@ function write(chunks: readonly string[]): Update[] {
   return updates;
 }
 
-/** As version 0.8.0 and other clients do: one update for each chunk, wherever it ends. */
+/** As other clients do: one update for each chunk, wherever it ends. */
 const writeUnchanged = (chunks: readonly string[]): Update[] =>
   chunks.map((text, index) => ({
     kind: "text",
@@ -49,7 +49,7 @@ function expectIntact(chunks: readonly string[]): void {
     expect(changes.map(({ added }) => added).join("")).toBe(answer.toWellFormed());
     expect(changes.filter(({ added, isRestart }) => isRestart || !added.isWellFormed())).toEqual([]);
   }
-  // A reader of version 0.8.0 replaces every half that an update has.
+  // Another client may replace every half that an update has.
   expect(write(chunks).filter(({ text }) => !text.isWellFormed())).toEqual([]);
 }
 

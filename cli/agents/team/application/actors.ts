@@ -10,6 +10,7 @@
  *    shows that there was a restore.
  * 5. The team's actor gains permissions first and loses them last, so that no child is ever left with more than it has.
  */
+import { recordCallerSecret } from "../../../../shared/a2a/client.ts";
 import { isDeepStrictEqual } from "node:util";
 import { type ActorPermissions, normalisePermissions } from "../../../../services/auth/authority/envelope.ts";
 import { type TeamActor, teamActorName } from "../../../../shared/agents/files/team-application.ts";
@@ -25,7 +26,7 @@ import {
   type PublicActor,
   TakeoverLifecycleAnswer,
 } from "../../../../shared/identity/contract/shapes.ts";
-import { markAsRestricted, newCallerSecret } from "../../../a2a/caller-token.ts";
+import { newCallerSecret } from "../../../a2a/caller-token.ts";
 import { asOperator } from "../../../a2a/publication-store.ts";
 import { listActiveActors } from "../../../identity/list-actors.ts";
 import { spaceAddress } from "../../../identity/space-address.ts";
@@ -154,8 +155,8 @@ function planActor(context: ApplicationContext, wanted: TeamActor): Step {
   const isSame = hasPermissions(row, wanted) && hasCurrentParent(context, row);
   const apply = async (): Promise<void> => {
     secrets.write({ ...stored, role, ...spaceAddress(target) });
-    // Version 0.8.0 did not record the tokens that it issued.
-    if (kind === "caller") await asOperator(target, (call) => markAsRestricted(call, stored.fingerprint));
+    // The space may have no record of a stored token, and a restore keeps only recorded ones.
+    if (kind === "caller") await asOperator(target, (call) => recordCallerSecret(call, stored.fingerprint));
     if (!isSame) await grant(context, wanted);
   };
   return { ...step, action: isSame ? "keep" : "update", detail: kept && KEPT_BY_RESTORE, apply };

@@ -48,7 +48,7 @@ export async function readContext(known: Known): Promise<ApplicationContext> {
 async function ownerOfIdentity(client: CommandClient, identity: object): Promise<string> {
   const { owner } = await client.askAuth("actor-list", { identity }, ActorListAnswer);
   if (owner !== undefined) return owner;
-  throw notExecuted(ErrorCode.FailedPrecondition, "the auth service did not name the team's owner", "upgrade it");
+  throw notExecuted(ErrorCode.FailedPrecondition, "the auth service did not name the team's owner", "check its log");
 }
 
 /** Whether `cotal team up` created the actor for this team. */

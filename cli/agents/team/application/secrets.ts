@@ -24,10 +24,7 @@ import { isInComposeContainer } from "../../../identity/space-address.ts";
 export const StoredSecret = SecretFile.extend({ kind: z.enum(["program", "caller"]), fingerprint: z.string() });
 export type StoredSecret = z.infer<typeof StoredSecret>;
 
-/**
- * Stands in for a caller's secret that a restore has kept, and of which there is no copy. With it, 0.8.0 also leaves that
- * secret alone.
- */
+/** Stands in for a caller's secret that a restore has kept, and of which there is no copy. */
 export const KEPT_SECRET = "kept-by-restore";
 
 /** `revoked` by an operator, or `removed` from the team file. `uid` is the lifecycle that ended. */

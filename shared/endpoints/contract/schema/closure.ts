@@ -19,7 +19,7 @@ import { checkRefChains } from "./ref-chains.ts";
 import { type SchemaFacts, inspectSchema } from "./schema-profile.ts";
 
 /**
- * The specification leaves the root out of a manifest's `members`. Cotal writes it there, because released clients,
+ * The specification leaves the root out of a manifest's `members`. Cotal writes it there, because installed clients,
  * stored contracts and signatures depend on the resulting digests. No document can refer to its own digest, so a
  * manifest has only one reading.
  */
@@ -30,8 +30,7 @@ export type Closure = {
   /** The digest of the manifest. */
   readonly digest: string;
   readonly manifest: Artifact;
-  /** Cotal always sets it. It is optional because released programs can make this type without it. */
-  readonly form?: ManifestForm;
+  readonly form: ManifestForm;
   readonly root: Artifact;
   /** Keyed and sorted by digest. It has the root in either form. */
   readonly members: ReadonlyMap<string, Artifact>;

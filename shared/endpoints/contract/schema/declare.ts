@@ -49,7 +49,7 @@ export type SchemaDeclaration = { readonly name: string; readonly schema: z.ZodT
 
 /** A versioned group of an endpoint's commands, records and events. */
 export type ClusterDeclaration = {
-  /** A reverse-DNS name. End it with `.v<n>`, or clients up to version 0.7.0 cannot call the endpoint. */
+  /** A reverse-DNS name. By convention it ends in `.v<n>`. */
   readonly urn: string;
   readonly revision: number;
   /** The kinds of record, each made with `defineRecord`. */

@@ -37,7 +37,7 @@ export const Descriptor = z.looseObject({
   registrationRevision: count,
   clusters: z.array(z.looseObject({ urn: Urn, revision: count, digest })),
   commands: z.array(DescribedCommand),
-  /** `cancel`, `resume`, `lease` and `commit`. Released clients reject a descriptor that has them in `commands`. */
+  /** `cancel`, `resume`, `lease` and `commit`. They are not in `commands`, because no cluster declares them. */
   reservedCommands: z.array(ReservedCommand).optional(),
   /** Digests of the schemas that reject some values which the endpoint accepts. Callers do not validate with them. */
   approximateSchemas: z.array(digest).optional(),

@@ -24,7 +24,7 @@ export function isClusterUrn(text: string): boolean {
   return text.length <= MAX_URN && REVERSE_DNS.test(text);
 }
 
-/** Releases up to 0.7.0 accept only URNs that end in `.v<n>`. */
+/** Whether the URN ends in `.v<n>`. */
 export const hasVersionLabel = (urn: string): boolean => VERSION_LABEL.test(urn);
 
 export const Urn = z.string().refine(isClusterUrn, "expected a cluster URN such as com.acme.deploy.v1");

@@ -43,10 +43,7 @@ const ALL = "@all";
 /** The `capability` field of a command, such as `audit` or `deploy.read`. */
 export const DECLARED_CAPABILITY = /^[a-z0-9-](?:[a-z0-9.-]{0,30}[a-z0-9-])?$/;
 
-/**
- * How grants and governance heads spell a declared capability. Releases up to 0.7.0 would take a row with a dot there
- * for corrupt, and refuse its actor altogether.
- */
+/** How stored grants and governance heads spell a declared capability. Their schemas allow no dot there. */
 export const grantSpelling = (declared: string): string => declared.replaceAll(".", "-");
 
 /** The built-in capabilities. */

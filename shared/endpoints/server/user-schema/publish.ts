@@ -118,7 +118,7 @@ function formatsOf({ _zod: { def } }: Schema): readonly { readonly format?: stri
 function removeUnsupported(schema: Json, canRun: (pattern: string) => boolean): void {
   if (!isMap(schema)) return;
   const { pattern, patternProperties = {}, $ref } = schema;
-  // Earlier releases removed these, so publishing them would change the digests of registered contracts.
+  // Registered contracts lack these, so publishing them would change their digests.
   for (const name of ["$id", "$anchor"]) delete schema[name];
   if (typeof $ref === "string") schema["$ref"] = encodeURI($ref);
   if (typeof pattern === "string" && !canRun(pattern)) {

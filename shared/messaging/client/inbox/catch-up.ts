@@ -8,6 +8,8 @@
  *    deduplication drops what the application already has.
  */
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
+import { ErrorCode } from "../../../core/contract/errors.ts";
+import { isCode } from "../../../core/broker/errors.ts";
 import { waitAtMost } from "../../../core/async/wait.ts";
 import {
   type CopyCursor,
@@ -22,7 +24,6 @@ import { EndpointName } from "../../../endpoints/contract/wire/names.ts";
 import type { Call } from "../../../endpoints/client/caller.ts";
 import type { Backstop } from "./backstop.ts";
 import type { DeliveryCommand } from "../../../endpoints/client/builtin-digests.ts";
-import { isDeniedToOlderCredential } from "../../../core/compat.ts";
 
 export type CatchUpOptions = {
   readonly call: Call;
@@ -68,7 +69,8 @@ export function createCatchUp(options: CatchUpOptions): CatchUp {
       while (!options.isIdle() && !isStopped && now() < deadline);
       if (options.isIdle() && !isStopped) await readPages(options, lastSeq + 1, () => isStopped);
     } catch (error) {
-      isStopped ||= isDeniedToOlderCredential(error);
+      // A credentials file may lack this right. The durable copies then arrive one by one.
+      isStopped ||= isCode(error, ErrorCode.PermissionDenied);
     }
     retryAt = now() + RETRY_MS;
     running = undefined;

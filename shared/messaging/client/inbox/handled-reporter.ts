@@ -29,7 +29,7 @@ export function createHandledReporter(nc: NatsConnection, subject: string, denia
   let timer: NodeJS.Timeout | undefined;
   let nextReportAt = 0;
   let isDenied = false;
-  // A credential from an older version lacks the permission, and the broker logs every attempt.
+  // A credentials file may lack the permission, and the broker logs every attempt.
   denials.watch("publish", subject, () => (isDenied = true));
 
   const flush = (): void => {

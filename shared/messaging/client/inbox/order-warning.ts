@@ -1,4 +1,4 @@
-/** Tells a programmer that role requests can finish out of order. Version 0.6.0 handled them one at a time. */
+/** Tells a programmer that role requests can finish out of order. */
 import { emitWarning } from "../../../core/process-warning.ts";
 import type { Handler } from "./inbox.ts";
 

@@ -20,11 +20,7 @@ const RETRY_MS = 60_000;
 export async function listPeople({ call }: { readonly call: Call }): Promise<Person[]> {
   const { roster } = createReads(call, DEADLINE_MS);
   const people: Person[] = [];
-  for await (const page of eachPage((at) => roster({ ...at, people: true }))) {
-    // The delivery service is of an earlier release.
-    if (page.people === undefined) break;
-    people.push(...page.people);
-  }
+  for await (const page of eachPage((at) => roster({ ...at, people: true }))) people.push(...(page.people ?? []));
   return people.toSorted((a, b) => (a.name < b.name ? -1 : 1));
 }
 

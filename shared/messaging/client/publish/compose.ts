@@ -17,7 +17,7 @@ import { type CotalMessage, checkMessage } from "../../contract/message.ts";
 import { type Part, text, withWellFormedText } from "../../contract/parts.ts";
 import type { Identity } from "../../../identity/client/identity.ts";
 import { warnOfLargeIntegers } from "./large-integer-warning.ts";
-import { checkPartsIfStrict } from "./strict-parts.ts";
+import { checkFileSizes } from "./file-sizes.ts";
 
 /** A message body: plain text or a list of parts. */
 export type Content = string | readonly Part[];
@@ -90,7 +90,7 @@ export function createComposer(identity: Identity, random: RandomBytes, now: () 
       ...(options.contextId === undefined ? {} : { contextId: options.contextId }),
     };
     checkMessage(message);
-    checkPartsIfStrict(message.parts);
+    checkFileSizes(message.parts);
     warnOfLargeIntegers(message.parts);
     checkMentionCount(message);
     return message;

@@ -4,6 +4,7 @@
  * A peer chooses its own display name, so the sender's own actors take precedence even while they are offline.
  * Otherwise another owner could collect their messages by connecting under the same name.
  */
+import { isCode } from "../../../core/broker/errors.ts";
 import { AudienceReason, NamedActors } from "../../contract/recipients-shapes.ts";
 import { CotalError, ErrorCode, Outcome, notExecuted } from "../../../core/contract/errors.ts";
 import { defaultAgentName } from "../../../core/contract/agent-names.ts";
@@ -15,7 +16,6 @@ import type { Session } from "../../../sdk/session/types.ts";
 import type { ReadCommand } from "../../../endpoints/client/builtin-digests.ts";
 import { type Names, PERSON_ACTOR, ownerNamed } from "../../../identity/contract/people.ts";
 import { listPeople, namesOf } from "../presence/people.ts";
-import { cannotListRecipients } from "../../compat.ts";
 
 type ResolveDeps = Pick<Session, "call" | "roster"> & { readonly owner: string; readonly deadlineMs: number };
 
@@ -106,7 +106,8 @@ async function ownActorsNamed({ call, deadlineMs }: ResolveDeps, name: string): 
     );
     return NamedActors.parse(reply.data).actors;
   } catch (error) {
-    if (cannotListRecipients(error)) return [];
+    // The roster still finds online actors while the delivery service is down, or if the credential lacks this right.
+    if (isCode(error, ErrorCode.Unavailable) || isCode(error, ErrorCode.PermissionDenied)) return [];
     throw error;
   }
 }

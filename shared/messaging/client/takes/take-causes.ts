@@ -18,7 +18,7 @@ export const TAKE_CAUSES: Readonly<Record<TakeCause, { readonly message: string;
   },
   "old-credential": {
     message: "cannot take role requests: this credential does not permit it",
-    next: "reconnect with a new credential; this one has no role or was minted by an older version",
+    next: "reconnect with a credential that has the role; if this credentials file has it, renew the file",
   },
   "no-answer": {
     message: "cannot take role requests: the delivery service is not responding",

@@ -59,7 +59,7 @@ export function createTakeRail(options: TakeRailOptions): TakeRail {
   };
   const receive = (error: Error | null, message: Msg): void => {
     if (error !== null) {
-      // The broker denied the subscription: the credential has no role, or was minted by an older version.
+      // The broker denied the subscription: the credential has no role, or its file needs renewing.
       subscription = undefined;
       return settleAll({ kind: "failed", cause: "old-credential" });
     }

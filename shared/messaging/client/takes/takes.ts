@@ -14,9 +14,9 @@
  * 4. If the service is busy or unreachable, the request is withheld and retried later. The cause is reported once.
  */
 import { backoffDelay } from "../../../core/async/backoff.ts";
-import { CotalError, toCotalError } from "../../../core/contract/errors.ts";
+import { toCotalError } from "../../../core/contract/errors.ts";
 import { AnycastTakesAnswer } from "../../contract/delivery-shapes.ts";
-import { DESCRIBE, EndpointName } from "../../../endpoints/contract/wire/grammar.ts";
+import { EndpointName } from "../../../endpoints/contract/wire/grammar.ts";
 import type { Call } from "../../../endpoints/client/caller.ts";
 import type { Events } from "../events.ts";
 import type { Hold } from "../inbox/unacknowledged.ts";
@@ -102,17 +102,7 @@ export function createTaker(options: TakerOptions): Taker {
       ({ epoch } = reply.data);
       return undefined;
     } catch (thrown) {
-      const cause = causeOf(toCotalError(thrown));
-      return cause === "no-daemon" && (await answersDescribe()) ? "old-daemon" : cause;
-    }
-  };
-  /** Tells an outdated delivery service from a stopped one: it lacks the epoch command but still answers `describe`. */
-  const answersDescribe = async (): Promise<boolean> => {
-    try {
-      await call(EndpointName.Delivery, DESCRIBE, undefined, { deadlineMs: timeoutMs });
-      return true;
-    } catch (thrown) {
-      return !(thrown instanceof CotalError) || causeOf(thrown) === "old-daemon";
+      return causeOf(toCotalError(thrown));
     }
   };
   /** Fetches the epoch so that pulling can start or, once it is known, retries the withheld requests. */
@@ -154,7 +144,7 @@ export function createTaker(options: TakerOptions): Taker {
       const outcome = await rail.ask({ seq: delivery.seq, id, count: delivery.count, epoch: delivery.epoch ?? "" });
       if (hold.settled()) return "gone";
       if (outcome.kind === "down") return "later";
-      // No responders. Fetching the epoch shows whether the service is stopped or too old.
+      // No responders. Fetching the epoch shows whether the service is stopped.
       if (outcome.kind === "nobody") return retryLater((await refreshEpoch()) ?? "no-answer");
       if (outcome.kind === "failed") return retryLater(outcome.cause);
       if (outcome.reply.ok) {

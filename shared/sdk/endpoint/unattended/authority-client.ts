@@ -43,7 +43,7 @@ const routesAreOff = (): CotalError =>
   notExecuted(
     ErrorCode.Unimplemented,
     "this space does not run unattended services",
-    `ask the operator to set ${SERVICE_ENDPOINTS_VARIABLE}=true, which needs a version after 0.8.0, or omit service.stateFile`,
+    `ask the operator to set ${SERVICE_ENDPOINTS_VARIABLE}=true, or omit service.stateFile`,
   );
 
 export async function readAuthorityInfo(exchange: ExchangeAt): Promise<AuthorityInfo> {
