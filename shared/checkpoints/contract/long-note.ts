@@ -13,7 +13,7 @@ const MAX_NOTE_LENGTH = 2000;
 export function denialWith(text: string): CheckpointResponse {
   const note = text.toWellFormed();
   if (note.length <= MAX_NOTE_LENGTH) return { deny: true, note: note || undefined };
-  return { deny: true, note: keepStart(note, MAX_NOTE_LENGTH, "…"), value: { fullNote: note } };
+  return { deny: true, note: keepStart(note, MAX_NOTE_LENGTH - 1, "…"), value: { fullNote: note } };
 }
 
 export function fullNoteOf({ state, answer }: Pick<Checkpoint, "state" | "answer">): string | undefined {
