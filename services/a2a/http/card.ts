@@ -37,7 +37,7 @@ export function cardOf(publication: Publication, url: string): object {
 export const legacyCardOf = (publication: Publication, url: string): object => ({
   ...cardOf(publication, url),
   url,
-  protocolVersion: "0.3.0",
+  protocolVersion: `${LEGACY_VERSION}.0`,
   preferredTransport: "JSONRPC",
   securitySchemes: { actor: { httpAuthSecurityScheme: BEARER, type: "http", ...BEARER } },
   security: [{ actor: [] }],
