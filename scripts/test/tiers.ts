@@ -23,7 +23,6 @@ export const MAIN_FILES: ReadonlySet<string> = new Set([
   "test/changes/review/cli-review.slow.test.ts",
   "test/agent-programs/claude.slow.test.ts",
   "test/upgrade/projects.slow.test.ts",
-  "test/upgrade/previous-sdk.slow.test.ts",
   "test/cluster/week.slow.test.ts",
   // These are too slow for `npm test`, and cover code that most changes depend on.
   "test/agents/runner/delegation.slow.test.ts",

@@ -103,7 +103,7 @@ function NoRequests({ hasOlder }: { hasOlder: boolean }): VNode {
   );
 }
 
-function RequestTable({ page: { requests, runs = {} }, me }: { page: Result<"requestList">; me: Me }): VNode {
+function RequestTable({ page: { requests, runs }, me }: { page: Result<"requestList">; me: Me }): VNode {
   const now = useNow();
   const nameOf = (address: string): string => shortId(address, me);
   const senderOf = (address: string): VNode | string => {

@@ -99,14 +99,10 @@ export function explainMismatch(thrown: unknown, endpoint: string, command: stri
   if (!(thrown instanceof CotalError) || thrown.code !== ErrorCode.ContractMismatch) return thrown;
   const used = usedFields(findCommand(endpoint, command)?.added ?? [], args);
   if (used.length === 0 || thrown.outcome === Outcome.Executed) return thrown;
-  return olderDaemonError("a daemon of this space", `${endpoint} ${command}`, used);
-}
-
-export function olderDaemonError(daemon: string, label: string, used: readonly AddedField[]): CotalError {
   const names = used.map(({ name }) => name).join(", ");
   return notExecuted(
     ErrorCode.ContractMismatch,
-    `${daemon} is too old for ${label} with ${names}`,
+    `a daemon of this space is too old for ${endpoint} ${command} with ${names}`,
     `upgrade the daemon, or omit ${names}`,
   );
 }
