@@ -4,6 +4,7 @@ import { listRequests, retryRequest, showRequest } from "../../cli/requests/oper
 import { whenAborted } from "../../shared/core/async/wait.ts";
 import { mapConcurrent } from "../../shared/core/async/map-concurrent.ts";
 import { bucketOf } from "../../shared/core/broker/storage/bucket.ts";
+import { leaderRead } from "../../shared/core/broker/storage/leader.ts";
 import { runActor } from "../../shared/identity/rows/runs.ts";
 import { a2aThread } from "../../shared/requests/contract/a2a-tasks.ts";
 import { RequestRow, a2aTaskKey, requestKey, retryIdFor } from "../../shared/requests/rows.ts";
@@ -231,4 +232,19 @@ test("an A2A context's requests are listed in pages, with those of its runs", as
   }
   expect(listed).toEqual(expected);
   expect(await idsOf({ thread: "wanted", sender: "alice" })).toEqual([expected[1], expected[3]]);
+});
+
+test("the list is complete after the newest row of the bucket has been removed", async () => {
+  const { id } = await alice.request({ role: "nobody" }, "hello");
+  const { nc, close } = await space.openStore("main");
+  onTestFinished(close);
+  const records = bucketOf({ store: nc, space: "main" }, "records");
+  // This happens by itself some seconds after a request, when a row with a short lifetime expires.
+  const listAfterExpiry = async () => {
+    await records.put("limits.short-lived", {}, { ifRevision: 0, ttlSeconds: 1 });
+    await expect.poll(() => records.get("limits.short-lived"), POLL).toBeUndefined();
+    const ids = await idsOf({});
+    return { ids, isLastRemoved: (await leaderRead(nc, records.stream, { last_by_subj: ">" })) === undefined };
+  };
+  await expect.poll(listAfterExpiry, POLL).toEqual({ ids: expect.arrayContaining([id]), isLastRemoved: true });
 });

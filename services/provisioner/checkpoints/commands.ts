@@ -1,7 +1,7 @@
 /** Handlers of `checkpoint`, for the endpoint that owns a checkpoint, and of `approvals`, for people who answer it. */
 import { entriesAfter } from "../../../shared/core/broker/storage/reads.ts";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
-import { leaderRead } from "../../../shared/core/broker/storage/leader.ts";
+import { leaderLastSeq } from "../../../shared/core/broker/storage/leader.ts";
 import { waitForEntry } from "../../../shared/core/broker/storage/long-poll.ts";
 import type {
   ApprovalsAnswer,
@@ -133,7 +133,7 @@ async function poll(
 ): Promise<Settlements> {
   const filter = settlementFilter(space, endpoint);
   if (cursor === undefined) {
-    return { tokens: [], cursor: (await leaderRead(store, names.epf, { last_by_subj: filter }))?.seq ?? 0 };
+    return { tokens: [], cursor: await leaderLastSeq(store, names.epf, filter) };
   }
   const position = { stream: names.epf, filter, after: cursor };
   await waitForEntry(store, position, stopping);

@@ -48,6 +48,17 @@ async function directAnswers(stream: string, body: object): Promise<{ rows: stri
   return { rows, status };
 }
 
+test("after the last message is removed, the last match of > is not found, but that of any other filter is", async () => {
+  await makeStream(nc, "LAST", { subjects: ["last.>"], max_msgs_per_subject: 1 });
+  for (const subject of ["last.a.x", "last.b.x", "last.a.y"]) await put(nc, subject, "row");
+  const lastSeq = async (filter: string) =>
+    ((await api(nc, "STREAM.MSG.GET.LAST", { last_by_subj: filter }))["message"] as { seq: number } | undefined)?.seq;
+  expect(await lastSeq(">")).toBe(3);
+  await api(nc, "STREAM.MSG.DELETE.LAST", { seq: 3 });
+  const filters = [">", "last.>", "last.*.*", "*.>", "last.a.*"];
+  expect(await Promise.all(filters.map(lastSeq))).toEqual([undefined, 2, 2, 2, 1]);
+});
+
 describe("compare-and-set", () => {
   beforeAll(() => makeStream(nc, "ROWS", { subjects: ["rows.>"], max_msgs_per_subject: 1 }));
 

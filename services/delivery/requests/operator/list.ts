@@ -7,9 +7,10 @@
  */
 import { waitAtMost } from "../../../../shared/core/async/wait.ts";
 import { type Row, bucketOf, parseStored } from "../../../../shared/core/broker/storage/bucket.ts";
-import { type StoredEntry, leaderNext, leaderRead } from "../../../../shared/core/broker/storage/leader.ts";
+import { type StoredEntry, leaderLastSeq, leaderNext } from "../../../../shared/core/broker/storage/leader.ts";
 import { directPage } from "../../../../shared/core/broker/storage/pages.ts";
 import { isKvTombstone, isPruned } from "../../../../shared/core/broker/storage/stored-headers.ts";
+import { streamState } from "../../../../shared/core/broker/streams/ensure.ts";
 import { parseJson } from "../../../../shared/core/contract/json.ts";
 import { dotForm, parseDotForm } from "../../../../shared/core/contract/principals.ts";
 import type {
@@ -113,9 +114,8 @@ async function* newestFirst(context: RequestContext, keys: string, before?: numb
   const [stream, filter] = [records.stream, records.subject(keys)];
   const isOfOneSender = keys !== keyFilterOf({});
   // To find the last of all requests, the broker would visit each one. That request is usually near the bucket's end.
-  const lastOf = isOfOneSender ? filter : ">";
   const lastRevision = async (): Promise<number> =>
-    (await leaderRead(context.store, stream, { last_by_subj: lastOf }))?.seq ?? 0;
+    isOfOneSender ? leaderLastSeq(context.store, stream, filter) : (await streamState(context.store, stream)).lastSeq;
   let upToSeq = before === undefined ? await lastRevision() : before - 1;
   // At most about half of the revisions are current rows of requests.
   let length = 2 * RANGE_ROWS;

@@ -32,6 +32,15 @@ export function leaderLast(nc: NatsConnection, stream: string, subject: string):
   });
 }
 
+/**
+ * The sequence of the last message whose subject matches the filter, or 0. It refuses the filter `>`, for which the broker
+ * finds nothing once the stream's last message has been removed. Use `streamState` for the end of a stream.
+ */
+export async function leaderLastSeq(nc: NatsConnection, stream: string, filter: string): Promise<number> {
+  if (filter === ">") throw badRequest("a read of the last match requires a filter other than >");
+  return (await leaderRead(nc, stream, { last_by_subj: filter }))?.seq ?? 0;
+}
+
 export function leaderGet(nc: NatsConnection, stream: string, seq: number): Promise<StoredEntry | undefined> {
   return leaderRead(nc, stream, { seq });
 }
@@ -69,7 +78,7 @@ export async function* fewEntriesAfter(
   let { after } = position;
   // A row that is rewritten meanwhile moves to the end, so the last match is read again.
   for (;;) {
-    const lastSeq = (await leaderRead(nc, stream, { last_by_subj: filter }))?.seq ?? 0;
+    const lastSeq = await leaderLastSeq(nc, stream, filter);
     if (lastSeq <= after) return;
     while (after < lastSeq) {
       const entry = await leaderNext(nc, stream, filter, after + 1);
@@ -93,7 +102,7 @@ const MIN_RANGE_LENGTH = 1000;
  */
 export async function entriesInRanges(nc: NatsConnection, position: StreamPosition): Promise<StoredEntry[]> {
   const { stream, filter, after } = position;
-  const lastSeq = (await leaderRead(nc, stream, { last_by_subj: filter }))?.seq ?? 0;
+  const lastSeq = await leaderLastSeq(nc, stream, filter);
   const length = Math.max(MIN_RANGE_LENGTH, Math.ceil((lastSeq - after) / MAX_RANGES));
   const ranges: Promise<StoredEntry[]>[] = [];
   for (let start = after; start < lastSeq; start += length) {

@@ -16,7 +16,7 @@ import { kvAll, kvKey } from "../../contract/broker-subjects.ts";
 import { bucketStream, leaseKey, spaceNames } from "../../contract/names.ts";
 import { spaceSubjects } from "../../contract/subjects.ts";
 import { streamState } from "../streams/ensure.ts";
-import { leaderNext, leaderRead } from "./leader.ts";
+import { leaderNext, leaderLastSeq } from "./leader.ts";
 import type { Writer } from "./write.ts";
 
 /** Allowance for clock skew between servers. It hides no rollback, because recovery from a power cut takes longer. */
@@ -43,7 +43,7 @@ export const chatPositions = (nc: NatsConnection, space: string): PositionValida
 /** Validates positions in a bucket. Its rows must never expire, as the newest one is taken as the end of the stream. */
 export function bucketPositions(nc: NatsConnection, bucket: string): PositionValidator {
   const [stream, filter] = [bucketStream(bucket), kvAll(bucket)];
-  return validator(nc, stream, filter, async () => (await leaderRead(nc, stream, { last_by_subj: filter }))?.seq ?? 0);
+  return validator(nc, stream, filter, () => leaderLastSeq(nc, stream, filter));
 }
 
 function validator(
