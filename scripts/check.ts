@@ -9,6 +9,7 @@ import { checkLayers } from "./check/layers.ts";
 import { checkLinks } from "./check/links.ts";
 import { checkLiterals } from "./check/literals.ts";
 import { checkLockfile } from "./check/lockfile.ts";
+import { checkReleases } from "./check/releases.ts";
 import { checkSchedule } from "./check/schedule.ts";
 import { type Checker, type Tree, gitTree } from "./check/tree.ts";
 import { checkWords } from "./check/words.ts";
@@ -41,6 +42,7 @@ const CHECKERS: Readonly<Record<string, Checker>> = {
   links: checkLinks,
   lockfile: checkLockfile,
   words: checkWords,
+  releases: checkReleases,
 };
 
 function runCommand([command = "", ...args]: readonly string[]): Promise<Outcome> {

@@ -29,7 +29,7 @@ import {
 import { type SleepingInbox, inboxKey } from "../../shared/identity/rows/inboxes.ts";
 import { restoredOp } from "../../shared/identity/server/lifecycle/restored.ts";
 import { Line, type Manifest, partFile } from "../../shared/backup/format.ts";
-import { RESTORE_OP_PREFIX } from "../../shared/backup/inbox-starts.ts";
+import { RESTORE_OP_PREFIX } from "../../shared/backup/migrations/inbox-starts.ts";
 import { readLines } from "../../shared/backup/lines.ts";
 import { type Enrolment, type Plan, rowOf } from "../../shared/backup/plan.ts";
 import { inParallel } from "../../shared/backup/parallel.ts";
@@ -176,5 +176,5 @@ async function enrol({ nc, ledger, manifest, random, now }: AuthorityOptions, en
 
 function sleepingInbox({ dmNext, dlvNext }: Enrolment, at: number): SleepingInbox {
   const startingAt = (next: number) => ({ next, startSeq: next, createdAt: at });
-  return { v: 1, state: "asleep", dm: startingAt(dmNext), dlv: startingAt(dlvNext), sleptAt: at, deletableUntil: 0 };
+  return { v: 1, state: "asleep", dm: startingAt(dmNext), dlv: startingAt(dlvNext), sleptAt: at };
 }

@@ -25,7 +25,7 @@ import { dotForm } from "../../shared/core/contract/principals.ts";
 import { secretFingerprint } from "../../shared/identity/contract/secret-fingerprint.ts";
 import type { ActorRow } from "../../shared/identity/rows/actors.ts";
 import { publishedCallers } from "./publications.ts";
-import { predatesFile } from "../../shared/backup/compat.ts";
+import { hasFile } from "../../shared/backup/format.ts";
 
 export const CALLERS_FILE = "a2a-callers.jsonl";
 
@@ -50,7 +50,7 @@ export async function* callerLines(nc: NatsConnection, space: string): AsyncGene
 export function tokensNotInBackup(): Error {
   return notExecuted(
     ErrorCode.FailedPrecondition,
-    "this backup cannot keep the callers' tokens, because Cotal 0.8.0 or earlier took it",
+    "this backup cannot keep the callers' tokens, because the version of Cotal that took it did not save them",
     "restore it without --keep-caller-tokens, and give each caller a new token",
   );
 }
@@ -61,7 +61,7 @@ export async function chooseCallerTokens(
   manifest: Manifest,
   { except, now }: { readonly except: readonly string[]; readonly now: number },
 ): Promise<CallerTokens> {
-  if (predatesFile(manifest, CALLERS_FILE)) throw tokensNotInBackup();
+  if (!hasFile(manifest, CALLERS_FILE)) throw tokensNotInBackup();
   const { actors } = await readGrants(folder, manifest.space);
   const unknown = except.find((name) => !actors.some((row) => hasName(row, name)));
   if (unknown !== undefined)

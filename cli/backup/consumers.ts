@@ -18,7 +18,7 @@ import { type InboxState, readInbox } from "../../shared/messaging/server/inbox-
 import type { ConsumerLine, Content } from "../../shared/backup/format.ts";
 import { retryWhileLeaderless } from "../../shared/backup/messages.ts";
 import { currentRows } from "../../shared/backup/stored-rows.ts";
-import { wokeBeforeItsStart } from "./compat.ts";
+import { ownStartSeq } from "../../shared/core/broker/consumers/durable-state.ts";
 
 const CONCURRENCY = 32;
 
@@ -70,7 +70,8 @@ async function inboxOwners(nc: NatsConnection, space: string): Promise<Lifecycle
 
 function consumerLine(part: Content, state: InboxState): ConsumerLine {
   const { name, startSeq, floorSeq, deliveredSeq, unacked } = state;
-  const lowest = wokeBeforeItsStart(state) ? startSeq : 1;
+  // A consumer that was created before its inbox's start would resume among the messages of an earlier actor with the same name.
+  const lowest = !state.isAsleep && ownStartSeq(state) < startSeq ? startSeq : 1;
   // Resume after the ack floor, or else at the configured start. A stream that lost its newest messages can leave the
   // consumer below that start; then resume at its first unacknowledged message.
   const next = Math.max(lowest, floorSeq > 0 ? floorSeq + 1 : Math.min(startSeq, deliveredSeq - unacked + 1));

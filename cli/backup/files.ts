@@ -10,13 +10,11 @@
 import { createHash } from "node:crypto";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { Line, type Manifest } from "../../shared/backup/format.ts";
-import { readLines } from "../../shared/backup/lines.ts";
+import { readLinesIfSaved } from "../../shared/backup/lines.ts";
 import { lineOf, retryWhileLeaderless, storedMessages } from "../../shared/backup/messages.ts";
 import { type Plan, successor } from "../../shared/backup/plan.ts";
-import { ApiCode, unlessMissing } from "../../shared/core/broker/errors.ts";
 import { type StoredEntry, leaderGet, leaderNext } from "../../shared/core/broker/storage/reads.ts";
 import { createWriter } from "../../shared/core/broker/storage/write.ts";
-import { streamState } from "../../shared/core/broker/streams/ensure.ts";
 import { spaceNames } from "../../shared/core/contract/names.ts";
 import {
   type StoredFile,
@@ -25,20 +23,15 @@ import {
   fileSubjects,
 } from "../../shared/messaging/contract/file-store.ts";
 import { verificationFailed } from "./verify.ts";
-import { predatesFile } from "../../shared/backup/compat.ts";
+import { lastSeqIfThere } from "./last-sequence.ts";
 
 export const FILES_FILE = "files.jsonl";
 
 export async function* fileLines(nc: NatsConnection, space: string): AsyncGenerator<Line> {
   const { files: stream } = spaceNames(space);
   const subjects = fileSubjects(space);
-  const state = await unlessMissing(
-    ApiCode.StreamNotFound,
-    retryWhileLeaderless(() => streamState(nc, stream)),
-  );
-  // A space that an earlier version still runs has no such stream.
-  if (state === undefined) return;
-  for await (const record of entriesUpTo(nc, stream, subjects.allRecords, state.lastSeq)) {
+  const lastSeq = await lastSeqIfThere(nc, stream);
+  for await (const record of entriesUpTo(nc, stream, subjects.allRecords, lastSeq)) {
     const file = decodeFileRecord(record.data);
     if (file === undefined) continue;
     for await (const chunk of entriesUpTo(nc, stream, subjects.chunks(file), file.lastSeq)) yield lineOf(chunk);
@@ -64,7 +57,6 @@ async function* entriesUpTo(
 
 /** Fills the empty stream, and reads it back. */
 export async function restoreFiles(nc: NatsConnection, folder: string, manifest: Manifest, plan: Plan): Promise<void> {
-  if (predatesFile(manifest, FILES_FILE)) return;
   const { space } = manifest;
   const { files: stream } = spaceNames(space);
   const subjects = fileSubjects(space);
@@ -77,7 +69,7 @@ export async function restoreFiles(nc: NatsConnection, folder: string, manifest:
     lastSeq = (await retryWhileLeaderless(() => writer.append(stream, subject, data, { msgId }))).seq;
     written.update(subject).update(data);
   };
-  for await (const line of readLines(folder, FILES_FILE, Line)) {
+  for await (const line of readLinesIfSaved(folder, manifest, FILES_FILE, Line)) {
     const data = Buffer.from(line.data, "base64");
     const file = line.subject.startsWith(recordPrefix) ? decodeFileRecord(data) : undefined;
     if (file === undefined) {

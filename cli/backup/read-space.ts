@@ -55,6 +55,7 @@ import { PUBLICATIONS_FILE, publicationLines } from "./publications.ts";
 import { REQUESTS_FILE, requestLines } from "./requests.ts";
 import { SERVING_FILE, servingLines } from "./serving.ts";
 import { WORKFLOWS_FILE, workflowLines } from "./workflows.ts";
+import { dataVersionsOf } from "./migrations/data-versions.ts";
 
 export type BackupOptions = {
   readonly nc: NatsConnection;
@@ -80,6 +81,7 @@ export async function backUp(options: BackupOptions): Promise<Manifest> {
   const { nc, space, folder, now, onPart } = options;
   const began = now();
   const settings = await readSettings(nc, space);
+  const versions = await dataVersionsOf(nc, space);
   const files: File[] = [];
   const stores: Partial<Record<Content, Store>> = {};
   const write = async (name: string, lines: AsyncIterable<object>): Promise<File> => {
@@ -130,6 +132,7 @@ export async function backUp(options: BackupOptions): Promise<Manifest> {
     began,
     ended: now(),
     brokerVersion: options.brokerVersion,
+    ...versions,
     stores: stores as Record<Content, Store>,
     files,
   });

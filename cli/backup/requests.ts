@@ -1,7 +1,7 @@
 /** Backs up and restores requests, threads and A2A tasks. Their rows name sequences of messages, which a restore keeps. */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { Line, type Manifest, damagedBackup } from "../../shared/backup/format.ts";
-import { readLines } from "../../shared/backup/lines.ts";
+import { readLinesIfSaved } from "../../shared/backup/lines.ts";
 import { lineOf } from "../../shared/backup/messages.ts";
 import { type Plan, successor } from "../../shared/backup/plan.ts";
 import { currentRows } from "../../shared/backup/stored-rows.ts";
@@ -20,7 +20,6 @@ import {
   a2aTaskTtlSeconds,
   requestTtlSeconds,
 } from "../../shared/requests/rows.ts";
-import { predatesFile } from "../../shared/backup/compat.ts";
 
 export const REQUESTS_FILE = "requests.jsonl";
 
@@ -65,9 +64,8 @@ export async function restoreRequests(
   manifest: Manifest,
   plan: Plan,
 ): Promise<void> {
-  if (predatesFile(manifest, REQUESTS_FILE)) return;
   const records = bucketOf({ store: nc, space: manifest.space }, "records");
-  for await (const { subject, data } of readLines(folder, REQUESTS_FILE, Line)) {
+  for await (const { subject, data } of readLinesIfSaved(folder, manifest, REQUESTS_FILE, Line)) {
     const [key, value] = [kvKeyOf(records.name, subject), parseJson(Buffer.from(data, "base64"))];
     const restored = restoredRow(value, plan);
     if (key === undefined || restored === undefined) throw damagedBackup(`${REQUESTS_FILE} has an invalid row`);

@@ -60,6 +60,7 @@ import { restoreRequests } from "./requests.ts";
 import { restoreServing } from "./serving.ts";
 import { restoreWorkflows } from "./workflows.ts";
 import { roleConsumer } from "../../shared/core/broker/consumers/durables.ts";
+import { restoreLedgerVersion } from "./migrations/data-versions.ts";
 
 export type RestoreOptions = {
   readonly nc: NatsConnection;
@@ -139,6 +140,7 @@ export async function restoreSpace(options: RestoreOptions): Promise<RestoreRepo
   onStep("lifecycles retired", reserved);
   const lists = await writeLists(authority);
   const actors = await writeActors(authority);
+  await restoreLedgerVersion(authority.ledger, manifest);
   const { count: memberships, revisions } = await writeMembers(writer, options, plan);
   for (const name of plan.roles) await ensureConsumer(nc, roleConsumer(space, roleOf(name)));
   await restoreGoals({ store: nc, writer, space }, folder, manifest, plan);

@@ -18,13 +18,13 @@ import { readLines } from "../../shared/backup/lines.ts";
 import { lineOf, storedMessages } from "../../shared/backup/messages.ts";
 import { digestMessages } from "./stream-digest.ts";
 import { verificationFailed } from "./verify.ts";
-import { lastSeqOfAddedStream } from "./compat.ts";
+import { lastSeqIfThere } from "./last-sequence.ts";
 
 export const SERVING_FILE = "serving.jsonl";
 
 export async function* servingLines(nc: NatsConnection, space: string): AsyncGenerator<Line> {
   const { srv: stream } = spaceNames(space);
-  const lastSeq = await lastSeqOfAddedStream(nc, stream);
+  const lastSeq = await lastSeqIfThere(nc, stream);
   // Lines are held back until their atomic batch is complete (invariant 1).
   const batch: Line[] = [];
   for await (const entry of storedMessages(nc, stream, 1, lastSeq)) {

@@ -24,12 +24,11 @@ import {
 } from "../../shared/workflows/rows/records.ts";
 import { RunRow, ScheduleRow, workflowKey } from "../../shared/workflows/rows/runs.ts";
 import { Line, type Manifest } from "../../shared/backup/format.ts";
-import { readLines } from "../../shared/backup/lines.ts";
+import { readLinesIfSaved } from "../../shared/backup/lines.ts";
 import { lineOf, retryWhileLeaderless, storedMessages } from "../../shared/backup/messages.ts";
 import type { Plan } from "../../shared/backup/plan.ts";
 import { isPruned } from "../../shared/core/broker/storage/stored-headers.ts";
-import { predatesFile } from "../../shared/backup/compat.ts";
-import { lastSeqOfAddedStream } from "./compat.ts";
+import { lastSeqIfThere } from "./last-sequence.ts";
 
 export const WORKFLOWS_FILE = "workflows.jsonl";
 
@@ -38,7 +37,7 @@ const FixedAssignment = z.object({ location: z.object({ source: z.never().option
 
 export async function* workflowLines(nc: NatsConnection, space: string): AsyncGenerator<Line> {
   const { bucket, wfj: journalStream } = spaceNames(space);
-  if ((await lastSeqOfAddedStream(nc, bucketStream(bucket.workflow))) === 0) return;
+  if ((await lastSeqIfThere(nc, bucketStream(bucket.workflow))) === 0) return;
   for (const filter of workflowKey.families) yield* rowLines(nc, bucket.workflow, filter);
   for (const kind of RUN_RECORD_KINDS) yield* rowLines(nc, bucket.records, runRecordKey(kind, ">"));
   yield* rowLines(nc, bucket.admission, ">");
@@ -67,7 +66,6 @@ export async function restoreWorkflows(
   manifest: Manifest,
   plan: Plan,
 ): Promise<void> {
-  if (predatesFile(manifest, WORKFLOWS_FILE)) return;
   const { bucket, wfj: journalStream } = spaceNames(manifest.space);
   const { append } = createWriter({ nc });
   const newUids = new Map([...plan.enrolled.values()].map(({ previousUid, uid }) => [previousUid, uid]));
@@ -77,7 +75,7 @@ export async function restoreWorkflows(
   });
   const runs = new Map<string, RunRow>();
   const fencingTokens = new Map<string, number>();
-  for await (const { subject, data: base64 } of readLines(folder, WORKFLOWS_FILE, Line)) {
+  for await (const { subject, data: base64 } of readLinesIfSaved(folder, manifest, WORKFLOWS_FILE, Line)) {
     const data = Buffer.from(base64, "base64");
     const value = parseJson(data);
     const name = [bucket.workflow, bucket.records, bucket.admission].find(

@@ -6,6 +6,7 @@ import { takeLock } from "../stack/lock.ts";
 import { alreadyRunningError, initTrust } from "../stack/stack.ts";
 import { LOOPBACK, launcherPaths, prepareState, readSavedSettings } from "../../shared/local/state-folder.ts";
 import { runTrust } from "../processes/trust-program.ts";
+import { assertStateNotNewer } from "../migrations/upgrade.ts";
 
 const GRACE_MS = 10_000;
 
@@ -15,6 +16,7 @@ export async function withBroker<T>(state: string, port: number, run: (server: s
   const lock = await takeLock(state);
   if (lock === undefined) throw alreadyRunningError(state);
   try {
+    assertStateNotNewer(state);
     await assertPortFree(LOOPBACK, port);
     const binary = findBroker(process.env);
     const isOpen = readSavedSettings(state)?.auth === "open";

@@ -22,6 +22,7 @@ export type BackgroundOptions = {
   readonly auth?: AuthMode | undefined;
   readonly personas?: string | undefined;
   readonly without?: readonly string[] | undefined;
+  readonly backup?: boolean | undefined;
 };
 
 export type LauncherMessage =

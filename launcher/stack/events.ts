@@ -10,6 +10,8 @@ export type StackEvent =
   | { readonly kind: "died"; readonly child: string; readonly why: string; readonly waitMs: number }
   | { readonly kind: "restarted"; readonly child: string; readonly ms: number }
   | { readonly kind: "warning"; readonly message: string; readonly next: string }
+  /** The state directory was copied to `folder`, because its data is about to be migrated. */
+  | { readonly kind: "backed-up"; readonly folder: string }
   | { readonly kind: "stopping" };
 
 export type Report = (event: StackEvent) => void;

@@ -9,9 +9,7 @@ import { statSync } from "node:fs";
 import { connect, createServer } from "node:net";
 import { retry } from "../../shared/core/async/retry.ts";
 import { tryLock } from "../../shared/core/keys/file-lock.ts";
-import { runningStack } from "../../shared/local/stack-record.ts";
 import { launcherPaths } from "../../shared/local/state-folder.ts";
-import { mayRunWithoutLock } from "./compat.ts";
 
 /** Outlasts `isLocked`, which has to take a file lock for a moment. */
 const FILE_WAIT_MS = 250;
@@ -21,7 +19,6 @@ export type Lock = { readonly release: () => Promise<void> };
 /** Locks an existing directory, or `file` off Linux. Returns `undefined` if another process holds the lock. */
 export async function takeLock(state: string, file = launcherPaths(state).launcherLock): Promise<Lock | undefined> {
   if (process.platform !== "linux") {
-    if (mayRunWithoutLock(state)) return undefined;
     const release = await retry({ until: Boolean, delay: 25, timeoutMs: FILE_WAIT_MS }, () => tryLock(file));
     return release && { release: () => Promise.resolve(release()) };
   }
@@ -42,7 +39,7 @@ export function isLocked(state: string): Promise<boolean> {
   if (process.platform !== "linux") {
     const release = tryLock(launcherPaths(state).launcherLock);
     release?.();
-    return Promise.resolve(release === undefined || runningStack(state) !== undefined);
+    return Promise.resolve(release === undefined);
   }
   return new Promise((resolve) => {
     const socket = connect({ path: lockName(state) });

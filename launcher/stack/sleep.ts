@@ -21,7 +21,6 @@ import { knownSpaces, launcherPaths } from "../../shared/local/state-folder.ts";
 import type { Report } from "./events.ts";
 import { maySleep } from "./open-work.ts";
 import type { OtherSpaces } from "../../shared/local/stack-record.ts";
-import { assumeRecentUse } from "./compat.ts";
 
 /** What the launcher does to a space. Tests replace these. */
 export type SpaceActions = {
@@ -51,11 +50,6 @@ type Examination = { readonly at: number; readonly usedAt: number | undefined; r
 
 const EXAMINE_AGAIN_MS = 3_600_000;
 const POLL_MS = pollInterval(10_000);
-
-/** Has every space examined again before it sleeps. */
-export function forgetSleep(state: string): void {
-  for (const space of knownSpaces(state)) rmSync(launcherPaths(state).asleep(space), { force: true });
-}
 
 /**
  * Closes every space except `own`. Call it before the daemons look for spaces, and call the function that it returns
@@ -167,7 +161,8 @@ export function holdOtherSpaces(
   rmSync(asleepFile(own), { force: true });
   unmarkClosed(state, own);
   for (const space of others()) {
-    assumeRecentUse(state, space);
+    // A space without a recorded use, such as a restored one, counts as unused from now.
+    if (lastUsedAt(state, space) === undefined) recordUse(state, space);
     const sleeps = existsSync(asleepFile(space)) && isUnused(state, space) && maySleep(state, space);
     if (!sleeps) rmSync(asleepFile(space), { force: true });
     markClosed(state, space);

@@ -51,13 +51,14 @@ import { superviseNotifier } from "./notifier.ts";
 import { assignProjects, assignWorkspaces, ownSpaceOf } from "../../shared/local/project-spaces.ts";
 import { spaceOfCheck } from "../processes/readyz.ts";
 import { removeLocalSpace } from "./remove-space.ts";
-import { forgetSleep, holdOtherSpaces } from "./sleep.ts";
+import { holdOtherSpaces } from "./sleep.ts";
 import { spaceActions } from "./space-actions.ts";
 import { waitForRegistration } from "./registration.ts";
 import { renewUntilStopped } from "./renewal.ts";
 import { LOST_STREAMS_ADVICE } from "../../shared/spaces/contract/lost-streams.ts";
 import { startPageExchange } from "./page-exchange.ts";
-import { mayHaveServedSleepingSpaces } from "./compat.ts";
+import { DATA_FORMAT } from "../../shared/daemon/migrations/versions.ts";
+import { upgradeState } from "../migrations/upgrade.ts";
 
 export type StackOptions = {
   /** Path of the state directory. */
@@ -72,6 +73,8 @@ export type StackOptions = {
   readonly without?: readonly string[] | undefined;
   /** The manager's persona directory, as an absolute path. */
   readonly personas?: string | undefined;
+  /** Whether to copy the state directory before its data is migrated. Default: true. */
+  readonly backup?: boolean | undefined;
   readonly report: Report;
   /** Cancels start-up and background credential renewal. */
   readonly signal: AbortSignal;
@@ -109,6 +112,7 @@ export async function startStack(options: StackOptions): Promise<Stack> {
   try {
     await stopOrphans(state, options.report);
     sweepState(state);
+    await upgradeState({ ...options, signal });
     const facts = await unlessAborted(bringUp({ ...options, signal }, children, recorder), signal);
     if (facts === undefined) throw cancelled();
     return { facts, stop };
@@ -257,8 +261,7 @@ async function bringUp(options: StackOptions, children: Supervised[], recorder: 
   }
   void trust.close();
   if (!isOpen) void renewUntilStopped(options);
-  if (mayHaveServedSleepingSpaces(state)) forgetSleep(state);
-  writeSavedSettings(state, { v: 1, port, auth, ...(isOpen ? { spaces } : { tracksSleep: true }) });
+  writeSavedSettings(state, { v: 1, port, auth, format: DATA_FORMAT, ...(isOpen && { spaces }) });
   const openOtherSpaces = isOpen ? undefined : holdOtherSpaces(options, space, spaceActions(options, server, recorder));
   while (loading.size < daemons.length) loadNext();
   accountsReady.resolve();

@@ -11,7 +11,6 @@ import { toCotalError } from "../../shared/core/contract/errors.ts";
 import type { Report } from "./events.ts";
 import { userDaemonSettings } from "./settings.ts";
 import { launcherPaths } from "../../shared/local/state-folder.ts";
-import { hasGatewayRun } from "./compat.ts";
 
 export const GATEWAY = "serving";
 const RETRY = { baseMs: 1000, capMs: 15_000 };
@@ -22,11 +21,7 @@ export function standByIfNew(state: string): void {
 }
 
 export function isOnStandby(state: string): boolean {
-  return (
-    existsSync(launcherPaths(state).servingStandby) &&
-    !hasGatewayRun(state) &&
-    Object.keys(userDaemonSettings(GATEWAY)).length === 0
-  );
+  return existsSync(launcherPaths(state).servingStandby) && Object.keys(userDaemonSettings(GATEWAY)).length === 0;
 }
 
 /** A running launcher starts the gateway now, and later ones start it with the other daemons. */

@@ -17,13 +17,13 @@ const WORDS: readonly Word[] = [
 const SHIPPED = /^(?:shared|services|launcher|cli|console|workflows)\//;
 
 /**
- * Released names must stay, so a word is allowed in quotes, as a field (`plane:`, `.plane`), and inside a name such as
- * `auth-plane`, `plane.json` or `COTAL_AUTH_FACE`. So is the export `Plane`.
+ * Stored data and the wire protocol have these words, so one is allowed in quotes, as a field (`plane:`, `.plane`), and inside
+ * a name such as `auth-plane`, `plane.json` or `face.capability`.
  */
 const REPLACED_WORDS: readonly Word[] = [
   {
     what: "a plane (write primary, stack, category or service)",
-    pattern: /(?<![\w"`.-])planes?(?![\w"`:]|\.json)|\b[pP]lane[A-Z]\w*|\w*[a-z]Planes?(?![a-z])\w*/,
+    pattern: /(?<![\w"`.-])planes?(?![\w"`:]|\.json)|\b[pP]lane[A-Z]\w*|\bPlane\b|\w*[a-z]Planes?(?![a-z])\w*/,
   },
   {
     what: "a face (write listener)",

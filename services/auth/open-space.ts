@@ -18,7 +18,12 @@ import { summarise } from "../../shared/daemon/join.ts";
 import { issuedRecorder, localLedger, taskConnector } from "../../shared/daemon/ledger.ts";
 import type { OpenedSpace } from "../../shared/daemon/run.ts";
 import { type Login, RECONNECT_FOREVER, type SpaceScope, stopSignal } from "../../shared/daemon/scope.ts";
-import { applyUpgrades } from "../../shared/daemon/upgrade.ts";
+import {
+  assertLedgerNotNewer,
+  assertSpaceNotNewer,
+  waitForMigrations,
+} from "../../shared/daemon/migrations/space-version.ts";
+import { upgradeStreams } from "../../shared/daemon/migrations/stream-settings.ts";
 import { bearerAudience } from "../../shared/identity/keys/auth-folder.ts";
 import { authHandlers } from "./commands.ts";
 import { developerPrincipal } from "./dev-issuer.ts";
@@ -93,8 +98,10 @@ export async function openSpace(scope: SpaceScope, options: OpenSpaceOptions): P
   // The callback runs only if buckets from an earlier version need upgrading.
   await waitForStores(store.nc, scope, async (steps) => {
     await activateSelf(ledger, ledgerIdentity);
-    await applyUpgrades(scope, connectForTask, steps);
+    const upgrader = await connectForTask("upgrader", "store-upgrader", {});
+    await upgradeStreams(upgrader.nc, space, steps).finally(() => upgrader.drain());
   });
+  await Promise.all([assertSpaceNotNewer(store.nc, space), assertLedgerNotNewer(store.nc, space)]);
   const limits = await loadConnectionLimits(store.nc, scope);
   const { isStatic } = limits;
   const edgeSettings = isStatic ? withoutSignIn(options.edge) : options.edge;
@@ -190,6 +197,8 @@ export async function openSpace(scope: SpaceScope, options: OpenSpaceOptions): P
   }
   let edge: OpenEdge | undefined;
   if (roles.edge) {
+    // The primary does not wait, because the provisioner needs it in order to migrate the space.
+    await waitForMigrations(store.nc, scope);
     const bearer = { issuer: keys.file.issuer, audience: bearerAudience(space), signer: keys.bearer };
     edge = await openEdge({
       ...edgeSettings,

@@ -12,7 +12,7 @@ import { findSettings, notSetUp, readSettings } from "../../shared/daemon/space-
 import { waitFor } from "../../shared/daemon/wait.ts";
 import { type Drift, streamState, verifyStreams } from "../../shared/core/broker/streams/ensure.ts";
 import { spaceStreams } from "../../shared/core/broker/streams/resources.ts";
-import { isUpgrade } from "../../shared/core/broker/streams/upgrade.ts";
+import { isUpgrade } from "../../shared/daemon/migrations/stream-settings.ts";
 import type { SpaceHooks } from "../../shared/daemon/spaces.ts";
 import { CotalError, ErrorCode } from "../../shared/core/contract/errors.ts";
 import { bucketStream, spaceNames } from "../../shared/core/contract/names.ts";

@@ -36,7 +36,8 @@ import { notPrimary } from "./authority/dependencies.ts";
 import { type PruneDeps, checkEvidence, startEvidencePruning } from "./authority/prune-natkeys.ts";
 import { type ScannerConnection, type Scanners, openScanners } from "./authority/scanners.ts";
 import type { EvidenceTelemetry } from "./telemetry/evidence.ts";
-import { upgradeDeveloperGrant } from "./compat.ts";
+import { migrate } from "../../shared/daemon/migrations/migrate.ts";
+import { LEDGER_MIGRATIONS, ledgerVersion } from "./migrations/list.ts";
 import { fenced } from "./authority/fence.ts";
 import { scanWithLeaderReads } from "../../shared/identity/server/scan.ts";
 import { type MonitorOptions, startInboxMonitor } from "./inboxes/start.ts";
@@ -136,8 +137,8 @@ export async function runElection(options: ElectionOptions, deps: ElectionDeps):
     onState: options.onElection,
     whileHeld: async () => {
       await deps.recordIssued();
-      // A one-time migration of the grant of a local space's user.
-      await upgradeDeveloperGrant(fenced(deps.chatDeps));
+      const primaryDeps = fenced(deps.chatDeps);
+      await migrate(ledgerVersion(primaryDeps), LEDGER_MIGRATIONS, primaryDeps, deps.scope.log);
       return startPrimaryTasks(options, deps, pruneDeps);
     },
     now: Date.now,

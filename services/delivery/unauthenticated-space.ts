@@ -18,6 +18,7 @@ import { openAcl } from "./mediator/read-list.ts";
 import type { RequestTelemetry } from "./requests/context.ts";
 import type { HealthThresholds } from "./requests/health/thresholds.ts";
 import { trackRequests } from "./requests/tracker.ts";
+import { waitForMigrations } from "../../shared/daemon/migrations/space-version.ts";
 
 export async function openUnauthenticatedSpace(
   scope: SpaceScope,
@@ -29,6 +30,7 @@ export async function openUnauthenticatedSpace(
   const instance = await joinOpenSpace(scope);
   const { nc } = instance.front;
   await waitFor(scope, { ...notSetUp(space), retryIf: isUnreachable }, () => findSettings(nc, space));
+  await waitForMigrations(nc, scope);
   const mediator = createMediator(space, nc, openAcl);
   const me = instance.me.principal;
   const requests = trackRequests(scope, {

@@ -31,7 +31,6 @@ import { servedCommands } from "../../shared/profiles/command-rows.ts";
 import type { BuiltinCluster } from "../../shared/endpoints/contract/builtin.ts";
 import { SERVICE_HTTP_CLUSTER } from "../../shared/user-services/contract/http.ts";
 import { exactHandlers } from "./delegation/exact.ts";
-import { markEarlierGrants } from "./user-services/earlier-grants.ts";
 
 const namesOf = (...clusters: BuiltinCluster[]): string[] =>
   clusters.flatMap(({ commands }) => commands.map(({ name }) => name));
@@ -68,7 +67,6 @@ export async function serveProvisioner(
   const revision = await registerInstance(context, record);
   scope.onRenew(context.builtins.check);
   const report = (state: string) => writeStatus(context, record, { epoch, state, observedSpecRevision: revision });
-  if (context.settings.auth === "user") await markEarlierGrants(context, instance.stateStore.nc);
   const recordWriter = startRecordWriter(context, hooks);
   scope.onStop(recordWriter.stop);
   await recordWriter.begun;

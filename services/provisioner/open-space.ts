@@ -11,7 +11,6 @@ import type { Connection } from "../../shared/core/broker/connection/connect.ts"
 import { createWriter } from "../../shared/core/broker/storage/write.ts";
 import { type Drift, verifyStreams } from "../../shared/core/broker/streams/ensure.ts";
 import { spaceStreams } from "../../shared/core/broker/streams/resources.ts";
-import { isUpgrade, upgradeStreams } from "../../shared/core/broker/streams/upgrade.ts";
 import { daemonPrincipal } from "../../shared/identity/server/lifecycle/daemon-lifecycle.ts";
 import { spaceNames } from "../../shared/core/contract/names.ts";
 import { OPEN_OWNER, dotForm, principal } from "../../shared/core/contract/principals.ts";
@@ -26,7 +25,6 @@ import { joinOpenSpace, leaseInstance, summarise } from "../../shared/daemon/joi
 import { taskConnector } from "../../shared/daemon/ledger.ts";
 import type { OpenedSpace } from "../../shared/daemon/run.ts";
 import { type SpaceScope, stopSignal } from "../../shared/daemon/scope.ts";
-import { applyUpgrades } from "../../shared/daemon/upgrade.ts";
 import type { Authority, SpaceContext } from "./context.ts";
 import { serveProvisioner } from "./endpoint.ts";
 import { readKeys } from "./keys.ts";
@@ -34,7 +32,6 @@ import { directAccess, accessThroughAuth } from "./identity/ledger-access.ts";
 import { createBuiltinPublisher } from "./endpoints/builtin-publisher.ts";
 import type { RecordWriterHooks } from "./endpoints/record-writer.ts";
 import type { RepairDeps } from "./rewind/repair.ts";
-import { allowBatchPulls } from "./identity/batch-pulls.ts";
 import { watchConsumers } from "./rewind/watch.ts";
 import { type SetupOptions, type StreamHistory, setUpSettings, setUpStreams } from "./setup.ts";
 import { type StreamHealthListener, watchStreamHealth } from "./stream-health.ts";
@@ -49,7 +46,10 @@ import { type BrokerHealthListener, watchBrokerHealth } from "./broker-health.ts
 import { withdrawPoolItems } from "../../shared/pools/server.ts";
 import { withdrawItems } from "./pools/retired-targets.ts";
 import { spreadGroups } from "./messaging/spread-groups.ts";
-import { recordedOrAllStreams } from "./compat.ts";
+import { migrate } from "../../shared/daemon/migrations/migrate.ts";
+import { assertSpaceNotNewer, spaceVersion } from "../../shared/daemon/migrations/space-version.ts";
+import type { MigrationContext } from "./migrations/context.ts";
+import { SPACE_MIGRATIONS } from "./migrations/list.ts";
 
 export type ProvisionerOptions = RecordWriterHooks & {
   /** Reports repairs of consumer positions after the broker lost messages. */
@@ -86,7 +86,8 @@ export async function openSpace(scope: SpaceScope, options: ProvisionerOptions):
     await credential("provisioner", identity.store, { instanceId: me.uid, epoch: 0 }),
   );
   if (options.onBrokerHealth) void watchBrokerHealth(store, options.onBrokerHealth, stopSignal(scope));
-  const recorded = recordedOrAllStreams(keyFolder("provisioner", scope.keysPattern, space).path, space);
+  // Without a record, every missing stream counts as lost. Only the trust program can tell which ones are new.
+  const recorded = readStreamRecord(keyFolder("provisioner", scope.keysPattern, space).path) ?? streamNames(space);
   const history = { recorded, onLost: options.onLostStreams };
   // Set up first: `identity.begin`, which records this process's credentials and returns its epoch, may call the auth
   // service, which cannot answer until the streams and settings exist.
@@ -102,15 +103,14 @@ export async function openSpace(scope: SpaceScope, options: ProvisionerOptions):
     auth === "user" ? accessThroughAuth(scope, identity) : await directAccess(scope, identity, keys, options.isStrict);
   const { incarnation } = await leaseInstance(scope, store, me, await identity.begin(access.ledger));
   const connectForTask = taskConnector(scope, identity, access.ledger);
-  const upgrades = drift.filter((difference) => isUpgrade(space, difference));
-  // If users sign in, the auth service has already upgraded the ledger's streams. Repeating that changes nothing.
-  if (upgrades.length > 0) await applyUpgrades(scope, connectForTask, upgrades);
-  logDrift(scope, upgrades.length > 0 ? await verifyStreams(store.nc, spaceStreams(space, { replicas })) : drift);
+  await migrateSpace(scope, base, drift, async (change) => {
+    const connection = await connectForTask("upgrader", "store-upgrader", {});
+    await change(connection.nc).finally(() => connection.drain());
+  });
   await access.recordIssued();
   scope.onRenew(access.recordIssued);
   const cleaner: Authority["cleaner"] = (target) => connectForTask("cleaner", "deprovisioner", { target });
   const claimant = { holder: incarnation.instanceId, principal: dotForm(me.principal) };
-  allowBatchPulls(scope, base.store);
   spreadGroups(scope, base);
   watchConsumers(scope, { ...base, claimant, cleaner, onRewind: options.onRewind });
   if (options.onStreamHealth) void watchStreamHealth(base, options.onStreamHealth, stopSignal(scope));
@@ -171,9 +171,8 @@ export async function openUnauthenticatedSpace(scope: SpaceScope, options: Provi
     principal: dotForm(instance.me.principal),
   });
   if (existsSync(folder)) recordStreams(folder, streamNames(scope.space));
-  logDrift(scope, drift);
+  await migrateSpace(scope, base, drift, (change) => change(base.store));
   const claimant = { holder: instance.incarnation.instanceId, principal: dotForm(instance.me.principal) };
-  allowBatchPulls(scope, base.store);
   watchConsumers(scope, { ...base, claimant, onRewind: options.onRewind });
   if (options.onStreamHealth) void watchStreamHealth(base, options.onStreamHealth, stopSignal(scope));
   const context: Omit<SpaceContext, "commits"> = {
@@ -203,11 +202,7 @@ export async function openUnauthenticatedSpace(scope: SpaceScope, options: Provi
 async function setUp({ nc }: Connection, history: StreamHistory, options: SetupOptions) {
   const { space, replicas } = options;
   const streams = await setUpStreams(nc, space, replicas, history);
-  // With authentication, only the stream of copies (`dlv`) is upgraded here. The others need a separate credential.
-  const upgrades = streams.drift.filter(
-    (step) => (options.auth === "open" || step.stream === spaceNames(space).dlv) && isUpgrade(space, step),
-  );
-  await upgradeStreams(nc, space, upgrades);
+  await assertSpaceNotNewer(nc, space);
   await prepareReserve({ store: nc, space });
   const writer = createWriter({ nc });
   const names = spaceNames(space);
@@ -224,9 +219,18 @@ async function setUp({ nc }: Connection, history: StreamHistory, options: SetupO
     now: Date.now,
     random: randomBytes,
   };
-  return { ...streams, drift: streams.drift.filter((step) => !upgrades.includes(step)), base };
+  return { ...streams, base };
 }
 
-function logDrift({ log }: SpaceScope, drift: readonly Drift[]): void {
-  for (const difference of drift) log.error("Stream configuration differs from the required one", difference);
+/** Runs the space's migrations, and logs the differences in the streams' configuration that they have not removed. */
+async function migrateSpace(
+  { log }: SpaceScope,
+  base: Omit<MigrationContext, "withUpgrader">,
+  drift: readonly Drift[],
+  withUpgrader: MigrationContext["withUpgrader"],
+): Promise<void> {
+  const { store, space, replicas } = base;
+  await migrate(spaceVersion(base), SPACE_MIGRATIONS, { ...base, withUpgrader }, log);
+  const remaining = drift.length === 0 ? [] : await verifyStreams(store, spaceStreams(space, { replicas }));
+  for (const difference of remaining) log.error("Stream configuration differs from the required one", difference);
 }

@@ -6,8 +6,13 @@
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { bucketOf } from "../../shared/core/broker/storage/bucket.ts";
-import { parseSettings } from "../../shared/daemon/space-settings.ts";
-import { type EnsureStreamsResult, ensureStreams, verifyStreams } from "../../shared/core/broker/streams/ensure.ts";
+import { findSettings, parseSettings } from "../../shared/daemon/space-settings.ts";
+import {
+  type EnsureStreamsResult,
+  ensureStreams,
+  streamState,
+  verifyStreams,
+} from "../../shared/core/broker/streams/ensure.ts";
 import { spaceStreams } from "../../shared/core/broker/streams/resources.ts";
 import type { Writer } from "../../shared/core/broker/storage/write.ts";
 import { canonicalDigest } from "../../shared/core/contract/canonical.ts";
@@ -16,7 +21,9 @@ import { OPEN_OWNER, dotForm, parseDotForm } from "../../shared/core/contract/pr
 import { DEFAULTS_KEY, SPACE_KEY } from "../../shared/messaging/contract/channel-config.ts";
 import { type AuthMode, DEFAULT_LIMITS, type SpaceSettings } from "../../shared/core/contract/space-settings.ts";
 import { describeLoss } from "../../shared/spaces/stream-record.ts";
-import { inferStreams } from "./compat.ts";
+import { firstStreams } from "../../shared/spaces/migrations/first-streams.ts";
+import { spaceVersion } from "../../shared/daemon/migrations/space-version.ts";
+import { DATA_VERSIONS } from "../../shared/daemon/migrations/versions.ts";
 
 export type SetupOptions = {
   readonly space: string;
@@ -61,9 +68,20 @@ export async function setUpStreams(
   return { created: added.created, drift: [...drift, ...added.drift] };
 }
 
+/** Without a record, the settings show that a set-up was completed, because they are written after the streams. */
+async function inferStreams(nc: NatsConnection, space: string): Promise<string[]> {
+  return (await findSettings(nc, space)) === undefined ? [] : firstStreams(space);
+}
+
 /** Creates the settings and channel defaults. Later calls only update the list of daemons. */
 export async function setUpSettings(nc: NatsConnection, writer: Writer, options: SetupOptions): Promise<SpaceSettings> {
-  const channels = bucketOf({ store: nc, space: options.space, writer }, "channels");
+  const context = { store: nc, space: options.space, writer };
+  const channels = bucketOf(context, "channels");
+  // A new space has nothing to migrate. One that has only lost its settings still has records.
+  const isNew =
+    (await channels.get(SPACE_KEY)) === undefined &&
+    (await streamState(nc, bucketOf(context, "records").stream)).lastSeq === 0;
+  if (isNew) await spaceVersion(context).writeVersion(DATA_VERSIONS.space);
   await channels.update(DEFAULTS_KEY, (current) => (current === undefined ? { deliveryClass: "durable" } : undefined));
   await channels.update(SPACE_KEY, (current) => nextSettings(current, options));
   return parseSettings((await channels.get(SPACE_KEY))?.value);

@@ -11,12 +11,9 @@ import { KeyFile } from "../../shared/identity/keys/daemon-folder.ts";
 import { DAEMON_NAMES, type DaemonName, daemonsFor, hasSigningKeys } from "../../shared/identity/keys/daemons.ts";
 import { ensureFileText, readOrCreateKey, readOrCreateUid, trustPaths } from "../../shared/identity/keys/folder.ts";
 import type { DaemonSpaceFile } from "../../shared/identity/keys/space-file.ts";
-import { hasAuthTrust } from "./compat.ts";
 import type { SpaceTrust } from "./space-trust.ts";
 
-/** A space's daemons that have signing keys. Works before its `space.json` files are written. */
-export const signingDaemons = (state: string, space: string): DaemonName[] =>
-  DAEMON_NAMES.filter((name) => hasSigningKeys(name) && (name !== "auth" || hasAuthTrust(state, space)));
+export const SIGNING_DAEMONS: readonly DaemonName[] = DAEMON_NAMES.filter(hasSigningKeys);
 
 /** Reads or creates the files of a daemon with signing keys. Returns the public signing keys. */
 export function ensureKeyFolder(state: string, { space, ownerSecret }: SpaceTrust, daemon: DaemonName) {

@@ -54,7 +54,7 @@ import { isBeingRemoved, trustPaths } from "../../shared/identity/keys/folder.ts
 import { storedAuthMode } from "../../shared/identity/keys/space-file.ts";
 import { ensureBrokerTrust } from "./broker-trust.ts";
 import { serverConfigText } from "./server-config.ts";
-import { ensureAuthTrust, publishAuth } from "./auth-trust.ts";
+import { publishAuth } from "./auth-trust.ts";
 import { setAccountLimits } from "./account-limits.ts";
 import {
   assertNoUnfinishedRestore,
@@ -87,7 +87,8 @@ import { resolveSyncMode, resolveWebSocket } from "./broker-settings.ts";
 import { recreateLostStreams, setUpStreams } from "./streams.ts";
 import { recordStreams, streamNames } from "../../shared/spaces/stream-record.ts";
 import { readMembership, removeMember } from "./membership.ts";
-import { hasAuthTrust } from "./compat.ts";
+import { assertKeyFoldersNotNewer, migrateKeyFolders } from "./migrations/list.ts";
+import { knownSpaces } from "../../shared/local/state-folder.ts";
 
 const MAX_PAYLOAD = 1_048_576;
 const EVICTION_WAIT_MS = 10_000;
@@ -127,6 +128,9 @@ function runLocked(options: Options, run: (options: Options) => Promise<object>)
   return withTrustLock(stateDir, () => {
     if (!sweptDirectories.has(stateDir)) sweepTrust(stateDir);
     sweptDirectories.add(stateDir);
+    const name = text(options["space"]);
+    for (const each of name === undefined ? knownSpaces(stateDir) : [spaceToken(name)])
+      assertKeyFoldersNotNewer({ state: stateDir, space: each });
     return run(options);
   });
 }
@@ -173,12 +177,12 @@ async function space(options: Options): Promise<object> {
     const serverCount = (await assertServers(connection)).length;
     assertNoUnfinishedRestore(stateDir, name);
     const spaceTrust = ensureSpaceTrust(stateDir, name);
+    await migrateKeyFolders({ state: stateDir, space: name });
     setAccountLimits(stateDir, name, {
       diskBytes: text(options["disk-bytes"]),
       connections: text(options["connections"]),
     });
     const auth = authMode(options["auth"], storedAuthMode(stateDir, name));
-    ensureAuthTrust(stateDir, spaceTrust);
     const pushed = await pushAccounts(options, name, connection);
     const isRecorded = await setUpStreams(stateDir, spaceTrust, { server, serverCount });
     await ensureCredentials(stateDir, spaceTrust, auth, now);
@@ -276,7 +280,7 @@ async function rotate(options: Options): Promise<object> {
     // The sentinel is reissued below only if it is missing, and the old one would fail once the rotation finishes.
     rmSync(trustPaths(stateDir).sentinel(name), { force: true });
     await ensureCredentials(stateDir, spaceTrust, auth, now);
-    if (hasAuthTrust(stateDir, name)) publishAuth(stateDir, spaceTrust, auth, now);
+    publishAuth(stateDir, spaceTrust, auth, now);
     return { kind: "rotated", space: name, keys };
   });
 }
@@ -344,7 +348,6 @@ async function restore(options: Options): Promise<object> {
   return withSystemConnection(required(options, "server"), trust, async (connection) => {
     await assertServers(connection);
     const spaceTrust = ensureSpaceTrust(stateDir, name);
-    ensureAuthTrust(stateDir, spaceTrust);
     await pushAccounts(options, name, connection);
     const credential = await mintBackupCredential(stateDir, spaceTrust, auth, "restore", now);
     return { kind: "restore-trust", space: name, phase, ...credential };

@@ -15,7 +15,7 @@
 import { existsSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
-import { signingDaemons } from "./daemon-trust.ts";
+import { SIGNING_DAEMONS } from "./daemon-trust.ts";
 import { KeyFile } from "../../shared/identity/keys/daemon-folder.ts";
 import { AuthFile, formerKeyFile as formerOf, nextKeyFile } from "../../shared/identity/keys/auth-folder.ts";
 import { MAX_BEARER_SECONDS, formerBearer, newBearerJwk } from "../../shared/identity/keys/bearer.ts";
@@ -27,7 +27,6 @@ import {
   writePrivate,
 } from "../../shared/identity/keys/folder.ts";
 import { newCurveKey } from "../../shared/core/keys/xkey.ts";
-import { hasAuthTrust } from "./compat.ts";
 
 const FormerSigners = z.array(
   z.strictObject({
@@ -44,7 +43,7 @@ const formerPath = (state: string, space: string): string =>
   join(trustPaths(state).spaceTrust(space), "former-signers.json");
 
 function signersOf(state: string, space: string): Signer[] {
-  return signingDaemons(state, space).flatMap((daemon): Signer[] => {
+  return SIGNING_DAEMONS.flatMap((daemon): Signer[] => {
     const folder = trustPaths(state).keys(daemon, space);
     return [
       ...(daemon === "auth" ? [{ account: "auth" as const, path: join(folder, AuthFile.AuthSigner) }] : []),
@@ -90,10 +89,8 @@ export async function rotateSigners(
 ): Promise<number> {
   const signers = signersOf(state, space);
   for (const { path } of signers) readOrCreateKey(nextKeyFile(path), "account");
-  if (hasAuthTrust(state, space)) {
-    for (const { file, generate } of KEYS_SWITCHED_AT_FINISH)
-      createPrivate(nextKeyFile(join(trustPaths(state).auth(space), file)), generate);
-  }
+  for (const { file, generate } of KEYS_SWITCHED_AT_FINISH)
+    createPrivate(nextKeyFile(join(trustPaths(state).auth(space), file)), generate);
   await push();
   for (const { account, path } of signers) {
     const { publicKey } = readOrCreateKey(path, "account");

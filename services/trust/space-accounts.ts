@@ -3,7 +3,7 @@ import { spaceAccounts } from "./account-jwts.ts";
 import { accountLimits } from "./account-limits.ts";
 import { ensureAuthTrust } from "./auth-trust.ts";
 import type { BrokerTrust } from "./broker-trust.ts";
-import { ensureKeyFolder, signingDaemons } from "./daemon-trust.ts";
+import { SIGNING_DAEMONS, ensureKeyFolder } from "./daemon-trust.ts";
 import { rotatingSigners } from "./rotation.ts";
 import { type SpaceTrust, activeRevocations, ensureSpaceTrust } from "./space-trust.ts";
 
@@ -28,12 +28,11 @@ export async function signSpaceAccounts(
 
 /** Creates missing key folders. Returns the signing keys that the accounts must accept besides the provisioner's. */
 function ensureSigners(stateDir: string, trust: SpaceTrust) {
-  const daemons = signingDaemons(stateDir, trust.space).filter((daemon) => daemon !== "provisioner");
+  const daemons = SIGNING_DAEMONS.filter((daemon) => daemon !== "provisioner");
   const current = daemons.map((daemon) => ensureKeyFolder(stateDir, trust, daemon));
   const rotating = rotatingSigners(stateDir, trust.space);
   const all = (account: "front" | "store") => [...current.map((signers) => signers[account]), ...rotating[account]];
   const moreSigners = { front: all("front"), store: all("store") };
-  if (!daemons.includes("auth")) return { moreSigners };
   const callout = ensureAuthTrust(stateDir, trust);
   return { moreSigners, callout: { ...callout, signers: [...callout.signers, ...rotating.auth] } };
 }

@@ -37,7 +37,9 @@ import { systemOwner } from "../../shared/identity/keys/owner.ts";
 import { limitLifetime, CredentialLifetime } from "../../shared/core/keys/lifetimes.ts";
 import { jsonObject } from "../../shared/core/keys/nats-jwt.ts";
 import type { CredentialView } from "../../shared/identity/keys/user-jwt.ts";
-import { allowsEveryCommand } from "./compat.ts";
+import { publishSubjects } from "../../shared/identity/keys/user-jwt.ts";
+import { profileRows } from "../../shared/profiles/matrix.ts";
+import { permissionsOf } from "../../shared/profiles/permissions.ts";
 
 export type SpaceTrust = {
   readonly space: string;
@@ -192,4 +194,18 @@ export function addRevoked(state: string, space: string, users: readonly string[
   const all = { ...revokedUsers(state, space), ...Object.fromEntries(users.map((user) => [user, nowSeconds])) };
   writePrivate(join(trustPaths(state).spaceTrust(space), "revoked.json"), JSON.stringify(all));
   return all;
+}
+
+/** A credential has the rights of the version that minted it, and an upgrade can add commands. */
+function allowsEveryCommand(path: string): boolean {
+  const { jwt, view } = readCredsFile(path);
+  const allowed = publishSubjects(jwt);
+  const scope = {
+    space: view.space,
+    holder: { principal: view.principal, uid: view.uid },
+    inboxNonce: view.inboxNonce,
+  };
+  return permissionsOf(profileRows("operator", scope), Account.Front).pub.allow.every((subject) =>
+    allowed.includes(subject),
+  );
 }

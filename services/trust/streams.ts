@@ -19,7 +19,6 @@ import { type Recreated, existingReplicas, recreateStreams } from "../../shared/
 import { findMissingStreams, readStreamRecord, recordStreams, streamNames } from "../../shared/spaces/stream-record.ts";
 import type { SpaceTrust } from "./space-trust.ts";
 import { withStoreConnection } from "./store-connection.ts";
-import { streamsWithoutRecord } from "./compat.ts";
 
 const SINGLE_WAIT_MS = 15_000;
 /** A new cluster elects a leader for itself and for each stream, which takes long on a busy machine. */
@@ -31,7 +30,7 @@ export type Broker = { readonly server: string; readonly serverCount: number };
 export async function setUpStreams(state: string, trust: SpaceTrust, broker: Broker): Promise<boolean> {
   const { space } = trust;
   const folder = trustPaths(state).provisioner(space);
-  const recorded = readStreamRecord(folder) ?? streamsWithoutRecord(state, space);
+  const recorded = readStreamRecord(folder) ?? [];
   recordStreams(folder, recorded);
   const unrecorded = streamNames(space).filter((name) => !recorded.includes(name));
   if (unrecorded.length === 0) return true;

@@ -114,12 +114,16 @@ const Body = z.strictObject({
   began: count,
   ended: count,
   brokerVersion: z.string(),
+  /** How many migrations the space and its ledger had had. Absent if neither had any, so that their own release can restore it. */
+  dataVersions: z.strictObject({ space: count, ledger: count }).optional(),
   stores: z.record(z.enum(CONTENT), Store),
   files: z.array(File),
 });
 type Body = z.infer<typeof Body>;
 export const Manifest = Body.extend({ digest: z.string() });
 export type Manifest = z.infer<typeof Manifest>;
+
+export const hasFile = ({ files }: Manifest, file: string): boolean => files.some(({ name }) => name === file);
 
 export function sealManifest(body: Body): Manifest {
   return { ...body, digest: canonicalDigest(body) };
@@ -128,7 +132,7 @@ export function sealManifest(body: Body): Manifest {
 /** Parses a manifest; throws `failed-precondition` for one that is damaged or was changed. */
 export function parseManifest(text: string): Manifest {
   const parsed = Manifest.safeParse(parseJson(text));
-  if (!parsed.success) throw damagedBackup(`${MANIFEST} is invalid or has an unsupported version`);
+  if (!parsed.success) throw damagedBackup(`${MANIFEST} is invalid, or is from a newer version of Cotal`);
   const { digest, ...body } = parsed.data;
   if (canonicalDigest(body) !== digest) throw damagedBackup(`${MANIFEST} does not match its digest`);
   return parsed.data;

@@ -38,14 +38,13 @@ import {
 } from "../actions/contract/subjects.ts";
 import { keepStart } from "../core/contract/shorten.ts";
 import { type Manifest, damagedBackup } from "./format.ts";
-import { readLines } from "./lines.ts";
+import { readLinesIfSaved } from "./lines.ts";
 import { retryWhileLeaderless, storedMessages } from "./messages.ts";
 import { inParallel } from "./parallel.ts";
 import { type Plan, successor } from "./plan.ts";
 import { itemKey, poolOfRoute, poolSubjects } from "../pools/contract/subjects.ts";
 import { WorkFact } from "../pools/rows.ts";
 import { isPruned } from "../core/broker/storage/stored-headers.ts";
-import { predatesFile } from "./compat.ts";
 
 export const GOALS = "goals.jsonl";
 
@@ -95,9 +94,9 @@ async function readEnd(facts: FactReader, ref: SubmissionRef, decision: Decision
 }
 
 export async function restoreGoals(facts: FactWriter, folder: string, manifest: Manifest, plan: Plan): Promise<void> {
-  if (predatesFile(manifest, GOALS)) return;
   const writes = async function* (): AsyncGenerator<() => Promise<unknown>> {
-    for await (const line of readLines(folder, GOALS, GoalLine)) yield () => restoreGoal(facts, plan, line);
+    for await (const line of readLinesIfSaved(folder, manifest, GOALS, GoalLine))
+      yield () => restoreGoal(facts, plan, line);
   };
   await inParallel(writes());
 }

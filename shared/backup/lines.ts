@@ -13,7 +13,7 @@ import { pipeline } from "node:stream/promises";
 import type { z } from "zod";
 import { splitLines } from "../core/async/split-lines.ts";
 import { parseJson } from "../core/contract/json.ts";
-import { type File, damagedBackup } from "./format.ts";
+import { type File, type Manifest, damagedBackup, hasFile } from "./format.ts";
 
 const BUFFER_BYTES = 256 * 1024;
 const NEWLINE = 10;
@@ -90,4 +90,14 @@ export async function* readLines<S extends z.ZodType>(
     if (!parsed.success) throw damagedBackup(`${name} contains an invalid line`);
     yield parsed.data;
   }
+}
+
+/** Like `readLines`, for the file of a feature. A backup from before that feature does not list it, and has no lines for it. */
+export async function* readLinesIfSaved<S extends z.ZodType>(
+  folder: string,
+  manifest: Manifest,
+  name: string,
+  shape: S,
+): AsyncGenerator<z.output<S>> {
+  if (hasFile(manifest, name)) yield* readLines(folder, name, shape);
 }

@@ -15,9 +15,8 @@ import { ActorRow } from "../identity/rows/actors.ts";
 import { groupOf, parseLifecycle } from "../messaging/rows.ts";
 import { AclRow, GateRow, HeadRow, ledgerKey } from "../identity/rows/ledger.ts";
 import { CONSUMERS, ConsumerLine, Line, type Manifest, damagedBackup, partFile } from "./format.ts";
-import { startsAfterRetirements } from "./inbox-starts.ts";
+import { startsAfterRetirements } from "./migrations/inbox-starts.ts";
 import { readLines } from "./lines.ts";
-import { stateWithoutGrant } from "./compat.ts";
 
 export type Enrolment = {
   readonly principal: Principal;
@@ -112,7 +111,8 @@ export async function planRestore(
       head.owner !== daemonOwner &&
       !CHAT_ACTOR.test(head.actor) &&
       gates.get(ledgerKey.gate(previousUid)) === "open" &&
-      (grants.get(oldLifecycle)?.state ?? stateWithoutGrant(manifest)) === "active";
+      // A static credential need not have a stored grant.
+      (grants.get(oldLifecycle)?.state ?? (manifest.auth === "static" ? "active" : "revoked")) === "active";
     // `durables` says that the lifecycle has an inbox.
     if (!isActive || list?.row.durables !== true || dmNext === undefined || dlvNext === undefined) continue;
     const principal = { owner: head.owner, actor: head.actor };

@@ -20,6 +20,7 @@ import { remoteLedger } from "./ledger.ts";
 import { createRequester } from "./request-credential.ts";
 import type { SpaceScope } from "./scope.ts";
 import { connectStore } from "./heartbeat.ts";
+import { waitForMigrations } from "./migrations/space-version.ts";
 
 export type JoinedDaemon = {
   readonly me: Holder;
@@ -41,6 +42,7 @@ export async function joinSpace(
   const epoch = await identity.begin(ledger);
   // The instance ID is not known yet, and store permissions do not depend on it.
   const store = await connectStore(scope, await credential(profile, identity.store, { instanceId: me.uid, epoch }));
+  await waitForMigrations(store.nc, scope);
   const { incarnation, peers } = await leaseInstance(scope, store, me, epoch);
   const front = await scope.connect("front", await credential(profile, identity.front, incarnation), onFrontStatus);
   return { identity, ledger, me, incarnation, peers, front, store };
@@ -58,6 +60,8 @@ export async function joinWithoutKeys(scope: SpaceScope, profile: InstanceProfil
   const { me, mode, credential } = createRequester(scope);
   const { epoch, ...storeLogin } = await credential({ profile, account: "store", instanceId: instanceId ?? me.uid });
   const store = await connectStore(scope, storeLogin);
+  // The A2A server has no access to the space's data. It asks the delivery service.
+  if (profile !== "a2a") await waitForMigrations(store.nc, scope);
   const { incarnation, peers } =
     instanceId === undefined
       ? await leaseInstance(scope, store, me, epoch)

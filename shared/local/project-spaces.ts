@@ -19,7 +19,7 @@ import { addsProjectSpaces, runningStack } from "./stack-record.ts";
 import { checkoutAround, sameDirectoryIn } from "./checkouts.ts";
 import { findProject, realPath, searchPath } from "./project.ts";
 import { DEFAULT_SPACE, knownSpaces, launcherPaths } from "./state-folder.ts";
-import { earlierProject } from "./compat.ts";
+import { storedAgents } from "./stored-agents.ts";
 
 export type ProjectSpace = { readonly space: string; readonly record: ProjectRecord };
 
@@ -147,7 +147,7 @@ export function assignProjects(state: string, directory: string, requested: stri
   const spaces = [...knownSpaces(state), ...(started === undefined ? [] : [started])];
   for (const space of new Set([...spaces.filter((name) => name === DEFAULT_SPACE), ...spaces])) {
     if (projectOf(state, space) === undefined)
-      assign(space, earlierProject(state, space, here), space === DEFAULT_SPACE);
+      assign(space, projectOfAgents(state, space, here), space === DEFAULT_SPACE);
   }
   return started ?? ownSpaceOf(state, here)?.space ?? claimSpace(state, here);
 }
@@ -161,7 +161,7 @@ export function assignWorkspaces(state: string, directory: string, started: stri
   for (const space of new Set([...knownSpaces(state), started])) {
     const record = projectOf(state, space);
     if (record?.isDefault === true && existsSync(record.directory)) continue;
-    updateProject(state, space, newRecord(earlierProject(state, space, here)));
+    updateProject(state, space, newRecord(projectOfAgents(state, space, here)));
   }
 }
 
@@ -170,6 +170,12 @@ export function recordRestoredSpace(state: string, space: string, directory: str
   const project = findProject(directory);
   if (project === undefined || !isNamedAfter(space, project) || knownSpaces(state).includes(space)) return;
   recordProject(state, space, project, { isDefault: !hasDefaultSpace(state, project) });
+}
+
+/** A space without a project record, such as a restored one, stays with the project of its agents, if it has any. */
+function projectOfAgents(state: string, space: string, here: string): string {
+  const projects = storedAgents(state, space).flatMap(({ cwd }) => (existsSync(cwd) && findProject(cwd)) || []);
+  return projects.includes(here) ? here : (projects[0] ?? here);
 }
 
 function hasDefaultSpace(state: string, project: string): boolean {

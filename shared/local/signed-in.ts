@@ -19,7 +19,7 @@ import { emitWarning } from "../core/process-warning.ts";
 import { SecretFile } from "./sign-in/secret-file.ts";
 import { type LoginLocation, exchangeUrl, readLogin } from "./sign-in/login-file.ts";
 import { isOwnSpace, userCredentials } from "./sign-in/sign-in.ts";
-import { predatesSpaceAddress } from "./compat.ts";
+import { SpaceAddress } from "./sign-in/secret-file.ts";
 
 /** Options of `signedIn`. */
 export type SignedInOptions = {
@@ -56,7 +56,7 @@ export type SecretOptions = {
 /**
  * Returns credentials for `connect` or `hostEndpoint` that need nobody's sign-in. Reads the file once. Throws
  * `failed-precondition` if neither the options, the state directory nor the file say where the token exchange is.
- * With a file from version 0.7.0 or earlier, it prints a warning instead, and `connect` waits for the space.
+ * With a file that has no address at all, it prints a warning instead, and `connect` waits for the space.
  * @example const credentials = withSecret("notes.secret"); // from cotal actor secret notes --out notes.secret
  */
 export function withSecret(file: string, options: SecretOptions = {}): AgentCredentials {
@@ -64,8 +64,9 @@ export function withSecret(file: string, options: SecretOptions = {}): AgentCred
   const location = { state: options.state ?? defaultState(process.env), space: stored.space };
   const exchange = options.exchange === undefined ? exchangeOfState(location) : exchangeAtUrl(options.exchange);
   if (exchange !== undefined) return credentialsOf(stored, exchange);
-  if (!predatesSpaceAddress(stored)) return credentialsOf(stored, exchangeOfFile(stored, file));
-  // The programs of earlier releases may start before their state directory is mounted or restored.
+  const hasAddress = Object.keys(SpaceAddress.parse(stored)).length > 0;
+  if (hasAddress) return credentialsOf(stored, exchangeOfFile(stored, file));
+  // Only the state directory can say where the space is, and the program may start before it is mounted or restored.
   emitWarning(`Waiting for space ${stored.space} to appear in ${location.state}`, {
     code: "COTAL_SPACE_NOT_FOUND",
     detail: FIND_EXCHANGE,

@@ -16,7 +16,7 @@ export function recordUse(state: string, space: string): void {
     writeFileSync(used(space), "", { mode: 0o600 });
 }
 
-/** In epoch milliseconds. Undefined if no use is recorded, as for a space of an earlier version. */
+/** In epoch milliseconds. Undefined if no use is recorded. */
 export function lastUsedAt(state: string, space: string): number | undefined {
   return statSync(launcherPaths(state).used(space), { throwIfNoEntry: false })?.mtimeMs;
 }

@@ -34,7 +34,7 @@ export const StackRecord = z.looseObject({
   space: z.string(),
   brokerVersion: z.string(),
   startedAt: z.string(),
-  /** How long the daemons may take to stop. Missing up to version 0.6.0. */
+  /** How long the daemons may take to stop. */
   drainMs: z.number().optional(),
   /** The daemons that should be running. Missing if written by a version that had no optional daemons. */
   daemons: z.array(z.string()).optional(),

@@ -4,7 +4,9 @@
  * - `broker/`: the broker's configuration, accounts and store
  * - `trust/`, `spaces/`: keys and credentials (shared/identity/keys/folder.ts)
  * - `spaces/NAME/project.json`: the project in which the space's agents work (`project-spaces.ts`)
- * - `plane.json`: the saved port and auth mode
+ * - `plane.json`: the saved port, auth mode and data format
+ * - `data-version`: how many migrations the directory has had (launcher/migrations)
+ * - `backups/`: the copies that `cotal up` has made before migrations
  * - `run/`: a second `plane.json`, which lists the running broker and daemons (`stack-record.ts`), and the token
  *   exchange files, which are secret and have mode 0600
  * - `logs/`: one size-limited log per child process of the launcher
@@ -65,6 +67,8 @@ export function launcherPaths(state: string) {
     remoteManager: (space: string, name: string) => join(state, "spaces", space, "remote", name),
     /** The port and auth mode chosen at the first start. */
     savedSettings: join(state, "plane.json"),
+    dataVersion: join(state, "data-version"),
+    backups: join(state, "backups"),
   } as const;
 }
 
@@ -73,6 +77,7 @@ const OWN_ENTRIES: ReadonlySet<string> = new Set([
   "run",
   "logs",
   "plane.json",
+  "data-version",
   "trust",
   "spaces",
   "broker",
@@ -137,8 +142,8 @@ export const SavedStackSettings = z.looseObject({
   auth: AuthMode,
   /** The spaces of a broker in auth mode `open`. They are recorded nowhere else. */
   spaces: z.array(z.string().regex(SPACE_TOKEN)).optional(),
-  /** Absent after a start by an earlier version, which serves sleeping spaces too, and so may give them work. */
-  tracksSleep: z.literal(true).optional(),
+  /** The `DATA_FORMAT` of the version that last started here. */
+  format: z.int().default(0),
 });
 export type SavedStackSettings = z.infer<typeof SavedStackSettings>;
 
@@ -163,9 +168,9 @@ export function writeSavedSettings(state: string, settings: SavedStackSettings):
  * starting any child.
  */
 export function sweepState(state: string): void {
-  const { run, savedSettings } = launcherPaths(state);
+  const { run, savedSettings, dataVersion } = launcherPaths(state);
   sweepStaged(run, () => true);
-  sweepStaged(state, (file) => file === basename(savedSettings));
+  sweepStaged(state, (file) => [savedSettings, dataVersion].some((path) => file === basename(path)));
   const { auth } = trustPaths(state);
   for (const space of knownSpaces(state)) sweepStaged(auth(space), (file) => DEV_ISSUER_FILES.has(file));
 }

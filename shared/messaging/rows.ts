@@ -40,8 +40,8 @@ export const MarkerRow = z.strictObject({
   acl: count,
   /** Backfill progress of joining members, as pairs of membership row revision and last copied CHAT sequence. */
   joins: z.array(z.tuple([count, count])).optional(),
-  /** The total number of groups. Absent in markers from versions where it was fixed. */
-  of: groupCount.optional(),
+  /** The total number of groups. */
+  of: groupCount,
   /**
    * `sealed`: writing has stopped while the group count changes. `retired`: the group no longer exists. Absent in
    * normal operation.

@@ -317,7 +317,7 @@ export const PROFILES = {
     rows: sessionWriterRows,
   }),
   "store-upgrader": built<HolderScope>({
-    summary: "upgrades an earlier version's streams at startup",
+    summary: "migrates a space's streams and rows at startup",
     accounts: [Store],
     trusted: true,
     lifeSeconds: CredentialLifetime.OneShot,
@@ -437,7 +437,7 @@ export const PROFILES = {
     rows: journalWriterRows,
   }),
   "run-journal": built<HolderScope & { readonly runId: string }>({
-    summary: "appends to the journal of one workflow run, for hosts of earlier releases",
+    summary: "appends to the journal of one workflow run",
     accounts: [Store],
     trusted: true,
     lifeSeconds: CredentialLifetime.OneShot,

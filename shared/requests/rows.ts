@@ -26,13 +26,6 @@ export type RequestEnd = z.infer<typeof RequestEnd>;
 
 const Content = z.object({ name: z.string(), parts: z.array(z.unknown()) });
 
-/**
- * The delivery service of version 0.7.0 ignores a row's `jsonSchema`. With this as the `schema`, it fails the request
- * instead of reporting an answer that it has not checked. The name ends with half a surrogate pair, which neither a
- * runner nor the SDK sends in a value.
- */
-export const NO_ANSWER_MATCHES: AnswerSchema = { "(this delivery service is too old for jsonSchema)\ud800": "null" };
-
 export const RequestRow = z.looseObject({
   v: z.literal(1),
   id: z.string(),
@@ -51,7 +44,7 @@ export const RequestRow = z.looseObject({
   /** The `conversation` of its thread, from when the route is chosen. */
   conversation: z.string().optional(),
   schema: AnswerSchema.optional(),
-  /** If set, `schema` is `NO_ANSWER_MATCHES`. */
+  /** If set, `schema` is ignored. */
   jsonSchema: AnswerJsonSchema.optional(),
   /** Of the arguments, to refuse the same idempotency key for a different request. */
   digest: z.string(),
@@ -71,7 +64,7 @@ export const RequestRow = z.looseObject({
   content: Content.optional(),
   /** Set if its role had `keepsText` when it was sent. An answer then leaves `content`. */
   keepsContent: z.boolean().optional(),
-  /** The digests of its files, so that they can be erased after its message has left a role's queue. Absent in 0.7.0. */
+  /** The digests of its files, so that they can be erased after its message has left a role's queue. Absent if unknown. */
   files: z.array(z.string()).optional(),
   /** Set once the row is a tombstone, which has no text of the sender or an agent. */
   erasedAt: z.number().optional(),
@@ -179,7 +172,7 @@ export function requestTtlSeconds({ end, expiresAt }: RequestRow, now: number): 
 /** A role whose limits have been removed keeps its row. */
 export const RoleLimitsRow = RoleLimits.extend({
   v: z.literal(1),
-  /** Set if the role keeps the text of answered requests. Version 0.8.0 ignores it. */
+  /** Set if the role keeps the text of answered requests. */
   keepsText: z.object({ team: z.string().optional() }).optional(),
 });
 export type RoleLimitsRow = z.infer<typeof RoleLimitsRow>;

@@ -16,6 +16,7 @@ import { Account, type Row, pub, queueSub, sub, inbox, type HolderScope } from "
 import { type ServeScope, callerRows } from "../endpoints/permissions.ts";
 import { pulledStreams, streamNamesExport } from "../core/contract/exports.ts";
 import { SPACE_KEY } from "../messaging/contract/channel-config.ts";
+import { SPACE_VERSION_KEY } from "./rows.ts";
 
 const { Front: front, Store: store } = Account;
 
@@ -61,6 +62,7 @@ export function provisionerRows(scope: ServeScope): Row[] {
     ...[recordFilter("svc", "spec"), recordFilter("svc", "status"), recordFilter("govern")].map((filter) =>
       pub(store, kvKey(names.bucket.records, filter), "write service records and governance heads"),
     ),
+    pub(store, kvKey(names.bucket.records, SPACE_VERSION_KEY), "record the finished migrations"),
     pub(store, spaceSubjects(scope.space).epcAll, "publish contracts"),
     pub(store, jsApi.messageGet(names.epc), "read published contracts"),
     pub(store, jsApi.directGet(names.epc), "check the built-in contracts"),
@@ -173,12 +175,15 @@ export function historyPurgerRows(scope: HolderScope): Row[] {
   return [inbox(store, scope), pub(store, jsApi.streamPurge(chat), "purge chat history")];
 }
 
-/** Grants for upgrading the streams of facts and protected rows that an earlier version created. */
+/** Grants for the changes that a space's migrations make, beyond what the provisioner may always do. */
 export function storeUpgraderRows(scope: HolderScope): Row[] {
-  const { bucket, epf } = spaceNames(scope.space);
+  const { bucket, dlv, epf } = spaceNames(scope.space);
   return [
     inbox(store, scope),
-    ...[epf, ...[bucket.auth, bucket.records, bucket.admission, bucket.workflow].map(bucketStream)].flatMap(
+    ...[recordFilter("servicepolicy"), recordFilter("request")].map((filter) =>
+      pub(store, kvKey(bucket.records, filter), "convert rows"),
+    ),
+    ...[dlv, epf, ...[bucket.auth, bucket.records, bucket.admission, bucket.workflow].map(bucketStream)].flatMap(
       (stream) => [
         pub(store, jsApi.streamInfo(stream), "verify stream configuration"),
         pub(store, jsApi.streamUpdate(stream), "upgrade stream configuration"),

@@ -9,12 +9,12 @@ import { verifyStreams } from "../core/broker/streams/ensure.ts";
 import { spaceStreams } from "../core/broker/streams/resources.ts";
 import { readTrustJson, writePrivate } from "../identity/keys/folder.ts";
 import { LOST_STREAMS_ADVICE } from "./contract/lost-streams.ts";
-import { streamsOfVersion } from "./compat.ts";
+import { firstStreams } from "./migrations/first-streams.ts";
 
 const FILE = "streams.json";
 const StreamRecord = z.looseObject({ streams: z.array(z.string()) });
 
-/** Returns `undefined` if there is no record, as in a space of version 0.5.0 or earlier. */
+/** Returns `undefined` if there is no record. */
 export const readStreamRecord = (folder: string): string[] | undefined =>
   readTrustJson(join(folder, FILE), StreamRecord)?.streams;
 
@@ -36,7 +36,7 @@ export async function findMissingStreams(nc: NatsConnection, space: string): Pro
 /** What the provisioner's health check and `cotal doctor` say about lost streams. */
 export function describeLoss(space: string, lost: readonly string[]): { message: string; next: string } {
   const next = LOST_STREAMS_ADVICE;
-  if (streamsOfVersion(space, "0.1.0").every((name) => lost.includes(name))) {
+  if (firstStreams(space).every((name) => lost.includes(name))) {
     const cause = "the broker's store was emptied or replaced, or a single broker was started as a member of a cluster";
     return { message: `every stream of space ${space} is missing: ${cause}`, next };
   }

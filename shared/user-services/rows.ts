@@ -34,7 +34,7 @@ export const RequestId = z.string().regex(ID_TOKEN);
 
 /**
  * A request that one actor may serve one contract. Times are in epoch milliseconds. Only `requestIds` and `revocation`
- * change. Releases up to 0.7.0 neither read nor keep those two.
+ * change.
  */
 export const Proposal = z.object({
   /** Also the token of its approval, and the key of its instance authority. */
@@ -61,14 +61,14 @@ export const ProposalsRow = z.object({ proposals: z.array(Proposal) });
 const ServiceGrant = ServiceCommand.extend({
   endpoint,
   owner: z.string(),
-  /** Whether the grantee's runs and agents may call it too. Releases up to 0.6.0 neither read nor keep this field. */
+  /** Whether the grantee's runs and agents may call it too. */
   passOn: z.boolean().optional(),
-  /** Set if an upgrade turned `passOn` off for a grant that 0.6.0 passed on, and the owner has not chosen since. */
+  /** Set if a migration turned `passOn` off for a grant that was being passed on, and the owner has not chosen since. */
   isAssumed: z.boolean().optional(),
 });
 export type ServiceGrant = z.infer<typeof ServiceGrant>;
 
-/** A grant without the field was last written by 0.6.0, which passed every grant on. The provisioner marks older ones. */
+/** A grant without the field was made to be passed on, but its owner was not asked (`services/provisioner/migrations`). */
 export const isPassedOn = ({ passOn }: Pick<ServiceGrant, "passOn">): boolean => passOn ?? true;
 export const needsChoice = ({ passOn, isAssumed }: ServiceGrant): boolean => passOn === undefined || isAssumed === true;
 

@@ -4,7 +4,7 @@ import { describe, expect, test } from "vitest";
 import { streamState, verifyStreams } from "../../shared/core/broker/streams/ensure.ts";
 import { rowPage } from "../../shared/core/broker/storage/reads.ts";
 import { spaceStreams } from "../../shared/core/broker/streams/resources.ts";
-import { isUpgrade } from "../../shared/core/broker/streams/upgrade.ts";
+import { isUpgrade } from "../../shared/daemon/migrations/stream-settings.ts";
 import { jsApi, kvKey } from "../../shared/core/contract/broker-subjects.ts";
 import { bucketStream, spaceNames } from "../../shared/core/contract/names.ts";
 import { ActorListAnswer } from "../../shared/identity/contract/shapes.ts";
@@ -12,6 +12,7 @@ import { EndpointName } from "../../shared/endpoints/contract/wire/grammar.ts";
 import { startAuthService } from "../support/identity/auth-service.ts";
 import { startSpace } from "../support/spaces/space.ts";
 import { LONG_TIMEOUT } from "../support/broker/request-timeout.ts";
+import { setSpaceVersion } from "../support/spaces/data-version.ts";
 
 const { bucket, dlv } = spaceNames("main");
 const LEDGER = bucketStream(bucket.auth);
@@ -25,6 +26,7 @@ async function rowsOf(nc: NatsConnection): Promise<[string, string][]> {
 
 /** The ledger's store as an earlier version made it, with the rows that it has. */
 async function asAnEarlierVersion(nc: NatsConnection, over: object = {}): Promise<[string, string][]> {
+  await setSpaceVersion(nc, 0);
   const rows = await rowsOf(nc);
   const { config } = await streamState(nc, LEDGER);
   await nc.request(jsApi.streamDelete(LEDGER), "", LONG_TIMEOUT);
@@ -56,7 +58,7 @@ describe.concurrent("a space of an earlier version", () => {
     expect(await rowsOf(store)).toEqual(expect.arrayContaining(rows.filter(([key]) => !key.startsWith("gate."))));
     expect(await space.call("check", {})).toMatchObject({ findings: [] });
     await space.connect(before);
-    expect(space.provisioner.log()).toContain("Upgraded a store from an earlier version");
+    expect(space.provisioner.log()).toContain("Migrated stored data");
     expect(space.provisioner.log()).not.toContain("Stream configuration differs");
     await space.stop();
   });

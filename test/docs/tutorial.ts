@@ -16,6 +16,7 @@ import { freePort } from "../support/broker/nats-server.ts";
 import { type Terminal, startTerminal } from "../support/programs/terminal.ts";
 import { until } from "../support/until.ts";
 import { blocksOf, programNameOf, readPage } from "./pages.ts";
+import { DATA_FORMAT } from "../../shared/daemon/migrations/versions.ts";
 
 export type Step = { readonly script: string; readonly lines: readonly string[] };
 export type Reader = { readonly home: string; readonly env: Readonly<Record<string, string | undefined>> };
@@ -64,7 +65,7 @@ export async function prepareHome(home: string): Promise<number> {
   const state = join(home, ".local", "state", "cotal");
   mkdirSync(state, { recursive: true, mode: 0o700 });
   const port = await freePort();
-  writeSavedSettings(state, { v: 1, port, auth: "user" });
+  writeSavedSettings(state, { v: 1, port, auth: "user", format: DATA_FORMAT });
   return port;
 }
 

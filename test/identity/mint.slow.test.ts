@@ -28,6 +28,7 @@ import { unlimitedBuckets } from "../support/spaces/unpaced.ts";
 import { join } from "node:path";
 import { LONG_TIMEOUT } from "../support/broker/request-timeout.ts";
 import { readUserJwt } from "../../shared/identity/keys/user-jwt.ts";
+import { setSpaceVersion } from "../support/spaces/data-version.ts";
 
 let space: TestSpace;
 beforeAll(async () => {
@@ -355,9 +356,7 @@ test("a starting provisioner lets an earlier version's durables deliver batches,
   const pull = (batch) => nc.publish(jsApi.next(...durables[0]), JSON.stringify({ batch, no_wait: true }), { reply });
   pull(1);
   await expect.poll(() => inbox.messages.length).toBe(1);
-  // The old limit is reported, and does not prevent another grant of the role.
-  expect(JSON.stringify(await space.call("check", {}))).toContain("refuses batch pulls");
-  await space.mint({ actor: "newer", role: "older" });
+  await setSpaceVersion(store, 1);
 
   await space.provisioner.kill();
   await space.provisioner.restart();

@@ -8,46 +8,21 @@ import { CHECKOUT, SEVENTH_RELEASE, cliAt, hasRelease, installRelease, last, scr
 const SETTINGS = { COTAL_WITHOUT: "manager,workflow,serving" };
 const TRIAGE = ["--role", "triage", "--caller", "shop"];
 
-test.runIf(hasRelease)(
-  `the files and tokens of ${SEVENTH_RELEASE} still work, and it runs on a space and a backup with publications`,
-  { timeout: 600_000 },
-  async () => {
-    const home = scratchDirectory();
-    const release = await installRelease(SEVENTH_RELEASE);
-    const [released, current] = [release, CHECKOUT].map((version) => cliAt(version, home, undefined, SETTINGS));
-    await released.up();
-    await released.json("actor", "secret", "shop", "--out", "shop.secret");
-    await released.json("actor", "grant", "helper", "--role", "triage");
-    await released.json("agent", "publish", "earlier", ...TRIAGE);
-    await released.json("down");
-    const token = tokenIn(readFileSync(join(released.project, "shop.secret"), "utf8"));
+test.runIf(hasRelease)(`the files and tokens of ${SEVENTH_RELEASE} still work`, { timeout: 600_000 }, async () => {
+  const home = scratchDirectory();
+  const release = await installRelease(SEVENTH_RELEASE);
+  const [released, current] = [release, CHECKOUT].map((version) => cliAt(version, home, undefined, SETTINGS));
+  await released.up();
+  await released.json("actor", "secret", "shop", "--out", "shop.secret");
+  await released.json("actor", "grant", "helper", "--role", "triage");
+  await released.json("agent", "publish", "earlier", ...TRIAGE);
+  await released.json("down");
+  const token = tokenIn(readFileSync(join(released.project, "shop.secret"), "utf8"));
 
-    await current.up();
-    const { url } = await last(current, "agent", "publish", "later", ...TRIAGE);
-    const listener = await startListener(current.state);
-    onTestFinished(async () => void (await listener.kill()));
-    for (const address of [String(url), `${listener.url}/earlier`, `${listener.url}/later`])
-      expect(await clientOf(address, token).httpStatus()).toBe(200);
-    await listener.kill();
-    await current.json("agent", "unpublish", "earlier");
-    await current.json("backup", "main", join(home, "by-current"));
-    await current.json("down");
-
-    await released.up();
-    expect((await released.run("doctor")).stdout).toContain("No problems found");
-    await released.json("backup", "main", join(home, "by-released"));
-    await released.json("down");
-
-    await current.up();
-    expect(await clientOf(String(url), token).httpStatus()).toBe(200);
-    await current.json("down");
-
-    for (const backup of ["by-current", "by-released"]) {
-      const restored = cliAt(release, scratchDirectory(), undefined, SETTINGS);
-      await restored.restore(join(home, backup));
-      await restored.up();
-      expect((await restored.run("doctor")).stdout).toContain("No problems found");
-      await restored.json("down");
-    }
-  },
-);
+  await current.up();
+  const { url } = await last(current, "agent", "publish", "later", ...TRIAGE);
+  const listener = await startListener(current.state);
+  onTestFinished(async () => void (await listener.kill()));
+  for (const address of [String(url), `${listener.url}/earlier`, `${listener.url}/later`])
+    expect(await clientOf(address, token).httpStatus()).toBe(200);
+});

@@ -16,40 +16,27 @@ const TEAM = {
   publications: { help: { role: "help", callers: ["web"] } },
 };
 
-test.runIf(hasRelease)(
-  `a team's token from ${EIGHTH_RELEASE} is kept by a restore, and that release runs on the result`,
-  { timeout: 900_000 },
-  async () => {
-    const [release, project] = [await installRelease(EIGHTH_RELEASE), scratchDirectory()];
-    const versionsAt = (home: string) => [release, CHECKOUT].map((version) => cliAt(version, home, project, SETTINGS));
-    const backup = join(project, "backup");
-    writeFileSync(join(project, "cotal.yaml"), JSON.stringify(TEAM));
-    const [released, current] = versionsAt(scratchDirectory());
-    await released.up();
-    await released.json("team", "up");
-    const { token } = await last(released, "team", "secret", "web");
-    // The released daemons cannot record these.
-    await current.json("team", "up");
-    await current.json("actor", "secret", "other", "--a2a-only", "--print");
-    await released.json("down");
+test.runIf(hasRelease)(`a team's token from ${EIGHTH_RELEASE} is kept by a restore`, { timeout: 900_000 }, async () => {
+  const [release, project] = [await installRelease(EIGHTH_RELEASE), scratchDirectory()];
+  const versionsAt = (home: string) => [release, CHECKOUT].map((version) => cliAt(version, home, project, SETTINGS));
+  const backup = join(project, "backup");
+  writeFileSync(join(project, "cotal.yaml"), JSON.stringify(TEAM));
+  const [released, current] = versionsAt(scratchDirectory());
+  await released.up();
+  await released.json("team", "up");
+  const { token } = await last(released, "team", "secret", "web");
+  await released.json("down");
 
-    await current.up();
-    await current.json("team", "up");
-    await current.json("backup", "main", backup);
-    await current.json("down");
+  await current.up();
+  await current.json("team", "up");
+  await current.json("backup", "main", backup);
+  await current.json("down");
 
-    const [releasedAgain, restored] = versionsAt(scratchDirectory());
-    const report = await restored.json("restore", backup, "--port", String(await freePort()), "--keep-caller-tokens");
-    expect(report.at(-1)).toMatchObject({ kind: "caller-tokens", kept: [expect.stringMatching(/\.web$/)] });
-    await restored.up();
-    await restored.json("team", "up");
-    await restored.json("down");
-
-    await releasedAgain.up();
-    await releasedAgain.json("team", "up");
-    const { url } = await last(releasedAgain, "agent", "published");
-    expect(await clientOf(String(url), String(token)).httpStatus()).toBe(200);
-    await releasedAgain.json("down");
-    expect(await versionsAt(scratchDirectory())[0].restore(backup)).toMatchObject([{ kind: "restored" }]);
-  },
-);
+  const [, restored] = versionsAt(scratchDirectory());
+  const report = await restored.json("restore", backup, "--port", String(await freePort()), "--keep-caller-tokens");
+  expect(report.at(-1)).toMatchObject({ kind: "caller-tokens", kept: [expect.stringMatching(/\.web$/)] });
+  await restored.up();
+  await restored.json("team", "up");
+  const { url } = await last(restored, "agent", "published");
+  expect(await clientOf(String(url), String(token)).httpStatus()).toBe(200);
+});

@@ -1,11 +1,6 @@
-/** Version 0.8.0 and this checkout list and erase what the other has stored, also after going back and forth. */
-import { join } from "node:path";
+/** This checkout lists and erases what version 0.8.0 has stored, which had no index of requests. */
 import { expect, test } from "vitest";
-import { SEGMENT } from "../../services/delivery/requests/lookup/stream-index.ts";
-import { bucketOf } from "../../shared/core/broker/storage/bucket.ts";
-import { parseDotForm } from "../../shared/core/contract/principals.ts";
 import { searchStreams } from "../requests/erase/markers.ts";
-import { storeTickets } from "../requests/support/stored-history.ts";
 import { writeFiles } from "../support/changes/repository.ts";
 import { withDaemons } from "../support/programs/cli.ts";
 import { connectStoreObserver } from "../support/spaces/store-observer.ts";
@@ -13,7 +8,6 @@ import {
   CHECKOUT,
   type Cli,
   EIGHTH_RELEASE,
-  POLL,
   type Version,
   cliAt,
   hasRelease,
@@ -47,62 +41,38 @@ async function erase(cli: Cli, caller: string, customer: string) {
   return JSON.parse(stdout);
 }
 
-test.runIf(hasRelease)(
-  "requests of 0.8.0 are listed and erased, also those after a rollback",
-  { timeout: 900_000 },
-  async () => {
-    const [home, release] = [scratchDirectory(), await installRelease(EIGHTH_RELEASE)];
-    const running = async (version: Version, work: (cli: Cli, server: string) => Promise<void>) => {
-      const cli = cliAt(version, home);
-      const server = await cli.up(withDaemons());
-      await cli.json("actor", "grant", "holder", "--role", "triage");
-      const stopHolder = startHolder(version, home, server);
-      await work(cli, server);
-      await stopHolder();
-      await cli.json("down");
-    };
-    const openStore = (cli: Cli, server: string) => () => connectStoreObserver(cli.state, server);
-    const search = (cli: Cli, server: string, customer: string) =>
-      searchStreams({ openStore: openStore(cli, server) }, customer);
-    const [answered, open] = [[], []];
-    let caller = "";
-    const leaveOpen = async (cli: Cli) =>
-      open.unshift((await last(cli, "ask", "nobody", "waits", "--timeout", "1h")).id);
+test.runIf(hasRelease)("requests of 0.8.0 are listed and erased", { timeout: 900_000 }, async () => {
+  const [home, release] = [scratchDirectory(), await installRelease(EIGHTH_RELEASE)];
+  const running = async (version: Version, work: (cli: Cli, server: string) => Promise<void>) => {
+    const cli = cliAt(version, home);
+    const server = await cli.up(withDaemons());
+    await cli.json("actor", "grant", "holder", "--role", "triage");
+    const stopHolder = startHolder(version, home, server);
+    await work(cli, server);
+    await stopHolder();
+    await cli.json("down");
+  };
+  const openStore = (cli: Cli, server: string) => () => connectStoreObserver(cli.state, server);
+  const search = (cli: Cli, server: string, customer: string) =>
+    searchStreams({ openStore: openStore(cli, server) }, customer);
+  const [answered, open] = [[], []];
+  let caller = "";
+  const leaveOpen = async (cli: Cli) => open.unshift((await last(cli, "ask", "nobody", "waits", "--timeout", "1h")).id);
 
-    await running(release, async (cli) => {
-      answered.unshift((await ask(cli, "annx", "first")).id);
-      await ask(cli, "bobx", "first");
-      await leaveOpen(cli);
-      caller = String((await cli.json("task", "list"))[0]["sender"]);
-    });
-    await running(CHECKOUT, async (cli, server) => {
-      answered.unshift((await ask(cli, "annx", "second")).id);
-      await ask(cli, "bobx", "second");
-      const { nc, close } = await openStore(cli, server)();
-      await storeTickets(nc, parseDotForm(caller), SEGMENT.messages);
-      const cursors = async () =>
-        (await bucketOf({ store: nc, space: "main" }, "records").page({ filter: "reqcursor.*", limit: 10 })).rows.map(
-          ({ key }) => key,
-        );
-      const expected = ["index-dm", "index-request", "follow-request"].map((name) => `reqcursor.${name}`);
-      await expect.poll(cursors, POLL).toEqual(expect.arrayContaining(expected));
-      await close();
-    });
-    await running(release, async (cli, server) => {
-      answered.unshift((await ask(cli, "annx", "third")).id);
-      await leaveOpen(cli);
-      expect(await erase(cli, caller, "bobx")).toMatchObject({ removed: { requests: 2, files: 4 } });
-      expect(await search(cli, server, "bobx")).toEqual([]);
-      expect((await cli.run("doctor")).stdout).not.toMatch(/^error /m);
-      await cli.json("backup", "main", join(home, "backup"));
-    });
-    await running(CHECKOUT, async (cli, server) => {
-      expect(await idsOf(cli, "--status", "open")).toEqual(open);
-      expect(await idsOf(cli, "--thread", "annx-thread")).toEqual(answered);
-      const markers = (await search(cli, server, "annx")).map((line) => line.split(" ")[0]);
-      expect(markers).toEqual(expect.arrayContaining(["annx-first", "annx-second", "annx-third", "annx-filethird"]));
-      expect(await erase(cli, caller, "annx")).toMatchObject({ removed: { requests: 3, files: 6 } });
-      expect(await search(cli, server, "annx")).toEqual([]);
-    });
-  },
-);
+  await running(release, async (cli) => {
+    answered.unshift((await ask(cli, "annx", "first")).id);
+    await ask(cli, "bobx", "first");
+    await leaveOpen(cli);
+    caller = String((await cli.json("task", "list"))[0]["sender"]);
+  });
+  await running(CHECKOUT, async (cli, server) => {
+    answered.unshift((await ask(cli, "annx", "second")).id);
+    expect(await idsOf(cli, "--status", "open")).toEqual(open);
+    expect(await idsOf(cli, "--thread", "annx-thread")).toEqual(answered);
+    const markers = (await search(cli, server, "annx")).map((line) => line.split(" ")[0]);
+    expect(markers).toEqual(expect.arrayContaining(["annx-first", "annx-second", "annx-filefirst"]));
+    expect(await erase(cli, caller, "annx")).toMatchObject({ removed: { requests: 2, files: 4 } });
+    expect(await search(cli, server, "annx")).toEqual([]);
+    expect(await search(cli, server, "bobx")).not.toEqual([]);
+  });
+});

@@ -10,12 +10,11 @@ import { launcherPaths } from "../../shared/local/state-folder.ts";
 import { readCredsFile } from "../../shared/identity/keys/creds.ts";
 import { trustPaths } from "../../shared/identity/keys/folder.ts";
 import { healthChecks, spaceOfCheck } from "../../launcher/processes/readyz.ts";
-import { matching, withDaemons } from "../support/programs/cli.ts";
+import { withDaemons } from "../support/programs/cli.ts";
 import {
   CHECKOUT,
   type Cli,
   FIFTH_RELEASE,
-  FOURTH_RELEASE,
   POLL,
   cliAt,
   hasRelease,
@@ -49,32 +48,17 @@ function runProgram(cli: Cli, server: string) {
 const ANSWERED = { exitCode: 0, stdout: expect.stringContaining('"space":"lab"') };
 
 describe.skipIf(!hasRelease)("the SDK", { timeout: 600_000 }, () => {
-  test("of 0.4.0 wakes a space of that release, which has since gone to sleep", async () => {
-    const home = scratchDirectory();
-    const [released, upgraded] = [cliAt(await installRelease(FOURTH_RELEASE), home), cliAt(CHECKOUT, home)];
-    const oldServer = await released.up(DAEMONS);
-    await released.json("space", "add", "lab");
-    expect(await runProgram(released, oldServer)).toMatchObject(ANSWERED);
-    await released.json("down");
-
-    const server = await upgraded.up(DAEMONS);
-    await expectToFallAsleep(upgraded);
-    expect(await runProgram(released, server)).toMatchObject(ANSWERED);
-    expect(sleeping(upgraded)).toEqual([]);
-  });
-
-  test("of 0.5.0 wakes a space that went to sleep under that release, where it could not", async () => {
+  test("wakes a space that went to sleep under 0.5.0", async () => {
     const home = scratchDirectory();
     const [released, upgraded] = [cliAt(await installRelease(FIFTH_RELEASE), home), cliAt(CHECKOUT, home)];
-    const oldServer = await released.up(DAEMONS);
+    await released.up(DAEMONS);
     await released.json("space", "add", "lab");
     await expectToFallAsleep(released);
-    expect(await runProgram(released, oldServer)).toMatchObject({ exitCode: 1, stderr: matching(/unavailable/) });
     await released.json("down");
 
     const server = await upgraded.up(DAEMONS);
     expect(sleeping(upgraded)).toEqual(["lab"]);
-    expect(await runProgram(released, server)).toMatchObject(ANSWERED);
+    expect(await runProgram(upgraded, server)).toMatchObject(ANSWERED);
   });
 });
 

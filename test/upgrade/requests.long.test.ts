@@ -1,11 +1,10 @@
-/** Version 0.7.0 and this checkout continue each other's requests, threads, files and A2A tasks. */
+/** This checkout continues the requests, threads, files and A2A tasks of version 0.7.0. */
 import { cpSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { clientOf, messageOf, tokenIn } from "../a2a/support.ts";
 import { freePort } from "../support/broker/nats-server.ts";
 import { writeFiles } from "../support/changes/repository.ts";
-import { withDaemons } from "../support/programs/cli.ts";
 import { personaText } from "../support/spaces/managed-space.ts";
 import {
   CHECKOUT,
@@ -139,63 +138,4 @@ test.runIf(hasRelease)("the requests of 0.7.0 continue after an upgrade, and aft
   await restored.json("actor", "secret", "shop", "--out", "new.secret");
   await restored.json("run", "resume", work.runId);
   await expectWorkContinues(restored, server, work, "new.secret");
-});
-
-test.runIf(hasRelease)("0.7.0 runs on requests that are held for their turn, ended or erased", OPTIONS, async () => {
-  const home = scratchDirectory();
-  const release = await installRelease(SEVENTH_RELEASE);
-  const [current, released] = [cliAt(CHECKOUT, home), cliAt(release, home)];
-  const server = await current.up(withDaemons());
-  await current.json("actor", "grant", "holder", "--role", "triage");
-  await current.json("task", "limits", "triage", "--max-open-requests", "50");
-  const stopEarlierHolder = startHolder(CHECKOUT, home, server);
-  const privateRequest = ["triage", "private words", "--thread", "private", "--idempotency-key", "private"];
-  const [erased, failed] = [await ask(current, ...privateRequest), await ask(current, "triage", "fail")];
-  for (const id of [erased, failed]) await statusOf(current, id, "--wait");
-  await stopEarlierHolder();
-  expect(await current.run("task", "erase", erased, "--yes")).toMatchObject({
-    stdout: expect.stringMatching(/1 request/),
-  });
-  const texts = ["one", "two", "three", "four", "five"];
-  const open: string[] = [];
-  for (const text of texts) open.push(await ask(current, "triage", text));
-  const cancelled = await ask(current, "triage", "cancelled");
-  await current.json("task", "cancel", cancelled);
-  await current.json("backup", "main", join(home, "backup"));
-  // Only two of a caller's requests are in the role's queue. The others are held in their rows.
-  expect(
-    readFileSync(join(home, "backup", "task.jsonl"), "utf8")
-      .trim()
-      .split("\n"),
-  ).toHaveLength(2);
-  await current.json("down");
-
-  const expectEndsKept = async (cli: Cli) => {
-    expect(await statusOf(cli, failed)).toMatchObject({ state: "failed", text: "out of stock" });
-    expect(await statusOf(cli, cancelled)).toMatchObject({ state: "cancelled" });
-    const status = await statusOf(cli, erased);
-    expect(status).toMatchObject({ id: erased });
-    expect(JSON.stringify(status)).not.toContain("private words");
-  };
-  const expectReleaseContinues = async (cli: Cli) => {
-    const stopHolder = startHolder(release, cli.home, await cli.up(withDaemons()));
-    await expectEndsKept(cli);
-    for (const [index, id] of open.entries())
-      expect(await statusOf(cli, id, "--wait")).toMatchObject({ state: "answered", text: texts[index] });
-    expect(await last(cli, "ask", "triage", "new", "--thread", "private", "--wait")).toMatchObject({ text: "new" });
-    expect((await stopHolder()).toSorted()).toEqual([...texts, "new"].toSorted());
-    await expectHealthy(cli);
-    await cli.json("down");
-  };
-  await expectReleaseContinues(released);
-  const restored = cliAt(release, scratchDirectory());
-  await restored.restore(join(home, "backup"));
-  await expectReleaseContinues(restored);
-
-  // The rows that 0.7.0 has ended still have this version's fields, which must not use up the caller's turns.
-  const stopHolder = startHolder(CHECKOUT, home, await current.up(withDaemons()));
-  await expectEndsKept(current);
-  expect(await statusOf(current, open[4])).toMatchObject({ state: "answered", text: "five" });
-  expect(await last(current, "ask", "triage", "later", "--wait")).toMatchObject({ text: "later" });
-  expect(await stopHolder()).toEqual(["later"]);
 });

@@ -8,6 +8,7 @@ import { withDaemons } from "../support/programs/cli.ts";
 import {
   CHECKOUT,
   FIFTH_RELEASE,
+  SEVENTH_RELEASE,
   SIXTH_RELEASE,
   type Version,
   cliAt,
@@ -17,7 +18,6 @@ import {
   scratchDirectory,
 } from "./release.ts";
 
-const SEVENTH_RELEASE = "ebe3e48a";
 const NOTES = "com.example.notes";
 
 /** Starts the space in `home`, and the service with the same version's SDK. */
@@ -79,48 +79,33 @@ describe.runIf(hasRelease)("a service's caller", { timeout: 600_000 }, () => {
 
     const upgraded = await startVersion(CHECKOUT, home, "--owner-only");
     expect(upgraded.warnings).not.toContain("pass-on");
-    await released.json("service", "allow", NOTES, "early");
+    await upgraded.json("service", "allow", NOTES, "early");
     expect([await upgraded.callWrites("early"), await upgraded.runWrites("early")]).toEqual([true, false]);
     expect(await upgraded.usableModes("early")).toEqual(["owner"]);
     await upgraded.json("service", "pass-on", NOTES, "on", "early");
     expect(await upgraded.runWrites("early")).toBe(true);
   });
 
-  test("keeps its access under 0.7.0, and its history shows that release's changes and survives a backup", async () => {
-    const [home, release] = [scratchDirectory(), await installRelease(SEVENTH_RELEASE)];
-    const current = await startVersion(CHECKOUT, home);
-    for (const actor of ["kept", "dropped"]) await current.addCaller(actor);
-    // The release's client sends its own schema digests.
-    for (const args of [["list"], ["callers", NOTES]])
-      expect(await cliAt(release, home).json("service", ...args)).not.toEqual([]);
-    await cliAt(release, home).json("endpoint", "assign", "com.example.other", "--owner", "me");
-    await current.stop();
-
-    const released = await startVersion(release, home);
-    expect(await released.callWrites("kept")).toBe(true);
-    await released.json("service", "disallow", NOTES, "dropped");
+  test("of 0.7.0 keeps its access, and its history survives a backup", async () => {
+    const home = scratchDirectory();
+    const released = await startVersion(await installRelease(SEVENTH_RELEASE), home);
+    await released.addCaller("kept");
     await released.stop();
 
     const upgraded = await startVersion(CHECKOUT, home);
-    const history = await upgraded.json("service", "callers", NOTES, "--history");
-    const granted = { by: expect.stringMatching(/\.cli$/) };
-    expect(history).toMatchObject([
-      { state: "ended", cause: "removed", granted },
-      { state: "active", granted },
-    ]);
-    expect(history[0]).not.toHaveProperty("ended");
+    expect(await upgraded.callWrites("kept")).toBe(true);
+    await upgraded.addCaller("later");
     await upgraded.json("service", "revoke", NOTES);
     const backup = join(home, "backup");
     await upgraded.json("backup", "main", backup);
 
-    await cliAt(release, scratchDirectory()).restore(backup);
     const restored = cliAt(CHECKOUT, scratchDirectory());
     await restored.restore(backup);
     await restored.up(withDaemons());
     expect(await restored.json("service", "list", "--operator")).toMatchObject([{ revocation: { cause: "owner" } }]);
     expect(await restored.json("service", "callers", NOTES, "--history", "--operator")).toMatchObject([
-      { cause: "removed", granted },
-      { cause: "service-revoked", granted },
+      { cause: "service-revoked" },
+      { cause: "service-revoked" },
     ]);
   });
 
@@ -147,10 +132,5 @@ describe.runIf(hasRelease)("a service's caller", { timeout: 600_000 }, () => {
     expect(await upgraded.json("service", "pass-on", NOTES, "off", "--operator")).toHaveLength(2);
     expect([await upgraded.callWrites("late"), await upgraded.runWrites("late")]).toEqual([true, false]);
     expect((await upgraded.run("doctor")).stderr).not.toContain("pass-on");
-
-    // The release can still read what this version has stored.
-    await upgraded.json("actor", "grant", "late", "--capability", "run,any-target");
-    await upgraded.stop();
-    expect(await (await startVersion(release, home)).callWrites("late")).toBe(true);
   });
 });

@@ -6,7 +6,8 @@ import { textsOf, withDaemons } from "../support/programs/cli.ts";
 import {
   CHECKOUT,
   type Cli,
-  LAST_TWO_RELEASES,
+  FIFTH_RELEASE,
+  NEWEST_RELEASE,
   POLL,
   cliAt,
   hasRelease,
@@ -17,7 +18,7 @@ import {
 
 const sleepingIn = async (cli: Cli) => (await last(cli, "status"))?.["sleeping"] ?? [];
 
-test.runIf(hasRelease).each(LAST_TWO_RELEASES)(
+test.runIf(hasRelease).each([FIFTH_RELEASE, NEWEST_RELEASE])(
   "a space that slept under %s wakes with its messages after an upgrade",
   async (commit) => {
     const home = scratchDirectory();

@@ -23,7 +23,7 @@ test.runIf(hasRelease)(
 
     const upgraded = cliAt(CHECKOUT, home, released.project, { COTAL_WITHOUT: "" });
     await upgraded.up();
-    await released.json("send", "general", "after", ...LEAD);
+    await upgraded.json("send", "general", "after", ...LEAD);
     expect(textsOf(await upgraded.json("history", "general", ...LEAD))).toEqual(["before", "after"]);
     expect((await upgraded.run("send", "secret", "no", ...LEAD)).stderr).toContain("may not");
     await upgraded.json("deprovision", "acme.leaver");
@@ -51,7 +51,7 @@ test.runIf(hasRelease)(
     expect(await last(upgraded, "mint", "--renew", "lead.creds")).toMatchObject({ uid: minted?.["uid"] });
     for (const command of commands) await upgraded.json(...command);
     expect(await upgraded.json("ps", ...LEAD)).toContainEqual(expect.objectContaining({ name: "scribe" }));
-    await released.json("send", "general", "with the renewed file", ...LEAD);
+    await upgraded.json("send", "general", "with the renewed file", ...LEAD);
     expect(await upgraded.run("doctor")).toMatchObject({ exitCode: 0 });
   },
   600_000,

@@ -4,7 +4,7 @@ import { RELEASES, hasRelease } from "./release.ts";
 import { expectStoredDataOpens } from "./stored-data.ts";
 
 test.runIf(hasRelease).each(RELEASES)(
-  "a state directory, a backup and a client of %s work with this version (static auth)",
+  "a state directory and a backup of %s work with this version (static auth)",
   (release) => expectStoredDataOpens(release, "static"),
   900_000,
 );

@@ -3,7 +3,7 @@ import { FIRST_RELEASE, hasRelease } from "./release.ts";
 import { expectStoredDataOpens } from "./stored-data.ts";
 
 test.runIf(hasRelease)(
-  `a state directory, a backup and a client of ${FIRST_RELEASE} work with this version (user auth)`,
+  `a state directory and a backup of ${FIRST_RELEASE} work with this version (user auth)`,
   () => expectStoredDataOpens(FIRST_RELEASE, "user"),
   900_000,
 );

@@ -1,4 +1,4 @@
-/** Messages and identities that a release stored open in this version, and the release's clients still work. */
+/** Messages and identities that a release stored open in this version. */
 import { copyFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";
@@ -55,9 +55,6 @@ export async function expectStoredDataOpens(release: string, auth: string) {
   const server = await upgraded.up();
   await expectComplete(upgraded, bob);
   expect(await upgraded.json("serving", "publish", "jobs", "com.example.jobs")).toMatchObject([{ revision: 1 }]);
-  await released.json("dm", bob, "from an old client", "--as", "alice");
-  await upgraded.json("dm", bob, "to an old client", "--as", "alice");
-  expect(await receive(released, 2)).toEqual(["from an old client", "to an old client"]);
   if (auth === "user") await expectActionRuns(upgraded, server, bob);
   expect(await upgraded.json("limits", "set", "work", "--age", "1d")).toMatchObject([
     { work: { retentionSeconds: 86_400 } },

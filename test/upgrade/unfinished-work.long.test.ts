@@ -1,9 +1,10 @@
+/** The first release has no agents or runs. The later ones are in two files, so that they can run side by side. */
 import { test } from "vitest";
-import { FIFTH_RELEASE, FOURTH_RELEASE, SECOND_RELEASE, SIXTH_RELEASE, hasRelease } from "./release.ts";
+import { RELEASES, hasRelease } from "./release.ts";
 import { expectWorkContinues } from "./unfinished-work.ts";
 
-test.runIf(hasRelease).each([SECOND_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE, SIXTH_RELEASE])(
-  "the work in a state directory and a backup of %s continues, and its CLI still works",
+test.runIf(hasRelease).each(RELEASES.slice(1, 5))(
+  "the work in a state directory and a backup of %s continues",
   (release) => expectWorkContinues(release),
   900_000,
 );

@@ -8,8 +8,8 @@ import { type Item, including, matching, textsOf } from "../support/programs/cli
 import {
   CHECKOUT,
   type Cli,
+  NEWEST_RELEASE,
   POLL,
-  SECOND_RELEASE,
   approvalFrom,
   cliAt,
   installRelease,
@@ -174,18 +174,11 @@ async function expectPrunes(cli: Cli, { runId }: Stored) {
   await expect.poll(finished, POLL).toMatchObject({ state: "succeeded", error: { code: "expired" } });
 }
 
-/** A host from before budgets must not run a program without its limit. */
-async function expectBudgetRefused(cli: Cli) {
-  const budgeted = await cli.run("run", "start", "report.js", "--budget", "1h");
-  expect(budgeted).toMatchObject({ exitCode: 1, stderr: matching(/too old for workflow run-start with budget/) });
-}
-
 export async function expectWorkContinues(commit: string) {
   const [home, saved] = [scratchDirectory(), scratchDirectory()];
   const release = await installRelease(commit);
   const released = cliAt(release, home);
   const stored = await populate(released, await released.up());
-  if (commit === SECOND_RELEASE) await expectBudgetRefused(cliAt(CHECKOUT, home));
   await released.json("backup", "main", join(saved, "backup"));
   await released.json("down");
   // The manual tells operators to save the manager's data with a backup.
@@ -205,7 +198,7 @@ export async function expectWorkContinues(commit: string) {
   await expectServed(upgraded);
   expect(await upgraded.run("doctor")).toMatchObject({ exitCode: 0 });
   renameSync(moved, release.root);
-  await expectClientWorks(released);
+  if (commit === NEWEST_RELEASE) await expectClientWorks(released);
   await expectPrunes(upgraded, stored);
   await stop();
   await upgraded.json("down");

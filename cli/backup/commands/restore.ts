@@ -41,6 +41,8 @@ import { type Target, resolveTarget, stateOf } from "../../core/connection/targe
 import { table } from "../../core/output/text.ts";
 import { provideBroker } from "../../spaces/provide-broker.ts";
 import { examples } from "../../core/output/help.ts";
+import { DATA_FORMAT } from "../../../shared/daemon/migrations/versions.ts";
+import { assertBackupNotNewer } from "../migrations/data-versions.ts";
 
 type RestoreOptions = {
   readonly port?: number;
@@ -74,6 +76,7 @@ async function restore(invocation: Invocation<RestoreOptions>, path = ""): Promi
   const { options, out } = invocation;
   const folder = resolve(path);
   const manifest = readManifest(folder);
+  assertBackupNotNewer(manifest);
   if (options.space !== undefined && options.space !== manifest.space) {
     throw new UsageError(`the backup is of space ${manifest.space}, but --space is ${options.space}`, {
       next: "remove --space; a restore cannot rename a space",
@@ -106,7 +109,8 @@ async function restore(invocation: Invocation<RestoreOptions>, path = ""): Promi
     const port = options.port ?? readSavedSettings(state)?.port ?? DEFAULT_PORT;
     await provideBroker(out);
     const result = await withBroker(state, port, (server) => restoreData(invocation, server, backup));
-    writeSavedSettings(state, { v: 1, port, auth: readSavedSettings(state)?.auth ?? manifest.auth });
+    // The directory's other spaces keep their format, so that `cotal up` backs them up before it migrates them.
+    writeSavedSettings(state, { v: 1, auth: manifest.auth, format: DATA_FORMAT, ...readSavedSettings(state), port });
     printReport(out, backup, result);
     out.note(`Start the space with cotal up --space ${manifest.space} --state ${state}, then run cotal doctor.`);
     return Exit.Done;

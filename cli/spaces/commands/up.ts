@@ -32,7 +32,6 @@ import { DEFAULT_SPACE, spaceOf, stateOf } from "../../core/connection/target.ts
 import { oneLine } from "../../core/output/text.ts";
 import { provideBroker } from "../provide-broker.ts";
 import { examples } from "../../core/output/help.ts";
-import { predatesProjects } from "../../../shared/local/compat.ts";
 
 /** How long to wait for a process that holds the lock but is not starting the services, such as a restore. */
 const JOIN_TIMEOUT_MS = 60_000;
@@ -43,6 +42,7 @@ type UpOptions = {
   readonly open?: boolean;
   readonly without?: readonly string[];
   readonly personas?: string;
+  readonly backup: boolean;
   readonly detach?: boolean;
   readonly quiet?: boolean;
 };
@@ -63,6 +63,7 @@ export function registerUp(program: Command): void {
         .argParser(parseOptionalDaemons),
     )
     .option("--personas <dir>", "directory of persona files (default: .cotal/agents)", parsePersonaDirectory)
+    .option("--no-backup", "after an upgrade, do not copy the state directory before migrating its data")
     .option("--quiet", "do not print the progress of the start, but still print warnings")
     .option("--detach", "run in the background; stop with cotal down");
   handle<UpOptions>(command, up);
@@ -81,6 +82,7 @@ async function up({ options, out }: Invocation<UpOptions>): Promise<void> {
     auth: parseAuthMode(options),
     without: options.without,
     personas: options.personas,
+    backup: options.backup,
   };
   if (runningStack(launchOptions.state) === undefined) await provideBroker(out);
   const mayBeUpgrade = knownSpaces(launchOptions.state).length > 0;
@@ -170,10 +172,6 @@ async function joinRunning({ state, port, auth, space, personas }: BackgroundOpt
   const exists = stack.auth === "open" ? selected === stack.space : knownSpaces(state).includes(selected);
   if (!exists) throw alreadyRunningError(state);
   warnOfUnusedSettings(out, state, personas);
-  if (predatesProjects(stack)) {
-    const message = "an earlier version started the space, so its agents work where that cotal up was run";
-    warn(out, message, "run cotal down and cotal up to give each project a space");
-  }
   const ms = isAdded || hasWoken ? Math.round(performance.now() - startedAt) : 0;
   return { server: stack.server, port: stack.port, space: selected, auth: stack.auth, state, ms };
 }
@@ -256,6 +254,13 @@ function printEvent(out: Output, event: StackEvent): void {
       break;
     case "warning":
       announce(out, event, `Warning: ${event.message}; ${event.next}`);
+      break;
+    case "backed-up":
+      announce(
+        out,
+        event,
+        `Copied the previous version's data to ${event.folder}. Delete that once you need not go back.`,
+      );
       break;
     case "stopping":
       out.note("Stopping. Press Ctrl-C again to force it.");

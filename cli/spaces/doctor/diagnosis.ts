@@ -61,6 +61,7 @@ import { BUILDS_CHECK, buildFindings } from "./mixed-builds.ts";
 import { ROLLOUT_CHECK, rolloutFindings } from "./unfinished-rollout.ts";
 import { WEBSOCKET_CHECK, websocketFindings } from "./websocket.ts";
 import { BROKER_CHECK, type BrokerFaults, findBrokerFaults } from "./broker-faults.ts";
+import { stateCopyNotes } from "./state-copies.ts";
 
 export type Diagnosis = {
   readonly findings: readonly Finding[];
@@ -316,7 +317,7 @@ async function checkBinary(): Promise<Results> {
   return versionNotes(await brokerVersion(findBroker(process.env)));
 }
 
-async function checkProcesses({ state }: Target): Promise<readonly Finding[]> {
+async function checkProcesses({ state }: Target): Promise<Results> {
   const status = await stackStatus(state);
   switch (status.kind) {
     case "none":
@@ -331,7 +332,7 @@ async function checkProcesses({ state }: Target): Promise<readonly Finding[]> {
         },
       ];
     case "running":
-      return status.children.flatMap((child) => childFindings(state, child));
+      return [...status.children.flatMap((child) => childFindings(state, child)), ...stateCopyNotes(state)];
   }
 }
 

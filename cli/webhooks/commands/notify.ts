@@ -29,7 +29,6 @@ import { startClientProcess } from "../process.ts";
 import { issueIdentity, needsOwnIdentity } from "../identity.ts";
 import { OWN_ACTOR } from "../../../shared/local/sign-in/sign-in.ts";
 import { CapabilityName } from "../../../shared/endpoints/contract/wire/capabilities.ts";
-import { isOriginalType } from "../compat.ts";
 
 type SetOptions = {
   readonly event?: string[];
@@ -118,8 +117,7 @@ async function set(invocation: Invocation<SetOptions>): Promise<void> {
   const settings: WebhookSettings = {
     url: url.href,
     since,
-    events: events.data?.filter(isOriginalType),
-    addedEvents: events.data?.filter((type) => !isOriginalType(type)),
+    events: events.data,
     omitsDeclined,
     actor,
     console: options.console,

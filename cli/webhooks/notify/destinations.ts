@@ -18,14 +18,13 @@ import { isHeld, readSecret, readStored } from "../files.ts";
 import { standardHeaders } from "../signatures.ts";
 import { type ConsoleLink, consoleLink } from "./console-link.ts";
 import { EVENT_TYPES, type Event, type EventChoice } from "./events.ts";
+import { withAddedEvents } from "../migrations/added-types.ts";
 
 export const WebhookSettings = z.object({
   url: z.url(),
   /** When it was first set. Runs that ended earlier are not reported. */
   since: z.number(),
   events: z.array(z.enum(EVENT_TYPES)).optional(),
-  /** The chosen types that version 0.6.0 would reject in `events`. */
-  addedEvents: z.array(z.string()).optional(),
   omitsDeclined: z.boolean().optional(),
   actor: z.string().optional(),
   console: z.string().optional(),
@@ -50,7 +49,7 @@ const DISCORD_MAX_LENGTH = 2000;
 const DISCORD_SUPPRESS_EMBEDS = 4;
 
 export const readWebhook = (location: SpaceLocation): WebhookSettings | undefined =>
-  readStored(webhookPaths(location).webhook, WebhookSettings);
+  readStored(webhookPaths(location).webhook, z.preprocess(withAddedEvents, WebhookSettings));
 
 export function destinationsOf(location: SpaceLocation, hasDesktop = usesDesktop(location)): Destination[] {
   const webhook = readWebhook(location);
@@ -97,8 +96,7 @@ function webhookDestination(location: SpaceLocation, settings: WebhookSettings):
     const secret = readSecret(webhookPaths(location).secret, "standard");
     return post(url, standardHeaders(secret, id, body, Date.now()), body, signal);
   };
-  const { since, addedEvents = [], omitsDeclined } = settings;
-  const events = settings.events === undefined ? EVENT_TYPES : [...settings.events, ...addedEvents];
+  const { since, events = EVENT_TYPES, omitsDeclined } = settings;
   return { name: "webhook", label: `the webhook at ${new URL(settings.url).host}`, since, events, omitsDeclined, send };
 }
 

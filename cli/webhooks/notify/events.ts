@@ -14,10 +14,14 @@ import { redactText } from "../../../shared/daemon/process/redact.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import type { RunSummary, Schedule } from "../../../shared/workflows/contract/shapes.ts";
 import { agentLabel } from "../../../shared/agents/contract/persona-label.ts";
-import { ORIGINAL_TYPES } from "../compat.ts";
 
 export const EVENT_TYPES = [
-  ...ORIGINAL_TYPES,
+  "approval.requested",
+  "run.completed",
+  "run.failed",
+  "run.declined",
+  "run.paused",
+  "agent.paused",
   "run.stuck",
   "run.cleanup_failed",
   "schedule.failing",

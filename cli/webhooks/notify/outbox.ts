@@ -17,16 +17,12 @@ import { writePrivate } from "../../../shared/identity/keys/folder.ts";
 import { readStored } from "../files.ts";
 import type { Destination, Failure } from "./destinations.ts";
 import { Event, chosenEvent } from "./events.ts";
-import { isOriginalType } from "../compat.ts";
+import { withAddedType } from "../migrations/added-types.ts";
 
-/** `addedType` overrides the event's type, which is then `test`, so that version 0.6.0 can read the file. */
-const Queued = z.object({ id: z.string(), queuedAt: z.number(), event: Event, addedType: z.string().optional() });
+const Queued = z.preprocess(withAddedType, z.object({ id: z.string(), queuedAt: z.number(), event: Event }));
 type Queued = z.infer<typeof Queued>;
 
-function toQueued(event: Event): Queued {
-  const queued = { id: newId(), queuedAt: Date.now(), event };
-  return isOriginalType(event.type) ? queued : { ...queued, event: { ...event, type: "test" }, addedType: event.type };
-}
+const toQueued = (event: Event): Queued => ({ id: newId(), queuedAt: Date.now(), event });
 
 const OutboxState = z.object({
   /** Identifies the settings. A destination that was removed and set again starts afresh. */
@@ -122,11 +118,10 @@ export class Outbox {
     }
   }
 
-  async #send({ id, event, addedType }: Queued, others: number, signal: AbortSignal): Promise<Failure | undefined> {
+  async #send({ id, event }: Queued, others: number, signal: AbortSignal): Promise<Failure | undefined> {
     const summary = others === 0 ? event.summary : `${event.summary} There are ${others} more notifications.`;
-    const type = Event.shape.type.safeParse(addedType).data ?? event.type;
     try {
-      return await this.#destination.send(id, { ...event, type, summary }, signal);
+      return await this.#destination.send(id, { ...event, summary }, signal);
     } catch (thrown) {
       return { reason: toCotalError(thrown).message };
     }

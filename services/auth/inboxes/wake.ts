@@ -1,6 +1,6 @@
 /**
  * Keeps an inbox awake for as long as a new token is valid. An idle inbox can be read at once, and the monitor gives it
- * its replicas back. An inbox that was restored from a backup, or that version 0.6.0 put to sleep, first needs consumers.
+ * its replicas back. An inbox that was restored from a backup first needs consumers.
  *
  * Invariants
  * 1. A token that can read an inbox is handed out only after `keepAwake` has resolved for its expiry.

@@ -110,7 +110,7 @@ export async function requireRun(ledger: LedgerStore, actor: string) {
   const lists: RunCeiling = {
     allowSubscribe: intersectChannelLists(ceiling.allowSubscribe, starter.allowSubscribe),
     allowPublish: intersectChannelLists(ceiling.allowPublish, starter.allowPublish),
-    // A ceiling that 0.6.0 stored can have `any-target`, which that version did not know.
+    // A stored ceiling can list a personal capability such as `any-target`, but no run may use one.
     capabilities: intersectCapabilities(withoutPersonal(ceiling.capabilities), starter.capabilities),
     role: ceiling.role === starter.role ? ceiling.role : undefined,
   };

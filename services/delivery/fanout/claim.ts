@@ -69,7 +69,7 @@ async function findMarker(options: GroupWriterOptions, stopping: AbortSignal): P
     stopping.throwIfAborted();
     const { row } = await readMarker(nc, { space, group: 0 });
     if (row !== undefined && !matchesGroupCount(row, groups)) throw groupCountChanged(options);
-    if (row?.of !== undefined) return found;
+    if (row !== undefined) return found;
     await sleep(POLL_MS, undefined, { signal: stopping });
   }
 }
@@ -84,7 +84,7 @@ function groupCountChanged({ group, groups }: GroupWriterOptions): CotalError {
 
 /** A new group starts at the end of CHAT. One that lost its marker starts where its earliest member joined. */
 async function initialRow(options: GroupWriterOptions, memberCache: MemberCache): Promise<MarkerRow> {
-  const { nc, space, instanceId } = options;
+  const { nc, space, groups, instanceId } = options;
   const { lastSeq } = await streamState(nc, spaceNames(space).chat);
   await memberCache.refresh();
   await rewindMemberships(options, memberCache, 0);
@@ -92,5 +92,5 @@ async function initialRow(options: GroupWriterOptions, memberCache: MemberCache)
   // There are no copies to sweep yet.
   for (const lifecycle of memberCache.toSweep) memberCache.swept(lifecycle);
   const sequence = cursors.reduce((least, join) => Math.min(least, join), lastSeq);
-  return { v: 1, sequence, acl: memberCache.aclSeq(), by: instanceId };
+  return { v: 1, sequence, acl: memberCache.aclSeq(), of: groups, by: instanceId };
 }

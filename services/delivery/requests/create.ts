@@ -23,7 +23,7 @@ import {
   requestIdFor,
 } from "../../../shared/requests/contract/requests.ts";
 import { filesIn, isControlPart } from "../../../shared/requests/contract/status.ts";
-import { NO_ANSWER_MATCHES, type RequestRow } from "../../../shared/requests/rows.ts";
+import { type RequestRow } from "../../../shared/requests/rows.ts";
 import type { Changed } from "./apply.ts";
 import { MAX_WRITE_ATTEMPTS, type RequestContext, readRequest, readRequestByRef, writeRequest } from "./context.ts";
 import { confirmPublication } from "./health/publications.ts";
@@ -140,7 +140,7 @@ async function newRequest(context: RequestContext, args: NewRequest, caller: Cal
     to,
     recipientUid,
     thread,
-    schema: jsonSchema === undefined ? schema : NO_ANSWER_MATCHES,
+    schema,
     jsonSchema,
     digest: canonicalDigest([
       to,

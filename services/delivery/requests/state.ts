@@ -17,7 +17,6 @@ export function phaseOf(request: RequestRow): Phase {
 export function lastOpenPhaseOf({ agent, stoppedAt, isAcknowledged, route, heldFor }: RequestRow): Phase {
   if (agent !== undefined) return stoppedAt === undefined ? "working" : "stopped";
   if (isAcknowledged === true) return "delivered";
-  // A process of version 0.7.0 routes a held request without clearing `heldFor`.
   if (route !== undefined) return "routed";
   return heldFor === undefined ? "new" : "held";
 }

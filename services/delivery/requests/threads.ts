@@ -16,7 +16,6 @@ import {
   threadKey,
 } from "../../../shared/requests/rows.ts";
 import { apply } from "./apply.ts";
-import { conversationOfOldRow } from "./compat.ts";
 import { MAX_WRITE_ATTEMPTS, type RequestContext, readRequest } from "./context.ts";
 import { sendRequest } from "./send.ts";
 import { endRequest, settle } from "./settle.ts";
@@ -143,7 +142,7 @@ async function readSettled(
 function conversationAfter(request: RequestRow, thread: ThreadRow): Partial<ThreadRow> {
   const { end, agent, agentUid, startedAt, conversation } = request;
   if (isAnswered(request)) {
-    const answeredIn = conversation ?? conversationOfOldRow(request, thread);
+    const answeredIn = conversation ?? request.messageId;
     return {
       agent,
       agentUid,

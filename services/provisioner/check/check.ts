@@ -2,11 +2,9 @@
 import { eachPage } from "../../../shared/core/async/each-page.ts";
 import { type Drift, streamState, verifyConsumer, verifyStreams } from "../../../shared/core/broker/streams/ensure.ts";
 import { spaceStreams } from "../../../shared/core/broker/streams/resources.ts";
-import { isUpgrade } from "../../../shared/core/broker/streams/upgrade.ts";
 import { protocolFindings } from "../../../shared/spaces/protocol-findings.ts";
 import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import { registryPage } from "../../../shared/endpoints/server/registry.ts";
-import { provisionerRestartCommand } from "../../../shared/core/keys/deployment.ts";
 import type { SpaceContext } from "../context.ts";
 import { disk } from "./disk.ts";
 import { endpointGates } from "./endpoint-gates.ts";
@@ -86,20 +84,18 @@ const isMissing = ({ field }: Drift): boolean => field === "stream";
 /** The missing streams share one finding, because they usually have one cause, such as an emptied store. */
 function shapeFindings(space: string, drift: readonly Drift[]): Finding[] {
   const lost = drift.filter(isMissing).map(({ stream }) => stream);
-  const changed = drift.filter((each) => !isMissing(each)).map((each) => driftFinding(space, each));
+  const changed = drift.filter((each) => !isMissing(each)).map(driftFinding);
   if (lost.length === 0) return changed;
   return [{ check: "store shape", level: "error", ...describeLoss(space, lost) }, ...changed];
 }
 
-function driftFinding(space: string, drift: Drift): Finding {
+function driftFinding(drift: Drift): Finding {
   const { stream } = drift;
   return {
     check: "store shape",
     level: "error",
     message: differs(stream, drift),
-    next: isUpgrade(space, drift)
-      ? `an earlier version created it; run ${provisionerRestartCommand()} to upgrade it`
-      : "stop the daemons, revert the setting with nats stream edit as a store account user, and start them again",
+    next: "stop the daemons, revert the setting with nats stream edit as a store account user, and start them again",
   };
 }
 

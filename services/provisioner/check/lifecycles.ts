@@ -7,7 +7,6 @@ import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { retry } from "../../../shared/core/async/retry.ts";
 import { isUnreachable } from "../../../shared/core/contract/errors.ts";
 import { inboxOwnerOf, readInbox } from "../../../shared/messaging/server/inbox-state.ts";
-import { provisionerRestartCommand } from "../../../shared/core/keys/deployment.ts";
 import { consumersOf } from "../../../shared/core/broker/consumers/list.ts";
 import { type Drift, consumerDrift } from "../../../shared/core/broker/streams/ensure.ts";
 import { isStartDrift } from "../../../shared/messaging/server/lifecycle-durables.ts";
@@ -25,7 +24,6 @@ import {
   dmConsumer,
   roleConsumer,
 } from "../../../shared/core/broker/consumers/durables.ts";
-import { isOldBatchLimit } from "../../../shared/core/compat.ts";
 
 const PAGE = 500;
 const GATE_CONCURRENCY = 64;
@@ -119,15 +117,7 @@ function checkDurables(
     }
     const drift = consumerDrift(spec, state.config).filter((difference: Drift) => !isStartDrift(difference));
     return [
-      ...drift.map((difference) =>
-        isOldBatchLimit(difference)
-          ? warning(
-              "durable",
-              `${spec.name} in ${spec.stream} refuses batch pulls, which clients other than the SDK use`,
-              `an earlier version created it; run ${provisionerRestartCommand()} to upgrade it`,
-            )
-          : error("durable", differs(`${spec.name} in ${spec.stream}`, difference), next),
-      ),
+      ...drift.map((difference) => error("durable", differs(`${spec.name} in ${spec.stream}`, difference), next)),
       ...checkStuck(who, spec, state),
     ];
   });

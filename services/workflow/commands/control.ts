@@ -16,7 +16,7 @@ import { latestRun } from "../store/chains.ts";
 import { appendSignal, countSignals } from "../store/signals.ts";
 import { readJournal } from "../store/journal-reader.ts";
 import { requireRun } from "./access.ts";
-import { type Asked, skipQuestion, skippedError, unintendedQuestions } from "./side-questions.ts";
+import { type Asked, assertNoSideQuestion } from "./side-questions.ts";
 import { BUDGET_STEP } from "../../../shared/workflows/contract/budget.ts";
 
 export { assertUnfinished };
@@ -36,11 +36,9 @@ export async function answerRun(host: HostContext, caller: Caller, args: AnswerA
   const row = await requireRun(host, caller, runId, "review");
   if (row.end?.state === "cancelled" || row.end?.continuedAs !== undefined) assertUnfinished(row);
   // `step` is a checkpoint's key or name. Without it, every checkpoint matches.
-  const matching: Asked[] = [...foldJournal((await readJournal(host.store, runId)).entries)].filter(
+  const asked: Asked[] = [...foldJournal((await readJournal(host.store, runId)).entries)].filter(
     ([key, entry]) => takesAnswer(entry) && [undefined, key, entry.name].includes(step),
   );
-  const unintended = step === undefined ? await unintendedQuestions(host, row, matching, value) : [];
-  const asked = matching.filter((each) => !unintended.includes(each));
   const open = asked.filter(isOpen);
   const budget = step === undefined || step === BUDGET_STEP ? await openQuestion(host, row) : undefined;
   if (budget !== undefined && open.length === 0) {
@@ -59,11 +57,7 @@ export async function answerRun(host: HostContext, caller: Caller, args: AnswerA
   if (open.length > 1) {
     throw badRequest(`${open.length} checkpoints are open`, `name one by its key, such as ${open[0]?.[0]}`);
   }
-  const [, sideQuestion] = unintended.find(isOpen) ?? [];
-  if (open.length === 0 && sideQuestion !== undefined) {
-    await skipQuestion(host, await tokenOf(host, runId, sideQuestion), sideQuestion.name, caller);
-    throw skippedError(runId, sideQuestion.name);
-  }
+  if (step === undefined && open[0] !== undefined) await assertNoSideQuestion(host, row, open[0]);
   // For a settled checkpoint, the provisioner's error says who answered it or that it expired.
   const [key, entry] = open[0] ?? asked.at(-1) ?? [];
   if (key === undefined || entry === undefined) throw noCheckpoint(runId);

@@ -24,7 +24,7 @@ import { isRejection } from "../effects/failures.ts";
 import { latestRun } from "../store/chains.ts";
 import { type Change, DELETED, StoredSchedule, addFailure, updateSchedule } from "../store/schedules.ts";
 import { accessOf } from "./access.ts";
-import { markedSource, readMarks } from "./source-marks.ts";
+import { LANGUAGE_VERSION } from "../../../shared/workflows/language/pins.ts";
 import { DEFAULT_NAME, checkInput, startRun } from "./start.ts";
 import { isOverQuota } from "../../../shared/daemon/retention.ts";
 
@@ -33,13 +33,13 @@ const MAX_PER_OWNER = 100;
 /** `args.schedule` is the schedule's name, and `args.name` is the name of the program that it runs. */
 export async function setSchedule(host: HostContext, caller: Caller, args: ScheduleSetRequest): Promise<Schedule> {
   const { schedule, input = null, name = DEFAULT_NAME, cron, timeZone = "UTC", overlap = false } = args;
-  const program = readMarks(args);
-  host.compile(program.source, name, program.language);
+  const { source, language = LANGUAGE_VERSION, budget } = args;
+  host.compile(source, name, language);
   checkInput(input);
   const nextAt = firstTick({ cron, timeZone }, host.now());
   const createdBy = dotForm(caller.principal);
   const row: ScheduleRow = {
-    v: 1,
+    v: 2,
     schedule,
     name,
     createdBy,
@@ -47,20 +47,24 @@ export async function setSchedule(host: HostContext, caller: Caller, args: Sched
     timeZone,
     overlap,
     nextAt,
-    budget: program.budget,
+    language,
+    budget,
     starterUid: caller.uid,
-    program: { source: markedSource(program), input },
+    program: { source, input },
   };
   const owned = await host.store.workflow.list(workflowKey.schedulesOf(caller.principal.owner), Schedule);
   await replaceSchedule(host, caller, schedule, (current) => {
     // A script that sets the same schedule on every deployment must not hide its failures.
-    const failures = isDeepStrictEqual(current?.program, row.program) ? current?.failures : undefined;
+    const failures = current !== undefined && isSameProgram(current, row) ? current.failures : undefined;
     if (current !== undefined || owned.length < MAX_PER_OWNER)
       return { ...row, lastRunId: current?.lastRunId, failures };
     throw notExecuted(ErrorCode.ResourceExhausted, `you already have ${MAX_PER_OWNER} schedules`, "delete one first");
   });
   return Schedule.parse(row);
 }
+
+const isSameProgram = (one: ScheduleRow, other: ScheduleRow): boolean =>
+  isDeepStrictEqual([one.program, one.language, one.budget], [other.program, other.language, other.budget]);
 
 /** Throws `not-found` also for a schedule that the caller may not see. */
 export async function deleteSchedule(host: HostContext, caller: Caller, args: ScheduleDeleteArgs): Promise<Schedule> {
@@ -79,7 +83,7 @@ export async function deleteSchedule(host: HostContext, caller: Caller, args: Sc
 
 export async function listSchedules(host: HostContext, caller: Caller): Promise<Schedule[]> {
   const maySee = await accessOf(host, caller);
-  const rows = await host.store.workflow.list(workflowKey.schedulesOf("*"), ScheduleRow.omit({ program: true }));
+  const rows = await host.store.workflow.list(workflowKey.schedulesOf("*"), ScheduleRow);
   // A row that changes during the listing appears twice.
   return [...new Map(rows.map(({ key, value }) => [key, value])).values()]
     .filter(({ createdBy, starterUid }) => maySee(createdBy, starterUid))
@@ -143,7 +147,7 @@ async function fire(host: HostContext, key: string): Promise<void> {
 type Tick = Pick<Schedule, "lastRunId" | "skipped"> & { readonly refusal?: ErrorCode };
 
 async function startTick(host: HostContext, row: ScheduleRow): Promise<Tick> {
-  const { schedule, name, program, overlap, lastRunId, nextAt } = row;
+  const { schedule, name, program, language, budget, overlap, lastRunId, nextAt } = row;
   const previous = overlap || lastRunId === undefined ? undefined : await latestRun(host.table, lastRunId);
   if (previous !== undefined && previous.end === undefined) return { skipped: "the previous run had not ended" };
   if (previous !== undefined && previous.cleanedUp !== true) return { skipped: "the previous run was still stopping" };
@@ -152,7 +156,15 @@ async function startTick(host: HostContext, row: ScheduleRow): Promise<Tick> {
     return { skipped: "the schedule has no valid creator", refusal: ErrorCode.FailedPrecondition };
   try {
     const starter = { ...creator, uid: row.starterUid };
-    const { runId } = await startRun(host, { ...program, name, schedule, starter, key: String(nextAt) });
+    const { runId } = await startRun(host, {
+      ...program,
+      language,
+      budget,
+      name,
+      schedule,
+      starter,
+      key: String(nextAt),
+    });
     return { lastRunId: runId, skipped: undefined };
   } catch (thrown) {
     const error = toCotalError(thrown);

@@ -26,7 +26,6 @@ import {
   type PostsRow,
   type RunRow,
   StartRow,
-  budgetFields,
   chainOf,
   summariseRun,
   workflowKey,
@@ -40,9 +39,8 @@ import { readRunState } from "../store/programs.ts";
 import { beginRunSpan } from "../tracing.ts";
 import { requireRun } from "./access.ts";
 import { assertSafeFork } from "./fork-check.ts";
-import { readMarks } from "./source-marks.ts";
 import { failedTaskOf, handOverTask } from "./task-forks.ts";
-import { languageInFingerprint } from "../compat.ts";
+import { LANGUAGE_VERSION } from "../../../shared/workflows/language/pins.ts";
 
 export const DEFAULT_NAME = "workflow";
 
@@ -63,9 +61,9 @@ export type NewRun = StartRequest & {
 
 export async function startRun(host: HostContext, request: NewRun): Promise<Started> {
   const { name = DEFAULT_NAME, input = null, key, seed, starter, schedule, fork } = request;
-  const { source, language, budget } = fork
-    ? { source: request.source, language: fork.pins.languageVersion, budget: fork.budget }
-    : readMarks(request);
+  const { source } = request;
+  const language = fork?.pins.languageVersion ?? request.language ?? LANGUAGE_VERSION;
+  const budget = fork === undefined ? request.budget : fork.budget;
   const programHash = host.compile(source, name, language).hash;
   checkInput(input);
   const startedBy = dotForm(starter);
@@ -77,7 +75,8 @@ export async function startRun(host: HostContext, request: NewRun): Promise<Star
       input,
       seed ?? null,
       fork?.from ?? null,
-      ...languageInFingerprint(language),
+      // Stored fingerprints omit the default language.
+      ...(language === LANGUAGE_VERSION ? [] : [language]),
       ...(budget === undefined ? [] : [budget]),
     ];
     runId = await bindKey(host, startId, { runId, fingerprint: derivedId(content), ttlSeconds: keyTtlSeconds(key) });
@@ -99,8 +98,14 @@ export async function startRun(host: HostContext, request: NewRun): Promise<Star
     a2aTask: fork === undefined ? a2aTaskOfKey(key) : fork.a2aTask,
     trace: beginRunSpan(request.traceparent),
   };
-  const limits = budgetFields(budget && { id: runId, amounts: budget });
-  const row: RunRow = { ...limits, ...fixed, starterUid: starter.uid, fencingToken: 0, host: host.id };
+  const row: RunRow = {
+    v: 1,
+    ...fixed,
+    budget: budget && { id: runId, amounts: budget },
+    starterUid: starter.uid,
+    fencingToken: 0,
+    host: host.id,
+  };
   try {
     await host.withinQuota(starter.owner, () => createFirstRun(host, row, { ...request, source }, language));
     return { ...summariseRun(row), created: true };

@@ -15,13 +15,7 @@ import type { LifecycleRef, RunCeiling } from "../../../shared/identity/rows/run
 import { subjectOf } from "../../../shared/changes/contract/run-subject.ts";
 import { taskOf } from "../../../shared/changes/contract/task.ts";
 import { type RunSpec, runRecordKey } from "../../../shared/workflows/rows/records.ts";
-import {
-  type PostsRow,
-  type ProgramRow,
-  type RunRow,
-  budgetFields,
-  workflowKey,
-} from "../../../shared/workflows/rows/runs.ts";
+import { type PostsRow, type ProgramRow, type RunRow, workflowKey } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
 import { lastPost } from "../effects/wait/post-cursors.ts";
 import { readJournal } from "../store/journal-reader.ts";
@@ -89,8 +83,18 @@ export async function createLinkedRun(
   await checkAdmission(host.store, admission);
   const [createdAt, trace] = [host.now(), beginRunSpan(from.trace?.traceparent)];
   // The clean-ups of a cancelled run are outside its budget, which may have been denied.
-  const budget = budgetFields((host.table.cached(from.runId) ?? from).end === undefined ? from.budget : undefined);
-  const row: RunRow = { ...budget, startedBy, starterUid, createdAt, programHash, trace, fencingToken: 0, ...fields };
+  const budget = (host.table.cached(from.runId) ?? from).end === undefined ? from.budget : undefined;
+  const row: RunRow = {
+    v: 1,
+    budget,
+    startedBy,
+    starterUid,
+    createdAt,
+    programHash,
+    trace,
+    fencingToken: 0,
+    ...fields,
+  };
   const seed = derivedRunId(spec.pins.seed, fields.continuedFrom === undefined ? (fields.parent?.step ?? "") : "");
   const pins = resolvePins(runId, createdAt, { seed, languageVersion: spec.pins.languageVersion });
   try {

@@ -11,7 +11,6 @@ import { LEASE_TTL_MS } from "../../../shared/core/broker/leases/lease.ts";
 import { hostPingSubject, hostReplySubject } from "../../../shared/workflows/rows/records.ts";
 import type { RunRow } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
-import { canAnswerPing } from "../compat.ts";
 
 /** Ten seconds. Leaving a dead broker takes up to seven. */
 const MAX_SILENCE_MS = (LEASE_TTL_MS * 4) / 3;
@@ -37,7 +36,7 @@ export function watchPeers(
   const request = createRequester(nc, hostReplySubject(space, id));
   nc.subscribe(hostPingSubject(space, id), {
     callback: (error, message) => {
-      if (error === null && canAnswerPing(space, message.reply)) message.respond();
+      if (error === null) message.respond();
     },
   });
 

@@ -39,7 +39,6 @@ import { channelDenied } from "./post.ts";
 import { chatPosition } from "./wait/start-position.ts";
 import { adoptWorktree } from "./workspace.ts";
 import { cancelStart, startAgent } from "./start-agent.ts";
-import { ignoreEarlierWorktree, oldestSpawnCommand } from "../compat.ts";
 
 const endpoint = EndpointName.Manager;
 const DESPAWN_CONCURRENCY = 8;
@@ -83,8 +82,8 @@ export const spawn: Effect<"spawn"> = {
     const { persona, worktree, role } = request.input;
     const args = CustomSpawnArgs.safeParse(spawnArgs(run, request));
     if (!args.success) return failedStep({ code: ErrorCode.BadRequest, message: z.prettifyError(args.error) });
-    await adoptWorktree(run, worktree).catch(ignoreEarlierWorktree);
-    const command = oldestSpawnCommand(args.data);
+    await adoptWorktree(run, worktree).catch(ignoreMissingWorktree);
+    const command = spawnCommandFor(args.data);
     const goal = await startAgent(run, { requestId: request.requestId, command, args: args.data });
     if (goal.status === "waiting") return goal;
     const handle = { agent: args.data.name, persona, ...(worktree && { worktree }), ...(role && { role }) };
@@ -302,3 +301,13 @@ export const conclave: Effect<"conclave"> = {
     }
   },
 };
+
+/** If the forked run's worktree has no record, it cannot be adopted, and the fork gets a new one. */
+function ignoreMissingWorktree(thrown: unknown): void {
+  if (!isCode(thrown, ErrorCode.NotFound)) throw thrown;
+}
+
+/** A repeated step must submit the same command as its first attempt, so this choice cannot change. */
+function spawnCommandFor({ cwd, definition }: CustomSpawnArgs): "spawn" | "spawn-custom" {
+  return (cwd ?? definition) === undefined ? "spawn" : "spawn-custom";
+}

@@ -18,7 +18,6 @@ import { type IndexedRun, createRunIndex } from "./run-index.ts";
 import { type Store, watchRows } from "./store.ts";
 import { nextMatch } from "./watcher.ts";
 import { withFastPath } from "../../../shared/core/contract/hot-schema.ts";
-import { isPruned } from "../compat.ts";
 
 const UPDATE_ATTEMPTS = 8;
 const PAGE = 500;
@@ -29,8 +28,8 @@ const READ_CONCURRENCY = 16;
 /** Pass this to `onChange` to be notified of changes to every run. */
 export const ANY_RUN = "*";
 
-/** Earlier versions replaced the row of a pruned run with a `PrunedRow`. */
 const StoredRow = z.union([RunRow, PrunedRow]);
+const isPruned = (row: object | undefined): row is z.infer<typeof PrunedRow> => row !== undefined && "pruned" in row;
 
 /** A run that has been cleaned up or, without `row`, one of which only a `PrunedRow` is left. */
 export type FinishedRun = { readonly runId: string; readonly endedAt: number; readonly row?: RunRow };

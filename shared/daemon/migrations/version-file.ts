@@ -4,7 +4,10 @@ import { readIfThere } from "../../core/files.ts";
 import { writePrivateInSharedFolder } from "../../identity/keys/folder.ts";
 import type { VersionedStore } from "./migrate.ts";
 
-export function versionInFile(name: string, path: string): VersionedStore & { readVersion: () => number } {
+export function versionInFile(
+  name: string,
+  path: string,
+): Omit<VersionedStore, "readVersion"> & { readonly readVersion: () => number } {
   const readVersion = (): number => {
     const text = readIfThere(path)?.trim() ?? "0";
     if (/^\d+$/.test(text)) return Number(text);

@@ -31,7 +31,7 @@ import type { AgentView, AskedView } from "../contract/exchange.ts";
 import { type Credential, parseCreds, readCredsFile } from "../keys/creds.ts";
 import type { AgentSecret } from "./agent-secret.ts";
 import type { ExchangeAt, ExchangedBearer } from "./exchange.ts";
-import { permitsKeyInbox } from "../compat.ts";
+import { subscribeSubjects } from "../keys/user-jwt.ts";
 
 /** Credentials that need no sign-in. */
 export type LocalCredentials =
@@ -176,7 +176,8 @@ function fromCredential(options: IdentityOptions, source: Extract<Credentials, {
   // §10 names the inbox after the key. A session cannot change its inbox, so one that may outlive a renewal of its file,
   // and so of its key, uses the inbox of its lifecycle.
   const keyInbox = inboxOf(view.userKey);
-  const usesKeyInbox = ("text" in source || isStrict()) && permitsKeyInbox(jwt, keyInbox);
+  // A stored credential may permit only the inbox of its lifecycle.
+  const usesKeyInbox = ("text" in source || isStrict()) && subscribeSubjects(jwt).includes(`${keyInbox}.>`);
   return {
     mode: "auth",
     space: view.space,

@@ -38,6 +38,8 @@ export function trustPaths(state: string) {
     spaces: join(state, "spaces"),
     space,
     spaceTrust: (name: string) => join(space(name), "trust"),
+    /** How many migrations the space's key folders have had. */
+    keysVersion: (name: string) => join(space(name), "trust", "data-version"),
     /** The trust folder of a space whose removal has begun. */
     removing: (name: string) => join(space(name), "removing"),
     keys: (daemon: DaemonName, name: string) => join(space(name), daemon),
@@ -72,7 +74,7 @@ export function assertNotBeingRemoved(state: string, space: string): void {
 export const ProvisionerFile = {
   ...KeyFile,
   ...LedgerFile,
-  /** The space's name. It is not in `space.json`, where earlier versions would reject an unknown field. */
+  /** The space's name. */
   SpaceName: "space.name",
 } as const;
 

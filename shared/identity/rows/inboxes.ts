@@ -22,7 +22,7 @@ const StoredPosition = z.object({
   settledAt: z.number().optional(),
 });
 
-/** Version 0.6.0 could store a position before the inbox's start, which would expose an earlier actor's messages. */
+/** A position before the inbox's start would expose an earlier actor's messages, so it is read as that start. */
 export const InboxPosition = StoredPosition.overwrite((stored) => ({
   ...stored,
   next: Math.max(stored.next, stored.startSeq),
@@ -39,7 +39,7 @@ export const AwakeInbox = z.object({
   isIdle: z.boolean().optional(),
 });
 
-/** An inbox without consumers: one that was restored from a backup, or that version 0.6.0 put to sleep. */
+/** An inbox without consumers, such as one that was restored from a backup. */
 export const SleepingInbox = z.object({
   v: z.literal(1),
   state: z.literal("asleep"),
@@ -47,8 +47,6 @@ export const SleepingInbox = z.object({
   dlv: InboxPosition,
   /** When the positions were read, in epoch milliseconds. */
   sleptAt: z.number(),
-  /** Only version 0.6.0 reads this: until this Unix time, an interrupted process may still delete the consumers. */
-  deletableUntil: count,
 });
 export type SleepingInbox = z.infer<typeof SleepingInbox>;
 

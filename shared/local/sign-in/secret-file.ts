@@ -4,7 +4,7 @@ import { z } from "zod";
 export const ActorSecret = z.object({ owner: z.string(), secret: z.string() });
 export type ActorSecret = z.infer<typeof ActorSecret>;
 
-/** Where the holder of a secret finds its space. Files of 0.7.0 and earlier have none of this. */
+/** Where the holder of a secret finds its space. A stored file may have none of this. */
 export const SpaceAddress = z
   .object({
     servers: z.array(z.string()),

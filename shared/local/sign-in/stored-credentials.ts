@@ -14,8 +14,6 @@ export type CredentialLocation = { readonly state: string; readonly space: strin
 
 /** Long enough for a slow disk. The wait is limited because the command that has the lock may be suspended. */
 const WAIT_MS = 10_000;
-/** Earlier versions also wrote the numbered lock files. */
-const LOGIN_FILE = /^login\.(?:json|lock\.[0-9a-f]{16})$/;
 
 export function agentsFolder({ state, space }: CredentialLocation): string {
   return trustPaths(state).agents(space);
@@ -32,7 +30,7 @@ export function withCredentialLock<T>(location: CredentialLocation, write: () =>
   return withFileLockSync(
     { path: paths.commandLock(location.space), waitMs, held: () => lockTimeoutError(folder) },
     () => {
-      sweepStaged(folder, (file) => LOGIN_FILE.test(file));
+      sweepStaged(folder, (file) => file === "login.json");
       for (const subfolder of [agentsFolder(location), pendingFolder(location)]) sweepStaged(subfolder, () => true);
       return write();
     },

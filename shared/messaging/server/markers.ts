@@ -6,7 +6,6 @@
  * 1. Group 0's marker gives the number of groups in use. That group always exists, and a change of number rewrites all
  *    markers in one batch. The space setting is only the number that the operator wants.
  * 2. A new space has no markers, so the setting applies. The other groups wait for group 0 to write its marker first.
- * 3. Markers from older versions lack the number, so it is found by counting them.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { CotalError, ErrorCode, Outcome, notExecuted } from "../../core/contract/errors.ts";
@@ -15,7 +14,6 @@ import { spaceSubjects } from "../../core/contract/subjects.ts";
 import { MarkerRow } from "../rows.ts";
 import { parseJson } from "../../core/contract/json.ts";
 import { leaderLast } from "../../core/broker/storage/reads.ts";
-import { MAX_GROUPS } from "../../core/contract/space-settings.ts";
 
 export type MarkerLocation = { readonly space: string; readonly group: number };
 
@@ -43,12 +41,8 @@ export async function currentGroupCount(
   space: string,
   setting: GroupCountSetting,
 ): Promise<number> {
-  for (let group = 0; group < MAX_GROUPS; group += 1) {
-    const { row } = await readMarker(nc, { space, group });
-    if (row === undefined) return group === 0 ? setting() : group;
-    if (row.of !== undefined) return row.of;
-  }
-  return MAX_GROUPS;
+  const { row } = await readMarker(nc, { space, group: 0 });
+  return row === undefined ? setting() : row.of;
 }
 
 /** The count changes in one atomic batch, so a retry normally sees a consistent set. */
@@ -73,7 +67,7 @@ export async function currentMarkers(
  * `retired` means that its group no longer exists.
  */
 export function matchesGroupCount({ of, state }: MarkerRow, groups: number): boolean {
-  return (of === undefined || of === groups) && state !== "retired";
+  return of === groups && state !== "retired";
 }
 
 /** Whether regrouping is finished: the count is as desired, and no group is still paused (`sealed`) for the change. */
@@ -82,10 +76,10 @@ export function isRegroupFinished(markers: readonly StoredMarker[], desiredCount
 }
 
 /**
- * Whether a change to `desiredCount` groups needs to be started or finished. False while any group lacks a marker that
- * records the count, because its fan-out writer may be about to write one with the current count.
+ * Whether a change to `desiredCount` groups needs to be started or finished. False while any group lacks a marker,
+ * because its fan-out writer may be about to write one with the current count.
  */
 export function isRegroupDue(markers: readonly StoredMarker[], desiredCount: number): boolean {
-  if (!markers.every(({ row }) => row?.of !== undefined)) return false;
+  if (markers.some(({ row }) => row === undefined)) return false;
   return !isRegroupFinished(markers, desiredCount);
 }

@@ -7,6 +7,7 @@ import { digestHex } from "../../core/contract/canonical.ts";
 import { BudgetRef } from "./budget.ts";
 import { idToken } from "./records.ts";
 import { RunError, RunLogLine, RunSummary, Schedule } from "../contract/shapes.ts";
+import { withoutSourceMarks } from "./migrations/source-marks.ts";
 
 const count = z.int().nonnegative();
 
@@ -78,7 +79,7 @@ export const RunRow = z.looseObject({
     cleanUpFailed: true,
     continuedAs: true,
   }).shape,
-  /** 2 if the run has a budget. A host of an earlier release would ignore that, but leaves such a row alone. */
+  /** New rows have 1. Both values mean the same. */
   v: z.literal([1, 2]),
   budget: BudgetRef.optional(),
   /** Distinguishes the starter from a later actor of the same name. */
@@ -123,10 +124,7 @@ export type RunRow = z.infer<typeof RunRow>;
 /** The id of the first run that this one continues, or its own. Later ids add a hyphen and a hash to that. */
 export const chainOf = (runId: string): string => runId.split("-")[0] ?? runId;
 
-export const budgetFields = (budget: BudgetRef | undefined): Pick<RunRow, "v" | "budget"> =>
-  budget === undefined ? { v: 1 } : { v: 2, budget };
-
-/** Earlier versions replaced the row of a pruned run with this. */
+/** In place of a `RunRow`: a run whose journal is gone, but whose identities and records retention has yet to remove. */
 export const PrunedRow = z.object({ pruned: z.string() });
 
 export const REPEATED_FAILURES = 5;
@@ -226,5 +224,11 @@ export const StartRow = z.object({
 });
 export type StartRow = z.infer<typeof StartRow>;
 
-export const ScheduleRow = Schedule.extend({ v: z.literal(1), program: ProgramRow, starterUid: z.string() });
-export type ScheduleRow = z.infer<typeof ScheduleRow>;
+const scheduleFields = { program: ProgramRow, starterUid: z.string() };
+/** `language` is that of the program. */
+const CurrentScheduleRow = Schedule.extend({ v: z.literal(2), language: z.enum(["1", "2"]), ...scheduleFields });
+export const ScheduleRow = z.union([
+  CurrentScheduleRow,
+  Schedule.extend({ v: z.literal(1), ...scheduleFields }).transform(withoutSourceMarks),
+]);
+export type ScheduleRow = z.infer<typeof CurrentScheduleRow>;

@@ -9,7 +9,7 @@ import { readDeliveryKeys } from "../../../services/delivery/keys.ts";
 import { readKeys } from "../../../services/provisioner/keys.ts";
 import { ensureAuthTrust, publishAuth } from "../../../services/trust/auth-trust.ts";
 import { ensureBrokerTrust } from "../../../services/trust/broker-trust.ts";
-import { ensureKeyFolder, publishKeyFolders, signingDaemons } from "../../../services/trust/daemon-trust.ts";
+import { SIGNING_DAEMONS, ensureKeyFolder, publishKeyFolders } from "../../../services/trust/daemon-trust.ts";
 import { ensureSystemCredentials } from "../../../services/trust/delivery-trust.ts";
 import { ensureSpaceTrust, publishSpace } from "../../../services/trust/space-trust.ts";
 import { type DaemonKeys, readRequesterKeys } from "../../../shared/daemon/keys.ts";
@@ -29,7 +29,7 @@ const trust = ensureSpaceTrust(state, "main");
 
 beforeAll(async () => {
   ensureAuthTrust(state, trust);
-  for (const daemon of signingDaemons(state, "main")) ensureKeyFolder(state, trust, daemon);
+  for (const daemon of SIGNING_DAEMONS) ensureKeyFolder(state, trust, daemon);
   await ensureRequesterCredentials(state, trust, "user", nowSeconds());
   await ensureSystemCredentials(state, trust, await ensureBrokerTrust(state), "user", nowSeconds());
   publishAuth(state, trust, "user", nowSeconds());

@@ -4,7 +4,8 @@ import { managedCommands } from "../../../services/auth/managed/commands.ts";
 import type { RunDeps } from "../../../services/auth/managed/runs.ts";
 import { createAuthority } from "../../../services/auth/authority/authority.ts";
 import type { AuthorityDeps } from "../../../services/auth/authority/dependencies.ts";
-import { upgradeDeveloperGrant } from "../../../services/auth/compat.ts";
+import { LEDGER_MIGRATIONS, ledgerVersion } from "../../../services/auth/migrations/list.ts";
+import { migrate } from "../../../shared/daemon/migrations/migrate.ts";
 import { resumeRetirements, startResumingRetirements } from "../../../services/auth/authority/operations.ts";
 import type { AgentEnrolArgs, AgentRef, RunAdmitArgs } from "../../../shared/identity/contract/managed-identities.ts";
 import { DEFAULT_LIMITS } from "../../../shared/core/contract/space-settings.ts";
@@ -328,12 +329,20 @@ describe("the development issuer's cli actor", () => {
     const { ledger, grant } = await setUp([]);
     const { authority, deps } = openPrimary(ledger, { developer: CLI });
     const afterRestart = async () => {
-      await upgradeDeveloperGrant(deps);
+      await migrate(ledgerVersion(deps), LEDGER_MIGRATIONS, deps, { info: () => undefined });
       return (await authority.readActor(CLI))?.value.capabilities;
     };
     expect(await afterRestart()).toEqual(LOCAL);
     expect((await authority.grant(grant)).capabilities).toEqual(LOCAL);
     await authority.narrow(CLI, { capabilities: [] });
     expect(await afterRestart()).toEqual([]);
+  });
+
+  test("does not regain them where an earlier release has added them", async () => {
+    const { ledger } = await setUp([]);
+    const { authority, deps } = openPrimary(ledger, { developer: CLI });
+    await deps.ledger.create("auth", "stage.upgrade-developer-capabilities.activation", { v: 1, at: 1 });
+    await migrate(ledgerVersion(deps), LEDGER_MIGRATIONS, deps, { info: () => undefined });
+    expect((await authority.readActor(CLI))?.value.capabilities).toEqual([]);
   });
 });

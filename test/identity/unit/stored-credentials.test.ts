@@ -29,13 +29,9 @@ const below = (state: string): readonly string[] =>
     .filter((name) => name.endsWith(".tmp"))
     .toSorted();
 
-const COMMANDS = [
-  "login.json",
-  "login.lock.0123456789abcdef",
-  "agents/alice.creds",
-  "agents/bob.uid",
-  "agents/pending/00ff.nk",
-].map((name) => name + TMP);
+const COMMANDS = ["login.json", "agents/alice.creds", "agents/bob.uid", "agents/pending/00ff.nk"].map(
+  (name) => name + TMP,
+);
 /** Files belonging to the trust program, a daemon and the user. */
 const OTHERS = [`sentinel.jwt${TMP}`, `auth/bearer.jwk${TMP}`, "agents/mine.tmp"];
 

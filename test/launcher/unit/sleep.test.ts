@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import type { OtherSpaces } from "../../../shared/local/stack-record.ts";
-import { type SpaceActions, forgetSleep, holdOtherSpaces } from "../../../launcher/stack/sleep.ts";
+import { type SpaceActions, holdOtherSpaces } from "../../../launcher/stack/sleep.ts";
 import { wakeListeners } from "../../../launcher/stack/wake-listener.ts";
 import { SLEEP_AFTER_MS, recordUse } from "../../../shared/local/space-use.ts";
 import { launcherPaths, prepareState, writeSavedSettings } from "../../../shared/local/state-folder.ts";
@@ -87,7 +87,7 @@ test("an unused space sleeps unless its store has work, and is not examined agai
   await next.expectSleeping("idle");
   expect([next.seen.examined, next.seen.updated]).toEqual([["busy"], ["busy"]]);
 
-  forgetSleep(state);
+  rmSync(launcherPaths(state).asleep("idle"));
   await startLauncher(async () => []).expectSleeping();
 });
 

@@ -1,10 +1,10 @@
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import type { StackEvent } from "../../../launcher/stack/events.ts";
 import { endStandby, isOnStandby, standByIfNew, startWhenNeeded } from "../../../launcher/stack/standby.ts";
-import { launcherPaths, prepareState } from "../../../shared/local/state-folder.ts";
+import { prepareState } from "../../../shared/local/state-folder.ts";
 
 function newState() {
   const state = mkdtempSync(join(tmpdir(), "cotal-standby-"));
@@ -20,7 +20,6 @@ function newState() {
 
 test.each<[string, (state: string) => unknown]>([
   ["a command has needed it", endStandby],
-  ["an earlier version has started it", (state) => writeFileSync(launcherPaths(state).servingPort, "12000")],
   ["the user has configured it", () => vi.stubEnv("COTAL_SERVING_PORT", "7580")],
 ])("the gateway is not on standby at the next start if %s", (_, change) => {
   const state = newState();

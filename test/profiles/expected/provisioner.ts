@@ -210,10 +210,10 @@ function inStore(who: Who): Expected {
       ...pub(`$KV.cotal_channels_${s}.>`, `$KV.cotal_leases_${s}.>`),
       // Releases the storage reserve.
       ...pub(`$JS.API.STREAM.MSG.DELETE.${bucket("leases")}`),
-      // The only records it writes: contracts, service records and governance heads.
+      // The only records it writes: contracts, service records, governance heads and the data version.
       ...pub(`cotal.${s}.epc.*`, `$JS.API.STREAM.MSG.GET.EPC_${s}`, `$JS.API.DIRECT.GET.EPC_${s}`),
       ...pub(`$KV.cotal_records_${s}.svc.*.*.spec`, `$KV.cotal_records_${s}.svc.*.*.status`),
-      ...pub(`$KV.cotal_records_${s}.govern.*`),
+      ...pub(`$KV.cotal_records_${s}.govern.*`, `$KV.cotal_records_${s}.migrations.space`),
       ...["EPJ", "EPF", "EPW"].flatMap((name) =>
         pub(
           `$JS.API.CONSUMER.LIST.${name}_${s}`,

@@ -1,16 +1,22 @@
-/** Inspects and updates only the configuration of the streams whose rows and facts can be pruned. */
+/** Updates the configuration of some streams, and writes the two kinds of rows that migrations convert. */
 import { type Expected, type Who, allStreams, pub, sub } from "./kit.ts";
 
 export function storeUpgrader(who: Who): Expected[] {
   const { space: s, elsewhere } = who;
   const ledger = `KV_cotal_auth_${s}`;
-  const upgraded = [ledger, `EPF_${s}`, ...["records", "admission", "workflow"].map((name) => `KV_cotal_${name}_${s}`)];
+  const upgraded = [
+    ledger,
+    `DLV_${s}`,
+    `EPF_${s}`,
+    ...["records", "admission", "workflow"].map((name) => `KV_cotal_${name}_${s}`),
+  ];
   const others = allStreams(s).filter((stream) => !upgraded.includes(stream));
   return [
     {
       account: "store",
       must: [
         ...sub(`_INBOX_${who.connId}.>`),
+        ...pub(`$KV.cotal_records_${s}.servicepolicy.*`, `$KV.cotal_records_${s}.request.*.*.*`),
         ...upgraded.flatMap((stream) => pub(`$JS.API.STREAM.INFO.${stream}`, `$JS.API.STREAM.UPDATE.${stream}`)),
       ],
       deny: [],

@@ -34,6 +34,7 @@ describe("the word check", () => {
   test.each([
     "// Only the authority plane writes.",
     "type PlaneDeps = {};",
+    "export { Plane };",
     "if (holdsPlane()) planeSubject();",
     "// Served on both faces.",
     "const route: FaceRoute = publicFace;",
@@ -46,10 +47,10 @@ describe("the word check", () => {
   test.each([
     'join(state, "run/plane.json"); const key = "plane"; // auth-plane',
     "const answer = { plane: service, face: listener }; answer.plane;",
-    "export { Plane, type PlanEdit }; // An interface, on the surface.",
-    'alias: "COTAL_AUTH_FACE", file: "/keys/face.capability", reason: "view-face"',
+    "export { type PlanEdit }; // An interface, on the surface.",
+    'file: "/keys/face.capability", reason: "view-face"',
     "// Needs the capability spawn.",
-  ])("allows the released or unrelated names in %s", (text) => {
+  ])("allows the stored or unrelated names in %s", (text) => {
     expect(checkWords(memoryTree({ "services/a.ts": text })).problems).toEqual([]);
   });
 

@@ -38,10 +38,10 @@ export async function savedBrokers(store: NatsConnection): Promise<(string | und
 export const setInboxReplicas = (store: NatsConnection, replicas: 1 | 3) =>
   records(store).update(INBOX_SETTING_KEY, () => ({ replicas }));
 
-/** With one replica, or as in version 0.6.0, without consumers and with no deletion in progress. */
+/** With one replica, or without consumers. */
 export async function isAsleep(store: NatsConnection, uid: string, space = "main"): Promise<boolean> {
   const row = await readInboxRow(store, uid, space);
-  if (row?.state === "asleep") return row.deletableUntil < nowSeconds();
+  if (row?.state === "asleep") return true;
   if (!isIdle(row)) return false;
   const positions = await records(store, space).list(`inboxpos.*.*.${uid}.*`, SavedPosition);
   return positions.filter(({ value }) => value.isSingle).length === 2;
@@ -57,7 +57,7 @@ export async function expireTokens(store: NatsConnection, uid: string, space = "
 
 /** Leaves an inbox as a restore or version 0.6.0 does: its row has the positions, and its consumers are gone. */
 export async function sleepWithoutConsumers(store: NatsConnection, owner: Caller): Promise<void> {
-  const row = { v: 1, state: "asleep", sleptAt: Date.now(), deletableUntil: 0 };
+  const row = { v: 1, state: "asleep", sleptAt: Date.now() };
   for (const part of INBOX_PARTS) {
     const { deliveredSeq, startSeq, createdAt } = await readInbox({ store, space: "main" }, owner, part);
     row[part] = { next: deliveredSeq + 1, startSeq, createdAt };

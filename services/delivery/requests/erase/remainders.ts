@@ -115,7 +115,7 @@ async function hasPosts({ store, space }: RequestContext, sender: Principal): Pr
   return (await entriesAfter(store, posts).next()).done !== true;
 }
 
-/** The row of a request that version 0.7.0 has stored, or that had expired, does not list its files. */
+/** A row without `files`, such as that of a request that had expired, does not say which files were sent with it. */
 async function mayHaveUnlinkedFiles(
   context: RequestContext,
   sender: Principal,

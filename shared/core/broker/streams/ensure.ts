@@ -18,7 +18,6 @@ import type { Json } from "../api.ts";
 import type { ConsumerSpec } from "../consumers/durables.ts";
 import { ApiCode, apiNumber, unlessMissing } from "../errors.ts";
 import type { StreamSpec } from "./resources.ts";
-import { isOldBatchLimit } from "../../compat.ts";
 
 /** A cluster may choose a server that has just died to lead a new consumer. Electing another takes up to 9 seconds. */
 const CREATE_CONSUMER_MS = 10_000;
@@ -156,7 +155,7 @@ export async function ensureConsumer(nc: NatsConnection, spec: ConsumerSpec): Pr
   const found = await consumerConfig(nc, spec);
   if (found === undefined && (await createConsumer(nc, spec))) return { created: true };
   const drift = found === undefined ? await verifyConsumer(nc, spec) : consumerDrift(spec, found);
-  const first = drift.find((difference) => !isOldBatchLimit(difference));
+  const [first] = drift;
   if (first === undefined) return { created: false };
   throw new CotalError(
     ErrorCode.Conflict,

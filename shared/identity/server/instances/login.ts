@@ -17,7 +17,6 @@ import { gateClosedError } from "../lifecycle/activation.ts";
 import { LEDGER_CONCURRENCY, type LedgerStore, readRow } from "../store.ts";
 import { readGate, readHead } from "../transitions.ts";
 import { instanceReplacedError, startedCurrentEpoch } from "./keys.ts";
-import { mayBeFromEarlierRelease } from "../../compat.ts";
 
 const MAX_ATTEMPTS = 8;
 const CLOCK_SKEW_SECONDS = 60;
@@ -81,7 +80,9 @@ export function directExpiry(credential: EndpointCredentialRow, login: InstanceL
   if (login === undefined) return credential.exp;
   // The takeover that ended this credential's epoch has already waited for it to expire.
   if (credential.processEpoch < login.epoch) return 0;
-  return mayBeFromEarlierRelease(credential, login) ? credential.exp : login.directExpires;
+  // A credential that the login row does not describe may be one that connects directly.
+  const isDescribed = credential.credentialId === login.userKey && credential.exp <= login.expires;
+  return isDescribed ? login.directExpires : credential.exp;
 }
 
 /** The unexpired credentials of the instances that a lifecycle hosts. `now` is in epoch milliseconds. */

@@ -321,7 +321,7 @@ describe("W8.19 display only", () => {
       "shared/core/contract/names.ts",
       "shared/messaging/permissions/delivery.ts",
       "shared/messaging/permissions/feed.ts",
-      "shared/spaces/compat.ts",
+      "shared/spaces/migrations/first-streams.ts",
     ]);
   });
 });

@@ -2,12 +2,12 @@
  * Finds where the direct messages of a name's earlier actors end in a backup. Version 0.6.0 could save an inbox's position
  * as 1 by mistake, and a backup does not say where an inbox began.
  */
-import { spaceNames } from "../core/contract/names.ts";
-import { dotForm } from "../core/contract/principals.ts";
-import { FrontierRow, UidRow } from "../identity/rows/ledger.ts";
-import { parseJson } from "../core/contract/json.ts";
-import { Line, partFile } from "./format.ts";
-import { readLines } from "./lines.ts";
+import { spaceNames } from "../../core/contract/names.ts";
+import { dotForm } from "../../core/contract/principals.ts";
+import { FrontierRow, UidRow } from "../../identity/rows/ledger.ts";
+import { parseJson } from "../../core/contract/json.ts";
+import { Line, partFile } from "../format.ts";
+import { readLines } from "../lines.ts";
 
 /** Starts the id of the operation with which a restore retires lifecycles. Their successors continue the same inboxes. */
 export const RESTORE_OP_PREFIX = "restore-";

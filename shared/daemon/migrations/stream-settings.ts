@@ -1,6 +1,7 @@
 /**
- * Upgrades streams created by an earlier version, in place. `ensure.ts` detects the drift: the differences between a
- * stream's actual and required configuration.
+ * Turns on the settings that the streams of earlier releases lack. Drift is a difference between a stream's actual and
+ * required configuration. The auth service also does this for the ledger's streams, because the provisioner cannot start
+ * its migrations until the auth service serves.
  *
  * Invariants
  * 1. Only the `upgradedSettings` change, from off to on. That touches no messages (a fact's subject never had more than
@@ -8,12 +9,12 @@
  * 2. It is safe to run repeatedly and concurrently, because every run sets the same values.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import type { Json } from "../api.ts";
-import { administer } from "../admin.ts";
-import { CotalError, ErrorCode, Outcome } from "../../contract/errors.ts";
-import { bucketStream, spaceNames } from "../../contract/names.ts";
-import { type Drift, streamState } from "./ensure.ts";
-import type { StreamSettings } from "./resources.ts";
+import type { Json } from "../../core/broker/api.ts";
+import { administer } from "../../core/broker/admin.ts";
+import { CotalError, ErrorCode, Outcome } from "../../core/contract/errors.ts";
+import { bucketStream, spaceNames } from "../../core/contract/names.ts";
+import { type Drift, streamState } from "../../core/broker/streams/ensure.ts";
+import type { StreamSettings } from "../../core/broker/streams/resources.ts";
 
 type Field = keyof StreamSettings;
 

@@ -1,0 +1,32 @@
+/**
+ * Keeps code for earlier releases out of the main path. Only a migration may name a release, because only it converts that
+ * release's data. Other code describes the form that it reads.
+ */
+import { type Finding, type Tree } from "./tree.ts";
+
+const SOURCE = /^(?:cli|console|deploy|exports|launcher|services|shared|workflows)\/|^(?:Dockerfile|[\w-]+\.ya?ml)$/;
+const MIGRATIONS = /(?:^|\/)migrations\//;
+
+/** Such as 0.7.0, but not a part of an address such as 10.0.7.0 or of a longer version. */
+const RELEASE = /(?<![\d.])0\.[1-9]\d?\.\d+(?!\.?\d)/;
+
+/** These lines have this version's own number, that of the previous release, or another product's. */
+const OTHER_VERSIONS: readonly (readonly [file: string, line: RegExp])[] = [
+  ["Dockerfile", /image\.version=|cotal-rolling-from=/],
+  ["deploy/helm/cotal/Chart.yaml", /^(?:version|appVersion):/],
+  ["services/a2a/http/card.ts", /protocolVersion:/],
+];
+
+export function checkReleases(tree: Tree): Finding {
+  const problems: string[] = [];
+  for (const file of tree.files) {
+    if (!SOURCE.test(file) || MIGRATIONS.test(file)) continue;
+    if (file.endsWith("/compat.ts")) problems.push(`${file}: code for old programs is not kept; migrate their data instead`);
+    for (const [index, line] of tree.read(file).split("\n").entries()) {
+      const release = RELEASE.exec(line)?.[0];
+      if (release === undefined || OTHER_VERSIONS.some(([path, other]) => path === file && other.test(line))) continue;
+      problems.push(`${file}:${index + 1}: names the release ${release} outside a folder of migrations`);
+    }
+  }
+  return { problems };
+}
