@@ -78,5 +78,9 @@ async function syncTree(folder: string): Promise<void> {
 
 async function syncPath(path: string): Promise<void> {
   const handle = await open(path);
-  await handle.sync().finally(() => handle.close());
+  try {
+    await handle.sync();
+  } finally {
+    await handle.close();
+  }
 }

@@ -7,8 +7,11 @@ import { type Finding, type Tree } from "./tree.ts";
 const SOURCE = /^(?:cli|console|deploy|exports|launcher|services|shared|workflows)\/|^(?:Dockerfile|[\w-]+\.ya?ml)$/;
 const MIGRATIONS = /(?:^|\/)migrations\//;
 
-/** Such as 0.7.0, but not a part of an address such as 10.0.7.0 or of a longer version. */
-const RELEASE = /(?<![\d.])0\.[1-9]\d?\.\d+(?!\.?\d)/;
+/** Three numbers, but not a part of an address such as 10.0.7.0. */
+const VERSION = /(?<![\d.])\d+\.\d+\.\d+(?!\.?\d)/g;
+/** Every later release has a page with its upgrade steps. */
+const FIRST_RELEASE = "0.1.0";
+const RELEASE_PAGE = /^docs\/releases\/(.+)\.md$/;
 
 /** These lines have this version's own number, that of the previous release, or another product's. */
 const OTHER_VERSIONS: readonly (readonly [file: string, line: RegExp])[] = [
@@ -19,11 +22,13 @@ const OTHER_VERSIONS: readonly (readonly [file: string, line: RegExp])[] = [
 
 export function checkReleases(tree: Tree): Finding {
   const problems: string[] = [];
+  const releases = new Set([FIRST_RELEASE, ...tree.files.flatMap((file) => RELEASE_PAGE.exec(file)?.[1] ?? [])]);
   for (const file of tree.files) {
     if (!SOURCE.test(file) || MIGRATIONS.test(file)) continue;
-    if (file.endsWith("/compat.ts")) problems.push(`${file}: code for old programs is not kept; migrate their data instead`);
+    if (file.endsWith("/compat.ts"))
+      problems.push(`${file}: code for old programs is not kept; migrate their data instead`);
     for (const [index, line] of tree.read(file).split("\n").entries()) {
-      const release = RELEASE.exec(line)?.[0];
+      const release = line.match(VERSION)?.find((version) => releases.has(version));
       if (release === undefined || OTHER_VERSIONS.some(([path, other]) => path === file && other.test(line))) continue;
       problems.push(`${file}:${index + 1}: names the release ${release} outside a folder of migrations`);
     }

@@ -99,7 +99,11 @@ export async function openSpace(scope: SpaceScope, options: OpenSpaceOptions): P
   await waitForStores(store.nc, scope, async (steps) => {
     await activateSelf(ledger, ledgerIdentity);
     const upgrader = await connectForTask("upgrader", "store-upgrader", {});
-    await upgradeStreams(upgrader.nc, space, steps).finally(() => upgrader.drain());
+    try {
+      await upgradeStreams(upgrader.nc, space, steps);
+    } finally {
+      await upgrader.drain();
+    }
   });
   await Promise.all([assertSpaceNotNewer(store.nc, space), assertLedgerNotNewer(store.nc, space)]);
   const limits = await loadConnectionLimits(store.nc, scope);

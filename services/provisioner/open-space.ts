@@ -105,7 +105,11 @@ export async function openSpace(scope: SpaceScope, options: ProvisionerOptions):
   const connectForTask = taskConnector(scope, identity, access.ledger);
   await migrateSpace(scope, base, drift, async (change) => {
     const connection = await connectForTask("upgrader", "store-upgrader", {});
-    await change(connection.nc).finally(() => connection.drain());
+    try {
+      await change(connection.nc);
+    } finally {
+      await connection.drain();
+    }
   });
   await access.recordIssued();
   scope.onRenew(access.recordIssued);

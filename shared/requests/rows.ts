@@ -43,8 +43,9 @@ export const RequestRow = z.looseObject({
   hasFollowUp: z.boolean().optional(),
   /** The `conversation` of its thread, from when the route is chosen. */
   conversation: z.string().optional(),
+  /** Present whenever the answer must be a value. */
   schema: AnswerSchema.optional(),
-  /** If set, `schema` is ignored. */
+  /** If set, the answer is checked against this, and the fields of `schema` are ignored. */
   jsonSchema: AnswerJsonSchema.optional(),
   /** Of the arguments, to refuse the same idempotency key for a different request. */
   digest: z.string(),

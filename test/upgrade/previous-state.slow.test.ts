@@ -21,7 +21,7 @@ const history = async (cli: Cli) => textsOf(await cli.json("history", "general")
 /** The user has given up the capability `spawn`, which a migration adds to the grants of the first release. */
 async function expectNarrowed(cli: Cli) {
   const actors = await cli.json("actor", "list");
-  expect(actors.find(({ actor }) => actor === "cli")).toMatchObject({ capabilities: ["run"] });
+  expect(actors.find(({ principal }) => String(principal).endsWith(".cli"))).toMatchObject({ capabilities: ["run"] });
 }
 
 async function expectScheduleKeepsBudget(cli: Cli, since: number) {

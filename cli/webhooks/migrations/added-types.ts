@@ -9,7 +9,7 @@ export function withAddedEvents(stored: unknown): unknown {
   if (!isObject(stored)) return stored;
   const { events, addedEvents } = stored;
   return Array.isArray(events) && Array.isArray(addedEvents)
-    ? { ...stored, events: [...events, ...addedEvents] }
+    ? { ...stored, events: events.concat(addedEvents) }
     : stored;
 }
 

@@ -140,7 +140,7 @@ async function newRequest(context: RequestContext, args: NewRequest, caller: Cal
     to,
     recipientUid,
     thread,
-    schema,
+    schema: jsonSchema === undefined ? schema : {},
     jsonSchema,
     digest: canonicalDigest([
       to,

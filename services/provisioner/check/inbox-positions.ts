@@ -57,6 +57,6 @@ function unsavedWarning(consumers: readonly { readonly name: string }[]): Findin
   return warning(
     "inbox positions",
     `consumers with one replica have no current saved position (${consumers.length}, such as ${consumers[0]?.name}), so the loss of their broker would stop them or repeat old messages`,
-    "check that an auth service of version 0.7.0 or later is the primary, and read its log",
+    "check that an auth service is the primary, and read its log",
   );
 }

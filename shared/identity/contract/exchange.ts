@@ -78,7 +78,7 @@ export const ExchangeAnswer = z.looseObject({
       role: z.string().optional(),
       /** The user-owned services whose owners let it call them. Absent if there are none. */
       services: z.array(z.string()).optional(),
-      /** Those of `services` that its runs and agents may call too. Version 0.6.0 omits it, and allows all. */
+      /** Those of `services` that its runs and agents may call too. */
       passedOnServices: z.array(z.string()).optional(),
     })
     .optional(),

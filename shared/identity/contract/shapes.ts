@@ -203,7 +203,6 @@ export const RegistrationStepArgs = z.union([
     owner: token,
     /** The principal that requested the assignment. */
     by: z.strictObject({ owner: token, actor: token }),
-    /** The auth service of 0.7.0 refuses it. */
     claimReference: unlisted(z.string().min(1).max(128)),
   }),
   z.strictObject({

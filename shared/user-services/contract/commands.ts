@@ -72,7 +72,7 @@ export type GrantPage = z.infer<typeof GrantPage>;
 
 /**
  * The operations share a command, because each command adds a permission to every agent's JWT. All are idempotent.
- * `added` cannot be used in a union, so later arguments are unlisted. The provisioner of 0.7.0 refuses them.
+ * `added` cannot be used in a union, so later arguments are unlisted.
  */
 export const ServiceArgs = z.discriminatedUnion("op", [
   // Repeating a `requestId` returns its proposal even if that has ended, instead of asking the owner again.

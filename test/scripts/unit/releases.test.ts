@@ -2,9 +2,10 @@ import { expect, test } from "vitest";
 import { checkReleases } from "../../../scripts/check/releases.ts";
 import { memoryTree } from "../../../scripts/check/tree.ts";
 
-const problemsOf = (file: string, text: string) => checkReleases(memoryTree({ [file]: text })).problems;
+const PAGES = Object.fromEntries(["0.3.0", "0.7.0", "0.10.0"].map((release) => [`docs/releases/${release}.md`, ""]));
+const problemsOf = (file: string, text: string) => checkReleases(memoryTree({ ...PAGES, [file]: text })).problems;
 
-test.each(["// A daemon of 0.7.0 ignores it.", 'if (version === "0.10.0") return;', "# Up to v0.9.1, it was shared."])(
+test.each(["// A daemon of 0.7.0 ignores it.", 'if (version === "0.10.0") return;', "# Up to v0.1.0, it was shared."])(
   "%s is refused in source, but not in a migration, a test or the manual",
   (text) => {
     for (const file of ["services/auth/a.ts", "shared/core/README.md", "deploy/upgrade", "docker-compose.yml"])
@@ -14,9 +15,12 @@ test.each(["// A daemon of 0.7.0 ignores it.", 'if (version === "0.10.0") return
   },
 );
 
-test.each(["0.0.0.0", "10.0.7.0/24", "127.0.1.1", "0.7.0.1", "nats-server 2.10.0", "A2A 0.3"])("%s is no release", (text) => {
-  expect(problemsOf("services/auth/a.ts", text)).toEqual([]);
-});
+test.each(["0.0.0.0", "10.0.7.0/24", "127.0.1.1", "0.7.0.1", "nats-server 2.10.0", "Qwen Code 0.24.4", "A2A 0.3"])(
+  "%s is no release",
+  (text) => {
+    expect(problemsOf("services/auth/a.ts", text)).toEqual([]);
+  },
+);
 
 test("a file may have another product's version only on its listed line", () => {
   expect(problemsOf("services/a2a/http/card.ts", 'protocolVersion: "0.3.0",')).toEqual([]);

@@ -7,7 +7,6 @@ import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { type WriteCrashPoint, createWriter } from "../../../shared/core/broker/storage/write.ts";
 import { deleteConsumer } from "../../../shared/core/broker/streams/ensure.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";
-import { nowSeconds } from "../../../shared/core/keys/lifetimes.ts";
 import {
   INBOX_PARTS,
   INBOX_SETTING_KEY,
