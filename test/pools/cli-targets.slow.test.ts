@@ -56,7 +56,7 @@ test("W131.11 revoking an actor ends all its items before the command returns, a
     user.submit(endpoint, "audit", "x", { target: { mode: "owner", ...ann }, deadlineMs: 60_000 }),
   );
   const goals = await Promise.all(more);
-  await expect.poll(items).toHaveLength(152);
+  await expect.poll(async () => (await space.json("pool", endpoint))[0]).toMatchObject({ kind: "pool", depth: 152 });
 
   await space.json("actor", "revoke", "ann");
   expect(await items()).toMatchObject([{ id: "bob", target: bob }]);
