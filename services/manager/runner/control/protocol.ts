@@ -1,5 +1,5 @@
 /**
- * What a manager and its runners exchange. Runners outlive an upgrade of the manager, so only add to these types.
+ * What a manager and its runners exchange. A runner can outlive an upgrade, so both must work with the previous release.
  *
  * Each connection to the control socket carries one request as a JSON line, then one or more replies.
  */
