@@ -24,7 +24,7 @@ import { retireAndReleaseName } from "../host/claims.ts";
 import { modelsOf } from "../instance-reads.ts";
 import { isNoExecution, refuseExecution } from "../no-execution.ts";
 import { directoryInWorkspace, storePersona } from "../personas/defined.ts";
-import { asksForSandbox } from "../../../shared/agents/sandbox/in-text.ts";
+import { asksForSandbox } from "../sandbox/in-text.ts";
 import { parseDefinedPersona } from "../../../shared/agents/files/defined-persona.ts";
 import {
   type RoutingContext,

@@ -7,7 +7,7 @@ import { parseDefinedPersona, parseStoredPersona } from "../../../shared/agents/
 import { checkPersona } from "../../../shared/agents/programs/launch-check.ts";
 import { assertKeepsSandbox } from "../../../services/manager/sandbox/spawn-check.ts";
 import { resolveServers } from "../../../shared/agents/programs/find.ts";
-import { asksForSandbox } from "../../../shared/agents/sandbox/in-text.ts";
+import { asksForSandbox } from "../../../services/manager/sandbox/in-text.ts";
 import { formatPersona, parsePersona } from "../../../shared/agents/files/persona-file.ts";
 import { allowsHost, sandboxOf, strictest } from "../../../shared/agents/sandbox/settings.ts";
 import { writeFiles } from "../../support/changes/repository.ts";
