@@ -86,7 +86,7 @@ export const RecordedGrant = z.object({
   owner: z.string(),
   commands: z.array(z.string()),
   passOn: z.boolean(),
-  /** `granted` and `ended` are absent if an earlier release made the change, or the provisioner crashed during it. */
+  /** `granted` and `ended` are absent if the change is older than the history, or the provisioner crashed during it. */
   granted: ServiceChange.optional(),
   ended: ServiceChange.optional(),
   /** Why it ended. Absent while it is active. */

@@ -183,7 +183,7 @@ export async function grantOnce(
   return { actor: row, narrowed: excessPermission(row, existing) === undefined ? undefined : narrowed };
 }
 
-/** Omits an empty list, so that earlier versions can read the row. */
+/** Omits an empty list. */
 const inheritedField = (list: readonly string[] = []): Pick<ActorRow, "inheritedCapabilities"> =>
   list.length === 0 ? {} : { inheritedCapabilities: sortedCapabilities(list) };
 

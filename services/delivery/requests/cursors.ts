@@ -1,6 +1,6 @@
 /**
  * Saves how far the service has read a stream, so that a restart need not read it again. A cursor only saves work: without
- * it, as after a restore, the reader starts at the beginning. Earlier releases ignore it, and only add to what follows it.
+ * it, as after a restore, the reader starts at the beginning.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { z } from "zod";

@@ -3,7 +3,7 @@
  *
  * Invariants
  * 1. The history follows the policy, and is compared with it before each change and at each read. So no grant is shown as
- *    active once it has ended, even after a crash or a change by an earlier release. Only who made that change, and
+ *    active once it has ended, even after a crash. Only who made that change, and
  *    when, is then unknown.
  * 2. An ended grant never becomes active again.
  * 3. Ending a grant adds no entry, so it works at the limit. A new grant drops the oldest, which their numbers show.

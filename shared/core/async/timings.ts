@@ -12,7 +12,7 @@ export const TIMINGS_VARIABLE = "COTAL_UNSAFE_TEST_TIMINGS";
 const Timings = z.strictObject({
   /** How long a connection check waits for logins in progress. Exceeds the broker's longest allowed login timeout. */
   settleMs: z.int().positive().default(4000),
-  /** How long a lease lasts without a renewal. Must exceed 5 seconds, the renewal interval of earlier versions. */
+  /** How long a lease lasts without a renewal. */
   leaseTtlMs: z.int().positive().default(7500),
   /** Background polls and sweeps run this many times as often. */
   pollSpeedup: z.number().min(1).default(1),

@@ -1,6 +1,6 @@
 /**
  * The idempotency key that the SDK generates for a start without one. A host keeps it only as long as a retry may need
- * it. The key's form says so, because hosts of earlier releases would refuse another argument.
+ * it. The key's form says so, so that it needs no argument of its own.
  */
 const PREFIX = "cotal-generated:";
 const TTL_SECONDS = 3600;

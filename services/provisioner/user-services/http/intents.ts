@@ -4,7 +4,7 @@
  * Invariants
  * 1. A request is stored as an intent before its first effect. Intents never change, and an instance has at most 64.
  * 2. The ledger decides whether the row's registration is current. So a takeover that did not write the row, such as one
- *    over NATS or by an earlier release, still makes its witness stale. So does rotating the owner's actor.
+ *    over NATS, still makes its witness stale. So does rotating the owner's actor.
  */
 import { retryOnConflict } from "../../../../shared/core/broker/errors.ts";
 import { canonicalDigest } from "../../../../shared/core/contract/canonical.ts";
