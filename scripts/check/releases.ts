@@ -13,11 +13,10 @@ const VERSION = /(?<![\d.])\d+\.\d+\.\d+(?!\.?\d)/g;
 const FIRST_RELEASE = "0.1.0";
 const RELEASE_PAGE = /^docs\/releases\/(.+)\.md$/;
 
-/** These lines have this version's own number, that of the previous release, or another product's. */
-const OTHER_VERSIONS: readonly (readonly [file: string, line: RegExp])[] = [
+/** These lines have this version's own number, or that of the previous release. */
+const OWN_VERSIONS: readonly (readonly [file: string, line: RegExp])[] = [
   ["Dockerfile", /image\.version=|cotal-rolling-from=/],
   ["deploy/helm/cotal/Chart.yaml", /^(?:version|appVersion):/],
-  ["services/a2a/http/card.ts", /protocolVersion:/],
 ];
 
 export function checkReleases(tree: Tree): Finding {
@@ -29,7 +28,7 @@ export function checkReleases(tree: Tree): Finding {
       problems.push(`${file}: code for old programs is not kept; migrate their data instead`);
     for (const [index, line] of tree.read(file).split("\n").entries()) {
       const release = line.match(VERSION)?.find((version) => releases.has(version));
-      if (release === undefined || OTHER_VERSIONS.some(([path, other]) => path === file && other.test(line))) continue;
+      if (release === undefined || OWN_VERSIONS.some(([path, own]) => path === file && own.test(line))) continue;
       problems.push(`${file}:${index + 1}: names the release ${release} outside a folder of migrations`);
     }
   }

@@ -26,8 +26,7 @@ export function readAssignment(context: BucketContext): Promise<TimedRow<GroupAs
 
 /**
  * The values of the setting `groups` that Cotal chose itself: the previous one and the next. Any other value is an
- * operator's. Released clients reject a new field in the settings, and released daemons would take an object in this
- * bucket for a channel, so this is an array in a row of its own.
+ * operator's. The settings have a fixed schema, so this is a row of its own.
  */
 const AutomaticCounts = z.array(groupCount);
 

@@ -22,9 +22,9 @@ test.each(["0.0.0.0", "10.0.7.0/24", "127.0.1.1", "0.7.0.1", "nats-server 2.10.0
   },
 );
 
-test("a file may have another product's version only on its listed line", () => {
-  expect(problemsOf("services/a2a/http/card.ts", 'protocolVersion: "0.3.0",')).toEqual([]);
-  expect(problemsOf("services/a2a/http/card.ts", "// For 0.3.0.")).toHaveLength(1);
+test("the Dockerfile may name a release only in its labels", () => {
+  expect(problemsOf("Dockerfile", 'cotal-rolling-from="0.3.0"')).toEqual([]);
+  expect(problemsOf("Dockerfile", "# For 0.3.0.")).toHaveLength(1);
 });
 
 test("a compat.ts is refused", () => {
