@@ -312,7 +312,7 @@ describe("A.07 files of a backup", () => {
     expect(await failure(reading())).toMatchObject({ code: "failed-precondition" });
     const text = JSON.stringify(manifest("static"));
     expect(parseManifest(text)).toEqual(manifest("static"));
-    expect(() => parseManifest(text.replace('"v":1', '"v":2'))).toThrow(/has an unsupported version/);
+    expect(() => parseManifest(text.replace('"v":1', '"v":2'))).toThrow(/is from a newer version/);
     expect(() => parseManifest("{")).toThrow(/backup.json is invalid/);
   });
 });

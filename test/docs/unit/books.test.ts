@@ -2,6 +2,7 @@
 import { globSync } from "node:fs";
 import { expect, test } from "vitest";
 import { ROOT, readPage } from "../pages.ts";
+import manifest from "../../../package.json" with { type: "json" };
 
 const MAX_WORDS = 70_000;
 const BOOKS = globSync("docs/{start,teams,coding,services,operate}/*.md", { cwd: ROOT });
@@ -21,7 +22,8 @@ test("the index lists every page", () => {
 
 test("of the books' pages, only the one on upgrading names an earlier release", () => {
   const releases = globSync("*.md", { cwd: `${ROOT}/docs/releases` }).map((page) => page.replace(".md", ""));
-  const earlier = ["0.1.0", ...releases.toSorted((a, b) => a.localeCompare(b, "en", { numeric: true })).slice(0, -1)];
+  const isEarlier = (release: string) => release.localeCompare(manifest.version, "en", { numeric: true }) < 0;
+  const earlier = ["0.1.0", ...releases.filter(isEarlier)];
   const namesOne = (page: string) =>
     (readPage(page).match(/\d+(?:\.\d+)+/g) ?? []).some((version) => earlier.includes(version));
   expect(namesOne("docs/releases/0.8.0.md")).toBe(true);

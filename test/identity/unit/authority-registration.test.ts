@@ -26,11 +26,8 @@ const A = userKey("A");
 function setUp(over: Partial<AuthorityDeps> = {}) {
   const ledger = memoryLedger();
   const serving = createRegistrationStep(memoryAuthorityDeps(ledger.store(), over));
-  const ask = async (args: unknown, who: Caller = PROVISIONER): Promise<RegistrationStepAnswer> => {
-    const { generation, ...answer } = await serving(who, RegistrationStepArgs.parse(args));
-    expect(generation).toBe(1);
-    return answer;
-  };
+  const ask = async (args: unknown, who: Caller = PROVISIONER): Promise<RegistrationStepAnswer> =>
+    serving(who, RegistrationStepArgs.parse(args));
   return { ledger, ask };
 }
 

@@ -709,6 +709,7 @@ describe("the daemons' profiles", () => {
       "$KV.cotal_channels_main.>",
       "$KV.cotal_leases_main.>",
       "$KV.cotal_records_main.govern.*",
+      "$KV.cotal_records_main.migrations.space",
       "$KV.cotal_records_main.svc.*.*.spec",
       "$KV.cotal_records_main.svc.*.*.status",
     ]);
