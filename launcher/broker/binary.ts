@@ -4,7 +4,8 @@ import { homedir } from "node:os";
 import { delimiter, join, resolve } from "node:path";
 import { promisify } from "node:util";
 import { isExecutable } from "../../shared/core/files.ts";
-import { assertBrokerVersion, compareVersions } from "../../shared/core/broker/connection/minimum-version.ts";
+import { assertBrokerVersion } from "../../shared/core/broker/connection/minimum-version.ts";
+import { compareVersions } from "../../shared/core/broker/compare-versions.ts";
 import { CotalError, ErrorCode, Outcome } from "../../shared/core/contract/errors.ts";
 import { assetPath } from "../program-path.ts";
 

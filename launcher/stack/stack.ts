@@ -15,7 +15,7 @@ import { join } from "node:path";
 import { deferred } from "../../shared/core/async/deferred.ts";
 import { unlessAborted, waitSettled } from "../../shared/core/async/wait.ts";
 import { DAEMONS, type DaemonName, daemonsFor } from "../../shared/identity/keys/daemons.ts";
-import { compareVersions } from "../../shared/core/broker/connection/minimum-version.ts";
+import { compareVersions } from "../../shared/core/broker/compare-versions.ts";
 import { CotalError, ErrorCode, Outcome } from "../../shared/core/contract/errors.ts";
 import type { AuthMode } from "../../shared/core/contract/space-settings.ts";
 import { spaceToken } from "../../shared/core/contract/subjects.ts";

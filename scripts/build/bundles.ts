@@ -18,6 +18,9 @@ export const COMMON = { cwd: ROOT, platform: "node", transform: { target: "node2
 /** Imported only for a WebSocket address. It looks for optional native modules, which a bundle cannot resolve. */
 const WEBSOCKET = "ws";
 
+/** An optional dependency of `https-proxy-agent`, for a kind of login that Cotal does not use. */
+export const KERBEROS = "kerberos";
+
 /** Modules that are slow to load and that most commands import without using. */
 const RARELY_USED = [
   "ajv/dist/2020.js",
@@ -59,7 +62,7 @@ export async function bundleCli(dir: string, loader: Loader = "cli"): Promise<st
   const bundle = await build({
     ...COMMON,
     input: { "cli/main": "./cli/main.ts" },
-    external: [WEBSOCKET],
+    external: [WEBSOCKET, KERBEROS],
     plugins: [lazyImports(RARELY_USED), lazyShapes()],
     output: { ...CACHEABLE, dir, entryFileNames: "cli/bundle-[hash].cjs", codeSplitting: false },
   });
@@ -82,7 +85,7 @@ export async function bundleServices(
   const bundle = await build({
     ...COMMON,
     input: Object.fromEntries(files.map((file) => [file.replace(/\.ts$/, ""), `./${file}`])),
-    external: [WEBSOCKET],
+    external: [WEBSOCKET, KERBEROS],
     plugins: [lazyImports(RARELY_USED), lazyShapes(), asciiComments],
     output: {
       ...CACHEABLE,
@@ -140,7 +143,7 @@ export function bundleConsoleServer(dir: string): Promise<RolldownOutput> {
     ...COMMON,
     input: { "console/server/main": "./console/server/main.ts" },
     // Only a checkout imports Vite.
-    external: ["vite", WEBSOCKET],
+    external: ["vite", WEBSOCKET, KERBEROS],
     output: { dir, codeSplitting: false },
   });
 }

@@ -2,7 +2,7 @@
 import { globSync } from "node:fs";
 import { join } from "node:path";
 import { type Plugin, build } from "rolldown";
-import { ASCII_OUTPUT, COMMON, ROOT, asciiComments, inputFiles } from "../build/bundles.ts";
+import { ASCII_OUTPUT, COMMON, KERBEROS, ROOT, asciiComments, inputFiles } from "../build/bundles.ts";
 import { lazyImports } from "../build/lazy-imports.ts";
 import { lazyShapes } from "../build/lazy-shapes.ts";
 import { packageOf } from "../check/source.ts";
@@ -44,6 +44,7 @@ export async function bundleClient(dir: string): Promise<string[]> {
   const bundle = await build({
     ...COMMON,
     input: globSync("exports/source/*.ts", { cwd: ROOT }).map((file) => `./${file}`),
+    external: [KERBEROS],
     plugins: [lazyImports(LOADED_ON_USE), installedPackages, lazyShapes(), asciiComments],
     output: { ...ASCII_OUTPUT, dir: join(dir, "lib"), codeSplitting: { groups: [SESSION_CHUNK] } },
   });

@@ -3,7 +3,7 @@ import { basename } from "node:path";
 import manifest from "../../package.json" with { type: "json" };
 import { INSTALLED_PACKAGES } from "./packages.ts";
 
-/** Renewing a stored sign-in takes a file lock. Without this addon, that needs the SQLite of Node 22.13 or later. */
+/** Renewing a stored sign-in takes a file lock with this addon. Most programs do not need it. */
 const LOCK_ADDON = "fs-native-extensions";
 
 type Export = { readonly types: string; readonly default: string };

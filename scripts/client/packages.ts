@@ -15,6 +15,7 @@ export const INSTALLED_PACKAGES: readonly string[] = [
 
 /** The build copies what it uses of these, because they are slow to import or large. OpenTelemetry installs 30 MB. */
 export const BUNDLED_PACKAGES: readonly string[] = [
+  "@exodus/bytes",
   "@opentelemetry/api",
   "@opentelemetry/core",
   "@opentelemetry/exporter-trace-otlp-http",
@@ -24,6 +25,8 @@ export const BUNDLED_PACKAGES: readonly string[] = [
   "@sveltejs/acorn-typescript",
   "acorn",
   "canonicalize",
+  "eventsource-parser",
+  "https-proxy-agent",
   "jose",
   "lru-cache",
   "openid-client",

@@ -17,7 +17,7 @@ const MAX_FAILURES = 5;
 
 /** Returns `undefined` if there is no reply. */
 async function statusOf(url: string): Promise<number | undefined> {
-  const request = { method: "GET", headers: {}, proxy: "never", signal: AbortSignal.timeout(TIMEOUT_MS) } as const;
+  const request = { method: "GET", headers: {}, isDirect: true, signal: AbortSignal.timeout(TIMEOUT_MS) } as const;
   const response = await sendRequest(new URL(url), request).catch(() => undefined);
   response?.destroy();
   return response?.statusCode;

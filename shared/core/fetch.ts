@@ -2,7 +2,7 @@
 import type { IncomingMessage } from "node:http";
 import { CotalError } from "./contract/errors.ts";
 import { sendRequest } from "./http/client.ts";
-import { REDIRECTS, readBounded } from "./http/response.ts";
+import { REDIRECTS, readResponse } from "./http/response.ts";
 
 type Init = RequestInit & { readonly ca?: string | undefined };
 
@@ -17,7 +17,7 @@ const MAX_REDIRECTS = 20;
 export async function fetchBounded(url: URL, init: Init, maxBytes: number, onData?: () => void): Promise<Response> {
   try {
     const response = await send(url, init);
-    const body = await readBounded(response, maxBytes, onData);
+    const body = await readResponse(response, maxBytes, onData);
     const { statusCode: status = 0, statusMessage: statusText = "", headersDistinct } = response;
     const headers = Object.entries(headersDistinct).flatMap(([name, values = []]) =>
       values.map((value): [string, string] => [name, value]),

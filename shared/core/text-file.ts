@@ -1,35 +1,25 @@
 /** Reads text that users supply in files and pipes, in the encodings that editors and shells write. */
 import { closeSync, constants, openSync, readSync } from "node:fs";
+import { getBOMEncoding } from "@exodus/bytes/encoding-lite.js";
+import { readBounded } from "./async/read-bounded.ts";
 import { type CotalError, ErrorCode, badRequest, notExecuted } from "./contract/errors.ts";
 
 const DEFAULT_MAX_BYTES = 8 * 1024 * 1024;
 
 /**
- * Decodes UTF-8, or the UTF-16 that Windows PowerShell writes, and drops a byte order mark. Other encodings are rejected
- * because they cannot be told apart. Line endings are kept. `source` names the input in errors.
+ * Decodes UTF-8, or the UTF-16 with a byte order mark that Windows PowerShell writes, and drops the mark. Line endings
+ * are kept. `source` names the input in errors.
  */
 export function decodeText(bytes: Uint8Array, source: string): string {
-  const encoding = detectEncoding(bytes);
   let text: string;
   try {
-    text = new TextDecoder(encoding, { fatal: true }).decode(bytes);
+    text = new TextDecoder(getBOMEncoding(bytes) ?? "utf-8", { fatal: true }).decode(bytes);
   } catch {
-    const [valid = ""] = new TextDecoder(encoding).decode(bytes).split("\uFFFD", 1);
-    const line = valid.split("\n").length;
-    throw badRequest(`${source} is not valid ${encoding.toUpperCase()} at line ${line}`, "save it as UTF-8");
+    throw badRequest(`${source} is not UTF-8 text`, "save it as UTF-8");
   }
-  // UTF-32 and binary data can look like UTF-16.
-  if (encoding !== "utf-8" && text.includes("\0")) {
-    throw badRequest(`${source} is neither UTF-8 nor UTF-16 text`, "save it as UTF-8");
-  }
+  // UTF-32, and UTF-16 without a mark, can decode without an error.
+  if (text.includes("\0")) throw badRequest(`${source} is not UTF-8 text: it has a NUL character`, "save it as UTF-8");
   return text;
-}
-
-/** Without a byte order mark, UTF-16 is recognised by the zero bytes of its first two characters. */
-function detectEncoding([a, b, c, d]: Uint8Array): string {
-  if ((a === 0xff && b === 0xfe) || (b === 0 && d === 0)) return "utf-16le";
-  if ((a === 0xfe && b === 0xff) || (a === 0 && c === 0)) return "utf-16be";
-  return "utf-8";
 }
 
 export const readTextFile = (path: string, maxBytes: number = DEFAULT_MAX_BYTES): string =>
@@ -64,14 +54,9 @@ export function readFileBytes(path: string, maxBytes: number, flags: number = co
 
 /** Reads and decodes standard input. */
 export async function readStdinText(maxBytes: number = DEFAULT_MAX_BYTES): Promise<string> {
-  const chunks: Buffer[] = [];
-  let size = 0;
-  for await (const chunk of process.stdin as AsyncIterable<Buffer>) {
-    size += chunk.length;
-    if (size > maxBytes) throw tooLarge("standard input", maxBytes);
-    chunks.push(chunk);
-  }
-  return decodeText(Buffer.concat(chunks), "standard input");
+  const bytes = await readBounded(process.stdin, maxBytes);
+  if (bytes === undefined) throw tooLarge("standard input", maxBytes);
+  return decodeText(bytes, "standard input");
 }
 
 function readError(path: string, code = "unknown error"): CotalError {

@@ -11,7 +11,7 @@ import {
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { openConnection } from "../../shared/core/broker/connection/connect.ts";
 import type { CredentialProvider } from "../../shared/core/broker/connection/credential-provider.ts";
-import { compareVersions } from "../../shared/core/broker/connection/minimum-version.ts";
+import { compareVersions } from "../../shared/core/broker/compare-versions.ts";
 import { NO_COMMANDS } from "../../shared/profiles/client-profiles.ts";
 import { Account } from "../../shared/core/contract/permission-row.ts";
 import { generateLifecycleUid, generateNonce, principal } from "../../shared/core/contract/principals.ts";

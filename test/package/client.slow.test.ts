@@ -162,7 +162,7 @@ describe.each([
     expect(JSON.parse(await evaluate(read))).toEqual(readWorkflow(inProject("task.ts")));
   });
 
-  test("a sign-in at an identity provider is renewed, which without Node's SQLite needs the addon", async () => {
+  test("a sign-in at an identity provider is renewed, which needs the addon", async () => {
     const provider = await startIdentityProvider({ native: [NATIVE_CLIENT] });
     onTestFinished(provider.stop);
     const { place, login, write } = await createStoredSignIn(provider, "alice");
@@ -173,13 +173,10 @@ describe.each([
       evaluate(`import { signedIn } from "cotal-client/signed-in";
         const credentials = signedIn({ actor: "alice", state: ${JSON.stringify(place.state)}, space: "main" });
         console.log(await credentials.idToken().catch((error) => error.next));`);
-    const hasSqlite = (await run("--print", 'require("node:module").isBuiltin("node:sqlite")')) === "true";
 
-    const withoutAddon = await renew();
-    expect(withoutAddon).toContain(hasSqlite ? login().idToken : LOCK_ADDON);
-    expect(provider.granted.includes("refresh_token")).toBe(hasSqlite);
+    expect(await renew()).toContain(`npm install ${LOCK_ADDON}`);
+    expect(provider.granted).not.toContain("refresh_token");
 
-    write({ idToken: expired });
     symlinkSync(join(MODULES, LOCK_ADDON), inProject("node_modules", LOCK_ADDON));
     onTestFinished(() => rmSync(inProject("node_modules", LOCK_ADDON)));
     expect(await renew()).toBe(login().idToken);

@@ -3,7 +3,8 @@
  * interval, an unfinished key rotation, or no response.
  */
 import { z } from "zod";
-import { assertBrokerVersion, compareVersions } from "../../../shared/core/broker/connection/minimum-version.ts";
+import { assertBrokerVersion } from "../../../shared/core/broker/connection/minimum-version.ts";
+import { compareVersions } from "../../../shared/core/broker/compare-versions.ts";
 import { type ServerLimits, serverLimitProblems } from "../../../shared/profiles/size-limits.ts";
 import { CotalError } from "../../../shared/core/contract/errors.ts";
 import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";

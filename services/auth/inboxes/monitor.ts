@@ -3,7 +3,7 @@
  * change one consumer at once. Only the primary runs it, but a second monitor could only cause repeated messages.
  */
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
-import { compareVersions } from "../../../shared/core/broker/connection/minimum-version.ts";
+import { compareVersions } from "../../../shared/core/broker/compare-versions.ts";
 import { leaderAnswer } from "../../../shared/core/broker/leader-answer.ts";
 import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { streamInfo } from "../../../shared/core/broker/streams/ensure.ts";

@@ -1,15 +1,5 @@
 /** Decides which requests use the proxy that the environment names. */
 
-/** A request could not get a secure connection through the proxy, so none of it was sent. */
-export class TunnelError extends Error {
-  readonly code: string;
-
-  constructor(code: string, message: string) {
-    super(message);
-    this.code = code;
-  }
-}
-
 /** An entry of `NO_PROXY`, such as `example.com`, `*.example.com:8443` or `[fd00::1]`. */
 const EXCEPTION = /^(?:\*?\.)?(?<host>\[.+\]|[^:]+)(?::(?<port>\d+))?$/;
 

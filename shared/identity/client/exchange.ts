@@ -13,7 +13,7 @@ import { CotalError, ErrorCode, LOGIN_TIMEOUT, Outcome, badRequest, isErrorCode 
 import { NOT_ONE_LINE } from "../../core/contract/grammar.ts";
 import { keepStart } from "../../core/contract/shorten.ts";
 import { sendRequest } from "../../core/http/client.ts";
-import { REDIRECTS, readBounded } from "../../core/http/response.ts";
+import { REDIRECTS, readResponse } from "../../core/http/response.ts";
 import { isLoopback } from "../../core/http/proxy.ts";
 import {
   ExchangeAnswer,
@@ -115,7 +115,7 @@ async function callExchange(
     const response = await sendRequest(url, {
       ...request,
       headers: { ...request.headers, accept: "application/json" },
-      proxy: exchange.capability === undefined ? "preferred" : "never",
+      isDirect: exchange.capability !== undefined,
       signal,
     });
     const { statusCode: status = 0, headers } = response;
@@ -127,7 +127,7 @@ async function callExchange(
       status,
       date: dateOf(headers.date ?? null),
       retryAfter: headers["retry-after"] ?? null,
-      body: parseJson((await readBounded(response, MAX_RESPONSE_BYTES)).toString("utf8")),
+      body: parseJson((await readResponse(response, MAX_RESPONSE_BYTES)).toString("utf8")),
     };
   } catch (thrown) {
     if (!(thrown instanceof CotalError)) throw unreachableError(url, thrown, secrets);
@@ -250,7 +250,7 @@ function adviceFor(code: string): string {
   if (/CERT|TLS|SSL|SIGNATURE/.test(code))
     return "check its certificate's host name and validity dates; to trust a private CA, set NODE_EXTRA_CA_CERTS=FILE";
   if (code.startsWith("PROXY_"))
-    return "a direct connection failed too, so check HTTPS_PROXY, and that the auth service is running";
+    return "check HTTPS_PROXY, or add the exchange's host to NO_PROXY if the proxy cannot reach it";
   return "check that the auth service is running; its operator can run cotal doctor";
 }
 

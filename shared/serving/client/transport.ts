@@ -1,5 +1,6 @@
 /** Sends HTTP requests to gateways. Every request is safe to repeat, so failures are retried at the next gateway. */
 import { setTimeout as sleep } from "node:timers/promises";
+import { EventSourceParserStream } from "eventsource-parser/stream";
 import type { z } from "zod";
 import { backoffDelay } from "../../core/async/backoff.ts";
 import { CotalError, ErrorCode, Outcome, badRequest } from "../../core/contract/errors.ts";
@@ -34,16 +35,11 @@ export class Transport {
   /** Yields the statuses of one event stream. It ends early, without an error, if the connection is lost. */
   async *events(path: string, body: () => object): AsyncGenerator<OperationStatus> {
     const stream = await this.#request(path, body, async (response) => response.body);
-    let buffered = "";
+    const events = stream?.pipeThrough(new TextDecoderStream()).pipeThrough(new EventSourceParserStream());
     try {
-      for await (const text of stream?.pipeThrough(new TextDecoderStream()) ?? []) {
-        const events = (buffered + text).split("\n\n");
-        buffered = events.pop() ?? "";
-        for (const event of events) {
-          const [, name, data = ""] = /^event: (\w+)\ndata: (.*)$/.exec(event) ?? [];
-          if (name === "refusal") throw refusalFrom(data);
-          if (name === "status") yield OperationStatus.parse(parseJson(data));
-        }
+      for await (const { event, data } of events ?? []) {
+        if (event === "refusal") throw refusalFrom(data);
+        if (event === "status") yield OperationStatus.parse(parseJson(data));
       }
     } catch (error) {
       if (isFinal(error)) throw error;

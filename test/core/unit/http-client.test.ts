@@ -2,13 +2,14 @@
 import { once } from "node:events";
 import http, { type IncomingMessage, type RequestListener, type Server } from "node:http";
 import https from "node:https";
-import { type AddressInfo, type Socket, connect } from "node:net";
+import { type AddressInfo, Socket, connect } from "node:net";
 import { pipeline } from "node:stream";
 import { text } from "node:stream/consumers";
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { fetchBounded } from "../../../shared/core/fetch.ts";
 import { proxyFor } from "../../../shared/core/http/proxy.ts";
 import { post } from "../../../shared/identity/client/exchange.ts";
+import { freePort } from "../../support/broker/nats-server.ts";
 import { newAuthority } from "../../support/http/certificates.ts";
 
 /** This address reaches this machine, but the client does not treat it as loopback. */
@@ -121,17 +122,23 @@ test("the certificates of the server and of an HTTPS proxy are checked", async (
 test.for([
   ["refuses", () => startProxy({ status: 403 }), "PROXY_REFUSED"],
   ["wants another password", () => startProxy({ status: 407, login: "ann:hunter2@" }), "PROXY_NEEDS_LOGIN"],
+  ["redirects", () => startProxy({ status: 302, login: "ann:hunter2@" }), "PROXY_UNREACHABLE"],
+  [
+    "is not running",
+    async () => vi.stubEnv("HTTPS_PROXY", `ann:hunter2@127.0.0.1:${await freePort()}`),
+    "PROXY_UNREACHABLE",
+  ],
   ["is of another kind", () => vi.stubEnv("HTTPS_PROXY", "socks5://ann:hunter2@127.0.0.1:1"), "PROXY_INVALID"],
-] as const)("if the proxy %s, only the space's own services are reached directly", async ([, setUp, code]) => {
+] as const)("if the proxy %s, a request fails until NO_PROXY has its host", async ([, setUp, code]) => {
   const url = await startServer();
   await setUp();
   const { cause } = await get(url).catch((error) => error);
   expect([cause.code, cause.message.includes("hunter2")]).toEqual([code, false]);
-  expect((await exchange(url)).status).toBe(200);
+  const next = expect.stringContaining("NO_PROXY");
+  await expect(exchange(url)).rejects.toMatchObject({ message: expect.stringContaining(code), next });
 
-  const broken = await startServer(REMOTE, (request) => request.socket.destroy());
-  const next = expect.stringContaining("HTTPS_PROXY");
-  await expect(exchange(broken)).rejects.toMatchObject({ message: expect.stringContaining(code), next });
+  vi.stubEnv("NO_PROXY", REMOTE);
+  expect([(await get(url)).status, (await exchange(url)).status]).toEqual([200, 200]);
 });
 
 test("a request that fails after the proxy has passed it on is not sent again", async () => {
@@ -149,39 +156,42 @@ test("an abort ends the wait for a proxy that does not answer", async () => {
   await expect(result).rejects.toThrow("enough");
 });
 
-test.for([
-  ["does not answer", ""],
-  ["answers, but then passes nothing on", "HTTP/1.1 200 OK\r\n\r\n"],
-])("a request fails after 10 s if the proxy %s", async ([, answer]) => {
-  const server = http.createServer();
-  const [url] = [await startServer(), await startProxy({ status: 0, server })];
-  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
-  onTestFinished(() => void vi.useRealTimers());
-  const failed = vi.fn<(error: unknown) => void>();
-  const result = get(url).catch(failed);
-  const [, client] = await once(server, "connect");
-  client.write(answer);
-  // The first bytes of the TLS handshake.
-  if (answer !== "") await once(client, "data");
-  const closed = once(client.resume(), "end");
+/** Makes each socket time out after 1/50 of its limit. Fake timers do not reach sockets. */
+function shortenSocketTimeouts(): void {
+  // oxlint-disable-next-line typescript/unbound-method -- It is called with its socket.
+  const original = Socket.prototype.setTimeout;
+  const spy = vi.spyOn(Socket.prototype, "setTimeout").mockImplementation(function (this: Socket, ms, callback) {
+    return original.call(this, ms / 50, callback);
+  });
+  onTestFinished(() => spy.mockRestore());
+}
 
-  await vi.advanceTimersByTimeAsync(9999);
-  expect(failed).not.toHaveBeenCalled();
-  await vi.advanceTimersByTimeAsync(1);
-  await Promise.all([result, closed]);
-  expect(failed.mock.calls).toMatchObject([[{ cause: { code: "PROXY_TIMEOUT" } }]]);
+test("a request fails if the proxy does not answer in time", async () => {
+  const [url] = [await startServer(), await startProxy({ status: 0 })];
+  shortenSocketTimeouts();
+  const cause = { code: "PROXY_UNREACHABLE", message: expect.stringContaining("timed out") };
+  await expect(get(url)).rejects.toMatchObject({ cause });
+});
+
+test("an abort ends the wait for a proxy that answers, but then passes nothing on", async () => {
+  const [server, abort] = [http.createServer(), new AbortController()];
+  const [url] = [await startServer(), await startProxy({ status: 0, server })];
+  const result = get(url, { signal: abort.signal });
+  const [, client] = await once(server, "connect");
+  client.write("HTTP/1.1 200 OK\r\n\r\n");
+  // The first bytes of the TLS handshake.
+  await once(client, "data");
+  const closed = once(client.resume(), "end");
+  abort.abort(new Error("enough"));
+  await expect(result).rejects.toThrow("enough");
+  await closed;
 });
 
 test("the time limit for opening a tunnel does not apply to the response", async () => {
-  const server = https.createServer(issue(REMOTE));
-  const [url, tunnels] = [`https://${REMOTE}:${await listen(server)}`, await startProxy()];
-  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
-  onTestFinished(() => void vi.useRealTimers());
-  const result = get(url);
-  const [, response] = await once(server, "request");
-  await vi.advanceTimersByTimeAsync(20_000);
-  response.end("late");
-  expect([await (await result).text(), tunnels.length]).toEqual(["late", 1]);
+  const url = await startServer(REMOTE, (_, response) => void setTimeout(() => response.end("late"), 500));
+  const tunnels = await startProxy();
+  shortenSocketTimeouts();
+  expect([await (await get(url)).text(), tunnels.length]).toEqual(["late", 1]);
 });
 
 test.for([

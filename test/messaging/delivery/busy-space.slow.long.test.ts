@@ -2,7 +2,7 @@
 import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { BUSY_KEYS, BUSY_MEMBERS } from "../../../services/delivery/handled/reports.ts";
-import { compareVersions } from "../../../shared/core/broker/connection/minimum-version.ts";
+import { compareVersions } from "../../../shared/core/broker/compare-versions.ts";
 import { DurablePageAnswer } from "../../../shared/messaging/contract/delivery-shapes.ts";
 import { spaceSubjects } from "../../../shared/core/contract/subjects.ts";
 import { connectionOf } from "../../../shared/sdk/session/connection-of.ts";

@@ -1,4 +1,4 @@
-/** Checks and compares nats-server versions. */
+/** Checks the version of nats-server. */
 import { ErrorCode, notExecuted } from "../../contract/errors.ts";
 import { keepStart } from "../../contract/shorten.ts";
 
@@ -17,13 +17,4 @@ export function assertBrokerVersion(version: string, minimum: Version = MIN_BROK
     `the broker is nats-server ${JSON.stringify(keepStart(version, 40))}, but ${minimum.join(".")} or newer is required`,
     `upgrade the broker to nats-server ${minimum.join(".")} or newer`,
   );
-}
-
-/** Returns a positive number if `a` is the newer version. Pre-release suffixes are ignored. */
-export function compareVersions(a: string, b: string): number {
-  const rank = (version: string): number => {
-    const [major = 0, minor = 0, patch = 0] = version.match(/\d+/g)?.map(Number) ?? [];
-    return major * 1e8 + minor * 1e4 + patch;
-  };
-  return rank(a) - rank(b);
 }

@@ -1,5 +1,5 @@
 /** File locks are exclusive, are released when the holder exits, and leave no extra files. */
-import { spawn } from "node:child_process";
+import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -17,13 +17,10 @@ function folder(): string {
   return path;
 }
 
-test.each([
-  { kind: "the addon", flags: [] },
-  { kind: "SQLite", flags: ["--no-addons"] },
-])("a lock taken with $kind excludes other processes until its holder is killed", async ({ flags }) => {
+test("a lock excludes other processes until its holder is killed", async () => {
   const at = folder();
   const path = join(at, "x.lock");
-  const child = spawn(process.execPath, [...flags, "--expose-gc", CHILD, path], {
+  const child = spawn(process.execPath, ["--expose-gc", CHILD, path], {
     stdio: ["ignore", "pipe", "inherit"],
   });
   onTestFinished(() => void child.kill("SIGKILL"));
@@ -65,4 +62,12 @@ test("fails clearly without running the callback if locking is impossible", () =
   for (const path of [at, join(at, "file", "x.lock")]) {
     expect(() => withFileLockSync({ path, waitMs: 0, held }, () => "in")).toThrow(/cannot lock/);
   }
+});
+
+test("names the addon if its binary cannot be loaded", () => {
+  const at = folder();
+  const flags = ["--no-addons", CHILD, join(at, "x.lock")];
+  const { status, stderr } = spawnSync(process.execPath, flags, { encoding: "utf8", timeout: 20_000 });
+  expect(stderr).toContain("x.lock: the package fs-native-extensions has no binary that this system can load");
+  expect([status, readdirSync(at)]).toEqual([1, []]);
 });
