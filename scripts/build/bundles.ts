@@ -116,13 +116,14 @@ async function writeLoaders(dir: string, { output }: RolldownOutput, loader: Loa
 
 /**
  * Bundles the exports together, so that they share one `CotalError` class. Dependencies stay external, so that the
- * application can share zod and nats.js with them.
+ * application can share zod and nats.js with them. The one function of `@exodus/bytes` is copied, because importing
+ * that package would load all its codecs.
  */
 export async function bundleLibrary(dir: string): Promise<void> {
   await build({
     ...COMMON,
     input: globSync("exports/source/*.ts", { cwd: ROOT }).map((file) => `./${file}`),
-    external: (id) => !id.startsWith(".") && !isAbsolute(id),
+    external: (id) => !id.startsWith(".") && !isAbsolute(id) && !id.startsWith("@exodus/bytes"),
     output: { dir: join(dir, "lib") },
   });
 }
