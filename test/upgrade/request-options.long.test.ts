@@ -20,7 +20,7 @@ async function startRelease() {
 }
 
 describe.runIf(hasRelease)("after an upgrade from 0.9.0", { timeout: 480_000 }, () => {
-  test("the request of an unfinished drain can be cancelled, and its agent stopped", async () => {
+  test("an unfinished drain ends its agent, and leaves its request open", async () => {
     const { released, current } = await startRelease();
     await released.json("spawn", "helper");
     const id = String((await last(released, "ask", "desk", "work 3600", "--thread", "t"))?.["id"]);
@@ -30,10 +30,9 @@ describe.runIf(hasRelease)("after an upgrade from 0.9.0", { timeout: 480_000 }, 
     await released.json("down");
 
     await current.up();
-    await expect.poll(() => current.json("ps"), POLL).toMatchObject([{ name: "helper" }]);
-    expect(await last(current, "task", "cancel", id)).toMatchObject({ state: "cancelled" });
-    await current.run("despawn", "helper");
+    // The runner has stopped with the space, so the drain has nothing to wait for.
     await expect.poll(() => current.json("ps"), POLL).toEqual([]);
+    expect(await last(current, "task", "cancel", id)).toMatchObject({ state: "cancelled" });
     await draining;
   });
 
