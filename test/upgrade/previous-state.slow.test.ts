@@ -26,7 +26,9 @@ async function expectNarrowed(cli: Cli) {
 
 async function expectScheduleKeepsBudget(cli: Cli, since: number) {
   const newRun = async () =>
-    (await cli.json("run", "list")).find(({ createdAt, state }) => createdAt > since && state === "completed");
+    (await cli.json("run", "list")).find(
+      ({ createdAt, state }) => Date.parse(createdAt) > since && state === "completed",
+    );
   await expect.poll(newRun, { ...POLL, timeout: 120_000 }).toBeDefined();
   expect(JSON.stringify(await last(cli, "run", "show", (await newRun()).runId))).toContain("3600000");
 }
