@@ -30,12 +30,14 @@ export type Broker = { readonly server: string; readonly serverCount: number };
 export async function setUpStreams(state: string, trust: SpaceTrust, broker: Broker): Promise<boolean> {
   const { space } = trust;
   const folder = trustPaths(state).provisioner(space);
-  const recorded = readStreamRecord(folder) ?? [];
+  // If a published space has lost its record, no missing stream may be taken for a new one.
+  const isPublished = storedAuthMode(state, space) !== undefined;
+  const recorded = readStreamRecord(folder) ?? (isPublished ? streamNames(space) : []);
   recordStreams(folder, recorded);
   const unrecorded = streamNames(space).filter((name) => !recorded.includes(name));
   if (unrecorded.length === 0) return true;
   const configured = configuredReplicas(broker);
-  if (configured === undefined && storedAuthMode(state, space) === undefined) return false;
+  if (configured === undefined && !isPublished) return false;
   return withStore(broker, trust, async (nc) => {
     const missing = await findMissingStreams(nc, space);
     if (missing.some((name) => recorded.includes(name))) return false;

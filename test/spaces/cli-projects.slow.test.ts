@@ -161,7 +161,7 @@ test("a second up names the keys and options that the agents do not get", async 
 test("down names every project, and each keeps its space and agents after up in another", async () => {
   const { out } = await run(first, "down");
   for (const project of [first, second, third]) expect(out).toContain(project);
-  // An earlier version wrote no record.
+  // A restored space has no record either.
   rmSync(launcherPaths(local.state).project("main"));
   expect(await json(third, ...upArgs())).toMatchObject([{ project: third }]);
   for (const project of [first, second, third]) await expectAgents(project, { coder: project });

@@ -80,8 +80,6 @@ test.each(["with", "without"])(
     renameSync(`${store}.aside`, store);
     await space.broker.restart();
     await provisioner.ready;
-    // Without a record, set-up assumed the streams of 0.5.0. It records newer ones once it has seen them.
-    if (record === "without") await setUp(space);
     expect(recorded(space)).toEqual(await namesOf(space));
   },
 );
@@ -99,7 +97,8 @@ test("set-up completes an interrupted first run, and adds the streams that an ea
   expect([await namesOf(space), recorded(space)]).toEqual([all, all]);
 
   for (const name of ["SRV_main", "KV_cotal_workflow_main"]) await streams.delete(name);
-  for (const path of [recordOf(space), join(folder, "serving")]) rmSync(path, { recursive: true });
+  for (const path of [recordOf(space), join(folder, "serving"), join(folder, "trust", "data-version")])
+    rmSync(path, { recursive: true });
   await setUp(space);
   expect([await namesOf(space), recorded(space)]).toEqual([all, all]);
 });

@@ -97,7 +97,8 @@ describe("rows", () => {
     }
     expect(Row.safeParse({ ...joined("a"), more: 1 }).success).toBe(false);
     expect(Row.safeParse({ v: 1, pattern: "a", state: "left", join: 1 }).success).toBe(false);
-    expect(MarkerRow.safeParse({ v: 1, sequence: 1, acl: 1, by: "x", more: 1 }).success).toBe(false);
+    const marker = { v: 1, sequence: 1, acl: 1, of: 1, by: "x" };
+    expect([marker, { ...marker, more: 1 }].map((each) => MarkerRow.safeParse(each).success)).toEqual([true, false]);
   });
 
   test("keys round-trip, and a lifecycle's group is stable", () => {
