@@ -10,6 +10,7 @@
  * 3. By default, shutdown takes at most ten seconds. A child that exceeds its grace period is killed.
  * 4. Only the trust program reads keys; the launcher never does.
  */
+import { setMaxListeners } from "node:events";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { deferred } from "../../shared/core/async/deferred.ts";
@@ -106,6 +107,8 @@ export async function startStack(options: StackOptions): Promise<Stack> {
   const stop = createStop(children, lock, recorder, options);
   const failed = new AbortController();
   const signal = AbortSignal.any([options.signal, failed.signal]);
+  // Each space adds listeners.
+  setMaxListeners(0, signal);
   options.killSignal.addEventListener("abort", () => {
     for (const supervised of children.toReversed()) supervised.kill();
   });

@@ -243,7 +243,9 @@ function stateRows(): string[][] {
     [trust.commandLock(space), "Lock held while a command writes its files", "command line"],
     [trust.loginLock(space), "Lock held while a command renews or changes the sign-in", "command line"],
     ["<state>/broker", "The broker's configuration, accounts and data", "broker"],
-    [launcher.savedSettings, "The port and auth mode chosen at the first start", "launcher"],
+    [launcher.savedSettings, "The port and auth mode chosen at the first start, and the data format", "launcher"],
+    [launcher.dataVersion, "How many migrations the directory has had", "launcher"],
+    [launcher.backups, "Copies of the directory from before migrations", "you"],
     [launcher.record, "The running processes", "launcher, command line"],
     [launcher.log("<name>"), "The size-limited log of one process", "you"],
   ];

@@ -9,7 +9,7 @@ export function stateCopyNotes(state: string): Note[] {
   return tryListFolder(backups).map((name) => ({
     check: "daemons",
     level: "note",
-    message: `${join(backups, name)} has the messages and keys from before an upgrade, and no erasure reaches it`,
+    message: `${join(backups, name)} has the messages and keys from before an upgrade, even those that were erased since`,
     next: "delete it once you need not go back",
   }));
 }
