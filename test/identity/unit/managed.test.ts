@@ -338,6 +338,22 @@ describe("the development issuer's cli actor", () => {
     expect(await afterRestart()).toEqual([]);
   });
 
+  test.each([
+    [1, "before"],
+    [1, "after"],
+    [2, "before"],
+    [2, "after"],
+  ] as const)("gains them if the migration crashes at write %i, %s it, and is repeated", async (at, when) => {
+    const { ledger } = await setUp([]);
+    const run = ({ deps }) => migrate(ledgerVersion(deps), LEDGER_MIGRATIONS, deps, { info: () => undefined });
+    const crashing = openPrimary(ledger, { developer: CLI, ledger: ledger.store({ at, when }) });
+    await expect(run(crashing)).rejects.toThrow(SimulatedCrash);
+    const successor = openPrimary(ledger, { developer: CLI });
+    await run(successor);
+    expect((await successor.authority.readActor(CLI))?.value.capabilities).toEqual(LOCAL);
+    expect(await ledgerVersion(successor.deps).readVersion()).toBe(LEDGER_MIGRATIONS.length);
+  });
+
   test("does not regain them where an earlier release has added them", async () => {
     const { ledger } = await setUp([]);
     const { authority, deps } = openPrimary(ledger, { developer: CLI });
