@@ -250,3 +250,5 @@ export async function checkDoctorIsQuiet(history: History): Promise<void> {
     (await warningsOf(history)).filter((message) => !isExpected(message)).join("; "),
   );
 }
+
+const allItems = (model: Model): Item[] => [...model.items, ...childrenOf(model)];

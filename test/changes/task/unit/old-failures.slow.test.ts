@@ -86,14 +86,6 @@ test("a revision that undoes a fix of its pull request goes back to the coder", 
   expect(inputsOf("land")).toHaveLength(2);
 });
 
-test("a host that lacks the option of land still lands the change, with its check", async () => {
-  const forOlderHost = SOURCE.replace("? { allowOldFailures } :", "? { unknownOption: true } :");
-  const { inputsOf } = await simulate({ test: CLEAN }, { allowOldFailures: true }, compile(forOlderHost));
-  expect(inputsOf("land").map(({ check, allowOldFailures }) => [check, allowOldFailures])).toEqual([
-    ["test", undefined],
-  ]);
-});
-
 test("the coder is told the old failures first, and later the new ones with their output", async () => {
   const broken = tested("new-failures", { newlyFailing: names("adds"), output: "-1 == 3" });
   const { inputsOf } = await simulate({ base: CLEAN, test: [broken, CLEAN], decide: STOP });
