@@ -1,5 +1,6 @@
 /** Runs the code paths of macOS on Linux: every process of the space is told that its platform is `darwin`. */
 import { readFileSync } from "node:fs";
+import { createRequire } from "node:module";
 import { join } from "node:path";
 import { execa } from "execa";
 import { expect, onTestFinished, test } from "vitest";
@@ -19,7 +20,12 @@ test(
     // The launcher drops NODE_OPTIONS, but starts its children with process.execPath.
     writeFiles(root, {
       node: `#!/bin/sh\necho "$@" >> "$0.log"\nexec "${process.execPath}" --require "$0.cjs" "$@"\n`,
-      "node.cjs": `Object.defineProperty(process, "platform", { value: "darwin" }); process.execPath = "${node}";`,
+      "node.cjs": [
+        // The addon for file locks chooses its binary by the platform, so it is loaded first.
+        `require(${JSON.stringify(createRequire(import.meta.url).resolve("fs-native-extensions"))});`,
+        'Object.defineProperty(process, "platform", { value: "darwin" });',
+        `process.execPath = "${node}";`,
+      ].join("\n"),
     });
     createRepository(cwd);
     const env = { ...process.env, HOME: root, COTAL_STATE: state, COTAL_NOTIFY_DESKTOP: "off" };

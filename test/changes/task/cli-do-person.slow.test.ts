@@ -145,13 +145,16 @@ describe("a task that changes nothing", () => {
 });
 
 test("an answer that names no checkpoint is refused at the offer of a rule, and accepted at the question about the change", async () => {
-  const started = await cotal(...task({ turns: [{ "tabs.txt": "1" }, { "tabs.txt": "2" }] }), "--detach", "--json");
+  const scripted = ["--coder", "scripted", "--reviewer", "scripted", "--check", "true"];
+  const started = await cotal("do", "Add a line", ...scripted, "--detach", "--json");
   const runId = String(started.items().at(-1)?.["runId"]);
   const answer = (...args: string[]) => cotal("run", "answer", runId, ...args);
   const denial = JSON.stringify({ approved: false, note: "Always use tabs." });
   await expect.poll(() => answer("--value", denial), PATIENT).toMatchObject({ code: 0 });
-  await expect.poll(answer, PATIENT).toMatchObject({ code: 1, err: expect.stringContaining(`answer ${runId} rule`) });
+  await expect
+    .poll(() => answer(), PATIENT)
+    .toMatchObject({ code: 1, err: expect.stringContaining(`answer ${runId} rule`) });
   expect(await answer("rule", "--value", '{"approved":false}')).toMatchObject({ code: 0 });
-  await expect.poll(answer, PATIENT).toMatchObject({ code: 0, out: expect.stringContaining("accept") });
+  await expect.poll(() => answer(), PATIENT).toMatchObject({ code: 0, out: expect.stringContaining("accept") });
   expect(await cotal("run", "show", runId, "--follow")).toMatchObject({ code: 0 });
 });
