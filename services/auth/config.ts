@@ -41,11 +41,10 @@ export const authConfig = defineDaemonConfig("auth", DEFAULT_LIMITS, {
     doc: "`edge` authenticates clients, `primary` maintains the identity ledger if it is elected, and `both` does both.",
     example: "edge",
   }),
-  policy: setting({
+  policy: setting<"granted" | "auto" | undefined>({
     env: "COTAL_AUTH_POLICY",
-    schema: oneOf(["granted", "auto"]),
-    default: "granted",
-    doc: "`granted`: an actor must be given a grant before anyone can sign in as it. `auto`: signing in creates the actor.",
+    schema: oneOf(["granted", "auto"]).optional(),
+    doc: "`granted`: an actor must be given a grant before anyone can sign in as it. `auto`: signing in creates the actor. The default is `granted`, unless only the development issuer is used.",
     example: "auto",
   }),
   defaultSubscribe: setting({

@@ -3,12 +3,17 @@
  * forever, opening connections and writing rows each time.
  */
 import { badRequest } from "../../shared/core/contract/errors.ts";
+import type { EnrolPolicy } from "./authority/dependencies.ts";
 import { parseClaimRule } from "./edge/claim-rules.ts";
 import { checkAddress } from "./edge/issuer-keys.ts";
 import type { ListenerSettings } from "./open-listeners.ts";
 import type { AuthValues } from "./config.ts";
 
 const SET_BOTH = "set COTAL_IDP_ISSUER and COTAL_IDP_AUDIENCE";
+
+/** A provider's users are admitted without a grant only if the operator says so. */
+export const enrolPolicy = ({ policy, idpIssuer, devIssuer }: AuthValues): EnrolPolicy =>
+  policy ?? (devIssuer && idpIssuer === undefined ? "auto" : "granted");
 
 /** Returns `undefined` if no provider is configured or needed. Throws `bad-request` if the settings conflict. */
 export function idpSettings(values: AuthValues): ListenerSettings["idp"] {

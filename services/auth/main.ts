@@ -3,6 +3,7 @@ import { createLogLimiter } from "../../shared/daemon/process/rate-limited-log.t
 import { runSpaceDaemon } from "../../shared/daemon/run.ts";
 import { authConfig } from "./config.ts";
 import { edgeSettings } from "./edge-settings.ts";
+import { enrolPolicy } from "./idp-settings.ts";
 import { openSpace } from "./open-space.ts";
 import { authorityTelemetry } from "./telemetry/authorities.ts";
 import { chatTelemetry } from "./telemetry/chat.ts";
@@ -31,7 +32,7 @@ void runSpaceDaemon("auth", authConfig, (context) => {
     return openSpace(scope, {
       roles: { edge: values.roles !== "primary", primary: values.roles !== "edge" },
       authority: {
-        policy: values.policy,
+        policy: enrolPolicy(values),
         defaults: { allowSubscribe: values.defaultSubscribe, allowPublish: values.defaultPublish, capabilities: [] },
         actorsPerOwner: values.actorsPerOwner,
         localManager: values.localManager,

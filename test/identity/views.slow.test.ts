@@ -62,7 +62,7 @@ beforeAll(async () => {
   auth = await startAuthService(space, {
     env: {
       COTAL_AUTH_DEV_ISSUER: "false",
-      COTAL_AUTH_POLICY: "granted",
+      COTAL_AUTH_POLICY: "",
       COTAL_IDP_ISSUER: issuer.issuer,
       COTAL_IDP_JWKS: issuer.jwks,
       COTAL_IDP_AUDIENCE: "cotal",

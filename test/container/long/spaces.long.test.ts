@@ -177,10 +177,10 @@ test("W10.04 the public exchange requires TLS and reloads a renewed certificate"
   expect((await project.of("auth-edge")).map(({ State }) => State.StartedAt)).toEqual([edge?.State.StartedAt]);
 });
 
-test("the daemons trust NODE_EXTRA_CA_CERTS, and warn that every user of the provider can join", async () => {
+test("the daemons trust NODE_EXTRA_CA_CERTS, and the users of a provider need a grant", async () => {
   const request = 'console.log((await fetch("https://localhost:8443/jwks")).status)';
   expect(await project.compose("exec", "-T", "auth-edge", "node", "-e", request)).toBe("200\n");
-  expect(await project.logs()).toContain("Anyone with an account at the identity provider can join");
+  expect(await project.logs()).not.toContain("Anyone with an account at the identity provider can join");
 });
 
 test("a space's own daemon scales alone and mounts only that space's keys", async () => {

@@ -32,7 +32,11 @@ async function startProvider(authority: Authority) {
   const server = createServer(authority.issue(host), (_request, response) => response.end(keys));
   await once(server.listen(port, host), "listening");
   onTestFinished(() => void server.close());
-  const settings = [`COTAL_IDP_ISSUER=${issuer.issuer}`, `COTAL_IDP_JWKS=https://${host}:${port}/jwks`];
+  const settings = [
+    `COTAL_IDP_ISSUER=${issuer.issuer}`,
+    `COTAL_IDP_JWKS=https://${host}:${port}/jwks`,
+    "COTAL_AUTH_POLICY=auto",
+  ];
   return { sign: issuer.sign, settings: [...settings, "COTAL_IDP_AUDIENCE=cotal", "NODE_EXTRA_CA_CERTS=./ca.pem"] };
 }
 

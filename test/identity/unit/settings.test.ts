@@ -4,7 +4,7 @@ import { authConfig } from "../../../services/auth/config.ts";
 import { DEFAULT_LIMIT_SIZES } from "../../../services/auth/edge/connect-limits.ts";
 import { DEFAULT_PROBES } from "../../../services/auth/edge/probing-budget.ts";
 import { DEFAULT_WINDOW } from "../../../services/auth/edge/selection-windows.ts";
-import { idpSettings } from "../../../services/auth/idp-settings.ts";
+import { enrolPolicy, idpSettings } from "../../../services/auth/idp-settings.ts";
 import { loopbackListeners } from "../../../services/auth/loopback-listeners.ts";
 import { publicListeners } from "../../../services/auth/public-listeners.ts";
 import { refusal } from "../../support/refusal.ts";
@@ -40,6 +40,12 @@ describe("identity providers", () => {
     expect(idpOf({ COTAL_AUTH_DEV_ISSUER: "true" })).toBeUndefined();
     expect(idpOf({ COTAL_AUTH_ROLES: "primary" })).toBeUndefined();
     expect(idpOf({ COTAL_SPACE_AUTH: "static" })).toBeUndefined();
+  });
+
+  test("a provider's users need a grant, unless the operator chooses otherwise", () => {
+    const DEV = { COTAL_AUTH_DEV_ISSUER: "true" };
+    const settings = [IDP, { ...IDP, ...DEV }, { ...IDP, COTAL_AUTH_POLICY: "auto" }, DEV];
+    expect(settings.map((env) => enrolPolicy(read(env)))).toEqual(["granted", "granted", "auto", "auto"]);
   });
 
   test.each([
