@@ -77,18 +77,40 @@ test("permissions: deny denies a confirmation without asking", async () => {
   expect(await ask("refund")).toMatchObject({ state: "answered", text: "Nothing was refunded" });
 });
 
-test.each([
-  ["owner", { text: "approve" }],
-  ["sender", { data: { interruptResponse: { interruptId: "i", response: "approve" } } }],
-])("with confirmations: %s, a reply to an interrupt of Strands is sent as %j", async (confirmations, sent) => {
+test("a reply to an interrupt of Strands is sent only with confirmations: sender", async () => {
   const waiting = taskOf("t", "INPUT_REQUIRED", [
     { text: "Refund?" },
     { data: { interrupts: [{ interruptId: "i" }] } },
   ]);
   const handle = ({ method, reply }: Call) => reply(method === "SendMessage" ? { task: waiting } : waiting);
-  const { server, ask } = await start(cardOf(false), handle, () => ({ confirmations }));
-  for (const text of ["refund", "approve"]) await ask(text, { thread: "a" });
-  expect(server.calls.at(-1).params.message).toMatchObject({ taskId: "t", parts: [sent] });
+  const repliesWith = async (fields: object) => {
+    const { server, ask } = await start(cardOf(false), handle, () => fields);
+    for (const text of ["refund", "approve"]) await ask(text, { thread: "a" });
+    return server.calls
+      .filter(({ params }) => params.message?.taskId === "t")
+      .map(({ params }) => params.message.parts);
+  };
+  expect(await repliesWith({})).toEqual([]);
+  expect(await repliesWith({ confirmations: "sender" })).toMatchObject([
+    [{ data: { interruptResponse: { interruptId: "i", response: "approve" } } }],
+  ]);
+});
+
+test("the owner decides on Mastra's call, and is asked only once if it is denied", async () => {
+  const suspendPayload = { toolCallId: "c", toolName: "refund", args: { order: 17 } };
+  const waiting = taskOf("t", "INPUT_REQUIRED", [{ text: "Input is required." }, { data: { suspendPayload } }]);
+  const { agent, send } = await start(cardOf(false), ({ method, params, reply }: Call) => {
+    if (method !== "SendMessage") return reply(waiting);
+    const isApproved = params.message.parts[0].data?.approved === true;
+    reply({ task: isApproved ? taskOf("t", "COMPLETED", [{ text: "Refunded" }]) : waiting });
+  });
+  for (const allow of [true, false]) {
+    const request = await send("approve", { thread: String(allow) });
+    await expect.poll(() => agent.runner.status().permissions, POLL).toMatchObject([{ title: "Call the tool refund" }]);
+    await agent.runner.call("decide", { id: agent.runner.status().permissions[0].id, allow });
+    expect((await request.result()).text).toContain(allow ? "Refunded" : "the tool refund was denied");
+    await expect.poll(() => agent.runner.status().permissions, POLL).toEqual([]);
+  }
 });
 
 test("with confirmations: sender, only a clear reply approves", async () => {

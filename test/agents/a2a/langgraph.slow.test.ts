@@ -10,6 +10,7 @@ const CARD = { ...cardOf(true), skills: [{ id: "main", name: "support", tags: ["
 const review = (order: number) => ({ type: "tool_approval", name: "refund", args: { order } });
 const INTERRUPTS = {
   question: [{ id: "q", value: "Refund order 18?" }],
+  plain: [{ id: "p", value: { question: "Do you want to proceed?", details: "Refund order 18" } }],
   refund: [{ id: "r", value: { action_requests: [{ name: "refund", args: { order: 17 } }] } }],
   both: [17, 18].map((order) => ({ id: `r${order}`, value: review(order) })),
 };
@@ -81,6 +82,17 @@ describe.each([true, false])("with streaming: %s", (streaming) => {
       await expect.poll(() => agent.runner.status().permissions, POLL).toEqual([]);
     }
   });
+});
+
+test("a reply resumes an interrupt that asks for approval only with confirmations: sender", async () => {
+  for (const [fields, state] of [
+    [{}, "failed"],
+    [{ confirmations: "sender" }, "answered"],
+  ] as const) {
+    const { ask } = await startLangGraph(fields);
+    await ask("plain", { thread: "a" });
+    expect(await ask("no", { thread: "a" })).toMatchObject({ state });
+  }
 });
 
 test("a sender's reply approves only the calls that it was shown", async () => {

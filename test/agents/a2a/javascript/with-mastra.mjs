@@ -21,6 +21,7 @@ const SCRIPTS = {
     ["call", "look_up"],
   ],
   ask: [["call", "refund"]],
+  suspend: [["call", "refund_later"]],
   fail: [
     ["text", "Your order "],
     ["error", "out of paper"],
@@ -80,6 +81,17 @@ const tools = {
     inputSchema,
     requireApproval: true,
     execute: async ({ order }) => `Order ${order} is refunded`,
+  }),
+  refund_later: createTool({
+    id: "refund_later",
+    description: "Refunds an order, once that is confirmed",
+    inputSchema,
+    suspendSchema: z.object({ reason: z.string() }),
+    resumeSchema: z.object({ confirmed: z.boolean() }),
+    execute: async ({ order }, { agent: { resumeData, suspend } }) => {
+      if (resumeData === undefined) return suspend({ reason: "Refund?" });
+      return resumeData.confirmed ? `Order ${order} is refunded` : "Denied";
+    },
   }),
 };
 const support = new Agent({ id: "support", name: "support", instructions: "Answer tickets.", model, tools });

@@ -42,7 +42,8 @@ export function answerTo(
     if (wasShown.includes(false)) log("Denied a tool call that the sender has not been shown");
     return { parts: asked.decide(wasShown.map((shown) => shown && isApproval(message.text))) };
   }
-  const isAllowed = asked?.mayBeApproval !== true || maySenderApprove;
-  const parts = isAllowed && !content.parts.some(dialect.isDecision) ? asked?.reply?.(message.text) : undefined;
+  if (asked?.mayBeApproval === true && !maySenderApprove)
+    throw new Error("its question may be an approval, which a sender can answer only with confirmations: sender");
+  const parts = !content.parts.some(dialect.isDecision) ? asked?.reply?.(message.text) : undefined;
   return parts === undefined ? content : { parts };
 }

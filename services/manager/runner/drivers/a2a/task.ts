@@ -65,6 +65,7 @@ export class RemoteTask {
   /** The reply to the last send. Absent if an earlier attempt has got it, or if it was lost. */
   #reply: Reply | undefined;
   readonly #draft: Draft;
+  readonly #deniedCalls = new Set<string>();
 
   constructor(options: TaskOptions) {
     const { store, message, listener } = options;
@@ -216,7 +217,10 @@ export class RemoteTask {
     const approved: boolean[] = [];
     for (const call of calls) {
       this.#options.signal.throwIfAborted();
+      // A tool that suspends until it gets a yes would otherwise ask for ever.
+      if (this.#deniedCalls.has(call.id)) throw new Error(`its call of the tool ${call.tool} was denied`);
       approved.push(await confirm(call));
+      if (approved.at(-1) === false) this.#deniedCalls.add(call.id);
     }
     const task = await this.#findSettled(this.view.taskId);
     if (!isWaiting(task)) throw new Error("its task no longer waits for the decision on its tool call");

@@ -5,9 +5,10 @@ import { agno } from "./agno.ts";
 import type { Framework } from "./framework.ts";
 import { langGraph } from "./langgraph.ts";
 import { markedThoughts } from "./marked-thoughts.ts";
+import { mastra } from "./mastra.ts";
 import { strands } from "./strands.ts";
 
-const FRAMEWORKS: readonly Framework[] = [adk, agno, langGraph, markedThoughts, strands];
+const FRAMEWORKS: readonly Framework[] = [adk, agno, langGraph, markedThoughts, mastra, strands];
 
 export type Dialect = Required<Omit<Framework, "recognizes" | "isThought">> & {
   /** The parts that the sender may see. */

@@ -14,6 +14,8 @@ const INTERRUPT_ARTIFACT = "Interrupt";
 const PLACEHOLDER = "Task completed successfully";
 /** The middleware's default description, which only repeats the call. */
 const DEFAULT_HINT = /^Tool execution requires approval\n/;
+/** Graphs also use a plain interrupt for an approval, and then often take any text for a yes. Only its words show that. */
+const ASKS_FOR_APPROVAL = /approv|proceed|permission|authori[sz]|"(?:action|tool)\w*":/i;
 
 const Tags = z.object({ skills: z.array(z.object({ tags: z.array(z.string()).default([]) })) });
 const Interrupt = z.object({ id: z.string().nullish(), value: z.unknown() });
@@ -61,7 +63,13 @@ function interruptionOf({ artifacts }: WaitingTask): Interruption | undefined {
   if (reviews.length === 0) {
     const texts = interrupts.map(({ value }) => (typeof value === "string" ? value : JSON.stringify(value ?? null)));
     const replyToAll = (text: string): Part[] => resume(interrupts.map(({ id }) => [id ?? "", text]));
-    return { kind: "question", text: texts.join("\n\n"), reply: interrupts.length > 1 ? replyToAll : undefined };
+    const text = texts.join("\n\n");
+    return {
+      kind: "question",
+      text,
+      mayBeApproval: ASKS_FOR_APPROVAL.test(text),
+      reply: interrupts.length > 1 ? replyToAll : undefined,
+    };
   }
   const calls = reviews.flatMap((review) => review.calls);
   const resumeValue = (review: Review, approved: readonly boolean[]): unknown => {
