@@ -37,6 +37,7 @@ type PublishOptions = LanguageOption & {
   readonly rate: number;
   readonly maxOpen?: number;
   readonly mcp?: boolean;
+  readonly fullSecrets?: boolean;
   readonly local?: boolean;
 };
 
@@ -67,6 +68,10 @@ export function registerPublish(agent: Command): void {
       wholeNumber("--max-open", 1, DEFAULT_OPEN_CALLS.perCaller),
     )
     .option("--mcp", "also serve it to MCP clients, with the same callers and limits")
+    .option(
+      "--full-secrets",
+      "also accept secrets made without --a2a-only, with which a caller can use the whole space",
+    )
     .option("--local", "store it in this state directory, for cotal run trigger serve, and not in the space")
     .addHelpText("after", examples("agent publish support --role triage --caller shop"));
   handle(command, publish);
@@ -116,7 +121,8 @@ async function publish(invocation: Invocation<PublishOptions>, name = ""): Promi
   for (const who of options.caller) callers.push(await addressOf(target, who));
   const description = options.description || name;
   const limits = { callsPerMinute: options.rate, maxOpenMessages: options.maxOpen };
-  const publication = { name, description, to, callers, ...limits, mcp: options.mcp, publishedAt: Date.now() };
+  const access = { callers, onlyRestrictedSecrets: options.fullSecrets !== true };
+  const publication = { name, description, to, ...access, ...limits, mcp: options.mcp, publishedAt: Date.now() };
   const { storedIn, failure } = await savePublication(target, publication, options.local === true);
   if (failure !== undefined)
     out.note(oneLine(`Warning: the space's own publications are unchanged: ${failure.message}.`));

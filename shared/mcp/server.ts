@@ -9,6 +9,7 @@ import { AGENT_TOOLS } from "./agent-tools.ts";
 import { ENDPOINT_TOOLS } from "./endpoint-tools.ts";
 import { formatError } from "./format.ts";
 import { MESSAGE_TOOLS } from "./message-tools.ts";
+import { nullAsAbsent } from "./null-arguments.ts";
 import { REQUEST_TOOL } from "./request-tool.ts";
 import { SPACE_TOOLS } from "./space-tools.ts";
 import type { Agent, AgentPermissions, Tool } from "./tool.ts";
@@ -90,7 +91,7 @@ async function createServer(source: AgentSource, transport: ConfirmingTransport)
   const registered = tools.map((tool) => {
     const config = {
       description: tool.description,
-      inputSchema: tool.input,
+      inputSchema: nullAsAbsent(tool.input),
       annotations: { readOnlyHint: tool.readOnly === true },
     };
     return { tool, handle: server.registerTool(tool.name, config, (args, context) => call(tool, args, context)) };

@@ -15,7 +15,16 @@ import { launcherPaths } from "../../shared/local/state-folder.ts";
 import { freePort } from "../support/broker/nats-server.ts";
 import { runCommand, withDaemons } from "../support/programs/cli.ts";
 import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
-import { type Agent, clientOf, issueToken, messageOf, startAgent, startListener, tokenIn } from "./support.ts";
+import {
+  type Agent,
+  clientOf,
+  issueFullToken,
+  issueToken,
+  messageOf,
+  startAgent,
+  startListener,
+  tokenIn,
+} from "./support.ts";
 
 const WITH_SERVER = withDaemons("a2a");
 const POLL = { timeout: 30_000 };
@@ -74,8 +83,12 @@ test("a restricted token works only for its publications, and a full one also at
     const exchange = agentExchange(launcherPaths(space.state).exchangeFile("main"))();
     return requestBearer(exchange, { space: "main", owner, actor, secret });
   };
-  const full = await issueToken(space, "trusted");
-  const [{ url: other }] = await space.json("agent", "publish", "other", "--role", "triage", "--caller", "trusted");
+  const full = await issueFullToken(space, "trusted");
+  const publish = ["agent", "publish", "other", "--role", "triage", "--caller", "trusted"];
+  const [{ url: other }] = await space.json(...publish);
+  const refused = await fetch(String(other), { method: "POST", headers: { authorization: `Bearer ${full}` } });
+  expect([refused.status, await refused.text()]).toEqual([401, expect.stringContaining("--a2a-only")]);
+  await space.json(...publish, "--full-secrets");
 
   expect(await signIn(full)).toMatchObject({ actor: "trusted" });
   expect(await answerTo(String(other), full)).toBe("hello;");

@@ -4,7 +4,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { runningStack } from "../../shared/local/stack-record.ts";
-import { withDaemons } from "../support/programs/cli.ts";
+import { matching, withDaemons } from "../support/programs/cli.ts";
 import { type LocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
 import { type CallOptions, askBody, mcpClientOf, postMcp } from "./mcp-support.ts";
 import { type Agent, clientOf, issueToken, messageOf, startAgent, startListener } from "./support.ts";
@@ -30,6 +30,12 @@ async function statusOf(address: string, token: string, init?: CallOptions, body
   const reply = await postMcp(address, token, body, init);
   await reply.text();
   return reply.status;
+}
+
+async function sendLegacy(address: string, token: string, params: object) {
+  const headers = { authorization: `Bearer ${token}`, "content-type": "application/json" };
+  const body = JSON.stringify({ jsonrpc: "2.0", id: 1, method: "message/send", params });
+  return (await fetch(address, { method: "POST", headers, body })).json();
 }
 
 beforeAll(async () => {
@@ -127,7 +133,7 @@ test("a call returns its id while the delivery service is frozen", async () => {
   expect(await ask({ id })).toMatchObject({ state: "answered" });
 });
 
-test("after a closed connection, the client finds its request in the list or by its key", async () => {
+test("after a closed connection, the client finds its request by its key, and nobody with the same token gets a list", async () => {
   const closing = new AbortController();
   const args = { text: "hold-closed", key: "ticket-17" };
   const lost = postMcp(url, shop, askBody(args), { signal: closing.signal }).then((reply) => reply.text());
@@ -137,11 +143,9 @@ test("after a closed connection, the client finds its request in the list or by 
   agent.release("hold-closed");
 
   const { ask } = await mcpClientOf(url, shop);
-  const [latest] = (await ask({})).requests;
 
-  expect(latest.asked).toBe("hold-closed");
-  expect(await ask({ id: latest.id })).toMatchObject({ state: "answered", text: "first second" });
-  expect(await ask(args)).toMatchObject({ id: latest.id, text: "first second" });
+  expect(await ask({})).toEqual({ error: expect.stringContaining("give text"), isError: true, attached: [] });
+  expect(await ask(args)).toMatchObject({ state: "answered", text: "first second" });
   expect(agent.count("hold-closed")).toBe(1);
   expect((await ask({ ...args, text: "other" })).error).toBe("this key belongs to a different message; use a new one");
 });
@@ -183,7 +187,7 @@ test("a call is the same request as over A2A", async () => {
   );
 });
 
-test("a caller cannot fetch, answer, cancel, list or follow up another's request", async () => {
+test("a caller cannot fetch, answer, cancel or follow up another's request", async () => {
   const [owner, stranger] = [await mcpClientOf(url, shop), await mcpClientOf(url, other)];
   const { id, thread } = await owner.ask({ text: "ask-private", key: "same" });
 
@@ -192,10 +196,9 @@ test("a caller cannot fetch, answer, cancel, list or follow up another's request
       error: expect.stringContaining("no such request"),
       isError: true,
     });
-  expect((await stranger.ask({})).requests).toEqual([]);
   expect(await stranger.ask({ text: "mine", thread, key: "same" })).toMatchObject({ text: "mine;" });
 
-  expect((await owner.ask({})).requests[0]).toMatchObject({ id, state: "needs-input" });
+  expect(await owner.ask({ id })).toMatchObject({ id, state: "needs-input" });
   expect(await owner.ask({ id, text: "17" })).toMatchObject({ text: "ask-private;17;" });
   expect(agent.count("stolen")).toBe(0);
 });
@@ -238,7 +241,7 @@ test("a team file turns it on and off", async () => {
   const file = join(space.root, "cotal.yaml");
   const apply = async (mcp: string): Promise<number> => {
     const publications = `{ desk: { role: triage, callers: [editor], mcp: ${mcp} } }`;
-    const lines = ["apiVersion: cotal/v1", "kind: Mesh", "name: desk", "actors: { editor: { kind: caller } }"];
+    const lines = ["apiVersion: cotal/v1", "kind: Mesh", "name: desk", "actors: { editor: {} }"];
     writeFileSync(file, [...lines, `publications: ${publications}`].join("\n"));
     await space.json("team", "up", file);
     const [{ token }] = await space.json("team", "secret", "editor", "--file", file);
@@ -316,8 +319,40 @@ test("a published workflow takes data, and asks its checkpoint as a question", a
   const { id, ...question } = await ask({ data: '{"order": 17}' });
 
   expect(question).toMatchObject({ state: "needs-input", text: "Refund 17?" });
-  expect((await ask({ id, text: "maybe" })).error).toBe("answer with one of: yes, no");
-  expect(await ask({ id, text: "yes" })).toMatchObject({ state: "answered", data: { refunded: true } });
+  for (const waits of [{ data: null }, { data: "null" }, { data: "", text: null, cancel: null, waitSeconds: null }])
+    expect(await ask({ id, ...waits })).toMatchObject({ state: "needs-input", isError: false });
+  for (const unclear of [
+    { text: "maybe" },
+    { text: " " },
+    ...[{}, [], 0, { approved: null }].map((data) => ({ data })),
+  ])
+    expect((await ask({ id, ...unclear })).error).toBe("answer with one of: yes, no");
+  const message = { kind: "message", role: "user", messageId: "m", taskId: id, parts: [{ kind: "data", data: null }] };
+  expect((await sendLegacy(address, token, { message })).error.message).toContain("other than null");
+  const [{ id: approval, details }] = await space.json("approvals");
+  for (const command of [
+    ["approve", approval],
+    ["run", "answer", details.runId],
+  ])
+    expect(await space.run(...command, "--value", "null")).toMatchObject({ code: 1, err: matching(/neither a yes/) });
+  expect(await ask({ id, text: "yes", data: null })).toMatchObject({ state: "answered", data: { refunded: true } });
+  const second = await ask({ data: { order: 18 } });
+  expect(await ask({ id: second.id, data: false })).toMatchObject({ state: "answered", data: { refunded: false } });
+});
+
+test("a field that is null counts as absent, in the tool's arguments and in A2A 0.3", async () => {
+  const { ask, client } = await mcpClientOf(url, shop);
+  const [{ inputSchema }] = (await client.listTools()).tools;
+  const nulls = Object.fromEntries(Object.keys(inputSchema.properties).map((name) => [name, null]));
+  expect(nulls).toMatchObject({ id: null, thread: null, files: null });
+  expect(await ask({ ...nulls, text: "nulls" })).toMatchObject({ state: "answered", text: "nulls;" });
+  const files = [{ name: "a.txt", text: "a", base64: null, mediaType: null }];
+  expect(await ask({ text: "copy", files })).toMatchObject({ state: "answered", files: ["a.txt"] });
+
+  const parts = [{ kind: "text", text: "legacy", metadata: null }];
+  const message = { kind: "message", role: "user", messageId: "n", taskId: null, metadata: null, parts };
+  const { result } = await sendLegacy(url, shop, { message, configuration: { blocking: true, historyLength: null } });
+  expect(result).toMatchObject({ status: { state: "completed" }, history: [{ role: "user" }, { role: "agent" }] });
 });
 
 test("cotal mcp config prints a publication's settings without a token, and cotal mcp token prints that", async () => {

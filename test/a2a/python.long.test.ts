@@ -49,7 +49,7 @@ test("a client of A2A 0.3 reads the card and gets an answer", async () => {
 test("the manual's client gets a managed agent's answer", async () => {
   space.writePersona("clerk", "agent: scripted", "role: desk", "conversations: per-thread");
   await space.json("spawn", "clerk");
-  await space.json("actor", "secret", "shop", "--out", join(space.root, "shop.secret"));
+  await space.json("actor", "secret", "shop", "--a2a-only", "--out", join(space.root, "shop.secret"));
   await space.json("agent", "publish", "support", "--role", "desk", "--caller", "shop");
   const { text } = blocksOf(readPage("docs/teams/publish-a2a.md")).find(({ language }) => language === "python");
   const { stdout } = await execa(python, ["-c", text.replace("7880", String(port))], { cwd: space.root });

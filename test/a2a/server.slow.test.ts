@@ -9,7 +9,7 @@ import { writeLogin } from "../../shared/local/sign-in/login-file.ts";
 import { launcherPaths } from "../../shared/local/state-folder.ts";
 import { type Item, withDaemons } from "../support/programs/cli.ts";
 import { type LocalSpace, createLocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
-import { type Agent, clientOf, issueToken, messageOf, startAgent, startListener } from "./support.ts";
+import { type Agent, clientOf, issueFullToken, issueToken, messageOf, startAgent, startListener } from "./support.ts";
 
 const NOT_FOUND = { code: -32001 };
 const UNSUPPORTED = { code: -32004 };
@@ -25,7 +25,7 @@ let token: string;
 let shop: ReturnType<typeof clientOf>;
 
 const publish = (name: string, ...flags: string[]) =>
-  space.json("agent", "publish", name, "--caller", "shop,other,brief", "--rate", "10000", ...flags);
+  space.json("agent", "publish", name, "--full-secrets", "--caller", "shop,other,brief", "--rate", "10000", ...flags);
 
 async function publishWorkflow(name: string, source: string, ...flags: string[]) {
   writeFileSync(join(space.root, `${name}.js`), source);
@@ -53,7 +53,8 @@ async function startSecondListener(name: string) {
 
 beforeAll(async () => {
   space = await startLocalSpace(withDaemons("workflow", "a2a"));
-  token = await issueToken(space, "shop", "--capability", "run,approve");
+  // A listener without the operator's credential can check only a full secret.
+  token = await issueFullToken(space, "shop", "--capability", "run,approve");
   const [published] = await publish("support", "--role", "triage");
   url = String(published.url).replace(/\/support$/, "");
   shop = clientOf(`${url}/support`, token);

@@ -56,7 +56,10 @@ export function tokenIn(secretFile: string): string {
   return `${owner}.${actor}.${secret}`;
 }
 
-export async function issueToken({ root, json }: LocalSpace, actor: string, ...flags: string[]): Promise<string> {
+export const issueToken = (space: LocalSpace, actor: string, ...flags: string[]): Promise<string> =>
+  issueFullToken(space, actor, "--a2a-only", ...flags);
+
+export async function issueFullToken({ root, json }: LocalSpace, actor: string, ...flags: string[]): Promise<string> {
   const file = join(root, randomUUID());
   await json("actor", "secret", actor, "--out", file, ...flags);
   return tokenIn(readFileSync(file, "utf8"));

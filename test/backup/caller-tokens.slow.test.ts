@@ -3,7 +3,7 @@ import { cpSync, readFileSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { parseManifest, sealManifest } from "../../shared/backup/format.ts";
-import { clientOf, issueToken } from "../a2a/support.ts";
+import { clientOf, issueFullToken } from "../a2a/support.ts";
 import { withDaemons } from "../support/programs/cli.ts";
 import { type LocalSpace, createLocalSpace, startLocalSpace } from "../support/spaces/local-space.ts";
 
@@ -23,10 +23,10 @@ let backup: string;
 
 beforeAll(async () => {
   space = await startLocalSpace(withDaemons("a2a"));
-  for (const [name, flags] of Object.entries(CALLERS)) tokens[name] = await issueToken(space, name, ...flags);
-  tokens["widened"] = await issueToken(space, "widened");
+  for (const [name, flags] of Object.entries(CALLERS)) tokens[name] = await issueFullToken(space, name, ...flags);
+  tokens["widened"] = await issueFullToken(space, "widened");
   const callers = Object.keys(CALLERS).flatMap((name) => ["--caller", name]);
-  await space.json("agent", "publish", "support", "--role", "triage", ...callers);
+  await space.json("agent", "publish", "support", "--role", "triage", "--full-secrets", ...callers);
   await space.json("actor", "revoke", "revoked");
   backup = join(space.root, "backup");
   await space.json("backup", "main", backup);

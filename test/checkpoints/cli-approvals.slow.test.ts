@@ -42,10 +42,11 @@ async function currentLifecycle({ url, state }: LocalSpace) {
 
 const watch = (...args: string[]) => cli(["watch", DEPLOY, ...args, "--as", "deploy", "--state", space.state]);
 
-test("an answer that says no is not reported as an approval", async () => {
+test("a value that says no approves nothing", async () => {
   const [yes, no] = [await ask("says-yes"), await ask("says-no")];
   expect((await space.run("approve", yes, "--value", '{"approved":true}')).out).toContain(`Approved ${yes}`);
-  expect((await space.run("approve", no, "--value", '{"approved":false}')).out).toContain(`Answered ${no} with`);
+  expect((await space.run("approve", no, "--value", '{"approved":false}')).err).toContain("only a yes or a no");
+  await space.json("deny", no);
 });
 
 test("the user lists, approves and denies requests, and their other actors cannot", async () => {

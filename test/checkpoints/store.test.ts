@@ -233,3 +233,18 @@ test("F1.06 an answer is stored under the digest of its content", async () => {
   const key = `$KV.cotal_records_main.answer.com_example_jobs.digested.${id}`;
   expect(await leaderLast(context.store, "KV_cotal_records_main", key)).toBeDefined();
 });
+
+test.each([
+  ["manager", {}, { always: true }],
+  ["com.example.jobs", {}, undefined],
+  ["workflow", { step: "budget" }, { approved: true }],
+])("an approval of %s without a schema takes only a clear yes", async (endpoint, details, yes) => {
+  const approval = { prompt: "May I?", owner: holder.id.split(".")[0], details };
+  const spec = { ...specOf("clear"), endpoint, holder: undefined, approval };
+  const open = { ...context, settings: { auth: "open" as const } };
+  await createCheckpoint(open, spec);
+  for (const value of [null, false, 0, "", "no", [], {}, { approved: false }, { approved: null }, { approve: false }])
+    await expect(resumeCheckpoint(open, spec, holder, { value })).rejects.toMatchObject({ code: "bad-request" });
+  const answered = await resumeCheckpoint(open, spec, holder, yes === undefined ? {} : { value: yes });
+  expect(await presentCheckpoint(open, answered)).toMatchObject({ state: "resumed" });
+});

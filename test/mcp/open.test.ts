@@ -10,7 +10,7 @@ test("in an open space, an agent holds the role it names and is told that sender
   const bot = await startMcp(space, "--as", "bot", "--role", "review");
   onTestFinished(() => bot.client.close());
   expect((await bot.call("orientation")).text).toContain("not verified");
-  expect(await bot.rows("inbox")).toEqual([]);
+  expect(await bot.rows("inbox", { limit: null, waitSeconds: null })).toEqual([]);
   await bot.rows("anycast", { role: "review", text: "request" });
   await space.json("dm", "bot", "direct", "--as", "carol");
   expect((await bot.texts(2)).toSorted()).toEqual(["direct", "request"]);

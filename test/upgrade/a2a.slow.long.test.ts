@@ -20,7 +20,7 @@ test.runIf(hasRelease)(`the files and tokens of ${SEVENTH_RELEASE} still work`, 
   const token = tokenIn(readFileSync(join(released.project, "shop.secret"), "utf8"));
 
   await current.up();
-  const { url } = await last(current, "agent", "publish", "later", ...TRIAGE);
+  const { url } = await last(current, "agent", "publish", "later", ...TRIAGE, "--full-secrets");
   const listener = await startListener(current.state);
   onTestFinished(async () => void (await listener.kill()));
   for (const address of [String(url), `${listener.url}/earlier`, `${listener.url}/later`])

@@ -66,7 +66,7 @@ async function answer(
   const { choice } = invocation.options;
   const value = choice === undefined ? await jsonArgument("--value", invocation.options.value) : { choice };
   const answered = await withRuns(invocation, async (runs) => {
-    // The host treats `null` as no value, and refuses an `approved` that is not a boolean.
+    // The host refuses `null`, and an `approved` that is not a boolean.
     const lacksVerdict = value !== undefined && value !== null && !(isObject(value) && "approved" in value);
     const question = lacksVerdict ? await yesOrNoQuestion(runs, runId, step) : undefined;
     const choices = choicesIn(question?.input);

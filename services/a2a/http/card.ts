@@ -4,7 +4,10 @@ import type { Publication } from "../../../shared/a2a/contract/publications.ts";
 export const VERSION = "1.0";
 export const LEGACY_VERSION = "0.3";
 
-const BEARER = { scheme: "Bearer", description: "OWNER.ACTOR.SECRET, from the file that cotal actor secret writes" };
+const BEARER = {
+  scheme: "Bearer",
+  description: "OWNER.ACTOR.SECRET, from the file that cotal actor secret --a2a-only writes",
+};
 
 export const modesOf = ({ to }: Publication): string[] => [
   "text/plain",

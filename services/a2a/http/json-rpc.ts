@@ -18,6 +18,7 @@ import { ErrorCode, isUnreachable, toCotalError } from "../../../shared/core/con
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import { inexactNumberOffset } from "../../../shared/core/contract/large-numbers.ts";
 import { LEGACY_VERSION, VERSION } from "./card.ts";
+import { withoutNullFields } from "./null-fields.ts";
 import { CALLER_LIMIT } from "../../../shared/requests/contract/caller-limits.ts";
 import { FILE_LIMIT } from "../../../shared/messaging/contract/files.ts";
 import type { CallContext } from "../tasks/context.ts";
@@ -33,7 +34,7 @@ const Envelope = z.object({
   jsonrpc: z.literal("2.0"),
   id: z.union([z.string(), z.int(), z.null()]).default(null),
   method: z.string(),
-  params: z.unknown().default({}),
+  params: z.unknown().optional(),
 });
 
 /** Python's HTTP client gives up after five silent seconds. */
@@ -116,7 +117,8 @@ export async function answerCall(
     if (mismatch !== undefined) return sendError({ code: A2A_ERROR_CODE.METHOD_NOT_FOUND, message: mismatch });
     const Handler = version === VERSION ? JsonRpcTransportHandler : LegacyJsonRpcTransportHandler;
     const operations = operationsOf(context, translate, version === LEGACY_VERSION);
-    const reply = await new Handler(operations).handle(call, new ServerCallContext());
+    const params = withoutNullFields(call.params ?? {});
+    const reply = await new Handler(operations).handle({ ...call, params }, new ServerCallContext());
     return Symbol.asyncIterator in reply
       ? await sendEvents(response, reply, context.signal)
       : sendJson(response, 200, reply);

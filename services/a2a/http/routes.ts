@@ -9,6 +9,7 @@ import type { Publication } from "../../../shared/a2a/contract/publications.ts";
 import { MAX_BODY_BYTES, RelayHeader } from "../../../shared/a2a/contract/server.ts";
 import { traceHeadersOf } from "../../../shared/a2a/contract/trace.ts";
 import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
+import { isRestrictedSecret } from "../../../shared/a2a/restricted-secret.ts";
 import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { ID_TOKEN } from "../../../shared/core/contract/grammar.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
@@ -57,6 +58,10 @@ export type HttpCall = {
 
 const ROUTE =
   /^(?<name>[^/]+)(?:(?<legacy>\/v0\.3)?(?:\/?|(?<card>\/\.well-known\/agent-card\.json))|\/files\/(?<task>\w+)\/(?<file>\w+)|(?<mcp>\/mcp\/?))$/;
+
+const FULL_SECRET =
+  "this secret is a full credential for the space, which a caller must not have; " +
+  "ask the operator to replace it with cotal actor secret --a2a-only";
 
 /** The groups of `ROUTE`. */
 const pathOf = ({ request, basePath }: HttpCall): Partial<Record<string, string>> =>
@@ -111,6 +116,8 @@ async function route(site: Site, call: HttpCall, body: Buffer): Promise<CallResu
   if (bearer === undefined || !publication.callers.includes(dotForm(bearer))) return refuseToken(response);
   const signal = whileOpen(response, stopping);
   return site.withSession(bearer, async (session) => {
+    if (publication.onlyRestrictedSecrets === true && !isRestrictedSecret(bearer.secret))
+      return refuseToken(response, FULL_SECRET);
     const refusal = limits.admit(publication, dotForm(bearer));
     if (refusal !== undefined)
       return refuse(response, "rate-limited", refusal.message, { "retry-after": String(refusal.retryAfter) });
@@ -168,10 +175,10 @@ export function refuse(
   return result;
 }
 
-const refuseToken = (response: ServerResponse): CallResult =>
-  refuse(response, "unauthenticated", "send the bearer token OWNER.ACTOR.SECRET of a listed caller", {
-    "www-authenticate": "Bearer",
-  });
+const refuseToken = (
+  response: ServerResponse,
+  message = "send the bearer token OWNER.ACTOR.SECRET of a listed caller",
+): CallResult => refuse(response, "unauthenticated", message, { "www-authenticate": "Bearer" });
 
 function whileOpen(response: ServerResponse, stopping: AbortSignal): AbortSignal {
   if (response.destroyed || stopping.aborted) return AbortSignal.abort();

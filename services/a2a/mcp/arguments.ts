@@ -4,6 +4,7 @@ import { z } from "zod";
 import type { Publication } from "../../../shared/a2a/contract/publications.ts";
 import { badRequest } from "../../../shared/core/contract/errors.ts";
 import { JsonText, parseJsonText } from "../../../shared/mcp/json-argument.ts";
+import { nullAsAbsent } from "../../../shared/mcp/null-arguments.ts";
 import { MAX_WAIT_SECONDS } from "../../../shared/mcp/wait-limit.ts";
 import { A2A_TASK_LIMITS } from "../../../shared/requests/contract/a2a-tasks.ts";
 
@@ -42,12 +43,11 @@ const WorkflowArguments = z.strictObject({
 export type Arguments = z.output<typeof AgentArguments> & z.output<typeof WorkflowArguments>;
 
 export const argumentsOf = ({ to }: Publication): z.ZodType<Arguments> =>
-  "start" in to ? WorkflowArguments : AgentArguments;
+  nullAsAbsent<Arguments>("start" in to ? WorkflowArguments : AgentArguments);
 
 export type Operation =
   | { readonly kind: "send"; readonly message: Message }
-  | { readonly kind: "wait" | "cancel"; readonly id: string }
-  | { readonly kind: "list" };
+  | { readonly kind: "wait" | "cancel"; readonly id: string };
 
 /**
  * `callId` stands in for a missing `key`. Models often fill optional arguments with empty values, which therefore count
@@ -65,16 +65,13 @@ export function operationOf(args: Arguments, callId: string): Operation {
     return { kind: "send", message: { ...Message.fromJSON(ids), role: Role.ROLE_USER, parts } };
   }
   if (id !== "") return { kind: "wait", id };
-  if (thread !== "" || key) throw badRequest("the request has no content", "give text");
-  return { kind: "list" };
+  throw badRequest("the request has no content; give text to ask, or the id from an earlier result");
 }
 
 function partsOf({ text, data, files = [] }: Arguments): Part[] {
   const parts = text ? [Part.fromJSON({ text })] : [];
-  if (data) {
-    const value = parseJsonText(data, "data", "put a string in double quotes, or give it as text");
-    parts.push({ ...Part.fromJSON({}), content: { $case: "data", value } });
-  }
+  const value = data ? parseJsonText(data, "data", "put a string in double quotes, or give it as text") : null;
+  if (value !== null) parts.push({ ...Part.fromJSON({}), content: { $case: "data", value } });
   return [...parts, ...files.map(filePart)];
 }
 

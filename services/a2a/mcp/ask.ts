@@ -1,5 +1,4 @@
 /** Carries out a call of the tool `ask`, with the operations of A2A's tasks. */
-import { ListTasksRequest } from "@a2a-js/sdk";
 import type { CallToolResult } from "@modelcontextprotocol/server";
 import { pause, unlessAborted, waitAtMost } from "../../../shared/core/async/wait.ts";
 import { ErrorCode, isUnreachable, toCotalError } from "../../../shared/core/contract/errors.ts";
@@ -7,13 +6,12 @@ import { MAX_WAIT_SECONDS } from "../../../shared/mcp/wait-limit.ts";
 import { refusalOf } from "../http/json-rpc.ts";
 import type { CallContext } from "../tasks/context.ts";
 import { waitForResult } from "../tasks/follow.ts";
-import { listTasks } from "../tasks/list.ts";
 import { admitMessage } from "../tasks/operations.ts";
 import { type Snapshot, isInProgress } from "../tasks/progress.ts";
 import { acceptMessage } from "../tasks/send.ts";
-import { cancelTask, findSnapshot, readSnapshot } from "../tasks/tasks.ts";
+import { cancelTask, readSnapshot } from "../tasks/tasks.ts";
 import { type Arguments, operationOf } from "./arguments.ts";
-import { jsonBlock, listEntryOf, resultOf } from "./results.ts";
+import { jsonBlock, resultOf } from "./results.ts";
 
 export type ToolCall = {
   /** The same in each repeat by the proxy. */
@@ -28,7 +26,6 @@ export type ToolCall = {
 const PROGRESS_MS = 5000;
 /** A read waits while the delivery service restarts, which must not keep the id from the client. */
 const READ_MS = 3000;
-const LISTED_REQUESTS = 10;
 /** These refusals of the tasks name A2A's fields. */
 const REWORDINGS: readonly (readonly [RegExp, string])[] = [
   [/^this messageId/, "this key"],
@@ -43,7 +40,6 @@ export async function ask(context: CallContext, args: Arguments, call: ToolCall)
   try {
     context.signal.throwIfAborted();
     const operation = operationOf(args, call.id);
-    if (operation.kind === "list") return await listLatest(context);
     if (operation.kind === "cancel")
       return { ...(await resultOf(context, await cancelTask(context, operation.id))), isError: false };
     if (operation.kind === "send") {
@@ -93,12 +89,4 @@ async function nextSnapshot(context: CallContext, known: Snapshot, waitMs: numbe
   } finally {
     waited.abort();
   }
-}
-
-async function listLatest(context: CallContext): Promise<CallToolResult> {
-  const { tasks, totalSize } = await listTasks(context, ListTasksRequest.fromJSON({ pageSize: LISTED_REQUESTS }));
-  const snapshots = await Promise.all(tasks.map(({ id }) => findSnapshot(context, id)));
-  const requests = snapshots.filter((snapshot) => snapshot !== undefined).map(listEntryOf);
-  const next = "To ask something, give text. For the result of one of these requests, give its id.";
-  return { content: [jsonBlock({ requests, total: totalSize, next })] };
 }

@@ -3,9 +3,8 @@
  * because a client may then show its model only that, and no files.
  */
 import { isUtf8 } from "node:buffer";
-import { Message, type Part, Role } from "@a2a-js/sdk";
+import type { Part } from "@a2a-js/sdk";
 import type { CallToolResult, ContentBlock } from "@modelcontextprotocol/server";
-import { keepStart } from "../../../shared/core/contract/shorten.ts";
 import type { CallContext } from "../tasks/context.ts";
 import type { Snapshot, State } from "../tasks/progress.ts";
 import { partsOf } from "../tasks/render.ts";
@@ -30,7 +29,6 @@ const NEXT_STEPS: Readonly<Partial<Record<State, string>>> = {
 
 /** Models accept no other images. */
 const IMAGE_TYPE = /^image\/(?:png|jpeg|gif|webp)$/;
-const EXCERPT_LENGTH = 200;
 
 export const jsonBlock = (value: object): ContentBlock => ({ type: "text", text: JSON.stringify(value) });
 
@@ -73,15 +71,4 @@ function fileBlock({ content, filename: name, mediaType }: Part): ContentBlock {
   if (IMAGE_TYPE.test(mediaType)) return { type: "image", data: bytes.toString("base64"), mimeType: mediaType };
   const body = isUtf8(bytes) && !bytes.includes(0) ? { text: bytes.toString() } : { blob: bytes.toString("base64") };
   return { type: "resource", resource: { uri: `attachment:${encodeURIComponent(name)}`, ...type, ...body } };
-}
-
-/** Has enough for a caller to recognise a request whose result it has not received. */
-export function listEntryOf(snapshot: Snapshot): object {
-  const { history, lastMessageAt } = snapshot.task;
-  const latest = history.map((each) => Message.fromJSON(each)).findLast(({ role }) => role === Role.ROLE_USER);
-  return {
-    ...headerOf(snapshot),
-    askedAt: new Date(lastMessageAt).toISOString(),
-    asked: latest && keepStart(textsIn(latest.parts).join("\n"), EXCERPT_LENGTH),
-  };
 }

@@ -8,9 +8,7 @@ import { STATE_NAMES } from "./results.ts";
 
 type Ask = (args: Arguments, onProgress: ToolCall["onProgress"]) => Promise<CallToolResult>;
 
-const USAGE =
-  "Give text to ask. If the result has `next`, do what it says. " +
-  "If a call was cut off, call without arguments, which lists your latest requests.";
+const USAGE = "Give text to ask. If the result has `next`, do what it says.";
 
 export function serverOf(publication: Publication, ask: Ask): McpServer {
   const { name, description, publishedAt } = publication;

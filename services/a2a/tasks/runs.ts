@@ -24,20 +24,28 @@ export function inputOf({ parts }: Message): unknown {
   return texts.length === 0 ? data : { text, data };
 }
 
-/** Returns the checkpoint's value. Unclear text is refused, because it must never count as an approval. */
+/** Returns the checkpoint's value. An empty or unclear answer is refused, because it must never count as an approval. */
 export function answerIn(message: Message, { input }: RunStep): unknown {
   const answer = inputOf(message);
-  if (typeof answer !== "string") {
-    if (message.parts.length > 1) throw new RequestMalformedError("answer with either text or a data part");
+  if (typeof answer !== "string" && message.parts.length > 1)
+    throw new RequestMalformedError("answer with either text or a data part");
+  if (isObject(input) && isObject(input["schema"])) return valueFor(input["schema"], answer);
+  if (isObject(answer) && (typeof answer["approved"] === "boolean" || (choicesIn(input) && "choice" in answer)))
     return answer;
-  }
-  if (isObject(input) && isObject(input["schema"])) {
-    const [field, ...others] = Object.entries(input["schema"]);
-    if (field?.[1] === "string" && others.length === 0) return { [field[0]]: answer };
-    throw new RequestMalformedError(`answer with a data part of the form ${JSON.stringify(input["schema"])}`);
-  }
-  const word = answer.trim().toLowerCase();
-  const choices = choicesIn(input);
+  return verdictIn(typeof answer === "boolean" ? (answer ? "yes" : "no") : answer, choicesIn(input));
+}
+
+function valueFor(schema: Readonly<Record<string, unknown>>, answer: unknown): unknown {
+  const [field, ...others] = Object.entries(schema);
+  const isOneText = field?.[1] === "string" && others.length === 0;
+  if (typeof answer === "string" && answer.trim() !== "" && isOneText) return { [field[0]]: answer };
+  const isEmptyObject = isObject(answer) && Object.keys(answer).length === 0;
+  if (typeof answer !== "string" && !isEmptyObject) return answer;
+  throw new RequestMalformedError(`answer with a data part of the form ${JSON.stringify(schema)}`);
+}
+
+function verdictIn(answer: unknown, choices: readonly string[] | undefined): object {
+  const word = typeof answer === "string" ? answer.trim().toLowerCase() : undefined;
   const choice = choices?.find((each) => each.toLowerCase() === word);
   if (choice !== undefined) return { choice };
   if (word === "no") return { approved: false };

@@ -67,8 +67,8 @@ function assertValid(message: Message | undefined): asserts message is Message {
   const { messageId, contextId, parts } = message;
   if (messageId === "" || messageId.length > idLength || contextId.length > idLength)
     throw new RequestMalformedError(`messageId is required, and an id may have ${idLength} characters`);
-  if (parts.length === 0 || parts.length > MAX_PARTS || parts.some(({ content }) => content === undefined))
-    throw new RequestMalformedError(`a message needs 1 to ${MAX_PARTS} parts, each with content`);
+  if (parts.length === 0 || parts.length > MAX_PARTS || parts.some(({ content }) => content?.value === undefined))
+    throw new RequestMalformedError(`a message needs 1 to ${MAX_PARTS} parts, each with content other than null`);
   const invalid = nonJsonProblem(Message.toJSON(message), "message", HISTORY_DEPTH, "is invalid, or nested too deeply");
   if (invalid !== undefined) throw new RequestMalformedError(invalid);
   parentOf(message);

@@ -1,4 +1,5 @@
 /** Decides who may answer a checkpoint, validates the answer and records it. */
+import { z } from "zod";
 import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { choicesIn, chosen, listChoices } from "../../../shared/checkpoints/contract/choices.ts";
 import {
@@ -36,11 +37,16 @@ import { BUDGET_STEP } from "../../../shared/workflows/contract/budget.ts";
 export type ResumeContext = CheckpointStore & { readonly settings: Pick<SpaceContext["settings"], "auth"> };
 export type Approvers = Pick<ApprovalRequest, "owner" | "approver"> & { readonly isForReviewers?: boolean };
 
+const Yes = z.union([z.looseObject({ approved: z.literal(true) }), z.strictObject({ always: z.boolean() })]);
+
+const isBudgetQuestion = ({ details }: ApprovalRequest): boolean =>
+  isObject(details) && details["step"] === BUDGET_STEP;
+
 /** Reviewers answer a run's questions, except about its budget and the turns that its starter must take. */
 export function approversOf({ endpoint, holder, approval }: CheckpointSpec): Approvers | null {
   if (approval === undefined) return null;
-  const { owner, approver, details } = approval;
-  const isBudget = isObject(details) && details["step"] === BUDGET_STEP;
+  const { owner, approver } = approval;
+  const isBudget = isBudgetQuestion(approval);
   return { owner, approver, isForReviewers: endpoint === EndpointName.Workflow && holder === undefined && !isBudget };
 }
 
@@ -83,8 +89,10 @@ export async function resumeCheckpoint(
   await assertMayAnswer(context, stored, by);
   assertWaiting(context, stored);
   if (response.deny !== true) {
+    assertNotNull(ref, stored, response.value);
     assertMatches(stored.spec.schema, response.value);
     assertClearVerdict(ref, stored, response.value);
+    assertMeansYes(ref, stored, response.value);
     assertOffered(ref, stored, response.value);
   }
   const answer = { ...CheckpointResponse.parse(response), token: ref.token, by: by.id };
@@ -127,6 +135,14 @@ async function assertMayAnswer(context: ResumeContext, stored: StoredCheckpoint,
   );
 }
 
+/** A workflow takes an answer without a value for a yes. Another endpoint's schema may ask for `null`. */
+function assertNotNull({ endpoint }: CheckpointRef, { spec }: StoredCheckpoint, value: unknown): void {
+  if (value !== null || spec.approval === undefined || spec.holder !== undefined) return;
+  const mayBeNull = endpoint !== EndpointName.Workflow && spec.schema !== undefined;
+  if (mayBeNull && compileAnswerSchema(spec.schema).check(null, ANSWER_BUDGET).length === 0) return;
+  throw badRequest("null is neither a yes nor a no", "to approve, give no value or the one that is asked for; or deny");
+}
+
 /** A program that tests `value.approved` would take "no" for yes. A checkpoint's schema may allow another type. */
 function assertClearVerdict({ endpoint }: CheckpointRef, { spec }: StoredCheckpoint, value: unknown): void {
   if (spec.approval === undefined || !isObject(value) || !Object.hasOwn(value, "approved")) return;
@@ -135,9 +151,17 @@ function assertClearVerdict({ endpoint }: CheckpointRef, { spec }: StoredCheckpo
   if (spec.schema !== undefined && endpoint !== EndpointName.Workflow) return;
   if (typeof value["approved"] !== "boolean")
     throw badRequest("approved must be true or false", 'answer again, with {"approved":true} or {"approved":false}');
-  // An agent's request is allowed by any answer that is not a denial.
-  if (!value["approved"] && endpoint === EndpointName.Manager)
-    throw badRequest("this approval cannot be given with approved: false", "deny it instead, as with cotal deny");
+}
+
+/** Except for a workflow's own checkpoint, whoever asks without a schema acts on the state alone, whatever the value says. */
+function assertMeansYes({ endpoint }: CheckpointRef, { spec }: StoredCheckpoint, value: unknown): void {
+  if (spec.approval === undefined || spec.schema !== undefined || value === undefined || value === true) return;
+  if (endpoint === EndpointName.Workflow && !isBudgetQuestion(spec.approval)) return;
+  if (Yes.safeParse(value).success) return;
+  throw badRequest(
+    "this approval takes only a yes or a no",
+    "approve it without a value, or deny it, as with cotal deny",
+  );
 }
 
 function assertOffered({ endpoint }: CheckpointRef, { spec }: StoredCheckpoint, value: unknown): void {

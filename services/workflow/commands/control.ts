@@ -42,7 +42,7 @@ export async function answerRun(host: HostContext, caller: Caller, args: AnswerA
   const open = asked.filter(isOpen);
   const budget = step === undefined || step === BUDGET_STEP ? await openQuestion(host, row) : undefined;
   if (budget !== undefined && open.length === 0) {
-    const verdict = BudgetAnswer.safeParse(value ?? { approved: true }).data;
+    const verdict = BudgetAnswer.safeParse(value === undefined ? { approved: true } : value).data;
     if (verdict === undefined) {
       const next = 'to approve, give no value; to deny, give {"approved":false}';
       throw badRequest(`run ${runId} is asking for more budget, which takes only a yes or a no`, next);

@@ -28,6 +28,8 @@ export const Publication = z.object({
   maxOpenMessages: z.number().optional(),
   /** Set if it is also an MCP server. */
   mcp: unlisted(z.boolean()),
+  /** Set if it refuses a secret that is its actor's full credential. */
+  onlyRestrictedSecrets: unlisted(z.boolean()),
   publishedAt: z.number(),
   /** The label of the team that created it. */
   team: z.string().max(MAX_TEAM_LENGTH).optional(),

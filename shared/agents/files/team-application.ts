@@ -39,7 +39,7 @@ const PermissionFields = z.object({
 });
 const ActorFields = PermissionFields.extend({
   /** A caller's token works only for its publications. A program's secret is its full credential. */
-  kind: z.enum(["program", "caller"], "expected program or caller").default("program"),
+  kind: z.enum(["program", "caller"], "expected program or caller").optional(),
   role: Role.optional(),
 });
 const programFields = { budget: Text.optional(), language: Text.optional() };
@@ -54,7 +54,9 @@ const PublicationFields = z.object({
   rate: upTo(MAX_CALLS_PER_MINUTE).optional(),
   maxOpen: upTo(MAX_OPEN_MESSAGES).optional(),
   mcp: Flag.optional(),
+  fullSecrets: Flag.optional(),
 });
+const Callers = PublicationFields.pick({ callers: true });
 const ScheduleFields = PermissionFields.extend({
   workflow: z.string("expected the path of a workflow").min(1),
   ...programFields,
@@ -73,7 +75,7 @@ const ScheduleFields = PermissionFields.extend({
 });
 
 type Named = { readonly name: string };
-export type TeamActor = Named & z.infer<typeof ActorFields>;
+export type TeamActor = Named & z.infer<typeof ActorFields> & { readonly kind: "program" | "caller" };
 /** `workflow` is a path from the current directory. Each of `callers` is an actor of the file, or `OWNER.ACTOR`. */
 export type TeamPublication = Named & z.infer<typeof PublicationFields>;
 /** `actor` starts the schedule's runs, and has only the schedule's permissions. */
@@ -105,7 +107,8 @@ type Source = {
 /** Throws `bad-request` with the file, line and field. */
 export function parseApplication(source: Source): Application {
   const { yaml } = source;
-  const declared = entriesOf(yaml, "actors").map(([name, entry]) => parseActor(source, name, entry));
+  const callers = entriesOf(yaml, "publications").flatMap(([, entry]) => Callers.safeParse(entry).data?.callers ?? []);
+  const declared = entriesOf(yaml, "actors").map(([name, entry]) => parseActor(source, name, entry, callers));
   const services = entriesOf(yaml, "services").map(([name, entry]) => parseService(yaml, declared, name, entry));
   const schedules = entriesOf(yaml, "schedules").map(([name, entry]) => parseSchedule(source, name, entry));
   const servers = new Set(services.map(({ actor }) => actor));
@@ -158,7 +161,7 @@ function parseCapabilities(yaml: YamlFile, capabilities: readonly string[], path
   }
 }
 
-function parseActor({ yaml, personas }: Source, name: string, entry: unknown): TeamActor {
+function parseActor({ yaml, personas }: Source, name: string, entry: unknown, callers: readonly string[]): TeamActor {
   const path = ["actors", name];
   if (!PRINCIPAL_TOKEN.test(name)) throw yaml.error(path, "use 1 to 64 letters, digits and _ as the name");
   if (name === PERSON_ACTOR || name.startsWith(teamActorName("")))
@@ -168,7 +171,8 @@ function parseActor({ yaml, personas }: Source, name: string, entry: unknown): T
   const fields = parseKnownFields(yaml, ActorFields, entry, path);
   if (fields.kind === "caller" && fields.role !== undefined)
     throw yaml.error([...path, "role"], "a caller cannot take requests", "remove role, or kind");
-  return { name, ...fields, capabilities: parseCapabilities(yaml, fields.capabilities, path) };
+  const kind = fields.kind ?? (callers.includes(name) && fields.role === undefined ? "caller" : "program");
+  return { name, ...fields, kind, capabilities: parseCapabilities(yaml, fields.capabilities, path) };
 }
 
 function parseService(yaml: YamlFile, actors: readonly TeamActor[], name: string, entry: unknown) {
@@ -176,7 +180,7 @@ function parseService(yaml: YamlFile, actors: readonly TeamActor[], name: string
   if (!name.includes(".") || !isEndpointName(name)) throw yaml.error(path, "use a name such as com.example.orders");
   const actor = yaml.parse(z.string("expected the name of the actor that serves it"), entry, path);
   if (actors.some((each) => each.name === actor && each.kind === "program")) return { name, actor };
-  throw yaml.error(path, `${actor} is not a program in the section actors`, "list it there");
+  throw yaml.error(path, `${actor} is not a program in the section actors`, "list it there, with kind: program");
 }
 
 function parseSchedule({ yaml, file }: Source, name: string, entry: unknown): TeamSchedule {
@@ -203,6 +207,11 @@ function parsePublication(source: Source, actors: readonly TeamActor[], name: st
   const unknown = callers.find((caller) => !actors.some((each) => each.name === caller) && !parseDotForm(caller));
   if (unknown !== undefined)
     throw yaml.error([...path, "callers"], `${unknown} is not in the section actors`, "list it, or write OWNER.ACTOR");
+  const program = actors.find((each) => each.kind === "program" && callers.includes(each.name));
+  if (program !== undefined && fields.fullSecrets !== true) {
+    const problem = `${program.name} is a program, whose secret is a full credential for the space`;
+    throw yaml.error([...path, "callers"], problem, "use a separate actor as the caller, or add fullSecrets: true");
+  }
   const publication = { name, ...fields };
   if (workflow !== undefined) {
     checkWorkflowCallers(yaml, actors, publication);

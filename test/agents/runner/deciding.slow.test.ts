@@ -57,7 +57,10 @@ test("rules decide before permissions does", async () => {
   turn.update({ sessionUpdate: "tool_call", toolCallId: "2", ...run("npm test", { workdir: "/" }) });
   await expect.poll(() => strict.log()).toMatch(/^npm test$/m);
   expect(await turn.askPermission({ toolCallId: "2", ...run("npm test") })).toBe("reject_once");
-  const fetched = turn.askPermission({ kind: "fetch" });
+  // In ACP, null leaves a field as it was announced.
+  turn.update({ sessionUpdate: "tool_call", toolCallId: "3", title: "Fetch it", kind: "fetch" });
+  await expect.poll(() => strict.log()).toMatch(/^Fetch it$/m);
+  const fetched = turn.askPermission({ toolCallId: "3", kind: null, title: null, rawInput: null });
   await answer({ allow: true }, 1, strict);
   expect(await fetched).toBe("allow_once");
   turn.end("Done");

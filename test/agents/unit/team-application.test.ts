@@ -64,6 +64,7 @@ test.each([
   ["actors: {shop: {kind: caller, role: write}}", "a caller cannot take requests"],
   ["services: {orders: shop}", "such as com.example.orders"],
   ["services: {com.example.orders: shop}", "shop is not a program"],
+  ["actors: {shop: {kind: program}}\npublications: {p: {role: write, callers: shop}}", "is a full credential"],
   ["publications: {p: {role: write, callers: [shop]}}", "shop is not in the section actors"],
   ["actors: {shop: }\npublications: {p: {callers: shop}}", "exactly one of agent, role and workflow"],
   ["actors: {shop: }\npublications: {p: {role: write, callers: shop, budget: 5usd}}", "only a workflow"],

@@ -22,7 +22,7 @@ afterAll(() => project.down());
 test("a published role streams, asks and is cancelled, and its task outlasts the listener", async () => {
   await project.desk();
   const secretFile = join(project.state, "shop.secret");
-  await project.json("actor", "secret", "shop", "--out", secretFile);
+  await project.json("actor", "secret", "shop", "--a2a-only", "--out", secretFile);
   await project.json("actor", "grant", "helper", "--role", "triage");
   await project.compose(
     "run",

@@ -95,6 +95,7 @@ function toPublication({ owner }: ApplicationContext, entry: TeamPublication, wo
     callsPerMinute: rate,
     maxOpenMessages: entry.maxOpen,
     mcp: entry.mcp || undefined,
+    onlyRestrictedSecrets: entry.fullSecrets !== true,
     publishedAt: Date.now(),
   };
 }

@@ -61,7 +61,12 @@ export function collectUpdates(
   let messageId: string | undefined;
   let files = 0;
   let hasAsked = false;
-  const complete = (call: ToolCallUpdate): ToolCallUpdate => ({ ...running.get(call.toolCallId), ...call });
+  // In ACP, a field that is null stays as it was.
+  const complete = (call: ToolCallUpdate): ToolCallUpdate => ({
+    ...running.get(call.toolCallId),
+    ...Object.fromEntries(Object.entries(call).filter(([, value]) => value !== null)),
+    toolCallId: call.toolCallId,
+  });
   const endPassage = (): void => {
     const isTruncated = passage.isTooLong();
     const text = passage.take();
@@ -143,6 +148,11 @@ export function collectUpdates(
         const isComplete = (): boolean => at(announced(), "command") === at(call.rawInput, "command");
         for (let waited = 0; !isComplete() && waited < INPUT_WAIT_MS; waited += 10) await delay(10);
         if (!isComplete()) return complete(call);
+      }
+      // The same goes for the arguments of an MCP tool.
+      if (command.preset === "opencode" && call.kind === "other") {
+        const hasStarted = (): boolean => running.get(call.toolCallId)?.status === "in_progress";
+        for (let waited = 0; !hasStarted() && waited < INPUT_WAIT_MS; waited += 10) await delay(10);
       }
       const [earlier, own] = [announced(), call.rawInput];
       return complete(isObject(earlier) && isObject(own) ? { ...call, rawInput: { ...earlier, ...own } } : call);
