@@ -80,6 +80,20 @@ describe("a running agent", () => {
     await expect(space.untilReceived("sent while paused")).resolves.toBeUndefined();
   });
 
+  test("fails a request for which it cannot ask its peer, or post", async () => {
+    const resultOf = async (text: string) => (await space.session.request({ agent: lead.name }, text)).result();
+    const peer = await space.openSession(signedIn({ actor: "unwilling", state: space.state }));
+    const serving = peer.onRequest(({ text }) => (text === "help" ? "gladly" : { state: "failed", text: "no" }));
+    onTestFinished(() => serving.stop());
+    expect(await resultOf("ask nobody help")).toMatchObject({
+      state: "failed",
+      text: matching(/could not ask nobody/),
+    });
+    expect(await resultOf("ask unwilling work")).toMatchObject({ state: "failed", text: matching(/says: no/) });
+    expect(await resultOf("post secrets hello")).toMatchObject({ state: "failed", text: matching(/could not post/) });
+    expect(await resultOf("ask unwilling help")).toMatchObject({ state: "answered", text: matching(/says: gladly/) });
+  });
+
   test("joins only channels that it may read", async () => {
     await agents.membership(lead, "join", "plans");
     await expect(agents.membership(lead, "join", "secrets")).rejects.toMatchObject(DENIED);

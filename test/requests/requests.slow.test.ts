@@ -234,13 +234,25 @@ describe("a thread", () => {
     expect(await ask(first.role, "five", { thread })).toMatchObject({ text: "second", conversationLost: false });
   });
 
-  test("fails the request after its hundredth open one, and does not count a cancelled one", async () => {
-    const send = () => alice.request({ role: "absent" }, "x", { thread: "full" });
-    const requests = await Promise.all(Array.from({ length: 101 }, send));
-    expect([await requests[99].status(), await requests[100].status()]).toMatchObject([
-      { state: "waiting" },
-      { state: "failed" },
-    ]);
+  const FULL = { code: "failed-precondition", outcome: "not-executed" };
+
+  test("answers every request that it has accepted, also beyond its hundredth", async () => {
+    const send = (text: string) => alice.request({ role: "late" }, text, { thread: "crowded" });
+    const sent = await Promise.allSettled(Array.from({ length: 110 }, (_, n) => send(String(n))));
+    for (const { reason } of sent.filter(({ status }) => status === "rejected")) expect(reason).toMatchObject(FULL);
+    const accepted = sent.flatMap(({ value }) => value ?? []);
+    expect(accepted.length).toBeGreaterThanOrEqual(100);
+    await holder(({ text }) => text, "late");
+    for (const request of accepted) expect(await request.result()).toMatchObject({ state: "answered" });
+  });
+
+  test("refuses the request after its hundredth open one, and does not count a repeated or cancelled one", async () => {
+    const send = (idempotencyKey?: string) =>
+      alice.request({ role: "absent" }, "x", { thread: "full", idempotencyKey });
+    const requests = [];
+    for (let count = 0; count < 100; count += 1) requests.push(await send(`full-${count}`));
+    await expect(send()).rejects.toMatchObject(FULL);
+    expect((await send("full-99")).id).toBe(requests[99].id);
     await requests[50].cancel();
     requests.push(await send());
     expect(await requests.at(-1).status()).toMatchObject({ state: "waiting" });

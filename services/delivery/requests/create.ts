@@ -33,7 +33,7 @@ import { assertCallerIsKnown, starterOf } from "./run-starter.ts";
 import { assertUsable } from "./schema-checks.ts";
 import { sendRouted } from "./send.ts";
 import { settle } from "./settle.ts";
-import { advance } from "./threads.ts";
+import { advance, assertThreadHasRoom } from "./threads.ts";
 import { addChild } from "./tree.ts";
 
 type NewRequest = Omit<SendRequestArgs, "parts"> & {
@@ -95,6 +95,7 @@ async function store(
 
   try {
     if (limits !== undefined) assertCallerIsKnown(draft.sender, draft.caller);
+    if (thread !== undefined) await assertThreadHasRoom(context, draft);
     let request = draft;
     if (parent !== undefined) request = await addChild(context, await readParent(context, parent), draft);
     const hasRecipient = "role" in to || draft.recipientUid !== undefined;

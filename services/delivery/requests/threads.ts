@@ -1,12 +1,17 @@
 /**
  * Keeps the requests of a thread in order.
  *
- * Invariant: a request is sent only after the one before it has ended. The order thus holds for every kind of recipient
- * and across redeliveries, and it is known which holder of a role has the conversation.
+ * Invariants
+ * 1. A request is sent only after the one before it has ended. The order thus holds for every kind of recipient and across
+ *    redeliveries, and it is known which holder of a role has the conversation.
+ * 2. A full thread refuses a request before it is stored. A stored one always gets its place, so requests that arrive
+ *    together can exceed the limit.
  */
 import { retryOnConflict } from "../../../shared/core/broker/errors.ts";
 import { type Row, bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { canonicalJson } from "../../../shared/core/contract/canonical.ts";
+import { CotalError, ErrorCode, Outcome } from "../../../shared/core/contract/errors.ts";
+import { CALLER_LIMIT } from "../../../shared/requests/contract/caller-limits.ts";
 import { REQUEST_ID, REQUEST_LIMITS } from "../../../shared/requests/contract/requests.ts";
 import {
   type RequestRow,
@@ -18,10 +23,22 @@ import {
 import { apply } from "./apply.ts";
 import { MAX_WRITE_ATTEMPTS, type RequestContext, readRequest } from "./context.ts";
 import { sendRequest } from "./send.ts";
-import { endRequest, settle } from "./settle.ts";
+import { settle } from "./settle.ts";
 import { isAnswered, isDelivered, lastOpenPhaseOf } from "./state.ts";
 
 const { openPerThread } = REQUEST_LIMITS;
+
+/** Call before a new request is stored. */
+export async function assertThreadHasRoom(context: RequestContext, draft: RequestRow): Promise<void> {
+  const thread = (await bucketOf(context, "records").read(threadKey(draft), ThreadRow))?.value;
+  if (thread?.sender.uid !== draft.sender.uid || thread.queue.length < openPerThread) return;
+  if ((await withoutEnded(context, thread)).length < openPerThread) return;
+  throw new CotalError(ErrorCode.FailedPrecondition, `the thread already has ${openPerThread} open requests`, {
+    outcome: Outcome.NotExecuted,
+    next: "send it again when one of them has ended",
+    details: [{ kind: CALLER_LIMIT }],
+  });
+}
 
 /** Takes every step that is due for a request and its thread. Any process may call it at any time. */
 export async function advance(context: RequestContext, stored: RequestRow): Promise<RequestRow> {
@@ -33,15 +50,12 @@ export async function advance(context: RequestContext, stored: RequestRow): Prom
     return request;
   }
 
-  const isInherited = request.isThreadInherited === true;
-  const thread = await (isInherited ? joinIfIdle(context, request) : joinThread(context, request, openPerThread));
-  if (thread !== undefined) {
-    await sendNext(context, request, thread);
-    return request;
-  }
-  if (isInherited) return leaveInheritedThread(context, request);
-  const reason = `its thread already has ${openPerThread} open requests`;
-  return endRequest(context, request, { state: "failed", at: Date.now(), reason });
+  const thread = await (request.isThreadInherited === true
+    ? joinIfIdle(context, request)
+    : joinThread(context, request));
+  if (thread === undefined) return leaveInheritedThread(context, request);
+  await sendNext(context, request, thread);
+  return request;
 }
 
 async function joinIfIdle(context: RequestContext, request: RequestRow): Promise<Row<ThreadRow> | undefined> {
@@ -62,14 +76,15 @@ async function leaveInheritedThread(context: RequestContext, request: RequestRow
 function joinThread(
   context: RequestContext,
   request: RequestRow,
-  maxOpen: number,
+  maxOpen = Infinity,
 ): Promise<Row<ThreadRow> | undefined> {
   const [records, key] = [bucketOf(context, "records"), threadKey(request)];
   return retryOnConflict(MAX_WRITE_ATTEMPTS, async () => {
     const stored = await records.read(key, ThreadRow);
     const thread = stored?.value.sender.uid === request.sender.uid ? stored.value : await newThread(context, request);
     if (stored?.value === thread && thread.queue.includes(request.id)) return stored;
-    const queue = thread.queue.length < maxOpen ? thread.queue : await withoutEnded(context, thread);
+    const queue =
+      thread.queue.length < Math.min(maxOpen, openPerThread) ? thread.queue : await withoutEnded(context, thread);
     if (queue.length >= maxOpen) return undefined;
     const joined = { ...thread, queue: [...queue, request.id] };
     const revision = await records.put(key, joined, { ifRevision: stored?.revision, ttlSeconds: THREAD_TTL_SECONDS });

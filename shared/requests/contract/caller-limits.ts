@@ -38,7 +38,7 @@ export type RoleKeepingText = z.infer<typeof RoleKeepingText>;
 
 const RoleSettings = z.object({ roles: z.array(RoleLimits), keepingText: unlisted(z.array(RoleKeepingText)) });
 
-/** Error detail: the caller has reached a role's `maxOpenRequests`. It can try again when one of them has ended. */
+/** Error detail: the caller has reached a role's `maxOpenRequests`, or a thread's limit. It can try again when one of them has ended. */
 export const CALLER_LIMIT = "ai.cotal.caller-limit";
 
 export const isCallerLimit = ({ details }: CotalError): boolean => details.some(({ kind }) => kind === CALLER_LIMIT);

@@ -28,10 +28,14 @@ type PeerReport = { readonly isAnswered: boolean; readonly text: string };
 export async function askPeers(callTool: CallTool, names: readonly string[], question: string): Promise<string> {
   const reports = await Promise.all(names.map((name) => askPeer(callTool, name, question)));
   const missing = reports.find(({ isAnswered }) => !isAnswered);
-  if (missing === undefined) return reports.map(({ text }) => text).join("\n");
+  return missing === undefined ? reports.map(({ text }) => text).join("\n") : giveUp(callTool, missing.text);
+}
+
+/** Fails the agent's own request, and returns the reason. */
+export async function giveUp(callTool: CallTool, reason: string): Promise<string> {
   // This is refused for a plain message, which has no state to fail. Its sender reads the reason in the reply.
-  await callTool("cotal_yield", { status: "blocked", note: missing.text });
-  return missing.text;
+  await callTool("cotal_yield", { status: "blocked", note: reason });
+  return reason;
 }
 
 async function askPeer(callTool: CallTool, name: string, question: string): Promise<PeerReport> {

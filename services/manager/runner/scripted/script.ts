@@ -4,13 +4,15 @@ import { sampleAnswer } from "../../../../shared/requests/contract/sample-answer
 import { type Edit, appendLine, dictatedEdits } from "./edits.ts";
 import { followInstructions } from "./instructions.ts";
 import type { CallTool } from "./json-rpc.ts";
-import { HAS_DECLARED_PEERS, askPeers } from "./peers.ts";
+import { HAS_DECLARED_PEERS, askPeers, giveUp } from "./peers.ts";
 
 /** The message that a turn is for, from a JSON line in the prompt. `name` is its sender's name. */
 export type Line = {
   readonly kind: string;
   readonly name?: string;
   readonly text?: string;
+  /** In a reply: how the request to the peer has ended. */
+  readonly state?: string;
   /** The type of each field, if a structured answer is required. */
   readonly schema?: Record<string, string>;
   readonly jsonSchema?: AnswerJsonSchema;
@@ -45,19 +47,26 @@ const COMMANDS: readonly (readonly [RegExp, (agent: Abilities, ...words: string[
     async ({ callTool }, to, text) => {
       if (HAS_DECLARED_PEERS) return askPeers(callTool, [to], text);
       const sent = await callTool("cotal_dm", { to, text });
-      return sent.ok ? `I asked ${to} and will pass on the answer.` : `I could not ask ${to}: ${sent.text}`;
+      return sent.ok
+        ? `I asked ${to} and will pass on the answer.`
+        : giveUp(callTool, `I could not ask ${to}: ${sent.text}`);
     },
   ],
   [
     /^post (\S+) (.+)/is,
     async ({ callTool }, channel, text) => {
       const sent = await callTool("cotal_send", { channel, text });
-      return sent.ok ? `I posted that in ${channel}.` : `I could not post in ${channel}: ${sent.text}`;
+      return sent.ok
+        ? `I posted that in ${channel}.`
+        : giveUp(callTool, `I could not post in ${channel}: ${sent.text}`);
     },
   ],
   [
     /^invoke (\S+) (\S+) ?(.*)/s,
-    async ({ callTool }, endpoint, command, args) => (await callTool("cotal_invoke", { endpoint, command, args })).text,
+    async ({ callTool }, endpoint, command, args) => {
+      const result = await callTool("cotal_invoke", { endpoint, command, args });
+      return result.ok ? result.text : giveUp(callTool, result.text);
+    },
   ],
   [
     /^work (\d+(?:\.\d+)?)s?$/i,
@@ -86,7 +95,10 @@ const COMMANDS: readonly (readonly [RegExp, (agent: Abilities, ...words: string[
 /** Returns the turn's final text. If `isReply`, the line answers a message from this agent, and is only quoted. */
 export async function respond(agent: Abilities, line: Line, isReply: boolean): Promise<string> {
   const text = (line.text ?? "").replace(/^(?:@\w+[:,]? |\[scripted\] )/, "").trim();
-  if (isReply) return `${line.name} says: ${text}`;
+  if (isReply) {
+    const quoted = `${line.name} says: ${text}`;
+    return (line.state ?? "answered") === "answered" ? quoted : giveUp(agent.callTool, quoted);
+  }
   if (line.kind === "denial" && agent.edit !== undefined) return `That was denied: ${text}`;
   if (line.schema !== undefined) {
     const fields = Object.entries(line.schema).map(([field, type]) => [
