@@ -549,6 +549,23 @@ tests:
               summary: "Member group 1 of main has no fan-out writer"
               runbook: docs/operate/alerts.md#cotalnowriter
 
+  - name: CotalMemberBacklog
+    interval: 1m
+    input_series:
+      - { series: 'cotal_delivery_largest_backlog{space="main", instance="a"}', values: "0x4 1500x70" }
+      # A member that catches up.
+      - { series: 'cotal_delivery_largest_backlog{space="lab", instance="a"}', values: "5000x30 0x44" }
+    alert_rule_test:
+      - eval_time: 25m
+        alertname: CotalMemberBacklog
+      - eval_time: 70m
+        alertname: CotalMemberBacklog
+        exp_alerts:
+          - exp_labels: { severity: warning, space: main }
+            exp_annotations:
+              summary: "A member of main has 1500 unread posts"
+              runbook: docs/operate/alerts.md#cotalmemberbacklog
+
   - name: CotalPostsLost
     interval: 15s
     input_series:

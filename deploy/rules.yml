@@ -214,6 +214,13 @@ groups:
         annotations:
           summary: "Posts in {{ $labels.space }} were deleted before they were copied to members"
           runbook: docs/operate/alerts.md#cotalpostslost
+      - alert: CotalMemberBacklog
+        expr: max by (space) (cotal_delivery_largest_backlog) > 1000
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "A member of {{ $labels.space }} has {{ $value }} unread posts"
+          runbook: docs/operate/alerts.md#cotalmemberbacklog
       - alert: CotalStreamRolledBack
         # The "unless" terms cover a rollback found at startup, when the counter first appears above zero.
         expr: |

@@ -127,6 +127,7 @@ class Client:
         self.uid: str = identity["lifecycleUid"]
         self.caller = f"{self.id}.{self.uid}"
         self._from = {"id": self.id, "name": identity["actor"]}
+        self._recipients: set[str] = set()
 
     @classmethod
     async def connect(cls, login: Login) -> "Client":
@@ -147,6 +148,11 @@ class Client:
 
     async def send(self, to: str, text: str) -> str:
         """Sends to `#channel` or to `owner.actor`. Returns the message's id once it is stored."""
+        if not to.startswith("#") and to not in self._recipients:
+            # The broker stores a direct message for any address, even one without an inbox.
+            if (await self.call("delivery", "recipients", {"kind": "dm", "to": to}))["state"] == "none":
+                raise CotalError("not-found", f"{to} has no inbox")
+            self._recipients.add(to)
         return await self.send_parts(to, [{"kind": "text", "text": text}])
 
     async def send_parts(self, to: str, parts: list[Object], **fields: str) -> str:

@@ -20,6 +20,7 @@ import { openConnectionChecker } from "./connections/open-checker.ts";
 import { watchHeartbeats } from "./connections/watch-heartbeats.ts";
 import { serveDelivery } from "./endpoint.ts";
 import { superviseGroups } from "./fanout/groups.ts";
+import { startTrimming } from "./fanout/trim.ts";
 import { openFeed } from "./feed/open-feed.ts";
 import { type FileOptions, serveFiles } from "./files/files.ts";
 import { createHandledReports, subscribeToReports } from "./handled/reports.ts";
@@ -95,6 +96,7 @@ export async function openSpace(
     },
   });
   scope.onStop(() => groups.stop().finally(liveness.stop));
+  startTrimming(scope, store.nc, telemetry.copies);
 
   const feed = openFeed({
     space,

@@ -117,6 +117,7 @@ describe.runIf(hasNats || process.env["CI"] === "true")("the Python client", () 
     await alice.join("general");
     const pythonId = `${alice.me.principal.owner}.python`;
     expect(await python("send", "#general", "a post ✓")).toEqual(success({ sent: expect.any(String) }));
+    expect(await python("send", `${alice.me.id}x`, "mistyped")).toMatchObject(failure("not-found"));
     expect(await python("send", alice.me.id, "a dm")).toEqual(success({ sent: expect.any(String) }));
     expect(await take(alice, 2)).toEqual(
       expect.arrayContaining([

@@ -43,9 +43,9 @@ const preview = async (args: object) => LimitsPreviewAnswer.parse(await space.ca
 const stored = () => Promise.all(members.map(async (member) => (await copiesOf(store, member.view)).length));
 const keyOf = ({ view: { principal, uid } }: Minted): string => `${principal.owner}.${principal.actor}.${uid}`;
 
-test("W8.12 defaults to 1,000 copies with no age limit, and setup keeps changes", async () => {
+test("W8.12 has no limit by default, and setup keeps changes", async () => {
   const shown = async () => ((await space.call("limits-show", {})) as { delivery: object }).delivery;
-  expect(await shown()).toEqual({ maxAgeSeconds: null, maxPerSubject: 1000 });
+  expect(await shown()).toEqual({ maxAgeSeconds: null, maxPerSubject: null });
   await space.call("limits-set", { store: "delivery", maxAgeSeconds: 2 * HOUR, maxPerSubject: 500 });
   await space.provisioner.kill();
   await space.provisioner.restart();

@@ -3,6 +3,8 @@ import type { NatsConnection } from "@nats-io/transport-node";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { InboxItem } from "../../shared/sdk/index.ts";
 import { spaceSubjects } from "../../shared/core/contract/subjects.ts";
+import { historyLimits } from "../../shared/core/broker/streams/limits.ts";
+import { metricsOf } from "../support/spaces/daemon-process.ts";
 import { createProber } from "../support/broker/probe.ts";
 import { failure } from "../support/refusal.ts";
 import { type TestSession, take, texts } from "../support/spaces/sessions.ts";
@@ -158,6 +160,72 @@ describe("W4.04 a durable channel", () => {
     await to.close();
   });
 
+  test("an offline member gets all of a burst of 3,000 posts, is reported meanwhile, and its handled copies are removed", async () => {
+    const credential = await space.mint({ actor: "holiday", ...all });
+    const first = await again(credential);
+    await first.join("burst");
+    await first.drain();
+    const from = await speaker();
+    const numbers = Array.from({ length: 3000 }, (_, n) => String(n));
+    const sent = await Promise.all(numbers.map((n) => from.send("burst", n)));
+    await passed(sent.at(-1).seq);
+
+    const reported = async () => (await space.call("check", {})).findings.filter(({ check }) => check === "backlog");
+    expect(await reported()).toMatchObject([{ message: expect.stringContaining(`${first.me.id} has 3000 unread`) }]);
+    let logStart = 0;
+    // A starting service measures and trims at once.
+    const restartDelivery = async () => {
+      await space.delivery.kill("SIGTERM");
+      logStart = space.delivery.log().length;
+      space.delivery.restart();
+      await space.delivery.ready();
+    };
+    const largest = async () =>
+      /^cotal_delivery_largest_backlog\S+ (\d+)/m.exec(await metricsOf(space.delivery.log().slice(logStart)))?.[1];
+    await restartDelivery();
+    await expect.poll(largest).toBe("3000");
+
+    // It handles a part, and leaves one of those unacknowledged.
+    const second = await again(credential);
+    const inbox = second.inbox({ autoAck: false });
+    for (const n of numbers.slice(0, 600)) {
+      const { value: item } = await inbox.next();
+      expect(item.text).toBe(n);
+      if (n !== "500") item.ack();
+    }
+    await second.drain();
+    await restartDelivery();
+    const oldest = async () => (await copiesOf(store, first.me))[0].text;
+    await expect.poll(oldest).toBe("400");
+
+    const third = await again(credential);
+    const rest = new Set(numbers.slice(600)).add("500");
+    for await (const item of third.inbox()) {
+      item.ack();
+      if (rest.delete(item.text) && rest.size === 0) break;
+    }
+    await settled(third);
+    await restartDelivery();
+    await expect.poll(oldest).toBe("2900");
+    expect(await reported()).toEqual([]);
+    const { found } = await from.proof.trace(sent.at(-1));
+    expect(found[0].recipients.list).toMatchObject([{ state: "confirmed" }]);
+    expect(await historyLimits(store, "CHAT_main")).toMatchObject({ maxPerSubject: 1000 });
+  });
+
+  test("while the delivery service is down, a sender waits instead of replacing posts that have no copies", async () => {
+    const member = await space.sessions.minted({ actor: "outage_member", ...all });
+    await member.join("outage");
+    await member.drain();
+    const from = await speaker();
+    await space.delivery.kill("SIGTERM");
+    const sending = Array.from({ length: 1500 }, (_, n) => from.send("outage", String(n)));
+    await Promise.all(sending.slice(0, 1000));
+    space.delivery.restart();
+    await passed((await Promise.all(sending)).at(-1).seq);
+    expect((await copiesOf(store, member.me)).map(({ text }) => Number(text))).toEqual([...sending.keys()]);
+  });
+
   test("W8.13 W8.14 reports possibly evicted copies", async () => {
     await space.call("limits-set", { store: "delivery", maxPerSubject: 5 });
     const credential = await space.mint({ actor: "late", ...all });
@@ -188,7 +256,7 @@ describe("W4.04 a durable channel", () => {
     ]);
     expect((await copiesOf(store, second.me)).every(({ limit }) => limit === "5")).toBe(true);
     await second.close();
-    await space.call("limits-set", { store: "delivery", maxPerSubject: 1000 });
+    await space.call("limits-set", { store: "delivery", maxPerSubject: null });
   });
 
   test("a leave that failed can be retried", async () => {

@@ -88,7 +88,7 @@ describe("in an open space", () => {
     });
     await put(raw, "cotal.main.inst.local.v_alice.local.v9", text);
     expect(await take(alice, 1)).toMatchObject([{ text: "from the future" }]);
-    expect(await alice.dm("v9", "hello back")).toMatchObject({ kind: "dm" });
+    expect(await alice.dm("v9", "hello back", { replyTo: "1" })).toMatchObject({ kind: "dm" });
     await put(raw, `${BUCKET}.local.v9`, "", { "KV-Operation": "DEL" });
     await until("deleted is offline", () => watch.entries().some(({ id, live }) => id === "local.v9" && !live));
     watch.stop();

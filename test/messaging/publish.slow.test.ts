@@ -125,7 +125,7 @@ describe("in an open space", () => {
   test("rejects sends above the in-flight limit", async () => {
     const alice = await open({ maxPending: 10, publishTimeoutMs: 2000 });
     broker.freeze();
-    const sends = Array.from({ length: 11 }, () => alice.dm("local.bob", "hi"));
+    const sends = Array.from({ length: 11 }, () => alice.send("general", "hi"));
     const settled = Promise.allSettled(sends);
     await expect(sends[10]).rejects.toMatchObject({ code: "resource-exhausted", outcome: "not-executed" });
     const results = await settled;
@@ -179,7 +179,7 @@ describe("in an open space", () => {
   test("a closed session refuses to send, and closing fails what is under way", async () => {
     const alice = await open();
     broker.freeze();
-    const sent = alice.dm("local.bob", "hi");
+    const sent = alice.send("general", "hi");
     await new Promise((resolve) => setTimeout(resolve, 50));
     const settled = Promise.allSettled([sent]);
     await alice.close();

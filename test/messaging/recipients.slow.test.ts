@@ -24,15 +24,40 @@ async function expectAudience(send: () => Promise<Sent>, audience: Audience): Pr
   await poll(async () => (await send()).audience).toEqual(audience);
 }
 
-test("a direct message reports a missing, online and offline recipient", async () => {
+const NOT_FOUND = { code: "not-found", outcome: "not-executed" };
+
+test("a direct message fails for a missing recipient, and reports an online or offline one", async () => {
   const to = `${alice.me.principal.owner}.bob`;
-  await expectAudience(() => alice.dm(to, "hi"), { state: "none" });
-  await expect(resolveRecipient(alice, to)).rejects.toMatchObject({ code: "not-found", outcome: "not-executed" });
+  for (const who of ["bob", to]) await expect(alice.dm(who, "hi")).rejects.toMatchObject(NOT_FOUND);
+  await expect(resolveRecipient(alice, to)).rejects.toMatchObject(NOT_FOUND);
+  expect((await api(await space.store(), "STREAM.INFO.DM_main"))["state"].messages).toBe(0);
   const bob = await space.sessions.minted({ actor: "bob" });
+  await alice.dm(to, "the refusal is not remembered");
   expect(await resolveRecipient(alice, to)).toEqual(bob.me.principal);
   await expectAudience(() => alice.dm(to, "hi"), { state: "online" });
   await bob.drain();
   await poll(() => alice.audience({ kind: "dm", to })).toEqual({ state: "offline" });
+});
+
+test("of many direct messages at once, each mistyped one fails, and the others arrive in order", async () => {
+  const { text, view } = await space.mint({ actor: "never_connected" });
+  const { owner, actor } = view.principal;
+  const sender = await space.sessions.minted({ actor: "hasty" });
+  const numbers = Array.from({ length: 100 }, (_, n) => String(n));
+  const mistyped = Promise.allSettled(numbers.map((n) => sender.dm(`${owner}.typo_${n}`, n)));
+  const sent = numbers.map((n) => sender.dm(`${owner}.${actor}`, n, n === "50" ? { replyTo: "earlier" } : {}));
+  expect(new Set((await mistyped).map(({ reason }) => reason?.code))).toEqual(new Set(["not-found"]));
+  await Promise.all(sent);
+  const recipient = await space.sessions.own({ credentials: { kind: "static", text } });
+  expect(texts(await take(recipient, 100))).toEqual(numbers);
+});
+
+test("a drain sends the direct message that waits for its lookup, and a reply needs no inbox", async () => {
+  const sender = await space.sessions.minted({ actor: "leaving" });
+  const reply = await sender.dm(`${sender.me.principal.owner}.no_inbox`, "done", { replyTo: "a-request" });
+  expect(reply.seq).toBeGreaterThan(0);
+  const [last] = await Promise.all([sender.dm(alice.me.id, "goodbye"), sender.drain()]);
+  expect(last.seq).toBeGreaterThan(reply.seq);
 });
 
 test("a post counts other members, and is unknown where subscribers cannot be seen", async () => {

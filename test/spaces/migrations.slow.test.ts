@@ -4,6 +4,7 @@ import { pathToFileURL } from "node:url";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { SPACE_MIGRATIONS } from "../../services/provisioner/migrations/list.ts";
 import { bucketOf } from "../../shared/core/broker/storage/bucket.ts";
+import { historyLimits, setHistoryLimits } from "../../shared/core/broker/streams/limits.ts";
 import { dmDurable, spaceNames } from "../../shared/core/contract/names.ts";
 import { RequestRow, requestKey } from "../../shared/requests/rows.ts";
 import { api } from "../support/broker/raw-jetstream.ts";
@@ -30,8 +31,8 @@ const version = async () => (await records.get("migrations.space")).value.versio
 const stored = (keys: string[]) => Promise.all(keys.map(async (key) => (await records.get(key)).value));
 
 /**
- * For each migration: the subjects of its writes, and a function that stores three things in the old form. That returns a
- * function which says for each of them whether it has the new form.
+ * For each migration: the subjects of its writes, and a function that stores three things in the old form, or the only one. That
+ * returns a function which says for each of them whether it has the new form.
  */
 const CASES = [
   {
@@ -87,6 +88,16 @@ const CASES = [
       return async () => (await stored(keys)).map((row, index) => row.conversation === conversations[index]);
     },
   },
+  {
+    writes: String.raw`^\$JS\.API\.STREAM\.UPDATE\.DLV_`,
+    prepare: async () => {
+      await setHistoryLimits(store, names.dlv, { maxAgeSeconds: 86_400, maxPerSubject: 1000 });
+      return async () => {
+        const { maxAgeSeconds, maxPerSubject } = await historyLimits(store, names.dlv);
+        return [maxAgeSeconds === 86_400 && maxPerSubject === null];
+      };
+    },
+  },
 ];
 
 test("a new space starts at the current version, and every migration has a case here", async () => {
@@ -104,16 +115,26 @@ test.each(SPACE_MIGRATIONS.map(({ title }, index) => ({ title, index })))(
     await setSpaceVersion(store, 0);
     expect(await converted()).toBe(0);
 
-    const [when, step] = [random.pick(["before", "after"]), random.int(2, 3)];
+    const total = (await isConverted()).length;
+    const [when, step] = [random.pick(["before", "after"]), Math.min(total, random.int(2, 3))];
     const env = { NODE_OPTIONS: `--import ${PRELOAD}`, COTAL_TEST_DURABLE: writes, COTAL_TEST_DIE: `${when}:${step}` };
     await expect(space.spawn("provisioner", env).ready).rejects.toThrow("SIGKILL");
     await expect.poll(converted, POLL).toBe(when === "before" ? step - 1 : step);
     expect(await version()).toBe(index);
 
     await space.provisioner.restart();
-    expect([await version(), await converted()]).toEqual([SPACE_MIGRATIONS.length, 3]);
+    expect([await version(), await converted()]).toEqual([SPACE_MIGRATIONS.length, total]);
   },
 );
+
+test("a limit on copies that the operator has chosen stays", async () => {
+  const chosen = { maxAgeSeconds: null, maxPerSubject: 500 };
+  await setHistoryLimits(store, names.dlv, chosen);
+  await space.provisioner.kill();
+  await setSpaceVersion(store, 0);
+  await space.provisioner.restart();
+  expect(await historyLimits(store, names.dlv)).toEqual(chosen);
+});
 
 test("a daemon waits until the space has been migrated", async () => {
   await setSpaceVersion(store, SPACE_MIGRATIONS.length - 1);

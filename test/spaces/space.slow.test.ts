@@ -66,7 +66,7 @@ describe("history limits", () => {
       expect(await fresh.call("limits-show", {})).toEqual({
         chat: { maxAgeSeconds: null, maxPerSubject: 1000 },
         dm: { maxAgeSeconds: null, maxPerSubject: null },
-        delivery: { maxAgeSeconds: null, maxPerSubject: 1000 },
+        delivery: { maxAgeSeconds: null, maxPerSubject: null },
       });
     } finally {
       await fresh.stop();

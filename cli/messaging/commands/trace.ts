@@ -134,7 +134,7 @@ const STATE_TEXT: Readonly<Record<RecipientState, string>> = {
   handed: "delivered, not acknowledged",
   unsettled: "delivered; acknowledgement unknown while earlier messages are unacknowledged",
   confirmed: "confirmed: acknowledged by the recipient",
-  gone: "no stored copy: removed by a limit or a permission change, or never due",
+  gone: "no stored copy: handled long ago, removed by a limit or a permission change, or never due",
   ended: "recipient retired; delivery unknown",
   later: "never delivered: the inbox was created after the message",
   unknown: "unknown: search limit reached",

@@ -4,6 +4,7 @@
  * Sweeping is idempotent. The group's progress marker records only completed sweeps, so an interrupted one is repeated.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
+import { leaderLastSeq } from "../../../shared/core/broker/storage/leader.ts";
 import { entriesAfter } from "../../../shared/core/broker/storage/reads.ts";
 import { apiRequest } from "../../../shared/core/broker/api.ts";
 import { ApiCode, apiNumber } from "../../../shared/core/broker/errors.ts";
@@ -15,6 +16,7 @@ import { parseSubject } from "../../../shared/core/contract/subjects.ts";
 import { targetOf } from "./copies.ts";
 import type { RowWriter } from "./member-store.ts";
 import type { MemberCache } from "./member-cache.ts";
+import { purgeCopies } from "./trim.ts";
 
 export type CopySweepDeps = {
   readonly nc: NatsConnection;
@@ -48,7 +50,9 @@ async function sweepCopies(
 ): Promise<void> {
   const { dlv: copyStream } = spaceNames(space);
   const { subject } = targetOf(space, lifecycle);
-  let removed = 0;
+  // A retired member's backlog can be too large to delete one by one, because no post is copied meanwhile.
+  const lastSeq = memberCache.list(lifecycle) === undefined ? await leaderLastSeq(nc, copyStream, subject) : 0;
+  let removed = lastSeq === 0 ? 0 : await writer.effect(() => purgeCopies(nc, space, subject, { seq: lastSeq + 1 }));
   for await (const entry of entriesAfter(nc, { stream: copyStream, filter: subject, after: 0 })) {
     const source = parseSubject(entry.headers?.get(Header.SourceSubject) ?? "");
     if (source !== undefined && memberCache.reads(lifecycle, source.rest)) continue;

@@ -13,6 +13,7 @@ import type {
 import { SentKind } from "../../../shared/messaging/contract/delivery-status-shapes.ts";
 import type { StoredEntry } from "../../../shared/core/broker/storage/reads.ts";
 import { callerInboxStatus } from "./pending.ts";
+import { postRoom } from "./post-room.ts";
 import { readOwnMessage, sentSources, searchId } from "./search.ts";
 import { fanoutProgress } from "./tiers.ts";
 import { type TraceDeps, traceDequeuedRequests, traceAsk, traceChat, traceDm } from "./trace.ts";
@@ -26,7 +27,13 @@ export async function deliveryStatus(
   args: DeliveryStatusArgs,
   signal: AbortSignal,
 ): Promise<DeliveryStatusAnswer> {
-  if (args.about === "inbox") return callerInboxStatus(deps, caller);
+  if (args.about === "inbox") {
+    const [status, room] = await Promise.all([
+      callerInboxStatus(deps, caller),
+      args.channel === undefined ? undefined : postRoom(deps, caller.principal, args.channel),
+    ]);
+    return room === undefined ? status : { ...status, room };
+  }
   const { asOf } = await fanoutProgress(deps);
   const result =
     "seq" in args ? await traceBySequence(deps, caller, args) : await traceById(deps, caller, args.id, signal);

@@ -150,7 +150,7 @@ export async function traceDequeuedRequests(deps: TraceDeps, from: string, id: s
   return { found, whole: true };
 }
 
-async function classOf(deps: DeliveryStatusDeps, channel: string): Promise<DeliveryClass> {
+export async function classOf(deps: DeliveryStatusDeps, channel: string): Promise<DeliveryClass> {
   const channels = bucketOf(deps, "channels");
   const [config, defaults] = await Promise.all([
     channels.readIfValid(registryKey(channel), ChannelConfig),

@@ -4,6 +4,7 @@ import type { AnycastEvent } from "../anycast/anycast.ts";
 import type { KickEvent } from "../connections/checker.ts";
 import type { GroupEvent } from "../fanout/groups.ts";
 import { anycastTelemetry } from "./anycast.ts";
+import { copyTelemetry } from "./copies.ts";
 import { feedTelemetry } from "./feed.ts";
 import { groupTelemetry } from "./groups.ts";
 import { requestTelemetry } from "./requests.ts";
@@ -40,6 +41,7 @@ export function deliveryTelemetry(context: Pick<Context<unknown>, "log" | "metri
   });
   const [anycast, feed, groups] = [anycastTelemetry(context), feedTelemetry(context), groupTelemetry(context)];
   const requests = requestTelemetry(context);
+  const copies = copyTelemetry(context);
   return (space: string) => {
     let warned = false;
     let lastGap: string | undefined;
@@ -48,6 +50,7 @@ export function deliveryTelemetry(context: Pick<Context<unknown>, "log" | "metri
       onAnycast: (event: AnycastEvent) => anycast(space, event),
       onGroup: (event: GroupEvent) => groups(space, event),
       requests: requests(space),
+      copies: copies(space),
       onFeed: feed(space),
       onProbeDropped: () => dropped.inc({ space }),
       onScan: (whyIncomplete: string | undefined) => {

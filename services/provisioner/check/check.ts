@@ -6,6 +6,7 @@ import { protocolFindings } from "../../../shared/spaces/protocol-findings.ts";
 import type { Finding } from "../../../shared/spaces/contract/provisioner-shapes.ts";
 import { registryPage } from "../../../shared/endpoints/server/registry.ts";
 import type { SpaceContext } from "../context.ts";
+import { backlogs } from "./backlogs.ts";
 import { disk } from "./disk.ts";
 import { endpointGates } from "./endpoint-gates.ts";
 import { MAX_FINDINGS, differs, warning } from "./finding.ts";
@@ -32,6 +33,7 @@ const CHECKED = [
   "gates of serving instances",
   "member groups",
   "role queues",
+  "members' backlogs",
   "goals",
   "stream rollbacks",
   "stream replicas",
@@ -61,6 +63,7 @@ export async function check(context: SpaceContext) {
     lifecycles(context, brokerNow()),
     groups(context, brokerNow),
     queues(context, brokerNow()),
+    backlogs(context),
     goals(context),
     pools(context),
     rollbacks(context, brokerNow()),

@@ -11,6 +11,7 @@ import { isUpgrade, upgradeStreams } from "../../../shared/daemon/migrations/str
 import { allowBatchPulls } from "./batch-pulls.ts";
 import type { MigrationContext } from "./context.ts";
 import { nameConversations } from "./conversations.ts";
+import { removeCopyLimit } from "./copy-limit.ts";
 import { markEarlierGrants } from "./service-grants.ts";
 
 /** Raise `DATA_VERSIONS.space` with each new entry. */
@@ -19,6 +20,7 @@ export const SPACE_MIGRATIONS: readonly Migration<MigrationContext>[] = [
   { title: "Allow batch pulls from inboxes and role queues", run: allowBatchPulls },
   { title: "Keep services' callers from passing their access on", run: markEarlierGrants },
   { title: "Name the conversations of open requests", run: nameConversations },
+  { title: "Keep every unread copy of a post", run: removeCopyLimit },
 ];
 
 async function enableStreamSettings(context: MigrationContext, onItem: () => void): Promise<void> {

@@ -5,4 +5,4 @@
 export const DATA_FORMAT = 10;
 
 /** The lengths of a space's two lists of migrations, for the programs that check a space but do not migrate it. */
-export const DATA_VERSIONS = { space: 4, ledger: 1 } as const;
+export const DATA_VERSIONS = { space: 5, ledger: 1 } as const;

@@ -19,6 +19,8 @@ export type ShutdownDeps = {
   readonly durables: readonly DurableReader[];
   readonly mailbox: Mailbox<InboxItem>;
   readonly readers: Readers;
+  /** How many messages have yet to be passed to the publisher. */
+  readonly unsent: () => number;
   readonly publisher: Publisher;
   readonly presence: PresenceWriter;
   readonly stopComponents: () => void;
@@ -37,8 +39,9 @@ export async function shutDown(deps: ShutdownDeps): Promise<void> {
   await Promise.all([
     waitSettled(pulls, HANDLING_MS),
     deps.readers.idle(HANDLING_MS),
-    retry({ until: Boolean, delay: POLL_MS, timeoutMs: HANDLING_MS }, () =>
-      durables.every((durable) => durable.held() === 0),
+    retry(
+      { until: Boolean, delay: POLL_MS, timeoutMs: HANDLING_MS },
+      () => deps.unsent() === 0 && durables.every((durable) => durable.held() === 0),
     ),
   ]);
   // Release messages that are still unacknowledged, so that the next session receives them.

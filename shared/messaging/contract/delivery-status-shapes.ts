@@ -7,7 +7,9 @@
  * 3. An unknown value is reported as a separate state, never as a number.
  */
 import { z } from "zod";
+import { isChannel } from "../../core/contract/channels.ts";
 import { PRINCIPAL_TOKEN } from "../../core/contract/grammar.ts";
+import { unlisted } from "../../endpoints/contract/schema/unlisted.ts";
 import { AnycastStatus } from "./anycast.ts";
 
 const token = z.string().regex(PRINCIPAL_TOKEN);
@@ -86,10 +88,13 @@ const MAX_MESSAGE_ID_LENGTH = 4096;
 
 /**
  * Queries the caller's inbox or a message that it sent. With `kind` and `seq` the message is read directly; otherwise
- * the caller's newest messages are searched. `after` continues a recipient list.
+ * the caller's newest messages are searched. `after` continues a recipient list. With `channel`, the answer is also a `PostRoom`.
  */
 export const DeliveryStatusArgs = z.union([
-  z.strictObject({ about: z.literal("inbox") }),
+  z.strictObject({
+    about: z.literal("inbox"),
+    channel: unlisted(z.string().refine(isChannel, "not a concrete channel")),
+  }),
   z.strictObject({ about: z.literal("message"), id: z.string().min(1).max(MAX_MESSAGE_ID_LENGTH) }),
   z.strictObject({
     about: z.literal("message"),
@@ -101,6 +106,9 @@ export const DeliveryStatusArgs = z.union([
 ]);
 export type DeliveryStatusArgs = z.infer<typeof DeliveryStatusArgs>;
 
+/** How many more of the caller's posts the channel's history takes before it drops an uncopied one. Absent if it drops none. */
+export const PostRoom = z.looseObject({ room: count.optional() });
+
 /**
  * A message's state for one recipient lifecycle.
  *
@@ -109,7 +117,7 @@ export type DeliveryStatusArgs = z.infer<typeof DeliveryStatusArgs>;
  * - `handed`: delivered, but not acknowledged.
  * - `unsettled`: delivered; the broker's counts do not show whether it was acknowledged.
  * - `confirmed`: acknowledged or terminated by the recipient.
- * - `gone`: no copy exists. Retention or a narrowed ACL removed it, or none was required.
+ * - `gone`: no copy exists. It was handled long ago, a limit or a narrowed ACL removed it, or none was required.
  * - `ended`: the lifecycle is retired.
  * - `later`: the lifecycle started after the message, so it will never receive it.
  * - `unknown`: not found within the search limit.

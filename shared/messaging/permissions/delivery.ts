@@ -119,6 +119,7 @@ function fanoutRows({ space }: ServeScope): Row[] {
       pub(store, jsApi.streamInfo(stream), "§7 read the frontier, §8 read the retention limit for copies"),
     ]),
     pub(store, jsApi.messageDelete(names.dlv), "§8 delete copies outside a narrowed read ACL"),
+    pub(store, jsApi.streamPurge(names.dlv), "§8 remove handled copies and old markers"),
     sub(front, subjects.handledAll, "§8 receive reports of posts handled live"),
     pub(store, jsApi.directGet(names.dlv), "§8 read a member's copies in pages"),
     pub(store, jsApi.consumerReset(names.dlv, "*"), "§8 acknowledge a page of copies"),

@@ -76,6 +76,10 @@ export async function readInbox(context: Store, owner: Caller, part: InboxPart):
   return woken;
 }
 
+/** Every message of the inbox up to this sequence is settled. */
+export const settledSeq = ({ unacked, floorSeq, deliveredSeq }: InboxState): number =>
+  unacked > 0 ? floorSeq : deliveredSeq;
+
 function sleepingState(name: string, { next, startSeq, createdAt, deliveredAt, settledAt }: InboxPosition): InboxState {
   return {
     isAsleep: true,

@@ -37,7 +37,10 @@ import { probeService } from "../../messaging/client/presence/liveness-probe.ts"
 import { createDeliveryStatus } from "../../messaging/client/publish/delivery-status.ts";
 import { createAudienceCache } from "../../messaging/client/publish/audience.ts";
 import { resolveName } from "../../messaging/client/publish/recipient.ts";
-import { createPublisher } from "../../messaging/client/publish/publisher.ts";
+import { type Receipt, createPublisher } from "../../messaging/client/publish/publisher.ts";
+import { createDirectSender } from "../../messaging/client/publish/direct.ts";
+import { createPostWindow } from "../../messaging/client/publish/post-window.ts";
+import type { Audience } from "../../messaging/contract/recipients-shapes.ts";
 import { pooledRandom } from "../../core/random.ts";
 import { createEndpointClient } from "../../endpoints/client/endpoint-client.ts";
 import { createSessionGoals } from "../../actions/client/session-goals.ts";
@@ -226,6 +229,8 @@ function buildSession(deps: SessionDeps): {
     probeService({ nc, space, me: principal, denials, random, timeoutMs: limits.probeTimeoutMs }, service);
   const isDeliveryDown = createDeliveryOutageCheck(() => liveness(ProbedService.Delivery), clock);
   const audiences = createAudienceCache(call, clock);
+  // An open space stores no copies of posts.
+  const postWindow = identity.mode === "open" ? undefined : createPostWindow(call, limits, clock);
   const isRoleHeldChosen = options.limits?.roleHeld !== undefined;
   const onItem: Session["onItem"] = (handler, { concurrency = 1, ...listenOptions } = {}) => {
     const handling = readers.handle(handler, concurrency);
@@ -258,11 +263,16 @@ function buildSession(deps: SessionDeps): {
   });
   const watches = new Set<OwnedWatch>();
 
-  const publish = async (outgoing: Outgoing): Promise<Sent> => {
+  const publish = async (outgoing: Outgoing, checked?: Audience): Promise<Sent> => {
     try {
       const { subject, stream, payload, id: msgId } = outgoing;
-      const stored = publisher.publish({ subject, stream, payload, msgId });
-      const audience = audiences.forSend(outgoing.destination);
+      const { destination } = outgoing;
+      const store = (): Promise<Receipt> => publisher.publish({ subject, stream, payload, msgId });
+      const stored =
+        destination.kind === "chat" && postWindow
+          ? postWindow.admit(destination.channel, payload.length, store)
+          : store();
+      const audience = checked ?? audiences.forSend(destination);
       const receipt = await stored;
       events.count("published");
       return { id: outgoing.id, kind: outgoing.kind, ...receipt, audience: await audience };
@@ -274,6 +284,7 @@ function buildSession(deps: SessionDeps): {
   const roster = (): Promise<RosterEntry[]> => readRoster(waitingReads, events, Date.now);
   const resolve = (who: string): Promise<Principal> =>
     resolveName({ call: waitingRead, roster, owner: principal.owner, deadlineMs: limits.readTimeoutMs }, who);
+  const direct = createDirectSender({ mode: identity.mode, compose, audiences, resolve, publish });
 
   let draining: Promise<void> | undefined;
   const stopComponents = (): void => {
@@ -284,6 +295,7 @@ function buildSession(deps: SessionDeps): {
     presence.stop();
     channels.stop();
     requests.close();
+    postWindow?.close();
     publisher.close();
   };
   const finish = (error: CotalError | undefined): void => {
@@ -302,7 +314,7 @@ function buildSession(deps: SessionDeps): {
     linkChannels: deps.channels,
     closed,
     send: async (channel, content, messageOptions) => publish(compose.chat(channel, content, messageOptions)),
-    dm: async (who, content, messageOptions) => publish(compose.dm(await resolve(who), content, messageOptions)),
+    dm: direct.dm,
     ask: async (role, content, messageOptions) => {
       const outgoing = compose.ask(role, content, messageOptions);
       if (identity.mode === "open") return publish(outgoing);
@@ -378,6 +390,7 @@ function buildSession(deps: SessionDeps): {
       (draining ??= shutDown({
         connection,
         durables: consumers.readers(),
+        unsent: () => direct.waiting() + (postWindow?.waiting() ?? 0),
         mailbox,
         readers,
         publisher,

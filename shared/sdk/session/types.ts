@@ -119,8 +119,8 @@ export type Session = {
   /** Posts to a channel. Resolves once the message is stored. */
   readonly send: (channel: string, content: Content, options?: MessageOptions) => Promise<Sent>;
   /**
-   * Sends a direct message to `owner.actor`, or to a name (see `resolve`). It is stored even if no such actor exists:
-   * check `audience` in the result, or call `resolveRecipient` first.
+   * Sends a direct message to `owner.actor`, or to a name (see `resolve`). Throws `not-found` if that actor has no inbox.
+   * A reply, which has `replyTo`, is not checked. Nor is an address while the delivery service is down: `audience` is then `unknown`.
    */
   readonly dm: (who: string, content: Content, options?: MessageOptions) => Promise<Sent>;
   /** Sends a request to a role. One of the role's holders receives it. Resolves once it is stored, not answered. */

@@ -24,7 +24,6 @@ const TABLE: readonly (readonly [string, readonly string[], Partial<StreamSpec>]
     "DLV_team",
     ["cotal.team.dlv.>", "cotal.team.dlvpos.*"],
     {
-      max_msgs_per_subject: 1000,
       discard: "old",
       duplicate_window: 7200e9,
       allow_direct: true,

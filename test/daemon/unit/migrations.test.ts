@@ -56,7 +56,7 @@ test("the versions that other programs check are the lengths of the lists", () =
 // If this fails after a release, raise DATA_FORMAT too. Otherwise a rollback would start that release on migrated data.
 test("the data format stands for these lists, and the image has it as a label", () => {
   const lengths = [SPACE_MIGRATIONS, LEDGER_MIGRATIONS, STATE_MIGRATIONS, KEY_MIGRATIONS].map(({ length }) => length);
-  expect([DATA_FORMAT, ...lengths, MANAGER_DATA_VERSION]).toEqual([10, 4, 1, 2, 1, 3]);
+  expect([DATA_FORMAT, ...lengths, MANAGER_DATA_VERSION]).toEqual([10, 5, 1, 2, 1, 3]);
   const dockerfile = readFileSync(new URL("../../../Dockerfile", import.meta.url), "utf8");
   expect(dockerfile).toContain(`cotal-data-format="${DATA_FORMAT}"`);
 });

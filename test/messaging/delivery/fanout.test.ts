@@ -70,7 +70,7 @@ describe("W8.11 copies of a durable channel", () => {
     await passed(await post(bob, "team.a", "three"));
     expect(await copies(alice)).toEqual(["one", "two", "three"]);
     const [first] = await copiesOf(store, alice.view);
-    expect(first).toMatchObject({ channel: "team.a", kind: "durable", limit: "1000" });
+    expect(first).toMatchObject({ channel: "team.a", kind: "durable", limit: "none" });
     expect(first?.headers.filter((name) => name.startsWith("Cotal-"))).toHaveLength(4);
     expect(first?.headers).not.toContain("Nats-Msg-Id");
     expect(await copies(bob)).toEqual([]);

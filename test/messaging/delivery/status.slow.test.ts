@@ -297,7 +297,7 @@ describe("§4 tracing a sent message", () => {
     await space.call("limits-set", { store: "delivery", maxPerSubject: 2 });
     for (let n = 0; n < 3; n += 1) await from.send("t7", `n${n}`);
     await until("its copy is gone", async () => (await statesOf(poster, { id: old.id }))["t7_to"] === "gone");
-    await space.call("limits-set", { store: "delivery", maxPerSubject: 1000 });
+    await space.call("limits-set", { store: "delivery", maxPerSubject: null });
     await space.call("limits-set", { store: "chat", maxPerSubject: 2 });
     const answer = await proof(poster, { about: "message", id: old.id });
     expect(answer).toMatchObject({

@@ -246,6 +246,7 @@ export function delivery(who: Who): Expected[] {
         // For the status of a sleeping inbox.
         ...pub(`$JS.API.STREAM.MSG.GET.KV_cotal_records_${s}`, `$JS.API.CONSUMER.CREATE.DM_${s}.*.cotal.${s}.inst.>`),
         ...pub(`$JS.API.DIRECT.GET.DLV_${s}`, `$JS.API.CONSUMER.RESET.DLV_${s}.*`),
+        ...pub(`$JS.API.STREAM.PURGE.DLV_${s}`),
         ...pub(...["DM", "DLV", "TASK"].map((stream) => `$JS.API.CONSUMER.INFO.${stream}_${s}.*`)),
       ],
       deny: [],
@@ -270,7 +271,8 @@ export function delivery(who: Who): Expected[] {
         ...["CHAT", "KV_cotal_leases", "KV_cotal_acl"].flatMap((stream) =>
           pub(`$JS.API.STREAM.MSG.DELETE.${stream}_${s}`, `$JS.API.STREAM.PURGE.${stream}_${s}`),
         ),
-        ...["CREATE", "UPDATE", "DELETE", "PURGE"].flatMap((what) =>
+        ...["TASK", "KV_cotal_anycast"].flatMap((stream) => pub(`$JS.API.STREAM.PURGE.${stream}_${s}`)),
+        ...["CREATE", "UPDATE", "DELETE"].flatMap((what) =>
           ["DLV", "CHAT", "TASK", "KV_cotal_anycast"].flatMap((stream) => pub(`$JS.API.STREAM.${what}.${stream}_${s}`)),
         ),
         ...pub(`$JS.API.DIRECT.GET.DM_${s}`, `$JS.API.DIRECT.GET.TASK_${s}`, `$JS.API.CONSUMER.CREATE.CHAT_${s}.x`),

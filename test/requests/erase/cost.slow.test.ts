@@ -31,7 +31,7 @@ const erase = (customer: string) => runErase(space, "--caller", "shop", "--threa
 async function ticket(customer: string) {
   const [key, contextId] = [randomBytes(16).toString("hex"), `${customer}-context`];
   const thread = a2aThread("desk", contextId);
-  await shop.dm(`${shop.me.principal.owner}.former`, `${customer}-before`, { contextId: thread });
+  await shop.dm(`${shop.me.principal.owner}.former`, `${customer}-before`, { contextId: thread, replyTo: "earlier" });
   const options = { thread, idempotencyKey: a2aRequestKey(key), files: [file(`${customer}-upload`)] };
   const request = await shop.request({ role: "desk" }, `${customer}-text`, options);
   const task = {

@@ -68,9 +68,8 @@ const PRESENCE_AGE_NS = 6 * SECOND_NS;
 const PRESENCE_MAX_BYTES = 65_536;
 /** Maximum size of a role request's status row (§8). */
 const ANYCAST_MAX_BYTES = 65_536;
-/** Initial history limits (§8): per sender and channel, and per member lifecycle. */
-const CHAT_COUNT = 1000;
-const DLV_COUNT = 1000;
+/** The initial history limit (§8), per sender and channel. */
+export const CHAT_COUNT = 1000;
 /** Default retention for endpoint events. */
 const EVENT_AGE_NS = 7 * DAY_NS;
 
@@ -123,9 +122,9 @@ export function spaceStreams(space: string, options: SpaceOptions): readonly Str
     // Role requests. A cancelled request is deleted by sequence, so deletes stay allowed.
     stream(names.task, [patterns.svcAll], { retention: "workqueue", discard: "new" }),
     // Each member's copies of posts. Fan-out writes them in atomic batches together with its progress marker, which
-    // uses a message TTL header to escape the age limit.
+    // uses a message TTL header to escape the age limit. A count would drop unread copies, so there is none, and the
+    // delivery service removes the handled ones.
     stream(names.dlv, [patterns.dlvAll, patterns.dlvMarkers], {
-      max_msgs_per_subject: DLV_COUNT,
       duplicate_window: 2 * HOUR_NS,
       allow_direct: true,
       allow_atomic: true,

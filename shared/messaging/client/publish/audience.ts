@@ -2,7 +2,7 @@
  * Finds out whether anyone is there to receive a message, without a round trip per message.
  *
  * Invariants
- * 1. A lookup never fails a send or delays its publish. Whatever goes wrong, the audience is `unknown`.
+ * 1. A lookup never throws. Whatever goes wrong, the audience is `unknown`. Only a direct message's publish waits for one.
  * 2. Answers are cached per destination, and refreshed in the background shortly before they expire. A busy service
  *    may extend their lifetime with `cacheMs`.
  * 3. On a cache miss the send's result waits at most `WAIT_MS`. After one such wait runs out, no send waits again
@@ -10,8 +10,11 @@
  * 4. Lookups for sends are limited in rate and concurrency, and pause after a failure.
  * 5. The pause grows while lookups time out. Each call costs the broker a scan of all unanswered JetStream requests, so
  *    hundreds of sessions that kept asking an overloaded broker would keep it overloaded.
+ * 6. A direct message to an address that is not known to have an inbox waits for its own lookup, to which invariant 3 and
+ *    the rate limit do not apply. So a mistyped address is found out however busy the session is.
  */
 import { LRUCache } from "lru-cache";
+import pLimit from "p-limit";
 import { backoffDelay } from "../../../core/async/backoff.ts";
 import { isCode } from "../../../core/broker/errors.ts";
 import { Audience, AudienceReason, type Destination, RecipientsArgs } from "../../contract/recipients-shapes.ts";
@@ -24,6 +27,8 @@ import type { ReadCommand } from "../../../endpoints/client/builtin-digests.ts";
 export type AudienceCache = {
   /** The audience to report for a send. */
   readonly forSend: (destination: Destination) => Audience | Promise<Audience>;
+  /** The audience that decides whether a direct message is sent. A cached `none` is never used, because the actor may be new. */
+  readonly beforeDm: (to: string) => Audience | Promise<Audience>;
   /** Asks the delivery service now, and caches the answer. */
   readonly lookUp: (destination: Destination) => Promise<Audience>;
 };
@@ -33,6 +38,8 @@ const TTL_MS = { online: 5000, unknown: 5000, offline: 2000, none: 2000 } as con
 const REFRESH_AHEAD_MS = 1000;
 const WAIT_MS = 250;
 const DEADLINE_MS = 1500;
+/** For a lookup that decides whether a direct message is sent. */
+const CHECK_DEADLINE_MS = 5000;
 const FAILURE_PAUSE_MS = 1000;
 const TIMEOUT_BACKOFF = { baseMs: 8000, capMs: 15_000, jitter: 0.5 };
 /** A long pause, because the broker logs every denied request and only a renewed credential changes the result. */
@@ -56,11 +63,11 @@ export function createAudienceCache(call: Call, now: () => number): AudienceCach
   let isSlow = false;
   let [timeouts, lastTimeoutAt] = [0, -Infinity];
 
-  const lookUp = async (destination: Destination): Promise<Audience> => {
+  const lookUp = async (destination: Destination, deadlineMs = DEADLINE_MS): Promise<Audience> => {
     const startedAt = now();
     try {
       const reply = await call(EndpointName.Delivery, "recipients" satisfies ReadCommand, destination, {
-        deadlineMs: DEADLINE_MS,
+        deadlineMs,
       });
       const { cacheMs, ...audience } = Audience.parse(reply.data);
       const ttlMs = typeof cacheMs === "number" ? cacheMs : TTL_MS[audience.state];
@@ -116,7 +123,15 @@ export function createAudienceCache(call: Call, now: () => number): AudienceCach
     return cached ?? (isSlow ? undefined : pending) ?? UNAVAILABLE;
   };
 
-  return { forSend, lookUp: async (destination) => lookUp(validDestination(destination)) };
+  const limitChecks = pLimit(MAX_IN_FLIGHT);
+  const beforeDm = (to: string): Audience | Promise<Audience> => {
+    const destination = { kind: "dm", to } as const;
+    const state = cache.get(keyOf(destination))?.audience.state;
+    if (state === "online" || state === "offline") return forSend(destination);
+    return limitChecks(() => (now() < pause.until ? pause.audience : lookUp(destination, CHECK_DEADLINE_MS)));
+  };
+
+  return { forSend, beforeDm, lookUp: async (destination) => lookUp(validDestination(destination)) };
 }
 
 export function validDestination(destination: Destination): Destination {

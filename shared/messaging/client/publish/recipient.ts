@@ -5,7 +5,7 @@
  * Otherwise another owner could collect their messages by connecting under the same name.
  */
 import { isCode } from "../../../core/broker/errors.ts";
-import { AudienceReason, NamedActors } from "../../contract/recipients-shapes.ts";
+import { type Audience, AudienceReason, NamedActors } from "../../contract/recipients-shapes.ts";
 import { CotalError, ErrorCode, Outcome, notExecuted } from "../../../core/contract/errors.ts";
 import { defaultAgentName } from "../../../core/contract/agent-names.ts";
 import { MAX_NAME_LENGTH } from "../../../core/contract/grammar.ts";
@@ -30,9 +30,14 @@ export async function resolveRecipient(
 ): Promise<Principal> {
   const recipient = await session.resolve(who);
   const to = dotForm(recipient);
-  const { state, reason } = await session.audience({ kind: "dm", to });
-  if (state !== "none") return recipient;
-  const { cause, next } = NO_INBOX[reason === AudienceReason.Retired ? "retired" : session.me.mode];
+  assertHasInbox(to, await session.audience({ kind: "dm", to }), session.me.mode);
+  return recipient;
+}
+
+/** An inbox never gets the messages from before it was created (§13.1), so one that is sent without it would be lost. */
+export function assertHasInbox(to: string, { state, reason }: Audience, mode: Session["me"]["mode"]): void {
+  if (state !== "none") return;
+  const { cause, next } = NO_INBOX[reason === AudienceReason.Retired ? "retired" : mode];
   throw notExecuted(ErrorCode.NotFound, `${to} cannot receive messages: ${cause}`, next);
 }
 
