@@ -1,7 +1,4 @@
-/**
- * Finds publications that nothing serves, whose agent, role or callers do not exist, or whose callers lack a capability
- * or share a conversation.
- */
+/** Finds publications that nothing serves, whose agent, role or callers do not exist, or whose callers lack a capability. */
 import { webhookPaths } from "../../launcher/stack/notifier.ts";
 import { ErrorCode, isUnreachable, toCotalError } from "../../shared/core/contract/errors.ts";
 import { deploysDaemon } from "../../shared/core/keys/deployment.ts";
@@ -17,7 +14,8 @@ import { isLaunched } from "../spaces/doctor/silent-daemons.ts";
 import { isHeld } from "../webhooks/files.ts";
 import { type Located, readAllPublications } from "./publications.ts";
 import { askServer, launcherStartsServer } from "./server-status.ts";
-import { type Problem, agentsWithSeveralCallers, sharedConversationProblems } from "./shared-conversations.ts";
+
+type Problem = { readonly message: string; readonly next: string };
 
 export const PUBLICATIONS_CHECK = "publications";
 
@@ -38,7 +36,7 @@ export function publicationFindings(target: Target): Promise<Finding[] | undefin
     return [
       ...(expectsServer ? await serverFindings(target, client, stored) : []),
       ...shadowFindings(located, stored),
-      ...(await mistakesIn(target, client, publications)),
+      ...(await mistakesIn(client, publications)),
     ];
   });
 }
@@ -48,7 +46,7 @@ export function mistakesOf(target: Target, name: string): Promise<Finding[]> {
   return withClient(target, operatorCredentials(target), async (client) => {
     const { located } = await readWhatCanBeRead(target, client);
     const publications = located.map(({ publication }) => publication);
-    return mistakesIn(target, client, publications, name);
+    return mistakesIn(client, publications, name);
   });
 }
 
@@ -91,7 +89,6 @@ const shadowFindings = (located: readonly Located[], stored: readonly string[]):
 
 /** Checks the publication `only`, or all. */
 async function mistakesIn(
-  target: Target,
   client: CommandClient,
   publications: readonly Publication[],
   only?: string,
@@ -99,13 +96,9 @@ async function mistakesIn(
   if (publications.length === 0) return [];
   const isChecked = (name: string): boolean => only === undefined || name === only;
   const actors = new Map((await listActiveActors(client)).map((actor) => [dotForm(actor), actor]));
-  const exposures = agentsWithSeveralCallers([...actors.values()], publications).filter(({ names }) =>
-    names.some(isChecked),
-  );
-  const problems = [
-    ...publications.filter(({ name }) => isChecked(name)).flatMap((publication) => actorProblems(publication, actors)),
-    ...(await sharedConversationProblems(target, client, exposures)),
-  ];
+  const problems = publications
+    .filter(({ name }) => isChecked(name))
+    .flatMap((publication) => actorProblems(publication, actors));
   return problems.map((problem): Finding => ({ check: PUBLICATIONS_CHECK, level: "warning", ...problem }));
 }
 

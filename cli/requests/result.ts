@@ -23,9 +23,6 @@ const EXIT_CODES: Readonly<Record<RequestState, Exit>> = {
   expired: Exit.TimedOut,
 };
 
-const SHARED_PEER =
-  "Warning: the agent asked a peer that has one conversation for all senders, so this answer can reveal their text. See cotal ps.";
-
 /** Streams by default only on a terminal, so that a pipe gets nothing but the final answer. */
 export async function waitAndPrint(
   session: Session,
@@ -77,7 +74,6 @@ export async function printRequest(
 
   const notes = [
     ...(status.conversationLost ? ["Warning: the agent did not have this thread's earlier conversation."] : []),
-    ...(status.hasSharedPeer === true ? [SHARED_PEER] : []),
     ...(save === undefined ? describeUnsaved(status) : saved.map(describeSaved)),
     ...describeState(status, session?.me.principal.owner),
     ...(retriedAs === undefined ? [] : [`The operator has sent it again. See: cotal task status ${retriedAs}`]),

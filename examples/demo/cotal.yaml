@@ -10,17 +10,14 @@ agents:
     role: lead
     peers: [orders, policy] # its model gets a tool for each
     instructions: Ask the roles orders and policy about each request, and combine their answers.
-    conversations: per-thread # keeps callers apart
   orders:
     role: orders
     description: Knows where an order is
     instructions: Answer each request with "Order 17 was shipped on Monday."
-    conversations: per-thread
   policy:
     role: policy
     description: Knows the shop's delivery times
     instructions: Answer each request with "Deliveries take three days."
-    conversations: per-thread
 roles:
   # The lead serves its callers in turn, so that no caller can keep the others waiting.
   lead: { perCaller: { maxOpenRequests: 100, maxRequestsPerHour: 100 } }

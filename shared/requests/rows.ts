@@ -18,7 +18,6 @@ export const RequestEnd = z.looseObject({
   replySeq: z.int().optional(),
   reason: z.string().optional(),
   conversationLost: z.boolean().optional(),
-  sharedConversation: z.boolean().optional(),
   /** See `ReplyPart`. */
   conversationId: z.string().optional(),
 });

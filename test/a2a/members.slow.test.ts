@@ -172,30 +172,3 @@ describe("two members that ask each other through publications", () => {
     await despawn();
   });
 });
-
-test("publish and doctor warn if callers share a conversation that the persona has not chosen to share", async () => {
-  const doctor = async () =>
-    (await space.run("doctor")).out.split("\n").filter((line) => line.includes("conversation of"));
-  const spawn = (name: string, ...fields: string[]) => {
-    space.writePersona(name, "agent: scripted", "role: desk", ...fields);
-    return space.agents.spawn({ persona: name, name });
-  };
-  await Promise.all([spawn("threads", "conversations: per-thread"), spawn("accepted", "conversations: shared")]);
-  expect(await publish("desk", "--role", "desk", "--caller", "relay,other")).toEqual([]);
-
-  await spawn("unset");
-  const warning = (names: string) => [
-    matching(new RegExp(`: ${names}: 2 callers share the one conversation of \\w+\\.unset,`)),
-  ];
-  expect(await doctor()).toEqual(warning("desk"));
-  expect(await publish("desk", "--role", "desk", "--caller", "relay")).toEqual([]);
-  expect(await publish("direct", "--agent", "unset", "--caller", "relay")).toEqual([]);
-  expect(await doctor()).toEqual([]);
-  expect(await publish("direct", "--agent", "unset", "--caller", "other")).toEqual(warning("desk, direct"));
-  expect(await publish("unrelated", "--agent", "threads", "--caller", "other")).toEqual([]);
-
-  await space.agents.standby("unset");
-  expect(await doctor()).toEqual(warning("desk, direct"));
-  const { data } = await space.session.call("manager", "status", {});
-  expect(data).toMatchObject({ managers: [expect.not.objectContaining({ sharingByDefault: expect.anything() })] });
-});

@@ -16,7 +16,7 @@ const TEAM = `apiVersion: cotal/v1
 kind: Mesh
 name: shop
 agents:
-  clerk: { agent: claude, role: orders, conversations: per-thread }
+  clerk: { agent: claude, role: orders }
 actors:
   editor: { kind: caller }
 publications:

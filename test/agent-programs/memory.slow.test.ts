@@ -199,7 +199,7 @@ test.each(SCENARIOS)(
     Object.assign(agents.machine.env, scenario.env);
     const bob = await agents.person();
 
-    const threads = await startAfterAlice(agents, bob, scenario, "per-thread");
+    const threads = await startAfterAlice(agents, bob, scenario, undefined);
     expect(await threads.askAsBob("order")).toEqual([]);
     await threads.restart(false);
     expect(await threads.askAsBob("order", [])).toEqual([]);

@@ -30,8 +30,8 @@ beforeAll(async () => {
   const [url] = await printed;
 
   const cwd = machine.repository("shop", {
-    ".cotal/agents/lead.md": "---\nagent: claude\nconversations: per-thread\n---\nAnswer customers.\n",
-    ".cotal/agents/billing.md": "---\nagent: codex\nconversations: per-thread\n---\nLook up payments.\n",
+    ".cotal/agents/lead.md": "---\nagent: claude\n---\nAnswer customers.\n",
+    ".cotal/agents/billing.md": "---\nagent: codex\n---\nLook up payments.\n",
     ".cotal/agents/shipping.md": `---\nagent: a2a\nurl: ${url}\n---\n`,
   });
   cotal = async (...args) => (await execa(enter, [...flags, ...sandbox.cotal, ...args], { ...clean, cwd })).stdout;
@@ -73,7 +73,6 @@ async function expectAnswerFromBoth(order: number, script: string): Promise<void
     usage: { requests: 3, unreported: { tokens: 1 } },
   });
   expect(result.usage.tokens).toBeGreaterThan(0);
-  expect(result.hasSharedPeer).not.toBe(true);
 }
 
 test("Claude Code asks Codex and an A2A member with cotal_request, and returns an answer from both", async () => {

@@ -14,7 +14,7 @@ test("an A2A client answers Claude Code's question, and another caller gets its 
   const space = await startManagedSpace(machine.env);
   onTestFinished(space.stop);
   const command = `command: ${JSON.stringify([...machine.enter, PROGRAMS.claude.program])}`;
-  space.writePersona("clerk", "agent: claude", command, "role: orders", "conversations: per-thread");
+  space.writePersona("clerk", "agent: claude", command, "role: orders");
   await space.agents.spawn({ persona: "clerk" });
   const tokens = [await issueToken(space, "shop"), await issueToken(space, "other")];
   const published = await space.run("agent", "publish", "orders", "--role", "orders", "--caller", "shop,other");

@@ -10,7 +10,6 @@ test.each(["claude", ...longOnly(["codex", "gemini"])])(
     onTestFinished(agents.stop);
     const { model } = agents.machine;
     const agent = await agents.start("support", {
-      conversations: "per-thread",
       maxConcurrentTurns: 2,
       permissions: "allow",
     });

@@ -20,7 +20,7 @@ const received: string[] = [];
 shareSpace();
 beforeAll(async () => {
   await space.json("actor", "grant", "lead", "--role", "triage");
-  space.writePersona("careful", "agent: scripted", "permissions: ask", "conversations: per-thread");
+  space.writePersona("careful", "agent: scripted", "permissions: ask");
   await space.agents.spawn({ persona: "careful", name: "billing" });
   const lead = await space.sessions.own({
     credentials: signedIn({ actor: "lead", state: space.state }),

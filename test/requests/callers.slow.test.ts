@@ -28,7 +28,7 @@ function write(name: string, text: string): string {
 function teamFile(role: string, roles: string, fields = ""): { file: string; cwd: string } {
   const cwd = join(space.root, role);
   mkdirSync(cwd, { recursive: true });
-  const agent = `{ agent: acp, command: ${JSON.stringify(THREAD_AGENT)}, role: ${role}, cwd: ${cwd}, conversations: per-thread${fields} }`;
+  const agent = `{ agent: acp, command: ${JSON.stringify(THREAD_AGENT)}, role: ${role}, cwd: ${cwd}${fields} }`;
   return {
     cwd,
     file: write(`${role}.yaml`, `apiVersion: cotal/v1\nkind: Mesh\nagents:\n  ${role}_agent: ${agent}\n${roles}`),

@@ -55,7 +55,7 @@ async function forgetSequence(id: string): Promise<void> {
 }
 
 const spawnLead = (...flags: string[]) =>
-  spawn([...TEAM_AGENT, ...flags], "agent: acp", "conversations: per-thread", "maxConcurrentTurns: 8");
+  spawn([...TEAM_AGENT, ...flags], "agent: acp", "maxConcurrentTurns: 8");
 
 /** Its handler logs the text, and never returns. */
 async function spawnLoggingProgram(...fields: string[]): Promise<string> {
@@ -188,7 +188,7 @@ describe("a request that an agent has started on", () => {
   ];
 
   test("waits again if its role's only holder is despawned, and doctor says so", async () => {
-    const role = await spawn(THREAD_AGENT, "agent: acp", "conversations: per-thread", "maxConcurrentTurns: 12");
+    const role = await spawn(THREAD_AGENT, "agent: acp", "maxConcurrentTurns: 12");
     const requests = await Promise.all(Array.from({ length: 12 }, () => shop.request({ role }, "hold never")));
     await expect.poll(() => stateOf(requests), POLL).toEqual(["working"]);
 
@@ -216,7 +216,7 @@ describe("a request that an agent has started on", () => {
 
   test("is reported if its handler never returns, unlike work that shows progress or that a runner watches", async () => {
     const [hanging, busy] = [newName("hanging"), newName("busy")];
-    const managed = await spawn(THREAD_AGENT, "agent: acp", "conversations: per-thread");
+    const managed = await spawn(THREAD_AGENT, "agent: acp");
     const finished = deferred<string>();
     (await holderOf(hanging)).onRequest(() => finished.promise);
     (await holderOf(busy)).onRequest(({ write }) => {

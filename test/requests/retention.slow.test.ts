@@ -18,7 +18,7 @@ beforeAll(async () => {
   space.defer(observer.close);
   store = observer.nc;
   const command = JSON.stringify([process.execPath, join(import.meta.dirname, "../support/agents/desk-agent.mjs")]);
-  const threads = ["conversations: per-thread", 'acceptFrom: ["*"]'];
+  const threads = ['acceptFrom: ["*"]'];
   space.writePersona("desk", "agent: acp", `command: ${command}`, "role: desk", ...threads);
   space.writePersona("peer", "agent: scripted", "role: peer");
   await Promise.all(["desk", "peer"].map((name) => space.agents.spawn({ persona: name, name })));

@@ -19,7 +19,7 @@ beforeAll(async () => {
   space = await startManagedSpace({}, undefined, ["workflow"]);
   cwd = join(space.workspace, "triage");
   mkdirSync(cwd);
-  const threads = ["conversations: per-thread", "maxConcurrentTurns: 8", "maxTurnsPerHour: 10000"];
+  const threads = ["maxConcurrentTurns: 8", "maxTurnsPerHour: 10000"];
   space.writePersona(
     "triage",
     "agent: acp",

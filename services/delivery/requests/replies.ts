@@ -5,7 +5,6 @@ import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
 import { DEFAULT_LIMITS } from "../../../shared/core/contract/space-settings.ts";
 import { type CotalMessage, readDelivery } from "../../../shared/messaging/contract/message.ts";
-import { isFromSharedConversation } from "../../../shared/messaging/contract/parts.ts";
 import { withLargeIntegerHint } from "../../../shared/requests/contract/answer-schema.ts";
 import { structuredAnswerIn } from "../../../shared/requests/contract/status.ts";
 import { REPLY_PART, ReplyPart } from "../../../shared/requests/contract/requests.ts";
@@ -69,7 +68,6 @@ export async function endOf(request: RequestRow, { entry, message }: Reply): Pro
     replySeq: entry.seq,
     conversationLost: declared.conversationLost ?? hasLostConversation(request, message.from.id, declared),
     conversationId: declared.conversationId,
-    ...(isFromSharedConversation(message.parts) && { sharedConversation: true }),
   };
   if (state !== "answered" || schema === undefined) return end;
   const answer = structuredAnswerIn(message.parts);

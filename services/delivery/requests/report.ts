@@ -25,13 +25,9 @@ export function reportOf(request: RequestRow): RequestReport {
 
 /** For the sender of a request that has ended. `tree` has the request and its descendants. */
 export function resultOf(request: RequestRow, tree: readonly RequestRow[], reply?: CotalMessage): RequestReport {
-  const isShared = ({ end }: RequestRow): boolean => end?.sharedConversation === true;
-  // A sender can know that about the agent that it has asked, but not about that agent's peers.
-  const hasSharedPeer = !isShared(request) && tree.some(isShared);
   return {
     ...reportOf(request),
     usage: sumUsage(tree),
-    ...(hasSharedPeer && { hasSharedPeer }),
     ...(reply !== undefined && { reply: { id: reply.id, parts: reply.parts } }),
   };
 }

@@ -14,9 +14,16 @@ export const fallbackName = ({ fallback }: AgentRecord): string | undefined =>
 export const nameAt = ({ fallback, persona }: AgentRecord, position: number): string =>
   fallback?.fallbacks[position - 1]?.name ?? persona.name;
 
-export function currentPersona({ persona, fallback }: AgentRecord): Persona {
+export function currentPersona({ persona, fallback, goal }: AgentRecord): Persona {
   const current = fallback?.fallbacks[fallback.current - 1];
-  return current === undefined ? persona : withFallback(persona, current.persona);
+  const own = goal.args.run === undefined ? persona : asAgentOfRun(persona);
+  return current === undefined ? own : withFallback(own, current.persona);
+}
+
+/** Only its run uses it, so it has one conversation. With a role it also gets callers, which its runner keeps apart. */
+function asAgentOfRun(persona: Persona): Persona {
+  const isShared = persona.conversations === undefined && persona.role === undefined && persona.agent !== "a2a";
+  return isShared ? { ...persona, conversations: "shared" } : persona;
 }
 
 /** The positions that can follow the current one, in order, and when each may be tried. */

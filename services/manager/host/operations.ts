@@ -1,6 +1,5 @@
 /** Implements `host-api.ts` for the agents on this manager. */
 import type { AgentInfo, LogEntry, LogsAnswer, ManagerInfo } from "../../../shared/agents/contract/manager-shapes.ts";
-import { sharesByDefault } from "../../../shared/agents/files/persona.ts";
 import { repositoryName } from "../../../shared/changes/forge/repository-name.ts";
 import { channelPattern } from "../../../shared/core/contract/channels.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
@@ -127,12 +126,8 @@ export function hostOperations(
       const [queuedTasks, takeoverProblems] = [agents.slots.queued().length, assignments?.problems() ?? []];
       // The agents of failed runs give way to a spawn, so they do not make the manager full.
       const occupying = holdingSlots(agents.all()).filter(({ givesWay }) => !givesWay);
-      const sharingByDefault = agents
-        .all()
-        .flatMap(({ record }) => (sharesByDefault(currentPersona(record)) ? record.uids.slice(-1) : []));
       return {
         ...summarise(context, occupying.length, infos(true)),
-        ...(sharingByDefault.length > 0 && { sharingByDefault }),
         ...(queuedTasks > 0 && { queuedTasks }),
         ...(takeoverProblems.length > 0 && { takeoverProblems: takeoverProblems.slice(0, MAX_PROBLEMS) }),
         ...(isolationProblems.length > 0 && { isolationProblems }),

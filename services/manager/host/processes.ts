@@ -1,6 +1,7 @@
 /** Starts, adopts and stops an agent's runner. */
 import { join, relative } from "node:path";
 import { actorOf } from "../../../shared/agents/contract/substitute-actor.ts";
+import { dotForm } from "../../../shared/core/contract/principals.ts";
 import type { AgentAccess } from "../../../shared/identity/client/managed-agent.ts";
 import { type Runner, adoptRunner, notifyRetired, startRunner } from "../runner/control/handle.ts";
 import { type Launch, RUNNER_EVENTS } from "../runner/control/protocol.ts";
@@ -29,7 +30,16 @@ export async function adoptProcess(agent: Agent): Promise<void> {
   if (runner === undefined) return;
   if (agent.context.closing.aborted) return runner.release();
   watch(agent, runner, agent.record.persona.agent === "program" && !agent.record.hasBeenReady);
+  restartIfItMixesSenders(agent, runner);
   agent.context.log.info("Adopted an agent", { agent: agent.record.name, runnerPid: runner.identity.pid });
+}
+
+/** A runner of an earlier release gives all senders one conversation, unless its persona says otherwise. */
+function restartIfItMixesSenders(agent: Agent, runner: Runner): void {
+  const { agent: preset, conversations } = currentPersona(agent.record);
+  if (conversations !== undefined || preset === "program" || preset === "a2a") return;
+  if (runner.status().keepsSendersApart !== true && agent.record.restart === undefined)
+    agent.save({ restart: { fresh: false } });
 }
 
 export async function startProcess(agent: Agent): Promise<void> {
@@ -49,7 +59,9 @@ export async function startProcess(agent: Agent): Promise<void> {
   const base =
     record && usesBaseInstructions(persona) ? await commitSource(git, record.repository, record.start) : undefined;
   const ofRun = goal.args.run === undefined ? { timings: {} } : { timings: RUN_TIMINGS, belongsToRun: true };
-  const runner = await startRunner(agent.directory, { ...launch, ...ofRun, fresh: restart?.fresh }, process.env, base);
+  const resumedBy = goal.args.resume === undefined ? undefined : dotForm(goal.caller.principal);
+  const complete = { ...launch, ...ofRun, resumedBy, fresh: restart?.fresh };
+  const runner = await startRunner(agent.directory, complete, process.env, base);
   if (agent.context.closing.aborted) return runner.stop({ retire: false });
   watch(agent, runner, persona.agent === "program");
   if (restart !== undefined && agent.record.restart === restart) agent.save({ restart: undefined });

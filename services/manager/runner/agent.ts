@@ -20,7 +20,9 @@ import { senderFilter } from "../../../shared/messaging/contract/accept-from.ts"
 import { requestIdOf } from "../../../shared/requests/contract/requests.ts";
 import { drainControl } from "./inbox/drain.ts";
 import { createExchanges } from "./peers/exchanges.ts";
-import { admit, assertAccepted, readInbox } from "./inbox/intake.ts";
+import { admit, assertAccepted, readInbox, restoreUnread } from "./inbox/intake.ts";
+import { assertReserved } from "./inbox/reservation.ts";
+import { unshareStoredWork } from "./inbox/unshare.ts";
 import { hasRequestEnded } from "./work/waiting.ts";
 import { watchParents } from "./peers/parent-checks.ts";
 import { Parents } from "./peers/parents.ts";
@@ -46,13 +48,14 @@ export async function driveAgent(runner: RunnerContext, child: Child | undefined
   if (runner.preset.driver === "terminal" && hasThreads(launch.persona)) {
     throw badRequest("a terminal agent has only one conversation", "remove conversations from its persona");
   }
-  if (maxConcurrentTurns(runner) < (launch.persona.maxConcurrentTurns ?? 1)) {
+  if (hasThreads(launch.persona) && maxConcurrentTurns(runner) < (launch.persona.maxConcurrentTurns ?? 1)) {
     runner.status.warn(
       "concurrency",
       "maxConcurrentTurns has no effect, because its conversations share one tool server",
     );
   }
   const store = openStore(dir);
+  if (launch.fresh === true) store.state.reservedFor = undefined;
   let turnOf: (thread: string | undefined) => Turn | undefined = () => undefined;
   const permissions = createPermissions(runner, store, (thread) => requestIdOf(turnOf(thread)?.work.request?.id));
   const tools = await openToolSocket(runner);
@@ -68,24 +71,29 @@ export async function driveAgent(runner: RunnerContext, child: Child | undefined
   ]);
   stopping.throwIfAborted();
 
+  const isReserved = driver.forThread === undefined && launch.persona.conversations !== "shared";
+  if (!isReserved) store.state.reservedFor = undefined;
+  const effective = isReserved ? withOneConversation(runner) : runner;
+  unshareStoredWork(effective, store);
   const session = rememberChannels(connected, store);
   const queue = new InputQueue(store);
   const accepts = senderFilter(session.me.principal.owner, launch.persona.acceptFrom);
   const parents = new Parents({ transcript: runner.transcript, session, store, queue });
-  const workflows = createWorkflowTurns({ dir, launch }, store, queue, parents);
+  const workflows = createWorkflowTurns(effective, store, queue, parents);
   const context: TurnContext = {
-    ...runner,
+    ...effective,
     session,
     store,
     queue,
     accepts,
+    isReserved,
     permissions,
     workflows,
     parents,
     exchanges: createExchanges(store, runner.timings.holdMs, launch.persona.maxExchangeTurns),
     sending: new Set(),
   };
-  for (const input of store.state.unread.filter(({ from }) => accepts(from))) queue.add(input);
+  restoreUnread(context);
   // In an open space this creates the inbox, which must exist before the agent is reported as ready.
   await session.listen({ role: false });
   store.saveSoon();
@@ -113,6 +121,11 @@ export async function driveAgent(runner: RunnerContext, child: Child | undefined
     ...("write" in driver ? terminalControls(context, scheduler, driver as TerminalDriver) : {}),
   };
 }
+
+const withOneConversation = (runner: RunnerContext): RunnerContext => ({
+  ...runner,
+  launch: { ...runner.launch, persona: { ...runner.launch.persona, conversations: "shared" } },
+});
 
 /** Loads only the library of the agent's protocol. */
 async function openDriver(
@@ -198,8 +211,9 @@ function turnControls(context: TurnContext, scheduler: Scheduler): Controls {
         throw badRequest(`a prompt can have at most ${MAX_PROMPT_LENGTH} characters`);
       if (queue.all().length >= MAX_QUEUED_PROMPTS)
         throw notExecuted(ErrorCode.ResourceExhausted, "the agent's queue is full");
+      assertReserved(context, from);
       const message = { kind: "prompt", from, name: from.split(".")[1], text };
-      const thread = threadOf(context.launch.persona, from);
+      const thread = threadOf(context.launch, from);
       queue.add({ key: randomUUID(), kind: "request", from, heading: Heading.Request, message, thread });
     },
     join: async ({ channel }) => void (await session.join(channel, { replay: false })),

@@ -55,7 +55,7 @@ async function run(dir: string, input: RunnerInput): Promise<void> {
     console.error(error);
   });
 
-  context.status.set({ canDrain: true });
+  context.status.save({ canDrain: true, keepsSendersApart: true });
   const controls = deferred<Controls>();
   await serveControl(socketPath(dir, "control"), dispatch(context, controls.promise, stop));
   const { startMs } = context.timings;

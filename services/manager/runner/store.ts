@@ -16,8 +16,6 @@ export type Request = {
   readonly contextId?: string | undefined;
   /** Set if the answer continues an exchange. */
   readonly exchange?: Exchange | undefined;
-  /** Set if the answer is to say that it comes from a conversation that all senders share. */
-  readonly sharesConversation?: boolean | undefined;
   /** Set if the delivery service records the result, which the answer must then state. */
   readonly tracked?: TrackedRequest | undefined;
 };
@@ -166,7 +164,12 @@ export type ConversationState = {
   answeredIn?: string | undefined;
   /** Random, and changed whenever the conversation starts again. A program may use its own ids twice. */
   conversationId?: string | undefined;
+  /** Set until a turn has ended in the conversation that replaces an earlier one. See `resume.ts`. */
+  handover?: Handover | undefined;
 };
+
+/** What a new conversation is shown: the transcript of its predecessor, or the prompts that have this tag. */
+export type Handover = { readonly kind: "fallback" } | { readonly kind: "shared"; readonly tag: string };
 
 /** `cost` is the total that the program had reported when the conversation was closed. */
 export type ThreadState = ConversationState & { readonly thread: string; cost?: number | undefined };
@@ -176,7 +179,11 @@ export type StoredState = ConversationState & {
   /** The most recently used comes last. Each is frozen, and changed through `recallThread`. */
   threads?: Readonly<ThreadState>[] | undefined;
   /** The latest messages that the agent has sent, with their threads, so that a reply returns to the same conversation. */
-  sentFrom?: (readonly [messageId: string, thread: string | null])[];
+  sentFrom?: (readonly [messageId: string, thread: string | null, to?: string | null])[];
+  /** For a run's agent: the latest threads whose requests have gone to the main conversation. */
+  threadsOfRun?: string[];
+  /** Whose text a program with only one conversation has. See `inbox/reservation.ts`. */
+  reservedFor?: string | undefined;
   /** The value of `Launch.fallback.switches` for which `conversation` was opened. */
   switches?: number;
   /** The commands that need no more approval. */

@@ -67,16 +67,16 @@ export function openTranscript(dir: string, secrets: readonly string[]): Transcr
   const latestTurns = new LRUCache<string, () => readonly string[]>({ max: MAX_TAGGED_THREADS });
   const runningTurns = new Set<() => readonly string[]>();
   const addWith =
-    (currentTags: () => readonly string[]): AddEntry =>
+    (currentTags: () => readonly string[], thread?: string): AddEntry =>
     (kind, text, fields) => {
       if (text.trim() === "") return;
       const tags = [...new Set(currentTags())];
       const entry = { seq: (seq += 1), at: Date.now(), kind, text, ...fields, ...(tags.length > 0 && { tags }) };
-      if (pending.push(entry) === 1) setImmediate(flush);
+      if (pending.push(thread === undefined ? entry : { ...entry, thread }) === 1) setImmediate(flush);
     };
   const transcript: Transcript = {
     add: addWith(() => [...runningTurns].flatMap((tags) => tags())),
-    ofThread: (thread = "") => ({ ...transcript, add: addWith(() => latestTurns.get(thread)?.() ?? []) }),
+    ofThread: (thread = "") => ({ ...transcript, add: addWith(() => latestTurns.get(thread)?.() ?? [], thread) }),
     beginTurn: (thread = "", tags) => {
       latestTurns.set(thread, tags);
       runningTurns.add(tags);
@@ -102,11 +102,11 @@ export function openTranscript(dir: string, secrets: readonly string[]): Transcr
   return transcript;
 }
 
-/** Leaves out the fields that only an erasure needs. */
-export function withoutTags<E extends Pick<TranscriptEntry, "tags" | "approval">>(
+/** Leaves out the fields that only an erasure or a handover needs. */
+export function withoutTags<E extends Pick<TranscriptEntry, "tags" | "thread" | "approval">>(
   entry: E,
-): Omit<E, "tags" | "approval"> {
-  const { tags: _tags, approval: _approval, ...shown } = entry;
+): Omit<E, "tags" | "thread" | "approval"> {
+  const { tags: _tags, thread: _thread, approval: _approval, ...shown } = entry;
   return shown;
 }
 

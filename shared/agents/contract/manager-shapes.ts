@@ -345,11 +345,6 @@ export const ManagerInfo = z.object({
   brokenPersonas: count,
   /** How many of its agents are in a tool call that may never end. Absent if none is. */
   longToolCalls: unlisted(count),
-  /**
-   * For the operator only: the lifecycle UIDs of its agents that have one conversation for all senders, although their
-   * personas do not say `conversations: shared`. Absent if there is none.
-   */
-  sharingByDefault: unlisted(z.array(uid)),
   /** Why some `commands` of `cotal.yaml` cannot run. Absent if there is no problem. */
   commandProblems: unlisted(z.array(z.object({ message: z.string().max(1000), next: z.string().max(1000) })).max(20)),
   /** Present if it does not run the command `teardown` by itself, because that lacks the field `automatic`. */

@@ -144,7 +144,7 @@ export const PersonaFields = z
     ),
     /** Senders who may prompt the agent. By default, the actors and runs of its owner. */
     acceptFrom: listOf(Text),
-    /** With `per-thread`, each sender and thread has a conversation of its own. */
+    /** With `shared`, all senders have one conversation. By default, each sender and thread has its own. */
     conversations: z.enum(["shared", "per-thread"], "expected shared or per-thread"),
     /** How many of those conversations can have a turn at once. Default: 1. */
     maxConcurrentTurns: wholeNumber(1).refine(
@@ -206,12 +206,8 @@ export const DEFAULT_TURNS_PER_HOUR = 300;
 
 /** Whether each sender and thread has its own conversation. */
 export const hasThreads = ({ agent, conversations }: PersonaFields): boolean =>
-  conversations === undefined ? agent === "a2a" : conversations === "per-thread";
+  conversations === undefined ? agent !== "terminal" && agent !== "program" : conversations === "per-thread";
 
 /** A persona with a `command` and no `agent` is an ACP agent. */
 export const hasSmallModel = ({ agent, command, smallModel }: PersonaFields): boolean =>
   smallModel === true && (agent === undefined ? command !== undefined : agent === "acp");
-
-/** Whether all senders share a conversation without the persona saying so. A `program` manages its own conversations. */
-export const sharesByDefault = (persona: PersonaFields): boolean =>
-  persona.conversations === undefined && !hasThreads(persona) && persona.agent !== "program";

@@ -1,7 +1,7 @@
 /** Compares the `peers` of a team's personas with the team's other members. */
 import { defaultAgentName } from "../../core/contract/agent-names.ts";
 import { type Peer, peersOf } from "./peers.ts";
-import { type Persona, sharesByDefault } from "./persona.ts";
+import type { Persona } from "./persona.ts";
 import { type YamlFile, similarName } from "./yaml-file.ts";
 
 type Member = { readonly name: string; readonly role?: string | undefined };
@@ -32,10 +32,6 @@ export function warnOfPeers(
     for (const peer of peersOf(persona)) {
       const exists = (peer.kind === "role" ? members : named).some((member) => isPeer(peer, member));
       if (!exists) warn(`its peer ${peer.name} is no ${peer.kind} of this file; ${adviceFor(peer, members, named)}`);
-      const mixing = personas.find((member) => isPeer(peer, member) && sharesByDefault(member));
-      if (mixing === undefined) continue;
-      const fix = `set conversations in ${mixing.name} to per-thread, or to shared to accept that`;
-      warn(`its peer ${peer.name} has one conversation, so an answer can reveal another caller's text; ${fix}`);
     }
   }
 }

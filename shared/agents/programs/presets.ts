@@ -5,7 +5,6 @@ import { codex } from "./presets/codex.ts";
 import { gemini, qwen } from "./presets/gemini.ts";
 import { opencode } from "./presets/opencode.ts";
 import { type AgentSetup, type Preset, mustAsk } from "./presets/preset.ts";
-import { acceptsSeveralOwners } from "../../messaging/contract/accept-from.ts";
 import { sandboxOf } from "../sandbox/settings.ts";
 
 export const PRESETS: Readonly<Record<PresetName, Preset>> = {
@@ -55,11 +54,6 @@ export function presetWarnings({ driver, asks, passes, warnings }: Preset, setup
       : []),
     ...(sandboxOf(persona) !== undefined && persona.capabilities?.some((name) => STARTS_WORK.includes(name)) === true
       ? ["its capabilities let it start agents or commands outside its sandbox"]
-      : []),
-    ...(driver === "acp" && persona.conversations === undefined && acceptsSeveralOwners(persona.acceptFrom)
-      ? [
-          "several owners can prompt its one conversation, so an answer can reveal another's text (set conversations to per-thread, or to shared to accept that)",
-        ]
       : []),
     ...(warnings?.(setup) ?? []),
   ];

@@ -23,11 +23,6 @@ function patternOf(entry: string, owner: string): string {
   return DERIVED_OWNER_TOKEN.test(entry) ? `${entry}.*` : `${owner}.${entry.replaceAll("-", "_")}`;
 }
 
-export function acceptsSeveralOwners(acceptFrom: readonly string[] = []): boolean {
-  const owners = new Set(acceptFrom.map((entry) => patternOf(entry, "owner").split(".")[0]));
-  return owners.has("*") || owners.size > 1;
-}
-
 export const notAcceptedError = (agent: string, sender: string): CotalError =>
   notExecuted(
     ErrorCode.PermissionDenied,

@@ -42,12 +42,6 @@ export type Part = TextPart | DataPart | ArtifactPart | ExtensionPart;
 /** Marks a reply that was sent on a managed agent's behalf, not by its model. Do not answer it automatically. */
 export const AUTOMATIC_PART = "ai.cotal.automatic";
 
-/** Whether a reply says that its agent has one conversation for all senders, without its owner having chosen that. */
-export const isFromSharedConversation = (parts: readonly Part[]): boolean =>
-  parts.some(
-    (part) => part.kind === AUTOMATIC_PART && "sharedConversation" in part && part["sharedConversation"] === true,
-  );
-
 /** Counts the steps of an exchange among managed agents, so that their runners can stop a loop. */
 export const EXCHANGE_PART = "ai.cotal.exchange";
 

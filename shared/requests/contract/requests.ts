@@ -149,7 +149,6 @@ export const RequestReport = z.object({
   conversationLost: z.boolean().optional(),
   /** Set for the sender, once the request has ended. */
   usage: unlisted(RequestUsage),
-  hasSharedPeer: unlisted(z.boolean()),
   retriedAs: unlisted(RequestId),
   /** The answer to `handBack`, if the request is left to another holder. */
   isHandedBack: unlisted(z.boolean()),

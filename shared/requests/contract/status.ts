@@ -39,8 +39,6 @@ export type RequestStatus = {
   readonly endedAt?: number;
   /** What the request and its descendants have used. Set once it has ended. */
   readonly usage?: RequestUsage;
-  /** True if the agent asked a peer that has one conversation for all senders, so the answer can reveal their text. */
-  readonly hasSharedPeer?: boolean;
   /** Set if the operator has sent the request again. Pass this id to `session.requests.get` for the new result. */
   readonly retriedAs?: string;
 };
@@ -60,7 +58,7 @@ export const structuredAnswerIn = (parts: readonly Part[]): Json | undefined =>
   dataIn(parts) ?? (parseJsonKeepingDigits(textOfParts(parts)) as Json | undefined);
 
 export function statusOfReport(report: RequestReport): RequestStatus {
-  const { id, state, to, thread, agent, reply, expiresAt, endedAt, usage, hasSharedPeer, retriedAs } = report;
+  const { id, state, to, thread, agent, reply, expiresAt, endedAt, usage, retriedAs } = report;
   // The service has validated the message.
   const parts = (reply?.parts ?? []) as Part[];
   const value = report.hasSchema && state === "answered" ? structuredAnswerIn(parts) : dataIn(parts);
@@ -81,7 +79,6 @@ export function statusOfReport(report: RequestReport): RequestStatus {
     expiresAt,
     ...(endedAt !== undefined && { endedAt }),
     ...(usage !== undefined && { usage }),
-    ...(hasSharedPeer === true && { hasSharedPeer }),
     ...(retriedAs !== undefined && { retriedAs }),
   };
 }

@@ -31,7 +31,7 @@ beforeAll(async () => {
   mkdirSync(cwd);
   const command = [process.execPath, join(import.meta.dirname, "../../support/agents/team-agent.mjs")];
   const fields = ["agent: acp", `command: ${JSON.stringify(command)}`, `cwd: ${cwd}`, 'acceptFrom: ["*"]'];
-  const threads = ["conversations: per-thread", "maxConcurrentTurns: 8", "maxTurnsPerHour: 10000"];
+  const threads = ["maxConcurrentTurns: 8", "maxTurnsPerHour: 10000"];
   const names = [...LEVELS.flat(), "paused"];
   for (const role of new Set(names.map(roleOf))) space.writePersona(role, ...fields, ...threads, `role: ${role}`);
   await Promise.all(names.map((name) => space.agents.spawn({ persona: roleOf(name), name })));

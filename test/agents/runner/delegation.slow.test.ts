@@ -505,42 +505,10 @@ test("a result has the tokens of all turns and peers, also after a cancellation"
 describe("an agent with threads", () => {
   const SCRIPTED = { agent: "scripted", command: undefined };
 
-  test.each([
-    [undefined, true],
-    ["shared", false],
-    ["per-thread", false],
-  ])("that asks a peer with conversations: %s gets a warning: %s", async (conversations, warns) => {
-    const [lead, peer, caller] = await Promise.all([
-      startLead({ ...SCRIPTED, conversations: "per-thread" }),
-      startLead({ ...SCRIPTED, conversations }),
-      client(),
-    ]);
-    const result = await (await caller.session.request({ agent: lead.id }, `ask ${peer.persona.name} hello`)).result();
-    expect([result.state, result.hasSharedPeer === true]).toEqual(["answered", warns]);
-    const warning = `its peer ${peer.persona.name} has one conversation`;
-    await expect.poll(() => (lead.runner.status().warning ?? "").includes(warning), POLL).toBe(warns);
-  });
-
-  test("loses that warning once the peer has threads too", async () => {
-    const [lead, peer, caller] = await Promise.all([
-      startLead({ ...SCRIPTED, conversations: "per-thread" }),
-      startLead(SCRIPTED),
-      client(),
-    ]);
-    const ask = async () =>
-      (await caller.session.request({ agent: lead.id }, `ask ${peer.persona.name} hello`)).result();
-    await ask();
-    await expect.poll(lead.log, POLL).toContain("Warning: its peer");
-    await peer.runner.stop();
-    await peer.restart({ persona: { ...peer.persona, conversations: "per-thread" } });
-    await ask();
-    await expect.poll(() => lead.runner.status().warning, POLL).toBeUndefined();
-  });
-
   test("cannot call the commands that would show it other threads", async () => {
     const [lead, shared, caller] = await Promise.all([
-      startLead({ ...SCRIPTED, conversations: "per-thread" }),
       startLead(SCRIPTED),
+      startLead({ ...SCRIPTED, conversations: "shared" }),
       client(),
     ]);
     const invoke = async ({ id }, command) =>

@@ -5,12 +5,14 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import type { Session } from "../../../shared/sdk/index.ts";
 import { OWNER, type Runners, runnersOf } from "../../support/agents/runners.ts";
+import { savedState } from "../../support/agents/saved-state.ts";
 import { THREAD_AGENT, closedIn, promptsIn } from "../../support/agents/thread-agent.ts";
 import { take } from "../../support/spaces/sessions.ts";
 import { type TestSpace, startSpace } from "../../support/spaces/space.ts";
 
 const POLL = { timeout: 30_000 };
-const THREADS = { conversations: "per-thread", maxConcurrentTurns: 16 } as const;
+const THREADS = { maxConcurrentTurns: 16 } as const;
+const SHARED = { conversations: "shared" } as const;
 const SCRIPTED = { agent: "scripted", command: undefined } as const;
 const failedWith = (pattern: RegExp) => ({ state: "failed", text: expect.stringMatching(pattern) });
 
@@ -27,8 +29,9 @@ afterAll(async () => {
   await space.stop();
 });
 
-async function sender(owner = OWNER): Promise<Session> {
-  const session = await space.sessions.minted({ owner, actor: `sender${(count += 1)}` });
+async function sender(owner = OWNER, channels: string[] = []): Promise<Session> {
+  const actor = `sender${(count += 1)}`;
+  const session = await space.sessions.minted({ owner, actor, subscribe: channels, publish: channels });
   onTestFinished(() => session.close());
   return session;
 }
@@ -53,27 +56,25 @@ async function start(persona = {}, timings = {}) {
 
 describe("an agent with one conversation", () => {
   test("shares it among threads, and copies contextId to its replies", async () => {
-    const { agent, ann, ask } = await start();
+    const { agent, ann, ask } = await start(SHARED);
     await ann.dm(agent.id, "one", { contextId: "ticket-1" });
     expect(await take(ann, 1)).toMatchObject([{ text: "one;", contextId: "ticket-1" }]);
     expect(await ask("two", { thread: "ticket-2" })).toMatchObject({ state: "answered", text: "one;two;" });
-    expect(agent.runner.status().warning).not.toMatch(/several owners/);
   });
 
-  test("warns if several owners can prompt it, and refuses other owners by default", async () => {
+  test("refuses other owners by default", async () => {
     const [open, closed, stranger] = [
       await start({ acceptFrom: ["*"] }),
       await start(),
       await sender(`u_${"b".repeat(26)}`),
     ];
-    expect(open.agent.runner.status().warning).toMatch(/several owners/);
     expect(await open.ask("hello", {}, stranger)).toMatchObject({ state: "answered" });
     expect(await closed.ask("hello", {}, stranger)).toMatchObject(failedWith(/acceptFrom/));
     expect(promptsIn(closed.cwd)).toEqual([]);
   });
 });
 
-describe.each([{}, THREADS])("with the persona %j", (persona) => {
+describe.each([SHARED, THREADS])("with the persona %j", (persona) => {
   test("only a complete answer counts as answered", async () => {
     const { ask } = await start(persona);
     const schema = { urgent: "boolean" };
@@ -123,6 +124,127 @@ test("a file of 5 MB goes to the agent and back, and a link is never followed", 
   expect(readdirSync(outside)).toEqual(["secret"]);
 });
 
+/** Sends a direct message, and returns the text of the reply. */
+async function tell(from: Session, agent: { id: string }, text: string, options = {}): Promise<string> {
+  await from.dm(agent.id, text, options);
+  return (await take(from, 1))[0].text;
+}
+
+describe("with a default persona, no sender gets another's text", () => {
+  test("through requests, direct messages or workflow turns, and each sender's conversation continues", async () => {
+    const { agent, ann, ask, restart } = await start();
+    const [bob, run] = [await sender(), await sender()];
+    const turn = async (id: string) => (await agent.runner.call("turn", { id, from: run.me.id, prompt: id })).note;
+    expect([await tell(ann, agent, "a1"), await tell(bob, agent, "b1"), await turn("t1")]).toEqual(["a1;", "b1;", "t1;"]);
+    await restart();
+    expect([await tell(ann, agent, "a2"), await turn("t2")]).toEqual(["a1;a2;", "t1;t2;"]);
+    expect([(await ask("a3")).text, (await ask("b2", {}, bob)).text]).toEqual(["a3;", "b2;"]);
+    expect(agent.runner.status().warning ?? "").not.toContain("conversation");
+  });
+
+  test("through channels, each of which is one conversation", async () => {
+    const channels = ["north", "south"];
+    const { agent, name, cwd } = await start({ subscribe: channels, allowPublish: channels });
+    const [ann, bob] = [await sender(OWNER, ["north"]), await sender(OWNER, ["south"])];
+    await ann.send("north", "post");
+    await expect.poll(() => promptsIn(cwd), POLL).toHaveLength(1);
+    await bob.send("south", "b1", { mentions: [name] });
+    await ann.send("north", "a1", { mentions: [name] });
+    await expect.poll(agent.log, POLL).toContain("post;a1;");
+    await expect.poll(() => promptsIn(cwd), POLL).toHaveLength(3);
+    expect(promptsIn(cwd).filter(({ sessionId }) => sessionId === promptsIn(cwd)[0].sessionId)).toHaveLength(2);
+  });
+
+  test("through the conversation that it shared earlier, not even for the messages that were waiting", async () => {
+    const channels = { subscribe: ["north"], allowPublish: ["north"] };
+    const { agent, name, ann, cwd, restart } = await start({ ...SHARED, ...channels });
+    const [bob, carol] = [await sender(), await sender(OWNER, ["north"])];
+    await tell(ann, agent, "secret");
+    expect(await tell(bob, agent, "b1")).toBe("secret;b1;");
+    await agent.runner.call("pause", {});
+    await ann.dm(agent.id, "a2");
+    await bob.dm(agent.id, "b2");
+    await expect.poll(() => JSON.parse(savedState(agent)).unread, POLL).toHaveLength(2);
+
+    await restart({ persona: { ...agent.persona, conversations: undefined } });
+    await agent.runner.call("resume", {});
+    expect([(await take(ann, 1))[0].text, (await take(bob, 1))[0].text]).toEqual(["a2;", "b2;"]);
+    await carol.send("north", "c1", { mentions: [name] });
+    await expect.poll(() => promptsIn(cwd), POLL).toHaveLength(5);
+    expect(new Set(promptsIn(cwd).map(({ sessionId }) => sessionId)).size).toBe(4);
+  });
+
+  test("through a request that waited for a peer in that conversation", async () => {
+    const { agent, cwd, send, restart } = await start(SHARED);
+    const [bob, peer] = [await sender(), await sender()];
+    const answer = Promise.withResolvers<string>();
+    peer.onRequest(() => answer.promise);
+    await tell(bob, agent, "secret");
+    const request = await send("hold asked");
+    await expect.poll(() => promptsIn(cwd), POLL).toHaveLength(2);
+    await agent.tool("cotal_dm", { to: peer.me.id, text: "question" });
+    writeFileSync(join(cwd, "asked"), "");
+    await expect.poll(() => JSON.parse(savedState(agent)).parents, POLL).toMatchObject([{ hasWaited: true }]);
+
+    await restart({ persona: { ...agent.persona, conversations: undefined } });
+    answer.resolve("reply");
+    expect(await request.result()).toMatchObject({ state: "answered", text: "reply;" });
+    expect(promptsIn(cwd)[2].full).toContain("hold asked");
+    expect(promptsIn(cwd)[2].full).not.toContain("secret");
+    expect(await tell(bob, agent, "b2")).toBe("b2;");
+  });
+
+  test("through the transcript that a fallback is shown", async () => {
+    const { agent, ann, cwd, restart } = await start();
+    const bob = await sender();
+    await tell(ann, agent, "apples");
+    await tell(bob, agent, "pears");
+    await restart({ fallback: { switches: 1, name: "second" } });
+    expect([await tell(ann, agent, "a2"), await tell(ann, agent, "a3")]).toEqual(["a2;", "a2;a3;"]);
+    const fruit = promptsIn(cwd).map(({ full }) => [...new Set(full.match(/apples|pears/g))]);
+    expect(fruit.slice(2)).toEqual([["apples"], []]);
+  });
+
+  test("through a run's agent that has a role, whose run keeps its conversation", async () => {
+    const { agent, ann, ask, restart } = await start(SHARED);
+    const [run, sibling] = [await sender(), await sender()];
+    const turn = async (id: string) => (await agent.runner.call("turn", { id, from: run.me.id, prompt: id })).note;
+    await turn("t1");
+    await restart({ persona: { ...agent.persona, conversations: undefined }, belongsToRun: true });
+    const { thread, text } = await ask("a1");
+    expect([text, (await ask("a2", { thread }, ann)).text]).toEqual(["a1;", "a1;a2;"]);
+    for (const each of ["s1", "s2"]) await (await sibling.request({ agent: agent.id }, each, { thread: "s" })).result();
+    expect(await turn("t2")).toBe("t1;s1;s2;t2;");
+  });
+
+  test.each(["--one-session", "--refuse-second-session"])("through a program that is started with %s", async (flag) => {
+    const { agent, ann, ask, cwd, restart } = await start({ command: [...THREAD_AGENT, flag] });
+    const bob = await sender();
+    const refusal = /only one conversation.*conversations: shared/;
+    expect([await tell(ann, agent, "a1"), (await ask("a2")).text]).toEqual(["a1;", "a1;a2;"]);
+    await restart();
+    expect(await tell(bob, agent, "b1")).toMatch(refusal);
+    expect(await ask("b2", {}, bob)).toMatchObject(failedWith(refusal));
+    expect(await ask("other", { thread: "another" })).toMatchObject(failedWith(refusal));
+    await expect(agent.runner.call("turn", { id: "t", from: bob.me.id, prompt: "t" })).rejects.toThrow(/only one/);
+    expect((await ask("a3")).text).toBe("a1;a2;a3;");
+    expect(promptsIn(cwd)).toHaveLength(3);
+
+    await restart({ fresh: true });
+    expect(await ask("b3", {}, bob)).toMatchObject({ state: "answered", text: "b3;" });
+    await restart({ persona: { ...agent.persona, ...SHARED } });
+    expect((await ask("a4")).text).toBe("b3;a4;");
+  });
+
+  test("through a terminal", async () => {
+    const { agent, ann, ask } = await start({ agent: "terminal", command: ["cat"] });
+    await ann.dm(agent.id, "apples");
+    await expect.poll(agent.log, POLL).toContain("apples");
+    expect(await ask("pears", {}, await sender())).toMatchObject(failedWith(/only one conversation/));
+    expect(agent.log()).not.toContain("pears");
+  });
+});
+
 describe("an agent with threads", () => {
   test("has a conversation for each sender and thread, also after closing it and after a restart", async () => {
     const { agent, ann, ask, cwd, restart } = await start(THREADS, { threadIdleMs: 100 });
@@ -137,7 +259,7 @@ describe("an agent with threads", () => {
     await ask("a1", { thread: "a" });
     expect(await ask("b1", { thread: "b" })).toMatchObject({ text: "b1;" });
     expect(await ask("other", { thread: "a" }, await sender())).toMatchObject({ text: "other;" });
-    await expect.poll(() => new Set(closedIn(cwd)).size, POLL).toBe(5);
+    await expect.poll(() => promptsIn(cwd).every(({ sessionId }) => closedIn(cwd).includes(sessionId)), POLL).toBe(true);
     expect(await ask("a2", { thread: "a" })).toMatchObject({ text: "a1;a2;" });
     await restart();
     expect(await ask("b2", { thread: "b" })).toMatchObject({ text: "b1;b2;", conversationLost: false });
@@ -157,10 +279,11 @@ describe("an agent with threads", () => {
   });
 
   test("keeps eight conversations open", async () => {
-    const { ask, cwd } = await start({ conversations: "per-thread" });
+    const { ask, cwd } = await start();
     const { thread } = await ask("first");
     for (let index = 0; index < 8; index += 1) await ask("filler");
-    expect(closedIn(cwd)).toEqual([promptsIn(cwd)[0].sessionId]);
+    const prompted = promptsIn(cwd).map(({ sessionId }) => sessionId);
+    expect(closedIn(cwd).filter((id) => prompted.includes(id))).toEqual([prompted[0]]);
     expect(await ask("again", { thread })).toMatchObject({ text: "first;again;" });
   });
 
@@ -173,12 +296,6 @@ describe("an agent with threads", () => {
     expect(await ask("two", { thread })).toMatchObject({ text: "one;two;", conversationLost: false });
     await restart();
     expect(await ask("three", { thread })).toMatchObject({ text: "three;", conversationLost: true });
-  });
-
-  test("prompts no program that has only one session", async () => {
-    const { ask, cwd } = await start({ ...THREADS, command: [...THREAD_AGENT, "--one-session"] });
-    expect(await ask("hello")).toMatchObject(failedWith(/same session id/));
-    expect(promptsIn(cwd)).toEqual([]);
   });
 
   test("runs sixteen turns at once", async () => {
@@ -203,7 +320,7 @@ describe("an agent with threads", () => {
   });
 
   test("leaves role requests to others if a run has spawned it", async () => {
-    const { agent, ann, send, restart } = await start(THREADS);
+    const { agent, ann, send, restart } = await start({ conversations: "per-thread" });
     await restart({ belongsToRun: true });
     const request = await send("for the role");
     expect(await (await ann.request({ agent: agent.id }, "direct")).result()).toMatchObject({ text: "direct;" });
@@ -255,7 +372,7 @@ test("cotal_request returns a peer's answer in pages, and that answer starts no 
 });
 
 test("a program that ignores a cancellation is stopped for its owner, but not for a sender", async () => {
-  const { agent, send, ask } = await start({}, { cancelMs: 50 });
+  const { agent, send, ask } = await start(SHARED, { cancelMs: 50 });
   const cancelWhileWorking = async (text: string) => {
     const request = await send(text);
     for await (const _ of request.stream()) await request.cancel();

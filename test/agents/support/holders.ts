@@ -9,7 +9,7 @@ import type { ManagedSpace } from "../../support/spaces/managed-space.ts";
 
 const PROGRAM_FILE = join(import.meta.dirname, "holder-program.mjs");
 
-export const THREADS = ["conversations: per-thread", "maxConcurrentTurns: 4"];
+export const THREADS = ["maxConcurrentTurns: 4"];
 export const ACP = ["agent: acp", `command: ${JSON.stringify(THREAD_AGENT)}`];
 export const program = (...args: string[]): string[] => [
   "agent: program",

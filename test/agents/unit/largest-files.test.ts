@@ -39,7 +39,7 @@ const LIMITS = [
     loadsPersona({ mcpServers: Object.fromEntries(listOf(32, (n) => [`s${n}`, { command: "a" }])) }),
   ],
   ["sections with 100 entries", expectLargestApplicationLoads],
-  ["up to 64 turns at once", loadsPersona({ conversations: "per-thread", maxConcurrentTurns: 64 })],
+  ["up to 64 turns at once", loadsPersona({ maxConcurrentTurns: 64 })],
   [
     "up to 256 permission rules",
     loadsPersona({ permissionRules: listOf(256, (n) => ({ decision: "deny", command: `c${n}` })) }),

@@ -46,8 +46,8 @@ test.each([
 test("a peer has the description of its own persona, unless the list gives one", () => {
   const { personas, warnings } = team(
     '  lead: { peers: { billing: , shipping: Knows parcels, "@ada": } }',
-    "  bill: { role: billing, description: Reads invoices, conversations: per-thread }",
-    "  ship: { role: shipping, description: Ships, conversations: shared }",
+    "  bill: { role: billing, description: Reads invoices }",
+    "  ship: { role: shipping, description: Ships }",
     "  ada: { agent: program, command: [node, ada.js] }",
   );
   expect([personas[0].peers, warnings]).toEqual([
@@ -62,13 +62,11 @@ test.each([
   ['"@billing"', "its peer billing is no agent of this file; did you mean the role billing?"],
   ['"@ship"', "its peer ship is no agent of this file"],
   ["legal", "its peer legal is no role of this file; its questions wait unless something else provides it"],
-  ["notes", "its peer notes has one conversation, so an answer can reveal another caller's text"],
 ])("a team whose lead has the peer %s gets the warning %j", (peer, warning) => {
   const { warnings } = team(
     `  lead: { peers: [orders, ${peer}] }`,
-    "  bill: { role: billing, conversations: per-thread }",
-    "  ship: { role: shipping, conversations: per-thread }",
-    "  note: { role: notes }",
+    "  bill: { role: billing }",
+    "  ship: { role: shipping }",
     "roles: { shipping: 2 }",
     "actors: { stock: { role: orders } }",
   );

@@ -34,7 +34,6 @@ async function startAgent({ agents, session, workspace }: ManagedSpace, format: 
     agent: "acp",
     command: AGENT,
     env: MODEL_VARIABLES.filter((name) => process.env[name] !== undefined),
-    conversations: "per-thread",
     promptFormat: format,
   };
   writeFileSync(join(workspace, "..", "personas", `${format}.md`), `---\n${JSON.stringify(fields)}\n---\n`);

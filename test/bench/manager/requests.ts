@@ -16,7 +16,7 @@ export async function requests(report: Report): Promise<void> {
   await using cleanup = new AsyncDisposableStack();
   const space = await startManagedSpace();
   cleanup.defer(space.stop);
-  const threads = ["conversations: per-thread", `maxConcurrentTurns: ${AT_ONCE}`, "maxTurnsPerHour: 10000"];
+  const threads = [`maxConcurrentTurns: ${AT_ONCE}`, "maxTurnsPerHour: 10000"];
   space.writePersona("slow", `command: ${JSON.stringify(THREAD_AGENT)}`, "role: slow", ...threads);
   await space.agents.spawn({ persona: "slow" });
   const send = () => space.session.request({ role: "slow" }, TEXT);

@@ -79,7 +79,6 @@ async function startLead(space: ManagedSpace, reached: string[], smallModel: boo
     agent: "acp",
     command: AGENT,
     env: MODEL_VARIABLES.filter((name) => process.env[name] !== undefined),
-    conversations: "per-thread",
     promptFormat: "text",
     peers: PEERS,
   };

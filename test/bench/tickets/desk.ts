@@ -38,7 +38,6 @@ const personaOf = (role: string): string => `---
 agent: acp
 command: ${JSON.stringify([process.execPath, join(import.meta.dirname, "desk-agent.ts")])}
 role: ${role}
-conversations: per-thread
 maxConcurrentTurns: 16
 maxTurnsPerHour: 1000000
 permissions: deny

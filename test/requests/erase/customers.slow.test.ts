@@ -100,7 +100,7 @@ beforeAll(async () => {
   space = await startManagedSpace({}, undefined, ["workflow"]);
   managerData = launcherPaths(space.state).managed("main");
   const command = [process.execPath, join(import.meta.dirname, "../../support/agents/desk-agent.mjs")];
-  const threads = ["conversations: per-thread", "maxConcurrentTurns: 4", 'acceptFrom: ["*"]'];
+  const threads = ["maxConcurrentTurns: 4", 'acceptFrom: ["*"]'];
   space.writePersona(
     "desk",
     "agent: acp",
@@ -109,7 +109,7 @@ beforeAll(async () => {
     "permissions: ask",
     ...threads,
   );
-  space.writePersona("peer", "agent: scripted", "role: peer");
+  space.writePersona("peer", "agent: scripted", "role: peer", "conversations: shared");
   const program = join(space.root, "ticket.js");
   writeFileSync(program, TICKET);
   const [token] = await Promise.all([

@@ -44,7 +44,7 @@ test("an A2A member's server is named, and the transcripts of agents that have e
 
 test("the erasure waits for a turn that ignores its cancellation, and removes what that writes", async () => {
   const command = [process.execPath, join(import.meta.dirname, "../../support/agents/desk-agent.mjs")];
-  space.writePersona("slow", "agent: acp", `command: ${JSON.stringify(command)}`, "conversations: per-thread");
+  space.writePersona("slow", "agent: acp", `command: ${JSON.stringify(command)}`);
   await space.agents.spawn({ persona: "slow", name: "slow" });
   const release = join(space.root, "release");
   const request = await space.session.request({ agent: "slow" }, `busyx-text hold ${release}`);
@@ -78,7 +78,7 @@ test("an agent on standby is erased without being started", async () => {
   await space.session.call("manager", "standby", { agent: { name: "resting" } });
   await expect.poll(async () => (await space.agents.get("resting")).runnerPid, POLL).toBeUndefined();
   expect(searchFolder(managerData, "restingx")).not.toEqual([]);
-  expect((await runErase(space, id)).kinds).toEqual(["shared-conversation", "session-files"]);
+  expect((await runErase(space, id)).kinds).toEqual(["session-files"]);
   expect(searchFolder(managerData, "restingx")).toEqual([]);
   expect((await space.agents.get("resting")).runnerPid).toBeUndefined();
 });

@@ -12,7 +12,7 @@ import type { Holder, Model, Role } from "./model.ts";
 import type { HistorySpace } from "./space.ts";
 
 /**
- * - `acp` has a conversation for each thread, `forgetful` cannot reopen one, and `shared` has one for all callers.
+ * - `acp` has the default persona, `forgetful` cannot reopen a conversation, and `shared` has one for all callers.
  * - `declared` is like `acp`, but declares its peers, and so has only one way to ask.
  * - `program` is a managed SDK program, and `sdk` one that runs outside a manager.
  * - `inbox` reads its inbox itself. `reader` does too, but never says that it has started, and ignores follow-ups.
@@ -117,7 +117,7 @@ export class Holders {
     const command = `command: ${JSON.stringify([process.execPath, file, await this.#listen(serve)])}`;
     if (isProgram) return ["agent: program", command];
     const peers = kind === "declared" ? [`peers: [${this.#model.roleName("peer")}]`] : [];
-    return ["agent: acp", command, ...peers, `conversations: ${kind === "shared" ? "shared" : "per-thread"}`];
+    return ["agent: acp", command, ...peers, ...(kind === "shared" ? ["conversations: shared"] : [])];
   }
 
   async #listen(serve: (socket: Socket) => void): Promise<string> {

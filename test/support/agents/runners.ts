@@ -157,8 +157,10 @@ export function runnersOf(space: TestSpace, env: NodeJS.ProcessEnv = process.env
     const { text } = await space.mint({ owner: OWNER, actor: name, subscribe, publish: allowPublish, ...role });
     const command = [process.execPath, programFile("services/manager/runner/bridge/main"), `${dir}.sock`];
     const channels = { subscribe, allowSubscribe: subscribe, allowPublish };
+    // The agent that a test plays has only one session.
+    const own = "command" in fields ? {} : ({ command, conversations: "shared" } as const);
     const launch: Launch = {
-      persona: { name, command, permissions: "ask", instructions: "", metadata: {}, ...channels, ...fields },
+      persona: { name, permissions: "ask", instructions: "", metadata: {}, ...own, ...channels, ...fields },
       access: { servers: [space.url], space: "main", name, credentials: { kind: "static", text }, ...role },
       cwd,
       timings: { batchMs: 20, retryMs: 10, quietMs: 50, ...timings },

@@ -3,7 +3,7 @@
  * `prompts.jsonl`, and by default answers with all the messages of that session. A message's first word can be a command.
  */
 import { createHash, randomUUID } from "node:crypto";
-import { appendFileSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { appendFileSync, existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -11,6 +11,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 const canReopen = !process.argv.includes("--forgetful");
 const cancelled = new Set();
 let gathered = 0;
+let sessions = 0;
 
 const send = (message) => process.stdout.write(`${JSON.stringify({ jsonrpc: "2.0", ...message })}\n`);
 const log = (file, entry) => appendFileSync(file, `${JSON.stringify(entry)}\n`);
@@ -81,7 +82,10 @@ const methods = {
   }),
   "session/new": () => {
     if (process.argv.includes("--no-session")) throw new Error("no model is set");
-    return { sessionId: process.argv.includes("--one-session") ? "only" : randomUUID() };
+    if (process.argv.includes("--refuse-second-session") && (sessions += 1) > 1) throw new Error("it has a session");
+    const sessionId = process.argv.includes("--one-session") ? "only" : randomUUID();
+    rmSync(`session-${sessionId}`, { force: true });
+    return { sessionId };
   },
   "session/load": () => ({}),
   "session/close": ({ sessionId }) => (log("closed.jsonl", sessionId), {}),

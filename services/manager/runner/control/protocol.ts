@@ -36,6 +36,8 @@ export type Launch = {
   readonly place?: Omit<Sandbox, "hosts"> | undefined;
   /** Whether a workflow run has spawned the agent. */
   readonly belongsToRun?: boolean | undefined;
+  /** The sender who has spawned the agent with another one's transcript. */
+  readonly resumedBy?: string | undefined;
   /** Starts a new conversation instead of reopening the last one. */
   readonly fresh?: boolean | undefined;
   /** Set if the agent's own persona has a `fallback`. */
@@ -155,6 +157,8 @@ export type RunnerStatus = {
   readonly programSession?: "open" | "takes-role" | "closed" | undefined;
   /** Only a manager of the previous release reads this. It refuses to drain a runner without it. */
   readonly canDrain?: boolean | undefined;
+  /** Absent for a runner of an earlier release, in which senders share a conversation by default. */
+  readonly keepsSendersApart?: boolean | undefined;
   /** Totals across restarts. */
   readonly turns: number;
   readonly tokens?: number | undefined;
@@ -217,6 +221,8 @@ export type TranscriptEntry = {
   readonly tokens?: number | undefined;
   /** Whom the entry is for. See `../erase/selection.ts`. */
   readonly tags?: readonly string[] | undefined;
+  /** The conversation that the entry is from. The main one is "". */
+  readonly thread?: string | undefined;
   /** The permission request that the entry announces. */
   readonly approval?: Pick<PermissionRequest, "id" | "expiresAt"> | undefined;
 };

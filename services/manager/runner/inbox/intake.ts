@@ -1,17 +1,17 @@
 /** Reads the agent's inbox into its queue, and applies the persona's `acceptFrom`, `muted` and `quiet`. */
-import { hasThreads } from "../../../../shared/agents/files/persona.ts";
 import { covers } from "../../../../shared/core/contract/channels.ts";
 import { toCotalError } from "../../../../shared/core/contract/errors.ts";
 import type { InboxItem } from "../../../../shared/messaging/client/inbox/item.ts";
 import { ROLE_OFFERS, notAcceptedError } from "../../../../shared/messaging/contract/accept-from.ts";
-import { AUTOMATIC_PART, isFromSharedConversation } from "../../../../shared/messaging/contract/parts.ts";
 import { ReplyPart } from "../../../../shared/requests/contract/requests.ts";
 import type { Session } from "../../../../shared/sdk/session/types.ts";
 import { NOT_NEEDED } from "../peers/parents.ts";
+import type { Input } from "../store.ts";
 import type { TurnContext } from "../turns/context.ts";
 import { inputOf } from "../work/choose.ts";
 import { answeredId, requestOf, sendRefusal } from "../work/replies.ts";
 import { keyOf } from "./message-key.ts";
+import { RESERVED, howToShare, reserve } from "./reservation.ts";
 
 /** A session holds at most 192 unacknowledged posts. These limits leave room for posts that mention the agent. */
 const MAX_QUIET_POSTS = 30;
@@ -19,6 +19,10 @@ const MAX_POSTS = 120;
 /** Limits queued mentions, because live channels have no backpressure. */
 const MAX_MENTIONS = 500;
 const OVERFLOW_DELAY_MS = 30_000;
+
+/** `reason` is for the sender, and `log` for the transcript. */
+type Refusal = { readonly reason: string; readonly log: string };
+const NOT_ACCEPTED: Refusal = { reason: "you are not in its acceptFrom list", log: "who is not in acceptFrom" };
 
 /** Passes posts and direct messages to `receive` until the session ends or the returned function is called. */
 export function readInbox(
@@ -46,8 +50,7 @@ export function admit(context: TurnContext, item: InboxItem): void {
   const isMuted = item.kind === "chat" && covers(launch.persona.muted ?? [], item.channel);
   if (isMuted || item.historical || (item.kind === "dm" && item.notice !== undefined)) return item.ack();
   if (isProgressReport(item)) return item.ack();
-  if (!context.accepts(item.from.id)) return refuse(context, item);
-  warnOfSharedPeer(context, item);
+  if (!context.accepts(item.from.id)) return refuse(context, item, NOT_ACCEPTED);
   const key = keyOf(item);
   if (queue.mergeRedelivery(key, item)) return;
   if (item.kind === "dm" && context.store.state.unneededChildren.includes(answeredId(item) ?? "")) {
@@ -55,6 +58,7 @@ export function admit(context: TurnContext, item: InboxItem): void {
     return item.ack();
   }
   const input = inputOf(context, item, key);
+  if (!mayPrompt(context, input)) return refuse(context, item, reservedRefusal(context));
   if (item.kind === "chat") {
     const sameKind = queue.all().filter(({ kind }) => kind === input.kind);
     if (input.kind === "quiet-post" && sameKind.length >= MAX_QUIET_POSTS) queue.finish(sameKind.slice(0, 1));
@@ -71,23 +75,35 @@ export function assertAccepted({ accepts, launch }: TurnContext, from: string): 
 const isProgressReport = ({ parts, replyTo }: InboxItem): boolean =>
   replyTo !== undefined && parts.some((part) => ReplyPart.safeParse(part).data?.state === "working");
 
-/** An agent with threads keeps its senders apart only if the peers that it asks do so too. */
-function warnOfSharedPeer({ launch, session, status, transcript }: TurnContext, { from, parts }: InboxItem): void {
-  if (!hasThreads(launch.persona) || !parts.some(({ kind }) => kind === AUTOMATIC_PART)) return;
-  const subject = `peer ${from.id}`;
-  if (!isFromSharedConversation(parts)) return status.warn(subject, undefined);
-  const peer = from.id.replace(`${session.me.principal.owner}.`, "");
-  const next =
-    "set conversations in the peer's persona to per-thread, or to shared to accept that; its next reply ends this warning";
-  const warning = `its peer ${peer} has one conversation, so an answer can reveal another sender's text (${next})`;
-  if (status.get().warning?.includes(warning) !== true) transcript.add("runner", `Warning: ${warning}`);
-  status.warn(subject, warning);
+/** Queues the inputs that the last runner has saved. */
+export function restoreUnread(context: TurnContext): void {
+  const { session, store, queue, transcript, accepts } = context;
+  for (const input of store.state.unread.filter(({ from }) => accepts(from))) {
+    queue.add(input);
+    if (input.request === undefined || mayPrompt(context, input)) continue;
+    const { reason, log } = reservedRefusal(context);
+    transcript.add("runner", `Refused a message from ${input.from}, ${log}`);
+    queue.finish([input]);
+    sendRefusal(session, input.request, reason).catch((thrown: unknown) =>
+      transcript.add("runner", `Cannot send the reply: ${toCotalError(thrown).message}`),
+    );
+  }
 }
 
-function refuse({ session, transcript, exchanges }: TurnContext, item: InboxItem): void {
+/** Posts and the replies to the agent's own questions get no answer, so they reveal nothing. */
+function mayPrompt(context: TurnContext, { kind, request }: Input): boolean {
+  return kind === "reply" || request === undefined || reserve(context, request.from, request.contextId);
+}
+
+const reservedRefusal = ({ launch }: TurnContext): Refusal => ({
+  reason: `${RESERVED}; ${howToShare(launch.access.name)}`,
+  log: `because ${RESERVED}`,
+});
+
+function refuse({ session, transcript, exchanges }: TurnContext, item: InboxItem, { reason, log }: Refusal): void {
   if (item.kind === "ask" && item.deliveries < ROLE_OFFERS) return item.nak(0);
   const request = requestOf(item, session.me, exchanges.of(item));
   if (request === undefined) return item.ack();
-  transcript.add("runner", `Refused a message from ${item.from.id}, who is not in acceptFrom`);
-  sendRefusal(session, request, "you are not in its acceptFrom list").then(item.ack, () => item.nak(OVERFLOW_DELAY_MS));
+  transcript.add("runner", `Refused a message from ${item.from.id}, ${log}`);
+  sendRefusal(session, request, reason).then(item.ack, () => item.nak(OVERFLOW_DELAY_MS));
 }

@@ -1,18 +1,18 @@
 /**
- * Decides which conversation an input belongs to, under `conversations: per-thread`.
+ * Decides which conversation an input belongs to, unless the agent has only one.
  *
- * Within the runner, a thread is a digest of a sender and its request's `conversation`, or else its `contextId`.
- * Channel posts have no thread, and go to the main conversation,
- * because their senders read each other's text anyway.
+ * Within the runner, a thread is a digest of a sender and its request's `conversation`, or else its `contextId`. Each channel
+ * is one thread, because its senders read each other's text anyway. The main conversation, which has no thread, is used only
+ * by a run's agent.
  */
 import { createHash, randomUUID } from "node:crypto";
-import { type Persona, hasThreads } from "../../../../shared/agents/files/persona.ts";
+import { hasThreads } from "../../../../shared/agents/files/persona.ts";
 import type { InboxItem } from "../../../../shared/messaging/client/inbox/item.ts";
 import { termsOf } from "../../../../shared/requests/client/work.ts";
 import type { Session } from "../../../../shared/sdk/session/types.ts";
-import type { AgentCommand, RunnerInput } from "../control/protocol.ts";
+import type { AgentCommand, Launch, RunnerInput } from "../control/protocol.ts";
 import { answeredId, chosenContext } from "../work/replies.ts";
-import { type Exchange, type Store, type StoredState, type ThreadState, pushBounded } from "../store.ts";
+import { type Exchange, type Input, type Store, type StoredState, type ThreadState, pushBounded } from "../store.ts";
 
 export const THREAD_LIMITS = {
   /** Open conversations, unless `maxConcurrentTurns` is higher. Some programs start a process for each. */
@@ -24,6 +24,7 @@ export const THREAD_LIMITS = {
 } as const;
 
 const MAX_SENT_MESSAGES = 512;
+const MAX_THREADS_OF_RUN = 512;
 /** A server is built for several requests at once. */
 const A2A_TURNS = 16;
 
@@ -33,13 +34,28 @@ export const sharesToolServer = ({ preset }: AgentCommand): boolean => preset ==
 export const maxConcurrentTurns = ({ launch: { persona }, command }: RunnerInput): number =>
   hasThreads(persona) && !sharesToolServer(command) ? (persona.maxConcurrentTurns ?? (command.a2a ? A2A_TURNS : 1)) : 1;
 
-/** A run's agent ends with the run, and with it the conversations that it has. */
-export const takesRoleRequests = ({ launch, session }: RunnerInput & { readonly session: Session }): boolean =>
-  session.me.role !== undefined && !(hasThreads(launch.persona) && launch.belongsToRun === true);
+/** Whether the agent has one conversation for its run, and others only for the callers of its role. */
+export const hasRunConversation = ({ belongsToRun, persona }: Launch): boolean =>
+  belongsToRun === true && persona.conversations === undefined && persona.agent !== "a2a";
 
-export function threadOf(persona: Persona, sender: string, contextId = ""): string | undefined {
-  return hasThreads(persona) ? threadKeyOf(sender, contextId) : undefined;
+type RoleHolder = RunnerInput & { readonly session: Session; readonly isReserved: boolean };
+
+/** A run's agent ends with the run, and with it the conversations that it has. A reserved one is its run's. */
+export function takesRoleRequests({ launch, session, isReserved }: RoleHolder): boolean {
+  const leavesThem = isReserved || (hasThreads(launch.persona) && !hasRunConversation(launch));
+  return session.me.role !== undefined && !(launch.belongsToRun === true && leavesThem);
 }
+
+export const usesMainConversation = (launch: Launch): boolean =>
+  !hasThreads(launch.persona) || hasRunConversation(launch);
+
+/** For a workflow's turn, and for a prompt from `cotal attach`. */
+export function threadOf(launch: Launch, sender: string): string | undefined {
+  return usesMainConversation(launch) ? undefined : threadKeyOf(sender, "");
+}
+
+/** No sender's address starts with `#`. */
+export const threadOfChannel = (channel: string): string => threadKeyOf(`#${channel}`, "");
 
 export function threadKeyOf(sender: string, contextId: string): string {
   return createHash("sha256")
@@ -48,23 +64,39 @@ export function threadKeyOf(sender: string, contextId: string): string {
     .slice(0, 32);
 }
 
+/** A quiet post has no thread. It joins the next turn for any channel, or for the main conversation. */
 export function threadOfMessage(
   { launch, store }: RunnerInput & { readonly store: Store },
   item: InboxItem,
   exchange: Exchange | undefined,
+  kind: Input["kind"],
 ): string | undefined {
-  if (!hasThreads(launch.persona)) return undefined;
-  const answered = item.kind === "ask" ? undefined : answeredId(item);
-  const question = store.state.sentFrom?.find(([id]) => id === answered);
-  if (question !== undefined) return question[1] ?? undefined;
-  if (item.kind === "chat") return undefined;
+  if (!hasThreads(launch.persona) || kind === "quiet-post") return undefined;
+  const [, askedFrom, recipient] = store.state.sentFrom?.find(([id]) => id === answeredId(item)) ?? [];
+  // A person's reply is a request, whose answer must not show that conversation to anyone else.
+  const mayContinue = kind === "reply" || (item.kind === "dm" && item.from.id === recipient);
+  if (typeof askedFrom === "string" && mayContinue) return askedFrom;
+  if (item.kind === "chat") return hasRunConversation(launch) ? undefined : threadOfChannel(item.channel);
   const context = chosenContext(item, exchange) ?? (item.contextId === undefined ? undefined : exchange?.id);
-  return threadOf(launch.persona, item.from.id, termsOf(item)?.conversation ?? context);
+  const thread = threadKeyOf(item.from.id, termsOf(item)?.conversation ?? context ?? "");
+  return hasRunConversation(launch) && joinsRun(store, item, thread) ? undefined : thread;
 }
 
-/** Notes the conversation from which the agent has sent a message. */
-export function rememberThread(store: Store, messageId: string, thread: string | undefined): void {
-  pushBounded((store.state.sentFrom ??= []), Object.freeze([messageId, thread ?? null] as const), MAX_SENT_MESSAGES);
+/** Whatever is addressed to the agent itself does. A follow-up to a role request also arrives as a direct message. */
+function joinsRun(store: Store, item: InboxItem, thread: string): boolean {
+  if (item.kind === "ask") return false;
+  const terms = termsOf(item);
+  const joined = (store.state.threadsOfRun ??= []);
+  if (terms === undefined || joined.includes(thread)) return true;
+  if (terms.isFollowUp === true) return false;
+  pushBounded(joined, thread, MAX_THREADS_OF_RUN);
+  return true;
+}
+
+/** Notes the conversation from which the agent has sent a message. `to` is the recipient of a direct one. */
+export function rememberThread(store: Store, messageId: string, thread: string | undefined, to?: string): void {
+  const entry = Object.freeze([messageId, thread ?? null, to ?? null] as const);
+  pushBounded((store.state.sentFrom ??= []), entry, MAX_SENT_MESSAGES);
   store.saveSoon();
 }
 

@@ -85,7 +85,7 @@ function sendQuestion(host: ToolHost, send: Send, options: MessageOptions, to?: 
   return whileSending(host, async () => {
     const sent = await send(exchangeParts(exchange), linked);
     host.exchanges.sent(sent.id, exchange);
-    noteQuestion(host, turn, sent.id);
+    noteQuestion(host, turn, sent.id, to);
     addDelegation(host, turn, sent.id, to);
     return sent;
   });
@@ -99,10 +99,10 @@ export function whileSending<Result>({ sending }: ToolHost, send: () => Promise<
 }
 
 /** Notes that the turn has asked a peer, and which conversation gets the reply. */
-export function noteQuestion({ store, launch }: ToolHost, turn: Turn, id: string): void {
+export function noteQuestion({ store, launch }: ToolHost, turn: Turn, id: string, to?: string): void {
   turn.tools.hasSent = true;
   if (turn.work.request !== undefined) turn.tools.hasAskedPeer = true;
-  if (hasThreads(launch.persona)) rememberThread(store, id, turn.thread);
+  if (hasThreads(launch.persona)) rememberThread(store, id, turn.thread, to);
 }
 
 /** Stores which request a reply to this message is for. */

@@ -14,6 +14,8 @@ export type TurnContext = RunnerContext & {
   readonly store: Store;
   readonly queue: InputQueue;
   readonly accepts: SenderFilter;
+  /** Whether the program's only conversation is for one sender. See `../inbox/reservation.ts`. */
+  readonly isReserved: boolean;
   readonly permissions: Permissions;
   readonly workflows: WorkflowTurns;
   readonly parents: Parents;

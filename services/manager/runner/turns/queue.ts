@@ -145,16 +145,24 @@ export class InputQueue extends EventEmitter<{ added: [] }> {
     const failed = ready.find((input) => this.failures(input) !== undefined);
     if (failed !== undefined) return { inputs: [failed], dueAt: 0 };
     const untried = all.filter((input) => isPost(input) && this.failures(input) === undefined);
-    const posts = fitting(untried.slice(0, MAX_POSTS_PER_TURN), MAX_POSTS_LENGTH);
+    const postsFor = ({ thread }: Input): Input[] => {
+      // A turn has the thread of its first input.
+      const posts = untried
+        .map((post) => (post.kind === "quiet-post" && thread !== undefined ? { ...post, thread } : post))
+        .filter((post) => post.thread === thread);
+      return fitting(posts.slice(0, MAX_POSTS_PER_TURN), MAX_POSTS_LENGTH);
+    };
     const addressed = ready.find((input) => !isPost(input));
-    // Posts belong to the main conversation, and must not be discarded with a request that its sender cancels.
-    if (addressed !== undefined && (addressed.thread !== undefined || !traitsOf(addressed).mayShareTurn))
-      return { inputs: [addressed], dueAt: 0 };
-    if (addressed !== undefined) return { inputs: [addressed, ...posts], dueAt: 0 };
+    if (addressed !== undefined) {
+      const isForPosts = addressed.thread === undefined || addressed.request?.channel !== undefined;
+      // Posts must not be discarded with a request that its sender cancels.
+      const posts = isForPosts && traitsOf(addressed).mayShareTurn ? postsFor(addressed) : [];
+      return { inputs: [addressed, ...posts], dueAt: 0 };
+    }
     const oldest = [...this.#entries.values()].find(
       ({ input }) => input.kind === "post" && !isHeld(input) && isConversationFree(input),
     );
-    return oldest === undefined ? undefined : { inputs: posts, dueAt: oldest.at + batchMs };
+    return oldest === undefined ? undefined : { inputs: postsFor(oldest.input), dueAt: oldest.at + batchMs };
   }
 
   /**

@@ -1,5 +1,4 @@
 /** Makes a received message an input, which decides its kind of work, and begins that work for each of its turns. */
-import { sharesByDefault } from "../../../../shared/agents/files/persona.ts";
 import { covers } from "../../../../shared/core/contract/channels.ts";
 import { shownMessage } from "../../../../shared/mcp/format.ts";
 import type { InboxItem } from "../../../../shared/messaging/client/inbox/item.ts";
@@ -51,10 +50,7 @@ export function inputOf(context: TurnContext, item: InboxItem, key: string): Inp
     message: shownMessage(shown, context.session.me.principal.owner),
     exchange,
     answers: requestIdOf(item.replyTo),
-    thread:
-      classified.kind === "quiet-post" || classified.kind === "post"
-        ? undefined
-        : threadOfMessage(context, item, exchange),
+    thread: threadOfMessage(context, item, exchange, classified.kind),
     ...(files.length > 0 && { files }),
     ...(getsParts(context, item) && { parts: item.parts.filter((part) => !isControlPart(part)) }),
     ...classified,
@@ -72,10 +68,7 @@ function classify(
   if (item.kind === "chat" && covers(launch.persona.quiet ?? [], item.channel)) {
     return { kind: "quiet-post", heading: Heading.Posts };
   }
-  const received = requestOf(item, session.me, exchange);
-  const mayBeFromAgent = received?.tracked !== undefined || exchange !== undefined;
-  const sharesConversation = mayBeFromAgent && sharesByDefault(launch.persona);
-  const request = received && { ...received, ...(sharesConversation && { sharesConversation }) };
+  const request = requestOf(item, session.me, exchange);
   const heading = request?.tracked === undefined ? Heading.Request : requestHeading(request.tracked);
   if (item.kind === "ask") return { kind: "role-request", heading, request };
   const delegated = matchDelegation(store.state.delegations, item);

@@ -80,7 +80,7 @@ export function createWorkflowTurns(
     const { from, run, prompt: text, schema, jsonSchema } = turn;
     const [kind, attachedFiles] = [schema === undefined ? "turn" : "ask", files.length > 0 ? files : undefined];
     const message = { kind, from, run, text, schema, jsonSchema, lastAttempt, attachedFiles };
-    const thread = threadOf(context.launch.persona, from);
+    const thread = threadOf(context.launch, from);
     queue.add({ key, kind: "workflow", from, thread, heading: workflowHeading(turn), message });
   };
   const takeUsage = (key: string): Usage[] => {

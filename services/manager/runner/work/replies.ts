@@ -115,7 +115,7 @@ export async function sendReply(
   const parts: Part[] = [
     text(fitAnswer(body)),
     ...attached,
-    { kind: AUTOMATIC_PART, ...(request.sharesConversation === true && { sharedConversation: true }) },
+    { kind: AUTOMATIC_PART },
     ...stateParts(request, state).map((ending) => ({ ...ending, ...(listed && { parts: listed }) })),
     ...exchangeParts(request.exchange),
   ];

@@ -1,6 +1,7 @@
 /** The controls with which the manager gives the agent a workflow's turn, adds a message to it, and cancels it. */
 import type { Controls } from "../context.ts";
 import { assertAccepted } from "../inbox/intake.ts";
+import { assertReserved } from "../inbox/reservation.ts";
 import type { TurnContext } from "../turns/context.ts";
 import type { Turn } from "../turns/turn.ts";
 import { workflowKey } from "./open-workflow-turns.ts";
@@ -9,6 +10,7 @@ export function workflowControls(context: TurnContext, running: () => Turn[]): C
   const { workflows, parents } = context;
   const turn: Controls["turn"] = (args) => {
     assertAccepted(context, args.from);
+    assertReserved(context, args.from);
     return workflows.submit(args);
   };
   return {

@@ -42,7 +42,7 @@ test("Qwen Code keeps the rules of the machine's system settings", () => {
 
 function setUpThreads(permissions = "deny") {
   const setup = setUp();
-  return { ...setup, persona: { ...setup.persona, permissions, conversations: "per-thread" } };
+  return { ...setup, persona: { ...setup.persona, permissions } };
 }
 
 test.each(["claude", "codex", "gemini", "qwen"])("%s keeps its memory if the agent has one conversation", (name) => {
@@ -53,7 +53,7 @@ test.each(["claude", "codex", "gemini", "qwen"])("%s keeps its memory if the age
     return JSON.stringify([args, env, PRESETS[name].sessionMeta?.(context)]);
   };
   const restriction = /memor(?:y|ies)(?:_|Enabled|\\?")|admin-policy/i;
-  expect(configured("per-thread")).toMatch(restriction);
+  expect(configured(undefined)).toMatch(restriction);
   expect(configured("shared")).not.toMatch(restriction);
 });
 

@@ -17,7 +17,7 @@ import { cannotAskWarning } from "../../../../../shared/agents/programs/presets.
 import { mustAsk, at } from "../../../../../shared/agents/programs/presets/preset.ts";
 import { promptFormatOf } from "../../prompts/prompts.ts";
 import type { ConversationState, Store } from "../../store.ts";
-import { sharesToolServer } from "../../inbox/threads.ts";
+import { sharesToolServer, usesMainConversation } from "../../inbox/threads.ts";
 import type { UsageMeter } from "./usage.ts";
 import { explainError } from "../vendors.ts";
 import { sandboxOf } from "../../../../../shared/agents/sandbox/settings.ts";
@@ -40,12 +40,31 @@ export type Conversations = {
   readonly keepAsking: (sessionId: string, mode: string) => Promise<void>;
 };
 
+const SPARE_THREAD = "spare";
+
 type Opened = Omit<NewSessionResponse, "sessionId">;
 
 /** The session id that the agent had before this runner started, unless it is to start afresh. */
 export function storedConversation({ launch, command }: RunnerContext, { state }: Store): string | undefined {
-  if (launch.fresh === true) state.conversation = state.threads = undefined;
+  if (launch.fresh === true) state.conversation = state.threads = state.handover = undefined;
+  // Otherwise it can have the text of several senders.
+  if (!usesMainConversation(launch) && state.reservedFor === undefined) state.conversation = undefined;
   return state.conversation?.preset === command.preset ? state.conversation.sessionId : undefined;
+}
+
+/** Whether a program opens a second conversation beside the one with this id. The vendors' programs are known to. */
+export async function hasSeveralConversations(
+  { command, transcript }: RunnerContext,
+  conversations: Conversations,
+  sessionId: string,
+): Promise<boolean> {
+  if (command.preset !== "acp") return true;
+  const second = await conversations.open({}, undefined, SPARE_THREAD).catch((error: unknown) => {
+    transcript.add("runner", `Cannot open a second conversation: ${explainError(error).message}`);
+    return sessionId;
+  });
+  if (second !== sessionId) await conversations.close(second);
+  return second !== sessionId;
 }
 
 export async function initialize(

@@ -18,8 +18,9 @@ import { hasSwitched, readHistory, takeOver } from "../../resume.ts";
 import { outputRecorder } from "../../transcript.ts";
 import { baseInstructions, projectInstructions } from "../../prompts/prompts.ts";
 import type { Store } from "../../store.ts";
+import { threadOf } from "../../inbox/threads.ts";
 import { expandsOf } from "../../prompts/prompt-format.ts";
-import { initialize, storedConversation } from "./conversation.ts";
+import { hasSeveralConversations, initialize, storedConversation } from "./conversation.ts";
 import { questionsInForm } from "./elicitation.ts";
 import { messagesOnly } from "./output.ts";
 import type { AcpProgram } from "./program.ts";
@@ -98,23 +99,32 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
   const conversations = await initialize(context, agent, usage).catch(cannotStart);
   const { takesSystemPrompt, promptFormat: format } = conversations;
   const open = (sessionId?: string): Promise<string> => conversations.open(store.state, sessionId);
-  const first = await open(hasSwitched(launch, store) ? undefined : storedConversation(context, store)).catch(
-    cannotStart,
-  );
+  const stored = hasSwitched(launch, store) ? undefined : storedConversation(context, store);
+  const first = await open(stored).catch(cannotStart);
+  // Another session would empty the reopened conversation of a program that has only one.
+  const isReopenedReservation = first === stored && store.state.reservedFor !== undefined;
+  const isApart =
+    hasThreads(launch.persona) &&
+    !isReopenedReservation &&
+    (await hasSeveralConversations(context, conversations, first));
   // Only now, because if this program had not started, the agent would return to the last one and its conversation.
   if (hasSwitched(launch, store)) takeOver(context, store);
   // `passes` lists what the preset already gives to the program outside ACP.
   const project = takesSystemPrompt ? "" : projectInstructions(launch, { format, expands: expandsOf(context) });
-  const standing =
+  const instructions =
     preset.passes?.includes("instructions") === true ? "" : `${baseInstructions(launch, format)}\n\n${project}`;
-  // An agent that continues another's work is also shown the end of that agent's transcript. With threads, that has
-  // the messages of all senders.
-  const instructions = standing + (hasThreads(launch.persona) ? "" : readHistory(context.dir, launch.fresh));
+  // The end of another agent's transcript has the messages of all its senders. Whoever has copied it could read them.
+  const history = readHistory(context.dir, launch.fresh);
+  const historyOf = (thread: string | undefined): string => {
+    const isResumers = launch.resumedBy !== undefined && isApart && thread === threadOf(launch, launch.resumedBy);
+    return isResumers || !hasThreads(launch.persona) ? history : "";
+  };
 
-  const program = { context, store, agent, conversations, usage, instructions, permit, readable, explain };
+  const program = { context, store, agent, conversations, usage, instructions, historyOf, permit, readable, explain };
   const main = driveConversation(program, { memory: store.state, first: async () => first, open });
   const threads = new ThreadConversations(program, first, hooks.onThreadClosed);
   conversationOf = (sessionId) => threads.withSession(sessionId) ?? main;
+  if (hasThreads(launch.persona) && !isApart) return main.driver;
   return {
     ...main.driver,
     forThread: (thread) => threads.use(thread),

@@ -16,6 +16,8 @@ export type AcpProgram = {
   readonly usage: UsageMeter;
   /** What a conversation's first prompt starts with. */
   readonly instructions: string;
+  /** What follows them, if that conversation continues the work of another agent or program. */
+  readonly historyOf: (thread: string | undefined) => string;
   readonly permit: (toolCall: ToolCallUpdate, thread?: string) => Promise<Decision>;
   readonly readable: (error: Explained) => Explained;
   readonly explain: (error: unknown, supplied?: SuppliedText) => Promise<Explained>;

@@ -2,6 +2,7 @@
 import type { Cost, SessionNotification, ToolCallUpdate } from "@agentclientprotocol/sdk";
 import { hasThreads } from "../../../../../shared/agents/files/persona.ts";
 import type { AgentQuestion } from "../../../../../shared/agents/contract/questions.ts";
+import { handoverText } from "../../resume.ts";
 import type { ConversationState } from "../../store.ts";
 import { expandsOf } from "../../prompts/prompt-format.ts";
 import { BackgroundWork } from "./background.ts";
@@ -63,7 +64,8 @@ export function driveConversation(program: AcpProgram, source: ConversationSourc
 
 function forThread(program: AcpProgram, thread: string | undefined): AcpProgram {
   const transcript = program.context.transcript.ofThread(thread);
-  return { ...program, context: { ...program.context, transcript } };
+  const instructions = program.instructions + program.historyOf(thread);
+  return { ...program, instructions, context: { ...program.context, transcript } };
 }
 
 function createConversation(program: AcpProgram, source: ConversationSource): Conversation {
@@ -95,12 +97,23 @@ function createDriver(conversation: Conversation): Driver {
     prompt: (text, { files, jsonSchema }, output) => {
       images.startTurn(files);
       sender.startTurn({ output, jsonSchema });
-      return runTurn(text);
+      return withHandover(conversation, text, runTurn);
     },
     cancel: () => sender.cancelTurn(),
     onQuestions: (listener) => void (conversation.takeQuestions = listener),
     onBackground: (listener) => background.reportTo(listener),
   };
+}
+
+async function withHandover(
+  { program, source: { memory, thread } }: Conversation,
+  text: string,
+  runTurn: (text: string) => Promise<PromptResult>,
+): Promise<PromptResult> {
+  if (memory.handover === undefined) return runTurn(text);
+  const result = await runTurn(handoverText(program.context.dir, memory.handover, thread) + text);
+  if (result.ended === "normally" && result.isNewConversation !== undefined) memory.handover = undefined;
+  return result;
 }
 
 /** Returns the function that sends as many prompts as a turn needs, and chooses the session for each. */
@@ -109,6 +122,7 @@ function createTurnRunner(conversation: Conversation): (text: string) => Promise
   const { context, conversations, store, explain } = program;
   const sendWhatModelTakes = images.withTextFallback((sessionId, body) => sender.send(sessionId, body));
   return recovering(context, {
+    thread: source.thread,
     first: source.first,
     send: denials.sending(sendWhatModelTakes),
     close: conversations.close,

@@ -4,7 +4,6 @@
  * One that has ended is reopened. If one is full, or has failed twice in a row, the prompt is tried in a new one. The
  * new one is kept only if it works, because otherwise the fault lay with the prompt or the agent.
  */
-import { hasThreads } from "../../../../../shared/agents/files/persona.ts";
 import type { RunnerContext } from "../../context.ts";
 import { recentHistory } from "../../resume.ts";
 import type { Conversations } from "./conversation.ts";
@@ -16,6 +15,7 @@ export type Attempt = PromptResult & Pick<Explained, "conversation">;
 export type Send = (sessionId: string, text: string) => Promise<Attempt>;
 
 type Agent = Pick<Conversations, "close"> & {
+  readonly thread: string | undefined;
   /** Returns the session id for the first prompt. */
   readonly first: () => Promise<string>;
   readonly open: (sessionId?: string) => Promise<string>;
@@ -28,7 +28,7 @@ type Agent = Pick<Conversations, "close"> & {
 const MAX_ERRORS_IN_A_ROW = 2;
 
 export function recovering(context: RunnerContext, agent: Agent): (text: string) => Promise<PromptResult> {
-  const { transcript, status, launch, dir } = context;
+  const { transcript, status } = context;
   let sessionId: string | undefined;
   let hasEnded = false;
   let errors = 0;
@@ -63,9 +63,7 @@ export function recovering(context: RunnerContext, agent: Agent): (text: string)
     if (errors >= MAX_ERRORS_IN_A_ROW) return inNew("kept failing", text);
     const result = await inCurrent(text);
     if (result.conversation === "full") {
-      // With threads, the transcript has the messages of all senders.
-      const history = hasThreads(launch.persona) ? "" : recentHistory(dir);
-      const retried = await inNew("was too long for the model", history + text);
+      const retried = await inNew("was too long for the model", recentHistory(context, agent.thread) + text);
       const tokens = retried.tokens === undefined ? result.tokens : retried.tokens + (result.tokens ?? 0);
       if (retried.conversation !== "full") return { ...retried, tokens };
       return {
