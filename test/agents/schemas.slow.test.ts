@@ -114,9 +114,13 @@ test("an ACP program gets the JSON Schema in its line and in _meta, and only wit
   expect(promptsIn(cwd).at(-1)).not.toHaveProperty("meta");
 });
 
-test("without a schema, the final text is the answer as it is", async () => {
-  const text = "<think>Hm.</think>Hello";
-  expect(await (await space.session.request({ agent: "reciter" }, json([text]))).result()).toMatchObject({ text });
+test.each([
+  ["<think>Hm.</think>Hello", { state: "answered", text: "Hello" }],
+  ["Hm.\n</think>\n\nHello", { state: "answered", text: "Hello" }],
+  ["Write <think>this</think>.", { state: "answered", text: "Write <think>this</think>." }],
+  ["<think>Hm, so", { state: "failed", text: expect.stringContaining("without an answer") }],
+])("without a schema, the final text %j gives %j", async (text, result) => {
+  expect(await (await space.session.request({ agent: "reciter" }, json([text]))).result()).toMatchObject(result);
 });
 
 test("the scripted agent answers a JSON Schema from the CLI, the tool, the SDK and a workflow", async () => {

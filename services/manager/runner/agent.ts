@@ -6,6 +6,7 @@ import { managedAgent } from "../../../shared/identity/client/managed-agent.ts";
 import { connect } from "../../../shared/sdk/session/session.ts";
 import type { Session } from "../../../shared/sdk/session/types.ts";
 import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { ReasoningStreams } from "./answers/without-reasoning.ts";
 import { joinChannels, rememberChannels } from "./channels.ts";
 import type { Controls, RunnerContext } from "./context.ts";
 import type { AcpHooks } from "./drivers/acp/driver.ts";
@@ -91,6 +92,7 @@ export async function driveAgent(runner: RunnerContext, child: Child | undefined
     workflows,
     parents,
     exchanges: createExchanges(store, runner.timings.holdMs, launch.persona.maxExchangeTurns),
+    streams: new ReasoningStreams(),
     sending: new Set(),
   };
   restoreUnread(context);

@@ -164,6 +164,8 @@ export type ConversationState = {
   answeredIn?: string | undefined;
   /** Random, and changed whenever the conversation starts again. A program may use its own ids twice. */
   conversationId?: string | undefined;
+  /** The session's tokens so far, if its program reports them as a running total. */
+  reportedTokens?: number | undefined;
   /** Set until a turn has ended in the conversation that replaces an earlier one. See `resume.ts`. */
   handover?: Handover | undefined;
 };

@@ -257,3 +257,19 @@ test("a continued stream that breaks after repeating its question is followed in
   expect(await ask("yes", { thread: "a" })).toMatchObject({ state: "answered", text: "Refunded" });
   await expect.poll(agent.log, POLL).toContain("The answer is that of its stored task, because its stream broke");
 });
+
+test("reasoning at the start of a text is in neither the answer, its parts nor a question", async () => {
+  const scripts = {
+    answer: [
+      artifactUpdate("t", "answer", [{ text: "<thi" }]),
+      artifactUpdate("t", "answer", [{ text: "nk>Fraud?</think>" }, { text: ANSWER }, { data: { order: 17 } }], true),
+      statusUpdate("t", "COMPLETED"),
+    ],
+    asking: [statusUpdate("t", "INPUT_REQUIRED", [{ text: "<think>Fraud?</think>Which order?" }])],
+  };
+  const { ask } = await start(cardOf(true), ({ text, emit }) => emit({ task: taskOf("t", "SUBMITTED") }, ...scripts[text]));
+  const answer = await ask("answer");
+  expect(answer.text).toContain(ANSWER);
+  expect(JSON.stringify(answer)).not.toContain("Fraud");
+  expect(await ask("asking")).toMatchObject({ state: "needs-input", text: "Which order?" });
+});

@@ -259,7 +259,7 @@ describe("an agent with threads", () => {
     await ask("a1", { thread: "a" });
     expect(await ask("b1", { thread: "b" })).toMatchObject({ text: "b1;" });
     expect(await ask("other", { thread: "a" }, await sender())).toMatchObject({ text: "other;" });
-    await expect.poll(() => promptsIn(cwd).every(({ sessionId }) => closedIn(cwd).includes(sessionId)), POLL).toBe(true);
+    await expect.poll(() => new Set(closedIn(cwd)).size, POLL).toBe(5);
     expect(await ask("a2", { thread: "a" })).toMatchObject({ text: "a1;a2;" });
     await restart();
     expect(await ask("b2", { thread: "b" })).toMatchObject({ text: "b1;b2;", conversationLost: false });
@@ -282,8 +282,7 @@ describe("an agent with threads", () => {
     const { ask, cwd } = await start();
     const { thread } = await ask("first");
     for (let index = 0; index < 8; index += 1) await ask("filler");
-    const prompted = promptsIn(cwd).map(({ sessionId }) => sessionId);
-    expect(closedIn(cwd).filter((id) => prompted.includes(id))).toEqual([prompted[0]]);
+    expect(closedIn(cwd)).toEqual([promptsIn(cwd)[0].sessionId]);
     expect(await ask("again", { thread })).toMatchObject({ text: "first;again;" });
   });
 
@@ -296,6 +295,14 @@ describe("an agent with threads", () => {
     expect(await ask("two", { thread })).toMatchObject({ text: "one;two;", conversationLost: false });
     await restart();
     expect(await ask("three", { thread })).toMatchObject({ text: "three;", conversationLost: true });
+  });
+
+  test("works with a program that has one set of MCP servers for all its sessions", async () => {
+    const mcpServers = { shop: { command: "true" } };
+    const { ask } = await start({ command: [...THREAD_AGENT, "--one-registry"], mcpServers }, { threadIdleMs: 1 });
+    const { thread, text } = await ask("a1");
+    const later = [await ask("b1", {}, await sender()), await ask("a2", { thread })];
+    expect([text, ...later.map((result) => result.text)]).toEqual(["a1;", "b1;", "a1;a2;"]);
   });
 
   test("runs sixteen turns at once", async () => {

@@ -10,6 +10,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 const canReopen = !process.argv.includes("--forgetful");
 const cancelled = new Set();
+const prompted = new Set();
+const servers = {};
 let gathered = 0;
 let sessions = 0;
 
@@ -70,9 +72,18 @@ async function prompt({ sessionId, prompt: blocks }) {
     say(readFileSync(`session-${sessionId}`, "utf8"));
   };
   cancelled.delete(sessionId);
+  prompted.add(sessionId);
   log("prompts.jsonl", { sessionId, text: message.text, full });
   const stopReason = await (commands[command] ?? recite)();
   return { stopReason: cancelled.has(sessionId) ? "cancelled" : stopReason === "refusal" ? stopReason : "end_turn" };
+}
+
+/** With `--one-registry`, a server's name has the same settings in all sessions, as in fast-agent. */
+function register(mcpServers) {
+  for (const { name, ...settings } of process.argv.includes("--one-registry") ? mcpServers : []) {
+    if ((servers[name] ??= JSON.stringify(settings)) !== JSON.stringify(settings))
+      throw new Error(`server '${name}' is already registered with different settings`);
+  }
 }
 
 const methods = {
@@ -80,15 +91,16 @@ const methods = {
     protocolVersion: 1,
     agentCapabilities: { loadSession: canReopen, sessionCapabilities: { close: {} } },
   }),
-  "session/new": () => {
+  "session/new": ({ mcpServers }) => {
+    register(mcpServers);
     if (process.argv.includes("--no-session")) throw new Error("no model is set");
     if (process.argv.includes("--refuse-second-session") && (sessions += 1) > 1) throw new Error("it has a session");
     const sessionId = process.argv.includes("--one-session") ? "only" : randomUUID();
     rmSync(`session-${sessionId}`, { force: true });
     return { sessionId };
   },
-  "session/load": () => ({}),
-  "session/close": ({ sessionId }) => (log("closed.jsonl", sessionId), {}),
+  "session/load": ({ mcpServers }) => (register(mcpServers), {}),
+  "session/close": ({ sessionId }) => (prompted.has(sessionId) && log("closed.jsonl", sessionId), {}),
   "session/cancel": ({ sessionId }) => cancelled.add(sessionId),
   "session/prompt": prompt,
 };

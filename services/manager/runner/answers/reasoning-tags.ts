@@ -20,6 +20,14 @@ const TAGS: readonly (readonly [opening: string, closing: string])[] = [
 export const OPENING_TAG = TAGS.map(([opening]) => opening).join("|");
 export const CLOSING_TAG = TAGS.map(([, closing]) => closing).join("|");
 
+/** The starts of the opening tags that are not one pair of angle brackets. */
+const LONG_OPENINGS = ["[think]", "◁think▷", "<|channel>thought", "<|channel|>analysis", "<|start|>assistant<|channel|>analysis"];
+const UNFINISHED_TAG = /^<[^<>\n]{0,240}$/;
+
+/** Whether more characters could make `text` an opening tag. */
+export const mayBecomeOpeningTag = (text: string): boolean =>
+  UNFINISHED_TAG.test(text) || LONG_OPENINGS.some((tag) => tag.startsWith(text.toLowerCase()));
+
 /** `<think>` and `</THINK>` have the same name. Some models nest blocks of different names. */
 const nameOf = (tag: string): string => /^<\/?([a-z:]+)[ >]/i.exec(tag)?.[1]?.toLowerCase() ?? "";
 

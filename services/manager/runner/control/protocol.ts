@@ -178,6 +178,7 @@ export type AttachedFile = {
   readonly path: string;
   readonly imageType?: string | undefined;
   readonly text?: string | undefined;
+  readonly whyNoText?: string | undefined;
 };
 
 /** A workflow's `turn`, or with `schema` its `ask`. */

@@ -23,6 +23,9 @@ export const THREAD_LIMITS = {
   remembered: 1000,
 } as const;
 
+/** Names a conversation that is opened only to find out whether the program can. */
+export const SPARE_THREAD = "spare";
+
 const MAX_SENT_MESSAGES = 512;
 const MAX_THREADS_OF_RUN = 512;
 /** A server is built for several requests at once. */

@@ -1,8 +1,8 @@
 /** Shows the files of a workflow turn to the agent. They are copied outside its worktree, so they are never committed. */
 import { readFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
+import { TextDecoder, getBOMEncoding } from "@exodus/bytes/encoding.js";
 import { keepEnd } from "../../../../shared/core/contract/shorten.ts";
-import { decodeText } from "../../../../shared/core/text-file.ts";
 import type { RunnerContext } from "../context.ts";
 import type { AttachedFile, WorkflowTurn } from "../control/protocol.ts";
 import { readableDirectory, replaceFile } from "../files.ts";
@@ -12,6 +12,7 @@ import type { CallFacts } from "../permissions/tool-call.ts";
 type Place = Pick<RunnerContext, "dir" | "launch">;
 
 const PREFIX = "attached-";
+const CHARSET = /;\s*charset\s*=\s*"?([\w.:-]{1,40})/i;
 const MAX_TEXT_LENGTH = 20_000;
 /** Anthropic's API refuses an image of more than 5 MB as base64. */
 const MAX_IMAGE_BYTES = 3.5 * 2 ** 20;
@@ -35,26 +36,28 @@ export function attachFiles({ dir, launch }: Place, { files = [] }: WorkflowTurn
 export const attachedName = (id: string, name: string): string =>
   `${PREFIX}${id.slice(0, 12)}-${name.replace(/[^\w.-]+/g, "_").slice(-100)}`;
 
-export function describeFile(name: string, path: string, bytes: Buffer): AttachedFile {
+/** `mediaType` is what the sender has declared. */
+export function describeFile(name: string, path: string, bytes: Buffer, mediaType = ""): AttachedFile {
   const start = bytes.toString("hex", 0, 12);
   const [imageType] = Object.entries(IMAGE_SIGNATURES).find(([, signature]) => signature.test(start)) ?? [];
-  if (imageType === undefined) return { name, path, text: textOf(bytes) };
+  if (imageType === undefined) return { name, path, ...textOf(bytes, mediaType) };
   return bytes.length > MAX_IMAGE_BYTES ? { name, path } : { name, path, imageType };
 }
 
 /** Some programs cannot read outside their directory, so the prompt has the end of a log, where its error usually is. */
-function textOf(bytes: Buffer): string | undefined {
+function textOf(bytes: Buffer, mediaType: string): Pick<AttachedFile, "text" | "whyNoText"> {
+  const declared = CHARSET.exec(mediaType)?.[1];
   let text: string;
   try {
-    text = decodeText(bytes, "the file");
+    text = new TextDecoder(getBOMEncoding(bytes) ?? declared ?? "utf-8", { fatal: true }).decode(bytes);
   } catch {
-    // A log can mix encodings.
-    text = bytes.toString();
+    if (declared !== undefined) return { whyNoText: `it cannot be read in its declared encoding, ${declared}` };
+    return bytes.includes(0) ? {} : { whyNoText: "it is not UTF-8 text, and its sender has declared no other encoding" };
   }
-  if (text.includes("\0")) return undefined;
+  if (text.includes("\0")) return {};
   const omitted = text.length - MAX_TEXT_LENGTH;
-  if (omitted <= 0) return text;
-  return `[The first ${omitted} characters are only in the file.]\n${keepEnd(text, MAX_TEXT_LENGTH)}`;
+  if (omitted <= 0) return { text };
+  return { text: `[The first ${omitted} characters are only in the file.]\n${keepEnd(text, MAX_TEXT_LENGTH)}` };
 }
 
 export function readsAttachedFiles({ dir, launch }: Place, { kind, paths, hidesPaths }: CallFacts): boolean {

@@ -1,6 +1,7 @@
 /** What the turns of an ACP, A2A or terminal agent depend on. */
 import type { SenderFilter } from "../../../../shared/messaging/contract/accept-from.ts";
 import type { Session } from "../../../../shared/sdk/session/types.ts";
+import type { ReasoningStreams } from "../answers/without-reasoning.ts";
 import type { RunnerContext } from "../context.ts";
 import type { Exchanges } from "../peers/exchanges.ts";
 import type { Parents } from "../peers/parents.ts";
@@ -19,6 +20,7 @@ export type TurnContext = RunnerContext & {
   readonly permissions: Permissions;
   readonly workflows: WorkflowTurns;
   readonly parents: Parents;
+  readonly streams: ReasoningStreams;
   readonly exchanges: Exchanges;
   /**
    * Questions that the agent is sending to others. A quick reply can arrive before its question is recorded, so the

@@ -1,6 +1,7 @@
 /** Keeps track of which conversations are busy, and of whether another turn can run beside the others. */
 import { hasThreads } from "../../../../shared/agents/files/persona.ts";
 import type { AgentActivity } from "../../../../shared/agents/contract/activity.ts";
+import { withoutReasoning } from "../answers/without-reasoning.ts";
 import type { Driver, HeldConversation } from "../drivers/driver.ts";
 import { isPost } from "./queue.ts";
 import type { Input } from "../store.ts";
@@ -121,7 +122,10 @@ export class RunningTurns {
   /** Follows what a conversation does between its turns. This may report a change before it returns. */
   watchBackground(driver: Driver, thread?: Thread): void {
     driver.onBackground?.({
-      text: (text) => this.#followUps.get(driver)?.(text),
+      text: (text) => {
+        const answer = withoutReasoning(text, false);
+        if (answer !== "") this.#followUps.get(driver)?.(answer);
+      },
       busy: (isBusy) => {
         if (isBusy) this.#inBackground.set(thread, driver);
         else this.#inBackground.delete(thread);

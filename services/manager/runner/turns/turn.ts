@@ -8,6 +8,7 @@ import type { AgentQuestion } from "../../../../shared/agents/contract/questions
 import { TurnWarning } from "../../../../shared/agents/contract/turn-warnings.ts";
 import { ErrorCode, notExecuted, toCotalError } from "../../../../shared/core/contract/errors.ts";
 import { withQuestions } from "../answers/questions.ts";
+import { withoutReasoning } from "../answers/without-reasoning.ts";
 import type { Driver, PromptResult, TurnError } from "../drivers/driver.ts";
 import { tagOf, tagsOfInput, tagsOfRequest } from "../erase/selection.ts";
 import { noteConversation } from "../inbox/threads.ts";
@@ -184,7 +185,7 @@ export class Turn {
   }
 
   async #prompt(): Promise<PromptResult> {
-    const { transcript, permissions } = this.#context;
+    const { transcript, permissions, streams } = this.#context;
     const text = promptOf(
       this.#context,
       this,
@@ -192,7 +193,12 @@ export class Turn {
       this.#earlierFailures !== undefined,
     );
     this.#phase = "prompting";
-    const result = this.#driver.prompt(text, plainMessageOf(this), this.work.listener);
+    const { listener, awaited } = this.work;
+    const result = this.#driver
+      .prompt(text, plainMessageOf(this), listener && streams.filter(listener))
+      .then((end) =>
+        end.ended === "normally" ? { ...end, text: withoutReasoning(end.text, awaited?.schema !== undefined) } : end,
+      );
     for (const { message } of this.inputs) for (const entry of entriesOf(message)) transcript.add("prompt", entry);
 
     const stopWatching = watchTurn(this.#context, this.#driver, this, () => this.#phase === "prompting");

@@ -4,7 +4,7 @@ import { mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterAll, expect, test } from "vitest";
-import { attachFiles, readsAttachedFiles } from "../../../../services/manager/runner/prompts/attached-files.ts";
+import { attachFiles, describeFile, readsAttachedFiles } from "../../../../services/manager/runner/prompts/attached-files.ts";
 import { UPLOADS, openStaging } from "../../../../services/manager/transfers/staging.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "cotal-files-"));
@@ -29,12 +29,24 @@ test.each([
   ["a large image", Buffer.concat([PNG], 4 * 2 ** 20), {}],
   ["other binary data", Buffer.from([1, 2, 3, 0]), {}],
   ["a UTF-16 log", Buffer.from("\uFEFFfailed é", "utf16le"), { text: "failed é" }],
-  ["a Latin-1 log", Buffer.from("failed é", "latin1"), { text: "failed \uFFFD" }],
+  ["a Latin-1 log", Buffer.from("failed é", "latin1"), { whyNoText: expect.stringContaining("not UTF-8") }],
   ["a long log", Buffer.from(`${"x".repeat(20_000)}end`), { text: expect.stringMatching(/first 3 char.*\nx+end$/) }],
 ])("%s is copied whole, and described by its content", (_title, bytes, shown) => {
   const { path, ...rest } = attach(bytes, "../../a.png");
   expect(rest).toEqual({ name: "../../a.png", ...shown });
   expect([dirname(path), readFileSync(path).equals(bytes)]).toEqual([dir, true]);
+});
+
+test.each([
+  ["text/csv; charset=windows-1252", "4dfc6c6c65722c80", { text: "Müller,€" }],
+  ['text/csv;Charset="Shift_JIS"', "93fa967b", { text: "日本" }],
+  ["text/csv; charset=utf-16le", "4d00fc00", { text: "Mü" }],
+  ["text/csv; charset=windows-1252", "efbbbf4dc3bc", { text: "Mü" }],
+  ["text/csv; charset=utf-8", "4dfc6c", { whyNoText: expect.stringContaining("declared encoding, utf-8") }],
+  ["text/csv; charset=klingon", "4d", { whyNoText: expect.stringContaining("declared encoding, klingon") }],
+  ["text/csv", "4dfc6c", { whyNoText: expect.stringContaining("not UTF-8") }],
+])("a file of the type %s with the bytes %s is decoded only as declared", (mediaType, hex, shown) => {
+  expect(describeFile("a", "/a", Buffer.from(hex, "hex"), mediaType)).toEqual({ name: "a", path: "/a", ...shown });
 });
 
 test("only reading an attached file needs no approval", () => {

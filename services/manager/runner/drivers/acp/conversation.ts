@@ -3,6 +3,7 @@
  *
  * Invariant: a conversation gets no prompt before its mode is set, whether it is new or reopened.
  */
+import { randomBytes } from "node:crypto";
 import {
   type ClientContext,
   type NewSessionRequest,
@@ -17,7 +18,7 @@ import { cannotAskWarning } from "../../../../../shared/agents/programs/presets.
 import { mustAsk, at } from "../../../../../shared/agents/programs/presets/preset.ts";
 import { promptFormatOf } from "../../prompts/prompts.ts";
 import type { ConversationState, Store } from "../../store.ts";
-import { sharesToolServer, usesMainConversation } from "../../inbox/threads.ts";
+import { SPARE_THREAD, sharesToolServer, usesMainConversation } from "../../inbox/threads.ts";
 import type { UsageMeter } from "./usage.ts";
 import { explainError } from "../vendors.ts";
 import { sandboxOf } from "../../../../../shared/agents/sandbox/settings.ts";
@@ -34,13 +35,13 @@ export type Conversations = {
   readonly offersReopening: boolean;
   /** Reopens the conversation if possible, and otherwise starts one. Returns its session id. */
   readonly open: (memory: ConversationState, sessionId?: string, thread?: string) => Promise<string>;
+  /** From now on, Cotal's MCP server has a new name whenever a thread's conversation is opened. */
+  readonly useUniqueServerNames: () => void;
   /** Frees what the agent program holds for a conversation. Never rejects. */
   readonly close: (sessionId: string) => Promise<void>;
   /** Call when the agent reports a change of mode. Returns it to the mode in which it asks. */
   readonly keepAsking: (sessionId: string, mode: string) => Promise<void>;
 };
-
-const SPARE_THREAD = "spare";
 
 type Opened = Omit<NewSessionResponse, "sessionId">;
 
@@ -52,17 +53,26 @@ export function storedConversation({ launch, command }: RunnerContext, { state }
   return state.conversation?.preset === command.preset ? state.conversation.sessionId : undefined;
 }
 
-/** Whether a program opens a second conversation beside the one with this id. The vendors' programs are known to. */
+/**
+ * Whether a program opens a second conversation beside the one with this id. The vendors' programs are known to. ACP does not
+ * say whether the name of an MCP server belongs to one session, and programs such as fast-agent refuse other settings for it.
+ */
 export async function hasSeveralConversations(
   { command, transcript }: RunnerContext,
   conversations: Conversations,
   sessionId: string,
 ): Promise<boolean> {
   if (command.preset !== "acp") return true;
-  const second = await conversations.open({}, undefined, SPARE_THREAD).catch((error: unknown) => {
-    transcript.add("runner", `Cannot open a second conversation: ${explainError(error).message}`);
-    return sessionId;
-  });
+  const open = (): Promise<string> => conversations.open({}, undefined, SPARE_THREAD);
+  const second = await open()
+    .catch(() => {
+      conversations.useUniqueServerNames();
+      return open();
+    })
+    .catch((error: unknown) => {
+      transcript.add("runner", `Cannot open a second conversation: ${explainError(error).message}`);
+      return sessionId;
+    });
   if (second !== sessionId) await conversations.close(second);
   return second !== sessionId;
 }
@@ -95,8 +105,15 @@ export async function initialize(
   const systemPrompt: Pick<NewSessionRequest, "systemPrompt"> =
     text === "" ? {} : { systemPrompt: { mode: "append", content: [{ type: "text", text }] } };
   let canReopen = Boolean(resume) || agentCapabilities?.loadSession === true;
+  let hasUniqueNames = false;
+  // A reopened conversation needs a new name too, or the program keeps the connection that has been closed.
+  const serverName = (thread: string | undefined): string =>
+    hasUniqueNames && thread !== undefined
+      ? `cotal_${randomBytes(4).toString("hex")}`
+      : (command.env["COTAL_MCP_NAME"] ?? "cotal");
   return {
     takesSystemPrompt,
+    useUniqueServerNames: () => void (hasUniqueNames = true),
     offersReopening: canReopen,
     canReopen: () => canReopen,
     canSteer: at(meta, "steering", "supported") === true,
@@ -111,7 +128,7 @@ export async function initialize(
         cwd: launch.cwd,
         ...systemPrompt,
         mcpServers: [
-          { name: command.env["COTAL_MCP_NAME"] ?? "cotal", env: [], ...command.mcp, args: toolArgs },
+          { name: serverName(thread), env: [], ...command.mcp, args: toolArgs },
           ...(command.servers ?? []).map(({ name, command: file, args }) => ({ name, command: file, args, env: [] })),
         ],
         _meta: preset.sessionMeta?.({ ...launch, env: command.env }) ?? {},

@@ -18,7 +18,7 @@ import { hasSwitched, readHistory, takeOver } from "../../resume.ts";
 import { outputRecorder } from "../../transcript.ts";
 import { baseInstructions, projectInstructions } from "../../prompts/prompts.ts";
 import type { Store } from "../../store.ts";
-import { threadOf } from "../../inbox/threads.ts";
+import { SPARE_THREAD, threadOf } from "../../inbox/threads.ts";
 import { expandsOf } from "../../prompts/prompt-format.ts";
 import { hasSeveralConversations, initialize, storedConversation } from "./conversation.ts";
 import { questionsInForm } from "./elicitation.ts";
@@ -107,6 +107,7 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
     hasThreads(launch.persona) &&
     !isReopenedReservation &&
     (await hasSeveralConversations(context, conversations, first));
+  if (isApart) hooks.onThreadClosed(SPARE_THREAD);
   // Only now, because if this program had not started, the agent would return to the last one and its conversation.
   if (hasSwitched(launch, store)) takeOver(context, store);
   // `passes` lists what the preset already gives to the program outside ACP.
@@ -120,7 +121,7 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
     return isResumers || !hasThreads(launch.persona) ? history : "";
   };
 
-  const program = { context, store, agent, conversations, usage, instructions, historyOf, permit, readable, explain };
+  const program = { context, store, agent, conversations, usage, usageStyle: { isPerTurn: false }, instructions, historyOf, permit, readable, explain };
   const main = driveConversation(program, { memory: store.state, first: async () => first, open });
   const threads = new ThreadConversations(program, first, hooks.onThreadClosed);
   conversationOf = (sessionId) => threads.withSession(sessionId) ?? main;

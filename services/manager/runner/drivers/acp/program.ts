@@ -3,6 +3,7 @@ import type { ClientContext, ToolCallUpdate } from "@agentclientprotocol/sdk";
 import type { RunnerContext } from "../../context.ts";
 import type { Store } from "../../store.ts";
 import type { Conversations } from "./conversation.ts";
+import type { UsageStyle } from "./running-total.ts";
 import type { UsageMeter } from "./usage.ts";
 import type { Decision } from "../driver.ts";
 import type { SuppliedText } from "../supplied-text.ts";
@@ -14,6 +15,7 @@ export type AcpProgram = {
   readonly agent: ClientContext;
   readonly conversations: Conversations;
   readonly usage: UsageMeter;
+  readonly usageStyle: UsageStyle;
   /** What a conversation's first prompt starts with. */
   readonly instructions: string;
   /** What follows them, if that conversation continues the work of another agent or program. */

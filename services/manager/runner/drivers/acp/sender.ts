@@ -13,6 +13,7 @@ import { expandsOf } from "../../prompts/prompt-format.ts";
 import type { TurnImages } from "./images.ts";
 import type { AcpProgram } from "./program.ts";
 import type { Attempt } from "./recovery.ts";
+import { RunningTotal } from "./running-total.ts";
 import { type Prompted, steerPrompt } from "./steering.ts";
 import { type Collected, collectUpdates } from "./updates.ts";
 import type { OutputListener, Steered } from "../driver.ts";
@@ -28,6 +29,7 @@ export class PromptSender {
   readonly #program: AcpProgram;
   readonly #memory: ConversationState;
   readonly #images: TurnImages;
+  readonly #total: RunningTotal;
   #settings: TurnSettings = {};
   #isCancelled = false;
   #hasWorked = false;
@@ -39,6 +41,7 @@ export class PromptSender {
     this.#program = program;
     this.#memory = memory;
     this.#images = images;
+    this.#total = new RunningTotal(program.usageStyle, memory);
   }
 
   /** The prompt that was sent last. Undefined while a session is being opened, when updates only replay it. */
@@ -176,7 +179,12 @@ export class PromptSender {
 
   #countTokens(sessionId: string, response: PromptResponse, collected: Collected): number | undefined {
     const { context, usage } = this.#program;
-    const reported = tokensOf(response) ?? collected.tokens;
+    const own = tokensOf(response);
+    const mayBeTotal = context.command.preset === "acp" && own !== undefined && own === response.usage?.totalTokens;
+    const reported =
+      mayBeTotal && response.usage
+        ? this.#total.tokensOf(sessionId, response.usage, response.stopReason === "end_turn")
+        : (own ?? collected.tokens);
     const withThoughts = reported && reported + uncountedThoughts(context.command.preset, response);
     return usage.endPrompt(sessionId, withThoughts);
   }

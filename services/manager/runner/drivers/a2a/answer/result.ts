@@ -4,6 +4,7 @@ import { type AgentQuestion, QUESTION_LIMITS } from "../../../../../../shared/ag
 import type { Json } from "../../../../../../shared/core/contract/canonical.ts";
 import { keepEnd } from "../../../../../../shared/core/contract/shorten.ts";
 import { text as textPart } from "../../../../../../shared/messaging/contract/parts.ts";
+import { withoutReasoning } from "../../../answers/without-reasoning.ts";
 import { isTooLong } from "../../../long-text.ts";
 import type { OutputListener, PlainMessage } from "../../driver.ts";
 import { questionFor } from "../confirmations.ts";
@@ -32,7 +33,7 @@ const NOTHING_NEW = "The agent ended its task without a further answer.";
 export function assertNotFailed({ view }: RemoteTask): void {
   const failure = FAILURES[view.state];
   if (failure === undefined) return;
-  const remark = textIn(view.statusParts);
+  const remark = remarkIn(view.statusParts);
   throw new Error(remark === "" ? failure : `${failure}: ${remark}`);
 }
 
@@ -46,7 +47,7 @@ export async function resultOf(
   if (unreadInAnswer !== undefined)
     throw new Error(`its answer has a part that Cotal cannot read: ${unreadInAnswer.shape}; ${PARTS_ADVICE}`);
   if (interruption?.kind === "question" && interruption.text) return questionResult(interruption.text, []);
-  const answer = view.answer.groups;
+  const answer = view.answer.groups.map((group) => partsWithoutReasoning(group, hasSchema));
   const parts = answer.flat();
   const { delivered, remarks } = await deliverFiles(connection, parts, listener?.file, signal);
   const setValue = hasSchema || view.needsInput ? undefined : listener?.value;
@@ -63,12 +64,24 @@ export async function resultOf(
 
   const confirmations = interruption?.kind === "confirmation" ? interruption.calls : [];
   const { text: remark, choices } =
-    confirmations.length > 0 ? questionFor(confirmations) : { text: textIn(view.statusParts), choices: [] };
+    confirmations.length > 0 ? questionFor(confirmations) : { text: remarkIn(view.statusParts), choices: [] };
   if (confirmations.length > 0 && remark.length >= QUESTION_LIMITS.text)
     throw new Error("its tool call is too long to show to the sender for confirmation");
   const asked = (text.includes(remark.trim()) ? text : `${text}\n\n${remark}`.trim()) || "The agent needs more input.";
   if (confirmations.length === 0) setParts?.(withFlattenedText(listed, asked));
   return questionResult(asked, choices);
+}
+
+const remarkIn = (parts: readonly Part[] | undefined): string => withoutReasoning(textIn(parts), false);
+
+/** If the parts' text starts with reasoning, their first text part gets the rest. */
+function partsWithoutReasoning(parts: readonly Part[], hasSchema: boolean): readonly Part[] {
+  const value = withoutReasoning(textIn(parts), hasSchema);
+  if (value === textIn(parts)) return parts;
+  const first = parts.find(({ content }) => content?.$case === "text");
+  return parts
+    .filter((part) => part === first || part.content?.$case !== "text")
+    .map((part) => (part === first ? { ...part, content: { $case: "text", value } } : part));
 }
 
 const questionResult = (text: string, choices: AgentQuestion["choices"]): TaskResult => ({
