@@ -163,7 +163,8 @@ export function describeBehaviours(preset: PresetName, more?: (agents: () => Rea
     if (preset === "claude" || preset === "codex") {
       row("a person's message joins the running turn, and gets its answer", async (agent) => {
         const person = await agents.person();
-        const result = agent.work({ shell: "touch steered" }, { say: "As planned" });
+        const prompt = agents.machine.model.script({ shell: "touch steered" }, { say: "As planned" });
+        const result = agent.runner.call("turn", { id: "steered", from: person.me.id, prompt });
         await statusOf(agent).toMatchObject({ state: "waiting" });
         const { turns, permissions } = agent.runner.status();
         const { id } = await person.dm(agent.id, agents.machine.model.script({ say: "As corrected" }));

@@ -54,8 +54,7 @@ async function forgetSequence(id: string): Promise<void> {
   });
 }
 
-const spawnLead = (...flags: string[]) =>
-  spawn([...TEAM_AGENT, ...flags], "agent: acp", "maxConcurrentTurns: 8");
+const spawnLead = (...flags: string[]) => spawn([...TEAM_AGENT, ...flags], "agent: acp", "maxConcurrentTurns: 8");
 
 /** Its handler logs the text, and never returns. */
 async function spawnLoggingProgram(...fields: string[]): Promise<string> {

@@ -51,7 +51,8 @@ export function handoverText(dir: string, handover: Handover, thread = ""): stri
   if (handover.kind === "fallback")
     return historyOf(dir, HANDOVER, MAX_HISTORY_LENGTH, (entry) => isForHandover(entry) && entry.thread === thread);
   // What the model wrote in a shared conversation can quote other senders.
-  const isOwnPrompt = ({ kind, tags = [] }: TranscriptEntry): boolean => kind === "prompt" && tags.includes(handover.tag);
+  const isOwnPrompt = ({ kind, tags = [] }: TranscriptEntry): boolean =>
+    kind === "prompt" && tags.includes(handover.tag);
   return historyOf(dir, UNSHARED, MAX_HISTORY_LENGTH, isOwnPrompt);
 }
 
@@ -72,7 +73,12 @@ export function takeOver({ dir, launch, transcript }: RunnerContext, store: Stor
   store.save();
 }
 
-function historyOf(dir: string, introduction: string, maxLength: number, isShown: (entry: TranscriptEntry) => boolean): string {
+function historyOf(
+  dir: string,
+  introduction: string,
+  maxLength: number,
+  isShown: (entry: TranscriptEntry) => boolean,
+): string {
   let length = 0;
   const all = readTranscript(dir, { limit: Infinity })
     .filter(isShown)

@@ -127,7 +127,11 @@ export function completePersona(draft: PersonaDraft, yaml: YamlFile, path: Field
   }
   if ((draft.maxConcurrentTurns ?? 1) > 1 && !hasThreads(draft)) {
     const problem = "one conversation has one turn at a time";
-    throw yaml.error([...path, "maxConcurrentTurns"], problem, "remove this field, or use an ACP agent without conversations: shared");
+    throw yaml.error(
+      [...path, "maxConcurrentTurns"],
+      problem,
+      "remove this field, or use an ACP agent without conversations: shared",
+    );
   }
   if (draft.stopWhenIdle !== undefined && workerEndpointsOf(draft.capabilities).length === 0) {
     throw yaml.error(

@@ -267,7 +267,9 @@ test("reasoning at the start of a text is in neither the answer, its parts nor a
     ],
     asking: [statusUpdate("t", "INPUT_REQUIRED", [{ text: "<think>Fraud?</think>Which order?" }])],
   };
-  const { ask } = await start(cardOf(true), ({ text, emit }) => emit({ task: taskOf("t", "SUBMITTED") }, ...scripts[text]));
+  const { ask } = await start(cardOf(true), ({ text, emit }) =>
+    emit({ task: taskOf("t", "SUBMITTED") }, ...scripts[text]),
+  );
   const answer = await ask("answer");
   expect(answer.text).toContain(ANSWER);
   expect(JSON.stringify(answer)).not.toContain("Fraud");

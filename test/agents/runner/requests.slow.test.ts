@@ -135,7 +135,11 @@ describe("with a default persona, no sender gets another's text", () => {
     const { agent, ann, ask, restart } = await start();
     const [bob, run] = [await sender(), await sender()];
     const turn = async (id: string) => (await agent.runner.call("turn", { id, from: run.me.id, prompt: id })).note;
-    expect([await tell(ann, agent, "a1"), await tell(bob, agent, "b1"), await turn("t1")]).toEqual(["a1;", "b1;", "t1;"]);
+    expect([await tell(ann, agent, "a1"), await tell(bob, agent, "b1"), await turn("t1")]).toEqual([
+      "a1;",
+      "b1;",
+      "t1;",
+    ]);
     await restart();
     expect([await tell(ann, agent, "a2"), await turn("t2")]).toEqual(["a1;a2;", "t1;t2;"]);
     expect([(await ask("a3")).text, (await ask("b2", {}, bob)).text]).toEqual(["a3;", "b2;"]);

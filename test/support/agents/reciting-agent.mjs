@@ -2,6 +2,7 @@
  * An ACP agent that stands for a model without tools. A message's text is a JSON array of replies, and each attempt gets
  * the next one. It logs each message and the `_meta` of its prompt to `prompts.jsonl`.
  */
+import { randomUUID } from "node:crypto";
 import { appendFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 
@@ -10,7 +11,7 @@ const send = (message) => console.log(JSON.stringify({ jsonrpc: "2.0", ...messag
 
 const methods = {
   initialize: () => ({ protocolVersion: 1 }),
-  "session/new": () => ({ sessionId: "only" }),
+  "session/new": () => ({ sessionId: randomUUID() }),
   "session/prompt": ({ sessionId, prompt, _meta: meta }) => {
     const message = JSON.parse(prompt.at(-1).text.split("\n").at(-1));
     appendFileSync("prompts.jsonl", `${JSON.stringify({ ...message, meta })}\n`);

@@ -21,7 +21,13 @@ export const OPENING_TAG = TAGS.map(([opening]) => opening).join("|");
 export const CLOSING_TAG = TAGS.map(([, closing]) => closing).join("|");
 
 /** The starts of the opening tags that are not one pair of angle brackets. */
-const LONG_OPENINGS = ["[think]", "◁think▷", "<|channel>thought", "<|channel|>analysis", "<|start|>assistant<|channel|>analysis"];
+const LONG_OPENINGS = [
+  "[think]",
+  "◁think▷",
+  "<|channel>thought",
+  "<|channel|>analysis",
+  "<|start|>assistant<|channel|>analysis",
+];
 const UNFINISHED_TAG = /^<[^<>\n]{0,240}$/;
 
 /** Whether more characters could make `text` an opening tag. */

@@ -6,7 +6,11 @@ import { handoverText } from "../resume.ts";
 import type { Request, Store } from "../store.ts";
 import { recallThread, threadKeyOf, threadOfChannel, usesMainConversation } from "./threads.ts";
 
-type StoredWork = { readonly from: string; readonly request?: Request | undefined; readonly thread?: string | undefined };
+type StoredWork = {
+  readonly from: string;
+  readonly request?: Request | undefined;
+  readonly thread?: string | undefined;
+};
 
 /** The first request of a thread names its conversation. A stored follow-up starts a new one. */
 function ownThread({ from, request }: StoredWork): string {

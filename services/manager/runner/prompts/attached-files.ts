@@ -52,7 +52,9 @@ function textOf(bytes: Buffer, mediaType: string): Pick<AttachedFile, "text" | "
     text = new TextDecoder(getBOMEncoding(bytes) ?? declared ?? "utf-8", { fatal: true }).decode(bytes);
   } catch {
     if (declared !== undefined) return { whyNoText: `it cannot be read in its declared encoding, ${declared}` };
-    return bytes.includes(0) ? {} : { whyNoText: "it is not UTF-8 text, and its sender has declared no other encoding" };
+    return bytes.includes(0)
+      ? {}
+      : { whyNoText: "it is not UTF-8 text, and its sender has declared no other encoding" };
   }
   if (text.includes("\0")) return {};
   const omitted = text.length - MAX_TEXT_LENGTH;

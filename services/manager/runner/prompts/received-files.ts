@@ -43,7 +43,11 @@ export async function downloadFiles(
     rmSync(join(directory, fileName), { force: true });
     const path = await saveFile(session, { ...part, name: fileName }, directory, { signal });
     const name = keepStart(part.name, MAX_NAME_LENGTH);
-    files.push(lstatSync(path).size > MAX_SHOWN_BYTES ? { name, path } : describeFile(name, path, readFileSync(path), part.mediaType));
+    files.push(
+      lstatSync(path).size > MAX_SHOWN_BYTES
+        ? { name, path }
+        : describeFile(name, path, readFileSync(path), part.mediaType),
+    );
     restrict(path, launch.user, 0o600);
   }
   return files;

@@ -4,7 +4,11 @@ import { mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterAll, expect, test } from "vitest";
-import { attachFiles, describeFile, readsAttachedFiles } from "../../../../services/manager/runner/prompts/attached-files.ts";
+import {
+  attachFiles,
+  describeFile,
+  readsAttachedFiles,
+} from "../../../../services/manager/runner/prompts/attached-files.ts";
 import { UPLOADS, openStaging } from "../../../../services/manager/transfers/staging.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "cotal-files-"));

@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { onTestFinished, vi } from "vitest";
+import { ReasoningStreams } from "../../../../services/manager/runner/answers/without-reasoning.ts";
 import { DEFAULT_TIMINGS } from "../../../../services/manager/runner/control/protocol.ts";
 import { admit } from "../../../../services/manager/runner/inbox/intake.ts";
 import { createExchanges } from "../../../../services/manager/runner/peers/exchanges.ts";
@@ -53,7 +54,7 @@ export function startFakeAgent(dir = newDirectory()) {
   };
   const transcript = { add: ignore, beginTurn: () => ignore, ofThread: () => transcript };
   const stopping = new AbortController();
-  const launch = { persona: {}, cwd: dir };
+  const launch = { persona: { conversations: "shared" }, cwd: dir };
   const store = openStore(dir);
   const queue = new InputQueue(store);
   const parents = new Parents({ transcript, session, store, queue });
@@ -75,6 +76,7 @@ export function startFakeAgent(dir = newDirectory()) {
     permissions: { withdrawAll: ignore },
     workflows: createWorkflowTurns({ dir, launch }, store, queue, parents),
     exchanges: createExchanges(store, DEFAULT_TIMINGS.holdMs),
+    streams: new ReasoningStreams(),
     sending: new Set(),
   };
   for (const input of store.state.unread) queue.add(input);

@@ -18,7 +18,7 @@ function setUp() {
     writeFileSync(join(cwd, name), text);
     return join(cwd, name);
   };
-  const persona = { name: "coder", permissions: "deny" };
+  const persona = { name: "coder", permissions: "deny", conversations: "shared" };
   return { cwd, write, persona, file: write("adapter", ""), env: { HOME: cwd, PATH: cwd } };
 }
 
@@ -42,7 +42,7 @@ test("Qwen Code keeps the rules of the machine's system settings", () => {
 
 function setUpThreads(permissions = "deny") {
   const setup = setUp();
-  return { ...setup, persona: { ...setup.persona, permissions } };
+  return { ...setup, persona: { ...setup.persona, permissions, conversations: undefined } };
 }
 
 test.each(["claude", "codex", "gemini", "qwen"])("%s keeps its memory if the agent has one conversation", (name) => {
@@ -111,7 +111,7 @@ test("a per-thread Gemini CLI warns of what its policy cannot prevent", () => {
     expect.stringContaining("shop/memory/MEMORY.md"),
     expect.stringContaining("experimental.autoMemory"),
   ]);
-  expect(geminiThreadWarnings({ ...setup, persona: { name: "coder" } }, system)).toEqual([]);
+  expect(geminiThreadWarnings({ ...setup, persona: { conversations: "shared" } }, system)).toEqual([]);
 });
 
 test("a per-thread Gemini CLI with permissions: allow keeps the user's admin policies", () => {

@@ -121,7 +121,19 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
     return isResumers || !hasThreads(launch.persona) ? history : "";
   };
 
-  const program = { context, store, agent, conversations, usage, usageStyle: { isPerTurn: false }, instructions, historyOf, permit, readable, explain };
+  const program = {
+    context,
+    store,
+    agent,
+    conversations,
+    usage,
+    usageStyle: { isPerTurn: false },
+    instructions,
+    historyOf,
+    permit,
+    readable,
+    explain,
+  };
   const main = driveConversation(program, { memory: store.state, first: async () => first, open });
   const threads = new ThreadConversations(program, first, hooks.onThreadClosed);
   conversationOf = (sessionId) => threads.withSession(sessionId) ?? main;
