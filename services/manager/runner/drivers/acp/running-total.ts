@@ -4,13 +4,15 @@
  * ACP 1 describes a response's `usage` both as the turn's and as the session's total, and programs do either. A total grows
  * with each prompt in every count. So reports are read as totals until one does not, and from then on as each turn's own.
  */
-import type { Usage } from "@agentclientprotocol/sdk";
+import { z } from "zod";
 import type { ConversationState } from "../../store.ts";
 
-const COUNTS = ["totalTokens", "inputTokens", "outputTokens"] as const;
+const Count = z.int().min(0);
+export const Usage = z.object({ totalTokens: Count, inputTokens: Count.catch(0), outputTokens: Count.catch(0) });
+type Usage = z.infer<typeof Usage>;
 
 const hasGrown = (before: Usage, now: Usage): boolean =>
-  COUNTS.every((name) => !(before[name] > 0 && now[name] <= before[name]));
+  Usage.keyof().options.every((name) => before[name] === 0 || now[name] > before[name]);
 
 /** What the program's reports have shown. */
 export type UsageStyle = { isPerTurn: boolean };

@@ -6,6 +6,7 @@
 import { createHash } from "node:crypto";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { PromptResponse, SessionUpdate } from "@agentclientprotocol/sdk";
+import { at } from "../../../../../shared/agents/programs/presets/preset.ts";
 import { type AnswerJsonSchema, JSON_SCHEMA_KEY } from "../../../../../shared/requests/contract/answer-schema.ts";
 import { withoutMentions } from "../../prompts/prompts.ts";
 import type { ConversationState } from "../../store.ts";
@@ -13,7 +14,7 @@ import { expandsOf } from "../../prompts/prompt-format.ts";
 import type { TurnImages } from "./images.ts";
 import type { AcpProgram } from "./program.ts";
 import type { Attempt } from "./recovery.ts";
-import { RunningTotal } from "./running-total.ts";
+import { RunningTotal, Usage } from "./running-total.ts";
 import { type Prompted, steerPrompt } from "./steering.ts";
 import { type Collected, collectUpdates } from "./updates.ts";
 import type { OutputListener, Steered } from "../driver.ts";
@@ -180,10 +181,11 @@ export class PromptSender {
   #countTokens(sessionId: string, response: PromptResponse, collected: Collected): number | undefined {
     const { context, usage } = this.#program;
     const own = tokensOf(response);
-    const mayBeTotal = context.command.preset === "acp" && own !== undefined && own === response.usage?.totalTokens;
+    const counts = context.command.preset === "acp" ? Usage.safeParse(at(response, "usage")).data : undefined;
+    // A larger number is from the counts by model, which only the vendors' programs give, and for each turn.
     const reported =
-      mayBeTotal && response.usage
-        ? this.#total.tokensOf(sessionId, response.usage, response.stopReason === "end_turn")
+      counts !== undefined && counts.totalTokens === own
+        ? this.#total.tokensOf(sessionId, counts, response.stopReason === "end_turn")
         : (own ?? collected.tokens);
     const withThoughts = reported && reported + uncountedThoughts(context.command.preset, response);
     return usage.endPrompt(sessionId, withThoughts);
