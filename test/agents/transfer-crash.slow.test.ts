@@ -85,12 +85,13 @@ test("cotal spawn --resume continues an agent's log and conversation on another 
   );
   expect(next).toMatchObject({ manager: to });
   expect((await collect(space.agents.logs("next"))).map(({ text }) => text).join()).toContain("quince");
-  for (const prompt of ["first", "second"]) await space.agents.turn({ agent: { name: "next" }, prompt });
+  await space.agents.turn({ agent: { name: "next" }, prompt: "from another sender" });
+  for (const text of ["first", "second"]) await admin.dm("next", text);
   const prompts = () =>
     readFileSync(join(space.workspace, "prompts.log"), "utf8")
       .split("\n")
       .filter((line) => line.includes("session/prompt"));
-  await expect.poll(() => prompts().map((line) => line.includes("quince"))).toEqual([true, false]);
+  await expect.poll(() => prompts().map((line) => line.includes("quince"))).toEqual([false, true, false]);
   await expect(space.agents.spawn({ persona: "helper", resume: "0".repeat(64) })).rejects.toThrow(
     "not have the transcript",
   );

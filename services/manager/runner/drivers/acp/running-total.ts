@@ -7,12 +7,13 @@
 import { z } from "zod";
 import type { ConversationState } from "../../store.ts";
 
-const Count = z.int().min(0);
-export const Usage = z.object({ totalTokens: Count, inputTokens: Count.catch(0), outputTokens: Count.catch(0) });
+const Count = z.int().positive();
+/** A report that lacks one of these is the turn's own. */
+export const Usage = z.object({ totalTokens: Count, inputTokens: Count, outputTokens: Count });
 type Usage = z.infer<typeof Usage>;
 
 const hasGrown = (before: Usage, now: Usage): boolean =>
-  Usage.keyof().options.every((name) => before[name] === 0 || now[name] > before[name]);
+  Usage.keyof().options.every((name) => now[name] > before[name]);
 
 /** What the program's reports have shown. */
 export type UsageStyle = { isPerTurn: boolean };
