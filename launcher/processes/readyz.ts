@@ -1,21 +1,18 @@
 /** Queries a local daemon's `/readyz` route. */
-import { get } from "node:http";
 import { z } from "zod";
 import { parseJson } from "../../shared/core/contract/json.ts";
 import { isUnregistered } from "../../shared/daemon/registration-check.ts";
 import { LOOPBACK } from "../../shared/local/state-folder.ts";
+import { fetchText } from "./fetch-text.ts";
 
 const Readyz = z.looseObject({
   checks: z.array(z.looseObject({ name: z.string(), ok: z.boolean(), detail: z.string(), next: z.string() })),
 });
 export type HealthCheck = z.infer<typeof Readyz>["checks"][number];
 
-const TIMEOUT_MS = 2000;
-const MAX_BODY = 1024 * 1024;
-
 /** Returns `undefined` if the daemon gives no valid response. */
 export async function healthChecks(port: number): Promise<readonly HealthCheck[] | undefined> {
-  const text = await fetchReadyz(port);
+  const text = await fetchText(`http://${LOOPBACK}:${port}/readyz`);
   const parsed = Readyz.safeParse(text === undefined ? undefined : parseJson(text));
   return parsed.data?.checks;
 }
@@ -38,19 +35,3 @@ const SPACE_CHECK = /^(?:loop:space:|connection:|claim:|plane:|calls:)([^.]+)/;
 
 /** Undefined for a check of the whole process. */
 export const spaceOfCheck = (name: string): string | undefined => SPACE_CHECK.exec(name)?.[1];
-
-function fetchReadyz(port: number): Promise<string | undefined> {
-  return new Promise((resolve) => {
-    const request = get({ host: LOOPBACK, port, path: "/readyz", timeout: TIMEOUT_MS }, (response) => {
-      let text = "";
-      response.setEncoding("utf8");
-      response.on("data", (chunk: string) => {
-        text = (text + chunk).slice(0, MAX_BODY);
-      });
-      response.once("end", () => resolve(text));
-      response.once("error", () => resolve(undefined));
-    });
-    request.once("timeout", () => request.destroy());
-    request.once("error", () => resolve(undefined));
-  });
-}

@@ -9,6 +9,7 @@ import { existsSync } from "node:fs";
 import { OPTIONAL_DAEMONS, daemonsFor } from "../../shared/identity/keys/daemons.ts";
 import { CotalError, ErrorCode } from "../../shared/core/contract/errors.ts";
 import { sendsNatsGreeting } from "../broker/process.ts";
+import { storageFault } from "../broker/storage-fault.ts";
 import { isLocked } from "./lock.ts";
 import {
   type ChildRecord,
@@ -55,7 +56,7 @@ export async function stackStatus(state: string): Promise<StackStatus> {
   }
   if (!isAlive(record.launcher)) return { kind: "crashed", record, left: liveChildren(record) };
   const daemons = record.daemons ?? daemonsFor(record.auth, OPTIONAL_DAEMONS);
-  const children = await Promise.all(["broker", ...daemons].map((name) => childStatus(record, name)));
+  const children = await Promise.all(["broker", ...daemons].map((name) => childStatus(state, record, name)));
   return { kind: "running", record, children };
 }
 
@@ -72,19 +73,21 @@ async function assertReadable(state: string): Promise<void> {
   );
 }
 
-async function childStatus(record: StackRecord, name: string): Promise<ChildStatus> {
+async function childStatus(state: string, record: StackRecord, name: string): Promise<ChildStatus> {
   const child = record.children.find((candidate) => candidate.name === name);
   if (child === undefined || !isAlive(child.process)) {
     return { name, pid: child?.process.pid ?? 0, restarts: child?.restarts ?? 0, health: "down", failing: [] };
   }
-  const health = name === "broker" ? await brokerHealth(record) : await daemonHealth(record, child);
+  const health = name === "broker" ? await brokerHealth(state, record) : await daemonHealth(record, child);
   return { name, pid: child.process.pid, restarts: child.restarts, ...health };
 }
 
 type ChildHealth = Pick<ChildStatus, "health" | "failing">;
 
-async function brokerHealth(record: StackRecord): Promise<ChildHealth> {
-  return { health: (await sendsNatsGreeting(LOOPBACK, record.port, 2000)) ? "ok" : "silent", failing: [] };
+async function brokerHealth(state: string, record: StackRecord): Promise<ChildHealth> {
+  if (!(await sendsNatsGreeting(LOOPBACK, record.port, 2000))) return { health: "silent", failing: [] };
+  const fault = await storageFault(state);
+  return fault === undefined ? { health: "ok", failing: [] } : { health: "failing", failing: [fault] };
 }
 
 async function daemonHealth(record: StackRecord, child: ChildRecord): Promise<ChildHealth> {

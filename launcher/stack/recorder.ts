@@ -29,6 +29,8 @@ export type Recorder = {
   readonly end: () => void;
 };
 
+const RETRY_MS = 1000;
+
 export function createRecorder(state: string, supervised: readonly Supervised[]): Recorder {
   let record: StackRecord | undefined;
   let written: StackRecord | undefined;
@@ -47,17 +49,27 @@ export function createRecorder(state: string, supervised: readonly Supervised[])
         },
       ];
     });
-  const write = (): void => {
+  const writeOrThrow = (): void => {
     if (record === undefined) return;
     const next = { ...record, children: children() };
     // Each write waits for the disk.
     if (!isDeepStrictEqual(next, written)) writeStackRecord(state, next);
     written = next;
   };
+  let retry: NodeJS.Timeout | undefined;
+  const write = (): void => {
+    clearTimeout(retry);
+    try {
+      writeOrThrow();
+    } catch {
+      // A full disk must not stop the launcher, which has to restart the broker afterwards.
+      retry = setTimeout(write, RETRY_MS).unref();
+    }
+  };
   return {
     begin: (initial) => {
       record = initial;
-      write();
+      writeOrThrow();
     },
     phase: (phase) => {
       if (record !== undefined) record = { ...record, phase };

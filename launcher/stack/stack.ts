@@ -24,6 +24,8 @@ import { storedAuthMode } from "../../shared/identity/keys/space-file.ts";
 import { isBeingRemoved, trustPaths } from "../../shared/identity/keys/folder.ts";
 import { type BrokerBinary, brokerVersion, findBroker } from "../broker/binary.ts";
 import { assertPortFree, launchBroker } from "../broker/process.ts";
+import { restartAfterStorageFault } from "../broker/storage-fault.ts";
+import { forgetBrokerMonitor } from "../../shared/local/broker-monitor.ts";
 import { daemonDrainMs, launchDaemon } from "../processes/daemon-process.ts";
 import type { StackInfo, Report } from "./events.ts";
 import type { Child } from "../processes/child.ts";
@@ -246,9 +248,13 @@ async function bringUp(options: StackOptions, children: Supervised[], recorder: 
   });
 
   await timed("broker", `${binary.from} nats-server ${version}, ${server}`, () =>
-    startChild(BROKER, () =>
-      launchBroker({ ...brokerOptions(state, binary, port), waiting: reportWaiting(report, BROKER) }),
-    ),
+    startChild(BROKER, async () => {
+      forgetBrokerMonitor(state);
+      const waiting = reportWaiting(report, BROKER);
+      const broker = await launchBroker({ ...brokerOptions(state, binary, port), waiting });
+      void restartAfterStorageFault(broker, state, report);
+      return broker;
+    }),
   );
   if (isOpen) {
     // The provisioner records each space's streams there.
