@@ -144,6 +144,7 @@ export const EXAMPLE_HOLDERS: { readonly [Name in BuiltProfile]: ScopeOf<Name> }
     frontAccount: `A${"FRONT".padEnd(55, "FRONT")}`,
   },
   deprovisioner: { ...holder("deprovisioner", "deprovisionerdeprovisioner"), target: alice.holder },
+  "store-cleaner": holder("provisioner", "provisionerprovisionerprov"),
   "history-purger": holder("provisioner", "provisionerprovisionerprov"),
   "state-writer": holder("provisioner", "statestatestatestatestates"),
   "store-upgrader": holder("ledger", "ledgerledgerledgerledgerle"),

@@ -29,6 +29,8 @@ import { authLane } from "./managed/commands.ts";
 import type { ChatDeps } from "./authority/chat/dependencies.ts";
 import { type SweepEvent, createChatSweep, startChatSweep } from "./authority/chat/sweep.ts";
 import { type Claim, type ClaimState, type PrimaryTasks, maintainClaim } from "./authority/claim.ts";
+import { bucketOf } from "../../shared/core/broker/storage/bucket.ts";
+import { watchReturnedMessages } from "../../shared/daemon/returned-messages/watch.ts";
 import { createEvidenceStore } from "./authority/evidence.ts";
 import { assertJetStreamMembers, connectionLiveness } from "./authority/liveness.ts";
 import { type ResumeEvent, startResumingRetirements } from "./authority/operations.ts";
@@ -157,9 +159,15 @@ async function startPrimaryTasks(
   const pruner = startEvidencePruning(pruneDeps);
   const resumer = startResumingRetirements(chatDeps, options.onResume);
   const inboxMonitor = startInboxMonitor(deps.inboxMonitor);
+  const stopping = new AbortController();
+  const { scope, store } = deps;
+  const snapshots = bucketOf({ store: store.nc, space: scope.space }, "auth");
+  const ledger = { stream: snapshots.stream, snapshots, snapshotKey: (range: number) => `stage.sequences.${range}` };
+  watchReturnedMessages(store.nc, [ledger], scope.log, stopping.signal);
   return {
     ended: served.ended,
     stop: async () => {
+      stopping.abort();
       await Promise.all([served.stop(), sweeper.stop(), pruner.stop(), resumer.stop(), inboxMonitor.stop()]);
     },
   };

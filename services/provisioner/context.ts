@@ -1,4 +1,5 @@
 /** The connections, keys and settings that the provisioner's commands use for one space. */
+import type { Cleaner } from "./retention/cleaner.ts";
 import type { NatsConnection } from "@nats-io/transport-node";
 import type { Connection } from "../../shared/core/broker/connection/connect.ts";
 import type { StoredEntry } from "../../shared/core/broker/storage/reads.ts";
@@ -80,6 +81,7 @@ export type SpaceContext = {
   readonly daemon: (name: EndpointName) => Principal;
   /** Opens a connection for one history purge. An open space needs none. */
   readonly purger: (() => Promise<Connection>) | undefined;
+  readonly cleaner: Cleaner;
   /** Opens a connection that may create one manager's transfer bucket. Absent in an open space. */
   readonly transferCreator?: (instanceId: string) => Promise<Connection>;
   readonly replicas: 1 | 3;

@@ -32,6 +32,7 @@ import { directAccess, accessThroughAuth } from "./identity/ledger-access.ts";
 import { createBuiltinPublisher } from "./endpoints/builtin-publisher.ts";
 import type { RecordWriterHooks } from "./endpoints/record-writer.ts";
 import type { RepairDeps } from "./rewind/repair.ts";
+import { startCleaner } from "./retention/cleaner.ts";
 import { watchConsumers } from "./rewind/watch.ts";
 import { type SetupOptions, type StreamHistory, setUpSettings, setUpStreams } from "./setup.ts";
 import { type StreamHealthListener, watchStreamHealth } from "./stream-health.ts";
@@ -126,11 +127,13 @@ export async function openSpace(scope: SpaceScope, options: ProvisionerOptions):
     const { nc } = await connect("grants", await credential("ledger-reader", identity.store, {}));
     return brokerLedgerStore(nc, createWriter({ nc }), space);
   };
+  const removals = await connect("removals", await credential("store-cleaner", identity.store, {}));
   const call = daemonCalls(front, space, me);
   const context: Omit<SpaceContext, "commits"> = {
     ...base,
     isStrict: options.isStrict,
     purger: () => withReserve(base, () => connectForTask("purger", "history-purger", {})),
+    cleaner: startCleaner(scope, removals.nc, store.nc),
     transferCreator: (instanceId) => connectForTask("transfer", "transfer-creator", { instanceId }),
     grants: access.authority?.ledger ?? (await openGrantReader()),
     authority: access.authority && { ...access.authority, cleaner, endConnections: disconnectViaDelivery(() => call) },
@@ -183,6 +186,7 @@ export async function openUnauthenticatedSpace(scope: SpaceScope, options: Provi
     ...base,
     isStrict: options.isStrict,
     purger: undefined,
+    cleaner: startCleaner(scope, base.store, base.store),
     authority: undefined,
     registration: undefined,
     daemon: (name) => principal(OPEN_OWNER, name),

@@ -69,6 +69,7 @@ import {
   type RequestHolderScope,
   deliveryWatcherRows,
   historyPurgerRows,
+  storeCleanerRows,
   provisionerRows,
   requestHolderRows,
   storeUpgraderRows,
@@ -300,6 +301,13 @@ export const PROFILES = {
     trusted: true,
     lifeSeconds: CredentialLifetime.OneShot,
     rows: historyPurgerRows,
+  }),
+  "store-cleaner": built<HolderScope>({
+    summary: "the provisioner's connection for keeping removed messages out of the broker's streams and files",
+    accounts: [Store],
+    trusted: true,
+    lifeSeconds: CredentialLifetime.Host,
+    rows: storeCleanerRows,
   }),
   "state-writer": built<HolderScope>({
     summary: "the provisioner's connection for checkpoints, timers and endpoints' own records",

@@ -4,7 +4,7 @@
  * Streams: `task` holds role requests, `dlv` members' copies of posts, `epj` submissions, `epf` facts, `epw` pool
  * items, `epr` instances' status reports and `epc` contracts.
  */
-import { IMPORT_REPLIES, jsAck, jsApi, kvKey, sys } from "../core/contract/broker-subjects.ts";
+import { IMPORT_REPLIES, jsAck, jsApi, kvAll, kvKey, sys } from "../core/contract/broker-subjects.ts";
 import { type BucketKey, bucketStream, recordWriterDurable, spaceNames } from "../core/contract/names.ts";
 import { recordFilter } from "../endpoints/rows/record-kinds.ts";
 import { statusReportFilter } from "../endpoints/contract/wire/status-rail.ts";
@@ -16,6 +16,7 @@ import { Account, type Row, pub, queueSub, sub, inbox, type HolderScope } from "
 import { type ServeScope, callerRows } from "../endpoints/permissions.ts";
 import { pulledStreams, streamNamesExport } from "../core/contract/exports.ts";
 import { SPACE_KEY } from "../messaging/contract/channel-config.ts";
+import { limitedStreams, streamsWithText } from "./cleaned-streams.ts";
 import { SPACE_VERSION_KEY } from "./rows.ts";
 
 const { Front: front, Store: store } = Account;
@@ -171,8 +172,40 @@ export function brokerCheckRows(space: string): Row[] {
 
 /** Grants for a single purge of chat history. */
 export function historyPurgerRows(scope: HolderScope): Row[] {
-  const { chat } = spaceNames(scope.space);
-  return [inbox(store, scope), pub(store, jsApi.streamPurge(chat), "purge chat history")];
+  const { chat, dlv } = spaceNames(scope.space);
+  return [
+    inbox(store, scope),
+    pub(store, jsApi.streamPurge(chat), "purge chat history"),
+    pub(store, jsApi.messageGet(chat), "find the newest post"),
+    ...[jsApi.messageGet(dlv), jsApi.directGet(dlv), jsApi.messageDelete(dlv)].map((subject) =>
+      pub(store, subject, "remove members' copies"),
+    ),
+  ];
+}
+
+/** Grants for removing messages that return after a crash, and for compacting the broker's files after an erasure. */
+export function storeCleanerRows(scope: HolderScope): Row[] {
+  const { space } = scope;
+  const { bucket, chat, dm, dlv, task, files, epj, wfj } = spaceNames(space);
+  const withText = streamsWithText(space);
+  const streams = new Set([...Object.values(limitedStreams(space)), ...withText.map(({ stream }) => stream)]);
+  const marked = [spaceSubjects(space).epfAll, ...[bucket.records, bucket.workflow, bucket.admission].map(kvAll)];
+  const filled = withText.filter(({ stream }) => [task, files, epj, wfj].includes(stream));
+  return [
+    inbox(store, scope),
+    ...[...streams].flatMap((stream) =>
+      [jsApi.streamInfo(stream), jsApi.messageGet(stream)].map((subject) => pub(store, subject, "list messages")),
+    ),
+    ...marked.map((subject) => pub(store, subject, "replace a message with a marker")),
+    ...[chat, dm, dlv, bucketStream(bucket.anycast)].map((stream) =>
+      pub(store, jsApi.messageDelete(stream), "remove returned messages"),
+    ),
+    ...filled.flatMap(({ stream, anchor, filler }) =>
+      [anchor, filler, stream === wfj ? jsApi.streamPurge(stream) : jsApi.messageDelete(stream)].map((subject) =>
+        pub(store, subject, "fill the broker's newest file, and empty it again"),
+      ),
+    ),
+  ];
 }
 
 /** Grants for the changes that a space's migrations make, beyond what the provisioner may always do. */

@@ -31,6 +31,7 @@ import { SERVED, service } from "./expected/service.ts";
 import { backupReader, spaceRestorer } from "./expected/keepers.ts";
 import { canonicalizer } from "./expected/canonicalizer.ts";
 import { stateWriter } from "./expected/state-writer.ts";
+import { storeCleaner } from "./expected/store-cleaner.ts";
 import { storeUpgrader } from "./expected/store-upgrader.ts";
 import { systemAdministrator } from "./expected/system-administrator.ts";
 import {
@@ -400,6 +401,12 @@ describe("daemons, each with one function", () => {
     const scope = { ...freshHolder(OWNER, "provisioner"), space: "lab" };
     const credential = await daemonCredential(space, "state-writer", "store", scope);
     await expectHeld(credential, only(stateWriter(who(credential, "lab"))));
+  });
+
+  test("W9.14 PF.01 store-cleaner", async () => {
+    const scope = { ...freshHolder(OWNER, "provisioner"), space: "lab" };
+    const credential = await daemonCredential(space, "store-cleaner", "store", scope);
+    await expectHeld(credential, only(storeCleaner(who(credential, "lab"))));
   });
 
   test("W9.14 PF.01 store-upgrader", async () => {

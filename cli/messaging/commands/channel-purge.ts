@@ -1,6 +1,7 @@
 /** `cotal channel purge`: deletes a channel's history. */
 import type { Command } from "commander";
 import { PurgeAnswer } from "../../../shared/spaces/contract/provisioner-shapes.ts";
+import { MAX_DEADLINE_MS } from "../../../shared/endpoints/contract/wire/envelope.ts";
 import { View } from "../../../shared/endpoints/contract/wire/views.ts";
 import { channelArgument } from "../channel-names.ts";
 import { UsageError } from "../../core/exit.ts";
@@ -29,8 +30,7 @@ async function channelPurge({ options, out, target: getTarget }: Invocation<Purg
   const target = getTarget();
   const credentials = await adminCredentials(target, options, out, { view: View.ChannelPurger });
   const { removed } = await withClient(target, credentials, (client) =>
-    client.ask("channel-purge", { channel }, PurgeAnswer),
+    client.ask("channel-purge", { channel }, PurgeAnswer, MAX_DEADLINE_MS),
   );
   out.item({ kind: "purged", channel, removed }, `Deleted ${plural(removed, "message")} from #${channel}.`);
-  if (removed > 0) out.note("Copies already in members' inboxes are not deleted.");
 }

@@ -47,13 +47,14 @@ export async function erase(call: Call, target: EraseTarget): Promise<ErasureRep
     if (!pass.isKnown && deadline === undefined) throw nothingMatches(target);
     removed = addRemoved(removed, pass.removed);
     for (const [key, each] of pass.remaining) if (!each.isUnfinished) outOfReach.set(key, each);
-    const unfinished = [...pass.remaining.values()].filter(({ isUnfinished }) => isUnfinished);
+    const unfinished = (): Remainder[] => [...pass.remaining.values()].filter(({ isUnfinished }) => isUnfinished);
     const hasRemoved = Object.values(pass.removed).some((count) => count > 0);
-    const isWaiting = unfinished.some(({ kind }) => WORTH_WAITING.includes(kind));
+    const isWaiting = unfinished().some(({ kind }) => WORTH_WAITING.includes(kind));
     const isLate = deadline !== undefined && Date.now() >= deadline;
     deadline ??= Date.now() + WAIT_MS;
     if (isLate || !(hasRemoved || isWaiting)) {
-      const remaining = [...unfinished, ...(hasRemoved ? [NEW_DATA] : []), ...outOfReach.values()];
+      await pass.compact(removed);
+      const remaining = [...unfinished(), ...(hasRemoved ? [NEW_DATA] : []), ...outOfReach.values()];
       return { state: stateOf(remaining), caller: pass.caller, removed, remaining, neverReached: NEVER_REACHED };
     }
     if (isWaiting) await pause(PAUSE_MS, undefined);

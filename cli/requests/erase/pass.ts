@@ -35,6 +35,7 @@ const CLUSTERS = [
   contract.RUN_ERASURE_CLUSTER,
   contract.AGENT_ERASURE_CLUSTER,
   contract.APPROVAL_ERASURE_CLUSTER,
+  contract.STORE_COMPACTION_CLUSTER,
 ];
 
 export class Pass {
@@ -78,6 +79,12 @@ export class Pass {
       const message = `${where.split(".")[1]} has received the text, and no manager has that agent's data`;
       this.#add({ kind: "program", where, isUnfinished: false, message, next: "check what its program stores" });
     }
+  }
+
+  /** The last step of an erasure. */
+  async compact(removed: Removed): Promise<void> {
+    const hasRuns = this.#runs.size + removed.runs + removed.approvals > 0;
+    await this.#askOptional(EndpointName.Provisioner, "store-compact", { hasRuns }, contract.StoreCompactAnswer);
   }
 
   /** Returns the runs of the erased A2A tasks. */

@@ -8,6 +8,7 @@
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import { apiRequest } from "../../../shared/core/broker/api.ts";
+import { eraseMessage } from "../../../shared/core/broker/storage/delete.ts";
 import { type StoredEntry, entriesAfter, leaderLast } from "../../../shared/core/broker/storage/reads.ts";
 import { type Writer, createWriter, putMessage, unlessConflict } from "../../../shared/core/broker/storage/write.ts";
 import { subjectCounts } from "../../../shared/core/broker/streams/subject-counts.ts";
@@ -85,15 +86,32 @@ export class FileStore {
 
   /** `recordSeq` is 0 for an unfinished upload. Returns false, and removes nothing, if the record has changed. */
   async remove(ref: FileRef, recordSeq: number): Promise<boolean> {
-    const { nc, stream, subjects, writer } = this;
+    if (!(await this.#markRemoved(ref, recordSeq))) return false;
+    await this.#purge(ref);
+    return true;
+  }
+
+  /** Like `remove`, but the broker also overwrites the file's content. */
+  async erase(ref: FileRef, recordSeq: number): Promise<boolean> {
+    if (!(await this.#markRemoved(ref, recordSeq))) return false;
+    for await (const { seq } of this.entries(this.subjects.chunks(ref))) await eraseMessage(this.nc, this.stream, seq);
+    await this.#purge(ref);
+    return true;
+  }
+
+  async #markRemoved(ref: FileRef, recordSeq: number): Promise<boolean> {
+    const { stream, subjects, writer } = this;
     const headers = { [Header.Rollup]: "sub", [Header.Ttl]: String(REMOVAL_MARK_SECONDS) };
     const mark = encodeRemovedRecord(this.space, ref);
     const marked = await unlessConflict(
       putMessage(writer, stream, subjects.record(ref.id), mark, recordSeq, { headers }),
     );
-    if (marked === undefined) return false;
+    return marked !== undefined;
+  }
+
+  async #purge(ref: FileRef): Promise<void> {
+    const { nc, stream, subjects } = this;
     for (const filter of [subjects.indexOfFile(ref.id), subjects.chunks(ref)])
       await apiRequest(nc, jsApi.streamPurge(stream), "remove a file", { filter });
-    return true;
   }
 }

@@ -2,7 +2,7 @@
  * Finds out what a request's holder has not said: that it has stopped, or that it has taken the message without `begin`.
  * This costs reads, so only the sweep and a sender's `status` do it.
  */
-import { deleteMessage } from "../../../shared/core/broker/storage/delete.ts";
+import { eraseMessage } from "../../../shared/core/broker/storage/delete.ts";
 import { leaderGet } from "../../../shared/core/broker/storage/leader.ts";
 import { spaceNames } from "../../../shared/core/contract/names.ts";
 import { parseDotForm } from "../../../shared/core/contract/principals.ts";
@@ -69,6 +69,6 @@ async function leaveOfflineHolder(context: RequestContext, request: RequestRow):
   const moved = await moveRequest(context, request, holder);
   if (moved === undefined || moved.moves === request.moves) return undefined;
   // Otherwise the holder would do the work too when it returns.
-  if (seq !== undefined) await deleteMessage(context.store, spaceNames(context.space).dm, seq);
+  if (seq !== undefined) await eraseMessage(context.store, spaceNames(context.space).dm, seq);
   return advance(context, moved);
 }

@@ -37,7 +37,7 @@ import { isListed } from "../user-services/store.ts";
 import { pruneCheckpoint } from "./checkpoints.ts";
 import { type Pass, hasFrontier, pruneDecision, pruneLaunch } from "./goals.ts";
 import { refillUntilStopped, releaseReserve, withReserve } from "./reserve.ts";
-import { APPROVAL_ERASURE_CLUSTER } from "../../../shared/spaces/contract/erasure.ts";
+import { APPROVAL_ERASURE_CLUSTER, STORE_COMPACTION_CLUSTER } from "../../../shared/spaces/contract/erasure.ts";
 import { eraseApprovals } from "./approvals.ts";
 
 const CONCURRENCY = 16;
@@ -76,6 +76,12 @@ export function startRetention(
       return eraseApprovals(state, tokens);
     },
   });
+  const compaction = handlersOf(STORE_COMPACTION_CLUSTER, {
+    "store-compact": async ({ hasRuns }) => {
+      await context.cleaner.compact(hasRuns);
+      return {};
+    },
+  });
   const retention = handlersOf(RETENTION_CLUSTER, {
     "work-limits": (change) => withReserve(context, () => changeLimits(state, change)),
     "inbox-replicas": (args) => inboxReplicas(context, state, args),
@@ -91,7 +97,7 @@ export function startRetention(
       return {};
     },
   });
-  return { ...retention, ...erasure };
+  return { ...retention, ...erasure, ...compaction };
 }
 
 async function changeLimits(state: CheckpointStore, change: WorkLimitsChange): Promise<WorkLimits> {

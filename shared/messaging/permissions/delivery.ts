@@ -148,6 +148,7 @@ function fileRows({ space }: ServeScope): Row[] {
       pub(store, subject, "count each owner's files"),
     ),
     pub(store, jsApi.streamPurge(files), "remove files"),
+    pub(store, jsApi.messageDelete(files), "erase files"),
   ];
 }
 

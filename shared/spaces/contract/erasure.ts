@@ -127,6 +127,10 @@ export const ApprovalEraseArgs = z.strictObject({ tokens: z.array(z.string().reg
 export const ApprovalEraseAnswer = z.object({ removed: count, open: count });
 export type ApprovalEraseAnswer = z.infer<typeof ApprovalEraseAnswer>;
 
+/** `hasRuns` adds the streams of runs and approvals. */
+export const StoreCompactArgs = z.strictObject({ hasRuns: z.boolean() });
+export const StoreCompactAnswer = z.object({});
+
 const callers = ["operator"] as const;
 
 export const REQUEST_ERASURE_CLUSTER = defineBuiltinCluster({
@@ -148,6 +152,13 @@ export const AGENT_ERASURE_CLUSTER = defineBuiltinCluster({
   urn: "ai.cotal.agent-erasure.v1",
   revision: 1,
   commands: [write("agent-erase", AgentEraseArgs, AgentEraseAnswer, { callers })],
+});
+
+export const STORE_COMPACTION_CLUSTER = defineBuiltinCluster({
+  endpoint: EndpointName.Provisioner,
+  urn: "ai.cotal.store-compaction.v1",
+  revision: 1,
+  commands: [write("store-compact", StoreCompactArgs, StoreCompactAnswer, { callers, servedBy: "provisioner-desk" })],
 });
 
 export const APPROVAL_ERASURE_CLUSTER = defineBuiltinCluster({

@@ -231,7 +231,7 @@ export function delivery(who: Who): Expected[] {
         ...pub(`cotal.${s}.inst.*.*.${dot(who)}`, `$JS.API.STREAM.MSG.GET.DM_${s}`, `$JS.API.STREAM.INFO.DM_${s}`),
         ...pub(...["C", "M", "I"].map((kind) => `$O.cotal_files_${s}.${kind}.>`)),
         ...pub(
-          ...["STREAM.MSG.GET", "STREAM.INFO", "STREAM.PURGE", "DIRECT.GET"].map(
+          ...["STREAM.MSG.GET", "STREAM.INFO", "STREAM.PURGE", "STREAM.MSG.DELETE", "DIRECT.GET"].map(
             (verb) => `$JS.API.${verb}.OBJ_cotal_files_${s}`,
           ),
         ),

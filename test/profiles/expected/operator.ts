@@ -76,7 +76,7 @@ export function operator(who: Who): Expected[] {
         ...callsOf("delivery", who, "publication-secret"),
         ...callsOf("delivery", who, "request-list", "request-show", "request-status", "request-of-task"),
         ...callsOf("delivery", who, "request-cancel", "request-retry"),
-        ...calls(who, "approval-erase"),
+        ...calls(who, "approval-erase", "store-compact"),
         ...callsOf("delivery", who, "request-erase"),
         ...callsOf("workflow", who, "run-erase"),
         ...callsOf("manager", who, "agent-erase", "compare-variables"),

@@ -59,6 +59,7 @@ const DESK = [
   "limits-preview",
   "work-limits",
   "approval-erase",
+  "store-compact",
   "inbox-replicas",
   "groups-set",
   "check",

@@ -220,14 +220,18 @@ export function historyPurger(who: Who): Expected[] {
   return [
     {
       account: "store",
-      must: [...sub(`_INBOX_${who.connId}.>`), ...pub(`$JS.API.STREAM.PURGE.CHAT_${s}`)],
+      must: [
+        ...sub(`_INBOX_${who.connId}.>`),
+        ...pub(`$JS.API.STREAM.PURGE.CHAT_${s}`, `$JS.API.STREAM.MSG.GET.CHAT_${s}`),
+        ...pub(...["STREAM.MSG.GET", "STREAM.MSG.DELETE", "DIRECT.GET"].map((verb) => `$JS.API.${verb}.DLV_${s}`)),
+      ],
       deny: [],
       mustNot: [
         ...sub(">", `cotal.${s}.>`, "$KV.>", "$JS.>", "$SYS.>", "_INBOX.>"),
         ...pub(...kept.map((stream) => `$JS.API.STREAM.PURGE.${stream}_${s}`)),
         ...pub(`$JS.API.STREAM.PURGE.CHAT_${elsewhere}`, "$JS.API.STREAM.PURGE.*"),
         ...pub(
-          ...["INFO", "DELETE", "UPDATE", "MSG.GET", "MSG.DELETE"].map((verb) => `$JS.API.STREAM.${verb}.CHAT_${s}`),
+          ...["INFO", "DELETE", "UPDATE", "MSG.DELETE"].map((verb) => `$JS.API.STREAM.${verb}.CHAT_${s}`),
           `$JS.API.DIRECT.GET.CHAT_${s}`,
           `$JS.API.CONSUMER.CREATE.CHAT_${s}.x`,
           `cotal.${s}.chat.${dot(who)}.general`,

@@ -134,6 +134,7 @@ export async function mintProfileCredentials(space: TestSpace, profile: BuiltPro
     case "session-writer":
     case "state-writer":
     case "credential-requester":
+    case "store-cleaner":
     case "store-upgrader":
     case "stream-creator":
     case "stream-mover":

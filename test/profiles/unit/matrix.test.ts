@@ -395,6 +395,7 @@ describe("W9.07 W9.08 exact rows of the small profiles", () => {
           "check",
           "channel-purge",
           "history-purge",
+          "store-compact",
           "endpoint-assign",
           "exact-mint",
           "anchors",
@@ -648,8 +649,10 @@ describe("the daemons' profiles", () => {
       "delivery pub $JS.API.STREAM.MSG.DELETE.DLV_main",
       "delivery pub $JS.API.STREAM.MSG.DELETE.DM_main",
       "delivery pub $JS.API.STREAM.MSG.DELETE.KV_cotal_anycast_main",
+      "delivery pub $JS.API.STREAM.MSG.DELETE.OBJ_cotal_files_main",
       "delivery pub $JS.API.STREAM.MSG.DELETE.TASK_main",
       "delivery pub $JS.API.STREAM.PURGE.OBJ_cotal_files_main",
+      "history-purger pub $JS.API.STREAM.MSG.DELETE.DLV_main",
       "history-purger pub $JS.API.STREAM.PURGE.CHAT_main",
       "membership-rw pub $JS.API.STREAM.MSG.DELETE.KV_cotal_membership_main",
       "provisioner pub $JS.API.STREAM.MSG.DELETE.KV_cotal_leases_main",
@@ -657,6 +660,10 @@ describe("the daemons' profiles", () => {
       "run-pruner pub $JS.API.STREAM.PURGE.WFJ_main",
       "state-writer pub $JS.API.STREAM.MSG.DELETE.EPT_REQ_main",
       "state-writer pub $JS.API.STREAM.MSG.DELETE.EPT_main",
+      ...["CHAT", "DLV", "DM", "EPJ", "KV_cotal_anycast", "OBJ_cotal_files", "TASK"].map(
+        (stream) => `store-cleaner pub $JS.API.STREAM.MSG.DELETE.${stream}_main`,
+      ),
+      "store-cleaner pub $JS.API.STREAM.PURGE.WFJ_main",
       // Only the trust program has it, which holds the account's keys anyway.
       "stream-mover pub $JS.API.STREAM.DELETE.*",
       "traffic-monitor pub $JS.API.STREAM.MSG.DELETE.TASK_main",
@@ -666,6 +673,10 @@ describe("the daemons' profiles", () => {
     expect(rowsOf("history-purger").map(({ account, op, subject }) => `${account} ${op} ${subject}`)).toEqual([
       `store sub _INBOX_${holder.uid}_${inboxNonce}.>`,
       "store pub $JS.API.STREAM.PURGE.CHAT_main",
+      "store pub $JS.API.STREAM.MSG.GET.CHAT_main",
+      "store pub $JS.API.STREAM.MSG.GET.DLV_main",
+      "store pub $JS.API.DIRECT.GET.DLV_main",
+      "store pub $JS.API.STREAM.MSG.DELETE.DLV_main",
     ]);
     expect(PROFILES["history-purger"].lifeSeconds).toBe(300);
   });

@@ -192,6 +192,7 @@ export const OPERATIONS: Record<string, Operation> = {
     (history, holder) => history.holders.killRunner(holder),
   ),
   restartDelivery: { args: {}, run: (history) => history.space.restartDelivery() },
+  crashBroker: { args: {}, run: (history) => history.space.crashBroker() },
   doctor: { args: {}, run: (history) => rules.checkDoctor(history) },
 };
 

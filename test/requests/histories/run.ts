@@ -84,9 +84,10 @@ function scriptOf(seed: number): Script {
 export const seedsFrom = (first: number, count: number): number[] =>
   Array.from({ length: count }, (_, at) => first + at);
 
-/** Runs several scripts at a time. One backup then shows for all of them whether erased text is still stored. */
+/** Runs several scripts at a time. One backup then shows for all of them whether erased text is still stored, or has returned. */
 async function runScripts(space: HistorySpace, scripts: readonly Script[]): Promise<Model[]> {
   const models = await mapConcurrent(scripts, CONCURRENCY, (script) => runScript(space, script));
+  await space.crashBroker();
   await Promise.all(models.map((model) => checkErased(model, space.searchBackup)));
   return models;
 }

@@ -64,12 +64,13 @@ export async function startHistorySpace(version: HistoryVersion) {
 
   const erase = (...target: string[]) => operate("task", "erase", ...target, "--yes");
   let kills = 0;
-  const restartDelivery = async () => {
-    kills += 1;
-    const killed = recordedPid(state, "delivery");
+  const restart = async (name: "delivery" | "broker") => {
+    // Without the broker, no call gets through until every daemon has its connections and leases again.
+    kills += name === "broker" ? 2 : 1;
+    const killed = recordedPid(state, name);
     if (killed > 0) process.kill(killed, "SIGKILL");
     const isBack = async () =>
-      ![0, killed].includes(recordedPid(state, "delivery")) && (await run("task", "limits")).code === 0;
+      ![0, killed].includes(recordedPid(state, name)) && (await run("task", "limits")).code === 0;
     while (!(await isBack())) await sleep(200);
   };
   const doctor = async (): Promise<string[]> => {
@@ -98,7 +99,8 @@ export async function startHistorySpace(version: HistoryVersion) {
     agents: version.sdk.agentsOf(owner),
     writePersona: (name: string, fields: string[]) =>
       writeFileSync(join(personas, `${name}.md`), personaText(...fields)),
-    restartDelivery: shareNextRun(restartDelivery),
+    restartDelivery: shareNextRun(() => restart("delivery")),
+    crashBroker: shareNextRun(() => restart("broker")),
     countKills: () => kills,
     /** Returns the messages of doctor's findings about requests. */
     doctor: shareNextRun(doctor),
@@ -115,7 +117,7 @@ export async function startHistorySpace(version: HistoryVersion) {
 /** Matches the start of every marker. See `Model.addItem`. */
 const ANY_ITEM = String.raw`h\d+q\d+x`;
 
-/** The broker's own files keep deleted bytes, as the manual says. */
+/** The broker's files are left out, because a reply that comes after the erasure can stay there. */
 function searchDaemonsFiles(state: string, folder = state): string[] {
   return unlessRemoved(() => readdirSync(folder, { withFileTypes: true })).flatMap((entry) => {
     const path = join(folder, entry.name);

@@ -4,7 +4,7 @@
  * Invariant: a file is removed before the message that names it, because nothing else may link it to its request.
  */
 import { mapConcurrent } from "../../../../shared/core/async/map-concurrent.ts";
-import { deleteMessage } from "../../../../shared/core/broker/storage/delete.ts";
+import { eraseMessage } from "../../../../shared/core/broker/storage/delete.ts";
 import { type StreamPosition, entriesAfter } from "../../../../shared/core/broker/storage/leader.ts";
 import { spaceNames } from "../../../../shared/core/contract/names.ts";
 import { type Principal, dotForm } from "../../../../shared/core/contract/principals.ts";
@@ -16,7 +16,8 @@ import { FileStore } from "../../files/store.ts";
 import type { RequestContext } from "../context.ts";
 import { lookupKey } from "../lookup/lookup.ts";
 
-const CONCURRENT_DELETES = 8;
+/** The broker erases one message at a time, and each call has a timeout. */
+const CONCURRENT_DELETES = 2;
 
 /** `delivery` is undefined for a malformed message. */
 type StoredMessage = { readonly stream: string; readonly seq: number; readonly delivery: Delivery | undefined };
@@ -98,12 +99,12 @@ export async function removeMessages(
       if (!unneeded.has(digest) && file.from !== dotForm(actor)) continue;
       isShared ??= needed.has(digest) || (await isStillNamed(context, lookupKey.file(actor, digest), isErased));
       if (isShared) break;
-      if (await store.remove(file, seq)) files += 1;
+      if (await store.erase(file, seq)) files += 1;
     }
     if (isShared === true) sharedFiles += 1;
   }
   const deleted = await mapConcurrent(erased, CONCURRENT_DELETES, ({ stream, seq }) =>
-    deleteMessage(context.store, stream, seq),
+    eraseMessage(context.store, stream, seq),
   );
   return { messages: deleted.filter(Boolean).length, files, sharedFiles };
 }
@@ -131,6 +132,6 @@ export async function* filesOf(
 export async function removeAllFiles(context: RequestContext, actor: Principal): Promise<number> {
   const store = new FileStore(context.store, context.space);
   let removed = 0;
-  for await (const { file, seq } of filesOf(context, actor)) if (await store.remove(file, seq)) removed += 1;
+  for await (const { file, seq } of filesOf(context, actor)) if (await store.erase(file, seq)) removed += 1;
   return removed;
 }

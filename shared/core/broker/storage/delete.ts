@@ -5,9 +5,23 @@ import { ApiCode, apiNumber } from "../errors.ts";
 import { leaderGet } from "./leader.ts";
 
 /** Deletes by sequence, so a newer message on the subject is safe. Returns false if the message did not exist. */
-export async function deleteMessage(nc: NatsConnection, stream: string, seq: number): Promise<boolean> {
+export function deleteMessage(nc: NatsConnection, stream: string, seq: number): Promise<boolean> {
+  return remove(nc, stream, { seq, no_erase: true });
+}
+
+/** Like `deleteMessage`, but the broker also overwrites the message. For that, it writes a file of up to 8 MiB again. */
+export function eraseMessage(nc: NatsConnection, stream: string, seq: number): Promise<boolean> {
+  return remove(nc, stream, { seq, no_erase: false });
+}
+
+async function remove(
+  nc: NatsConnection,
+  stream: string,
+  request: { seq: number; no_erase: boolean },
+): Promise<boolean> {
+  const { seq } = request;
   try {
-    await apiRequest(nc, jsApi.messageDelete(stream), `delete from ${stream}`, { seq, no_erase: true });
+    await apiRequest(nc, jsApi.messageDelete(stream), `delete from ${stream}`, request);
     return true;
   } catch (error) {
     const number = apiNumber(error);

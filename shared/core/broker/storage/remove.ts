@@ -2,19 +2,28 @@
  * Removes a message from a stream that forbids deletes and purges, and keeps one message per subject. The message is
  * replaced by a marker, which the broker drops after a second.
  *
- * Invariant: the write is a compare-and-set, so a message that has changed since it was read stays.
+ * Invariants
+ * 1. The write is a compare-and-set, so a message that has changed since it was read stays.
+ * 2. That marker replaces a lasting one, and not the message itself. After a crash, the broker brings back what an
+ *    expired message had replaced (`shared/daemon/returned-messages`).
  */
-import type { NatsConnection } from "@nats-io/transport-node";
+import type { MsgHdrs, NatsConnection } from "@nats-io/transport-node";
 import { Header } from "../../contract/headers.ts";
 import { type StoredEntry, leaderEntries, leaderLast } from "./leader.ts";
+import { isPruned } from "./stored-headers.ts";
 import { createWriter, unlessConflict } from "./write.ts";
 
 /** The shortest TTL that the broker accepts. Until it has passed, reads find nothing, but a create conflicts. */
 export const REMOVAL_MS = 1000;
 
-const MARKER = {
-  headers: { [Header.KvOperation]: "PURGE", [Header.Ttl]: String(REMOVAL_MS / 1000), [Header.Pruned]: "1" },
-};
+const marker = (ttl: string) => ({
+  headers: { [Header.KvOperation]: "PURGE", [Header.Ttl]: ttl, [Header.Pruned]: "1" },
+});
+const EXPIRING_MARKER = marker(String(REMOVAL_MS / 1000));
+export const LASTING_MARKER = marker("never");
+
+export const isLastingMarker = (headers: MsgHdrs | undefined): boolean =>
+  isPruned(headers) && headers?.get(Header.Ttl) === "never";
 
 /** Does nothing if the message has changed or is gone. `data` is what the stream's consumers receive with the marker. */
 export async function removeEntry(
@@ -23,7 +32,9 @@ export async function removeEntry(
   { subject, seq }: Pick<StoredEntry, "subject" | "seq">,
   data: Uint8Array = new Uint8Array(),
 ): Promise<void> {
-  await unlessConflict(createWriter({ nc }).cas(stream, subject, data, seq, MARKER));
+  const writer = createWriter({ nc });
+  const lasting = await unlessConflict(writer.cas(stream, subject, data, seq, LASTING_MARKER));
+  if (lasting !== undefined) await unlessConflict(writer.cas(stream, subject, data, lasting, EXPIRING_MARKER));
 }
 
 export async function removeSubject(nc: NatsConnection, stream: string, subject: string): Promise<void> {
