@@ -91,7 +91,7 @@ services:
       service: trust${COTAL_IMAGE:+-manager}${COTAL_CORE_IMAGE:+-core}${COTAL_MANAGER_BASE_IMAGE:+-base}
     command: [node, services/trust/initialise.ts, broker]
     environment:
-      COTAL_BROKER_SYNC: ${COTAL_BROKER_SYNC:-1s}
+      COTAL_BROKER_SYNC: ${COTAL_BROKER_SYNC:-always}
       COTAL_BROKER_CLIENT_PING: ${COTAL_BROKER_CLIENT_PING:-}
     healthcheck: { disable: true }
     network_mode: none
@@ -100,7 +100,7 @@ services:
 
   broker:
     image: ${COTAL_BROKER_IMAGE:-nats:2.15.1-alpine}
-    extends: { file: deploy/images.yml, service: "broker${COTAL_BROKER_SYNC:+-sync}${COTAL_BROKER_CLIENT_PING:+-ping}" }
+    extends: { file: deploy/images.yml, service: "broker${COTAL_BROKER_CLIENT_PING:+-ping}" }
     command: [-c, /etc/nats/nats-server.conf]
     user: "1000:1000"
     read_only: true
@@ -112,6 +112,8 @@ services:
     stop_grace_period: 30s
     environment:
       NATS_SERVER_NAME: broker
+      # `trust` writes this into the broker's configuration. It is repeated here so that a change restarts the broker.
+      COTAL_BROKER_SYNC: ${COTAL_BROKER_SYNC:-always}
       NATS_MAX_FILE_STORE: ${COTAL_BROKER_DISK:-20GB}
       GOMEMLIMIT: ${COTAL_BROKER_GOMEMLIMIT:-900MiB}
     networks: [plane, outside, agents]

@@ -41,15 +41,11 @@ services:
   trust-manager-core: *small-image
   trust-manager-core-base: *small-image
 
-  # `trust` writes these settings into the broker's configuration. They are repeated here so that a change restarts the
-  # broker, but only if one is set, so that an upgrade from a version without them does not.
+  # `trust` writes this setting into the broker's configuration. It is repeated here so that a change restarts the broker.
   broker: {}
-  broker-sync: &broker-settings
+  broker-ping:
     environment:
-      COTAL_BROKER_SYNC: ${COTAL_BROKER_SYNC:-}
       COTAL_BROKER_CLIENT_PING: ${COTAL_BROKER_CLIENT_PING:-}
-  broker-ping: *broker-settings
-  broker-sync-ping: *broker-settings
 
   # With COTAL_A2A_PUBLISH, the proxy gets a public port, and the certificate of deploy/public.yml. That overlay is not
   # required, because it also opens the token exchange, which needs an identity provider.

@@ -38,6 +38,8 @@ if runs "$CHROMIUM_TESTS"; then need "${CHROMIUM_BIN:-chromium}" chromium fonts-
 if runs '^test/((browser|container/long)/websocket|agents/a2a/behaviours)\.'; then need /usr/sbin/nginx nginx; fi
 if runs '^test/deploy/shellcheck\.'; then need shellcheck shellcheck; fi
 if runs "$NETWORK_TESTS"; then need ip iproute2; fi
+if runs '^test/spaces/power-cut/'; then need ip iproute2 && need /usr/sbin/mkfs.ext4 e2fsprogs && need pgrep procps; fi
+if runs '^test/spaces/full-disk\.'; then need busybox busybox-static; fi
 if runs "$LANGUAGE_TESTS"; then
   for program in cargo cmake g++ meson perl phpunit rake; do need "$program" "$program"; done
   need bundle ruby-bundler

@@ -4,10 +4,10 @@
  * The manifest is written last, by an atomic rename. A crash therefore leaves a directory that readers reject as
  * incomplete.
  */
-import { mkdirSync, readFileSync, readdirSync, rmSync } from "node:fs";
-import { open } from "node:fs/promises";
+import { readFileSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { CotalError, ErrorCode, Outcome } from "../../shared/core/contract/errors.ts";
+import { flushFolder, makeFolderDurably } from "../../shared/core/durable-files.ts";
 import { writePrivate } from "../../shared/identity/keys/folder.ts";
 import {
   DEV_PERSON,
@@ -21,7 +21,7 @@ import { verifyFile } from "../../shared/backup/lines.ts";
 
 /** Creates the directory. Throws if it exists and is not empty. */
 export function beginFolder(folder: string): void {
-  mkdirSync(folder, { recursive: true, mode: 0o700 });
+  makeFolderDurably(folder);
   const entries = readdirSync(folder);
   if (entries.length === 0) return;
   const reason = entries.includes(MANIFEST) ? "already contains a backup" : "is not empty";
@@ -40,14 +40,9 @@ export function discardFolder(folder: string): void {
 }
 
 /** Completes the backup by writing its manifest. */
-export async function sealFolder(folder: string, manifest: Manifest): Promise<void> {
+export function sealFolder(folder: string, manifest: Manifest): void {
+  flushFolder(folder);
   writePrivate(join(folder, MANIFEST), JSON.stringify(manifest, undefined, 2));
-  const handle = await open(folder);
-  try {
-    await handle.sync();
-  } finally {
-    await handle.close();
-  }
 }
 
 /** Reads the manifest without verifying the other files. */

@@ -136,7 +136,7 @@ export async function backUp(options: BackupOptions): Promise<Manifest> {
     stores: stores as Record<Content, Store>,
     files,
   });
-  await sealFolder(folder, manifest);
+  sealFolder(folder, manifest);
   return manifest;
 }
 

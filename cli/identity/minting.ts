@@ -10,6 +10,7 @@
 import { createHash } from "node:crypto";
 import { existsSync, linkSync, rmSync, writeFileSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
+import { flushFolder } from "../../shared/core/durable-files.ts";
 import { CotalError, ErrorCode, Outcome, systemCode } from "../../shared/core/contract/errors.ts";
 import { MintAnswer, type MintArgs } from "../../shared/spaces/contract/provisioner-shapes.ts";
 import { formatCreds, parseCreds } from "../../shared/identity/keys/creds.ts";
@@ -125,6 +126,7 @@ function createCredsFile(target: Target, file: string, text: string): void {
   } finally {
     rmSync(staged, { force: true });
   }
+  flushFolder(dirname(file));
 }
 
 function fileExistsError(file: string): CotalError {

@@ -5,9 +5,10 @@
  * The copy is inside the state directory, because it has the same secrets, and sandboxes already hide that directory.
  */
 import { constants } from "node:fs";
-import { cp, lstat, mkdir, open, readdir, rename, rm } from "node:fs/promises";
+import { cp, lstat, readdir, rm } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { CotalError, ErrorCode, Outcome, systemCode } from "../../shared/core/contract/errors.ts";
+import { flushTree, makeFolderDurably, renameDurably } from "../../shared/core/durable-files.ts";
 import { launcherPaths } from "../../shared/local/state-folder.ts";
 import type { Report } from "../stack/events.ts";
 
@@ -25,14 +26,13 @@ export async function backUpState(state: string, report: Report, signal: AbortSi
   );
   try {
     await rm(incomplete, { recursive: true, force: true });
-    await mkdir(incomplete, { recursive: true, mode: 0o700 });
+    makeFolderDurably(incomplete);
     await copyState(state, incomplete, () => {
       signal.throwIfAborted();
       files += 1;
     });
-    await syncTree(incomplete);
-    await rename(incomplete, folder);
-    await syncPath(backups);
+    flushTree(incomplete);
+    renameDurably(incomplete, folder);
     return folder;
   } catch (cause) {
     // The next attempt removes whatever this cannot.
@@ -65,22 +65,5 @@ async function copyState(state: string, destination: string, onFile: () => void)
       mode: constants.COPYFILE_FICLONE,
       filter,
     });
-  }
-}
-
-async function syncTree(folder: string): Promise<void> {
-  for (const entry of await readdir(folder, { withFileTypes: true })) {
-    if (entry.isDirectory()) await syncTree(join(folder, entry.name));
-    else if (entry.isFile()) await syncPath(join(folder, entry.name));
-  }
-  await syncPath(folder);
-}
-
-async function syncPath(path: string): Promise<void> {
-  const handle = await open(path);
-  try {
-    await handle.sync();
-  } finally {
-    await handle.close();
   }
 }

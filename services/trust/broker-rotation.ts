@@ -9,8 +9,9 @@
  * 3. The system account keeps its ID, because a cluster stores its JetStream metadata under it. Its identity key loses
  *    the right to sign users instead (`strictOperatorJwt`).
  */
-import { existsSync, renameSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
+import { renameDurably } from "../../shared/core/durable-files.ts";
 import { isDeepStrictEqual } from "node:util";
 import { mapConcurrent } from "../../shared/core/async/map-concurrent.ts";
 import { nowSeconds } from "../../shared/core/keys/lifetimes.ts";
@@ -23,6 +24,7 @@ import { type BrokerTrust, ensureBrokerTrust, trustedKeys, upcomingKey } from ".
 import { renewSpaces } from "./renewal.ts";
 import { type PushResult, pushSpace } from "./push/push-space.ts";
 import { listSpaces } from "./sweep.ts";
+import { flushAccounts } from "./push/flush-accounts.ts";
 import { type ServerFacts, assertServers, pushAccount, withSystemConnection } from "./system-account.ts";
 
 /** Each space can wait for its open pulls to expire. */
@@ -47,8 +49,8 @@ export async function finishBrokerRotation(state: string, server: string): Promi
     pushed = await pushEveryAccount(state, server, trust, next);
     // Servers keep the newer of two JWTs, in whole seconds, and the final system JWT must replace the one just sent.
     await sleep(1000);
-    if (existsSync(nextKeyFile(systemSigner))) renameSync(nextKeyFile(systemSigner), systemSigner);
-    renameSync(nextKeyFile(operatorKey), operatorKey);
+    if (existsSync(nextKeyFile(systemSigner))) renameDurably(nextKeyFile(systemSigner), systemSigner);
+    renameDurably(nextKeyFile(operatorKey), operatorKey);
     await ensureBrokerTrust(state);
   }
   await renewSpaces(state, nowSeconds());
@@ -94,6 +96,7 @@ function pushEveryAccount(state: string, server: string, trust: BrokerTrust, nex
     );
     const jwt = await systemJwt(next, trust.system, trust.systemSigner, ...upcomingKey(paths.systemSigner, "account"));
     await pushAccount(connection, trust.system.publicKey, jwt, servers.length);
+    flushAccounts(state);
     return results.find(({ lateDeliveries }) => lateDeliveries !== undefined) ?? {};
   });
 }

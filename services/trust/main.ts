@@ -4,7 +4,7 @@
  * operator, whose key signs accounts, and the owner secret is the key from which a space derives its owner tokens.
  *
  * ```
- * init             --host H --port N [--monitor N] [--open]   create the operator and the broker's configuration
+ * init             --host H --port N [--open]   create the operator and the broker's configuration
  *                  [--unlimited-consumers]
  * space            --space S --server URL [--auth M]          create or update accounts, streams, keys and credentials
  *                  [--disk-bytes N] [--connections N]
@@ -83,6 +83,8 @@ import {
 } from "./system-account.ts";
 import { type PushResult, pushSpace } from "./push/push-space.ts";
 import { beginBrokerRotation, finishBrokerRotation, pendingRotationStep } from "./broker-rotation.ts";
+import { prepareBrokerMonitor } from "../../shared/local/broker-monitor.ts";
+import { resolverFolder } from "./push/flush-accounts.ts";
 import { resolveSyncMode, resolveWebSocket } from "./broker-settings.ts";
 import { recreateLostStreams, setUpStreams } from "./streams.ts";
 import { recordStreams, streamNames } from "../../shared/spaces/stream-record.ts";
@@ -144,9 +146,9 @@ async function init(options: Options): Promise<object> {
   const text = serverConfigText({
     host: required(options, "host"),
     port: Number(required(options, "port")),
-    ...(options["monitor"] === undefined ? {} : { monitorPort: Number(options["monitor"]) }),
+    monitor: prepareBrokerMonitor(stateDir),
     storeDir: join(folder, "store"),
-    resolverDir: join(folder, "accounts"),
+    resolverDir: resolverFolder(stateDir),
     pidFile: join(folder, "nats-server.pid"),
     maxPayload: MAX_PAYLOAD,
     sync: resolveSyncMode(stateDir),
@@ -470,7 +472,6 @@ async function runCommand([command = "", ...rest]: readonly string[]): Promise<n
         server: string,
         host: string,
         port: string,
-        monitor: string,
         user: string,
         users: string,
         streams: string,

@@ -6,8 +6,9 @@
  *    cannot be created again until the caller has deleted its other files, and the renamed folder last.
  * 2. The accounts' keys are deleted only after the broker has deleted the data, so every step can be repeated.
  */
-import { existsSync, realpathSync, renameSync, rmSync } from "node:fs";
+import { existsSync, realpathSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { removeDurably, renameDurably } from "../../shared/core/durable-files.ts";
 import { z } from "zod";
 import { retry } from "../../shared/core/async/retry.ts";
 import { apiRequest } from "../../shared/core/broker/api.ts";
@@ -19,6 +20,7 @@ import { DAEMON_NAMES } from "../../shared/identity/keys/daemons.ts";
 import { readOrCreateKey, trustPaths } from "../../shared/identity/keys/folder.ts";
 import { disabledAccount } from "./account-jwts.ts";
 import { ensureBrokerTrust } from "./broker-trust.ts";
+import { flushAccounts } from "./push/flush-accounts.ts";
 import { assertServers, pushAccount, withSystemConnection } from "./system-account.ts";
 
 /** In the order in which they are disabled. The store's key is deleted first, which marks this part as done. */
@@ -33,7 +35,7 @@ export async function removeSpace(state: string, space: string, server: string):
   const trust = await ensureBrokerTrust(state);
   await withSystemConnection(server, trust, async (connection) => {
     const servers = (await assertServers(connection)).length;
-    if (existsSync(paths.spaceTrust(space))) renameSync(paths.spaceTrust(space), paths.removing(space));
+    if (existsSync(paths.spaceTrust(space))) renameDurably(paths.spaceTrust(space), paths.removing(space));
     markClosed(state, space);
     if (!existsSync(keyFile("store"))) return;
     const store = readOrCreateKey(keyFile("store"), "account").publicKey;
@@ -43,13 +45,14 @@ export async function removeSpace(state: string, space: string, server: string):
       const jwt = await disabledAccount(trust.operator, key, `${space}.${account}`);
       await pushAccount(connection, key.publicKey, jwt, servers);
     }
+    flushAccounts(state);
     await apiRequest(connection.nc, jsApi.accountPurge(store), `delete the data of ${space}`, {}, PURGE_TIMEOUT_MS);
   });
   for (const account of ACCOUNTS.toReversed()) rmSync(keyFile(account), { force: true });
   for (const daemon of DAEMON_NAMES) {
     const folder = paths.keys(daemon, space);
     // In a container, the folder is a link to the daemon's volume.
-    if (existsSync(folder)) rmSync(realpathSync(folder), { recursive: true });
+    if (existsSync(folder)) removeDurably(realpathSync(folder));
     rmSync(folder, { force: true });
   }
   return { kind: "space-removed", space };

@@ -12,8 +12,9 @@
  *    loaded the new ones. The old callout key is retained until the account names the new one, and the old bearer
  *    public key until its last token expires.
  */
-import { existsSync, readFileSync, renameSync, rmSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { removeDurably, renameDurably } from "../../shared/core/durable-files.ts";
 import { z } from "zod";
 import { SIGNING_DAEMONS } from "./daemon-trust.ts";
 import { KeyFile } from "../../shared/identity/keys/daemon-folder.ts";
@@ -99,7 +100,7 @@ export async function rotateSigners(
       JSON.stringify([...readFormerSigners(state, space), { account, publicKey, since: nowSeconds }]),
     );
     writePrivate(path, readOrCreateKey(nextKeyFile(path), "account").seedText());
-    rmSync(nextKeyFile(path));
+    removeDurably(nextKeyFile(path));
   }
   return signers.length;
 }
@@ -114,15 +115,15 @@ export async function finishRotation(
   push: () => Promise<void>,
 ): Promise<RotationResult> {
   const keys = readFormerSigners(state, space).length;
-  rmSync(formerPath(state, space), { force: true });
+  removeDurably(formerPath(state, space));
   const authPath = (file: string): string => join(trustPaths(state).auth(space), file);
   const upcoming = KEYS_SWITCHED_AT_FINISH.filter(({ file }) => existsSync(nextKeyFile(authPath(file))));
   for (const { file, retain } of upcoming) {
     writePrivate(formerOf(authPath(file)), retain(readFileSync(authPath(file), "utf8").trim(), nowSeconds));
-    renameSync(nextKeyFile(authPath(file)), authPath(file));
+    renameDurably(nextKeyFile(authPath(file)), authPath(file));
   }
   await push();
   // The broker now encrypts for the new key.
-  rmSync(formerOf(authPath(AuthFile.Curve)), { force: true });
+  removeDurably(formerOf(authPath(AuthFile.Curve)));
   return { keys, switched: upcoming.length };
 }

@@ -1,10 +1,11 @@
 /** Generates the broker's configuration file. It contains public JWTs but no private keys. */
+import type { BrokerMonitor } from "../../shared/local/broker-monitor.ts";
 import { REQUIRED_CONTROL_LINE } from "../../shared/profiles/size-limits.ts";
 
 export type ServerConfig = {
   readonly host: string;
   readonly port: number;
-  readonly monitorPort?: number;
+  readonly monitor?: BrokerMonitor;
   readonly storeDir: string;
   readonly resolverDir: string;
   readonly pidFile: string;
@@ -37,9 +38,9 @@ export const NO_SUBJECT_CACHE = "disable_sublist_cache: true";
  */
 export const FEW_CLOSED_CLIENTS = "max_closed_clients: 100";
 
-/** The longest that an acknowledged write stays unsynced, and so the most that a power cut can lose. */
+/** Whether the broker syncs a write before it confirms it, or up to a second later. */
 export type SyncMode = "1s" | "always";
-export const DEFAULT_SYNC: SyncMode = "1s";
+export const DEFAULT_SYNC: SyncMode = "always";
 
 const syncConfigText = (mode: SyncMode): string => `sync_interval: "${mode}"`;
 export const SYNC_INTERVAL = syncConfigText(DEFAULT_SYNC);
@@ -54,7 +55,7 @@ export function serverConfigText(config: ServerConfig): string {
   const limits = config.unlimitedConsumers === true ? ", limits { default_max_consumers: -1 }" : "";
   const common = [
     `listen: ${quoted(`${config.host}:${config.port}`)}`,
-    ...(config.monitorPort === undefined ? [] : [`http: ${quoted(`127.0.0.1:${config.monitorPort}`)}`]),
+    ...(config.monitor === undefined ? [] : [monitorConfigText(config.monitor)]),
     `pid_file: ${quoted(config.pidFile)}`,
     `max_control_line: ${REQUIRED_CONTROL_LINE}`,
     `max_payload: ${config.maxPayload}`,
@@ -79,6 +80,10 @@ export function serverConfigText(config: ServerConfig): string {
     operatorConfigText(config.trust),
   ].join("\n");
 }
+
+/** With port -1, the broker chooses a free one. */
+const monitorConfigText = ({ path, portsFolder }: BrokerMonitor): string =>
+  `http: "127.0.0.1:-1", http_base_path: ${quoted(path)}, ports_file_dir: ${quoted(portsFolder)}`;
 
 /** With an empty list the broker would accept every origin. No page can have this one, because `.invalid` is reserved. */
 const NO_PAGE = "https://none.invalid";

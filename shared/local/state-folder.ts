@@ -14,6 +14,7 @@
 import { chmodSync, existsSync, mkdirSync, readdirSync } from "node:fs";
 import { homedir } from "node:os";
 import { basename, dirname, join, resolve } from "node:path";
+import { flushFolder } from "../core/durable-files.ts";
 import { z } from "zod";
 import { readIfThere, tryListFolder } from "../core/files.ts";
 import { CotalError, ErrorCode, Outcome, notExecuted } from "../core/contract/errors.ts";
@@ -126,6 +127,7 @@ function makeDirectory(path: string): void {
   } catch (error) {
     if (!existsSync(path)) throw error;
   }
+  flushFolder(dirname(path));
 }
 
 function unrelatedFilesError(state: string): CotalError {

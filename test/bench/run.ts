@@ -50,6 +50,7 @@ import { serving } from "./serving/serving.ts";
 import { files } from "./space/files.ts";
 import { storage, storageHeap, storageRun } from "./space/storage.ts";
 import { history } from "./tickets/history.ts";
+import { sync } from "./tickets/sync.ts";
 import { ticket } from "./tickets/ticket.ts";
 import { workflowMemory, workflowReplay } from "./workflow/scale.ts";
 import { workflowStall } from "./workflow/stall.ts";
@@ -71,6 +72,7 @@ const INSTALLED: Benches = {
   "request-rate": requestRate,
   a2a,
   ticket,
+  sync,
   history,
   "service-call": serviceCall,
   callout,

@@ -120,10 +120,10 @@ test("a local broker keeps its WebSocket listener until the setting is off", asy
 });
 
 test.each([
-  [{}, { ping_interval: 120e9, jetstream: { config: { sync_interval: 1e9 } } }],
+  [{}, { ping_interval: 120e9, jetstream: { config: { sync_always: true } } }],
   [
-    { COTAL_BROKER_SYNC: "always", COTAL_BROKER_CLIENT_PING: "4s" },
-    { ping_interval: 4e9, jetstream: { config: { sync_always: true } } },
+    { COTAL_BROKER_SYNC: "1s", COTAL_BROKER_CLIENT_PING: "4s" },
+    { ping_interval: 4e9, jetstream: { config: { sync_interval: 1e9 } } },
   ],
 ])("Compose's broker applies %j", async (env, expected) => {
   const monitor = await startComposeBroker(env);
@@ -139,12 +139,13 @@ test.each(["COTAL_BROKER_SYNC", "COTAL_BROKER_CLIENT_PING", "COTAL_BROKER_WEBSOC
   },
 );
 
-test("a local broker syncs every write until the setting is changed back", async () => {
+test("a local broker syncs every write, unless another setting is given or was saved", async () => {
   const space = stoppedAfterTest(await createLocalSpace());
   for (const [setting, syncSeconds] of [
-    ["always", 0],
     ["", 0],
     ["1s", 1],
+    ["", 1],
+    ["always", 0],
   ] as const) {
     await space.up(["--auth", "static"], { COTAL_BROKER_SYNC: setting });
     const report: unknown = JSON.parse(await runTrust(space.state, "servers", ["--server", space.url]));

@@ -15,12 +15,12 @@ import {
   readdirSync,
   readlinkSync,
   realpathSync,
-  renameSync,
   rmSync,
   statSync,
   symlinkSync,
 } from "node:fs";
 import { dirname, isAbsolute, join, resolve } from "node:path";
+import { flushTree, renameDurably } from "../../../shared/core/durable-files.ts";
 import type { Persona } from "../../../shared/agents/files/persona.ts";
 import type { Team } from "../../../shared/agents/files/team-file.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
@@ -132,7 +132,8 @@ function copyOnce(directory: string, copies: string): string {
   const staged = join(copies, `partial-${randomUUID()}`);
   mkdirSync(staged, { recursive: true, mode: 0o755 });
   for (const file of files) copyForAgents(join(directory, file), join(staged, file));
-  renameSync(staged, copy);
+  flushTree(staged);
+  renameDurably(staged, copy);
   return copy;
 }
 

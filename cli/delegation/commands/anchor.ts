@@ -1,5 +1,7 @@
 /** `cotal anchor`: manages the public keys that may sign artifacts in a space. */
 import { existsSync, writeFileSync } from "node:fs";
+import { dirname } from "node:path";
+import { flushFolder } from "../../../shared/core/durable-files.ts";
 import { type Command, Option } from "commander";
 import { anchorsOf } from "../../../shared/delegation/client/anchors.ts";
 import { readTextFile } from "../../../shared/core/text-file.ts";
@@ -114,8 +116,10 @@ async function add({ options, out, target }: Invocation<AddOptions>): Promise<vo
 /** Creates the private key file if it is missing, and returns the public key. */
 function readOrCreateKey(file: string | undefined): string {
   if (file === undefined) throw new UsageError("no key was given", { next: "pass --key FILE or --public-key NKEY" });
-  if (!existsSync(file))
+  if (!existsSync(file)) {
     writeFileSync(file, `${newKey("user").seedText()}\n`, { mode: 0o600, flag: "wx", flush: true });
+    flushFolder(dirname(file));
+  }
   return keyFromSeed(readTextFile(file)).publicKey;
 }
 

@@ -2,6 +2,7 @@
 import { lstatSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join, relative } from "node:path";
+import { flushFolder } from "../../../shared/core/durable-files.ts";
 import { CONTAINER_USER, type Checkout, setOwner } from "../checkout.ts";
 import { EnvFile } from "../env-file.ts";
 import { runProgram } from "../programs.ts";
@@ -99,6 +100,7 @@ function removeDescription(checkout: Checkout): void {
 function keepCopy(checkout: Checkout, file: string, copy: string): void {
   checkout.makeFolder(dirname(copy));
   writeFileSync(checkout.path(copy), readFileSync(checkout.path(file)), { mode: 0o600, flush: true });
+  flushFolder(checkout.path(dirname(copy)));
   setOwner(checkout.path(copy), checkout.owner);
 }
 

@@ -3,7 +3,7 @@
  * own, because a route is fully trusted, and the token exchange holds the key of the clients' certificate.
  */
 import { X509Certificate, randomBytes } from "node:crypto";
-import { renameSync } from "node:fs";
+import { flushFile, renameDurably } from "../../../shared/core/durable-files.ts";
 import { CONTAINER_USER, type Checkout, setOwner } from "../checkout.ts";
 import { BROKERS, type Cluster } from "../description.ts";
 import { runProgram } from "../programs.ts";
@@ -23,7 +23,8 @@ type Pair = typeof AUTHORITY;
 async function certify(checkout: Checkout, pair: Pair, options: readonly string[]): Promise<void> {
   const create = async (file: string, ...command: string[]): Promise<void> => {
     await runProgram(`create ${file}`, ["openssl", ...command, "-out", checkout.path(`${file}.new`)]);
-    renameSync(checkout.path(`${file}.new`), checkout.path(file));
+    flushFile(checkout.path(`${file}.new`));
+    renameDurably(checkout.path(`${file}.new`), checkout.path(file));
     setOwner(checkout.path(file), checkout.owner);
   };
   if (!checkout.has(pair.key)) await create(pair.key, "genpkey", "-algorithm", "EC", "-pkeyopt", "group:P-256");

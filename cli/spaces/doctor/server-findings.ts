@@ -108,8 +108,8 @@ function diskFindings(name: string, store: ServerStore | undefined): Finding[] {
   ];
 }
 
-/** A longer sync interval risks losing many acknowledged messages in a power failure. */
-const MAX_SYNC_SECONDS = 10;
+/** The interval that COTAL_BROKER_SYNC offers. A longer one is nats-server's default, which nobody has chosen. */
+const MAX_SYNC_SECONDS = 1;
 
 function syncFindings(name: string, store: ServerStore | undefined): Finding[] {
   if (store === undefined || store.syncSeconds <= MAX_SYNC_SECONDS) return [];
@@ -118,7 +118,7 @@ function syncFindings(name: string, store: ServerStore | undefined): Finding[] {
       check: "broker disk",
       level: "warning",
       message: `a power failure can lose messages that server ${name} acknowledged in the last ${store.syncSeconds} s`,
-      next: 'set sync_interval: "1s" in the jetstream block of its configuration and restart it',
+      next: 'set sync_interval: "always" in the jetstream block of its configuration and restart it',
     },
   ];
 }

@@ -52,8 +52,8 @@ broker:
   maxFileStore: 20GB
   # Keep this below the memory limit.
   goMemoryLimit: 900MiB
-  # With `always`, a broker syncs each write to disk before it confirms it, so that a power cut loses nothing.
-  sync: 1s
+  # With `1s`, brokers are faster, but a power cut can lose what they have confirmed.
+  sync: always
   # How often a broker pings its clients, such as 4s. The default is two minutes.
   clientPing: ""
   # Set to false on a cluster with fewer than three nodes.

@@ -4,8 +4,9 @@
  * Invariant: a job that has an outcome is never performed again. One without is performed again after a restart, and
  * learns whether its earlier attempt had called `markStarted`.
  */
-import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync, statSync } from "node:fs";
+import { existsSync, readFileSync, readdirSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
+import { makeFolderDurably } from "../../../shared/core/durable-files.ts";
 import { z } from "zod";
 import { waitAtMost } from "../../../shared/core/async/wait.ts";
 import type { Log } from "../../../shared/daemon/process/log.ts";
@@ -54,7 +55,7 @@ function failureOf(thrown: unknown): JobOutcome {
 }
 
 export function openJobs(directory: string, closing: AbortSignal, log: Log): Jobs {
-  mkdirSync(directory, { recursive: true, mode: 0o700 });
+  makeFolderDurably(directory);
   const openedAt = performance.now();
   const running = new Map<string, { readonly abort: AbortController; readonly ended: Promise<JobOutcome> }>();
   const read = (jobId: string): { readonly outcome?: JobOutcome | undefined } | undefined => {

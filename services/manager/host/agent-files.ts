@@ -12,8 +12,9 @@
  *
  * Invariant: a record is written before the agent has an identity or a process, and removed after it has neither.
  */
-import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync } from "node:fs";
+import { existsSync, readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
+import { makeFolderDurably, removeDurably } from "../../../shared/core/durable-files.ts";
 import { z } from "zod";
 import type { Persona } from "../../../shared/agents/files/persona.ts";
 import type { Log } from "../../../shared/daemon/process/log.ts";
@@ -143,7 +144,7 @@ export function agentFiles(data: string, log: Log): AgentFiles {
     if (!parsed.success) log.error("Ignoring a file that cannot be parsed", { file });
     return parsed.data;
   };
-  mkdirSync(agents, { recursive: true, mode: 0o700 });
+  makeFolderDurably(agents);
   let ended = read(z.array(EndedAgent), endedFile) ?? [];
   const files: AgentFiles = {
     directoryOf: (agentId) => join(agents, agentId),
@@ -155,7 +156,7 @@ export function agentFiles(data: string, log: Log): AgentFiles {
         return read(AgentRecord.extend({ agentId: z.literal(agentId) }), recordFile(agentId)) ?? [];
       }),
     write: (record) => writePrivateInSharedFolder(recordFile(record.agentId), JSON.stringify(record)),
-    remove: (agentId) => rmSync(join(agents, agentId), { recursive: true, force: true }),
+    remove: (agentId) => removeDurably(join(agents, agentId)),
     ended: () => ended,
     addEnded: (agent) => {
       ended = [...ended.filter(({ agentId }) => agentId !== agent.agentId), agent].slice(-MAX_ENDED);

@@ -1,7 +1,8 @@
 /** The files in an agent's directory, and the location of the runner's programs. */
 import { createHash } from "node:crypto";
-import { chmodSync, chownSync, lstatSync, mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { chmodSync, chownSync, lstatSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
+import { makeFolderDurably, renameDurably } from "../../../shared/core/durable-files.ts";
 import { readIfThere } from "../../../shared/core/files.ts";
 import { parseJson } from "../../../shared/core/contract/json.ts";
 import type { AgentAccess } from "../../../shared/identity/client/managed-agent.ts";
@@ -62,7 +63,7 @@ export function removeSockets(dir: string): void {
 
 /** An agent with its own OS user may enter the directories, but can open only the files that are given to it. */
 export function prepareDirectories(dir: string, user: OsUser | undefined): void {
-  mkdirSync(dir, { recursive: true, mode: 0o700 });
+  makeFolderDurably(dir);
   // Not recursive, so that it fails if another user has taken the name in /tmp.
   mkdirSync(socketDirectory(dir), { mode: 0o700 });
   if (user !== undefined) for (const path of [dir, socketDirectory(dir)]) chmodSync(path, 0o711);
@@ -74,14 +75,14 @@ export function restrict(path: string, user: OsUser | undefined, mode: number): 
   if (user !== undefined) chownSync(path, user.uid, -1);
 }
 
-/** Replaces a private file atomically, and returns its path. It belongs to `reader`, if that is given. */
+/** Replaces a private file atomically and durably, and returns its path. It belongs to `reader`, if that is given. */
 export function replaceFile(path: string, text: string | Uint8Array, reader?: OsUser, mode = 0o600): string {
   const temporary = `${path}.tmp`;
   // After a crash, it may belong to the reader already.
   if (reader !== undefined) rmSync(temporary, { force: true });
-  writeFileSync(temporary, text, { mode });
+  writeFileSync(temporary, text, { mode, flush: true });
   if (reader !== undefined) restrict(temporary, reader, mode);
-  renameSync(temporary, path);
+  renameDurably(temporary, path);
   return path;
 }
 

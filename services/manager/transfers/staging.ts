@@ -6,6 +6,7 @@
  */
 import * as fs from "node:fs";
 import { join } from "node:path";
+import { makeFolderDurably, renameDurably } from "../../../shared/core/durable-files.ts";
 import { LogEntry } from "../../../shared/agents/contract/manager-shapes.ts";
 import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
 import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
@@ -62,14 +63,14 @@ export function openStaging(directory: string, kind: Kind = TRANSCRIPTS): Stagin
       const path = pathOf(owner, hex);
       if (touch(path)) return true;
       if (piece === undefined) return false;
-      fs.mkdirSync(directory, { recursive: true, mode: 0o700 });
+      makeFolderDurably(directory);
       const partial = `${path}.part`;
       const bytes = Buffer.from(piece.base64, "base64");
       assertRoom(owner, piece.offset + bytes.length, !fs.existsSync(partial));
       writeAt(partial, piece.offset, bytes);
       if (!piece.isLast) return false;
       verify(fs.readFileSync(partial), hex, kind);
-      fs.renameSync(partial, path);
+      renameDurably(partial, path);
       return true;
     },
     read: (owner, hex) => {

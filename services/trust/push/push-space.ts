@@ -19,6 +19,7 @@ import type { BrokerTrust } from "../broker-trust.ts";
 import { type SignedAccount, signSpaceAccounts } from "../space-accounts.ts";
 import { ensureSpaceTrust } from "../space-trust.ts";
 import { connectedInboxes, pushAccount } from "../system-account.ts";
+import { flushAccounts } from "./flush-accounts.ts";
 import { hasSameClaims, servesImports } from "./claims.ts";
 import { type WatchTarget, watchDeliveries } from "./lost-deliveries.ts";
 
@@ -52,7 +53,9 @@ export async function pushSpace(options: SpacePush): Promise<PushResult> {
     const isUnknown = isConfirmed && copies.every((copy) => copy === "");
     const isCurrent = isConfirmed && copies.every((copy) => hasSameClaims(copy, signed.jwt));
     const push = async (count = confirmations): Promise<void> => {
-      if (!isCurrent) await pushAccount(system, signed.account, signed.jwt, count);
+      if (isCurrent) return;
+      await pushAccount(system, signed.account, signed.jwt, count);
+      flushAccounts(stateDir);
     };
     return { copies, isUnknown, isCurrent, push };
   };

@@ -4,6 +4,7 @@
  */
 import { existsSync, rmSync, utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { flushFolder } from "../../core/durable-files.ts";
 import { unlessFailing } from "../../core/files.ts";
 import { keyFolder } from "./daemon-folder.ts";
 import { DAEMON_NAMES, type DaemonName } from "./daemons.ts";
@@ -28,7 +29,10 @@ export function unmarkClosed(state: string, space: string): void {
 function changeKeyFolders(state: string, space: string, change: (file: string) => void): void {
   const paths = trustPaths(state);
   const folders = DAEMON_NAMES.map((daemon) => paths.keys(daemon, space)).filter((folder) => existsSync(folder));
-  for (const folder of folders) change(join(folder, CLOSED_FILE));
+  for (const folder of folders) {
+    change(join(folder, CLOSED_FILE));
+    flushFolder(folder);
+  }
   // A daemon watches only the folder that lists the spaces. A new time on its entry makes the daemon scan at once.
   const now = new Date();
   for (const folder of [...folders, paths.space(space)]) unlessFailing(() => utimesSync(folder, now, now));

@@ -11,14 +11,16 @@
  *
  * Invariants
  * 1. Files have mode 0600 and folders 0700.
- * 2. A crash during a write leaves either the old file or the new one (`staged-file.ts`).
+ * 2. A crash during a write leaves either the old file or the new one (`staged-file.ts`). A write that has returned
+ *    survives a power cut.
  * 3. A secret is created once. Only a rotation replaces it.
  */
 import { randomBytes } from "node:crypto";
-import { chmodSync, existsSync, linkSync, mkdirSync, readFileSync, renameSync, rmSync } from "node:fs";
+import { chmodSync, existsSync, linkSync, readFileSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { type z } from "zod";
 import { CotalError, ErrorCode, Outcome } from "../../core/contract/errors.ts";
+import { flushFolder, makeFolderDurably, renameDurably } from "../../core/durable-files.ts";
 import { generateLifecycleUid } from "../../core/contract/principals.ts";
 import { deploymentOf } from "../../core/keys/deployment.ts";
 import { type KeyKind, type SigningKey, keyFromSeed, newKey } from "../../core/keys/keys.ts";
@@ -86,13 +88,13 @@ export function writePrivate(path: string, text: string): void {
 
 /** Like `writePrivate`, but leaves the mode of an existing parent folder, such as `/run`, unchanged. */
 export function writePrivateInSharedFolder(path: string, text: string): void {
-  mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
+  makeFolderDurably(dirname(path));
   replace(path, text);
 }
 
 function replace(path: string, text: string): void {
   const temporary = stage(path, text);
-  removeOnFailure(temporary, () => renameSync(temporary, path));
+  removeOnFailure(temporary, () => renameDurably(temporary, path));
 }
 
 /** Creates a 0600 file; the first writer wins, and every caller reads the winner's text. */
@@ -107,12 +109,13 @@ export function createPrivate(path: string, make: () => string): string {
     } finally {
       rmSync(temporary, { force: true });
     }
+    flushFolder(dirname(path));
   }
   return readFileSync(path, "utf8").trim();
 }
 
 function ensurePrivateParent(path: string): void {
-  mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
+  makeFolderDurably(dirname(path));
   chmodSync(dirname(path), 0o700);
 }
 

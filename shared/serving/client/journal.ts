@@ -5,7 +5,7 @@
  * 1. A request is flushed to disk before it is sent.
  * 2. Files are only created, never changed. If processes race to save an attempt, all of them use the winner's bytes.
  */
-import { closeSync, existsSync, fsyncSync, openSync, readFileSync, readdirSync } from "node:fs";
+import { existsSync, readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { ErrorCode, notExecuted } from "../../core/contract/errors.ts";
 import { decode, encode } from "../contract/codec.ts";
@@ -35,7 +35,6 @@ export class Journal {
   /** Returns the attempt that was saved, which may be another process's. */
   save({ operation, number, signed }: Attempt): Attempt {
     createPrivate(this.#path(operation, number, "send"), () => encode(SignedSend, signed).toString("hex"));
-    flushFolder(this.#folder);
     return this.#read(operation, number);
   }
 
@@ -69,16 +68,5 @@ export class Journal {
         "read the operation's status; if it is unknown, delete the file and send again",
       );
     }
-  }
-}
-
-function flushFolder(path: string): void {
-  // Windows cannot flush a directory.
-  if (process.platform === "win32") return;
-  const descriptor = openSync(path, "r");
-  try {
-    fsyncSync(descriptor);
-  } finally {
-    closeSync(descriptor);
   }
 }

@@ -23,14 +23,13 @@ const source = `
 
 /** `use` receives an engine whose steps are plain calls, and one whose steps are actions. */
 export async function withCotal<T>(
-  sync: "default" | "always",
+  sync: "default" | "1s",
   use: (calls: Engine, actions: Engine) => Promise<T>,
 ): Promise<T> {
   await using cleanup = new AsyncDisposableStack();
   const space = await startLocalSpace(withDaemons("workflow"));
   cleanup.defer(space.stop);
-  if (sync === "always")
-    await restartBrokerWith(space, (config) => config.replace(SYNC_INTERVAL, "sync_interval: always"));
+  if (sync === "1s") await restartBrokerWith(space, (config) => config.replace(SYNC_INTERVAL, 'sync_interval: "1s"'));
   const { calls, actions } = await openEngines(cleanup, space);
   return await use(calls, actions);
 }

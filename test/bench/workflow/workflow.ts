@@ -91,10 +91,10 @@ export async function workflow(report: Report): Promise<void> {
       return { http, service };
     }),
   );
-  await withCotal("always", async (engine) => {
-    const synced = await warmUp("synced calls", engine, LONG_RUN.plain, ["step_p50", "steps_rate"]);
-    await alternate([synced]);
-    compare(synced, restate.http, "_sync_http", "as _http, with sync_interval: always");
-    if (isFull) compare(synced, restate.service, "_sync", "as without a suffix, with sync_interval: always");
+  await withCotal("1s", async (engine) => {
+    const unsynced = await warmUp("unsynced calls", engine, LONG_RUN.plain, ["step_p50", "steps_rate"]);
+    await alternate([unsynced]);
+    compare(unsynced, restate.http, "_unsynced_http", "as _http, with COTAL_BROKER_SYNC=1s");
+    if (isFull) compare(unsynced, restate.service, "_unsynced", "as without a suffix, with COTAL_BROKER_SYNC=1s");
   });
 }

@@ -71,7 +71,7 @@ test(
     expect.soft(report).not.toContain("Stopping all daemons");
     const newImages = await images();
     const unchanged = Object.keys(newImages).filter((name) => newImages[name] === oldImages[name]);
-    expect.soft(unchanged.toSorted()).toEqual([`/${project.name}-broker-1`, `/${project.name}-prometheus-1`]);
+    expect.soft(unchanged.toSorted()).toEqual([`/${project.name}-prometheus-1`]);
     await inManager(project, "touch /tmp/upgrade.finish");
     await expect.poll(() => runsOf(owner).get(longTurn), POLL).toMatchObject({ state: "completed" });
     expect(await finishWaitingRun(owner, waitingRun)).toContain("still here");

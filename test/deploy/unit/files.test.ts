@@ -181,7 +181,7 @@ test("PH.01 the broker configuration has the limits that credentials depend on",
   expect(Number(login)).toBeLessThanOrEqual(MAX_LOGIN_SECONDS);
   expect(config).toContain(NO_SUBJECT_CACHE);
   expect(config).toContain(FEW_CLOSED_CLIENTS);
-  expect(config).toContain('SYNC_INTERVAL: "1s"');
+  expect(config).toContain('SYNC_INTERVAL: "always"');
   expect(config).toContain("type: full");
 });
 

@@ -48,7 +48,7 @@ test.each([
     "broker disk",
     "warning",
     /n1 acknowledged in the last 120 s/,
-    /sync_interval: "1s"/,
+    /sync_interval: "always"/,
   ],
   [
     "a short control line",

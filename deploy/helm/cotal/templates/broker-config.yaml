@@ -3,10 +3,10 @@ apiVersion: v1
 kind: ConfigMap
 metadata: {{- include "cotal.metadata" (list . "broker") | nindent 2 }}
 data:
-  {{- $sync := printf "SYNC_INTERVAL: %q" (.Values.broker.sync | default "1s") }}
+  {{- $sync := printf "SYNC_INTERVAL: %q" (.Values.broker.sync | default "always") }}
   check-store.sh: | {{- .Files.Get "files/check-store.sh" | trim | nindent 4 }}
   live.sh: | {{- .Files.Get "files/live.sh" | trim | nindent 4 }}
-  nats-server.conf: | {{- .Files.Get "files/nats-server.conf" | replace `SYNC_INTERVAL: "1s"` $sync | trim | nindent 4 }}
+  nats-server.conf: | {{- .Files.Get "files/nats-server.conf" | replace `SYNC_INTERVAL: "always"` $sync | trim | nindent 4 }}
   nats-cluster.conf: |
     include nats-server.conf
     lame_duck_grace_period: "2s", lame_duck_duration: "30s"

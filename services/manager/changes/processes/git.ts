@@ -49,6 +49,8 @@ import { RecentReads } from "./recent-reads.ts";
 /** Commits are signed separately, in `signing.ts`. */
 const SETTINGS = [
   "core.fsmonitor=false",
+  // By default, a power cut can lose a new commit or leave its branch empty.
+  "core.fsync=added",
   "gc.auto=0",
   "maintenance.auto=false",
   "submodule.recurse=false",

@@ -1,6 +1,7 @@
 /** What the manager knows about each worktree. It is stored in the data directory, where agents cannot change it. */
-import { mkdirSync, readFileSync, readdirSync, rmSync } from "node:fs";
+import { readFileSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { makeFolderDurably } from "../../../../shared/core/durable-files.ts";
 import { z } from "zod";
 import type { Log } from "../../../../shared/daemon/process/log.ts";
 import { CheckRun, CheckStatus, HookRefusal, TestComparison } from "../../../../shared/changes/contract/evidence.ts";
@@ -163,7 +164,7 @@ export type WorktreeRecords = {
 };
 
 export function worktreeRecords(directory: string, closing: AbortSignal, log: Log): WorktreeRecords {
-  mkdirSync(directory, { recursive: true, mode: 0o700 });
+  makeFolderDurably(directory);
   const fileOf = (path: string): string => join(directory, `${digestHex(digestOf(path))}.json`);
   const records = new Map<string, WorktreeRecord>();
   /** Most records are those of deleted worktrees, and a step must not have to visit them. */

@@ -3,14 +3,15 @@
  * the snapshot and removes the journal.
  *
  * Invariants
- * 1. After a kill at any byte, the files have the state of the last save that returned, or of the one in progress.
+ * 1. After a kill or a power cut, the files have the state of the last save that returned, or of the one in progress.
  * 2. The journal's first line is the digest of its snapshot, and it is ignored beside any other.
  * 3. After a compaction, the files have only the current state. Erasure depends on that.
  * 4. One process writes at a time, and its first save compacts. So nothing is appended to a line that was cut short.
  */
 import { createHash } from "node:crypto";
-import { appendFileSync, existsSync, rmSync } from "node:fs";
+import { appendFileSync, existsSync } from "node:fs";
 import { join } from "node:path";
+import { flushFolder, removeDurably } from "../../../../shared/core/durable-files.ts";
 import { AgentFile, parseOwn, readOptional, replaceFile } from "../files.ts";
 import { type Changes, type Fields, applyChanges, copyFields, findChanges } from "./changes.ts";
 
@@ -65,7 +66,8 @@ export class Journal {
     if (line === "{}") return;
     const text = written.length === 0 ? `${written.snapshotDigest}\n${line}\n` : `${line}\n`;
     this.#written = undefined;
-    appendFileSync(join(this.#dir, AgentFile.TurnsJournal), text, { mode: 0o600 });
+    appendFileSync(join(this.#dir, AgentFile.TurnsJournal), text, { mode: 0o600, flush: true });
+    if (written.length === 0) flushFolder(this.#dir);
     written.state = applyChanges(written.state, changes);
     written.length += text.length;
     this.#written = written;
@@ -78,7 +80,7 @@ export class Journal {
     this.#written = undefined;
     const snapshot = JSON.stringify(state);
     replaceFile(join(this.#dir, AgentFile.Turns), snapshot);
-    rmSync(join(this.#dir, AgentFile.TurnsJournal), { force: true });
+    removeDurably(join(this.#dir, AgentFile.TurnsJournal));
     this.#written = {
       state: copyFields(state),
       snapshotDigest: digestOf(snapshot),

@@ -1,10 +1,11 @@
 /** Moves files between the disk and a space. The browser's build does not include this file. */
 import { createHash, randomUUID } from "node:crypto";
 import { createReadStream } from "node:fs";
-import { type FileHandle, link, lstat, mkdir, open, rename, rm } from "node:fs/promises";
+import { type FileHandle, link, lstat, open, rename, rm } from "node:fs/promises";
 import { basename, join, resolve } from "node:path";
 import { digestHex } from "../../../core/contract/canonical.ts";
 import { badRequest, systemCode } from "../../../core/contract/errors.ts";
+import { flushFolder, makeFolderDurably } from "../../../core/durable-files.ts";
 import type { ArtifactPart } from "../../contract/parts.ts";
 import type { Destination } from "../../contract/recipients-shapes.ts";
 import type { FileTransferOptions, Files } from "./files.ts";
@@ -55,14 +56,16 @@ export async function saveFile(
   directory: string,
   options?: FileTransferOptions,
 ): Promise<string> {
-  await mkdir(directory, { recursive: true });
+  makeFolderDurably(directory, 0o777);
   const staged = join(directory, `.cotal-${randomUUID()}.part`);
   try {
     // It is fetched even if the directory has it. Otherwise a part could name a file that its sender never had.
     const size = await writeDurably(staged, session.files.download(part, options));
     for (let attempt = 0; ; attempt += 1) {
       const path = resolve(directory, safeFileName(part.name, suffixOf(part, attempt)));
-      if ((await tryPublish(staged, path)) || (await hasContent(path, size, part.digest))) return path;
+      if (!(await tryPublish(staged, path)) && !(await hasContent(path, size, part.digest))) continue;
+      flushFolder(directory);
+      return path;
     }
   } finally {
     await rm(staged, { force: true });
