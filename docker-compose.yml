@@ -64,7 +64,8 @@ x-tracing: &tracing { path: tracing.env, required: false }
 x-auth: &auth
   <<: *space
   COTAL_AUTH_KEYS: /keys/{space}
-  COTAL_AUTH_POLICY: ${COTAL_AUTH_POLICY:-auto}
+  # Without a rule, a provider's users need a grant.
+  COTAL_AUTH_POLICY: ${COTAL_AUTH_POLICY:-${COTAL_IDP_REQUIRED_CLAIMS:+auto}}
   COTAL_AUTH_DEFAULT_SUBSCRIBE: ${COTAL_AUTH_DEFAULT_SUBSCRIBE:-}
   COTAL_AUTH_DEFAULT_PUBLISH: ${COTAL_AUTH_DEFAULT_PUBLISH:-}
   COTAL_AUTH_REGISTER_AT_BROKER: ${COTAL_AUTH_REGISTER_AT_BROKER:-}

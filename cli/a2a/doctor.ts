@@ -118,7 +118,7 @@ function recipientProblem(to: Publication["to"], actors: Actors): Problem | unde
 
 function callerProblem(to: Publication["to"], caller: string, actors: Actors): Problem | undefined {
   const actor = actors.get(caller);
-  const next = "give it a secret with cotal actor secret, or publish again without it";
+  const next = "give it a secret with cotal actor secret --a2a-only, or publish again without it";
   if (actor === undefined) return { message: `the caller ${caller} does not exist, or is revoked`, next };
   if ((actor.secretExpiresAt ?? Infinity) <= Date.now())
     return { message: `the secret of the caller ${caller} has expired`, next };

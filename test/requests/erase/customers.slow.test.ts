@@ -3,7 +3,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { launcherPaths } from "../../../shared/local/state-folder.ts";
-import { clientOf, issueToken, messageOf, startListener } from "../../a2a/support.ts";
+import { clientOf, issueFullToken, issueToken, messageOf, startListener } from "../../a2a/support.ts";
 import { type ManagedSpace, startManagedSpace } from "../../support/spaces/managed-space.ts";
 import { newBackup, runErase, searchFolder, searchStreams } from "./markers.ts";
 import { until } from "../../support/until.ts";
@@ -106,7 +106,6 @@ beforeAll(async () => {
     "agent: acp",
     `command: ${JSON.stringify(command)}`,
     "role: desk",
-    "permissions: ask",
     ...threads,
   );
   space.writePersona("peer", "agent: scripted", "role: peer", "conversations: shared");
@@ -131,8 +130,8 @@ afterAll(() => space.stop());
 
 test("an A2A caller's answers do not stay pending in its inbox, and can still be fetched", async () => {
   // A caller with a full credential reads its own inbox, so its answer stays there.
-  const token = await issueToken(space, "program");
-  await space.json("agent", "publish", "direct", "--role", "peer", "--caller", "program");
+  const token = await issueFullToken(space, "program");
+  await space.json("agent", "publish", "direct", "--role", "peer", "--caller", "program", "--full-secrets");
   const direct = clientOf(`${url}/direct`, token);
   await expect.poll(() => direct.send(messageOf("hello")), POLL).toHaveProperty("artifacts");
   const pending = async () => JSON.stringify(await space.json("pending"));
