@@ -9,9 +9,8 @@ describeBehaviours("gemini", (agents) => {
     await expect(agents().start("refused", { permissions: "ask" }, files)).rejects.toThrow(
       /hooks in \S+settings.json would run programs without asking/,
     );
-    const agent = await agents().start("hooked", { permissions: "allow", tools: ["Read"] }, files);
+    const agent = await agents().start("hooked", { permissions: "allow" }, files);
     await agent.work({ say: "Done" });
     expect(made(agent)).toEqual(["ran-hook"]);
-    expect(agent.runner.status().warning).toContain("the persona's tools is not enforced");
   });
 });

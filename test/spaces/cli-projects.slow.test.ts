@@ -138,11 +138,11 @@ test("a team file of another project runs in this project's space, and commands 
 
 test("spawn and ps show an agent's complete detail on a line of its own", { tags: "long" }, async () => {
   writeFiles(first, {
-    ".cotal/agents/shell.md": personaText("agent: terminal", "command: [cat]", "permissions: deny"),
+    ".cotal/agents/shell.md": personaText("agent: program", "command: [sleep, 600]", "mcpServers: {a: {command: cat}}"),
   });
   const { err } = await run(first, "spawn", "shell");
   const detail = (await json(first, "ps")).find(({ name }) => name === "shell")?.["detail"];
-  expect(detail).toContain("permissions");
+  expect(detail).toContain("mcpServers");
   for (const text of [err, (await run(first, "ps")).out])
     expect(text.split("\n")).toContain(`shell: ${String(detail)}`);
   const reason = `${"long ".repeat(50)}end`;

@@ -50,7 +50,7 @@ test("cwd moves an agent only within its persona's directory, and only if its se
   for (const [name, ...fields] of [
     ["movable", command],
     ["relative", "command: [node, agent.js]"],
-    ["ruled", command, "permissionRules: [{ decision: deny, path: app/** }]"],
+    ["ruled", command, "programAsks: true", "permissionRules: [{ decision: deny, path: app/** }]"],
   ]) {
     writeFileSync(join(space.folder, `${name}.md`), personaText(`cwd: ${root}`, ...fields));
   }

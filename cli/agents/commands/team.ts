@@ -11,6 +11,8 @@ import { PRINCIPAL_TOKEN, SPACE_TOKEN } from "../../../shared/core/contract/gram
 import { unlessFailing } from "../../../shared/core/files.ts";
 import { trustPaths } from "../../../shared/identity/keys/folder.ts";
 import { assertUsesSignIn, isOwnSpace } from "../../../shared/local/sign-in/sign-in.ts";
+import { RESTRICTION_FINDING } from "../../../shared/agents/programs/launch-check.ts";
+import { badRequest } from "../../../shared/core/contract/errors.ts";
 import { checkInThisShell, printLaunchFindings } from "../launch-findings.ts";
 import { bearerToken } from "../../../shared/local/sign-in/secret-file.ts";
 import { KEPT_SECRET, SecretFolder } from "../team/application/secrets.ts";
@@ -91,7 +93,12 @@ async function check({ options, out }: Invocation<TeamOptions>, file = options.f
   if (application.publications.length + application.schedules.length > 0)
     (await import("../team/application/workflows.ts")).loadWorkflows(out, application);
   const findings = checkInThisShell(personas, dirname(file));
-  printLaunchFindings(out, findings);
+  const invalid = findings.find(({ about }) => about === RESTRICTION_FINDING);
+  printLaunchFindings(
+    out,
+    findings.filter((finding) => finding !== invalid),
+  );
+  if (invalid !== undefined) throw badRequest(`cannot start ${invalid.message}`, invalid.next);
   const has = (level: string): boolean => findings.some((finding) => finding.level === level);
   const caveat = has("error") ? "cannot start" : has("warning") ? "may not work" : undefined;
   const but = caveat === undefined ? "" : `, but some agents ${caveat} with this shell's PATH and environment`;

@@ -137,6 +137,8 @@ export function programWithDefaultPermissions(
 
 function forbidEdits(persona: Persona): void {
   Object.assign(persona, { permissions: "deny" });
+  // The user has not asked for this restriction, so a program that cannot be made to ask may still plan.
+  if ((persona.command ?? persona.url) !== undefined) persona.programAsks = true;
   if (persona.permissionRules !== undefined)
     persona.permissionRules = persona.permissionRules.filter(({ decision }) => decision === "deny");
 }

@@ -21,7 +21,10 @@ const isPathPattern = (pattern: string): boolean => !/^[~!]|[{}\\]/.test(pattern
 const Rule = z
   .strictObject({
     decision: z.enum(["allow", "deny", "ask"], "expected allow, deny or ask"),
-    tool: z.enum(TOOL_KINDS, `expected one of ${TOOL_KINDS.join(", ")}`).optional(),
+    /** A kind of tool, or with `server` the name of one. */
+    tool: z.string().trim().min(1).max(256).optional(),
+    /** The name of an MCP server. */
+    server: z.string().trim().min(1).max(256).optional(),
     command: z.string().trim().min(1).max(4096).optional(),
     path: z
       .string()
@@ -30,7 +33,18 @@ const Rule = z
       .refine(isPathPattern, "expected a path inside the working directory, with only the wildcards *, ** and ?")
       .optional(),
   })
-  .refine(({ tool, command, path }) => (tool ?? command ?? path) !== undefined, "give a tool, a command or a path")
+  .refine(({ tool = "other", server }) => server !== undefined || TOOL_KINDS.some((kind) => kind === tool), {
+    path: ["tool"],
+    error: `expected one of ${TOOL_KINDS.join(", ")}; for an MCP tool, write {server: NAME, tool: NAME}`,
+  })
+  .refine(
+    ({ tool, command, path, server }) => (tool ?? command ?? path ?? server) !== undefined,
+    "give a tool, a command or a path, or an MCP server",
+  )
+  .refine(
+    ({ server, command, path }) => server === undefined || (command ?? path) === undefined,
+    "a rule for an MCP server has no command or path; name its tool with tool",
+  )
   .refine(
     ({ decision, path = "" }) => decision !== "allow" || !path.startsWith("/"),
     "a rule can allow only a path inside the working directory; remove the leading /",
@@ -48,3 +62,14 @@ export type PermissionRule = z.infer<typeof Rule>;
 export const PermissionRules: z.ZodType<PermissionRule[]> = z
   .array(Rule, "expected a list, as in [{decision: allow, command: npm test}]")
   .max(MAX_RULES);
+
+type HasRules = { readonly permissionRules?: readonly PermissionRule[] | undefined };
+
+export const restrictingRules = ({ permissionRules = [] }: HasRules): PermissionRule[] =>
+  permissionRules.filter(({ decision }) => decision !== "allow");
+
+/** The rules that deny a kind of call, or ask about it. Programs read and search without asking unless they are told to. */
+export const rulesRestricting = (persona: HasRules, kind: "read" | "search" | "fetch" | "execute"): PermissionRule[] =>
+  restrictingRules(persona).filter(
+    ({ server, command, tool = command === undefined ? "read" : "execute" }) => server === undefined && tool === kind,
+  );

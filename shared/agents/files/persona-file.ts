@@ -15,7 +15,6 @@ import { ruleProblem } from "./rules/problems.ts";
 import { sandboxOf } from "../sandbox/settings.ts";
 
 export const MAX_PERSONA_BYTES = 64 * 1024;
-const ASK_NOT_ENFORCED = "ask is not enforced, because Cotal cannot make agent: program ask; remove this field";
 
 export type ParsedPersona = { readonly persona: Persona; readonly warnings: readonly string[] };
 
@@ -31,11 +30,10 @@ export const readPersonaFile = (path: string): ParsedPersona =>
 /** Throws `bad-request` with the file, line and field. The name defaults to `file` without its folder and extension. */
 export function parsePersona(text: string, file: string, filter?: FieldFilter): ParsedPersona {
   const { draft, yaml } = parsePersonaDraft(text, file, undefined, filter);
-  const persona = completePersona(draft, yaml);
   // `formatPersona` writes out the default. Omitting it there would change the version of every running program.
-  const isAboutDefault = (warning: string): boolean =>
-    warning.endsWith(ASK_NOT_ENFORCED) && text === formatPersona(persona);
-  return { persona, warnings: yaml.warnings.filter((warning) => !isAboutDefault(warning)) };
+  const isDefault = draft.permissions === "ask" && text === formatPersona(draft as Persona);
+  const persona = completePersona(isDefault ? { ...draft, permissions: undefined } : draft, yaml);
+  return { persona, warnings: yaml.warnings };
 }
 
 /** `agent` is the preset that a team file gives the persona, if it is not the file's own. */
@@ -99,10 +97,6 @@ export function parsePersonaFields(
     const problem = ruleProblem(rule, rules);
     if (problem !== undefined) yaml.warnings.push(yaml.describe([...path, "permissionRules", index], problem));
   });
-  if (fields.permissions === "allow" && fields.permissionRules?.some(({ decision }) => decision !== "allow") === true)
-    warn("permissionRules", "these may not apply, because under permissions: allow a program need not ask; use ask");
-  // Later, this cannot be told from the default, which gets no warning.
-  if (fields.permissions === "ask" && fields.agent === "program") warn("permissions", ASK_NOT_ENFORCED);
   return { ...fields, ...a2aFields, metadata: Object.fromEntries(metadata) };
 }
 
@@ -119,6 +113,16 @@ export function completePersona(draft: PersonaDraft, yaml: YamlFile, path: Field
   if (draft.agent === "program" && sandboxOf(draft) !== undefined) {
     const problem = "agent: program signs in with a file of the state directory, which a sandbox hides";
     throw yaml.error([...path, "sandbox"], problem, "use agent: acp or terminal, or remove sandbox");
+  }
+  const agent = draft.agent ?? (draft.command && "acp");
+  // Later, this cannot be told from the default, which promises nothing about such a program.
+  if (draft.permissions === "ask" && draft.programAsks !== true && [...COMMAND_PRESETS, "a2a"].includes(agent ?? "")) {
+    const problem = `Cotal cannot make agent: ${agent} ask for permission, so ask would not be enforced`;
+    throw yaml.error(
+      [...path, "permissions"],
+      problem,
+      "remove it, or add programAsks: true if the program asks by itself",
+    );
   }
   if (draft.agent === "a2a") checkA2aPersona(draft, yaml, path);
   if (draft.conversations === "per-thread" && (draft.agent === "terminal" || draft.agent === "program")) {

@@ -119,6 +119,8 @@ export const PersonaFields = z
     permissions: z.enum(["ask", "allow", "deny"], "expected ask, allow or deny"),
     /** Decide requests before `permissions` does. */
     permissionRules: PermissionRules,
+    /** States that a program which Cotal cannot make ask for permission does so by itself. */
+    programAsks: Flag,
     /** Commands that need no question under `permissions: ask`. `cotal do` sets this for its coder. */
     preapproved: z
       .strictObject({

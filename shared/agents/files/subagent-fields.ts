@@ -25,7 +25,10 @@ export const IGNORED_FIELDS: ReadonlyMap<string, string | undefined> = new Map([
 
 /** A tool's name, optionally with a rule in parentheses. */
 const TOOL = /^[\w*][\w.:/*-]*(?:\(.*\))?$/s;
+const NOT_UNDERSTOOD = "not understood";
 const ALL_TOOLS = /^(?:\*|all|all[ _-]tools|inherit)$/i;
+
+export const isToolName = (text: string): boolean => TOOL.test(text);
 
 /** Returns `text` if it is a valid name. Otherwise `Code Reviewer` becomes `code-reviewer`, if any name remains. */
 export function toPersonaName(text: string): string | undefined {
@@ -47,7 +50,8 @@ export function convertSubagentFields(given: Readonly<Record<string, unknown>>, 
   for (const field of ["tools", "disallowedTools"]) {
     if (given[field] === undefined) continue;
     const tools = parseTools(given[field], (problem) => warn(field, problem));
-    if (tools === undefined) delete fields[field];
+    // The agent then does not start, because it would be less restricted than its file says.
+    if (tools === undefined) fields[field] = [NOT_UNDERSTOOD];
     else fields[field] = tools === "all" ? undefined : tools;
     if (field !== "disallowedTools" || tools === undefined) continue;
     if (tools === "all") fields["tools"] = [];
@@ -79,7 +83,7 @@ function parseTools(value: unknown, warn: (problem: string) => void): string[] |
   if (isComplete) return [...new Set(tools.filter((tool) => tool.toLowerCase() !== "none"))];
   // In "all except Edit, Write", the remaining entry would mean the opposite of what was written.
   if (tools.length === 0 || unknown.some((entry) => /\b(?:except|excluding|but|not?|without)\b/i.test(entry))) {
-    warn("this value is not understood and restricts nothing; list tools, as in [Read, Grep]");
+    warn("this value is not understood, so the agent cannot start; list tools, as in [Read, Grep]");
     return undefined;
   }
   warn(`entries that are not names of tools are left out${unknown.length === 0 ? "" : `: ${unknown.join(", ")}`}`);

@@ -103,7 +103,7 @@ function assertEnforced(own: Persona, fallback: Persona): void {
 
 /** Returns the persona of an agent that continues with `fallback`. What is not listed here stays the agent's own. */
 export function withFallback(own: Persona, fallback: Persona): Persona {
-  const { agent, command, launchOptions, env, model, variant } = fallback;
+  const { agent, command, launchOptions, env, model, variant, programAsks } = fallback;
   const permissions = STRICTEST_FIRST.find((mode) => mode === own.permissions || mode === fallback.permissions);
   const rules = [
     ...(own.permissionRules ?? []).filter(
@@ -124,6 +124,7 @@ export function withFallback(own: Persona, fallback: Persona): Persona {
     env,
     model,
     variant,
+    programAsks,
     permissions: permissions ?? own.permissions,
     permissionRules: rules.length === 0 ? undefined : rules,
     // A fallback that asks about every command keeps doing so.

@@ -6,6 +6,8 @@ import { nodeProgram } from "../../core/node-program.ts";
 import { type McpServer, expandVariables } from "../files/mcp-servers.ts";
 import { PRESET_NAMES, type Persona, type PresetName } from "../files/persona.ts";
 import { type A2aServer, a2aServerOf } from "./a2a-server.ts";
+import { agentEnvironment } from "./environment.ts";
+import { assertEnforceable } from "./restrictions.ts";
 import { PROGRAMS, installCommand } from "./programs.ts";
 
 /** `file` is empty for an A2A server that runs by itself. */
@@ -38,8 +40,16 @@ function defaultPreset({ command, model }: Persona, env: NodeJS.ProcessEnv): Pre
   return isClaudeAlias(model) ? "claude" : (installedPreset(env) ?? installedPreset(env, "vendorCommand"));
 }
 
-/** Finds the persona's program. Throws if it, the directory or a variable that the persona names is missing. */
+/** Throws if the persona has a restriction that its program would not obey. The program need not be installed. */
+export function checkRestrictions(persona: Persona, cwd: string, env: NodeJS.ProcessEnv): void {
+  const preset = persona.agent ?? defaultPreset(persona, env);
+  if (preset === undefined) return;
+  assertEnforceable(preset, { persona, cwd, env: agentEnvironment(persona, preset, env, false) });
+}
+
+/** Finds the persona's program. Throws as `checkRestrictions` does, and if the program, the directory or a variable that the persona names is missing. */
 export function checkLaunch(persona: Persona, cwd: string, env: NodeJS.ProcessEnv = process.env): FoundProgram {
+  checkRestrictions(persona, cwd, env);
   if (statSync(cwd, { throwIfNoEntry: false })?.isDirectory() !== true) {
     throw cannotStart(persona, `${cwd} is not a directory`, "create it, or change the persona's cwd");
   }

@@ -4,7 +4,7 @@ import { dirname, join } from "node:path";
 import type { Persona, PresetName } from "../files/persona.ts";
 import type { LaunchCheck } from "../contract/manager-shapes.ts";
 import { toCotalError } from "../../core/contract/errors.ts";
-import { checkLaunch, isClaudeAlias } from "./find.ts";
+import { checkLaunch, checkRestrictions, isClaudeAlias } from "./find.ts";
 import { agentEnvironment, readSettings } from "./environment.ts";
 import { PROGRAMS, type Program, installCommand } from "./programs.ts";
 import { type FindPersona, type FoundPersona, resolveFallbacks, withFallback } from "./fallback.ts";
@@ -13,6 +13,9 @@ import { sandboxOf } from "../sandbox/settings.ts";
 import { requireBubblewrap } from "../sandbox/bubblewrap.ts";
 
 export type LaunchFinding = LaunchCheck["findings"][number];
+
+/** The `about` of an error that is in the persona, and not in the environment. */
+export const RESTRICTION_FINDING = "restriction";
 
 export type LaunchHost = {
   readonly env: NodeJS.ProcessEnv;
@@ -29,8 +32,12 @@ export type Origin = Omit<FoundPersona, "persona"> & { readonly find: FindPerson
  * fallbacks are checked too.
  */
 export function checkPersona(persona: Persona, findCwd: () => string, host: LaunchHost, origin?: Origin): LaunchCheck {
+  let about = "launch";
   try {
     const cwd = findCwd();
+    about = RESTRICTION_FINDING;
+    checkRestrictions(persona, cwd, host.env);
+    about = "launch";
     const { preset, file } = checkLaunch(persona, cwd, host.env);
     if (sandboxOf(persona) !== undefined) requireBubblewrap(host);
     const program = PROGRAMS[preset];
@@ -46,7 +53,7 @@ export function checkPersona(persona: Persona, findCwd: () => string, host: Laun
   } catch (thrown) {
     const { message, next = "check the persona" } = toCotalError(thrown);
     const cause = message.replace(`cannot start ${persona.name}: `, "");
-    return { findings: [{ level: "error", about: "launch", message: cause, next }] };
+    return { findings: [{ level: "error", about, message: cause, next }] };
   }
 }
 

@@ -4,7 +4,7 @@ import { claude } from "./presets/claude.ts";
 import { codex } from "./presets/codex.ts";
 import { gemini, qwen } from "./presets/gemini.ts";
 import { opencode } from "./presets/opencode.ts";
-import { type AgentSetup, type Preset, mustAsk } from "./presets/preset.ts";
+import type { AgentSetup, Preset } from "./presets/preset.ts";
 import { sandboxOf } from "../sandbox/settings.ts";
 
 export const PRESETS: Readonly<Record<PresetName, Preset>> = {
@@ -37,18 +37,10 @@ const STARTS_WORK = ["spawn", "run", "admin"];
 export const cannotAskWarning = ({ permissions }: AgentSetup["persona"]): string =>
   `permissions: ${permissions} is not enforced, because Cotal cannot make this program ask (set permissions: allow to accept that)`;
 
-/** Names each restriction in the persona that the preset cannot enforce. */
-export function presetWarnings({ driver, asks, passes, warnings }: Preset, setup: AgentSetup): string[] {
+/** A restriction that the preset cannot enforce is refused instead, in `restrictions.ts`. */
+export function presetWarnings({ driver, warnings }: Preset, setup: AgentSetup): string[] {
   const { persona } = setup;
-  // Nobody expects a server or an SDK program to ask for permission, so only a persona that sets a restriction gets the warning.
-  const usesDefault =
-    (driver === "a2a" || driver === "program") && persona.permissions === "ask" && !persona.permissionRules;
-  const lists = (["tools", "disallowedTools"] as const).filter((field) => persona[field] !== undefined);
   return [
-    ...(mustAsk(persona) && asks === undefined && !usesDefault ? [cannotAskWarning(persona)] : []),
-    ...(passes?.includes("tools") === true
-      ? []
-      : lists.map((field) => `the persona's ${field} is not enforced, because only agent: claude supports it`)),
     ...((driver === "program" || driver === "a2a") && persona.mcpServers !== undefined
       ? [`the persona's mcpServers has no effect on agent: ${driver}`]
       : []),

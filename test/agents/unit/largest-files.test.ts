@@ -22,9 +22,9 @@ function expectLargestApplicationLoads() {
     name: "large",
     agents: { a: { agent: "scripted", role: "triage", instructions: "Help." } },
     roles: { triage: { perCaller: { maxOpenRequests: 10_000 } } },
-    actors: entriesOf("a", { capabilities: ["serve"] }),
+    actors: entriesOf("a", { kind: "program", capabilities: ["serve"] }),
     services: Object.fromEntries(listOf(100, (n) => [`com.example.s${n}`, `a${n}`])),
-    publications: entriesOf("p", { role: "triage", callers: ["a0"] }),
+    publications: entriesOf("p", { role: "triage", callers: ["a0"], fullSecrets: true }),
     schedules: entriesOf("s", { workflow: "report.js", cron: "0 9 * * *" }),
   };
   const { application } = readTeamFile(writeScratch({ "cotal.yaml": JSON.stringify(team), "report.js": "log(1);" }));

@@ -128,9 +128,9 @@ describe("tool lists", () => {
   });
 
   test.each([
-    ["whatever it needs", undefined, "restricts nothing"],
-    ["All tools except Edit, Write", undefined, "restricts nothing"],
-    ["{write: false}", undefined, "restricts nothing"],
+    ["whatever it needs", ["not understood"], "cannot start"],
+    ["All tools except Edit, Write", ["not understood"], "cannot start"],
+    ["{write: false}", ["not understood"], "cannot start"],
     ["Read, a web browser", ["Read"], "left out: a web browser"],
     ['""', [], "allows no tools"],
   ])("%j loads with a warning", (value, expected, warning) => {

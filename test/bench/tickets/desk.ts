@@ -40,7 +40,6 @@ command: ${JSON.stringify([process.execPath, join(import.meta.dirname, "desk-age
 role: ${role}
 maxConcurrentTurns: 16
 maxTurnsPerHour: 1000000
-permissions: deny
 ---
 Help customers.
 `;

@@ -160,7 +160,16 @@ export function runnersOf(space: TestSpace, env: NodeJS.ProcessEnv = process.env
     // The agent that a test plays has only one session.
     const own = "command" in fields ? {} : ({ command, conversations: "shared" } as const);
     const launch: Launch = {
-      persona: { name, permissions: "ask", instructions: "", metadata: {}, ...own, ...channels, ...fields },
+      persona: {
+        name,
+        permissions: "ask",
+        programAsks: true,
+        instructions: "",
+        metadata: {},
+        ...own,
+        ...channels,
+        ...fields,
+      },
       access: { servers: [space.url], space: "main", name, credentials: { kind: "static", text }, ...role },
       cwd,
       timings: { batchMs: 20, retryMs: 10, quietMs: 50, ...timings },

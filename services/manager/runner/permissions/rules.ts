@@ -7,6 +7,7 @@
  */
 import type { PermissionRule } from "../../../../shared/agents/files/permission-rules.ts";
 import { allowsCommand, coversCommand } from "../../../../shared/agents/files/rules/commands.ts";
+import { allowsTool, coversTool, namesTool } from "../../../../shared/agents/files/rules/mcp-tools.ts";
 import { type ParsedLine, parseCommandLine } from "./command-line.ts";
 import { type ResolvedPath, allowsPath, coversPath, realPath, resolvePath } from "./rule-paths.ts";
 import type { CallFacts } from "./tool-call.ts";
@@ -43,7 +44,9 @@ export function applyRules(
 
 function allows(rules: readonly PermissionRule[], call: Call, cwd: string): boolean {
   const { kind, directory, resolved } = call;
-  const own = rules.filter(({ tool = kind }) => tool === kind);
+  const { mcp } = call;
+  if (mcp !== undefined && rules.some((rule) => allowsTool(rule, mcp))) return true;
+  const own = rules.filter(({ server, tool = kind }) => server === undefined && tool === kind);
   if (kind === "execute") {
     const isHere = directory !== undefined && realPath(cwd, directory) === cwd;
     return own.some(({ command, path }) =>
@@ -58,8 +61,11 @@ function allows(rules: readonly PermissionRule[], call: Call, cwd: string): bool
   return resolved.every((path) => patterns.some((pattern = "**") => allowsPath(pattern, path)));
 }
 
-function covers({ tool, command, path }: PermissionRule, call: Call, cwd: string): boolean | "unclear" {
-  const { kind, line } = call;
+function covers(rule: PermissionRule, call: Call, cwd: string): boolean | "unclear" {
+  const { tool, command, path, server } = rule;
+  const { kind, line, mcp } = call;
+  if (server !== undefined) return mcp !== undefined && coversTool(rule, mcp);
+  if (command !== undefined && mcp !== undefined) return namesTool(command, mcp);
   const isImplied = tool === "edit" ? CHANGES_FILES.includes(kind) : tool === "delete" && call.deletes === true;
   if (tool !== undefined && tool !== kind && !isImplied) return false;
   if (command !== undefined) {

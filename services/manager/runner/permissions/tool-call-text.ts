@@ -18,7 +18,7 @@ const MAX_CHANGED_LINES = 4000;
 /** Some programs title an MCP call with its arguments, or with the tool's own words. */
 export function titleOf(call: ToolCallUpdate): string {
   const mcp = mcpToolOf(call);
-  if (mcp === undefined) return call.title ?? "";
+  if (mcp === undefined || mcp.server === "") return call.title ?? "";
   return `Call the tool ${JSON.stringify(mcp.tool)} of the MCP server ${JSON.stringify(mcp.server)}`;
 }
 

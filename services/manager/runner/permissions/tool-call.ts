@@ -1,6 +1,7 @@
 /** Reads what a tool call would do. Each agent program reports that differently, and some leave parts out. */
 import type { Diff, ToolCallUpdate, ToolKind } from "@agentclientprotocol/sdk";
 import type { PresetName } from "../../../../shared/agents/files/persona.ts";
+import type { McpTool } from "../../../../shared/agents/files/rules/mcp-tools.ts";
 import { isObject } from "../../../../shared/core/contract/json.ts";
 import { at } from "../../../../shared/agents/programs/presets/preset.ts";
 
@@ -11,12 +12,14 @@ export type CallFacts = {
   /** Where the command runs. Undefined if that is not known, or if the call asks for more than to run the command. */
   readonly directory?: string | undefined;
   readonly paths: readonly string[];
+  readonly mcp?: McpTool | undefined;
   /** Whether the call may change a file that is not in `paths`. */
   readonly hidesPaths?: boolean;
   /** Whether it removes a file, which some programs report as an edit. */
   readonly deletes?: boolean;
 };
 
+const OPENCODE_QUESTIONS = ["external_directory", "doom_loop"];
 const DIRECTORY_FIELDS = new Set(["cwd", "directory", "workdir", "dir_path"]);
 /** Fields that change neither what a command does nor what it may do. */
 const PLAIN_FIELDS = new Set(["command", "description", "timeout", "run_in_background", "is_background"]);
@@ -27,10 +30,12 @@ export const fixedDirectoryEnvironment = (preset: PresetName): Record<string, st
   preset === "claude" ? { CLAUDE_BASH_MAINTAIN_PROJECT_WORKING_DIR: "1" } : {};
 
 /** Returns the MCP server and tool that a call is for, from fields that the model cannot set. */
-export function mcpToolOf(call: unknown): { readonly server: string; readonly tool: string } | undefined {
+export function mcpToolOf(call: unknown): McpTool | undefined {
   const meta = at(call, "_meta");
   const named = (server: unknown, tool: unknown) =>
     typeof server === "string" && typeof tool === "string" ? { server, tool } : undefined;
+  const held = at(meta, "cotal", "mcp");
+  if (held !== undefined) return named(at(held, "server"), at(held, "tool"));
   // Only Codex's adapter sets this mark, and it then writes the input too.
   if (at(meta, "is_mcp_tool_call") === true) return named(at(call, "rawInput", "server"), at(call, "rawInput", "tool"));
   const gemini = at(meta, "gemini-cli", "mcp");
@@ -39,6 +44,21 @@ export function mcpToolOf(call: unknown): { readonly server: string; readonly to
   const name = at(meta, "toolName") ?? at(meta, "claudeCode", "toolName");
   const [prefix, server, ...tool] = typeof name === "string" ? name.split("__") : [];
   return prefix === "mcp" && tool.length > 0 ? named(server, tool.join("__")) : undefined;
+}
+
+/** Adds the mark that `mcpToolOf` reads. */
+export const asMcpCall = (call: ToolCallUpdate, mcp: McpTool): ToolCallUpdate => ({
+  ...call,
+  _meta: { cotal: { mcp } },
+});
+
+/** OpenCode names an MCP tool only in the title, as `SERVER_TOOL`. `servers` are those of the persona. */
+export function withOpenCodeTool(call: ToolCallUpdate, servers: readonly string[]): ToolCallUpdate {
+  const title = call.title ?? "";
+  if (call.kind !== "other" || !/^[\w-]+_[\w-]+$/.test(title) || OPENCODE_QUESTIONS.includes(title)) return call;
+  const known = servers.filter((name) => title.startsWith(`${name}_`)).toSorted((a, b) => b.length - a.length);
+  const [server = title.slice(0, title.indexOf("_"))] = known;
+  return asMcpCall(call, { server, tool: title.slice(server.length + 1) });
 }
 
 export const diffsOf = ({ content }: ToolCallUpdate): Diff[] => (content ?? []).filter((item) => item.type === "diff");
@@ -50,7 +70,10 @@ export const textsOf = ({ content }: ToolCallUpdate): string[] =>
 export function readToolCall(call: ToolCallUpdate, preset: PresetName, cwd: string): CallFacts {
   const input = isObject(call.rawInput) ? call.rawInput : {};
   // Codex labels a command by what it seems to do, such as `read`.
-  const kind = preset === "codex" && "command" in input ? "execute" : (call.kind ?? "other");
+  const reported = preset === "codex" && "command" in input ? "execute" : (call.kind ?? "other");
+  // Programs guess the kind of an MCP tool from its server's hints, or call it a command.
+  const mcp = mcpToolOf(call);
+  const kind = mcp === undefined ? reported : "other";
   const diffs = diffsOf(call);
   const located = new Set(call.locations?.map(({ path }) => path));
   const changed = new Set(diffs.map(({ path }) => path));
@@ -68,6 +91,7 @@ export function readToolCall(call: ToolCallUpdate, preset: PresetName, cwd: stri
   return {
     kind,
     paths,
+    mcp,
     hidesPaths: lacksDiff || ("patchText" in input && files.length === 0) || (kind === "move" && paths.length < 2),
     deletes: diffs.some((diff) => at(diff, "_meta", "kind") === "delete"),
   };

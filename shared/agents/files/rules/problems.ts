@@ -1,13 +1,15 @@
-/** Finds permission rules that cannot do what they say. These are warnings, because stored personas must still load. */
+/** Finds permission rules that cannot do what they say. A persona with one still loads, but may not start. */
 import type { PermissionRule } from "../permission-rules.ts";
 import { allowedPrefix, coversCommand, isPlainCommand, looseWords, withoutTool } from "./commands.ts";
+import { coversTool } from "./mcp-tools.ts";
 import { coversNames, namesIn } from "./paths.ts";
 
 type Mistakes = readonly (readonly [RegExp, string])[];
 
 const LIST = "it is not read as a list; write one rule for each entry";
 const REGEXP = "it is not read as a regular expression; use * for any text";
-const TOOL = "it names a tool; write a rule such as {tool: read, path: .env}, {tool: fetch} or {command: git push}";
+const TOOL =
+  "it names a tool; write a rule such as {tool: read, path: .env}, {tool: fetch}, {command: git push} or {server: NAME, tool: NAME}";
 const IN_COMMANDS: Mistakes = [
   [/, |\) +\w+\(/, LIST],
   [/^\w+\(|^mcp__|^(?:Read|Edit|Write|Glob|Grep|WebFetch|WebSearch)$/, TOOL],
@@ -27,14 +29,16 @@ const IN_PATHS: Mistakes = [
 const mistakeIn = (text: string, mistakes: Mistakes): string | undefined =>
   mistakes.find(([pattern]) => pattern.test(text))?.[1];
 
+export const ruleMistake = (rule: PermissionRule): string | undefined => commandMistake(rule) ?? pathMistake(rule);
+
 /** Returns the warning about one of `rules`, if there is one. */
 export function ruleProblem(rule: PermissionRule, rules: readonly PermissionRule[]): string | undefined {
-  const mistake = commandMistake(rule) ?? pathMistake(rule);
+  const mistake = ruleMistake(rule);
   if (mistake !== undefined) return `this rule will not match as intended: ${mistake}`;
   const stricter = rules.find((other) => overrides(other, rule));
   if (stricter === undefined) return undefined;
-  const { decision, command, path, tool } = stricter;
-  return `this rule never applies, because ${decision} for ${JSON.stringify(command ?? path ?? tool)} beats it; narrow that rule, or use permissions: ${decision} in its place`;
+  const { decision, command, path, tool, server } = stricter;
+  return `this rule never applies, because ${decision} for ${JSON.stringify(command ?? path ?? tool ?? server)} beats it; narrow that rule, or use permissions: ${decision} in its place`;
 }
 
 function commandMistake({ decision, command }: PermissionRule): string | undefined {
@@ -64,8 +68,10 @@ function pathMistake({ decision, tool = "edit", path }: PermissionRule): string 
 const STRICTNESS = { allow: 0, ask: 1, deny: 2 };
 
 /** Whether `other` is stricter than `rule`, and matches all that it does. */
-function overrides(other: PermissionRule, { decision, command, path, tool }: PermissionRule): boolean {
+function overrides(other: PermissionRule, { decision, command, path, tool, server }: PermissionRule): boolean {
   if (STRICTNESS[other.decision] <= STRICTNESS[decision]) return false;
+  if ((server ?? other.server) !== undefined)
+    return server !== undefined && coversTool(other, { server, tool: tool ?? "*" });
   const kind = command === undefined ? tool : "execute";
   const isImplied = other.tool === "edit" && (kind === "delete" || kind === "move");
   if (other.tool !== undefined && other.tool !== kind && !isImplied) return false;

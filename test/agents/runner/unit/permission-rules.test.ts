@@ -288,11 +288,3 @@ test("no text of a call can pose as another part of its approval", () => {
     "green|+$ c",
   ]);
 });
-
-test("a rule that denies is reported if the program need not ask", () => {
-  const text = "---\nagent: claude\npermissions: ask\npermissionRules: [{decision: deny, command: git push}]\n---\n";
-  expect(parsePersona(text, "a.md").warnings).toEqual([]);
-  expect(parsePersona(text.replace("ask", "allow"), "a.md").warnings).toEqual([
-    expect.stringContaining("need not ask"),
-  ]);
-});

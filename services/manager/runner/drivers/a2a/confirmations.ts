@@ -17,6 +17,8 @@ export const toolCallOf = ({ id, tool, input, hint }: Confirmation): ToolCallUpd
   toolCallId: id,
   title: `Call the tool ${tool}`,
   kind: "other",
+  // Lets a rule name the tool.
+  _meta: { cotal: { mcp: { server: "", tool } } },
   rawInput: input,
   content: hint === undefined ? [] : [{ type: "content", content: { type: "text", text: hint } }],
 });
