@@ -1,5 +1,5 @@
-/** Decides whether a reviewed change passes. An opinion counts against it only in a strict review. */
-import { isBlockingBug, isBlockingOpinion, outcomeOf } from "../../shared/changes/contract/review-text.ts";
+/** Decides whether a reviewed change passes. A blocking opinion counts against it, unless the review is lenient. */
+import { isBlockingBug, isBlockingOpinion, isOpen, outcomeOf } from "../../shared/changes/contract/review-text.ts";
 import type { Input } from "./input.ts";
 
 export type Conclusion = { readonly passed: boolean; readonly summary: string };
@@ -15,7 +15,7 @@ const TEST_PROBLEMS: Readonly<Record<Cotal.CheckStatus, string | null>> = {
 const counted = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? "" : "s"}`;
 
 export function conclude(evidence: Cotal.Evidence, verdict: Cotal.Verdict | null, input: Input): Conclusion {
-  const problems = [...problemsOf(evidence, verdict), ...(input.isStrict ? strictProblemsOf(verdict, input) : [])];
+  const problems = [...problemsOf(evidence, verdict), ...(input.isLenient ? [] : strictProblemsOf(verdict, input))];
   if (problems.length > 0) return { passed: false, summary: `Not passed: ${problems.join("; ")}.` };
   if (input.isScripted)
     return {
@@ -70,11 +70,12 @@ function strictProblemsOf(verdict: Cotal.Verdict | null, { isScripted }: Input):
   return opinions > 0 ? [`the reviewer has ${counted(opinions, "blocking opinion")}`] : [];
 }
 
-/** A refusal without findings is one. */
+/** A refusal without any blocking finding is one. */
 function countBlockingOpinions(verdict: Cotal.Verdict | null): number {
   if (verdict === null || outcomeOf(verdict) !== "changes-requested") return 0;
   const { findings = [] } = verdict;
-  return findings.length === 0 ? 1 : findings.filter((finding) => isBlockingOpinion(finding)).length;
+  if (!findings.some((finding) => isOpen(finding))) return 1;
+  return findings.filter((finding) => isBlockingOpinion(finding)).length;
 }
 
 function countOlderBugs(verdict: Cotal.Verdict | null): number {

@@ -6,8 +6,8 @@ export type Input = {
   readonly reviewer: string;
   /** Whether that is the scripted agent, which approves without reading. */
   readonly isScripted: boolean;
-  /** Whether a blocking opinion, or the scripted agent as the reviewer, makes the review fail. */
-  readonly isStrict: boolean;
+  /** Whether the review may pass despite a blocking opinion, or with the scripted agent as the reviewer. */
+  readonly isLenient: boolean;
   readonly check: Check;
   /** Describes the check to the reviewer, such as "npm test". */
   readonly checkLabel: string | null;
@@ -49,7 +49,7 @@ export function readInput(): Input {
   return {
     reviewer: input.reviewer ?? "reviewer",
     isScripted: input.isScripted === true,
-    isStrict: input.isStrict === true,
+    isLenient: input.isLenient === true,
     check,
     checkLabel: input.checkLabel ?? check,
     purpose: input.purpose ?? "",

@@ -54,7 +54,8 @@ export const reviewerOptions = (): Option[] => [
     "deny",
   ]),
   new Option("--trust", "accept that someone else's pull request runs with your rights, without a sandbox"),
-  new Option("--strict", "also fail for a blocking opinion of the reviewer, or if no model reviewed the change"),
+  new Option("--strict", "fail for a blocking opinion of the reviewer, or if no model reviewed the change (default)"),
+  new Option("--no-strict", "pass in both cases, if the tests pass and the reviewer reproduces no problem"),
   budgetOption(),
   new Option("--no-defaults", "ignore the options under do in cotal.yaml"),
 ];

@@ -24,7 +24,7 @@ export type ReviewOptions = Omit<TaskOptions, "pr" | "fix"> & {
   /** What the change is meant to do. */
   readonly task?: string | undefined;
   readonly comment?: boolean | undefined;
-  /** Makes a blocking opinion fail the review. */
+  /** With `false`, neither a blocking opinion nor a missing model fails the review. */
   readonly strict?: boolean | undefined;
   /** Lets someone else's pull request run without a sandbox. */
   readonly trust?: boolean | undefined;
@@ -102,7 +102,7 @@ export async function prepareReview(
     reviewer: reviewer.persona,
     isScripted: reviewer.isScripted,
     ...(isOwnProgram && { sameProgram: author }),
-    isStrict: options.strict === true,
+    isLenient: options.strict === false,
     check: tests?.name ?? null,
     checkLabel: tests?.label ?? null,
     ...(subject.commits && { commits: { base: subject.commits.base, commit: subject.commits.commit } }),

@@ -68,17 +68,13 @@ test("a test that passes on the base is reproduced however it fails, and so is o
   expect([code, conclusion]).toEqual([1, "Not passed: the reviewer reproduced 4 problems."]);
 });
 
-test("a wrong test is not reproduced, and a finding whose test cannot run still blocks a strict review", async () => {
+test("a wrong test is not reproduced, and a finding whose test cannot run still blocks the review", async () => {
   const answer = refusal(
     finding("Type error.", "test/type.test.js", nodeTest("median([1]).map(String)")),
     finding("Missing fixture.", "test/fixture.test.js", nodeTest('await import("./fixture.js")')),
     finding("Existing file.", "test/one.test.js", TESTS.true.code),
   );
-  const { code, out, conclusion } = await review(
-    answer,
-    [{ decision: "withdraw" }, { decision: "repair" }],
-    "--strict",
-  );
+  const { code, out, conclusion } = await review(answer, [{ decision: "withdraw" }, { decision: "repair" }]);
   expect(out).toMatch(
     /Withdrawn.*Type error.\n.*Blocking opinion.*Missing fixture.\n.*Blocking opinion.*would replace/,
   );
@@ -99,8 +95,14 @@ test("a review that did not happen fails", async () => {
   expect([code, conclusion]).toEqual([1, "Not passed: the reviewer could not review the change."]);
 });
 
-test("forty findings in 44 kB all arrive, and opinions do not change the exit code", async () => {
+test("a review without a model fails", async () => {
+  const { code, out } = await cli(["review", "--reviewer", "scripted"], { cwd, env });
+  expect([code, out]).toEqual([1, expect.stringMatching(/Tests: passed[^]*Not passed: no model reviewed the change/)]);
+});
+
+test("forty findings in 44 kB all arrive, and with --no-strict opinions do not change the exit code", async () => {
   const opinion = (line: number) => ({ file: "median.js", line, severity: "blocking", text: "Unclear. ".repeat(120) });
-  const { code, out } = await review(refusal(...Array.from({ length: 40 }, (_, index) => opinion(index + 1))));
+  const answer = refusal(...Array.from({ length: 40 }, (_, index) => opinion(index + 1)));
+  const { code, out } = await review(answer, [], "--no-strict");
   expect([code, out.match(/Blocking opinion: median.js:\d+/g).length]).toEqual([0, 40]);
 });

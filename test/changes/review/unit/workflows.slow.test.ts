@@ -178,7 +178,7 @@ describe("a review of a pull request", () => {
 
   test.each([
     [{}, "success", "no problem was reproduced."],
-    [{ review: answers(OPINION) }, "success", "but read 1 blocking opinion"],
+    [{ review: answers(OPINION) }, "failure", "has 1 blocking opinion"],
     [{ review: answers(findingWith("true")), "try-tests": trials("fails") }, "failure", "reproduced 1 problem"],
     [{ test: tested("unconfirmed") }, "failure", "not confirmed"],
     [{ test: tested("flaky") }, "failure", "flaky"],
@@ -190,11 +190,11 @@ describe("a review of a pull request", () => {
       "failure",
       "could not review",
     ],
-    [{ review: answers(), clarify: { result: { reviewed: true } } }, "success", "1 blocking opinion"],
+    [{ review: answers(), clarify: { result: { reviewed: true } } }, "failure", "1 blocking opinion"],
     [{ review: answers(), clarify: { result: { reviewed: false } } }, "failure", "could not review"],
     [{ review: answers(), clarify: { result: refusal() } }, "failure", "did not answer reviewed: true"],
-    [{ review: { result: { ...refusal(), reviewed: true } } }, "success", "1 blocking opinion"],
-    [{ review: { result: { approved: false, feedback: "Too clever." } } }, "success", "1 blocking opinion"],
+    [{ review: { result: { ...refusal(), reviewed: true } } }, "failure", "1 blocking opinion"],
+    [{ review: { result: { approved: false, feedback: "Too clever." } } }, "failure", "1 blocking opinion"],
     [{ review: { result: { approved: true, feedback: "I could not review the image." } } }, "success", "no problem"],
   ])("with %j sets the status %s, and says %s", async (script, state, summary) => {
     const { result, states, inputs } = await review(script);
@@ -208,9 +208,14 @@ describe("a review of a pull request", () => {
     [{ review: { result: { approved: true, feedback: "", findings: [{ ...OPINION, severity: "minor" }] } } }, {}, true],
     [{ review: answers(OPINION) }, {}, false],
     [{ review: { result: { approved: false, feedback: "No." } } }, {}, false],
+    [{ review: answers({ ...OPINION, severity: "minor" }) }, {}, false],
+    [{ review: { result: { approved: true, feedback: "Do not merge.", findings: [OPINION] } } }, {}, false],
     [{}, { isScripted: true }, false],
-  ])("that is strict, with %j and %j, passes: %s", async (script, input, passed) => {
-    expect((await review(script, { isStrict: true, ...input })).result.output.passed).toBe(passed);
+    // The input of a trigger that an earlier release stored.
+    [{ review: answers(OPINION) }, { isStrict: false }, false],
+  ])("with %j and %j passes: %s, and always if it is lenient", async (script, input, passed) => {
+    expect((await review(script, input)).result.output.passed).toBe(passed);
+    expect((await review(script, { ...input, isLenient: true })).result.output.passed).toBe(true);
   });
 
   const CONFIRM = { decision: "confirm" };
