@@ -331,9 +331,9 @@ declare namespace Cotal {
     readonly conflicts?: readonly string[];
     readonly url?: string;
     readonly pushed?: { readonly remote: string; readonly branch: string };
-    /** Present if a change with a `check` landed. False if it needed no rebase, so that `check` did not run. */
+    /** Present if a change with a `check` landed. False if `cotal.diff` had already run `check` on the same files. */
     readonly checked?: boolean;
-    /** How `check` ended after the rebase, if `checked`. It is "failed" only with `allowOldFailures`. */
+    /** How `check` ended, if `checked`. It is "failed" only with `allowOldFailures`. */
     readonly tests?: CheckStatus;
     /** What to install in the checkout that has the branch. Present if the change landed there and edits dependencies. */
     readonly checkoutNeeds?: readonly {
@@ -414,12 +414,12 @@ declare const cotal: {
       check?: string;
     },
   ): Promise<Cotal.Change>;
-  /** Lands a change on the branch that its worktree started from. After a rebase, the command `check` must pass. */
+  /** Lands a change on the branch that its worktree started from. The command `check` must pass first. */
   land(
     change: Cotal.Change,
     options: Cotal.Named & {
       check?: string;
-      /** After a rebase, `check` may fail in the tests that fail on the branch too. */
+      /** `check` may fail in the tests that fail on the branch too. */
       allowOldFailures?: boolean;
       squash?: boolean | string;
       target?: string;

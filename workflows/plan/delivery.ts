@@ -3,13 +3,14 @@ import { withoutClosing } from "../../shared/changes/contract/forge-text.ts";
 import { asStepError } from "../lib/errors.ts";
 import { landChange } from "../lib/land.ts";
 import { firstLineOf, startOf } from "../lib/text.ts";
-import { type Change, isEditedSince, testBranch } from "../lib/worktrees.ts";
+import { type Change, type Check, isEditedSince, testBranch } from "../lib/worktrees.ts";
 import { askForApproval } from "./questions.ts";
 import { type Delivery, type Plan, WORKTREE, tasksIn, updateTasks } from "./state.ts";
 import { type PlanTask, changesOf, titleOf } from "./tasks.ts";
 
 const FINISH = "finish without them";
 const RETRY_FAILED = "retry the failed tasks";
+const LAND_ANYWAY = "land anyway";
 
 /** Returns null if the plan may have more to do. */
 export async function deliver(plan: Plan): Promise<Delivery | null> {
@@ -40,18 +41,27 @@ async function deliverIntegrationBranch(plan: Plan): Promise<Delivery | null> {
     return null;
   }
 
-  const result = await tryToLand(plan, change, missing);
-  if (result.landed || result.url !== undefined || result.pushed !== undefined) {
-    return { ...result, tests: result.tests ?? change.evidence.tests?.after?.status ?? null };
-  }
-  const detail = startOf([result.detail, ...(result.conflicts ?? [])].join("\n"), 1500);
-  const advice = `Fix that, if necessary by rebasing ${change.branch} in its worktree, and retry.`;
-  await askForApproval(plan, "decide", `Landing failed: ${detail}\n${advice}`, { choices: ["retry"] });
-  return null;
+  return landBranch(plan, change, missing, check);
 }
 
-async function tryToLand(plan: Plan, change: Change, missing: string): Promise<Cotal.LandResult> {
-  const { goal, check, allowOldFailures, pr } = plan.input;
+/** Returns null if the plan may have more to do. */
+async function landBranch(plan: Plan, change: Change, missing: string, check: Check): Promise<Delivery | null> {
+  const result = await tryToLand(plan, change, missing, check);
+  const tests = result.tests ?? change.evidence.tests?.after?.status ?? null;
+  if (result.landed || result.url !== undefined || result.pushed !== undefined) return { ...result, tests };
+
+  const detail = startOf([result.detail, ...(result.conflicts ?? [])].join("\n"), 1500);
+  const advice = `Fix that, if necessary by rebasing ${change.branch} in its worktree, and retry.`;
+  // The user may accept only a failure that the question about the change has shown.
+  const isKnownFailure = result.reason === "check-failed" && (tests === "failed" || tests === "cannot-run");
+  const choices = isKnownFailure && result.hook === undefined ? ["retry", LAND_ANYWAY] : ["retry"];
+  const answer = await askForApproval(plan, "decide", `Landing failed: ${detail}\n${advice}`, { choices });
+  if (answer?.choice !== LAND_ANYWAY || (await isEditedSince(change))) return null;
+  return landBranch(plan, change, missing, null);
+}
+
+async function tryToLand(plan: Plan, change: Change, missing: string, check: Check): Promise<Cotal.LandResult> {
+  const { goal, allowOldFailures, pr } = plan.input;
   const titles = tasksIn(plan, "landed").map((task) => `- ${titleOf(task)}`);
   const summary = startOf(`${goal}\n\n${titles.join("\n")}\n${missing}`, 4000);
   const destination = pr

@@ -188,7 +188,7 @@ export type WorktreeProgress = z.infer<typeof WorktreeProgress>;
 /** The argument of `Agents.land`. */
 export const LandArgs = z.strictObject({
   change: ChangeRef,
-  /** A command of `cotal.yaml` that must pass if the change has to be rebased. */
+  /** A command of `cotal.yaml` that must pass on the files that land. */
   check: id.optional(),
   /** Lets that `check` fail in the tests that fail on the branch too, by their names. */
   allowOldFailures: added(6, z.boolean()),
@@ -212,9 +212,9 @@ export const LandResult = z.object({
   landed: z.boolean(),
   /** The change's last commit on the branch. It differs from the change's `commit` after a rebase, squash or signature. */
   commit: commit.optional(),
-  /** Present if a change with a `check` landed. False if it needed no rebase, so that `check` did not run. */
+  /** Present if a change with a `check` landed. False if `diff` had already run `check` on the same files. */
   checked: z.boolean().optional(),
-  /** How `check` ended after the rebase, if `checked`. It is `failed` only with `allowOldFailures`. */
+  /** How `check` ended, if `checked`. It is `failed` only with `allowOldFailures`. */
   tests: unlisted(CheckStatus),
   /** What to install in the checkout that has the branch. Present if the change landed there and edits dependencies. */
   checkoutNeeds: unlisted(z.array(CheckoutNeed)),

@@ -221,7 +221,7 @@ test("a change's diff comes from its manager, whole, and only to its owner", asy
   await expect(Array.fromAsync(stranger.patch(change))).rejects.toMatchObject({ code: "not-found" });
 });
 
-test("a change names the ignored files that it leaves out, and a skipped check is reported", async () => {
+test("a change names the ignored files that it leaves out, and is checked although it needs no rebase", async () => {
   const { runId } = await runs.start({
     source: `for (const file of ["used.txt", "used.local"]) {
         await cotal.exec("write", { name: "write", worktree: "fix", args: [file] });
@@ -234,7 +234,7 @@ test("a change names the ignored files that it leaves out, and a skipped check i
   expect((await space.run("run", "show", runId)).out).toMatch(/Left out because Git ignores them.*\n +used\.local\n/);
   await approveWhenAsked(space, runId);
   // `setup` created node_modules, which is ignored too.
-  expect((await runs.result(runId)).output).toMatchObject([["used.local"], { landed: true, checked: false }]);
+  expect((await runs.result(runId)).output).toMatchObject([["used.local"], { landed: true, checked: true }]);
 });
 
 test("cancelling a run stops its command", async () => {

@@ -52,7 +52,7 @@ describe.each([false, ...longOnly(TESTS_SANDBOX ? [true] : [])])("with sandbox: 
     const change = await diff("fix");
     const before = hasMoved ? commitFiles(repository, { "c.txt": "" }) : change.base;
     const result = await land(change, { squash: "Both", check: "check" });
-    expect(result).toMatchObject({ landed: true, checked: hasMoved });
+    expect(result).toMatchObject({ landed: true, checked: true });
     expect(await land(change, { squash: "Both", check: "check" })).toEqual(result);
     expect([git(repository, "log", "--format=%s", `${before}..main`), existsSync(path)]).toEqual(["Both", false]);
   });

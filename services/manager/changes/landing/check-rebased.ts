@@ -1,10 +1,10 @@
-/** Tests a change again after landing has rebased it in a temporary worktree. */
+/** Tests the commit that is about to land, in a temporary worktree. It may have needed no rebase. */
 import { basename } from "node:path";
 import type { CheckStatus } from "../../../../shared/changes/contract/evidence.ts";
 import { ErrorCode, toCotalError } from "../../../../shared/core/contract/errors.ts";
 import { compareRebased } from "./compare-rebased.ts";
 import { type CheckResult, hasPassed, runCheck } from "../evidence/check.ts";
-import { mayGiveReport } from "../evidence/by-name/old-failures.ts";
+import { hasNoNewFailure, mayGiveReport } from "../evidence/by-name/old-failures.ts";
 import type { Watch } from "../evidence/observe/access-times.ts";
 import { confirmChange } from "../evidence/observe/confirm.ts";
 import { planForChange } from "../evidence/observe/plan.ts";
@@ -28,6 +28,24 @@ type Request = {
   readonly signal: AbortSignal;
 };
 
+type Tested = Pick<Request, "record" | "commit" | "check">;
+
+/** How the check ended when `diff` ran it on exactly the files of this commit, if it did. */
+async function earlierResult({ git }: Tools, { record, commit, check }: Tested): Promise<WorktreeRecord["tested"]> {
+  const tree = await git.treeOf(record.repository, commit);
+  return record.tested?.tree === tree && record.tested.check === check ? record.tested : undefined;
+}
+
+/** Whether a change that needs no rebase may land without another run of its check. */
+export async function hasPassedBefore(
+  tools: Tools,
+  request: Tested & Pick<Request, "allowOldFailures">,
+): Promise<boolean> {
+  const earlier = await earlierResult(tools, request);
+  if (earlier === undefined) return false;
+  return hasPassed(earlier) || (request.allowOldFailures && hasNoNewFailure(earlier.byName));
+}
+
 /** Returns the status of the tests, or why the change must not land. */
 export async function checkRebased(
   tools: Tools,
@@ -35,8 +53,7 @@ export async function checkRebased(
   { record, commit, tip, check, allowOldFailures, signal }: Request,
 ): Promise<{ readonly tests: CheckStatus } | { readonly problem: string }> {
   const command = tools.commands.require(check);
-  const tree = await tools.git.treeOf(record.repository, commit);
-  const earlier = record.tested?.tree === tree && record.tested.check === check ? record.tested : undefined;
+  const earlier = await earlierResult(tools, { record, commit, check });
   const hadOnlyOldFailures = earlier?.status === "failed" && earlier.byName?.result === "no-new-failures";
   const wasConfirmed = earlier?.status === "passed" || earlier?.status === "flaky" || hadOnlyOldFailures;
   const rebased = await tools.git.run(checkout.path, ["rev-parse", "HEAD"]);

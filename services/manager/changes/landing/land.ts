@@ -5,7 +5,7 @@
  * 1. Only the commits from `base` to `commit` land, whatever has happened in the worktree since.
  * 2. The target only moves forward, in one step, to a commit that is first stored in the worktree's record. A repeated
  *    attempt that finds this commit on the target lands nothing.
- * 3. A rebase and its check happen in a temporary worktree.
+ * 3. With a `check`, only files that have passed it land. A rebase and a check happen in a temporary worktree.
  * 4. With `COTAL_MANAGER_REPOSITORY`, the target is the remote's branch, so commits of the local one are never pushed.
  */
 import { existsSync } from "node:fs";
@@ -18,7 +18,7 @@ import { badRequest } from "../../../../shared/core/contract/errors.ts";
 import type { Tools } from "../worktrees/checkouts.ts";
 import { fitPaths } from "../worktrees/diff.ts";
 import { type Git, GitError, unlessGitFails, withWorktreeList } from "../processes/git.ts";
-import { checkRebased } from "./check-rebased.ts";
+import { checkRebased, hasPassedBefore } from "./check-rebased.ts";
 import { findCheckoutNeeds } from "./checkout-needs.ts";
 import { signCommits } from "./signing.ts";
 import { openPullRequest } from "../forge/pull-request.ts";
@@ -72,11 +72,12 @@ export async function land(worktrees: Worktrees, record: WorktreeRecord, request
   const { change, check, via } = request;
   if (check !== undefined && via === "pr")
     throw badRequest("a pull request is not rebased, so check would never run", "omit check or via");
+  if (request.allowOldFailures === true && check === undefined)
+    throw badRequest("allowOldFailures is set, but no tests would run", "add check");
   if (request.pullRequest !== undefined && via !== "pr")
     throw badRequest("pullRequest is set, but the change would land directly", 'add via: "pr"');
   if (request.target !== undefined && request.target !== target)
     throw badRequest(`the change would land on ${target}, and not on ${request.target}`, "start the task again");
-  // A misspelt name must fail now, and not only when the target has moved.
   if (check !== undefined) commands.require(check);
   if (!(await git.isAncestor(repository, change.base, change.commit)))
     throw badRequest("the change's base is not an ancestor of its commit", "pass the result of diff unchanged");
@@ -141,7 +142,7 @@ async function landOn(
     return {
       landed: true,
       commit: as,
-      ...(request.check !== undefined && { checked: isRebased }),
+      ...(request.check !== undefined && { checked: isRebased || tests !== undefined }),
       ...(tests && { tests }),
       ...(upstream && { pushed: { remote: upstream.remote, branch: target } }),
     };
@@ -160,7 +161,7 @@ async function landOn(
     const isRebased = tip !== base;
     const unsigned: Candidate | LandResult = isRebased
       ? await rebaseAndCheck(tools, record, tip, request)
-      : { as: await squashed(git, record, request) };
+      : await checkUnmoved(tools, record, request);
     if ("landed" in unsigned) return unsigned;
     const as = await signed(git, record, request, tip, unsigned.as);
     const next = { commit, as, isRebased, tests: unsigned.tests };
@@ -182,6 +183,25 @@ async function hasSameFiles(git: Git, repository: string, first: string, second:
   return (await git.query(repository, ["diff-tree", "-r", "--quiet", first, second])) !== undefined;
 }
 
+const checkoutName = (manager: string, target: string): string =>
+  `land+${digestHex(digestOf(`${manager} ${target}`)).slice(0, 12)}`;
+
+/** Returns the commit of a change that needs no rebase, or why it cannot land. */
+async function checkUnmoved(
+  tools: Tools,
+  record: WorktreeRecord & Target,
+  request: LandRequest,
+): Promise<Candidate | LandResult> {
+  const { change, check, allowOldFailures = false, signal, manager } = request;
+  const commit = await squashed(tools.git.forShell(record.shell), record, request);
+  if (check === undefined) return { as: commit };
+  const wanted = { record, commit, tip: change.base, check, allowOldFailures, signal };
+  if (await hasPassedBefore(tools, wanted)) return { as: commit };
+  const place = { original: record, name: checkoutName(manager, record.target), commit };
+  const result = await withTemporaryCheckout(tools, place, (checkout) => checkRebased(tools, checkout, wanted));
+  return "tests" in result ? { as: commit, ...result } : notLanded("check-failed", result.problem);
+}
+
 /** Returns the rebased commit, or why it cannot land. */
 async function rebaseAndCheck(
   tools: Tools,
@@ -192,7 +212,7 @@ async function rebaseAndCheck(
   const { repository, target } = record;
   const { change, check, allowOldFailures = false, signal, manager } = request;
   const git = tools.git.forShell(record.shell);
-  const name = `land+${digestHex(digestOf(`${manager} ${target}`)).slice(0, 12)}`;
+  const name = checkoutName(manager, target);
   const settings = [...REBASE_SETTINGS, ...(await git.identity(repository))];
   const commit = await squashed(git, record, request, "or-merges");
   return withTemporaryCheckout(tools, { original: record, name, commit }, async (checkout) => {

@@ -103,6 +103,7 @@ describe("land", () => {
     const { repository, change, diff, land } = await withChange();
     expect(await land(await diff("empty"))).toMatchObject({ landed: false, reason: "no-changes" });
     await expect(land(change, { check: "tset" })).rejects.toThrow("no command is named tset");
+    await expect(land(change, { allowOldFailures: true })).rejects.toThrow("no tests would run");
     commitFiles(repository, { "a.txt": "two\n" });
     expect(await land(change)).toMatchObject({ landed: false, reason: "no-changes" });
   });
@@ -168,6 +169,21 @@ describe("land", () => {
     git(repository, "add", "staged.txt");
     const before = git(repository, "status", "--porcelain");
     expect([(await land(change)).landed, git(repository, "status", "--porcelain")]).toEqual([true, before]);
+  });
+
+  test("refuses a change that fails its check although the branch has not moved, until it is fixed", async () => {
+    const test = shell('grep -q three a.txt || { echo "not three"; exit 1; }');
+    const { path, change, diff, land, tip } = await withChange(undefined, { test, lint: ["true"] });
+    const refused = { landed: false, reason: "check-failed", detail: expect.stringContaining("not three") };
+    expect(await land(change, { check: "test" })).toMatchObject(refused);
+    // Neither a failed run nor another command counts as a pass.
+    for (const check of ["test", "lint"])
+      expect(await land(await diff("fix", undefined, { check }), { check: "test" })).toMatchObject(refused);
+    writeFiles(path, { "a.txt": "three\n" });
+    const fixed = await diff("fix", "Three", { check: "test" });
+    // Nor does a pass of other files.
+    expect([await land(change, { check: "test" }), tip()]).toMatchObject([refused, change.base]);
+    expect(await land(fixed, { check: "test" })).toEqual({ landed: true, commit: fixed.commit, checked: false });
   });
 
   test("checks again if the branch moves during the check", async () => {
