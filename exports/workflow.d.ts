@@ -385,7 +385,7 @@ declare const cotal: {
       thread?: string;
       schema?: S;
       deadline?: Cotal.Duration;
-      /** Counts the request's usage against the run's budget. */
+      /** With `false`, the request's usage does not count against the run's budget. */
       countUsage?: boolean;
     },
   ): Promise<Cotal.RequestResult<S>>;
@@ -485,7 +485,7 @@ declare function checkpoint<const S extends Cotal.Schema = { approved: "boolean"
   name: string,
   prompt: string,
   options?: {
-    /** The answer is checked only against a schema that maps fields to types. */
+    /** The fields that an approval must have, or a JSON Schema of an object. */
     schema?: S | Record<string, unknown>;
     timeout?: Cotal.Duration;
     onExpiry?: "fail" | "proceed" | "escalate";
@@ -500,10 +500,10 @@ declare function checkpoint<const S extends Cotal.Schema = { approved: "boolean"
   },
 ): Promise<Cotal.Decision<Cotal.Answer<S> & { readonly choice?: string; readonly edited?: boolean }>>;
 declare function sleep(duration: Cotal.Duration, options?: Partial<Cotal.Named>): Promise<null>;
-/** Waits for an event. Returns null after the timeout. With `since`, a loop gets every post of the run's lifetime. */
+/** Waits for an event. Returns null after the timeout. A loop gets each post once, in order. */
 declare function wait<R>(
   event: Cotal.Event<R>,
-  options?: Partial<Cotal.Named> & { timeout?: Cotal.Duration; since?: "start" },
+  options?: Partial<Cotal.Named> & { timeout?: Cotal.Duration; since?: "start" | "previous-step" },
 ): Promise<R | null>;
 /** Runs a probe at intervals until `terminal` accepts its result, which by default must be truthy. */
 declare function waitUntil<R>(

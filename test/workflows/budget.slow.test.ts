@@ -128,19 +128,37 @@ describe.concurrent("a budget", () => {
     await until("the question is gone", async () => (await approvalsFor(runId)).length === 0, WAIT_MS);
   });
 
-  test("counts a managed agent's requests with countUsage, and its own agent's only once", async () => {
+  test("counts a managed agent's requests, and its own agent's only once", async () => {
     await space.agents.spawn({ persona: "priced", name: "outsider" });
     const runId = await start(
       "1k tokens, 5 USD",
       `const own = await spawn("priced");
-       await cotal.request({ agent: "outsider" }, "abc", { name: "other", countUsage: true });
-       await cotal.request({ agent: own.agent }, "abcd", { name: "own", countUsage: true });
+       await cotal.request({ agent: "outsider" }, "abc", { name: "other" });
+       await cotal.request({ agent: own.agent }, "abcd", { name: "own" });
        await turn(own, { name: "work", prompt: "a" });`,
     );
     expect(await runs.result(runId)).toMatchObject({
       state: "completed",
       budget: { limits: [{ spent: 80 }, { spent: 0.75 }], uncounted: [] },
     });
+  });
+
+  test("counts the peers that its agents ask, and its own agents among them only once", async () => {
+    const desk = JSON.stringify([process.execPath, join(import.meta.dirname, "../support/agents/desk-agent.mjs")]);
+    space.writePersona("desk", `command: ${desk}`);
+    const source = (first: string, rounds: number): string => `${first} const desk = await spawn("desk");
+      for (const n of range(${rounds})) cotal.output((await turn(desk, { name: "work", prompt: "abc" })).note);`;
+    const own = await start("5 USD, 1h", source('await spawn("priced", { role: "peer" });', 2));
+    expect(await runs.result(own)).toMatchObject({ output: "The peer says: check abc" });
+    const haveEnded = async () => (await space.agents.list({ run: own })).agents.length === 0;
+    await until("its agents have ended", haveEnded, WAIT_MS);
+    await until("they are counted", async () => (await spentBy(own))[0] >= 0.5, WAIT_MS);
+    expect((await spentBy(own))[0]).toBe(0.5);
+
+    await space.agents.spawn({ persona: "priced", name: "helper", role: "peer" });
+    const runId = await start("1 USD, 1h", source("", 20));
+    await question(runId, "1.00 USD of 1.00 USD");
+    await runs.cancel(runId);
   });
 
   test("in time ends a long wait with a question, and does not count waiting for a person", async () => {

@@ -118,6 +118,62 @@ describe("a wait", () => {
     expect(await outputOf(runId)).toBe("after");
   });
 
+  const JOBS = ["job 1", "job 2", "job 3"];
+  const WORK = 'await sleep("2ms"); await sleep("2ms");';
+  const take = (event: string): string =>
+    `seen.push((await wait(${event}, { name: "job-" + n, timeout: "1ms" }))?.text ?? null);`;
+  const NEXT = take('message("CHANNEL")');
+  const loop = (...body: string[]): string => `for (const n of [1, 2, 3, 4]) {\n${body.join("\n")}\n}`;
+  const say = (name: string): string => `await cotal.post("CHANNEL", "${name}", { name: "${name}" });`;
+
+  test.each([
+    ["works", `${GATE}\n${loop(NEXT, WORK)}`],
+    ["reports", `${GATE}\n${loop(NEXT, WORK, say("done"))}`],
+    ["greets", `${say("ready")}\n${GATE} ${WORK}\n${loop(NEXT, WORK, say("done"))}`],
+    ["computes", `${GATE}\n${loop(take('message("CHANNEL", { matches: "job " + n })'), WORK)}`],
+    [
+      "asks",
+      `${GATE}\n${loop(NEXT, say("which"), 'assert((await wait(message("CHANNEL"), { timeout: "1ms" })) === null);')}`,
+    ],
+    [
+      "races",
+      `${GATE}\n${loop(
+        `seen.push((await race({ job: () => wait(message("CHANNEL"), { timeout: "1ms" }),
+          stop: () => wait(message("CHANNEL", { matches: "stop" })) })).value?.text ?? null);`,
+        WORK,
+      )}`,
+    ],
+    [
+      "continues",
+      `const n = seen.length; if (n === 0) { ${GATE} }\n${NEXT} ${WORK}\n${say("done")}\nif (n < 3) cotal.continueAsNew(seen);`,
+    ],
+  ])("in a loop that %s gets every post once and in order, across crashes", async (title, program) => {
+    const channel = `loop-${title}`;
+    const source = `const seen = [...(cotal.input ?? [])];\n${program}\ncotal.output(seen);`;
+    const runId = await start(source.replaceAll("CHANNEL", channel), "crashing");
+    await sendAtGate(runId, channel, ...JOBS);
+    expect(await outputOf(runId)).toEqual([...JOBS, null]);
+  });
+
+  test("does not take a second answer to one question for the answer to the next", async () => {
+    const source = `const seen = [];\n${loop(say("question"), `if (n === 1) { ${GATE} }`, NEXT, WORK)}\ncotal.output(seen);`;
+    const runId = await start(source.replaceAll("CHANNEL", "answers"));
+    await sendAtGate(runId, "answers", "go", "go too");
+    expect(await outputOf(runId)).toEqual(["go", null, null, null]);
+  });
+
+  test.each([
+    ["asked-for", 'since: "previous-step", ', 3],
+    ["revision-2", "", 2],
+  ])("skips the posts from before the previous step: %s", async (channel, option, revision) => {
+    const next = NEXT.replace("timeout", `${option}timeout`).replace("CHANNEL", channel);
+    const runId = await start(`const seen = []; ${GATE}\n${loop(next, WORK)}\ncotal.output(seen);`);
+    await space.untilState(runId, "waiting");
+    await host.table.update(runId, () => ({ revision }));
+    await sendAtGate(runId, channel, ...JOBS);
+    expect(await outputOf(runId)).toEqual(["job 1", null, null, null]);
+  });
+
   const queued = (channel: string): string => `wait(message("${channel}"), { name: "next", since: "start" })`;
   const TEN = Array.from({ length: 10 }, (_, n) => `job ${n}`);
 
@@ -190,6 +246,16 @@ describe("a wait with since, when a channel keeps three posts per sender,", () =
     const runId = await start(`${GATE} cotal.output(await map(range(4), async () => ${wait}));`, "crashing");
     await sendAtGate(runId, channel, ...posts);
     expect(await outputOf(runId)).toEqual(expected);
+  });
+
+  test("reports a loss also without since, once a loop has begun", async () => {
+    const wait = next('message("plain")', 'timeout: "1ms"').replace('since: "start",', "");
+    const runId = await start(`cotal.output(await map(range(6), async (n) => {
+      if (n === 1) { ${GATE} await sleep("2ms"); }
+      return ${wait};
+    }));`);
+    await sendAtGate(runId, "plain", ...FIVE);
+    expect(await outputOf(runId)).toEqual([null, "L4106", "job 3", "job 4", "job 5", null]);
   });
 
   test("reports posts that were removed while it was pending", async () => {

@@ -1,4 +1,4 @@
-/** `cotal.request` with `countUsage`, against hosts in this process. */
+/** What `cotal.request` spends of a budget, against hosts in this process. */
 import { once } from "node:events";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { approvalsOf } from "../../shared/checkpoints/client/approvals.ts";
@@ -45,7 +45,7 @@ async function openHost(settings = {}) {
   return host;
 }
 
-const request = (agent: string, text: string, options = "countUsage: true") =>
+const request = (agent: string, text: string, options = "") =>
   `cotal.request({ agent: "${space.session.me.principal.owner}.${agent}" }, "${text}", { name: "ask", ${options} })`;
 const start = async (source: string, budget = BUDGET) => (await space.runs.start({ source, budget })).runId;
 const budgetOf = async (runId: string) => (await space.runs.get(runId)).budget;
@@ -56,13 +56,13 @@ async function questionOf(runId: string): Promise<string> {
   return String((await budgetOf(runId))?.question?.prompt);
 }
 
-test("only a step with countUsage is charged, for its whole tree, and also if it fails", async () => {
+test("a step is charged for its whole tree, and also if it fails, unless countUsage is false", async () => {
   await openHost();
   const runId = await start(`
-    const free = await ${request("lead", "work", "")};
+    const free = await ${request("lead", "work", "countUsage: false")};
     const tree = await ${request("lead", "ask work")};
     try { await ${request("lead", "fail")}; } catch {}
-    try { await cotal.request({ agent: "missing" }, "work", { name: "ask", countUsage: true }); } catch {}
+    try { await cotal.request({ agent: "missing" }, "work", { name: "ask" }); } catch {}
     cotal.output([free.usage.tokens, tree.usage]);`);
   const usage = {
     requests: 2,
@@ -74,10 +74,13 @@ test("only a step with countUsage is charged, for its whole tree, and also if it
   expect(await space.finish(`await ${request("lead", "work")};`)).toMatchObject({ state: "completed" });
 });
 
-test("a loop of requests stops at the limit", async () => {
+test.each([
+  ["work", "25 tokens", "30 tokens of 25 tokens"],
+  ["ask work", "1 USD", "1.00 USD of 1.00 USD"],
+])("a loop of requests to %s stops at the limit of %s", async (text, budget, expected) => {
   await openHost();
-  const runId = await start(`while (true) await ${request("lead", "work")};`, "25 tokens");
-  expect(await questionOf(runId)).toContain("30 tokens of 25 tokens");
+  const runId = await start(`while (true) await ${request("lead", text)};`, budget);
+  expect(await questionOf(runId)).toContain(expected);
   await space.runs.cancel(runId);
 });
 
@@ -85,7 +88,7 @@ test("a request is charged if it expires, loses a race or is cancelled with its 
   await openHost();
   const untilHeld = (count: number) => expect.poll(() => held, POLL).toBe(count);
   const runId = await start(`
-    try { await ${request("slow", "work", 'countUsage: true, deadline: "3s"')}; } catch {}
+    try { await ${request("slow", "work", 'deadline: "3s"')}; } catch {}
     await race({ slow: () => ${request("slow", "work")}, person: () => checkpoint("go", "Go?") }, { name: "race" });
     await ${request("slow", "work")};`);
   await untilHeld(2);
@@ -129,7 +132,10 @@ test.each([
     matching(new RegExp(`^An agent that works on requests to the agent \\w+\\.lead does not report its ${missing},`)),
   );
   const approvals = approvalsOf(space.session);
-  await approvals.approve((await approvals.list()).find(({ approval }) => approval.source === `run ${runId}`));
+  const find = async () => (await approvals.list()).find(({ approval }) => approval.source === `run ${runId}`);
+  // The question is stored before its checkpoint is created.
+  await expect.poll(find, POLL).toBeDefined();
+  await approvals.approve(await find());
   expect(await space.runs.result(runId)).toMatchObject({
     state: "completed",
     budget: { limits: [{ spent: 3 * each }] },

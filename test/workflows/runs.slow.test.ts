@@ -202,6 +202,24 @@ describe("effects", () => {
     expect((await space.runs.result(runId)).output).toMatchObject({ value: { n }, by: space.session.me.id });
   });
 
+  test("a checkpoint's JSON Schema is enforced", async () => {
+    const schema = '{ type: "object", properties: { n: { type: "integer", maximum: 9 } }, required: ["n"] }';
+    const runId = await space.startRun(`cotal.output(await checkpoint("size", "How many?", { schema: ${schema} }));`);
+    await space.untilState(runId, "waiting");
+    for (const value of [{ n: 10 }, { m: 1 }, undefined])
+      await expect(space.runs.answer(runId, { value })).rejects.toMatchObject({ code: "bad-request" });
+    await space.runs.answer(runId, { value: { n: 9 } });
+    expect((await space.runs.result(runId)).output).toMatchObject({ value: { n: 9 } });
+  });
+
+  test("a 64-bit id is refused in a literal, and keeps its digits in JSON.parse", async () => {
+    const id = "1234567890123456789";
+    const refusal = { code: "bad-request", message: expect.stringContaining(`${id} would be rounded`) };
+    await expect(space.runs.start({ source: `cotal.output(${id});` })).rejects.toMatchObject(refusal);
+    const { runId } = await space.runs.start({ source: "cotal.output(JSON.parse(cotal.input));", input: `[${id}]` });
+    expect((await space.runs.result(runId)).output).toEqual([id]);
+  });
+
   test("a checkpoint with choices takes one of them, a note or a stop, and nothing else", async () => {
     const runId = await space.startRun(`const answers = [];
       for (const each of range(4)) { answers.push(await checkpoint("decide", "Stuck", { choices: ["retry", "land anyway"] })); }

@@ -2,8 +2,8 @@
 import { type CotalError, ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import type { CotalMessage } from "../../../shared/messaging/contract/message.ts";
 import type { RequestReport } from "../../../shared/requests/contract/requests.ts";
-import type { RequestUsage, Usage } from "../../../shared/requests/contract/usage.ts";
 import type { RequestRow } from "../../../shared/requests/rows.ts";
+import { sumUsage } from "../../../shared/requests/sum-usage.ts";
 import { stateOf } from "./state.ts";
 
 export function reportOf(request: RequestRow): RequestReport {
@@ -38,25 +38,3 @@ export const unknownRequest = (): CotalError =>
     "this actor has no such request",
     "use the actor that sent it; a result can be fetched for seven days",
   );
-
-/** Adds up what agents have reported for the requests of a tree. */
-export function sumUsage(requests: readonly RequestRow[]): RequestUsage {
-  const unreported = { tokens: 0, cost: 0 };
-  const costs = new Map<string, number>();
-  let tokens = 0;
-  for (const request of requests) {
-    const reports = reportsOf(request);
-    for (const { tokens: used = 0, cost } of reports) {
-      tokens += used;
-      if (cost !== undefined) costs.set(cost.currency, (costs.get(cost.currency) ?? 0) + cost.amount);
-    }
-    if (reports.some((report) => report.tokens === undefined)) unreported.tokens += 1;
-    if (reports.some((report) => report.cost === undefined)) unreported.cost += 1;
-  }
-  const byCurrency = Array.from(costs, ([currency, amount]) => ({ amount, currency }));
-  return { requests: requests.length, tokens, costs: byCurrency, unreported };
-}
-
-/** An agent that has worked on the request without a report gets an empty one. */
-const reportsOf = ({ agent, usage }: RequestRow): Usage[] =>
-  Object.values({ ...(agent !== undefined && { [agent]: {} }), ...usage });

@@ -11,7 +11,7 @@ import { END_STATES, type RequestTarget } from "../../../shared/requests/contrac
 import type { RequestRow } from "../../../shared/requests/rows.ts";
 import type { RequestTelemetry } from "../requests/context.ts";
 import { type OpenRequest, answerMsOf, queueMsOf } from "../requests/health/history.ts";
-import { sumUsage } from "../requests/report.ts";
+import { sumUsage } from "../../../shared/requests/sum-usage.ts";
 
 export type RoleTelemetry = Omit<RequestTelemetry, "onLimit" | "onCallerLimit" | "onSwept" | "onError">;
 type Series = { readonly space: string; readonly role: string; readonly publication: string };

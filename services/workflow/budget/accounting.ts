@@ -5,6 +5,7 @@
  * another host, counts nothing twice.
  */
 import type { AgentInfo } from "../../../shared/agents/contract/manager-shapes.ts";
+import type { RequestTarget } from "../../../shared/requests/contract/requests.ts";
 import type { RequestUsage } from "../../../shared/requests/contract/usage.ts";
 import {
   type Budget,
@@ -27,6 +28,8 @@ import type { BudgetRow, TrackedAgent } from "../../../shared/workflows/rows/bud
 const MAX_SILENT_PROMPTS = 3;
 /** Knowing these lets the run ask before their first turn, instead of after it. */
 const PRESETS_WITHOUT_COST: ReadonlySet<string> = new Set(["codex", "gemini", "qwen"]);
+/** An agent that is interrupted reports its usage after its request has ended, but not later than this. */
+const LATE_USAGE_MS = 600_000;
 /** Sums of money have rounding errors. */
 const TOLERANCE = 1e-9;
 
@@ -53,7 +56,12 @@ const totalsOf = ({ tokens = 0, cost }: AgentInfo, budget: Budget): Record<"toke
 export function adoptAgent(row: BudgetRow, budget: Budget, run: string, info: AgentInfo): void {
   const agent = { ...newAgent(run), prompts: info.turns, ...(info.uid !== undefined && { uid: info.uid }) };
   ({ tokens: agent.tokens.total, cost: agent.cost.total } = totalsOf(info, budget));
-  row.agents[info.name] = agent;
+  row.agents[info.name] = { ...agent, ...peersOf(row.agents[info.name]) };
+}
+
+/** What a new lifecycle of an agent keeps. After a restore, the rows of its requests have other revisions. */
+function peersOf({ adoptedAt, peers }: Partial<TrackedAgent> = {}): Pick<TrackedAgent, "adoptedAt" | "peers"> {
+  return { ...(adoptedAt !== undefined && { adoptedAt }), ...(peers && { peers: { ...peers, revision: 0 } }) };
 }
 
 /** Adds what a tracked agent has used. `hasAnswered` says that it has just completed a turn of the run. */
@@ -63,7 +71,7 @@ export function countAgent(row: BudgetRow, budget: Budget, info: AgentInfo, hasA
   // An agent that replaces one on a lost manager has the same name, and its totals start from nothing.
   const { spawnedAt = info.spawnedAt } = agent;
   if (spawnedAt !== info.spawnedAt && info.uid !== agent.uid) {
-    row.agents[info.name] = newAgent(agent.run);
+    row.agents[info.name] = { ...newAgent(agent.run), ...peersOf(agent) };
     return countAgent(row, budget, info, hasAnswered);
   }
   agent.spawnedAt = info.spawnedAt;
@@ -112,10 +120,68 @@ export function countRequest(row: BudgetRow, budget: Budget, requestId: string, 
   const request = row.requests?.[requestId];
   if (request === undefined) return;
   delete row.requests?.[requestId];
-  if (budget.tokens !== undefined) row.spent.tokens += usage.tokens;
-  row.spent.cost += usage.costs.find(({ currency }) => currency === budget.cost?.currency)?.amount ?? 0;
+  const { tokens, cost } = amountsOf(usage, budget);
+  row.spent.tokens += tokens;
+  row.spent.cost += cost;
+  markUnreported(row, budget, request.recipient, usage);
+}
+
+export const limitsUsage = ({ tokens, cost }: Budget): boolean => tokens !== undefined || cost !== undefined;
+
+export const describeRecipient = (to: RequestTarget): string =>
+  "role" in to ? `the role ${to.role}` : `the agent ${to.agent}`;
+
+const amountsOf = ({ tokens, costs }: RequestUsage, budget: Budget): Record<"tokens" | "cost", number> => ({
+  tokens: budget.tokens === undefined ? 0 : tokens,
+  cost: costs.find(({ currency }) => currency === budget.cost?.currency)?.amount ?? 0,
+});
+
+function markUnreported(row: BudgetRow, budget: Budget, recipient: string, usage: RequestUsage): void {
   for (const measure of unreportedMeasures(usage, budget))
-    markUncounted(row, { persona: request.recipient, agent: REQUESTED_AGENTS, measure });
+    markUncounted(row, { persona: recipient, agent: REQUESTED_AGENTS, measure });
+}
+
+/** A request that one of the run's agents has sent. It has `usage` once it has ended. */
+export type PeerRequest = {
+  readonly messageId: string;
+  readonly createdAt: number;
+  readonly to: RequestTarget;
+  readonly endedAt: number | undefined;
+  readonly isAnswered: boolean;
+  readonly usage: RequestUsage | undefined;
+};
+
+/** Adds what the requests of the agent `name` have used. They are those whose rows have changed, up to `revision`. */
+export function countPeerRequests(
+  row: BudgetRow,
+  budget: Budget,
+  name: string,
+  { revision, requests }: { readonly revision: number; readonly requests: readonly PeerRequest[] },
+  now: number,
+): void {
+  const agent = row.agents[name];
+  if (agent === undefined || revision <= (agent.peers?.revision ?? 0)) return;
+  const peers = { recent: {}, countedThrough: 0, ...agent.peers, revision };
+  const recent: NonNullable<TrackedAgent["peers"]>["recent"] = peers.recent;
+  for (const { messageId, createdAt, to, endedAt, isAnswered, usage } of requests) {
+    if (recent[messageId] === undefined && createdAt <= peers.countedThrough) continue;
+    const counted = (recent[messageId] ??= { createdAt, tokens: 0, cost: 0 });
+    if (usage === undefined) continue;
+    counted.endedAt = endedAt;
+    for (const measure of ["tokens", "cost"] as const) {
+      const growth = Math.max(0, amountsOf(usage, budget)[measure] - counted[measure]);
+      row.spent[measure] += growth;
+      counted[measure] += growth;
+    }
+    // The report of a peer that was interrupted may still come.
+    if (isAnswered) markUnreported(row, budget, describeRecipient(to), usage);
+  }
+  for (const [messageId, { createdAt, endedAt = Infinity }] of Object.entries(recent)) {
+    if (now - endedAt < LATE_USAGE_MS) continue;
+    peers.countedThrough = Math.max(peers.countedThrough, createdAt);
+    delete recent[messageId];
+  }
+  agent.peers = peers;
 }
 
 const spentOf = ({ spent, countedTo }: BudgetRow, measure: Measure, now: number): number =>

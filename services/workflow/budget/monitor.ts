@@ -13,6 +13,7 @@ import type { BudgetRef } from "../../../shared/workflows/rows/budget.ts";
 import type { RunRow, Wake } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
 import { countAgent, limitsOf } from "./accounting.ts";
+import { chargePeers } from "./peers.ts";
 import { reviewBudget } from "./question.ts";
 import { changeBudget, readBudget } from "./store.ts";
 import { WatchedAgents } from "./watched-agents.ts";
@@ -90,9 +91,10 @@ async function checkBudget(
     });
 
   const found = new Map<string, AgentInfo | undefined>();
-  await forEachAgent("read what an agent has used", async (run, name) =>
-    found.set(name, await watched.inspect(run, name)),
-  );
+  await forEachAgent("read what an agent has used", async (run, name) => {
+    await chargePeers(host, run, name);
+    found.set(name, await watched.inspect(run, name));
+  });
   if (found.size > 0) {
     await changeBudget(host, ref, (row) => {
       for (const [name, info] of found) {

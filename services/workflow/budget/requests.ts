@@ -1,15 +1,17 @@
 /**
- * Counts the usage of `request` steps that have `countUsage` against the run's budget.
+ * Counts the usage of `request` steps against the run's budget.
  *
  * Invariant: a step is listed in the budget's row before its pending entry is written, and never afterwards. One write
  * adds its usage and removes it from the list, before its outcome is recorded. So any host may charge it again.
  */
 import { pause } from "../../../shared/core/async/wait.ts";
-import { parseDotForm } from "../../../shared/core/contract/principals.ts";
 import type { RequestReport } from "../../../shared/requests/contract/requests.ts";
 import type { RequestUsage } from "../../../shared/requests/contract/usage.ts";
+import { RequestRow, requestKey } from "../../../shared/requests/rows.ts";
 import type { LoadedRun } from "../driver/loaded-run.ts";
 import { countRequest, unreportedMeasures } from "./accounting.ts";
+import { chargeOwnAgents } from "./agents.ts";
+import { usageOfOthers } from "./request-trees.ts";
 import { changeBudget, readBudget } from "./store.ts";
 
 export const NO_USAGE: RequestUsage = { requests: 0, tokens: 0, costs: [], unreported: { tokens: 0, cost: 0 } };
@@ -46,18 +48,21 @@ export async function chargeRequest(
   const { requests, agents } = (await readBudget(host, ref)).value;
   if (requests?.[requestId] === undefined) return;
 
-  let { usage = UNKNOWN_USAGE } = report;
-  const agent = parseDotForm(report.agent ?? "");
-  const isOwnAgent = agent?.owner === admission.identity.owner && Object.hasOwn(agents, agent.actor);
-  // Everything that the run's own agents use is counted from their totals.
-  if (isOwnAgent && usage.requests === 1) usage = NO_USAGE;
+  const { identity } = admission;
+  const usageIn = async ({ id, usage = UNKNOWN_USAGE }: RequestReport): Promise<RequestUsage> => {
+    if (Object.keys(agents).length === 0) return usage;
+    const request = await host.store.records.read(requestKey(identity, id), RequestRow);
+    return request === undefined ? usage : usageOfOthers(host, request.value, identity.owner, { agents });
+  };
+  let usage = await usageIn(report);
 
   const mayHaveInterrupted = report.state !== "answered" && report.state !== "needs-input";
   const waitUntil = mayHaveInterrupted ? Math.min(report.endedAt ?? 0, host.now()) + LATE_REPORT_MS : 0;
   while (unreportedMeasures(usage, ref.amounts).length > 0 && host.now() < waitUntil) {
     await pause(LATE_REPORT_POLL_MS, host.stopping);
     host.stopping.throwIfAborted();
-    usage = (await readAgain())?.usage ?? usage;
+    usage = await usageIn((await readAgain()) ?? report);
   }
+  await chargeOwnAgents(run, agents);
   await chargeUsage(run, requestId, usage);
 }

@@ -18,6 +18,7 @@ import { derivedId } from "../../../shared/checkpoints/rows.ts";
 import { runRecordKey } from "../../../shared/workflows/rows/records.ts";
 import { type RunRow, workflowKey } from "../../../shared/workflows/rows/runs.ts";
 import type { MigrateArgs, Migrated } from "../../../shared/workflows/contract/shapes.ts";
+import { assertStartable } from "../../../shared/workflows/language/program.ts";
 import type { HostContext } from "../context.ts";
 import { undeliveredNotices } from "../effects/notices.ts";
 import { readProgram, readRunState } from "../store/programs.ts";
@@ -56,6 +57,7 @@ async function checkMigration(host: HostContext, row: RunRow, args: MigrateArgs)
     ([key, { kind }]) => kind === "notify" && !undelivered.has(key),
   );
   const program = host.compile(source, row.name, run.pins.languageVersion);
+  assertStartable(program, run.pins.revision);
   const plan = await planMigration(program, run, {
     overrides,
     // The `notify` steps whose notices have all been delivered. As orphans, they do not block the migration.

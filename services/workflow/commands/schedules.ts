@@ -24,6 +24,7 @@ import { isRejection } from "../effects/failures.ts";
 import { latestRun } from "../store/chains.ts";
 import { type Change, DELETED, StoredSchedule, addFailure, updateSchedule } from "../store/schedules.ts";
 import { accessOf } from "./access.ts";
+import { assertStartable } from "../../../shared/workflows/language/program.ts";
 import { LANGUAGE_VERSION } from "../../../shared/workflows/language/pins.ts";
 import { DEFAULT_NAME, checkInput, startRun } from "./start.ts";
 import { isOverQuota } from "../../../shared/daemon/retention.ts";
@@ -34,7 +35,7 @@ const MAX_PER_OWNER = 100;
 export async function setSchedule(host: HostContext, caller: Caller, args: ScheduleSetRequest): Promise<Schedule> {
   const { schedule, input = null, name = DEFAULT_NAME, cron, timeZone = "UTC", overlap = false } = args;
   const { source, language = LANGUAGE_VERSION, budget } = args;
-  host.compile(source, name, language);
+  assertStartable(host.compile(source, name, language));
   checkInput(input);
   const nextAt = firstTick({ cron, timeZone }, host.now());
   const createdBy = dotForm(caller.principal);

@@ -40,6 +40,7 @@ import { beginRunSpan } from "../tracing.ts";
 import { requireRun } from "./access.ts";
 import { assertSafeFork } from "./fork-check.ts";
 import { failedTaskOf, handOverTask } from "./task-forks.ts";
+import { assertStartable } from "../../../shared/workflows/language/program.ts";
 import { LANGUAGE_VERSION } from "../../../shared/workflows/language/pins.ts";
 
 export const DEFAULT_NAME = "workflow";
@@ -64,7 +65,9 @@ export async function startRun(host: HostContext, request: NewRun): Promise<Star
   const { source } = request;
   const language = fork?.pins.languageVersion ?? request.language ?? LANGUAGE_VERSION;
   const budget = fork === undefined ? request.budget : fork.budget;
-  const programHash = host.compile(source, name, language).hash;
+  const program = host.compile(source, name, language);
+  assertStartable(program, fork?.pins.revision);
+  const programHash = program.hash;
   checkInput(input);
   const startedBy = dotForm(starter);
   const startId = key && derivedId([startedBy, schedule ?? null, key]);

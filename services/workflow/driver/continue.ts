@@ -10,6 +10,7 @@ import { watchRows } from "../store/store.ts";
 import type { Json } from "../../../shared/core/contract/canonical.ts";
 import { RunRow, chainOf, workflowKey } from "../../../shared/workflows/rows/runs.ts";
 import type { HostContext } from "../context.ts";
+import { eventsToInherit } from "../effects/wait/continued-position.ts";
 import { postsToInherit } from "../effects/wait/post-cursors.ts";
 import { readProgram } from "../store/programs.ts";
 import { cancelChain } from "./cancel.ts";
@@ -31,7 +32,8 @@ export async function createNextRun(
   // After a crash here, a migration can change the input. The program's hash gives that attempt its own run.
   const runId = `${chainOf(row.runId)}-${derivedRunId(row.runId, row.programHash).slice(0, 12)}`;
   if ((await host.table.read(runId)) !== undefined) return runId;
-  const posts = await postsToInherit({ ...run, entries: (await run.journal()).stored.entries });
+  const ended = { ...run, entries: (await run.journal()).stored.entries };
+  const posts = { ...(await postsToInherit(ended)), events: await eventsToInherit(ended) };
   if (Object.keys(posts.queues).length > MAX_QUEUES) return undefined;
   const { name, schedule, parent, parentCleansUp, tree, postsAfter } = row;
   const fields = {

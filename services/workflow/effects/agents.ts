@@ -26,7 +26,7 @@ import { concreteChannel, containedIn } from "../../../shared/core/contract/chan
 import { ErrorCode, badRequest } from "../../../shared/core/contract/errors.ts";
 import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { fieldsOf } from "../../../shared/requests/contract/json-schema-fields.ts";
-import { chargeAgent, inspectAgent, trackSpawned } from "../budget/agents.ts";
+import { chargeAgent, chargeTurn, inspectAgent, trackSpawned } from "../budget/agents.ts";
 import { checkAdmission } from "../driver/admission.ts";
 import { saveAgentUsage, saveStepUsage } from "../store/usage.ts";
 import { checkpoint } from "./checkpoint.ts";
@@ -260,7 +260,7 @@ async function replyOf(
   await saveUsage(run, request, goal);
   // With a budget, the step does wait for the manager, because the next one may not start until this is counted.
   const agent = run.row.budget && (await inspectAgent(run, request.input.agent).catch(ignoreRejection));
-  if (agent !== undefined) await chargeAgent(run, agent, goal.state === "succeeded" || reasonOf(goal) === "no-answer");
+  if (agent !== undefined) await chargeTurn(run, agent, goal.state === "succeeded" || reasonOf(goal) === "no-answer");
   const { state, data, at } = goal;
   if (state === "succeeded")
     return succeeded(request.kind === "ask" ? AskResult.parse(data).value : { ...TurnStep.parse(data), at }, at);

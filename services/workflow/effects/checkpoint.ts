@@ -2,7 +2,7 @@
 import { withSubject } from "../../../shared/workflows/contract/subject.ts";
 import { isConflict } from "../../../shared/core/broker/errors.ts";
 import { keepStart } from "../../../shared/core/contract/shorten.ts";
-import { enforcedSchema } from "../../../shared/workflows/language/index.ts";
+import { answerFormOf } from "../../../shared/workflows/language/index.ts";
 import type { AnswerSchema, EffectRequest } from "../../../shared/workflows/language/types.ts";
 import { chosen } from "../../../shared/checkpoints/contract/choices.ts";
 import { fullNoteOf } from "../../../shared/checkpoints/contract/long-note.ts";
@@ -75,11 +75,11 @@ export function approvalOf(
 
 function create(run: EffectContext, request: EffectRequest<"checkpoint">): Promise<Checkpoint> {
   const { prompt, to, choices } = request.input;
-  const schema = enforcedSchema(request);
+  const { schema, jsonSchema } = answerFormOf(request, run.row.revision ?? 0);
   return run.host.checkpoints.create({
     token: request.requestId,
     deadline: Math.min(Math.ceil(request.dueAt ?? Infinity), LATEST_DEADLINE),
-    schema: schema && jsonSchemaOf(schema),
+    schema: schema === undefined ? jsonSchema : jsonSchemaOf(schema),
     approval: {
       ...approvalOf(run, request.name, prompt, questionSummary(request.input), choices),
       // `to` applies only once the question is escalated, which is the step's second attempt.

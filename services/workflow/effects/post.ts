@@ -15,6 +15,8 @@ import type { Store } from "../store/store.ts";
 import { type Effect, succeeded } from "./effect.ts";
 
 export const post: Effect<"post"> = {
+  // A later `wait` in this channel may be for the answer.
+  prepare: async (_run, { input }) => ({ channel: concreteChannel(input.channel) }),
   advance: async ({ host: { store }, admission, row, client }, { input, requestId: id, resumed, startedAt }) => {
     const { space, identity } = admission;
     const channel = concreteChannel(input.channel);

@@ -24,6 +24,7 @@ import { requestKey } from "../../../shared/requests/rows.ts";
 import { failure } from "../../../shared/workflows/language/engine/outcomes.ts";
 import { LIMITS } from "../../../shared/workflows/language/limits.ts";
 import type { EffectOutcome, EffectRequest } from "../../../shared/workflows/language/types.ts";
+import { describeRecipient, limitsUsage } from "../budget/accounting.ts";
 import { NO_USAGE, UNKNOWN_USAGE, chargeRequest, chargeUsage, trackRequest } from "../budget/requests.ts";
 import { stepTrace } from "../tracing.ts";
 import { withCurrentLogin } from "./current-login.ts";
@@ -39,9 +40,9 @@ const OVERDUE_POLL_MS = 500;
 
 export const agentRequest: Effect<"request"> = {
   prepare: (run, { input, requestId }) => {
-    if (input.countUsage !== true || run.row.budget === undefined) return undefined;
-    const recipient = "role" in input.to ? `the role ${input.to.role}` : `the agent ${input.to.agent}`;
-    return trackRequest(run, requestId, recipient).then(() => null);
+    const { budget } = run.row;
+    if (input.countUsage === false || budget === undefined || !limitsUsage(budget.amounts)) return undefined;
+    return trackRequest(run, requestId, describeRecipient(input.to)).then(() => null);
   },
   advance: async (run, step) => {
     const { records } = run.host.store;

@@ -50,6 +50,14 @@ const { name, worktree, interval, anyJson } = COMMON_FIELDS;
 const command: Field = { schema: ExecArgs.shape.command };
 const CHANGE_HINT = "expected the result of a diff step";
 
+/** For a record whose schema drops the fields that it does not know. */
+const unknownFieldOf =
+  (...known: string[]) =>
+  (value: unknown): string | undefined => {
+    const unknown = Object.keys(value ?? {}).find((key) => !known.includes(key));
+    return unknown === undefined ? undefined : `unknown field "${unknown}"; the fields are: ${known.join(", ")}`;
+  };
+
 const EXEC = signature(
   { command },
   { name, worktree, args: { schema: ExecArgs.shape.args }, input: anyJson, timeout: interval },
@@ -65,7 +73,7 @@ const DIFF = signature(
     via: { schema: DiffArgs.shape.via },
     from: { schema: DiffArgs.shape.from },
     untrusted: { schema: DiffArgs.shape.untrusted },
-    review: { schema: DiffArgs.shape.review },
+    review: { schema: DiffArgs.shape.review, problemOf: unknownFieldOf("base", "commit", "pull") },
     files: { schema: DiffArgs.shape.files },
     reset: { schema: z.object(ChangeRef.shape, CHANGE_HINT) },
     takeOverPullRequest: { schema: z.boolean() },

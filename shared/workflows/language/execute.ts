@@ -10,7 +10,7 @@ import { cotalRecord } from "./engine/builtins.ts";
 import { copyThrown } from "./engine/thrown.ts";
 import { type Trace, Walk, never } from "./engine/walk.ts";
 import { isSupportedLanguage } from "./pins.ts";
-import type { Program } from "./program.ts";
+import { type Program, errorAt } from "./program.ts";
 import { type Eventual, recover } from "./runtime/eventual.ts";
 import { Halt } from "./runtime/meter.ts";
 import type { Execution, Host, RunResult, RunState } from "./types.ts";
@@ -62,6 +62,9 @@ function runMain(program: Program, root: Branch): Eventual<unknown> {
 async function runToEnd(program: Program, root: Branch): Promise<RunResult> {
   const { walk } = root;
   const { runId, pins, journal } = walk.run;
+  // A child or a continuation has not been checked by `assertStartable`.
+  const error = errorAt(program, pins.revision);
+  if (error !== undefined) return { state: "failed", error, open: [] };
   walk.programHash = program.hash;
   if (!isSupportedLanguage(pins.languageVersion)) walk.halt(new Halt("L5023"));
   if (journal.some(({ run }) => run !== runId)) walk.halt(new Halt("L5011"));
@@ -83,6 +86,6 @@ async function runToEnd(program: Program, root: Branch): Promise<RunResult> {
   }
   const { code, message } = toStepError(outcome.error);
   const { at, step, fix } = outcome.error;
-  const error = diagnose(program, { code: code as Code, message, fix, at, step });
-  return { state: "failed", error, open, thrown: copyThrown(outcome.error.value, root) };
+  const diagnostic = diagnose(program, { code: code as Code, message, fix, at, step });
+  return { state: "failed", error: diagnostic, open, thrown: copyThrown(outcome.error.value, root) };
 }

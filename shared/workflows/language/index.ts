@@ -14,7 +14,7 @@ export {
   timelineOf,
   unfinishedCleanUps,
 } from "./history.ts";
-export { enforcedSchema } from "./engine/outcomes.ts";
+export { answerFormOf } from "./engine/outcomes.ts";
 export { LIMITS } from "./limits.ts";
 export { LANGUAGE_VERSION, assertPins, resolvePins } from "./pins.ts";
 export { type Program, checkWith } from "./program.ts";

@@ -11,7 +11,7 @@ export const LANGUAGE_VERSION = "1";
 export const STANDARD_LANGUAGE = "2";
 
 /** Raised by a release that corrects what a program computes. A run keeps the behaviour that it started with. */
-export const REVISION = 2;
+export const REVISION = 3;
 
 export const isSupportedLanguage = (version: string): boolean =>
   version === LANGUAGE_VERSION || version === STANDARD_LANGUAGE;

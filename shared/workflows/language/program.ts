@@ -6,7 +6,7 @@ import { BUILTINS } from "./engine/builtins.ts";
 import { JAVASCRIPT_GLOBALS } from "./engine/globals.ts";
 import { PROMISE_INTRINSICS } from "./engine/promises.ts";
 import type { StepTable } from "./library/step-table.ts";
-import { LANGUAGE_VERSION, STANDARD_LANGUAGE, isSupportedLanguage } from "./pins.ts";
+import { LANGUAGE_VERSION, REVISION, STANDARD_LANGUAGE, isSupportedLanguage } from "./pins.ts";
 import type { Value } from "./runtime/values.ts";
 import { builtinCalled } from "./syntax/async.ts";
 import { Bindings } from "./syntax/bindings.ts";
@@ -15,6 +15,7 @@ import type { CallChecker } from "./syntax/calls.ts";
 import { warnOfDifferences, warnOfWinner } from "./syntax/differences.ts";
 import { link } from "./syntax/modules.ts";
 import { NameChecker } from "./syntax/names.ts";
+import { checkIntegers } from "./syntax/numbers.ts";
 import { lowerPromises } from "./syntax/promises.ts";
 import { type Report, START, positionOf } from "./syntax/tree.ts";
 import type { Diagnostic } from "./types.ts";
@@ -23,6 +24,8 @@ import type { Diagnostic } from "./types.ts";
 export type Program = SourceFile & {
   readonly hash: string;
   readonly warnings: readonly Diagnostic[];
+  /** An error that does not apply to a run from before revision 3. See `assertStartable`. */
+  readonly laterError: Diagnostic | undefined;
   readonly main: Main;
   readonly steps: StepTable;
 };
@@ -41,7 +44,7 @@ const STANDARD_BUILTINS = new Map([...BUILTINS].filter(([name]) => name !== "NaN
 
 /**
  * Runs of earlier releases are compiled again whenever they resume. In the default language, whatever those releases
- * accepted must therefore never become an error.
+ * accepted must therefore never keep a program from compiling.
  */
 function analyse(steps: StepTable, source: string, standard: boolean, problems: Problem[]): Validated | undefined {
   const counts = new Map<string, number>();
@@ -55,6 +58,7 @@ function analyse(steps: StepTable, source: string, standard: boolean, problems: 
   const reporter = { error: reporting("error"), warning: reporting("warning") };
   const tree = link(source, standard, problems, reporter);
   if (tree === undefined) return undefined;
+  if (!standard) checkIntegers(tree, reporter.error);
   const scopes = standard ? [] : lowerPromises(new Bindings(tree, steps), reporter.error);
   const bindings = new Bindings(tree, steps);
   const builtins = standard ? STANDARD_BUILTINS : DEFAULT_BUILTINS;
@@ -109,8 +113,20 @@ export function compileWith(
   language: string = LANGUAGE_VERSION,
 ): Program {
   const { validated, diagnostics } = validate(steps, source, file, language);
-  const [first, ...others] = diagnostics.filter(({ severity }) => severity === "error");
+  const errors = diagnostics.filter(({ severity }) => severity === "error");
+  const laterError = errors.find(({ code }) => code === "L1103");
+  const [first, ...others] = errors.filter(({ code }) => code !== "L1103");
   if (first) throw new LanguageError(first, ...others);
   const main = compileMain(validated as Validated);
-  return { file, source, hash: canonicalDigest({ source }), warnings: diagnostics, main, steps };
+  const warnings = diagnostics.filter(({ severity }) => severity === "warning");
+  return { file, source, hash: canonicalDigest({ source }), warnings, laterError, main, steps };
+}
+
+/** Returns the error that keeps a run of this revision from executing the program, if there is one. */
+export const errorAt = ({ laterError }: Program, revision: number): Diagnostic | undefined =>
+  revision >= 3 ? laterError : undefined;
+
+export function assertStartable(program: Program, revision: number = REVISION): void {
+  const error = errorAt(program, revision);
+  if (error !== undefined) throw new LanguageError(error);
 }

@@ -39,6 +39,10 @@ export const SYNTAX_CODES = {
   L1030: ["bigint literals are not supported", "use a number or a string"],
   L1101: ["the source is too large or too deeply nested", "pass data as input, and split long expressions"],
   L1102: ["an import cannot be resolved", "import a workflow file by its relative path, such as `./steps.js`"],
+  L1103: [
+    "an integer is too large to be exact",
+    "write an id as a string, or a quantity with an exponent, such as 9.2e18",
+  ],
 
   L2001: ["a name is not defined", "check the spelling, or declare it with `const` or `let`"],
   L2002: ["a declaration reuses a name that the standard language reserves", "choose another name"],
@@ -70,10 +74,6 @@ export const SYNTAX_CODES = {
   L2102: [
     "an async callback is awaited before the next one starts, unlike in JavaScript",
     "use `for...of` to run them in order, or `await Promise.all(items.map(...))` to run them concurrently",
-  ],
-  L2103: [
-    "a wait in a loop can miss messages that are posted while the loop does other work",
-    'add `since: "start"` to its options to receive every message once, in order',
   ],
   L2104: [
     "the standard language gives another result here",

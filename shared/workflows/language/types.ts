@@ -136,7 +136,7 @@ type OwnInputs = {
   /** Result: `{ status: "resolved" | "expired", value?, by?, at, note?, artifact? }`. Attempt 1 escalates to `to`. */
   checkpoint: {
     prompt: string;
-    /** Any record. See `enforcedSchema`. */
+    /** See `answerFormOf`. */
     schema?: JsonRecord;
     timeout?: number;
     onExpiry?: "fail" | "proceed" | "escalate";
@@ -153,7 +153,7 @@ type OwnInputs = {
    * Result: `{ from, text, channel?, at }`, `{ channel, at }` (idle), `{ agent, reason, at }` (down), or null at `dueAt`.
    * The engine itself observes the standard language's `replied` (`engine/replies.ts`).
    */
-  wait: { event: WaitEvent; timeout?: number; since?: "start" };
+  wait: { event: WaitEvent; timeout?: number; since?: "start" | "previous-step" };
   /** Shows `fact` to the agents, as a notice at their next turn. Result: null. */
   notify: { agents: string[]; fact: { decision: string; outcome: string; detail?: JsonRecord } };
   /** Declares that the run will wait for `down(agent)`. Result: null. */

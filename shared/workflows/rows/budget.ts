@@ -19,6 +19,19 @@ const Reported = z.object({
   silentPrompts: z.int(),
 });
 
+/** What has been counted of the requests that an agent has sent. */
+const PeerRequests = z.object({
+  /** The rows of its requests have been read up to this revision. */
+  revision: z.int(),
+  /** The open requests and those that have just ended, by message id, with what has been added for them. */
+  recent: z.record(
+    z.string(),
+    z.object({ createdAt: z.number(), endedAt: z.number().optional(), tokens: z.number(), cost: z.number() }),
+  ),
+  /** Every other request that was created until then has been counted. */
+  countedThrough: z.number(),
+});
+
 const TrackedAgent = z.object({
   run: z.string(),
   /** Absent until the agent has been read. */
@@ -28,6 +41,9 @@ const TrackedAgent = z.object({
   tokens: Reported,
   cost: Reported,
   awaitsApproval: z.boolean(),
+  /** Set if only what it has used since then counts. */
+  adoptedAt: z.number().optional(),
+  peers: PeerRequests.optional(),
 });
 export type TrackedAgent = z.infer<typeof TrackedAgent>;
 

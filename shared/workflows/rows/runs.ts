@@ -177,7 +177,7 @@ function errorOfEnded({ end, failedCleanUps = [] }: RunRow): RunError | undefine
 const Cursor = z.object({
   after: count,
   skip: z.array(count),
-  /** With `since: "start"`: the posts up to this sequence have been seen, or reported as lost. */
+  /** The posts up to this sequence have been seen, or reported as lost. */
   checked: count.exactOptional(),
 });
 export type Cursor = z.infer<typeof Cursor>;
@@ -190,6 +190,8 @@ export const PostsRow = z.object({
   first: Cursor.optional(),
   /** Where waits with `since: "start"` go on, by event. */
   queues: z.record(z.string(), Cursor),
+  /** Where waits without `since` go on, by event. */
+  events: z.record(z.string(), Cursor).optional(),
 });
 export type PostsRow = z.infer<typeof PostsRow>;
 

@@ -29,7 +29,8 @@ function digestOfHashedInputs(kind: string): string {
     const { schema = z.unknown(), unhashed } = fields.get(name) ?? {};
     return hashedPaths(z.toJSONSchema(schema, { io: "input", unrepresentable: "any" }) as Shape, name, unhashed);
   });
-  return canonicalDigest([...new Set(paths)].toSorted());
+  // `since` had only one value, which `hashedPaths` does not list. A step with that value has the same hash as before.
+  return canonicalDigest([...new Set(paths)].filter((path) => !path.startsWith("since=")).toSorted());
 }
 
 // These digests come from the source of 0.6.0. Do not change them: list a new field in the option's `unhashed`.

@@ -5,6 +5,7 @@ import {
   adoptAgent,
   applyApproval,
   countAgent,
+  countPeerRequests,
   emptyRow,
   newAgent,
   questionFor,
@@ -16,6 +17,27 @@ import { compile } from "../../../shared/changes/language/program.ts";
 import { execute, resolvePins } from "../../../shared/workflows/language/index.ts";
 
 const usd = (amount: number) => ({ amount, currency: "USD" });
+
+test("a peer's usage counts once, also if it comes late or its row is written again much later", () => {
+  const row = { ...emptyRow(), agents: { lead: newAgent("run") } };
+  const count = (revision: number, now: number, ...requests: [createdAt: number, tokens?: number][]) => {
+    const read = requests.map(([createdAt, tokens]) => ({
+      messageId: `m${createdAt}`,
+      createdAt,
+      to: { role: "peer" },
+      ...(tokens !== undefined && {
+        endedAt: createdAt,
+        usage: { requests: 1, tokens, costs: [], unreported: { tokens: 0, cost: 0 } },
+      }),
+    }));
+    countPeerRequests(row, { tokens: 1000 }, "lead", { revision, requests: read }, now);
+    return row.spent.tokens;
+  };
+  const hour = 3_600_000;
+  expect([count(2, 5, [1], [2, 0]), count(3, 5, [2, 10]), count(3, 5, [2, 10])]).toEqual([0, 10, 10]);
+  expect([count(4, hour, [hour, 1]), count(5, hour, [2, 10]), count(6, hour, [1, 100])]).toEqual([11, 11, 111]);
+  expect(Object.keys(row.agents.lead.peers.recent)).toEqual([`m${hour}`]);
+});
 
 test.each([
   ["5usd", "5.00 USD"],

@@ -13,7 +13,7 @@ import type { RequestTarget } from "../../../../shared/requests/contract/request
 import type { RequestUsage } from "../../../../shared/requests/contract/usage.ts";
 import type { A2aTaskRow, RequestRow } from "../../../../shared/requests/rows.ts";
 import { hasStarted, isAnswered, isDelivered, phaseOf } from "../state.ts";
-import { sumUsage } from "../report.ts";
+import { sumUsage } from "../../../../shared/requests/sum-usage.ts";
 
 const MAX_SUBJECTS = 2000;
 /** Once there are this many subjects, a recipient is added only if it has worked on the request. */

@@ -6,7 +6,7 @@ import type { RequestRow } from "../../../../shared/requests/rows.ts";
 import type { RequestContext } from "../context.ts";
 import { settle } from "../settle.ts";
 import { readChildren } from "../tree.ts";
-import { sumUsage } from "../report.ts";
+import { sumUsage } from "../../../../shared/requests/sum-usage.ts";
 import { readApprovals } from "./approvals.ts";
 import { describeParts, entryOf, readContent, readReplyText, shortened } from "./entry.ts";
 import { contextIdOf } from "./contexts.ts";

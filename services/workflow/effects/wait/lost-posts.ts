@@ -1,5 +1,5 @@
 /**
- * Detects that the chat stream's history limits may have removed posts that a wait with `since: "start"` has not seen.
+ * Detects that the chat stream's history limits may have removed posts that a wait has not seen.
  * The broker keeps no record of what it removed, so this looks for a sender whose remaining posts are all new.
  */
 import { mapConcurrent } from "../../../../shared/core/async/map-concurrent.ts";

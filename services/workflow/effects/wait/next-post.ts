@@ -3,14 +3,14 @@ import type { StoredEntry } from "../../../../shared/core/broker/storage/leader.
 import { type CotalMessage, readDelivery } from "../../../../shared/messaging/contract/message.ts";
 import { runActor } from "../../../../shared/identity/rows/runs.ts";
 import { areConcurrent } from "../../../../shared/workflows/language/engine/journal.ts";
-import { type Watch, chainOf } from "../../../../shared/workflows/rows/runs.ts";
+import { type Cursor, type Watch, chainOf } from "../../../../shared/workflows/rows/runs.ts";
 import { type ChannelAccess, checkAdmission } from "../../driver/admission.ts";
 import { nextMatch, textOf } from "../../store/watcher.ts";
 import type { EffectContext } from "../effect.ts";
 import { resolveSender } from "./awaited-actor.ts";
 import { type Loss, findLoss } from "./lost-posts.ts";
 import { claimPost } from "./post-claims.ts";
-import { inheritedPosts, parentOf } from "./post-cursors.ts";
+import { inheritedPosts, lastPost, parentOf } from "./post-cursors.ts";
 import { watchFor } from "./post-watch.ts";
 import { type Observation, Position, type WaitRequest, type WaitResult } from "./types.ts";
 
@@ -32,7 +32,7 @@ export async function observePost(
   const post = await findPost(run, request, watch, access);
   if (post === undefined) return { kind: "not-yet", wake: { watches: [watch] } };
 
-  // A wait with `since: "start"` must not skip over posts that were removed before it could read them.
+  // A wait that goes on from another must not skip over posts that were removed before it could read them.
   if (checked !== undefined && post.seq > checked + 1) {
     // Posts that lack the text may have come and gone while the wait was watching, which is no loss.
     const wasWatchingForText = watch.post?.contains !== undefined && post.result.at > request.startedAt;
@@ -41,6 +41,17 @@ export async function observePost(
   }
   const result = agent === undefined ? post.result : { ...post.result, from: agent };
   return { kind: "happened", result, matched: post.seq };
+}
+
+/** Returns the latest position from which a wait finds the same posts as from `cursor`. */
+export async function positionOfNextPost(run: EffectContext, request: WaitRequest, cursor: Cursor): Promise<number> {
+  const access = await checkAdmission(run.host.store, run.admission);
+  const { event } = await resolveSender(run, request.input.event);
+  // This is read first, so that the search covers every post up to it.
+  const end = await lastPost(run.host.store);
+  const watch = watchFor(run, event, cursor.after, access);
+  const post = await findPost(run, { ...request, external: { after: cursor.after, skip: cursor.skip } }, watch, access);
+  return post === undefined ? Math.max(cursor.after, end) : post.seq - 1;
 }
 
 /** Moves `watch.after` past each post that it reads, so that a post which does not count cannot wake the run again. */

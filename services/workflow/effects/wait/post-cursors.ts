@@ -13,10 +13,11 @@ import { readDelivery } from "../../../../shared/messaging/contract/message.ts";
 import { type Cursor, PostsRow, type RunRow, workflowKey } from "../../../../shared/workflows/rows/runs.ts";
 import type { Store } from "../../store/store.ts";
 import type { EffectContext } from "../effect.ts";
+import type { Position } from "./types.ts";
 
-/** `queue` identifies the event of a wait with `since: "start"`. */
-type WaitRecord = Omit<Cursor, "skip"> & { readonly queue?: string; readonly matched?: number };
-type Wait = WaitRecord & { readonly step: JournalEntry };
+/** A wait's `Position`, and the sequence of the post that it matched. */
+type WaitRecord = Position & { readonly matched?: number };
+export type Wait = WaitRecord & { readonly step: JournalEntry };
 
 const inherited = new WeakMap<RunRow, PostsRow>();
 
@@ -31,27 +32,27 @@ export const lastPost = async ({ nc, space }: Store): Promise<number> =>
   (await streamState(nc, spaceNames(space).chat)).lastSeq;
 
 /** The latest entry of each step, in the order in which the steps began. */
-function stepsOf(entries: readonly JournalEntry[]): JournalEntry[] {
+export function stepsOf(entries: readonly JournalEntry[]): JournalEntry[] {
   const bySeq: JournalEntry[] = [];
   for (const entry of entries) bySeq[entry.seq] = entry;
   return bySeq.filter(Boolean);
 }
 
-const waitsOf = (steps: readonly JournalEntry[]): Wait[] =>
+export const waitsOf = (steps: readonly JournalEntry[]): Wait[] =>
   steps.filter(({ kind }) => kind === "wait").map((step) => ({ ...(step.external as WaitRecord), step }));
 
 /** The path of the branch that contains a step or, given a branch's path, the key of its scope. */
 export const parentOf = (key: string): string => key.slice(0, key.lastIndexOf("/"));
 
 /** The last sequence that a wait's error reports as possibly lost. */
-const lostThrough = ({ error }: JournalEntry): number =>
+export const lostThrough = ({ error }: JournalEntry): number =>
   error?.code === "L4106" && isObject(error.detail) ? Number(error.detail["through"]) : 0;
 
 /**
  * Returns the waits whose post, or report of lost posts, the program has received. A wait in a branch that lost a race
  * is not among them, unless that branch went on to another step.
  */
-function received(steps: readonly JournalEntry[], waits: readonly Wait[]): Wait[] {
+export function received(steps: readonly JournalEntry[], waits: readonly Wait[]): Wait[] {
   const losers = new Set(steps.flatMap((step) => step.cancel?.losers.map((key) => `${keyOf(step)}/b:${key}`) ?? []));
   const isDiscarded = ({ scope, seq }: JournalEntry): boolean => {
     let loser = scope;
@@ -65,7 +66,7 @@ function received(steps: readonly JournalEntry[], waits: readonly Wait[]): Wait[
 }
 
 const isCleanUp = ({ kind, scope }: JournalEntry): boolean => kind === "defer" || scope.includes("/defer:");
-const matchesOf = (waits: readonly Wait[]): number[] => waits.flatMap(({ matched }) => matched ?? []);
+export const matchesOf = (waits: readonly Wait[]): number[] => waits.flatMap(({ matched }) => matched ?? []);
 
 /** Whether a wait with `since: "start"` for this event has returned the post. */
 export function isTaken({ entries }: EffectContext, queue: string, seq: number): boolean {
@@ -116,16 +117,21 @@ export function lastSeenAt({ entries, spec }: EffectContext, queue: string): num
   return times.length > 0 ? Math.max(...times) : spec.pins.startedAt;
 }
 
-/** Where an ordinary wait in the branch `scope` begins, or at `limit` if that is earlier. */
+/** The cursor at the previous step of the branch `scope`, or at `limit` if that is earlier. */
 export async function branchCursor(run: EffectContext, scope: string, limit = Infinity): Promise<Cursor> {
+  const steps = stepsOf(run.entries);
+  const { first } = await inheritedPosts(run.host.store, run.row);
+  const { previous } = previousStep(steps, scope);
+  const after = previous ? await positionOf(run, previous, waitsOf(steps)) : (first?.after ?? run.row.postsAfter ?? 0);
+  return cursorAt(run, scope, Math.min(limit, after));
+}
+
+/** The cursor at a position, which skips the later posts that the branch `scope` has already received. */
+export async function cursorAt(run: EffectContext, scope: string, after: number): Promise<Cursor> {
   const steps = stepsOf(run.entries);
   const waits = waitsOf(steps);
   const { first } = await inheritedPosts(run.host.store, run.row);
-  const { previous, isQueued } = previousStep(steps, scope);
-  const after = Math.min(
-    limit,
-    previous ? await positionOf(run, previous, waits) : (first?.after ?? run.row.postsAfter ?? 0),
-  );
+  const { isQueued } = previousStep(steps, scope);
   // Concurrent branches each receive a post, except one that began only when another had ended.
   const earlier = waits.filter(
     ({ matched = 0, step }) => matched > after && (isQueued || !areConcurrent(scope, step.scope)),
@@ -162,7 +168,7 @@ async function positionOf(run: EffectContext, step: JournalEntry, waits: readonl
  * Returns the sequence after which posts were stored at or after a time. It searches back from the end. The broker's
  * own search by time is not used, because some 2.12 releases get it wrong next to deleted messages.
  */
-async function positionAt(run: EffectContext, time: number): Promise<number> {
+export async function positionAt(run: EffectContext, time: number): Promise<number> {
   const { store } = run.host;
   const [stream, filter] = [spaceNames(store.space).chat, spaceSubjects(store.space).chatAll];
   let [low, high] = [run.row.postsAfter ?? 0, await lastPost(store)];

@@ -19,11 +19,14 @@ export const Position = z.object({
   skip: z.array(z.int()).optional(),
   /** Only with `since: "start"`. Identifies the event: the waits for one event share its posts, like a queue's readers. */
   queue: z.string().optional(),
-  /** Only with `since: "start"`. Up to here, the run has seen every post or has been told of its loss. */
+  /** Only without `since`, from revision 3 on. Identifies the event, so that the next wait for it can go on from here. */
+  event: z.string().optional(),
+  /** Only for a wait that goes on from another. Up to here, the run has seen every post or has been told of its loss. */
   checked: z.int().optional(),
   /** Set if posts may have been removed before the wait began. */
   loss: z.object({ through: z.int(), reason: z.string() }).optional(),
 });
+export type Position = z.infer<typeof Position>;
 
 /** What the program gets. `at` is the time of the event. */
 export type WaitResult = { readonly at: number; readonly [field: string]: unknown };

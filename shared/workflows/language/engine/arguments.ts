@@ -85,6 +85,8 @@ function* addArgument(
     );
   const result = field.schema.safeParse(context.revision >= 2 && hasElapsed(key, json) ? 0 : json);
   if (!result.success) throw fault(fieldCode(signature, key, field, false), describeInvalid(key, result.error));
+  const problem = context.revision >= 3 ? field.problemOf?.(json) : undefined;
+  if (problem !== undefined) throw fault(fieldCode(signature, key, field, false), `invalid ${key}: ${problem}`);
   if (key === "name") parsed.name = result.data as string;
   else parsed.input[key] = result.data as Json;
 }

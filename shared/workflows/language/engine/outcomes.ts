@@ -5,8 +5,9 @@ import { CODES, type Code } from "../codes.ts";
 import { truncate } from "../diagnostics.ts";
 import { AnswerFields } from "../library/signatures.ts";
 import { LIMITS } from "../limits.ts";
+import { REVISION } from "../pins.ts";
 import { Halt } from "../runtime/meter.ts";
-import type { AnswerSchema, EffectOutcome, EffectRequest, StepError, Thrown } from "../types.ts";
+import type { AnswerSchema, EffectOutcome, EffectRequest, JsonRecord, StepError, Thrown } from "../types.ts";
 
 /** An effect's success or failure. `refused` is neither: it means that this host cannot perform the effect. */
 export type Completion = Exclude<EffectOutcome, { status: "refused" }>;
@@ -27,9 +28,19 @@ export function childErrorFields(run: string, code?: string, thrown?: Thrown): P
   };
 }
 
-/** The answer to a checkpoint must match its schema only in the default language, and if it has the form of an `ask`'s. */
-export const enforcedSchema = ({ standard, input }: EffectRequest<"checkpoint">): AnswerSchema | undefined =>
-  standard ? undefined : AnswerFields.safeParse(input.schema).data;
+/**
+ * What the answer to a checkpoint must match. The standard language checks nothing, and a run from before revision 3 only
+ * a schema that has the form of an `ask`'s.
+ */
+export function answerFormOf(
+  { standard, input }: EffectRequest<"checkpoint">,
+  revision: number = REVISION,
+): { readonly schema?: AnswerSchema; readonly jsonSchema?: JsonRecord } {
+  if (standard || input.schema === undefined) return {};
+  const schema = AnswerFields.safeParse(input.schema).data;
+  if (schema !== undefined) return { schema };
+  return revision >= 3 ? { jsonSchema: input.schema } : {};
+}
 
 /** Returns why a value does not match a schema, or undefined if it does. Extra fields are allowed. */
 export function schemaMismatch(schema: AnswerSchema, value: unknown): string | undefined {

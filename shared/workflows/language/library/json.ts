@@ -1,5 +1,6 @@
 /** `JSON`, the standard language's `json`, and the text of a value in the log. */
 import { parseJson } from "../../../core/contract/json.ts";
+import { parseJsonKeepingDigits } from "../../../core/contract/large-numbers.ts";
 import { LIMITS } from "../limits.ts";
 import { canonical, serialize, withErrorFields } from "../runtime/data.ts";
 import { type Eventual, after } from "../runtime/eventual.ts";
@@ -86,7 +87,8 @@ function* revive(holder: Value, key: string, reviver: Fn, context: Context, dept
 function* parse(name: string, text: string, reviver: Value, context: Context): Work<Value> {
   context.meter.flatten(text);
   context.meter.allocateString(text.length);
-  const value = parseJson(text) as Value;
+  const keepsDigits = isExtended(context) && context.revision >= 3;
+  const value = (keepsDigits ? parseJsonKeepingDigits(text) : parseJson(text)) as Value;
   if (value === undefined) throw fault("L4016", `the argument of ${name} is not valid JSON`, "SyntaxError");
   yield;
   if (Array.isArray(value) || isRecord(value))

@@ -31,6 +31,10 @@ export type Field = {
   readonly formOf?: ((value: unknown) => Field | undefined) | undefined;
   /** For an option that is hashed: the names of the fields in its value, at any depth, that the hash leaves out. */
   readonly unhashed?: ReadonlySet<string>;
+  /**
+   * Says what is wrong with a value that `schema` accepts. Runs from before revision 3 ignore that, so `check` only warns.
+   */
+  readonly problemOf?: ((value: unknown) => string | undefined) | undefined;
   /** What differs in the standard language. */
   readonly standard?: Field;
   /** What differs for runs of earlier releases, which may have caught the error. `false` if they lack the option. */
@@ -176,6 +180,26 @@ const jsonSchema: Field = {
   legacy: false,
 };
 
+/** Without one of these, a record such as `{ title: "text" }` would be a JSON Schema that allows everything. */
+const SHAPE_KEYWORDS = ["type", "properties", "required", "$ref", "allOf", "anyOf", "oneOf", "enum", "const"];
+
+/** Why answers cannot be checked against a checkpoint's schema. A misspelt keyword makes a JSON Schema invalid. */
+function checkpointSchemaProblem(schema: unknown): string | undefined {
+  if (!isObject(schema) || AnswerFields.safeParse(schema).success) return undefined;
+  const neither = "it neither maps each field to a type, nor is it a valid JSON Schema";
+  if (!SHAPE_KEYWORDS.some((keyword) => Object.hasOwn(schema, keyword))) return neither;
+  const problem = jsonSchemaProblem(schema);
+  return problem === undefined ? undefined : `${neither} (${problem})`;
+}
+
+const checkpointSchema: Field = {
+  schema: z.record(z.string(), z.unknown()),
+  code: "L4022",
+  problemOf: checkpointSchemaProblem,
+  standard: { problemOf: undefined },
+  legacy: answerSchema,
+};
+
 /** The fields that added steps have in common with the language's own. */
 export const COMMON_FIELDS = { name, worktree, interval, anyJson };
 
@@ -192,7 +216,7 @@ export function checkpointSignature(attachments: Readonly<Record<string, Field>>
   return signature(
     { name, prompt: text },
     {
-      schema: { schema: z.record(z.string(), z.unknown()), code: "L4022", legacy: answerSchema },
+      schema: checkpointSchema,
       timeout: timeLimit,
       onExpiry: { schema: z.enum(["fail", "proceed", "escalate"]) },
       to: { schema: Label },
@@ -253,7 +277,7 @@ export const OWN_SIGNATURES: Readonly<Record<OwnStepKind, Signature>> = {
   sleep: signature({ duration: { schema: Duration } }, { name: optionalName }, ["duration"]),
   wait: signature(
     { event: { schema: Event } },
-    { name: optionalName, timeout: { schema: Duration }, since: { schema: z.literal("start") } },
+    { name: optionalName, timeout: { schema: Duration }, since: { schema: z.enum(["start", "previous-step"]) } },
     ["event", "timeout", "since"],
   ),
   waitUntil: signature(

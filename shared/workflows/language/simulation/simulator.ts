@@ -3,7 +3,7 @@ import { chosen, listChoices } from "../../../checkpoints/contract/choices.ts";
 import type { Json } from "../../../core/contract/canonical.ts";
 import { isObject } from "../../../core/contract/json.ts";
 import { answerMismatch } from "../../../requests/contract/answer-check.ts";
-import { type Completion, childErrorFields, enforcedSchema, failure, schemaMismatch } from "../engine/outcomes.ts";
+import { type Completion, answerFormOf, childErrorFields, failure, schemaMismatch } from "../engine/outcomes.ts";
 import { awaitsTurn } from "../engine/replies.ts";
 import type { StepTable } from "../library/step-table.ts";
 import { nextMacrotask } from "../runtime/eventual.ts";
@@ -245,9 +245,10 @@ export const childFailure = (
 function refusalOf(request: EffectRequest<"checkpoint">, answer: Json): string | undefined {
   const { choices } = request.input;
   if (choices && chosen(choices, answer) === undefined) return `choice must be one of ${listChoices(choices)}`;
-  const schema = enforcedSchema(request);
+  const { schema, jsonSchema } = answerFormOf(request);
   const { approved = true, note: _note, ...others } = isObject(answer) ? answer : {};
   if (approved === false && Object.keys(others).length === 0) return undefined;
+  if (jsonSchema !== undefined) return answerMismatch(answer, { jsonSchema });
   if (typeof approved !== "boolean" && schema?.["approved"] === undefined) return "approved must be true or false";
   return schema && schemaMismatch(schema, answer);
 }

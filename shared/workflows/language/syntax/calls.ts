@@ -105,16 +105,12 @@ export function checkCall(name: string, call: ast.CallExpression, outer: CallChe
 const outline = (node: Node): Record<string, unknown> =>
   Object.fromEntries(propertiesOf(node).map(([key, value]) => [key, literalValue(value) ?? true]));
 
-function checkCheckpoint(options: Node, { error, warning, standard }: CallChecker): void {
+function checkCheckpoint(options: Node, { error }: CallChecker): void {
   const onExpiry = optionOf(options, "onExpiry");
   const policy = onExpiry ? literalValue(onExpiry) : "fail";
   // A computed `onExpiry` cannot be checked here.
   if (hasKnownKeys(options) && policy !== undefined && policy !== "escalate" && optionOf(options, "to"))
     error("L3044", options);
-  const schema = optionOf(options, "schema");
-  const value = schema?.type === "ObjectExpression" ? literalValue(schema) : undefined;
-  if (schema && value !== undefined && !standard && !AnswerFields.safeParse(value).success)
-    warning("L4022", schema, "the answer will not be checked against this schema");
 }
 
 /** Only warns, because an `ask` with an invalid schema fails when it is reached, and not before. */
@@ -157,8 +153,10 @@ function checkArguments(name: string, signature: Signature, call: ast.CallExpres
       error("L2034", node);
     } else {
       const invalid = field.schema.safeParse(value).error;
+      const problem = invalid ? undefined : field.problemOf?.(value);
       // A step with an invalid schema fails only when it is reached.
       if (invalid) (code === "L4022" ? warning : error)(code, node, describeInvalid(key, invalid));
+      else if (problem !== undefined) warning(code, node, `invalid ${key}: ${problem}, so this step will fail`);
       else if ((key === "timeout" || key === "deadline") && typeof value === "number" && value > 0 && value < 1000)
         warning(code, node, `this ${key} is ${value} milliseconds`, `write "${value}s" or "${value}ms"`);
     }

@@ -5,11 +5,10 @@ import { Fn, type Value } from "../runtime/values.ts";
 import { adviceForGlobal, adviceForMethod } from "./advice.ts";
 import { INTRINSIC, asynchronyOf, builtinCalled, finalExpression, isInTry, receiverOf } from "./async.ts";
 import type { Bindings } from "./bindings.ts";
-import { type CallChecker, checkCall, checkSchema, hasKnownKeys, optionOf } from "./calls.ts";
+import { type CallChecker, checkCall, checkSchema, optionOf } from "./calls.ts";
 import { Origins } from "./origins.ts";
 import { type Node, declarationsOf, isFunction, keyName, nodesIn, positionOf, writtenBy, writtenName } from "./tree.ts";
 
-const LOOPS = new Set(["ForStatement", "ForOfStatement", "ForInStatement", "WhileStatement", "DoWhileStatement"]);
 const CALLBACK_METHODS = /^(?:map|flatMap|forEach|filter|some|every|reduce(?:Right)?|find(?:Last)?(?:Index)?|from)$/;
 const REDUCE_ADVICE = "use a loop: `let total = 0; for (const item of items) { total += await step(item); }`";
 
@@ -27,8 +26,6 @@ export class NameChecker {
   readonly #checker: CallChecker;
   readonly #origins: Origins;
   readonly #final: Node | undefined;
-  /** Whether a loop calls the function, by the name in its declaration. */
-  readonly #calledInLoop = new Map<Node, boolean>();
 
   constructor(bindings: Bindings, builtins: ReadonlyMap<string, Value>, checker: CallChecker) {
     this.#bindings = bindings;
@@ -147,7 +144,6 @@ export class NameChecker {
     if (builtin === undefined) return;
     checkCall(builtin, node, this.#checker);
     if (builtin === "ask") this.#checkSchema(node);
-    if (builtin === "wait" && !this.#checker.standard) this.#checkWait(node);
     const target = this.#builtins.get(builtin);
     const limit = (target instanceof Fn && target.traits?.maxArguments) || Infinity;
     const extra = node.arguments[limit];
@@ -215,18 +211,5 @@ export class NameChecker {
     const written = optionOf(options, "schema");
     const schema = written && this.#bindings.definitionOf(written);
     if (written && schema && (schema !== written || options !== argument)) checkSchema(written, schema, this.#checker);
-  }
-
-  #checkWait(node: ast.CallExpression): void {
-    const [event, options] = node.arguments;
-    const isMessage = event && builtinCalled(this.#bindings.definitionOf(event), this.#bindings) === "message";
-    if (!isMessage || !hasKnownKeys(options) || optionOf(options, "since")) return;
-    const isInLoop = (inner: Node): boolean => this.#bindings.pathTo(inner).some(({ type }) => LOOPS.has(type));
-    const fn = this.#bindings.functionOf(node);
-    const declaration = fn?.type === "FunctionDeclaration" ? fn : fn && this.#bindings.parentOf(fn);
-    const id = declaration && "id" in declaration ? declaration.id : undefined;
-    if (id && !this.#calledInLoop.has(id))
-      this.#calledInLoop.set(id, this.#bindings.of(id)?.references.some(isInLoop) ?? false);
-    if (isInLoop(node) || (id && this.#calledInLoop.get(id))) this.#checker.warning("L2103", node);
   }
 }

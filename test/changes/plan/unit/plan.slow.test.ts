@@ -81,18 +81,22 @@ test("a note at the end becomes a task, and a declined integration branch does n
 test.each([
   ["failed", ["retry", "land anyway"], ["test", undefined]],
   ["passed", ["retry"], ["test", "test"]],
-])("if landing refuses an integration branch whose tests had %s, the choices are %j", async (status, choices, checks) => {
-  const run = { status, output: "" };
-  const script = {
-    result: [{ result: { evidence: { findings: [], tests: { command: "t", before: run, after: run } } } }],
-    land: [{ result: { landed: false, reason: "check-failed" } }, { result: {} }],
-    decide: [{ result: { choice: choices.at(-1) } }],
-  };
-  const { state, steps } = await simulate([task("a")], { approve: "end", check: "test" }, script);
-  const inputs = (name: string) => steps.filter(({ entry }) => entry.name === name).flatMap(({ input }) => input ?? []);
-  expect(inputs("decide").flatMap((input) => input.choices ?? [])).toEqual(choices);
-  expect([state, inputs("land").map(({ check }) => check)]).toEqual(["completed", checks]);
-});
+])(
+  "if landing refuses an integration branch whose tests had %s, the choices are %j",
+  async (status, choices, checks) => {
+    const run = { status, output: "" };
+    const script = {
+      result: [{ result: { evidence: { findings: [], tests: { command: "t", before: run, after: run } } } }],
+      land: [{ result: { landed: false, reason: "check-failed" } }, { result: {} }],
+      decide: [{ result: { choice: choices.at(-1) } }],
+    };
+    const { state, steps } = await simulate([task("a")], { approve: "end", check: "test" }, script);
+    const inputs = (name: string) =>
+      steps.filter(({ entry }) => entry.name === name).flatMap(({ input }) => input ?? []);
+    expect(inputs("decide").flatMap((input) => input.choices ?? [])).toEqual(choices);
+    expect([state, inputs("land").map(({ check }) => check)]).toEqual(["completed", checks]);
+  },
+);
 
 test("edits by hand on the integration branch are tested and shown before it lands", async () => {
   const edits = [{ result: { commit: "2".repeat(40) } }, { result: {} }];

@@ -277,7 +277,7 @@ describe("a review of a pull request", () => {
     const { result } = await simulate(
       REVIEW,
       {},
-      { commits: { base: PULL.base, commit: PULL.commit }, isScripted: true },
+      { commits: { base: PULL.base, commit: PULL.commit }, isLenient: true, isScripted: true },
     );
     expect(result.output.summary).toBe(
       "The tests passed, but no model reviewed the change: the reviewer is the scripted agent.",

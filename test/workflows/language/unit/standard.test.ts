@@ -43,9 +43,13 @@ const ROWS: Row[] = [
     { status: "expired", at: 2000 },
     { c: SLOW },
   ],
-  same("any record as a schema", `return (await checkpoint("c", "?", { schema: { type: "integer" } })).value;`, 5, {
-    c: { result: 5 },
-  }),
+  [
+    "any record as a schema",
+    `return (await checkpoint("c", "?", { schema: { type: "integer" } })).value;`,
+    "L4022 runtime",
+    5,
+    { c: { result: 5 } },
+  ],
   [
     "a shorthand schema",
     `return (await checkpoint("c", "?", { schema: { n: "number" } })).value;`,

@@ -1,0 +1,28 @@
+/** Adds up what agents have reported for requests. */
+import type { RequestUsage, Usage } from "./contract/usage.ts";
+import type { RequestRow } from "./rows.ts";
+
+/** `counts` gets an agent's address, and says whether to include its share. */
+export function sumUsage(
+  requests: readonly RequestRow[],
+  counts: (agent: string) => boolean = () => true,
+): RequestUsage {
+  const unreported = { tokens: 0, cost: 0 };
+  const costs = new Map<string, number>();
+  let tokens = 0;
+  for (const request of requests) {
+    const reports = reportsOf(request).flatMap(([agent, usage]) => (counts(agent) ? [usage] : []));
+    for (const { tokens: used = 0, cost } of reports) {
+      tokens += used;
+      if (cost !== undefined) costs.set(cost.currency, (costs.get(cost.currency) ?? 0) + cost.amount);
+    }
+    if (reports.some((report) => report.tokens === undefined)) unreported.tokens += 1;
+    if (reports.some((report) => report.cost === undefined)) unreported.cost += 1;
+  }
+  const byCurrency = Array.from(costs, ([currency, amount]) => ({ amount, currency }));
+  return { requests: requests.length, tokens, costs: byCurrency, unreported };
+}
+
+/** An agent that has worked on the request without a report gets an empty one. */
+const reportsOf = ({ agent, usage }: RequestRow): [string, Usage][] =>
+  Object.entries({ ...(agent !== undefined && { [agent]: {} }), ...usage });
