@@ -206,6 +206,8 @@ export type StoredState = ConversationState & {
   handled: string[];
   /** The same for posts, which are listed apart so that a busy channel cannot displace the other keys. */
   handledPosts: string[];
+  /** How many quiet posts have made room for later ones, since the model last read any. */
+  omittedPosts?: number | undefined;
   /** Failed turns per input. A failed turn with several inputs records 0 for each, since any could be the cause. */
   failures: [key: string, count: number][];
   delegations: Delegation[];

@@ -139,6 +139,19 @@ describe("an ACP agent", () => {
     }
   });
 
+  test("a prompt says how many quiet posts it leaves out", async () => {
+    for (let count = 0; count < 35; count += 1) await ann.send("calm", `quiet ${count}`);
+    await ann.send("news", "normal post");
+    const crowded = await agent.nextTurn();
+    expect(crowded.text).toMatch(/"5 earlier posts are left out.*\n.*"quiet 5"/);
+    crowded.end("");
+    await ann.send("calm", "one more");
+    await ann.send("news", "normal post");
+    const next = await agent.nextTurn();
+    expect([next.text.includes("one more"), next.text.includes("left out")]).toEqual([true, false]);
+    next.end("");
+  });
+
   test("its post mentions the peers in its text", async () => {
     const turn = await turnFor("tell bob");
     await agent.tool("cotal_send", { channel: "open", text: "@bob look" });

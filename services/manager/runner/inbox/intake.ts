@@ -61,7 +61,8 @@ export function admit(context: TurnContext, item: InboxItem): void {
   if (!mayPrompt(context, input)) return refuse(context, item, reservedRefusal(context));
   if (item.kind === "chat") {
     const sameKind = queue.all().filter(({ kind }) => kind === input.kind);
-    if (input.kind === "quiet-post" && sameKind.length >= MAX_QUIET_POSTS) queue.finish(sameKind.slice(0, 1));
+    const [oldest] = sameKind;
+    if (oldest?.kind === "quiet-post" && sameKind.length >= MAX_QUIET_POSTS) queue.omit(oldest);
     else if (sameKind.length >= (input.kind === "post" ? MAX_POSTS : MAX_MENTIONS)) return item.nak(OVERFLOW_DELAY_MS);
   }
   queue.add(input, item);

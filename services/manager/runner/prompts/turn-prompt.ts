@@ -21,9 +21,11 @@ export const readerOf = (context: TurnContext, driver: Driver): Reader => ({
 });
 
 export function promptOf(context: TurnContext, turn: PromptedTurn, reader: Reader, isRetry: boolean): string {
-  const { hungCall } = context.store.state;
+  const { hungCall, omittedPosts } = context.store.state;
   const hasHung = hungCall?.keys.includes(turn.key) === true;
   const posts = turn.inputs.filter(isPost).map(({ message }) => message);
+  if (omittedPosts !== undefined && turn.inputs.some(({ kind }) => kind === "quiet-post"))
+    posts.unshift({ kind: "notice", text: `${omittedPosts} earlier posts are left out. cotal_history shows them.` });
   const addressed = turn.inputs.find((input) => !isPost(input));
   const sections: Section[] = [];
   if (isRetry || hasHung) sections.push({ heading: Heading.Retry, messages: [] });

@@ -73,7 +73,8 @@ export class InputQueue extends EventEmitter<{ added: [] }> {
   finish(inputs: readonly Input[]): void {
     const acknowledgers = inputs.map(({ key }) => this.#entries.get(key)?.acknowledger);
     for (const input of inputs) {
-      this.#entries.delete(input.key);
+      const wasQueued = this.#entries.delete(input.key);
+      if (wasQueued && input.kind === "quiet-post") this.#store.state.omittedPosts = undefined;
       this.setFailures(input, undefined);
       this.suspects.remove(input.key);
       if (traitsOf(input).isFromInbox && !isPost(input)) pushBounded(this.#store.state.handled, input.key, MAX_HANDLED);
@@ -82,6 +83,13 @@ export class InputQueue extends EventEmitter<{ added: [] }> {
     this.#recordUnread();
     if (inputs.some(({ kind }) => kind !== "quiet-post")) this.#store.save();
     for (const acknowledger of acknowledgers) acknowledger?.ack();
+  }
+
+  /** Finishes a quiet post unread. The next prompt with such posts says how many are missing. */
+  omit(post: Input): void {
+    const { omittedPosts = 0 } = this.#store.state;
+    this.finish([post]);
+    this.#store.state.omittedPosts = omittedPosts + 1;
   }
 
   /** Finishes a message that the model has read in another way, whether or not it has arrived. */
