@@ -2,7 +2,7 @@
  * Backs up and restores the files that messages refer to.
  *
  * Invariants
- * 1. Each file is saved as its chunks and then its record. One that is removed meanwhile gets no record, so after a
+ * 1. Each file is saved as its chunks, its record and its links to requests. One that is removed meanwhile gets no record, so after a
  *    restore its chunks are an abandoned upload. Unfinished uploads are not saved.
  * 2. A restore moves the uploader's and the recipient's access to their new lifecycles. An actor that is not enrolled
  *    again loses it.
@@ -36,7 +36,9 @@ export async function* fileLines(nc: NatsConnection, space: string): AsyncGenera
     if (file === undefined) continue;
     for await (const chunk of entriesUpTo(nc, stream, subjects.chunks(file), file.lastSeq)) yield lineOf(chunk);
     const isStillStored = (await retryWhileLeaderless(() => leaderGet(nc, stream, record.seq))) !== undefined;
-    if (isStillStored) yield lineOf(record);
+    if (!isStillStored) continue;
+    yield lineOf(record);
+    for await (const link of entriesUpTo(nc, stream, subjects.link(file, "*"), lastSeq)) yield lineOf(link);
   }
 }
 

@@ -48,7 +48,7 @@ export const deliveryConfig = defineDaemonConfig("delivery", DEFAULT_LIMITS, {
     env: "COTAL_DELIVERY_FILE_RETENTION_SECONDS",
     schema: wholeNumber(1, 3650 * 86_400),
     default: 30 * 86_400,
-    doc: "Seconds for which a file is stored, by default 30 days. A change also applies to existing files.",
+    doc: "Seconds for which a file is stored after its upload, or after the last request of its thread; by default 30 days. An unread message keeps its files longer. A change also applies to existing files.",
     example: "604800",
   }),
   requestStuckSeconds: setting({

@@ -3,10 +3,13 @@ import { mkdirSync, readFileSync, readdirSync, symlinkSync, writeFileSync } from
 import { basename, join } from "node:path";
 import { Objm } from "@nats-io/obj";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
+import { FileStore } from "../../services/delivery/files/store.ts";
+import { createFileSweep } from "../../services/delivery/files/sweep.ts";
 import { callBuiltin } from "../../shared/endpoints/client/caller.ts";
 import { FILES_CLUSTER } from "../../shared/messaging/contract/files.ts";
 import { type ArtifactPart, type Destination, type Session, saveFile, uploadFile } from "../../shared/sdk/index.ts";
 import { api } from "../support/broker/raw-jetstream.ts";
+import { copiesOf } from "../support/messaging/stored-copies.ts";
 import { take } from "../support/spaces/sessions.ts";
 import { type SpaceOptions, type TestSpace, startSpace } from "../support/spaces/space.ts";
 
@@ -281,6 +284,80 @@ test("in an open space anyone reads a file, until retention removes it and aband
   expect(await countStored(space, "I")).toBe(0);
   await expect(bob.files.read(part)).rejects.toMatchObject(NOT_FOUND);
   await expect(write(alice, { ...chunk, after: seq })).rejects.toMatchObject({ code: "expired" });
+});
+
+describe("after 30 days", () => {
+  const DAY_MS = 86_400_000;
+
+  /** Runs the service's sweep with its default settings, as if 30 days had passed since `sinceMs`. */
+  async function sweepLater(space: TestSpace, sinceMs = Date.now() + 1) {
+    const nc = await space.store();
+    const limits = { retentionSeconds: 30 * 86_400 };
+    const telemetry = { onRemoved: () => undefined, onUsage: () => undefined };
+    await createFileSweep(
+      { store: new FileStore(nc, "main"), limits, telemetry },
+      new AbortController().signal,
+      expect.unreachable,
+    )(sinceMs + 30 * DAY_MS);
+  }
+  const areStored = (uploader: Session, parts: ArtifactPart[]) =>
+    Promise.all(
+      parts.map((part) => uploader.files.read(part).then(Boolean, ({ code }) => code !== "not-found" && code)),
+    );
+
+  test.each(["static", "open"] as const)(
+    "in a space that is %s, an unread message keeps its file until it is read",
+    async (auth) => {
+      const space = await ownSpace({ auth });
+      const connect = (actor: string, role?: string) =>
+        auth === "open"
+          ? space.sessions.open(actor, { role })
+          : space.sessions.minted({ actor, role, subscribe: ["news"], publish: ["news"] });
+      const [alice, bob] = [await connect("alice"), await connect("bob", "triage")];
+      await bob.listen();
+      const sent = [await uploadRandom(alice, dm(bob)), await uploadRandom(alice, { kind: "ask", role: "triage" })];
+      await alice.dm(bob.me.id, [sent[0]]);
+      await alice.ask("triage", [sent[1]]);
+      // An open space stores no copies of posts.
+      if (auth === "static") {
+        await bob.join("news");
+        sent.push(await uploadRandom(alice, { kind: "chat", channel: "news" }));
+        await alice.send("news", [sent[2]]);
+        await expect.poll(async () => copiesOf(await space.store(), bob.me)).toHaveLength(1);
+      }
+      const unsent = await uploadRandom(alice, dm(bob));
+      await sweepLater(space);
+      expect(await areStored(alice, [unsent, ...sent])).toEqual([false, ...sent.map(() => true)]);
+
+      await take(bob, sent.length);
+      const afterSweep = () => sweepLater(space).then(() => areStored(alice, sent));
+      await expect.poll(afterSweep).toEqual(sent.map(() => false));
+    },
+  );
+
+  test("the files of a thread stay until 30 days after its last request", async () => {
+    const space = await ownSpace({});
+    const caller = await space.sessions.minted({ actor: "caller" });
+    const desk = await space.sessions.minted({ actor: "desk", role: "desk" });
+    const received: ArtifactPart[] = [];
+    desk.onRequest(({ text, files }) => {
+      received.push(...files);
+      return { text, files: files.length === 0 ? [] : [{ name: "answer.txt", content: `answer to ${text}` }] };
+    });
+    const ask = async (text: string, options: object) =>
+      (await caller.request({ role: "desk" }, text, options)).result();
+    const withFile = (text: string) => ask(text, { files: [{ name: "order.txt", content: text }] });
+    const [continued, finished] = [await withFile("continued"), await withFile("finished")];
+    const files = [received[0], ...continued.files, received[1], ...finished.files];
+
+    const beforeFollowUp = Date.now() + 1;
+    await expect.poll(Date.now).toBeGreaterThan(beforeFollowUp);
+    await ask("and then?", { thread: continued.thread });
+    const afterSweep = (sinceMs?: number) => sweepLater(space, sinceMs).then(() => areStored(caller, files));
+    await expect.poll(() => afterSweep(beforeFollowUp)).toEqual([true, true, false, false]);
+    await expect.poll(afterSweep).toEqual([false, false, false, false]);
+    expect(await countStored(space, "I")).toBe(0);
+  });
 });
 
 test("an upload continues after the broker that leads the store is killed", { tags: "long" }, async () => {

@@ -9,7 +9,7 @@ import type { ReadCallerLimits } from "../requests/role-limits.ts";
 import type { FileTelemetry } from "../telemetry/files.ts";
 import { readFile } from "./read.ts";
 import { type FileLimits, FileStore } from "./store.ts";
-import { fileUsage, sweepFiles, uploadIdleSeconds } from "./sweep.ts";
+import { createFileSweep, fileUsage, uploadIdleSeconds } from "./sweep.ts";
 import { writeFile } from "./write.ts";
 
 export type FileOptions = { readonly limits: FileLimits; readonly telemetry: FileTelemetry };
@@ -24,14 +24,17 @@ export function serveFiles(
 ): HandlerTable {
   const { space, acl, isOpen } = mediator;
   const writeDeps = { store: new FileStore(store, space), limits, isOpen, telemetry, readCallerLimits };
+  const stopping = stopSignal(scope);
+  const onFault = (err: unknown): void => scope.log.warn("Could not remove expired files; retrying", { err });
+  const sweepFiles = createFileSweep(writeDeps, stopping, onFault);
   const readDeps = { store: new FileStore(mediator.store, space), acl, isOpen, telemetry };
   void sweepUntilStopped(
     {
       retentionSeconds: () => Promise.resolve(uploadIdleSeconds(limits)),
-      sweep: () => sweepFiles(writeDeps),
-      onFault: (err) => scope.log.warn("Could not remove expired files; retrying", { err }),
+      sweep: () => sweepFiles(Date.now()),
+      onFault,
     },
-    stopSignal(scope),
+    stopping,
   );
   return handlersOf(FILES_CLUSTER, {
     "file-write": (args, { caller, signal }) => writeFile(writeDeps, caller, args, signal),

@@ -24,6 +24,7 @@ import {
 } from "../../../shared/requests/contract/requests.ts";
 import { filesIn, isControlPart } from "../../../shared/requests/contract/status.ts";
 import { type RequestRow } from "../../../shared/requests/rows.ts";
+import { linkRequestFiles } from "../files/threads.ts";
 import type { Changed } from "./apply.ts";
 import { MAX_WRITE_ATTEMPTS, type RequestContext, readRequest, readRequestByRef, writeRequest } from "./context.ts";
 import { confirmPublication } from "./health/publications.ts";
@@ -101,6 +102,7 @@ async function store(
     const hasRecipient = "role" in to || draft.recipientUid !== undefined;
     if (isWrittenAtOnce && thread === undefined && hasRecipient) request = { ...draft, route: to };
     if (existing !== undefined) request = { ...request, replaces: await keepReplaced(context, existing.value) };
+    await linkRequestFiles(context, request, args.parts);
     const write = (): Promise<void> => writeRequest(context, request, existing?.revision);
     await (limits === undefined ? write() : context.fairness.admit(request, limits, write));
     return { row: request, isChanged: true };

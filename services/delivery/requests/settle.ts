@@ -1,6 +1,7 @@
 /** Finds out whether a request has ended: by an answer, its deadline, its ancestors or the retirement of a party. */
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import type { RequestEnd, RequestRow } from "../../../shared/requests/rows.ts";
+import { linkAnswerFiles } from "../files/threads.ts";
 import { apply } from "./apply.ts";
 import type { RequestContext } from "./context.ts";
 import { currentLifecycle, exists, senderExists } from "./lifecycles.ts";
@@ -93,6 +94,7 @@ export async function endRequest(
   end: RequestEnd,
   reply?: Reply,
 ): Promise<RequestRow> {
+  if (reply !== undefined) await linkAnswerFiles(context, request, reply.message.parts);
   const answer = reply && { reply, by: await agentOf(context, request, reply), usage: usageIn(reply) };
   const { row, isChanged } = await apply(context, request, { kind: "ended", end, ...answer });
   if (isChanged && isGivenUp(row)) await settleDescendants(context, row);

@@ -56,6 +56,8 @@ export function fileSubjects(space: string) {
       if (to.kind === "ask") keys.add(`sent.${to.role}.${from}.${chunks}`);
       return [...keys].map((key) => objectIndex(bucket, `${digestHex(digest)}.${id}.${key}`));
     },
+    /** Names a request that carries the file. Unlike the other entries, it has a payload. */
+    link: ({ digest, id }: StoredFile, name: string) => objectIndex(bucket, `${digestHex(digest)}.${id}.link.${name}`),
     indexOfSent: (role: string, from: string) => objectIndex(bucket, `*.*.sent.${role}.${from}.*`),
     indexOfActor: (address: string) => objectIndex(bucket, `*.*.${readerTokens({ kind: "dm", to: address })}`),
     indexOfFile: (id: string) => objectIndex(bucket, `*.${id}.>`),
