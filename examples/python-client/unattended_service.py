@@ -1,6 +1,7 @@
 """Serves an unattended service: a user-owned service that registers over HTTP, and then needs no sign-in."""
 
 import asyncio
+import itertools
 import json
 import logging
 import os
@@ -19,9 +20,14 @@ from service import Command
 from user_service import UserService
 
 ROUTE = "/service-endpoint-authority"
-ATTEMPTS = 30
+# Until the service is registered, its address may be wrong. Afterwards it waits without a limit.
+FIRST_ATTEMPTS = 30
+MAX_DELAY = 10
 # After these denials, the same request can still succeed.
 TEMPORARY = {"registration-pending", "expired"}
+STATES = {"approval-required", "registered", "credential", "ready"}
+# The codes of the errors that come from the auth service itself, and that a repeat would get again.
+REFUSALS = {"bad-request", "unauthenticated", "permission-denied", "not-found", "failed-precondition"}
 
 
 class UnattendedService(UserService):
@@ -108,24 +114,32 @@ class UnattendedService(UserService):
         return await self._send({"v": 1, "proof": {"kind": kind, "token": token}, "request": request | fields})
 
     async def _send(self, body: Object | None) -> Object:
-        """Repeats the request while it gets no answer, which is safe because its id stays the same."""
-        for _ in range(ATTEMPTS):
+        """Repeats the request until Cotal answers it, which is safe because its id stays the same."""
+        for attempt in itertools.count(1):
             try:
                 status, answer = await asyncio.to_thread(self._send_once, body)
             except (OSError, HTTPException) as error:
                 logging.warning("no answer from %s: %s", ROUTE, error)
             else:
-                if status < 300:
+                # A proxy can send any status, so only the body shows that an answer is Cotal's.
+                if status < 300 and (answer.get("state") in STATES or "accountPublicKey" in answer):
                     return answer
-                if status == 404 and "state" not in answer:
-                    advice = "the operator must set COTAL_AUTH_SERVICE_ENDPOINTS=true, in a version after 0.8.0"
-                    raise CotalError("unimplemented", f"this space does not run unattended services; {advice}")
-                is_busy = status >= 500 or status == 408 or (status == 429 and answer.get("state") != "denied")
-                if not is_busy and answer.get("reason") not in TEMPORARY:
-                    raise CotalError(answer.get("reason", str(status)), f"{answer.get('error')}; {answer.get('next')}")
+                self._raise_if_refused(answer)
                 logging.warning("%s answered %s: %s", ROUTE, status, answer.get("error"))
-            await asyncio.sleep(1)
-        raise CotalError("unavailable", f"gave up on {ROUTE} after {ATTEMPTS} attempts")
+            if attempt >= FIRST_ATTEMPTS and "witness" not in self.state:
+                break
+            await asyncio.sleep(min(1 + attempt // 10, MAX_DELAY))
+        raise CotalError("unavailable", f"gave up on {ROUTE} after {FIRST_ATTEMPTS} attempts")
+
+    @staticmethod
+    def _raise_if_refused(answer: Object) -> None:
+        reason = str(answer.get("reason"))
+        if reason == "no-route":
+            advice = "the operator must set COTAL_AUTH_SERVICE_ENDPOINTS=true, in a version after 0.8.0"
+            raise CotalError("unimplemented", f"this space does not run unattended services; {advice}")
+        is_denied = answer.get("state") == "denied" and reason not in TEMPORARY
+        if is_denied or (str(answer.get("code")) in REFUSALS and "next" in answer):
+            raise CotalError(reason, f"{answer.get('error')}; {answer.get('next')}")
 
     def _send_once(self, body: Object | None) -> tuple[int, Object]:
         data = None if body is None else encode(body)

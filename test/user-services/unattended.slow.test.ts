@@ -134,6 +134,7 @@ test.each(PROGRAMS)(
 
     rmSync(tokenFile);
     proxy.requests.length = 0;
+    proxy.ownAnswers.push([404, "<html>"]);
     const second = start(service, proxy.url, tokenFile);
     await second.ready();
     const renewals = () => proxy.requests.filter((request) => request === "renew renewal").length;
@@ -159,6 +160,12 @@ test.each(PROGRAMS)(
     expect(await listed(endpoint)).toMatchObject([
       { instanceId, state: "ready", host: `${owner}.cli`, unattended: true },
     ]);
+
+    // Only Cotal's own refusal ends the service.
+    const before = renewals();
+    proxy.ownAnswers.push([404, '{"error":"Not Found"}'], [403, "<html>"], [200, '{"status":"ok"}']);
+    await expect.poll(renewals, WAIT).toBeGreaterThan(before + 1);
+    await expect.poll(() => call(endpoint), WAIT).toMatchObject({ code: 0, out: '"A CALL"\n' });
 
     await json("service", "revoke", endpoint);
     expect(await second.ended).toContain(`the service ${endpoint} was revoked`);

@@ -6,12 +6,7 @@ import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
 import type { Register } from "../../../shared/agents/manager-process.ts";
-import {
-  type ExchangeAt,
-  exchangeResponseError,
-  invalidResponseError,
-  post,
-} from "../../../shared/identity/client/exchange.ts";
+import { type ExchangeAt, exchangeResponseError, refusalIn, post } from "../../../shared/identity/client/exchange.ts";
 import type { SessionCredentials, UserCredentials } from "../../../shared/identity/client/identity.ts";
 import { addBuiltinEndpoint } from "../../../shared/endpoints/client/builtin-digests.ts";
 import { readTextFile } from "../../../shared/core/text-file.ts";
@@ -51,10 +46,10 @@ async function send(
     secrets,
     AbortSignal.timeout(AUTHORITY_DEADLINE_MS),
   );
-  if (status === 200)
-    return Registration.safeParse(body).data ?? Promise.reject(invalidResponseError("unexpected format"));
+  const registration = Registration.safeParse(body).data;
+  if (registration !== undefined) return registration;
   const error = exchangeResponseError(status, retryAfter, body, secrets);
-  if (status !== HTTP_GONE) throw error;
+  if (status !== HTTP_GONE || refusalIn(body) === undefined) throw error;
   throw new CotalError(error.code, "this manager was removed from the space, or has expired", {
     next: "its agents have ended; start a new manager",
     details: [{ kind: AUTHORITY_ENDED }],

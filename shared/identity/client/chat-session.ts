@@ -18,6 +18,7 @@ import {
   type ExchangeAt,
   type ExchangedBearer,
   type ExchangeHttpResponse,
+  foreignResponseError,
   invalidResponseError,
   post,
   exchangeResponseError,
@@ -126,7 +127,7 @@ async function callRoute<Schema extends z.ZodType>(
   const response = await post(address, path, { ...content, idToken: token }, secrets, signal);
   if (response.status !== 200) throw rejectionError(response, secrets);
   const parsed = schema.safeParse(response.body);
-  if (!parsed.success) throw invalidResponseError("unexpected format");
+  if (!parsed.success) throw foreignResponseError(response.status);
   return { answer: parsed.data, date: response.date };
 }
 

@@ -8,6 +8,7 @@
  *    look valid.
  * 4. Secrets go over plain HTTP only to the loopback interface, or if `plaintext` is set.
  * 5. Redirects are never followed, and the loopback listener's secret never goes through a proxy.
+ * 6. Only a body in the auth service's own format is a refusal. Any other response may be a proxy's, and is `unavailable`.
  */
 import { CotalError, ErrorCode, LOGIN_TIMEOUT, Outcome, badRequest, isErrorCode } from "../../core/contract/errors.ts";
 import { NOT_ONE_LINE } from "../../core/contract/grammar.ts";
@@ -63,7 +64,7 @@ export async function requestBearer(
   const { status, date, retryAfter, body } = await post(exchange, ExchangePath.Exchange, request, secrets, signal);
   if (status !== 200) throw exchangeResponseError(status, retryAfter, body, secrets);
   const parsed = ExchangeAnswer.safeParse(body);
-  if (!parsed.success) throw invalidResponseError("unexpected format");
+  if (!parsed.success) throw foreignResponseError(status);
   if (parsed.data.actor !== request.actor) throw invalidResponseError("it is for another actor");
   if ("owner" in request && parsed.data.owner !== request.owner) throw invalidResponseError("it is for another owner");
   return { ...parsed.data, lifeMs: parsed.data.expiresAt * 1000 - date };
@@ -111,6 +112,7 @@ async function callExchange(
   signal = AbortSignal.timeout(DEFAULT_TIMEOUT_MS),
 ): Promise<ExchangeHttpResponse> {
   const url = routeUrl(exchange, path);
+  let status = 0;
   try {
     const response = await sendRequest(url, {
       ...request,
@@ -118,7 +120,8 @@ async function callExchange(
       isDirect: exchange.capability !== undefined,
       signal,
     });
-    const { statusCode: status = 0, headers } = response;
+    const { headers } = response;
+    status = response.statusCode ?? 0;
     if (REDIRECTS.has(status)) {
       response.destroy();
       throw unreachableError(url, undefined, secrets);
@@ -131,7 +134,7 @@ async function callExchange(
     };
   } catch (thrown) {
     if (!(thrown instanceof CotalError)) throw unreachableError(url, thrown, secrets);
-    throw thrown.code === ErrorCode.ResourceExhausted ? invalidResponseError("it is too large") : thrown;
+    throw thrown.code === ErrorCode.ResourceExhausted ? foreignResponseError(status) : thrown;
   }
 }
 
@@ -163,17 +166,15 @@ function dateOf(header: string | null): number {
   return Number.isNaN(date) ? Date.now() : date + 1000;
 }
 
-/** Fallback codes for responses without a valid error body. */
-const BY_STATUS: ReadonlyMap<number, ErrorCode> = new Map([
-  [400, ErrorCode.BadRequest],
-  [401, ErrorCode.Unauthenticated],
-  [403, ErrorCode.PermissionDenied],
-  [404, ErrorCode.NotFound],
-  [408, ErrorCode.Unavailable],
-  [409, ErrorCode.Conflict],
-  [413, ErrorCode.ResourceExhausted],
-  [429, ErrorCode.ResourceExhausted],
-]);
+/** Returns undefined unless the body is the auth service's refusal. */
+export function refusalIn(body: unknown): { code: ErrorCode; error: string; next: string | undefined } | undefined {
+  const { code, error, next } = ExchangeErrorBody.safeParse(body).data ?? {};
+  return code !== undefined && error !== undefined && isErrorCode(code) ? { code, error, next } : undefined;
+}
+
+/** Whether the auth service itself says that it lacks the route. */
+export const lacksRoute = ({ status, body }: ExchangeHttpResponse): boolean =>
+  status === 404 && refusalIn(body) !== undefined;
 
 /** Converts an error response to a `CotalError`. For a 429 it includes the retry delay. */
 export function exchangeResponseError(
@@ -183,16 +184,9 @@ export function exchangeResponseError(
   secrets: readonly (string | undefined)[],
 ): CotalError {
   if (status === 429) return rateLimitError(retryAfter, body);
-  if (status < 400) return invalidResponseError(`unexpected status ${status}`);
-  const parsed = ExchangeErrorBody.safeParse(body);
-  if (!parsed.success || !isErrorCode(parsed.data.code)) {
-    const code = BY_STATUS.get(status) ?? (status >= 500 ? ErrorCode.Unavailable : ErrorCode.BadRequest);
-    return new CotalError(code, `the exchange returned status ${status} without a reason`, {
-      outcome: Outcome.NotExecuted,
-      next: "check that the address points to the space's auth service",
-    });
-  }
-  const { code, error, next } = parsed.data;
+  const refusal = status < 400 ? undefined : refusalIn(body);
+  if (refusal === undefined) return foreignResponseError(status);
+  const { code, error, next } = refusal;
   return new CotalError(code, `the exchange rejected the request: ${sanitiseRemoteText(error, secrets)}`, {
     outcome: Outcome.NotExecuted,
     next: next === undefined ? "run cotal doctor, or contact the space's operator" : sanitiseRemoteText(next, secrets),
@@ -224,6 +218,16 @@ export function sanitiseRemoteText(text: string, secrets: readonly (string | und
   const known = secrets.filter((secret): secret is string => secret !== undefined && secret !== "");
   const redacted = known.reduce((result, secret) => result.replaceAll(secret, "..."), text);
   return keepStart(redacted, MAX_TEXT).replace(new RegExp(NOT_ONE_LINE, "gu"), " ").trim();
+}
+
+/** For a response that does not have the auth service's format, whatever its status. */
+export function foreignResponseError(status: number): CotalError {
+  const message = `a proxy or another server answered instead of the exchange, with status ${status}`;
+  return new CotalError(ErrorCode.Unavailable, message, {
+    outcome: Outcome.Unknown,
+    next: "check that the address, and any proxy in front of it, lead to the space's auth service",
+    details: [{ kind: UNREACHABLE_DETAIL }],
+  });
 }
 
 export function invalidResponseError(reason: string): CotalError {

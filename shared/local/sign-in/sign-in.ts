@@ -12,6 +12,7 @@ import {
   requestBearer,
   post,
   exchangeResponseError,
+  lacksRoute,
 } from "../../identity/client/exchange.ts";
 import type { UserCredentials } from "../../identity/client/identity.ts";
 import { CotalError, ErrorCode, Outcome, notExecuted } from "../../core/contract/errors.ts";
@@ -150,8 +151,10 @@ export async function checkLocalExchange(location: LoginLocation): Promise<void>
   if (exchangeUrl(readLogin(location)) !== undefined) return;
   await wakeSpace(location);
   const exchange = readLocalExchange(location);
-  const { status, retryAfter, body } = await requestDevToken(exchange);
-  if (status !== 200 && status !== 404) throw exchangeResponseError(status, retryAfter, body, [exchange.capability]);
+  const response = await requestDevToken(exchange);
+  const { status, retryAfter, body } = response;
+  if (status !== 200 && !lacksRoute(response))
+    throw exchangeResponseError(status, retryAfter, body, [exchange.capability]);
 }
 
 function requestDevToken(exchange: ExchangeAt) {
@@ -168,8 +171,9 @@ async function idTokenOf(location: LoginLocation, login: SignedIn): Promise<stri
     return freshIdToken(location, login);
   }
   const exchange = readLocalExchange(location);
-  const { status, retryAfter, body } = await requestDevToken(exchange);
-  if (status === 404) {
+  const response = await requestDevToken(exchange);
+  const { status, retryAfter, body } = response;
+  if (lacksRoute(response)) {
     throw new CotalError(ErrorCode.Unauthenticated, `space ${location.space} has no development issuer`, {
       outcome: Outcome.NotExecuted,
       next: "sign in at its identity provider: cotal login",

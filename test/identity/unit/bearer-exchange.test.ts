@@ -1,7 +1,10 @@
 /** Requests, responses and errors of the token exchange client. */
 import { type RequestListener, type Server, createServer } from "node:http";
 import fc from "fast-check";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
+import { registerAsPerson } from "../../../cli/agents/manager/registration.ts";
+import { createBearerSource } from "../../../shared/identity/client/bearer-source.ts";
+import { hasAuthorityEnded } from "../../../shared/identity/rows/authorities.ts";
 import {
   type ExchangeAt,
   requestBearer,
@@ -139,14 +142,18 @@ describe("a response", () => {
 
   test.each([
     ["invalid JSON", "<html>"],
-    ["another actor", { ...good, actor: "mallory" }],
     ["an invalid bearer token", { ...good, bearer: "x" }],
     ["an invalid owner", { ...good, owner: "local" }],
     ["an invalid uid", { ...good, lifecycleUid: "../x" }],
     ["no expiry", { ...good, expiresAt: undefined }],
     ["an oversized body", { ...good, more: "x".repeat(200_000) }],
-  ])("with %s is treated as malformed, not as a denial", async (_, body) => {
+  ])("with %s is treated as another server's, not as a denial", async (_, body) => {
     answering(200, body);
+    expect(await failure(ask())).toMatchObject({ code: ErrorCode.Unavailable });
+  });
+
+  test("for another actor is invalid", async () => {
+    answering(200, { ...good, actor: "mallory" });
     expect(await failure(ask())).toMatchObject({ code: ErrorCode.Internal });
   });
 
@@ -170,17 +177,38 @@ describe("a rejection", () => {
     expect(error.message).toBe("the exchange rejected the request: no ... ...");
   });
 
-  test.each([
-    [401, ErrorCode.Unauthenticated],
-    [403, ErrorCode.PermissionDenied],
-    [404, ErrorCode.NotFound],
-    [408, ErrorCode.Unavailable],
-    [418, ErrorCode.BadRequest],
-    [500, ErrorCode.Unavailable],
-    [503, ErrorCode.Unavailable],
-  ])("of status %i without a reason is %s", async (status, code) => {
-    answering(status, "oops");
-    expect(await failure(ask())).toMatchObject({ code });
+  const FOREIGN_BODIES = ["<html>", "", { error: "Forbidden" }, { code: "unauthenticated", message: "no" }];
+
+  test.each([400, 401, 403, 404, 410, 418, 500, 503])("of a proxy, with status %i, is temporary", async (status) => {
+    for (const body of FOREIGN_BODIES) {
+      answering(status, body);
+      const error = await failure(ask());
+      expect(error).toMatchObject({
+        code: ErrorCode.Unavailable,
+        message: expect.stringContaining(`status ${status}`),
+      });
+      expect(isExchangeError(error)).toBe(true);
+    }
+  });
+
+  test("ends a session's renewals only if it is the auth service's own", async () => {
+    const source = createBearerSource({ fetch: (signal) => requestBearer(at, request, signal) });
+    onTestFinished(source.close);
+    answering(403, "<html>");
+    await failure(source.ready());
+    expect(source.ended()).toBeUndefined();
+    answering(403, { code: "permission-denied", error: "revoked" });
+    await failure(source.ready());
+    expect(source.ended()).toMatchObject({ code: ErrorCode.PermissionDenied });
+  });
+
+  test("ends a remote manager only if it is the auth service's own", async () => {
+    const user = { space: "main", actor: "cli", idToken: async () => SECRET };
+    const register = registerAsPerson(user, () => at, { name: "laptop", installation: "i" });
+    answering(410, "<html>");
+    expect(hasAuthorityEnded(await failure(register({ kind: "renew" })))).toBe(false);
+    answering(410, { code: "expired", error: "removed" });
+    expect(hasAuthorityEnded(await failure(register({ kind: "renew" })))).toBe(true);
   });
 
   test("W10.24: a 429 takes its delay from the body, then the header, then defaults to a second", async () => {

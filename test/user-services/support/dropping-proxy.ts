@@ -3,11 +3,17 @@ import { once } from "node:events";
 import { type IncomingMessage, type ServerResponse, createServer } from "node:http";
 import { buffer } from "node:stream/consumers";
 
-/** `dropped` lists the lost replies, such as `register registered`, and `requests` every forwarded operation with its proof's kind. */
+/**
+ * `dropped` lists the lost replies, such as `register registered`, and `requests` every forwarded operation with its proof's kind.
+ * The next requests get the `ownAnswers` that a test adds, as `[status, body]`, and are not forwarded.
+ */
 export async function startDroppingProxy(target: () => string) {
   const [dropped, requests]: [string[], string[]] = [[], []];
+  const ownAnswers: [number, string][] = [];
   const forward = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
     const body = request.method === "POST" ? await buffer(request) : undefined;
+    const own = ownAnswers.shift();
+    if (own) return void response.writeHead(own[0]).end(own[1]);
     const init = { method: request.method, headers: { "content-type": "application/json" }, body };
     const upstream = await fetch(target() + request.url, init).catch(() => undefined);
     if (upstream === undefined) return void response.destroy();
@@ -27,5 +33,5 @@ export async function startDroppingProxy(target: () => string) {
     server.closeAllConnections();
     await once(server.close(), "close");
   };
-  return { url: `http://127.0.0.1:${server.address().port}`, dropped, requests, stop };
+  return { url: `http://127.0.0.1:${server.address().port}`, dropped, requests, ownAnswers, stop };
 }

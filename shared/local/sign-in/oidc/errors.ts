@@ -107,7 +107,8 @@ function rejectionError(
   secrets: readonly string[],
 ) {
   const transient = status === 429 || status >= 500 ? RETRY_LATER : undefined;
-  const { code, next } = transient ?? BY_ERROR[error] ?? CLIENT_MISCONFIGURED;
+  // OAuth's own errors have the status 400 or 401. An unknown one with a higher status may be a proxy's.
+  const { code, next } = transient ?? BY_ERROR[error] ?? (status > 401 ? RETRY_LATER : CLIENT_MISCONFIGURED);
   const description = sanitiseRemoteText(text === undefined ? error : `${error}: ${text}`, secrets);
   return new CotalError(code, `the identity provider ${host} rejected the request: ${description}`, {
     outcome: Outcome.NotExecuted,

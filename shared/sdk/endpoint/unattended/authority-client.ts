@@ -2,9 +2,11 @@
 import { CotalError, ErrorCode, Outcome, notExecuted } from "../../../core/contract/errors.ts";
 import {
   type ExchangeAt,
+  type ExchangeHttpResponse,
   exchangeResponseError,
   getPublic,
   invalidResponseError,
+  lacksRoute,
   post,
   sanitiseRemoteText,
 } from "../../../identity/client/exchange.ts";
@@ -46,16 +48,16 @@ const routesAreOff = (): CotalError =>
     `ask the operator to set ${SERVICE_ENDPOINTS_VARIABLE}=true, or omit service.stateFile`,
   );
 
+/** For a response that is not the route's answer. */
+function responseError(response: ExchangeHttpResponse, secrets: readonly (string | undefined)[]): CotalError {
+  const { status, retryAfter, body } = response;
+  return lacksRoute(response) ? routesAreOff() : exchangeResponseError(status, retryAfter, body, secrets);
+}
+
 export async function readAuthorityInfo(exchange: ExchangeAt): Promise<AuthorityInfo> {
-  const { status, retryAfter, body } = await getPublic(
-    exchange,
-    ServicePath.Authority,
-    AbortSignal.timeout(TIMEOUT_MS),
-  );
-  if (status === 404) throw routesAreOff();
-  if (status !== 200) throw exchangeResponseError(status, retryAfter, body, []);
-  const info = AuthorityInfo.safeParse(body).data;
-  if (info === undefined) throw invalidResponseError("unexpected format");
+  const response = await getPublic(exchange, ServicePath.Authority, AbortSignal.timeout(TIMEOUT_MS));
+  const info = AuthorityInfo.safeParse(response.body).data;
+  if (info === undefined) throw responseError(response, []);
   return info;
 }
 
@@ -71,10 +73,9 @@ export async function askAuthority<State extends AuthorityAnswer["state"]>(
   const secrets = [proof.token, exchange.capability];
   const envelope = { v: 1, proof, request };
   const response = await post(exchange, ServicePath.Authority, envelope, secrets, AbortSignal.timeout(TIMEOUT_MS));
-  const { status, retryAfter, body, date } = response;
+  const { body, date } = response;
   const answer = AuthorityAnswer.safeParse(body).data;
-  if (answer === undefined)
-    throw status === 404 ? routesAreOff() : exchangeResponseError(status, retryAfter, body, secrets);
+  if (answer === undefined) throw responseError(response, secrets);
   if (answer.state === "denied") {
     const { reason, error, next } = answer;
     throw new CotalError(CODES[reason] ?? ErrorCode.PermissionDenied, sanitiseRemoteText(error, secrets), {

@@ -3,7 +3,7 @@
  *
  * Invariants
  * 1. Its one connection serves, and asks the provisioner about callers and targets. A renewal hands that connection over.
- * 2. The host stops once it is revoked or replaced, or the space no longer has the routes. Other failures are retried.
+ * 2. The host stops once it is revoked or replaced, or the auth service says that it no longer has the routes. Other failures are retried.
  */
 import { randomBytes } from "node:crypto";
 import { backoffDelay } from "../../../core/async/backoff.ts";
@@ -51,7 +51,7 @@ export async function hostUnattended(
   if (hosted.instanceId !== undefined) throw badRequest("a service cannot choose its instanceId", "set service.name");
   const { signal } = options;
   const credentials = ownerCredentials(options);
-  const retrying = retryingUntil(signal, onFault);
+  const retrying = retryingUntil(signal, hosted.onTrouble ?? printChanges(`the service ${endpoint} cannot start yet`));
   const registrationOptions = {
     ...hosted.service,
     stateFile,
@@ -97,7 +97,7 @@ export async function hostUnattended(
     if (!stopping.signal.aborted) current.report(status("ready"));
   };
   const renewUntilStopped = async (): Promise<void> => {
-    let reported: string | undefined;
+    const print = printChanges(`the service ${endpoint} cannot renew its tokens`);
     for (let failures = 0; ;) {
       // The connection closes once the broker keeps rejecting its token. A renewal then helps, or gives the reason.
       if (failures === 0) await waitAtMost(current.connection.closed, renewalDelayMs(tokens.lifeMs));
@@ -108,10 +108,7 @@ export async function hostUnattended(
       if (error === undefined) continue;
       onFault(error);
       if (FATAL.includes(error.code)) return stop(error);
-      // Nothing else would show that the service waits for its owner.
-      if (error.message !== reported && hosted.onTrouble === undefined)
-        process.stderr.write(`cotal: the service ${endpoint} cannot renew its tokens: ${error.message}\n`);
-      reported = error.message;
+      if (hosted.onTrouble === undefined) print(error);
     }
   };
   void renewUntilStopped();
@@ -124,6 +121,15 @@ export async function hostUnattended(
     stopping: stopping.signal,
   });
   return withoutActor({ instanceId, epoch, emit, closed: closed.promise, drain: () => stop() });
+}
+
+/** Without `onTrouble`, nothing else would show that the service waits. A repeated error is printed once. */
+function printChanges(what: string): (error: CotalError) => void {
+  let printed: string | undefined;
+  return ({ message }) => {
+    if (message !== printed) process.stderr.write(`cotal: ${what}: ${message}\n`);
+    printed = message;
+  };
 }
 
 /** A login that the broker rejects is `unauthenticated` too, so that code does not stop the host. */

@@ -57,7 +57,9 @@ export class Registration {
     const { stateFile, credentials, endpoint, name = "default", contract, retrying } = options;
     const service = { space: credentials.space, endpoint, name };
     const stored = readState(stateFile, service);
-    const { accountPublicKey } = await retrying(() => readAuthorityInfo(exchangeOf(credentials)));
+    // A service that has been registered waits for its space. Only a first start gives up, as its address may be wrong.
+    const isRegistered = stored?.witness !== undefined;
+    const { accountPublicKey } = await retrying(() => readAuthorityInfo(exchangeOf(credentials)), isRegistered);
     const clusterDigests = [...contract.clusterDigests];
     const requestId = options.requestId ?? generateNonce(randomBytes);
     const fresh: ServiceState = { v: 1, ...service, accountPublicKey, clusterDigests, requestId };
@@ -74,7 +76,7 @@ export class Registration {
     let ended: unknown;
     if (this.#state.witness !== undefined) {
       try {
-        return await retrying(() => this.renew());
+        return await retrying(() => this.renew(), true);
       } catch (thrown) {
         if (!isDeniedFor(thrown, REGISTRATION_ENDED)) throw thrown;
         [ended, this.#state] = [thrown, fresh];
@@ -86,7 +88,7 @@ export class Registration {
     this.#save(this.#state);
     const witness = await this.#register().catch((thrown: unknown) => this.#forgetEndedRequest(thrown));
     this.#save({ ...this.#state, witness });
-    return retrying(() => this.renew());
+    return retrying(() => this.renew(), true);
   }
 
   /** The next start then asks the owner again, unless the program sets the request id. */
