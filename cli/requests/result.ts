@@ -1,6 +1,7 @@
 /** Prints the status or the result of a request, for `cotal ask` and `cotal task`. */
 import { peerLabel } from "../../shared/messaging/client/publish/peer-label.ts";
 import type { SentRequest } from "../../shared/requests/client/types.ts";
+import { waitingReasons } from "../../shared/requests/client/waiting-reasons.ts";
 import type { RequestStatus } from "../../shared/requests/contract/status.ts";
 import type { RequestState } from "../../shared/requests/contract/requests.ts";
 import type { Session } from "../../shared/sdk/session/types.ts";
@@ -35,12 +36,21 @@ export async function waitAndPrint(
     out,
     `The request continues. Get its result with: cotal task status ${request.id} --wait`,
   );
+  const waiting = new AbortController();
+  void printReasons(request, out, waiting.signal);
   try {
     const streamed = stream ? await printStream(request, out) : "";
     return await printRequest(session, await request.result(), out, options, streamed);
   } finally {
+    waiting.abort();
     stopNoting();
   }
+}
+
+const describeReason = (id: string, reason: string): string => `Request ${id} is held: ${oneLine(reason)}.`;
+
+async function printReasons(request: SentRequest, out: Output, signal: AbortSignal): Promise<void> {
+  for await (const reason of waitingReasons(request, signal)) out.note(describeReason(request.id, reason));
 }
 
 /** Returns the text that was printed last. */
@@ -88,8 +98,8 @@ function describeState({ id, state, agent, text, thread }: RequestStatus, owner:
     case "answered":
       return [];
     case "waiting":
-      if (text !== "") return [`Request ${id} is held: ${oneLine(text)}.`];
-      return [`Request ${id} is waiting for an agent, or for an earlier request of its thread.`];
+      if (text !== "") return [describeReason(id, text)];
+      return [`Request ${id} is waiting for an agent.`];
     case "working":
       return [`${name} is working on request ${id}.`];
     case "needs-input":

@@ -22,7 +22,6 @@ agents:
     agent: a2a
     url: ${POLICY_URL:-http://127.0.0.1:9000}
     role: policy
-    maxTurnsPerHour: 10000
 
 roles:
   lead:

@@ -20,8 +20,7 @@ import { endRequest, settle } from "./settle.ts";
 import { phaseOf, waitingOf } from "./state.ts";
 import { readChildren } from "./tree.ts";
 import { keepsWaiting } from "./waiting.ts";
-
-const HELD = "it waits for your turn at the role, or for the role's limit on your requests in an hour";
+import { HELD } from "./waiting-reason.ts";
 
 export async function handleRequest(
   context: RequestContext,
@@ -44,8 +43,9 @@ export async function handleRequest(
   }
   if (args.handOver === true) request = (await apply(context, request, { kind: "handed-over" })).row;
   const held = phaseOf(request) === "held" ? waitingOf(request) : undefined;
-  if (held !== undefined && (await keepsWaiting(context, held))) return reportWithReply(context, request);
-  return reportWithReply(context, await observeAndAdvance(context, request));
+  if (held === undefined || !(await keepsWaiting(context, held))) request = await observeAndAdvance(context, request);
+  const [report, reason] = await Promise.all([reportWithReply(context, request), context.waitingReason(request)]);
+  return reason === undefined ? report : { ...report, reason };
 }
 
 async function reportWithReply(context: RequestContext, request: RequestRow): Promise<RequestReport> {

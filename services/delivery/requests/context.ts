@@ -16,6 +16,7 @@ import type { OpenRequest } from "./health/history.ts";
 import type { Lookup } from "./lookup/lookup.ts";
 import type { OpenRequests } from "./open-requests.ts";
 import type { ReplyIndex } from "./reply-index.ts";
+import type { WaitingReason } from "./waiting-reason.ts";
 
 export type Lifecycle = { readonly uid: string; readonly role: string | undefined };
 
@@ -71,6 +72,7 @@ export type RequestContext = {
   readonly fairness: Fairness;
   readonly taskListings: TaskListings;
   readonly roleKeepsText: (role: string) => Promise<boolean>;
+  readonly waitingReason: WaitingReason;
   readonly telemetry: RequestTelemetry;
 };
 

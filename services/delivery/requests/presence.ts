@@ -7,7 +7,10 @@ import type { RequestContext } from "./context.ts";
 const WAITS_FOR_PERSON: readonly (string | undefined)[] = ["approval", "input"];
 
 /** Returns undefined if the agent is offline. The broker removes an old record, so the agent's clock does not matter. */
-async function presenceOf(context: RequestContext, address: string): Promise<RosterEntry | undefined> {
+export async function presenceOf(
+  context: Pick<RequestContext, "space" | "store">,
+  address: string,
+): Promise<RosterEntry | undefined> {
   const row = await bucketOf(context, "presence").get(address);
   const record = row && readPresence(address, row.value, Date.now(), Infinity);
   return record?.ok === true && record.entry.live ? record.entry : undefined;

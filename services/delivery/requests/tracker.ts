@@ -26,6 +26,7 @@ import { createReplyIndex } from "./reply-index.ts";
 import { type RoleLimitsStore, createRoleLimitsStore } from "./role-limits.ts";
 import { type FindWaiting, advanceOpen, sweepRequests } from "./sweep.ts";
 import { startErasure } from "./erase/command.ts";
+import { createWaitingReason } from "./waiting-reason.ts";
 
 export type RequestTracker = {
   readonly handle: (args: RequestCommandArgs, caller: Caller) => Promise<RequestCommandAnswer>;
@@ -71,6 +72,7 @@ export function trackRequests(
     changeInOrder: createKeyedQueue(),
     taskListings: createTaskListings(records, connectionChanges),
     open,
+    waitingReason: createWaitingReason({ space, store, isOpen: options.isOpen }),
     roleKeepsText: roleLimits.keepsText,
     fairness: new Fairness({
       open,

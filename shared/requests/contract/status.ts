@@ -22,7 +22,7 @@ export type RequestStatus = {
   readonly thread: string;
   /** The agent that works on the request or has ended it, as `owner.actor`. */
   readonly agent?: string;
-  /** The answer, the agent's question, or why the request failed or is held. */
+  /** The answer, the agent's question, or why the request failed or is waiting. */
   readonly text: string;
   /** The answer's JSON data. If the request had a schema and is `answered`, it matches that schema. */
   readonly value?: Json;

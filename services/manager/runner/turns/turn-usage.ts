@@ -4,11 +4,11 @@ import type { Driver, PromptResult } from "../drivers/driver.ts";
 import type { ToolUse, Work } from "../work/work.ts";
 import type { TurnContext } from "./context.ts";
 import { type Ending, isInputsError } from "./failure-policy.ts";
-import { countTurn } from "./limits.ts";
+import { countTokens, countTurn, isCounted } from "./limits.ts";
 
 /** Call before the prompt. Returns the function to call after it, which also tells the transcript how the turn ended. */
 export function startCounting(
-  { status, store, transcript }: TurnContext,
+  { status, store, transcript, launch }: TurnContext,
   driver: Driver,
   { work, tools }: { readonly work: Work; readonly tools: ToolUse },
 ): (ending: Ending, result: PromptResult, isBlamed: boolean) => void {
@@ -22,7 +22,8 @@ export function startCounting(
     // A provider outage with no reported usage does not count against the agent's limits.
     const isOutage = result.ended === "with-error" && result.outage !== undefined && !isInputsError(result, isBlamed);
     if (!isOutage || (tokens ?? cost) !== undefined) {
-      countTurn(store.state, tokens ?? 0, Date.now());
+      const count = isCounted(launch.persona, work.purpose) ? countTurn : countTokens;
+      count(store.state, tokens ?? 0, Date.now());
       work.count?.({ tokens, cost });
     }
     if (result.ended === "normally" && totalCost && cost === undefined && (store.state.switches ?? 0) > 0) {

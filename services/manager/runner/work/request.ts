@@ -67,6 +67,10 @@ export class TrackedRequestWork extends MessageWork {
     };
   }
 
+  get purpose(): string {
+    return this.key;
+  }
+
   override get message(): PromptMessage {
     const { schema, jsonSchema, mismatches } = this.#tracked;
     const about = { thread: this.#request.contextId, schema, jsonSchema, lastAttempt: mismatches?.at(-1) };

@@ -77,6 +77,8 @@ export type AddedMessage = Parameters<Commands["steer"]>[0];
 export type Work = {
   /** The key of the input that began the work. The turn's own input differs if it is a peer's reply. */
   readonly key: string;
+  /** Names the request or the run that the work is for. A plain message has none. */
+  readonly purpose?: string | undefined;
   /** The message that the turn must answer, if any. */
   readonly request: Request | undefined;
   /** The turn's own message, with what the model needs to answer it. */

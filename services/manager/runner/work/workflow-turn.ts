@@ -17,12 +17,14 @@ import type { AddedMessage, AwaitedResult, Conclusion, PeerRules, ToolUse, Work 
 const HIDDEN_STOP = "it gave no final text, which this program also does after a refusal or at a token limit";
 
 export class WorkflowTurnWork extends MessageWork {
+  readonly purpose: string | undefined;
   readonly #driver: Driver;
   /** By a message's id: whether the agent has read it. */
   readonly #added = new Map<string, () => boolean>();
 
   constructor(context: TurnContext, key: string, input: Input, driver: Driver) {
     super(context, key, input);
+    this.purpose = context.workflows.get(key)?.run;
     this.#driver = driver;
   }
 

@@ -11,7 +11,12 @@ import {
   readTranscript,
 } from "../../../../services/manager/runner/transcript.ts";
 import { senderFilter } from "../../../../shared/messaging/contract/accept-from.ts";
-import { countTurn, reachedLimit } from "../../../../services/manager/runner/turns/limits.ts";
+import {
+  UNCOUNTED_TURNS,
+  countTurn,
+  isCounted,
+  reachedLimit,
+} from "../../../../services/manager/runner/turns/limits.ts";
 
 const [own, other] = [`u_${"a".repeat(26)}`, `u_${"b".repeat(26)}`];
 
@@ -35,6 +40,13 @@ test.each([
   expect(
     [`${own}.cli`, `${own}.code_review`, `${other}.cli`, `${other}.bot`].map(senderFilter(own, acceptFrom)),
   ).toEqual(expected);
+});
+
+test("the default limit counts plain messages, and the later turns for one request or run", () => {
+  const counted = (persona, purpose) => Array.from({ length: 30 }, () => isCounted(persona, purpose)).filter(Boolean);
+  expect(counted({}, undefined)).toHaveLength(30);
+  expect(counted({}, "a run")).toHaveLength(30 - UNCOUNTED_TURNS);
+  expect(counted({ maxTurnsPerHour: 300 }, "another run")).toHaveLength(30);
 });
 
 test("the turn limit ends when the oldest turn is an hour old", () => {
