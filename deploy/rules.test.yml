@@ -1325,6 +1325,21 @@ tests:
               summary: "The primary auth process of main keeps being replaced"
               runbook: docs/operate/alerts.md#cotalprimarytakeovers
 
+  - name: CotalOverloaded
+    interval: 15s
+    input_series:
+      - { series: 'cotal_a2a_overload_refusals_total{job="a2a"}', values: "0+3x60" }
+      # One burst.
+      - { series: 'cotal_delivery_overload_refusals_total{job="delivery"}', values: "0x35 150x25" }
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: CotalOverloaded
+        exp_alerts:
+          - exp_labels: { severity: warning, job: a2a }
+            exp_annotations:
+              summary: "a2a keeps refusing requests, because it holds too much data"
+              runbook: docs/operate/alerts.md#cotaloverloaded
+
   - name: CotalPermissionViolation
     interval: 15s
     input_series:

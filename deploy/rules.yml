@@ -565,6 +565,13 @@ groups:
         annotations:
           summary: "Loop {{ $labels.loop }} on {{ $labels.job }} keeps restarting"
           runbook: docs/operate/alerts.md#cotallooprestarts
+      - alert: CotalOverloaded
+        expr: sum by (job) (increase({__name__=~"cotal_[a-z0-9]+_overload_refusals_total"}[2m])) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }} keeps refusing requests, because it holds too much data"
+          runbook: docs/operate/alerts.md#cotaloverloaded
       - alert: CotalMemory
         expr: process_resident_memory_bytes{job=~"provisioner|auth-.*|delivery|manager|serving"} > 350 * 1024 * 1024 or process_resident_memory_bytes{job=~"a2a"} > 460 * 1024 * 1024 or process_resident_memory_bytes{job=~"workflow"} > 900 * 1024 * 1024
         for: 5m

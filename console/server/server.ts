@@ -22,6 +22,8 @@ import { type BrowserKeys, type Login, Logins } from "./logins.ts";
 import { addProviderSignIn } from "./provider-sign-in.ts";
 import { createRateLimiter } from "./rate-limits.ts";
 import { addStreamRoutes, sendLines, trackStream } from "./stream/routes.ts";
+import { OVERLOADED, holdBodyOf } from "../../shared/daemon/http/body.ts";
+import { countHeldBytes } from "../../shared/daemon/process/held-bytes.ts";
 import { type Metrics, createMetrics } from "../../shared/daemon/process/metrics.ts";
 import { CliPath } from "../../cli/console/messages.ts";
 import { MAX_UPLOAD_BYTES } from "../../shared/agents/contract/upload-limits.ts";
@@ -86,6 +88,14 @@ export async function startConsole(
     const actor = logins.find(keysOf(request, ownOrigin))?.session.me.id;
     limit({ actor, address: request.ip }, (seconds) => void reply.header("retry-after", seconds));
   });
+  // This runs after a route's own check of the sign-in.
+  app.addHook("preParsing", async ({ routeOptions }, reply) => {
+    if (await holdBodyOf(reply.raw, routeOptions.bodyLimit)) return;
+    reply.header("retry-after", 1);
+    throw notExecuted(ErrorCode.ResourceExhausted, OVERLOADED, "try again");
+  });
+  const stopCounting = countHeldBytes(metrics);
+  app.addHook("onClose", async () => stopCounting());
   app.get(LIVE_PATH, async () => ({ status: "ok" }));
   app.addHook("onClose", () => logins.close());
   addCliSignIn(app, logins, space, origin);

@@ -5,6 +5,7 @@
  * Invariants
  * 1. A caller gets only complete events of a stream, so a resumed stream is valid.
  * 2. The bodies that are held for repeating have a total limit. Beyond it, a call is passed on only once.
+ * 3. A server's refusal says that nothing was executed, so it is not passed on once another server has had the call.
  */
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
@@ -30,7 +31,7 @@ const BACKOFF = { baseMs: 50, capMs: 1000, jitter: 0.5 };
 const MAX_MOVES = 10;
 const HEARTBEAT_MS = 2000;
 const EVENT_END = "\n\n";
-const UNAVAILABLE = JSON.stringify({ result: "failed", message: "no A2A server answers; repeat the call later" });
+const UNAVAILABLE = "no A2A server answers; repeat the call later";
 
 /** `body` is absent if the call is passed on only once. */
 type Call = {
@@ -45,6 +46,8 @@ type Call = {
   readonly signal: AbortSignal;
   /** Open once the caller has an event. */
   readonly stream: { isOpen: boolean };
+  /** Set once a container may have worked on the call. */
+  mayHaveRun: boolean;
 };
 
 /** With `refused`, no container has worked on the call. With `broken`, one has stopped doing so. */
@@ -71,6 +74,7 @@ export function relayA2a(connect: () => Socket): RequestListener {
       connect,
       signal: gone.signal,
       stream: { isOpen: false },
+      mayHaveRun: false,
     };
     const isChunked = request.headers["transfer-encoding"] !== undefined;
     const size = isChunked ? MAX_BODY_BYTES : Number(request.headers["content-length"] ?? 0);
@@ -101,8 +105,10 @@ async function relay(call: Call): Promise<void> {
     clearInterval(heartbeat),
   );
   if (outcome === "done") return;
-  if (response.headersSent) response.destroy();
-  else response.writeHead(503, { "content-type": "application/json", "retry-after": "5" }).end(UNAVAILABLE);
+  if (response.headersSent) return void response.destroy();
+  const recovery = `, with the same messageId, or over MCP with its key or else the key ${call.id}`;
+  const reply = { result: "failed", message: UNAVAILABLE + (call.mayHaveRun ? recovery : "") };
+  response.writeHead(503, { "content-type": "application/json", "retry-after": "5" }).end(JSON.stringify(reply));
 }
 
 async function attempt(call: Call): Promise<Outcome> {
@@ -125,15 +131,16 @@ async function attempt(call: Call): Promise<Outcome> {
     const [reply] = (await once(upstream, "response")) as [IncomingMessage];
     return await passReply(call, reply);
   } catch {
+    call.mayHaveRun ||= isConnected;
     return isConnected ? "broken" : "refused";
   } finally {
     upstream.destroy();
   }
 }
 
-async function passReply({ response, signal, stream }: Call, reply: IncomingMessage): Promise<Outcome> {
+async function passReply({ response, signal, stream, mayHaveRun }: Call, reply: IncomingMessage): Promise<Outcome> {
   const { statusCode = 502 } = reply;
-  if (reply.headers[RelayHeader.NotReady] !== undefined) return "refused";
+  if (reply.headers[RelayHeader.NotReady] !== undefined || (mayHaveRun && statusCode === 429)) return "refused";
   if (isStream(reply)) {
     for await (const events of completeEvents(reply)) {
       if (!stream.isOpen) response.writeHead(statusCode, endToEnd(reply));
@@ -146,7 +153,7 @@ async function passReply({ response, signal, stream }: Call, reply: IncomingMess
   } else if (statusCode === 200) {
     // A stream that cannot be resumed gets a JSON-RPC error, which becomes its last event.
     response.end(`data: ${await text(reply)}${EVENT_END}`);
-  } else if (statusCode === 429 || statusCode === 503) return "refused";
+  } else if (statusCode === 503) return "refused";
   else response.destroy();
   return "done";
 }

@@ -17,6 +17,7 @@ import { type ServeOptions, type ServedEndpoint, serveEndpoint } from "../endpoi
 import { daemonCalls } from "./calls.ts";
 import { disconnectViaDelivery } from "./evictions.ts";
 import type { JoinedDaemon } from "./join.ts";
+import { heldBytes } from "./process/held-bytes.ts";
 import { type Disconnect, createCallerLimits, maxRequestBytes } from "./request-limits.ts";
 import { createRetryPace } from "./retry-pace.ts";
 import type { SpaceScope } from "./scope.ts";
@@ -51,6 +52,7 @@ export function serveBuiltin(
     publicDescriptor: true,
     maxRequestBytes: (command) => maxRequestBytes(options.endpoint, command, options.maxRequestBytes?.(command)),
     callerLimits: createCallerLimits(scope, me.principal, options.disconnect ?? viaDelivery(scope, instance)),
+    heldBytes,
     concurrency,
     perCaller,
     onServed,

@@ -8,8 +8,9 @@ import type { IncomingMessage, RequestListener, ServerResponse } from "node:http
 import type { AddressInfo } from "node:net";
 import { waitAtMost } from "../../../shared/core/async/wait.ts";
 import { ErrorCode, notExecuted, systemCode, toCotalError } from "../../../shared/core/contract/errors.ts";
-import { readBody } from "../../../shared/daemon/http/body.ts";
-import { httpServer } from "../../../shared/daemon/http/server.ts";
+import { OVERLOADED, holdBodyOf, readBody } from "../../../shared/daemon/http/body.ts";
+import { countHeldBytes } from "../../../shared/daemon/process/held-bytes.ts";
+import { MAX_CONNECTIONS, httpServer } from "../../../shared/daemon/http/server.ts";
 import { createBuckets } from "../../../shared/endpoints/server/token-buckets.ts";
 import type { Target } from "../../core/connection/target.ts";
 import type { Output } from "../../core/output/output.ts";
@@ -30,12 +31,11 @@ export type Listener = { readonly url: string; readonly close: () => Promise<voi
 export type Address = { readonly host: string; readonly port: number };
 
 const MAX_BODY_BYTES = 1024 * 1024;
-/** Together with the size of a body, this limits the memory that strangers can use. */
-const MAX_CONNECTIONS = 128;
 const DRAIN_MS = 10_000;
 const UNSIGNED_RATE = { burst: 20, perMinute: 20 };
 
 const TOO_LARGE: Answer = { status: 413, result: "too-large", message: `the body is over ${MAX_BODY_BYTES} bytes` };
+const BUSY: Answer = { status: 503, result: "rate-limited", message: OVERLOADED, retryAfter: 1 };
 const INCOMPLETE: Answer = { status: 400, result: "invalid", message: "the body is incomplete" };
 
 export async function listen(target: Target, address: Address, host: ClientProcess, out: Output): Promise<Listener> {
@@ -45,6 +45,7 @@ export async function listen(target: Target, address: Address, host: ClientProce
     help: "Requests by result, such as started, duplicate, unsigned, unlisted-sender, rate-limited or failed. `caught-up` counts the runs for labels that were found on the forge.",
     labels: ["space", "result"],
   });
+  countHeldBytes(metrics);
   const start = createStarter(target);
   const unsigned = createBuckets(UNSIGNED_RATE, 10_000, () => performance.now());
   // Prometheus sees no increase in a counter that first appears with the value 1.
@@ -80,10 +81,14 @@ export async function listen(target: Target, address: Address, host: ClientProce
     };
   };
 
-  const receive = async (request: IncomingMessage): Promise<Answer> => {
+  const receive = async (request: IncomingMessage, response: ServerResponse): Promise<Answer> => {
     if (request.method !== "POST") return { status: 405, result: "invalid", message: "use POST" };
     const trigger = readTrigger(target, request.url?.split("?")[0]?.slice(1) ?? "");
     if (trigger === undefined) return { status: 404, result: "unknown-trigger", message: "there is no such trigger" };
+    if (!(await holdBodyOf(response, MAX_BODY_BYTES))) {
+      catchUp.checkSoon();
+      return BUSY;
+    }
     const body = await readBody(request, MAX_BODY_BYTES);
     if (!Buffer.isBuffer(body)) return body === "too-large" ? TOO_LARGE : INCOMPLETE;
     const { name, scheme } = trigger;
@@ -119,7 +124,7 @@ export async function listen(target: Target, address: Address, host: ClientProce
         void (a2aSite ??= loadA2aSite()).then((serve) => serve(request, response));
         return;
       }
-      void receive(request)
+      void receive(request, response)
         .catch((thrown: unknown): Answer => {
           host.warn(`Cannot handle a delivery: ${toCotalError(thrown).message}`);
           return { status: 500, result: "failed", message: "the delivery could not be handled" };
@@ -133,7 +138,6 @@ export async function listen(target: Target, address: Address, host: ClientProce
     { name: "the listener", cert: "", key: "" },
     () => undefined,
   );
-  server.maxConnections = MAX_CONNECTIONS;
   await once(server.listen(address), "listening").catch((thrown: unknown) => {
     const message = `cannot listen on ${address.host}:${address.port} (${systemCode(thrown)})`;
     throw notExecuted(ErrorCode.FailedPrecondition, message, "choose another address with --host and --port");

@@ -1,6 +1,7 @@
 /** Answers one JSON-RPC call, with JSON or with server-sent events. */
 import { once } from "node:events";
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from "node:http";
+import type { SendMessageRequest } from "@a2a-js/sdk";
 import { isLegacyJsonRpcMethod, isV1JsonRpcMethod } from "@a2a-js/sdk/compat/v0_3";
 import { LegacyJsonRpcTransportHandler } from "@a2a-js/sdk/compat/v0_3/server";
 import {
@@ -15,8 +16,9 @@ import {
 import { JsonRpcTransportHandler, ServerCallContext } from "@a2a-js/sdk/server";
 import { z } from "zod";
 import { ErrorCode, isUnreachable, toCotalError } from "../../../shared/core/contract/errors.ts";
-import { parseJson } from "../../../shared/core/contract/json.ts";
+import { encodeJson, isObject, parseJson } from "../../../shared/core/contract/json.ts";
 import { inexactNumberOffset } from "../../../shared/core/contract/large-numbers.ts";
+import type { CallBody } from "./call-body.ts";
 import { LEGACY_VERSION, VERSION } from "./card.ts";
 import { withoutNullFields } from "./null-fields.ts";
 import { CALLER_LIMIT } from "../../../shared/requests/contract/caller-limits.ts";
@@ -26,7 +28,7 @@ import { operationsOf } from "../tasks/operations.ts";
 
 export type Call = {
   readonly request: Pick<IncomingMessage, "headers" | "url">;
-  readonly body: Buffer;
+  readonly body: CallBody;
   readonly response: ServerResponse;
 };
 
@@ -42,7 +44,8 @@ export const HEARTBEAT_MS = 2000;
 const EVENT_HEADERS = { "content-type": "text/event-stream", "cache-control": "no-store", "x-accel-buffering": "no" };
 const VERSION_HEADER = "a2a-version";
 const JSON_TYPE = /^application\/(?:a2a\+)?json\s*(?:;|$)/i;
-export const INTERRUPTED = "the call was interrupted; repeat it, with the same messageId if it has one";
+const REPEAT = "repeat it, with the same messageId if it has one";
+export const INTERRUPTED = `the call was interrupted; ${REPEAT}`;
 
 /** The major and minor version that the caller asks for, in a header or in the URL's query. */
 function versionOf({ headers, url = "" }: Call["request"]): string | undefined {
@@ -80,13 +83,24 @@ export function refusalOf(thrown: unknown): Error | undefined {
   return undefined;
 }
 
+function parseCall(bytes: Buffer): { json: unknown; hasInexactNumber: boolean } {
+  const json = parseJson(bytes);
+  return { json, hasInexactNumber: json !== undefined && inexactNumberOffset(bytes.toString()) !== undefined };
+}
+
+/** Changes `params` itself, because the SDK keeps that object for as long as the call waits. */
+function dropParts(params: unknown): void {
+  const parts = isObject(params) && isObject(params["message"]) ? params["message"]["parts"] : undefined;
+  if (Array.isArray(parts)) parts.length = 0;
+}
+
 /** `onFailure` gets the errors that are not the caller's fault. */
 export async function answerCall(
   context: CallContext,
   { request, body, response }: Call,
   onFailure: (thrown: unknown) => void,
 ): Promise<void> {
-  const json = parseJson(body);
+  const { json, hasInexactNumber } = body.parse(parseCall);
   const call = Envelope.safeParse(json).data;
   const sendError = (error: object): void => {
     const reply = { jsonrpc: "2.0", id: call?.id ?? null, error };
@@ -98,7 +112,9 @@ export async function answerCall(
     if (refusal !== undefined) return refusal;
     onFailure(thrown);
     const error = toCotalError(thrown);
-    return new Error(isUnreachable(error) || error.code === ErrorCode.Internal ? INTERRUPTED : error.message);
+    return new Error(
+      isUnreachable(error) || error.code === ErrorCode.Internal ? INTERRUPTED : `${error.message}; ${REPEAT}`,
+    );
   };
 
   try {
@@ -107,7 +123,7 @@ export async function answerCall(
     if (json === undefined) return sendError({ code: A2A_ERROR_CODE.PARSE_ERROR, message: "the body is not JSON" });
     if (call === undefined)
       return sendError({ code: A2A_ERROR_CODE.INVALID_REQUEST, message: "this is not a JSON-RPC request" });
-    if (inexactNumberOffset(body.toString()) !== undefined)
+    if (hasInexactNumber)
       throw new RequestMalformedError("the call has a number that is too large to read exactly; write it as a string");
     const stated = versionOf(request);
     const version = stated ?? LEGACY_VERSION;
@@ -116,8 +132,12 @@ export async function answerCall(
     const mismatch = versionMismatch(call.method, stated);
     if (mismatch !== undefined) return sendError({ code: A2A_ERROR_CODE.METHOD_NOT_FOUND, message: mismatch });
     const Handler = version === VERSION ? JsonRpcTransportHandler : LegacyJsonRpcTransportHandler;
-    const operations = operationsOf(context, translate, version === LEGACY_VERSION);
     const params = withoutNullFields(call.params ?? {});
+    const onStored = (request: SendMessageRequest): void => {
+      for (const copy of [call.params, params, request]) dropParts(copy);
+      body.hold.reduceTo(encodeJson(json).length);
+    };
+    const operations = operationsOf(context, { translate, onStored, isLegacy: version === LEGACY_VERSION });
     const reply = await new Handler(operations).handle({ ...call, params }, new ServerCallContext());
     return Symbol.asyncIterator in reply
       ? await sendEvents(response, reply, context.signal)

@@ -8,17 +8,19 @@ import { pipeline } from "node:stream/promises";
 import type { Publication } from "../../../shared/a2a/contract/publications.ts";
 import { MAX_BODY_BYTES, RelayHeader } from "../../../shared/a2a/contract/server.ts";
 import { traceHeadersOf } from "../../../shared/a2a/contract/trace.ts";
+import type { Hold } from "../../../shared/core/async/byte-budget.ts";
 import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
 import { isRestrictedSecret } from "../../../shared/a2a/restricted-secret.ts";
 import { ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { ID_TOKEN } from "../../../shared/core/contract/grammar.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
 import { isLoopback } from "../../../shared/core/http/proxy.ts";
-import { readBody } from "../../../shared/daemon/http/body.ts";
+import { OVERLOADED, holdBody } from "../../../shared/daemon/http/body.ts";
 import { type WithSession, parseBearer } from "../sessions.ts";
 import type { CallContext } from "../tasks/context.ts";
 import { ignoreNotFound } from "../tasks/task-store.ts";
 import { findSnapshot } from "../tasks/tasks.ts";
+import { CallBody } from "./call-body.ts";
 import { cardOf, legacyCardOf } from "./card.ts";
 import { INTERRUPTED, answerCall, sendJson } from "./json-rpc.ts";
 import type { CallLimits } from "./limits.ts";
@@ -75,8 +77,20 @@ function methodsOf(call: HttpCall): string[] {
 
 /** Never rejects. */
 export async function serveSite(site: Site, call: HttpCall): Promise<void> {
+  const hold = await holdBody(call.request, MAX_BODY_BYTES, pathOf(call)["name"]);
+  if (hold === undefined)
+    return report(site, call, refuse(call.response, "rate-limited", OVERLOADED, { "retry-after": "1" }));
+  await serveHeld(site, call, hold).finally(hold.release);
+}
+
+function report(site: Site, call: HttpCall, result: CallResult): void {
+  site.onResult(result);
+  if (pathOf(call)["mcp"] !== undefined) site.onMcpResult?.(result);
+}
+
+async function serveHeld(site: Site, call: HttpCall, hold: Hold): Promise<void> {
   const { request, response } = call;
-  const body = await readBody(request, MAX_BODY_BYTES);
+  const body = await CallBody.read(request, hold);
   if (body === "too-large")
     return sendJson(response, 413, { result: body, message: `the body is over ${MAX_BODY_BYTES} bytes` });
   if (body === "incomplete") return sendJson(response, 400, { result: "invalid", message: "the body is incomplete" });
@@ -89,11 +103,10 @@ export async function serveSite(site: Site, call: HttpCall): Promise<void> {
     site.onFailure(thrown);
     return refuse(response, "failed", INTERRUPTED, { "retry-after": "5" });
   });
-  site.onResult(result);
-  if (pathOf(call)["mcp"] !== undefined) site.onMcpResult?.(result);
+  report(site, call, result);
 }
 
-async function route(site: Site, call: HttpCall, body: Buffer): Promise<CallResult> {
+async function route(site: Site, call: HttpCall, body: CallBody): Promise<CallResult> {
   const { request, response, basePath, publicUrl, stopping } = call;
   const { limits } = site;
   const { headers } = request;
@@ -140,7 +153,7 @@ async function route(site: Site, call: HttpCall, body: Buffer): Promise<CallResu
       return result;
     } finally {
       releaseMessage?.();
-      limits.release(dotForm(bearer));
+      limits.release(publication, dotForm(bearer));
     }
   });
 }

@@ -10,7 +10,7 @@ import { A2A_PATH, RelayHeader, a2aPathOf } from "../../../shared/a2a/contract/s
 import { retry } from "../../../shared/core/async/retry.ts";
 import { ErrorCode, notExecuted, systemCode } from "../../../shared/core/contract/errors.ts";
 import { onSavedPort } from "../../../shared/daemon/http/saved-port.ts";
-import { httpServer } from "../../../shared/daemon/http/server.ts";
+import { MAX_CONNECTIONS, httpServer } from "../../../shared/daemon/http/server.ts";
 import type { A2aSettings } from "../config.ts";
 import type { A2aTelemetry } from "../telemetry.ts";
 import { INTERRUPTED } from "./json-rpc.ts";
@@ -35,8 +35,6 @@ export type A2aServer = {
 };
 
 const ROUTE = /^(?:\/spaces\/(?<space>[\w-]+))?\/a2a\//;
-/** Together with the size of a body, this limits the memory that strangers can use. */
-const MAX_OTHER_CONNECTIONS = 128;
 /** The last part of a drain, in which interrupted calls get their error. */
 const INTERRUPT_MS = 1000;
 const DRAIN_POLL_MS = 20;
@@ -88,7 +86,7 @@ export async function startServer(settings: A2aSettings, options: ServerOptions)
   const { server, forceClose } = httpServer(handle, undefined, NO_TLS, () => undefined);
   // Calls stay open for long, and must not use up the connections for new ones.
   const openCalls = (): number => [...sites.values()].reduce((sum, { limits }) => sum + limits.openCalls, 0);
-  Object.defineProperty(server, "maxConnections", { get: () => MAX_OTHER_CONNECTIONS + openCalls() });
+  Object.defineProperty(server, "maxConnections", { get: () => MAX_CONNECTIONS + openCalls() });
   const listen = async (port: number): Promise<AddressInfo> => {
     await once(server.listen({ host: settings.host, port }), "listening");
     return server.address() as AddressInfo;

@@ -2,6 +2,7 @@
 import type { CallToolResult } from "@modelcontextprotocol/server";
 import { pause, unlessAborted, waitAtMost } from "../../../shared/core/async/wait.ts";
 import { ErrorCode, isUnreachable, toCotalError } from "../../../shared/core/contract/errors.ts";
+import { TRANSIENT_ERRORS } from "../../../shared/endpoints/client/retry.ts";
 import { MAX_WAIT_SECONDS } from "../../../shared/mcp/wait-limit.ts";
 import { refusalOf } from "../http/json-rpc.ts";
 import type { CallContext } from "../tasks/context.ts";
@@ -47,7 +48,7 @@ export async function ask(context: CallContext, args: Arguments, call: ToolCall)
       recovery = `the request may have been sent, so repeat the call with the key ${operation.message.messageId}`;
     }
     const first = await (operation.kind === "send"
-      ? acceptMessage(context, operation.message)
+      ? acceptMessage(context, operation.message, { willFollow: args.waitSeconds !== 0 })
       : readSnapshot(context, operation.id));
     recovery = `do not ask again, but call with only the id ${first.task.id}`;
     const until = call.startedAt + (args.waitSeconds ?? MAX_WAIT_SECONDS) * 1000;
@@ -78,6 +79,11 @@ async function follow(context: CallContext, first: Snapshot, until: number, call
   return current;
 }
 
+function ignoreTransient(thrown: unknown): undefined {
+  if (!TRANSIENT_ERRORS.has(toCotalError(thrown).code)) throw thrown;
+  return undefined;
+}
+
 async function nextSnapshot(context: CallContext, known: Snapshot, waitMs: number): Promise<Snapshot> {
   const waited = new AbortController();
   void pause(waitMs, waited.signal).then(() => waited.abort());
@@ -85,7 +91,7 @@ async function nextSnapshot(context: CallContext, known: Snapshot, waitMs: numbe
   try {
     const result = await unlessAborted(waitForResult({ ...context, signal: waited.signal }, known), waited.signal);
     if (result !== undefined || context.signal.aborted) return result ?? known;
-    return (await waitAtMost(readSnapshot(context, known.task.id), READ_MS)) ?? known;
+    return (await waitAtMost(readSnapshot(context, known.task.id).catch(ignoreTransient), READ_MS)) ?? known;
   } finally {
     waited.abort();
   }

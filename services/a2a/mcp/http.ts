@@ -39,7 +39,7 @@ export async function answerMcpCall(
   { request, body, response }: Call,
   onFailure: (thrown: unknown) => void,
 ): Promise<void> {
-  const parsedBody = parseJson(body);
+  const parsedBody = body.parse(parseJson);
   if (parsedBody === undefined) return sendError(response, PARSE_ERROR, "the body is not JSON");
   // A batch would count as one call against the limits.
   if (Array.isArray(parsedBody)) return sendError(response, INVALID_REQUEST, "send each message in a call of its own");

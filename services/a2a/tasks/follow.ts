@@ -1,7 +1,9 @@
 /** Follows a task until it has ended, or asks a new question. */
 import type { Part, StreamResponse } from "@a2a-js/sdk";
 import { pause } from "../../../shared/core/async/wait.ts";
+import { retryTransient } from "../../../shared/endpoints/client/transient.ts";
 import type { SentRequest } from "../../../shared/requests/client/types.ts";
+import { waitingReasons } from "../../../shared/requests/client/waiting-reasons.ts";
 import type { RequestStatus } from "../../../shared/requests/contract/status.ts";
 import type { CallContext } from "./context.ts";
 import { type Snapshot, isInProgress } from "./progress.ts";
@@ -22,8 +24,11 @@ function openRequestOf({ session }: CallContext, { task, progress, sent }: Snaps
   return sent ?? session.requests.get(task.work.requestId);
 }
 
-/** `ended` is the result of the task's request, if that is known. */
-async function nextStatus(context: CallContext, known: Snapshot, ended?: RequestStatus): Promise<Snapshot> {
+/** `ended` is the result of the task's request, if that is known. The work goes on, so a busy daemon only prolongs the wait. */
+const nextStatus = (context: CallContext, known: Snapshot, ended?: RequestStatus): Promise<Snapshot> =>
+  retryTransient(() => readNextStatus(context, known, ended), context.signal);
+
+async function readNextStatus(context: CallContext, known: Snapshot, ended?: RequestStatus): Promise<Snapshot> {
   const { session, signal } = context;
   const result = ended ?? (await openRequestOf(context, known)?.result({ signal }));
   const completed = result && (await completeTask(context, known, result));
@@ -68,7 +73,10 @@ async function* streamDraft(context: CallContext, snapshot: Snapshot): AsyncGene
   const request = openRequestOf(context, snapshot);
   if (request === undefined) return { text: "" };
   let draft: string | undefined;
-  for await (const { text, added, isRestart } of request.stream({ signal: context.signal })) {
+  const changes = request.stream({ signal: context.signal })[Symbol.asyncIterator]();
+  const first = changes.next();
+  if (snapshot.progress.state === "submitted") yield* streamReasons(context, snapshot, request, first);
+  for await (const { text, added, isRestart } of resumed(first, changes)) {
     const append = draft !== undefined && !isRestart;
     const status = append ? undefined : await request.status();
     // The text of a request that has ended may be a question, which is not an artifact.
@@ -79,6 +87,29 @@ async function* streamDraft(context: CallContext, snapshot: Snapshot): AsyncGene
     draft = text;
   }
   return { text: draft ?? "" };
+}
+
+/** Yields why the request has not started, until `started` has settled. */
+async function* streamReasons(
+  context: CallContext,
+  snapshot: Snapshot,
+  request: SentRequest,
+  started: Promise<unknown>,
+): AsyncGenerator<StreamResponse, void> {
+  const stopping = new AbortController();
+  const stop = (): void => stopping.abort();
+  void started.then(stop, stop);
+  for await (const text of waitingReasons(request, stopping.signal))
+    yield await statusUpdate(context, { ...snapshot, progress: { ...snapshot.progress, text } });
+}
+
+/** Continues an iteration whose first step has begun. */
+async function* resumed<T>(first: Promise<IteratorResult<T>>, rest: AsyncIterator<T>): AsyncGenerator<T, void> {
+  try {
+    for (let step = await first; step.done !== true; step = await rest.next()) yield step.value;
+  } finally {
+    await rest.return?.();
+  }
 }
 
 /**

@@ -37,22 +37,27 @@ export function admitMessage(context: CallContext): void {
   throw new UnsupportedOperationError(`${limit}; answer with what you have, or wait until one has ended`);
 }
 
-/** `translate` gets the errors that the SDK would put in its reply. Those of streams reach their reader instead. */
-export function operationsOf(
-  context: CallContext,
-  translate: (thrown: unknown) => Error,
-  isLegacy: boolean,
-): A2ARequestHandler {
+type Options = {
+  /** Gets the errors that the SDK would put in its reply. Those of streams reach their reader instead. */
+  readonly translate: (thrown: unknown) => Error;
+  /** Called once the request's message is no longer needed. */
+  readonly onStored: (request: SendMessageRequest) => void;
+  readonly isLegacy: boolean;
+};
+
+export function operationsOf(context: CallContext, { translate, onStored, isLegacy }: Options): A2ARequestHandler {
   const unary =
     <A, R>(operation: (args: A) => Promise<R>) =>
     (args: A): Promise<R> =>
       operation(args).catch((thrown: unknown) => Promise.reject(translate(thrown)));
-  const accept = (request: SendMessageRequest, willFollow: boolean): Promise<Snapshot> => {
+  const accept = async (request: SendMessageRequest, willFollow: boolean): Promise<Snapshot> => {
     const { configuration } = request;
     checkHistoryLength(configuration?.historyLength);
     if (configuration?.taskPushNotificationConfig !== undefined) return refusePush();
     admitMessage(context);
-    return acceptMessage(context, messageWithParent(request), { willFollow });
+    const snapshot = await acceptMessage(context, messageWithParent(request), { willFollow });
+    onStored(request);
+    return snapshot;
   };
 
   return {

@@ -52,7 +52,9 @@ export async function acceptMessage(
   }
   const first = { ...message, taskId: key, contextId: message.contextId || shortDigest(key) };
   const submitted = await startTask(context, { message: first, entry });
-  return willFollow && submitted !== undefined ? submitted : readSnapshot(context, key);
+  if (submitted === undefined) return readSnapshot(context, key);
+  // The work has started, so its caller must get the task even if its state cannot be read.
+  return willFollow && submitted.sent !== undefined ? submitted : readSnapshot(context, key).catch(() => submitted);
 }
 
 /** As for every other sender, half of a character in a text becomes U+FFFD. The SDK has not checked the text's type. */
@@ -85,7 +87,7 @@ function findRepeated(task: A2aTask, { message, entry }: Incoming): TaskMessage 
   return earlier;
 }
 
-/** Returns the task if this call has stored it, with a request. */
+/** Returns the task if this call has stored it. */
 async function startTask(context: CallContext, incoming: Incoming): Promise<Snapshot | undefined> {
   const { message, entry } = incoming;
   const existing = await findTask(context, message.taskId);
@@ -102,7 +104,7 @@ async function startTask(context: CallContext, incoming: Incoming): Promise<Snap
     history: extendHistory([], [message]),
   };
   const stored = await unlessConflict(putTask(context, task));
-  return stored && sent && { ...stored, sent, progress: { state: "submitted", at: lastMessageAt } };
+  return stored && { ...stored, ...(sent && { sent }), progress: { state: "submitted", at: lastMessageAt } };
 }
 
 async function startWork(context: CallContext, { message, entry: { key } }: Incoming): Promise<Started> {

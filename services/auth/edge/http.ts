@@ -18,6 +18,7 @@ import { CotalError, ErrorCode, systemCode } from "../../../shared/core/contract
 import { ExchangeHeader } from "../../../shared/identity/contract/exchange.ts";
 import { ListenerKind } from "../../../shared/endpoints/contract/wire/views.ts";
 import type { BearerKey } from "../../../shared/identity/keys/bearer.ts";
+import { holdBodyOf } from "../../../shared/daemon/http/body.ts";
 import { type HttpServer, httpServer } from "../../../shared/daemon/http/server.ts";
 import type { TlsEvent, TlsFiles } from "../../../shared/daemon/http/tls.ts";
 import { admitOrigin, isPreflight } from "./cors.ts";
@@ -194,6 +195,8 @@ function registerHooks(app: FastifyInstance, { kind, onEvent }: ListenerOptions)
     const refusal = admitOrigin(request, reply, origins) ? screenRequest(request) : NO_ORIGIN;
     if (refusal !== undefined) await send(reply, refusal);
     else if (isPreflight(request)) await reply.code(204).send();
+    else if (!(await holdBodyOf(reply.raw, request.routeOptions.bodyLimit)))
+      await send(reply, frameworkErrorResponse(503));
   });
   app.addHook("onResponse", (request, reply, done) => {
     const reason = reasons.get(reply);

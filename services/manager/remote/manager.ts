@@ -1,6 +1,7 @@
 /** A manager outside the deployment. It has no key of the space (§13.1). */
 import { brokersAt } from "../../../shared/core/broker/connection/addresses.ts";
 import type { Connection } from "../../../shared/core/broker/connection/connect.ts";
+import { heldBytes } from "../../../shared/daemon/process/held-bytes.ts";
 import type { Log } from "../../../shared/daemon/process/log.ts";
 import { compileContract } from "../../../shared/endpoints/contract/schema/contract.ts";
 import { EndpointName, Route } from "../../../shared/endpoints/contract/wire/grammar.ts";
@@ -99,6 +100,7 @@ export async function servePeers(
     registrationRevision: () => 0,
     lane: (command) => (command === "peer" ? command : "clients"),
     maxRequestBytes: (command) => (command === "peer" ? Infinity : MAX_READ_BYTES),
+    heldBytes,
     concurrency: CONCURRENCY,
     perCaller: CONCURRENCY,
     onServed: () => undefined,

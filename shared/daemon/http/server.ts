@@ -15,7 +15,7 @@ import { type TlsEvent, type TlsFiles, type TlsSource, loadCertificate } from ".
 const REQUEST_TIMEOUT_MS = 10_000;
 const IDLE_MS = 5_000;
 const CHECK_INTERVAL_MS = 1_000;
-const MAX_CONNECTIONS = 512;
+export const MAX_CONNECTIONS = 512;
 const MAX_HEADER_BYTES = 8 * 1024;
 
 const SERVER_LIMITS = {

@@ -20,6 +20,7 @@ import { type Health, createHealth } from "./health.ts";
 import { type Host, processHost } from "./host.ts";
 import { type SupervisedLoop, type Loop, type LoopEnd, superviseLoop } from "./supervise.ts";
 import { type Log, createLog } from "./log.ts";
+import { countHeldBytes } from "./held-bytes.ts";
 import { type Metrics, createMetrics } from "./metrics.ts";
 import { countPermissionViolations } from "./permission-telemetry.ts";
 import { type Releasers, createReleasers } from "./releasers.ts";
@@ -110,6 +111,7 @@ async function runUntilStopped<V extends CommonValues>(
   const loops = new Set<SupervisedLoop>();
   exportCheckMetrics(metrics, health);
   releasers.push("the count of permission violations", countPermissionViolations(metrics, log));
+  releasers.push("the count of held bytes", countHeldBytes(metrics));
   const restarts = metrics.counter({
     name: `${metrics.prefix}loop_restarts_total`,
     help: "Restarts of background loops after a failure.",

@@ -161,6 +161,16 @@ export function rejectOverBudget(perSecond: number): Required<RequestResult> {
   );
 }
 
+export function rejectOverloaded(): Required<RequestResult> {
+  const message = "this instance is handling too much data, in total or from this caller";
+  return rejectUnparsed(
+    new CotalError(ErrorCode.ResourceExhausted, message, {
+      next: "try again shortly",
+      details: [{ kind: BUSY_DETAIL }],
+    }),
+  );
+}
+
 function rejectUnparsed(cause: CotalError): Required<RequestResult> {
   const error = errorAtStage(cause, DispatchStage.BeforeDispatch);
   return { requestId: "", result: error.code, reply: errorReply("", error) };

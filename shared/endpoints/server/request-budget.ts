@@ -31,6 +31,8 @@ export type BudgetedRequest = {
   /** Handles the request. Never rejects. */
   readonly run: () => Promise<RequestCost>;
   readonly refuse: () => void;
+  /** Called once for a request that will not run, whether it is refused or dropped. */
+  readonly onDiscarded?: (() => void) | undefined;
 };
 
 export type RequestBudgetOptions = {
@@ -141,7 +143,7 @@ export function createRequestBudget({
       reply();
     } else if (now() - caller.reportedAt >= REPORT_MS) {
       caller.reportedAt = now();
-      caller.waiting.length = 0;
+      for (const { request } of caller.waiting.splice(0)) request.onDiscarded?.();
       caller.waitingBytes = 0;
       onFlood(caller.name);
     }
@@ -159,15 +161,17 @@ export function createRequestBudget({
       }
       caller.waiting.shift();
       caller.waitingBytes -= next.request.bytes;
-      if (isStale) next.request.refuse();
-      else start(caller, next.request);
+      if (isStale) {
+        next.request.onDiscarded?.();
+        next.request.refuse();
+      } else start(caller, next.request);
     }
   };
 
   return {
     submit: (name, request) => {
       const caller = callerOf(name);
-      if (now() - caller.reportedAt < REPORT_MS) return;
+      if (now() - caller.reportedAt < REPORT_MS) return request.onDiscarded?.();
       if (caller.waiting.length === 0 && mayStart(caller)) {
         // Only a caller with over half its tokens counts as active. If heavy callers counted, two of them would make
         // each other wait for tokens while the daemon had time to spare.
@@ -176,7 +180,10 @@ export function createRequestBudget({
       }
       const maxWaiting = hasFlooded(caller) ? BURST_AFTER_FLOOD : MAX_WAITING;
       const isFull = caller.waiting.length >= maxWaiting || caller.waitingBytes >= MAX_WAITING_BYTES;
-      if (isFull) return refuse(caller, request.refuse);
+      if (isFull) {
+        request.onDiscarded?.();
+        return refuse(caller, request.refuse);
+      }
       caller.waiting.push({ request, since: now() });
       caller.waitingBytes += request.bytes;
       if (!timers.has(caller)) resume(caller);

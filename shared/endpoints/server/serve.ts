@@ -7,13 +7,14 @@
  * 2. The reply subject is derived from the request subject. The NATS reply-to field is ignored.
  * 3. Requests that any instance may answer are received only through the queue group named after the endpoint.
  * 4. Concurrency is limited in total, per caller and per owner; excess requests get `resource-exhausted`. `describe`
- *    has its own slots, because anyone may call it.
+ *    has its own slots, because anyone may call it. With `heldBytes`, so are the bytes of running and waiting requests.
  * 5. `stop` accepts no new requests and waits for running ones to reply. Until then, it answers inquiries that name
  *    this instance.
  * 6. Handling a request never rejects. An unhandled rejection would stop the process and every space it serves.
  */
 import type { Msg, NatsConnection } from "@nats-io/transport-node";
 import { sizeOf } from "../../core/broker/connection/nats-adapter/messages.ts";
+import type { ByteBudget, Hold } from "../../core/async/byte-budget.ts";
 import { waitAtMost } from "../../core/async/wait.ts";
 import { headerNamesOf } from "../../core/broker/headers.ts";
 import { enablePooledWrites } from "../../core/broker/connection/nats-adapter/pooled-writes.ts";
@@ -36,6 +37,7 @@ import {
   type Responder,
   handleEndpointRequest,
   rejectOverBudget,
+  rejectOverloaded,
   rejectOversizedRequest,
 } from "./answer.ts";
 import type { Guard, HandlerTable } from "./handlers.ts";
@@ -112,6 +114,8 @@ export type ServeOptions = {
   /** Maximum concurrent requests per caller and lane. */
   readonly perCaller: number;
   readonly callerLimits?: CallerLimits | undefined;
+  /** Limits the bytes of the requests that run or wait. */
+  readonly heldBytes?: ByteBudget;
   readonly onServed: (event: ServedEvent) => void;
   readonly now: () => number;
 };
@@ -144,8 +148,9 @@ export async function serveEndpoint(options: ServeOptions): Promise<ServedEndpoi
   const instanceResponder = withInstanceHandlers(responder, options);
   const subjects = endpointSubjects(space);
   const replyTo = subjects.replies(endpoint, responder.self);
-  const { lane = () => "", maxRequestBytes = () => Infinity, callerLimits } = options;
+  const { lane = () => "", maxRequestBytes = () => Infinity, callerLimits, heldBytes } = options;
   const overBudget = rejectOverBudget(callerLimits?.perSecond ?? Infinity);
+  const overloaded = rejectOverloaded();
   const lanes = new Map<string, ConcurrencySlots>();
   const slotsFor = (command: string): ConcurrencySlots => {
     const name = command === DESCRIBE ? DESCRIBE : lane(command);
@@ -182,10 +187,13 @@ export async function serveEndpoint(options: ServeOptions): Promise<ServedEndpoi
       });
     return { replyBytes: encoded?.bytes.length ?? 0, ok: result === "ok" };
   };
-  const start = (subject: EndpointRequestSubject, bytes: Uint8Array): Promise<RequestCost> => {
+  const start = (subject: EndpointRequestSubject, bytes: Uint8Array, hold: Hold | undefined): Promise<RequestCost> => {
     const work = answer(subject, bytes);
     running.add(work);
-    void work.then(() => running.delete(work));
+    void work.then(() => {
+      running.delete(work);
+      hold?.release();
+    });
     return work;
   };
   const reject = (subject: EndpointRequestSubject, { requestId, result, reply }: Required<RequestResult>): void => {
@@ -201,18 +209,22 @@ export async function serveEndpoint(options: ServeOptions): Promise<ServedEndpoi
     const { data } = message;
     const bytes = sizeOf(message);
     const caller = callerLimits?.callerOf(subject, data);
-    if (bytes > maxBytes) {
-      const refuse = (): void => reject(subject, rejectOversizedRequest(maxBytes));
-      return caller === undefined ? refuse() : callerLimits?.budget.refuse(caller, refuse);
-    }
+    const refuse = (result: Required<RequestResult>): void =>
+      caller === undefined
+        ? reject(subject, result)
+        : callerLimits?.budget.refuse(caller, () => reject(subject, result));
+    if (bytes > maxBytes) return refuse(rejectOversizedRequest(maxBytes));
     if (isStoredCopy(message)) return drop();
-    if (caller === undefined) return void start(subject, data);
+    const hold = heldBytes?.hold(bytes, caller ?? dotForm(subject));
+    if (heldBytes !== undefined && hold === undefined) return refuse(overloaded);
+    if (caller === undefined) return void start(subject, data, hold);
     callerLimits?.budget.submit(caller, {
       command: subject.command,
       bytes,
       kind: callerLimits.kindOf(subject.command),
-      run: () => start(subject, data),
+      run: () => start(subject, data, hold),
       refuse: () => reject(subject, overBudget),
+      onDiscarded: hold?.release,
     });
   };
   const { connectionFor = () => nc } = options;

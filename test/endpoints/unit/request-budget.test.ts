@@ -7,6 +7,19 @@ import { maxRequestBytes, provenSender } from "../../../shared/daemon/request-li
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
 
+test("every request either runs or is reported as discarded, also in a flood", async () => {
+  const { budget, floods } = setUp();
+  let ended = 0;
+  const onDiscarded = () => void (ended += 1);
+  const run = async () => (onDiscarded(), { replyBytes: 0, ok: false });
+  const request = { command: "c", bytes: 100, kind: "other", run, refuse: () => undefined, onDiscarded };
+  budget.submit("other", request);
+  for (let sent = 1; sent < 10_000; sent += 1) budget.submit("flooder", request);
+  await vi.advanceTimersByTimeAsync(60_000);
+  expect(floods).toContain("flooder");
+  expect(ended).toBe(10_000);
+});
+
 /** Allows a burst of 500 requests, then 100 a second. The CPU time of a read counts as 99 more. */
 function setUp() {
   const floods: string[] = [];
