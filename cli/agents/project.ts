@@ -20,7 +20,8 @@ import {
   noteOtherWorkspace,
 } from "../core/connection/project-notices.ts";
 import { enterProject } from "../core/connection/project-space.ts";
-import { type CommonOptions, type Target } from "../core/connection/target.ts";
+import { provideVariables } from "../core/connection/space-settings.ts";
+import { type CommonOptions, type Target, resolveTarget } from "../core/connection/target.ts";
 import { type Output, createOutput } from "../core/output/output.ts";
 import type { Invocation } from "../program.ts";
 
@@ -87,5 +88,6 @@ export async function beforeTeamUp(command: Command): Promise<void> {
   const out = createOutput(options.json === true);
   const folder = realPath(dirname(file));
   if (space === undefined && isInCurrentProject(folder)) await enterProject(options, out);
+  else provideVariables(out, resolveTarget(space === undefined ? options : { space, ...options }));
   if (options.server === undefined) noteOtherDirectory(out, "the team's agents", folder);
 }

@@ -6,7 +6,7 @@ import { readWorkflow } from "../../shared/workflows/client/read-workflow.ts";
 import { sizeProblem } from "../../shared/workflows/language/syntax/bundle.ts";
 import { isLocal } from "../agents/team/personas.ts";
 import { localWorkspace } from "../core/connection/project-notices.ts";
-import { warnOfUnusedSettings } from "../core/connection/project-space.ts";
+import { provideVariables } from "../core/connection/space-settings.ts";
 import { withSession } from "../core/connection/session.ts";
 import type { Target } from "../core/connection/target.ts";
 import { requireBranch } from "../changes/task/checkout.ts";
@@ -56,7 +56,7 @@ const HANDLERS: Handlers = {
   prepareTask: async ({ target, credentials, directory }, { task, ...options }) => {
     const notes: string[] = [];
     const out = collectInto(notes);
-    warnOfUnusedSettings(out, target.state);
+    provideVariables(out, target);
     const prepared = await withSession({ target, credentials, out, isLongRunning: false }, (session) =>
       (options.approve === undefined ? prepareTask : preparePlan)(
         { target, session, project: directory, out },

@@ -6,6 +6,8 @@ import { ProcessIdentity, terminateProcess } from "../../shared/daemon/process/p
 import { parseJson } from "../../shared/core/contract/json.ts";
 import { knownSpaces, launcherPaths } from "../../shared/local/state-folder.ts";
 import { agentDirectories } from "../../shared/local/stored-agents.ts";
+import { variablesFile } from "../../shared/local/space-variables.ts";
+import type { CurveKey } from "../../shared/core/keys/xkey.ts";
 
 /** The launcher drops all other `COTAL_MANAGER_*` variables. */
 const USER_SETTINGS = [
@@ -36,10 +38,16 @@ export function userManagerSettings(): Record<string, string> {
 }
 
 /** `state` is the state directory. The manager replaces `{space}` in these paths with each space's name. */
-export function managerEnv(state: string, personas: string | undefined): Record<string, string> {
+export function managerEnv(
+  state: string,
+  personas: string | undefined,
+  variablesKey: CurveKey,
+): Record<string, string> {
   return {
     COTAL_MANAGER_DATA: launcherPaths(state).managed("{space}"),
     COTAL_MANAGER_EXCHANGE: launcherPaths(state).exchangeFile("{space}"),
+    COTAL_MANAGER_VARIABLES: variablesFile(state, "{space}"),
+    COTAL_MANAGER_VARIABLES_KEY: variablesKey.seedText(),
     COTAL_MANAGER_WORKSPACE: process.cwd(),
     ...(process.env["COTAL_MANAGER_WORKSPACE"]
       ? {}

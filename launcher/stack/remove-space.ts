@@ -16,6 +16,7 @@ import { removeEntries, removeManagerData } from "../state/manager-data.ts";
 import { launcherPaths } from "../../shared/local/state-folder.ts";
 import { stopRemainingAgents } from "./managed-agents.ts";
 import { webhookPaths } from "./notifier.ts";
+import { variablesFile } from "../../shared/local/space-variables.ts";
 
 const NOTIFIER_WAIT_MS = 10_000;
 
@@ -47,7 +48,8 @@ export function removeSpaceFiles(state: string, space: string, kept: readonly st
   const removing = trustPaths(state).removing(space);
   // `cotal manager` may use these for a space of the same name on another machine.
   const remoteManagers = dirname(remoteManager(space, "NAME"));
-  for (const file of [exchangeFile(space), used(space), published(space)]) rmSync(file, { force: true });
+  for (const file of [exchangeFile(space), used(space), published(space), variablesFile(state, space)])
+    rmSync(file, { force: true });
   const keptNames = [...kept, managed(space), remoteManagers].map((path) => basename(path));
   removeEntries(trustPaths(state).space(space), [...keptNames, basename(removing)]);
   removeEntries(trustPaths(state).space(space), keptNames);

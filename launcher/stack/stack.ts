@@ -62,6 +62,8 @@ import { LOST_STREAMS_ADVICE } from "../../shared/spaces/contract/lost-streams.t
 import { startPageExchange } from "./page-exchange.ts";
 import { DATA_FORMAT } from "../../shared/daemon/migrations/versions.ts";
 import { upgradeState } from "../migrations/upgrade.ts";
+import { storeVariables } from "../../shared/local/space-variables.ts";
+import { newCurveKey } from "../../shared/core/keys/xkey.ts";
 
 export type StackOptions = {
   /** Path of the state directory. */
@@ -160,7 +162,10 @@ async function bringUp(options: StackOptions, children: Supervised[], recorder: 
   const hasStandby = wanted.includes(GATEWAY) && isOnStandby(state);
   if (wanted.includes(GATEWAY) && !hasStandby) endStandby(state);
   const daemons = hasStandby ? wanted.filter((name) => name !== GATEWAY) : wanted;
-  const manager = daemons.includes("manager") ? managerStart(options.personas) : undefined;
+  const variablesKey = newCurveKey();
+  const manager = daemons.includes("manager")
+    ? { ...managerStart(options.personas), variablesKey: variablesKey.publicKey }
+    : undefined;
 
   let isStarting = true;
   const startChild = (name: string, launch: () => Promise<Child>): Promise<void> => {
@@ -185,7 +190,7 @@ async function bringUp(options: StackOptions, children: Supervised[], recorder: 
         log: launcherPaths(state).log(name),
         env: {
           ...daemonEnv(name, state, server, { auth, spaces }),
-          ...(name === "manager" && managerEnv(state, options.personas)),
+          ...(name === "manager" && managerEnv(state, options.personas, variablesKey)),
         },
         released,
         listening: (healthPort) => {
@@ -229,6 +234,7 @@ async function bringUp(options: StackOptions, children: Supervised[], recorder: 
       ? assignProjects(state, manager.directory, requested)
       : (requested ?? ownSpaceOf(state, ".")?.space ?? DEFAULT_SPACE);
   if (worksInProjects && auth === "static") assignWorkspaces(state, manager.directory, space);
+  if (manager !== undefined) storeVariables(state, space, manager.variablesKey);
   recorder.begin({
     v: 1,
     phase: "starting",

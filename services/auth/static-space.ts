@@ -15,6 +15,7 @@ const SERVED: ReadonlySet<string> = new Set([
   "agent-enrol",
   "agent-resume",
   "agent-takeover",
+  "agent-regrant",
   "agent-retire",
   "enrol",
   "run-admit",

@@ -37,6 +37,18 @@ const SETTINGS = {
     doc: "The file in which `cotal up` records a space's project. If it exists, that project is the space's workspace.",
     example: "/state/spaces/{space}/project.json",
   }),
+  variablesFile: setting<string | undefined>({
+    env: "COTAL_MANAGER_VARIABLES",
+    schema: line.optional(),
+    doc: "The file in which `cotal up` stores a space's environment variables. Without it, every space has the manager's own.",
+    example: "/state/run/variables-{space}.json",
+  }),
+  variablesKey: setting<string | undefined>({
+    env: "COTAL_MANAGER_VARIABLES_KEY",
+    schema: line.optional(),
+    doc: "The key that decrypts that file. `cotal up` generates it at each start, and keeps it off the disk.",
+    example: "SXA…",
+  }),
   personas: setting({
     env: "COTAL_MANAGER_PERSONAS",
     schema: line,

@@ -21,6 +21,7 @@ import { CommitStatusArgs, PullRequestArgs } from "../../shared/changes/contract
 import { UploadArgs } from "../../shared/agents/contract/uploads.ts";
 import { AgentEraseAnswer } from "../../shared/spaces/contract/erasure.ts";
 import { EraseSelection } from "./runner/erase/selection.ts";
+import { AgentRegrantArgs } from "../../shared/identity/contract/managed-identities.ts";
 
 export const WAIT_MS = 5000;
 
@@ -28,6 +29,8 @@ const text = z.string();
 /** `agentId` is the manager's ID for an agent, derived from its spawn goal. It is not the lifecycle UID. */
 const Agent = z.object({ agentId: text });
 const Turn = Agent.extend({ turnId: text });
+
+const AgentPermissions = AgentRegrantArgs.omit({ owner: true, actor: true, secretDigest: true });
 
 const Found = Agent.extend({ info: shape.AgentInfo });
 export type Found = z.infer<typeof Found>;
@@ -129,6 +132,10 @@ const OPERATIONS = {
   find: [Agent.extend({ uid: text.optional() }), Found.nullable()],
   list: [shape.PsArgs.omit({ allOwners: true }).extend({ owner: text.optional() }), z.array(shape.AgentInfo)],
   control: [Agent.extend({ action: shape.ControlAction, by: text }), shape.AgentInfo, WAITS],
+  /** Returns the version of the agent's persona as it is now, and the permissions that it asks for. Changes nothing. */
+  planUpdate: [Agent, z.object({ version: text, permissions: z.object(AgentPermissions.shape) })],
+  /** Throws `conflict` if the persona no longer has this `version`. */
+  update: [Agent.extend({ version: text, by: text }), shape.AgentInfo, WAITS],
   steer: [Agent.extend({ ...SteerArgs.omit({ agent: true }).shape, from: text }), SteerAnswer, WAITS],
   despawn: [Agent.extend({ by: text, reason: text }), shape.AgentInfo, WAITS],
   drain: [Agent.extend({ by: text, reason: text, drainMs: z.int().min(0) }), shape.AgentInfo, WAITS],

@@ -15,6 +15,7 @@ import { EndpointName } from "../../shared/endpoints/contract/wire/names.ts";
 import { serveAndRegister } from "../../shared/daemon/endpoint.ts";
 import { summarise } from "../../shared/daemon/join.ts";
 import { createLiveness } from "../../shared/daemon/liveness.ts";
+import { regrantAgent } from "../../shared/daemon/managed-identities.ts";
 import type { OpenedSpace } from "../../shared/daemon/run.ts";
 import type { SpaceScope } from "../../shared/daemon/scope.ts";
 import { removeExpiredGroups } from "./assignments/expiry.ts";
@@ -45,6 +46,7 @@ import { orphanRepair } from "./routing/orphans.ts";
 import { retireStrandedAgents } from "./routing/remotes.ts";
 import type { Telemetry } from "./telemetry.ts";
 import { bucketAccess, removeIdleUploads, transferHandlers } from "./transfers/command.ts";
+import { spaceVariables } from "./variables.ts";
 
 const MAX_REQUEST_BYTES = 256 * 1024;
 
@@ -65,6 +67,8 @@ export async function openSpace(
     ...services,
     fleet: createFleet(services, () => local, transport),
     authorities: authorityClient(callOn(transport)),
+    regrant: regrantAgent(callOn(transport)),
+    variables: spaceVariables(settings),
     systemOwner: instance.me.principal.owner,
     workspace: runsAgents ? settings.workspace : undefined,
     silentSince: new Map(),

@@ -72,6 +72,10 @@ export type AgentIdentities = {
   readonly retire: (agent: shape.AgentRef) => Promise<unknown>;
 };
 
+/** Throws `permission-denied` if the new permissions would exceed those of the agent's parent. */
+export const regrantAgent = (call: Call): ((args: shape.AgentRegrantArgs) => Promise<unknown>) =>
+  client(call, AUTH_CLUSTER, "agent-regrant");
+
 export function agentIdentities(call: Call): AgentIdentities {
   return {
     enrol: client(call, AUTH_CLUSTER, "agent-enrol"),

@@ -6,7 +6,7 @@ import { MANAGER_CLUSTER } from "../../shared/agents/contract/manager.ts";
 import { unlessFailing } from "../../shared/core/files.ts";
 import { signedIn } from "../../shared/local/signed-in.ts";
 import { callBuiltin } from "../../shared/endpoints/client/caller.ts";
-import { cli, withDaemons } from "../support/programs/cli.ts";
+import { cli, matching, withDaemons } from "../support/programs/cli.ts";
 import { type LocalSpace, createLocalSpace } from "../support/spaces/local-space.ts";
 import { startA2aServer } from "./a2a/server.ts";
 
@@ -35,12 +35,16 @@ beforeAll(async () => {
 });
 afterAll(() => space.stop());
 
-async function up(env: object, server: number, ...flags: string[]) {
-  const args = ["team", "up", file, "--state", space.state, ...flags];
-  const result = await cli(args, { env: { ...env, POLICY_URL: servers[server].url } });
+const run = (env: object, server: number, ...flags: string[]) =>
+  cli(["team", "up", file, "--state", space.state, ...flags], { env: { ...env, POLICY_URL: servers[server].url } });
+
+async function up(...args: Parameters<typeof run>) {
+  const result = await run(...args);
   expect(result).toMatchObject({ code: 0 });
   return result;
 }
+
+const tokensAt = (server: number) => [...new Set(servers[server].seen.authorizations)];
 
 const warningsOf = async (...args: Parameters<typeof up>) => {
   const { out, err } = await up(...args, "--json");
@@ -60,33 +64,45 @@ test("new values are named, also for an agent that is unchanged", async () => {
   expect(await warningsOf(NEW, 0)).toEqual(["helper REGION TRACKER_KEY", "policy POLICY_TOKEN"]);
 });
 
-test("a dry run warns that a new address would get the old token, and sends it nothing", async () => {
-  expect(await warningsOf({}, 1, "--dry-run")).toEqual(["policy POLICY_URL POLICY_TOKEN"]);
-  expect(servers[1].seen.authorizations).toEqual([]);
-});
+test("a new address is refused unless this shell has the manager's token, and nothing is changed", async () => {
+  const before = await space.json("ps");
+  const [unconfirmed, stale] = [await run({}, 1), await run(NEW, 1)];
+  expect(unconfirmed).toMatchObject({ code: 1, err: matching(/new address.* POLICY_TOKEN of its old address/) });
+  expect(stale).toMatchObject({ code: 1, err: matching(/policy would not get this shell's POLICY_TOKEN/) });
+  expect(await run(NEW, 1, "--dry-run")).toMatchObject({ code: 1 });
+  await up(OLD, 1, "--dry-run");
+  await space.json("ask", "@policy", "hello", "--wait");
+  expect(await space.json("ps")).toMatchObject(before.map(({ pid, personaVersion }) => ({ pid, personaVersion })));
+  expect([tokensAt(0), tokensAt(1)]).toEqual([[`Bearer ${OLD.POLICY_TOKEN}`], []]);
 
-test("the apply warns too, and neither prints nor stores a value", async () => {
-  const { out, err } = await up(NEW, 1);
-  expect(err).toContain("policy does not get this shell's POLICY_TOKEN");
-  expect(err).toContain("policy has a new address from POLICY_URL, and signs in there with the manager's POLICY_TOKEN");
-  await space.json("ask", "@policy", "hello");
-  expect(servers[1].seen.authorizations).toContain(`Bearer ${OLD.POLICY_TOKEN}`);
-
-  expect(out + err).not.toContain(servers[1].url);
   const files = readdirSync(space.state, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile());
   const stored = files.map(({ parentPath, name }) =>
     unlessFailing(() => readFileSync(join(parentPath, name), "latin1")),
   );
-  const values = [...Object.values(OLD), ...Object.values(NEW)];
-  expect(values.filter((value) => [out, err, ...stored].some((text) => text?.includes(value)))).toEqual([]);
+  const printed = [unconfirmed, stale].map(({ out, err }) => out + err);
+  const values = [...Object.values(OLD), ...Object.values(NEW), servers[1].url];
+  expect(values.filter((value) => [...printed, ...stored].some((text) => text?.includes(value)))).toEqual([]);
 });
 
-test("after a restart in that shell, the agents have the new values", async () => {
+test("after a restart with both new values, the agent waits for team up, and each server gets its own token", async () => {
   await space.json("down");
-  await space.up([withDaemons("manager")], NEW);
+  await space.up([withDaemons("manager")], { ...NEW, POLICY_URL: servers[1].url });
+  const detail = async () => (await space.json("ps")).find(({ name }) => name === "policy")?.["detail"];
+  await expect.poll(detail, { timeout: 30_000 }).toContain("run cotal team up to use the new address");
   expect(await warningsOf(NEW, 1)).toEqual([]);
-  await space.json("ask", "@policy", "hello");
-  expect(servers[1].seen.authorizations.at(-1)).toBe(`Bearer ${NEW.POLICY_TOKEN}`);
+  await space.json("ask", "@policy", "hello", "--wait");
+  expect([tokensAt(0), tokensAt(1)]).toEqual([[`Bearer ${OLD.POLICY_TOKEN}`], [`Bearer ${NEW.POLICY_TOKEN}`]]);
+});
+
+test("a new token for the same address needs only a restart, and an agent that is started anew is checked too", async () => {
+  await space.json("down");
+  await space.up([withDaemons("manager")], { ...NEW, POLICY_TOKEN: "rotated", POLICY_URL: servers[1].url });
+  await space.json("ask", "@policy", "hello", "--wait");
+  expect(servers[1].seen.authorizations.at(-1)).toBe("Bearer rotated");
+
+  expect(await cli(["team", "down", file, "--state", space.state, "--space", "main"])).toMatchObject({ code: 0 });
+  expect(await run({ POLICY_TOKEN: OLD.POLICY_TOKEN }, 0)).toMatchObject({ code: 1, err: matching(/POLICY_TOKEN/) });
+  expect(tokensAt(0)).toEqual([`Bearer ${OLD.POLICY_TOKEN}`]);
 });
 
 test("nobody but the operator can test a guess", async () => {

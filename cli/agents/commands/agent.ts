@@ -16,7 +16,7 @@ const ACTIONS: readonly (readonly [action: ControlAction, done: string, descript
 export function registerAgent(program: Command): void {
   const group = program
     .command("agent")
-    .description("Interrupt, pause, resume or restart a managed agent, or publish one over A2A.");
+    .description("Interrupt, pause, resume, restart or update a managed agent, or publish one over A2A.");
   for (const [action, done, description] of ACTIONS) {
     const command = group.command(`${action} <agent>`).description(description);
     if (action === "restart") command.option("--fresh", "start a new conversation");
@@ -26,5 +26,12 @@ export function registerAgent(program: Command): void {
       invocation.out.item(agentItem(agent), `${done} ${agent.name}.`);
     });
   }
+  const update = group
+    .command("update <agent>")
+    .description("Restart the agent with its edited persona, after its current turn. It keeps all its work.");
+  handle(update, async (invocation, name = "") => {
+    const agent = await withAgents(invocation, (agents) => agents.update(name));
+    invocation.out.item(agentItem(agent), `Updated ${agent.name}.`);
+  });
   registerPublish(group);
 }

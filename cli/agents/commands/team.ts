@@ -17,6 +17,8 @@ import { checkInThisShell, printLaunchFindings } from "../launch-findings.ts";
 import { bearerToken } from "../../../shared/local/sign-in/secret-file.ts";
 import { KEPT_SECRET, SecretFolder } from "../team/application/secrets.ts";
 import { type Reconciliation, type TeamOptions, reconcileAgents } from "../team/reconcile.ts";
+import { placePersonas } from "../team/programs.ts";
+import { checkVariables } from "../team/variables.ts";
 import { applicationTable, rightsTable } from "../team/rights.ts";
 import { type CommonOptions, type Target, resolveTarget } from "../../core/connection/target.ts";
 import { collectList } from "../../core/exit.ts";
@@ -105,13 +107,16 @@ async function check({ options, out }: Invocation<TeamOptions>, file = options.f
   out.lines(`${oneLine(file)} is valid${but}.`);
 }
 
-export function teamUp(
+export async function teamUp(
   invocation: Invocation<TeamOptions>,
   file = invocation.options.file ?? findTeamFile(),
 ): Promise<void> {
   const { options, out } = invocation;
   const team = loadTeam(out, file);
-  return reconcile({ target: targetOf(options, team.space), options, out, file, team, isDown: false });
+  const target = targetOf(options, team.space);
+  const personas = options.actorsOnly === true ? team.personas : placePersonas(target, file, team);
+  if (options.actorsOnly !== true) await checkVariables(target, out, personas);
+  return reconcile({ target, options, out, file, team: { ...team, personas }, isDown: false });
 }
 
 /** With `--space`, it works even if the file is broken or deleted, unless only the file has the team's name. */
@@ -121,7 +126,6 @@ function down(invocation: Invocation<TeamOptions>, file = invocation.options.fil
   const team = {
     name,
     personas: [],
-    urlVariables: new Map(),
     channels: [],
     roles: new Map(),
     callerLimits: new Map(),

@@ -4,9 +4,11 @@
  * Invariants
  * 1. New holders of roles start before anything stops. If one of them cannot serve, every earlier version stays.
  * 2. A holder of an earlier version drains only while all of its role's new holders serve.
+ * 3. Any other agent whose persona has changed is updated, and so keeps its requests, messages and conversations.
  */
 import { spawnAndWait } from "../../../shared/agents/client/slow-start.ts";
 import type { AgentInfo } from "../../../shared/agents/contract/manager-shapes.ts";
+import { DEFAULT_DRAIN_MS } from "../../../shared/agents/files/team-roles.ts";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { CotalError, ErrorCode, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { dotForm } from "../../../shared/core/contract/principals.ts";
@@ -43,12 +45,12 @@ export async function applyAgents(context: TeamContext, label: string, changes: 
   // Stop the other agents before starting any, to free capacity.
   const others = changes.filter((change) => change.action !== "drain" && !isNewHolder(change));
   await mapConcurrent(others, CONCURRENT_CHANGES, async (change) => {
-    if (change.running !== undefined && change.action !== "keep")
-      await agents.despawn(change.running, { reason: reasonOf(change) });
+    const { action, running } = change;
+    if (action === "stop" && running !== undefined) await agents.despawn(running, { reason: reasonOf(change) });
     if (!isStart(change)) reportChange(out, change, true);
   });
   await mapConcurrent(others.filter(isStart), CONCURRENT_CHANGES, async (change) =>
-    reportStart(out, change, await spawn(context, label, change)),
+    reportStart(out, change, await startOrUpdate(context, label, change)),
   );
   await drain(
     context,
@@ -77,6 +79,20 @@ async function storePersonas({ agents, target }: TeamContext, changes: readonly 
     for (const [name, text] of earlier) if (text !== undefined) await storePersona(agents, target, name, text);
   };
 }
+
+async function startOrUpdate(context: TeamContext, label: string, change: TeamChange): Promise<AgentInfo> {
+  const { agents, out } = context;
+  const { running } = change;
+  if (running === undefined) return spawn(context, label, change);
+  if (running.state === "working") out.note(`Waiting for ${running.name} to finish its turn.`);
+  if (canUpdate(context, running)) return agents.update(running);
+  await agents.despawn(running, { reason: reasonOf(change), drainMs: DEFAULT_DRAIN_MS });
+  return spawn(context, label, change);
+}
+
+/** An agent has another spawner if, for example, its team has got a name, and with it an actor of its own. */
+const canUpdate = ({ session }: TeamContext, { state, uid, spawnedBy }: AgentInfo): boolean =>
+  state !== "stopping" && uid !== undefined && spawnedBy === dotForm(session.me.principal);
 
 const spawn = ({ agents, out }: TeamContext, team: string, { persona, name }: TeamChange): Promise<AgentInfo> =>
   spawnAndWait(agents, { persona, name, team }, () => out.note(`Still waiting for ${name} to start.`));

@@ -13,7 +13,7 @@ import type { AgentInfo } from "../../../shared/agents/contract/manager-shapes.t
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 
 export type TeamChange = {
-  /** `drain` is a `stop` that first lets the agent finish its requests. */
+  /** `replace` gives a running agent a new persona. `drain` is a `stop` that first lets the agent finish its requests. */
   readonly action: "start" | "replace" | "keep" | "stop" | "drain";
   readonly name: string;
   readonly persona: string;

@@ -27,6 +27,7 @@ import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts"
 import { listIfThere, unlessFailing } from "../../../shared/core/files.ts";
 import type { Target } from "../../core/connection/target.ts";
 import { isLocal, sharedFolder } from "./personas.ts";
+import { URL_VARIABLE_FIELD, credentialVariables } from "../../../shared/agents/programs/variables.ts";
 
 const MAX_FILES = 20_000;
 const MAX_MIB = 256;
@@ -36,10 +37,11 @@ const VERSION_LENGTH = 16;
 export function placePersonas(
   target: Target,
   file: string,
-  team: Pick<Team, "name" | "personas" | "roles">,
+  team: Pick<Team, "name" | "personas" | "urlVariables">,
 ): Persona[] {
   const copies = copiesFolder(target, team.name);
-  return team.personas.map((persona) => {
+  return team.personas.map((given) => {
+    const persona = withUrlVariable(given, team.urlVariables.get(given.name) ?? []);
     const directory = resolve(realpathSync(dirname(file)), persona.cwd ?? ".");
     const programs = programFiles(persona, directory);
     if (copies !== undefined) {
@@ -48,10 +50,15 @@ export function placePersonas(
     }
     if (!isLocal(target)) return persona;
     const placed = { ...persona, cwd: directory };
-    // Replacing any other agent would lose its inbox, so only an edit of its persona does that.
-    if (!team.roles.has(persona.name) || programs.length === 0) return placed;
+    if (programs.length === 0) return placed;
     return { ...placed, metadata: { ...persona.metadata, programVersion: versionOf(directory, programs) } };
   });
+}
+
+/** Lets the manager notice when it is restarted with the address and the credential of another server. */
+function withUrlVariable(persona: Persona, [variable]: readonly string[]): Persona {
+  if (variable === undefined || credentialVariables(persona).length === 0) return persona;
+  return { ...persona, metadata: { ...persona.metadata, [URL_VARIABLE_FIELD]: variable } };
 }
 
 /** Call it only when every agent of the team runs one of these personas. */

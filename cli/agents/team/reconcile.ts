@@ -17,8 +17,7 @@ import { applyChannelSettings } from "./channels.ts";
 import { type TeamContext, checkChanges } from "./checks.ts";
 import { installedPersona, personaFolder, storePersona, unreachableError } from "./personas.ts";
 import { type WantedAgents, planTeam, teamLabels } from "./plan.ts";
-import { placePersonas, removeUnusedCopies } from "./programs.ts";
-import { warnOfVariables } from "./variables.ts";
+import { removeUnusedCopies } from "./programs.ts";
 
 export type TeamOptions = {
   readonly file?: string;
@@ -33,9 +32,10 @@ export type Reconciliation = {
   readonly options: CommonOptions & TeamOptions;
   readonly out: Output;
   readonly file: string;
+  /** Its personas are as the manager gets them, from `placePersonas`. */
   readonly team: Pick<
     Team,
-    "name" | "personas" | "urlVariables" | "channels" | "roles" | "callerLimits" | "rolesKeepingText" | "application"
+    "name" | "personas" | "channels" | "roles" | "callerLimits" | "rolesKeepingText" | "application"
   >;
   /** True for `cotal team down`, whose `team` is empty. */
   readonly isDown: boolean;
@@ -55,13 +55,12 @@ export async function reconcileAgents(reconciliation: Reconciliation, asTeamActo
   const { target, options, out, file, team } = reconciliation;
   const wanted: WantedAgents = {
     labels: teamLabels(file, team.name),
-    personas: placePersonas(target, file, team),
+    personas: team.personas,
     roles: team.roles,
     usedNames: team.application.actors.map(({ name }) => name),
   };
   if (asTeamActor !== undefined && asTeamActor.credentials === undefined) {
     out.note("The team's actor has no secret yet, so the agents are neither checked nor compared with running ones.");
-    await warnOfVariables(target, out, team);
     for (const change of planTeam(wanted, [])) reportChange(out, change, false);
     return asTeamActor.whenStarted();
   }
@@ -76,7 +75,6 @@ export async function reconcileAgents(reconciliation: Reconciliation, asTeamActo
     const running = await listAll(agents);
     const ended = team.roles.size === 0 ? [] : (await agents.list({ ended: true })).agents.map(({ name }) => name);
     const changes = planTeam({ ...wanted, usedNames: [...wanted.usedNames, ...ended] }, running);
-    await warnOfVariables(target, out, team);
     await checkChanges(context, changes);
     // Before any agent starts, because an agent reads a channel's settings when it joins.
     await applyChannelSettings(target, options, out, team.channels);

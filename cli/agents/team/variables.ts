@@ -1,63 +1,65 @@
 /**
- * Warns where a team's agents do not get what this shell has exported. An agent's `url` comes from this shell, but all
- * its other variables come from the manager, which has those that it was started with.
+ * Compares this shell's variables with those that a team's agents get. An agent's `url` comes from this shell or from the
+ * file, but all its other variables come from the manager, which has those with which the space was started.
  *
- * Invariant: a warning names variables, and never has a value, not even an address.
+ * Invariants
+ * 1. No new or changed agent is started with other values than this shell has, so an old token never goes to a new server.
+ * 2. A message names variables, and never has a value, not even an address.
  */
 import { randomBytes } from "node:crypto";
 import { MANAGER_CLUSTER } from "../../../shared/agents/contract/manager.ts";
-import { httpUrl } from "../../../shared/agents/files/a2a-fields.ts";
-import { parsePersona } from "../../../shared/agents/files/persona-file.ts";
+import { formatPersona, parsePersona } from "../../../shared/agents/files/persona-file.ts";
 import { type Persona, defaultAgentName } from "../../../shared/agents/files/persona.ts";
-import type { Team } from "../../../shared/agents/files/team-file.ts";
-import { credentialVariables, managerVariables, variableDigest } from "../../../shared/agents/programs/variables.ts";
-import { toCotalError } from "../../../shared/core/contract/errors.ts";
+import {
+  URL_VARIABLE_FIELD,
+  credentialVariables,
+  managerVariables,
+  originOf,
+  variableDigest,
+} from "../../../shared/agents/programs/variables.ts";
+import { ErrorCode, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { unlessFailing } from "../../../shared/core/files.ts";
 import { agentVariableAdvice, deploymentOf } from "../../../shared/core/keys/deployment.ts";
 import { callBuiltin } from "../../../shared/endpoints/client/caller.ts";
+import { watchRestarts } from "../../../shared/endpoints/client/restart-wait.ts";
+import { EndpointName } from "../../../shared/endpoints/contract/wire/names.ts";
 import { operatorCredentials, withClient } from "../../core/connection/operator.ts";
 import type { Target } from "../../core/connection/target.ts";
 import type { Output } from "../../core/output/output.ts";
 import { oneLine } from "../../core/output/text.ts";
 import { installedPersona, personaFolder } from "./personas.ts";
 
-type Warning = {
-  readonly agent?: string;
-  readonly variables: readonly string[];
-  readonly message: string;
-  readonly next: string;
-};
-
 const listOf = (names: readonly string[]): string => new Intl.ListFormat("en-GB").format(names);
 
-/** Call it before the personas are stored. */
-export async function warnOfVariables(
-  target: Target,
-  out: Output,
-  { personas, urlVariables }: Pick<Team, "personas" | "urlVariables">,
-): Promise<void> {
+const refuse = (message: string, next: string): Error =>
+  notExecuted(ErrorCode.FailedPrecondition, message, `no agent was changed; ${next}`);
+
+/** Throws for a new or changed persona whose agent would get the wrong values, and warns of any other. Stores nothing. */
+export async function checkVariables(target: Target, out: Output, personas: readonly Persona[]): Promise<void> {
   // A persona that is stored in the space cannot name variables.
   if (personaFolder(target) === undefined) return;
-  const warn = (warning: Warning): void =>
-    out.notice(
-      { kind: "warning", about: "variables", ...warning },
-      `Warning: ${oneLine(warning.message)}\n  next: ${oneLine(warning.next)}`,
-    );
-  const exported = [...new Set(personas.flatMap(managerVariables))].filter((name) => Boolean(process.env[name]));
-  const different = await findDifferent(target, exported).catch((thrown: unknown): string[] => {
-    const message = `agents get the manager's ${listOf(exported)}, which could not be compared with this shell's: ${toCotalError(thrown).message}`;
-    warn({ variables: exported, message, next: adviceFor(target, exported) });
-    return [];
-  });
+  const isChanged = (persona: Persona): boolean => installedPersona(target, persona.name) !== formatPersona(persona);
+  const exportedFor = (persona: Persona): string[] => managerVariables(persona).filter((name) => process.env[name]);
+  const different = await findDifferent(target, [...new Set(personas.flatMap(exportedFor))]);
   for (const persona of personas) {
     const agent = defaultAgentName(persona.name);
-    const stale = managerVariables(persona).filter((name) => different.includes(name));
-    if (stale.length > 0) {
-      const message = `${agent} does not get this shell's ${listOf(stale)}, because the manager was started with other values`;
-      warn({ agent, variables: stale, message, next: adviceFor(target, stale) });
+    const variables = managerVariables(persona).filter((name) => different.includes(name));
+    if (variables.length > 0) {
+      const verb = isChanged(persona) ? "would not" : "does not";
+      const message = `${agent} ${verb} get this shell's ${listOf(variables)}, because the space was started with other values`;
+      const next = adviceFor(target, persona, variables);
+      if (isChanged(persona)) throw refuse(message, next);
+      out.notice(
+        { kind: "warning", about: "variables", agent, variables, message, next },
+        `Warning: ${oneLine(message)}\n  next: ${oneLine(next)}`,
+      );
     }
-    const moved = newAddressWarning(target, persona, urlVariables.get(persona.name) ?? []);
-    if (moved !== undefined) warn(moved);
+    const unconfirmed = credentialsForNewServer(target, persona).filter((name) => !process.env[name]);
+    if (unconfirmed.length === 0) continue;
+    throw refuse(
+      `${agent} has a new address, and would sign in there with the ${listOf(unconfirmed)} of its old address`,
+      `name a new variable for the new server's credential; if it is the same, set ${listOf(unconfirmed)} for this command too`,
+    );
   }
 }
 
@@ -65,37 +67,42 @@ async function findDifferent(target: Target, names: readonly string[]): Promise<
   if (names.length === 0) return [];
   const key = randomBytes(32).toString("hex");
   const variables = names.map((name) => ({ name, digest: variableDigest(key, name, process.env[name] ?? "") }));
-  const { different } = await withClient(target, operatorCredentials(target), ({ call }) =>
-    callBuiltin(call, MANAGER_CLUSTER, "compare-variables", { key, variables }),
-  );
-  return different;
+  try {
+    const { different } = await withClient(target, operatorCredentials(target), ({ call }) =>
+      callBuiltin(watchRestarts(call, [EndpointName.Manager]).waiting(), MANAGER_CLUSTER, "compare-variables", {
+        key,
+        variables,
+      }),
+    );
+    return different;
+  } catch (thrown) {
+    const { code, message, next = "run cotal doctor" } = toCotalError(thrown);
+    const problem = `cannot compare this shell's ${listOf(names)} with the space's: ${message}`;
+    throw notExecuted(code, problem, `no agent was changed; ${next}`);
+  }
 }
 
-/** Nothing shows for which server the manager's credential was issued, so this warns even if the shell has the same. */
-function newAddressWarning(target: Target, persona: Persona, urlVariables: readonly string[]): Warning | undefined {
-  const installed = installedPersona(target, persona.name);
-  const earlier = installed === undefined ? undefined : unlessFailing(() => parsePersona(installed, "").persona);
-  const [from, to] = [earlier, persona].map((each) => httpUrl(each?.url ?? "")?.origin);
-  if (earlier === undefined || from === undefined || to === undefined || from === to) return undefined;
-  const kept = credentialVariables(persona).filter((name) => credentialVariables(earlier).includes(name));
-  const hasSameFile = persona.bearerTokenFile !== undefined && persona.bearerTokenFile === earlier.bearerTokenFile;
-  const credentials = [
-    ...kept.map((name) => `the manager's ${name}`),
-    ...(hasSameFile ? ["the token in its bearerTokenFile"] : []),
-  ];
-  if (credentials.length === 0) return undefined;
-  const agent = defaultAgentName(persona.name);
-  const source = urlVariables.length === 0 ? "" : ` from ${listOf(urlVariables)}`;
-  return {
-    agent,
-    variables: [...urlVariables, ...kept],
-    message: `${agent} has a new address${source}, and signs in there with ${listOf(credentials)}, as it did at the old address`,
-    next: "if that server needs another credential, name another variable or file for it, and revoke the old one if it has been sent",
-  };
+/** The variables with which an A2A agent has signed in at another server than the one that it has now. */
+function credentialsForNewServer(target: Target, persona: Persona): string[] {
+  const earlier = earlierPersona(target, persona);
+  if (earlier === undefined || originOf(earlier) === originOf(persona)) return [];
+  return credentialVariables(persona).filter((name) => credentialVariables(earlier).includes(name));
 }
 
-function adviceFor({ state }: Target, names: readonly string[]): string {
-  return deploymentOf(state) === "local"
-    ? "to use this shell's values, run cotal down and cotal up in it, and then this command again"
-    : agentVariableAdvice(listOf(names));
+function earlierPersona(target: Target, { name }: Persona): Persona | undefined {
+  const installed = installedPersona(target, name);
+  return installed === undefined ? undefined : unlessFailing(() => parsePersona(installed, "").persona);
+}
+
+function adviceFor(target: Target, persona: Persona, names: readonly string[]): string {
+  const restart =
+    deploymentOf(target.state) === "local"
+      ? "to use this shell's values, run cotal down and cotal up in it, and then this command again"
+      : agentVariableAdvice(listOf(names));
+  // After the restart, the running agent would take the new credential to its old address, unless the manager sees both change.
+  const isHeldBack =
+    deploymentOf(target.state) === "local" &&
+    earlierPersona(target, persona)?.metadata[URL_VARIABLE_FIELD] !== undefined;
+  if (isHeldBack || credentialsForNewServer(target, persona).length === 0) return restart;
+  return `give the new credential a variable of a new name, so that the old server never gets it; then, ${restart}`;
 }

@@ -1,7 +1,6 @@
 /** Adds a project's space to the running broker, the first time that agents or runs are started in the project. */
 import { existsSync } from "node:fs";
 import { storedAgents } from "../../../shared/local/stored-agents.ts";
-import { unusedSettings } from "../../../shared/local/manager-start.ts";
 import { addsProjectSpaces, runningStack } from "../../../shared/local/stack-record.ts";
 import { claimSpace, ownSpaceOf, projectOf, updateProject } from "../../../shared/local/project-spaces.ts";
 import { findProject } from "../../../shared/local/project.ts";
@@ -12,10 +11,9 @@ import { storedAuthMode } from "../../../shared/identity/keys/space-file.ts";
 import type { Output } from "../output/output.ts";
 import { oneLine } from "../output/text.ts";
 import { noteSeparateCheckout, warn } from "./project-notices.ts";
+import { RESTART, provideVariables } from "./space-settings.ts";
 import { type CommonOptions, choosesSpace, resolveTarget, stateOf } from "./target.ts";
 import { waitForSpace } from "./wait-for-space.ts";
-
-const RESTART = "run cotal down, then cotal up here; that restarts the agents of every project";
 
 /**
  * Makes sure that the current project has a space, which `resolveTarget` then selects. Does nothing if the broker gives
@@ -47,21 +45,10 @@ export async function addProjectSpace(state: string, out: Output): Promise<boole
 /** Call this before starting agents or runs. It adds the project's space, unless the options choose another. */
 export async function enterProject(options: CommonOptions, out: Output): Promise<void> {
   const state = stateOf(options);
-  if (choosesSpace(options) || !(await addProjectSpace(state, out))) return;
-  warnOfUnusedSettings(out, state);
-  warnOfEarlierAgents(out, state, resolveTarget(options).space);
-}
-
-/** The manager keeps the environment and options of the `cotal up` that started it. */
-export function warnOfUnusedSettings(out: Output, state: string, personas?: string): void {
-  const manager = runningStack(state)?.manager;
-  const names = manager === undefined ? [] : unusedSettings(manager, personas);
-  if (names.length === 0) return;
-  warn(
-    out,
-    `agents do not get your ${names.join(", ")}, because they keep the settings of the first cotal up`,
-    RESTART,
-  );
+  const isAdded = !choosesSpace(options) && (await addProjectSpace(state, out));
+  const target = resolveTarget(options);
+  provideVariables(out, target, { startsSpace: isAdded });
+  if (isAdded) warnOfEarlierAgents(out, state, target.space);
 }
 
 /** Points out agents that work in the space's project, but that its commands no longer list. */

@@ -2,7 +2,8 @@
 import { spawnSync } from "node:child_process";
 import { runningStack } from "../../../shared/local/stack-record.ts";
 import { programPath } from "../../../launcher/program-path.ts";
-import { addProjectSpace, warnOfUnusedSettings } from "./project-space.ts";
+import { addProjectSpace } from "./project-space.ts";
+import { provideVariables } from "./space-settings.ts";
 import { type CommonOptions, choosesSpace, resolveTarget } from "./target.ts";
 import type { Output } from "../output/output.ts";
 import { oneLine } from "../output/text.ts";
@@ -18,7 +19,7 @@ export async function startSpace(
   if (hasExplicitServer) return true;
   if (runningStack(state)?.phase === "ready") {
     if (!choosesSpace(options)) await addProjectSpace(state, out);
-    warnOfUnusedSettings(out, state);
+    provideVariables(out, resolveTarget(options), { startsSpace: !choosesSpace(options) });
     return true;
   }
   out.note("Starting a local space.");

@@ -26,6 +26,7 @@ import { registerSpaceList } from "./space-list.ts";
 import { registerSpaceRemove } from "./space-remove.ts";
 import { registerRecreateStreams } from "./space-recreate-streams.ts";
 import { isObject } from "../../../shared/core/contract/json.ts";
+import { provideVariables } from "../../core/connection/space-settings.ts";
 
 type AddOptions = { readonly auth?: AuthMode; readonly open?: boolean };
 
@@ -71,6 +72,7 @@ async function addSpace({ options, out }: Invocation<AddOptions>, name = ""): Pr
   const trustOptions = { state: target.state, space, server: target.server, ...authField };
   const reply = await runTrust(TrustCommand.Space, trustOptions);
   out.note(isNew ? `Created accounts and keys for ${space}.` : `Space ${space} already exists. Updated its accounts.`);
+  if (isNew) provideVariables(out, target, { startsSpace: true });
   const settings = await waitForSpace(target);
   // On a cluster, the provisioner has only now created the streams.
   if (isObject(reply) && reply["hasUnrecordedStreams"] === true) await runTrust(TrustCommand.Space, trustOptions);

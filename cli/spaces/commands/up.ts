@@ -27,7 +27,8 @@ import {
   noteSeparateCheckout,
   warn,
 } from "../../core/connection/project-notices.ts";
-import { addProjectSpace, warnOfEarlierAgents, warnOfUnusedSettings } from "../../core/connection/project-space.ts";
+import { addProjectSpace, warnOfEarlierAgents } from "../../core/connection/project-space.ts";
+import { provideVariables } from "../../core/connection/space-settings.ts";
 import { DEFAULT_SPACE, spaceOf, stateOf } from "../../core/connection/target.ts";
 import { oneLine } from "../../core/output/text.ts";
 import { provideBroker } from "../provide-broker.ts";
@@ -171,7 +172,7 @@ async function joinRunning({ state, port, auth, space, personas }: BackgroundOpt
   const hasWoken = await wakeSpace({ state, space: selected });
   const exists = stack.auth === "open" ? selected === stack.space : knownSpaces(state).includes(selected);
   if (!exists) throw alreadyRunningError(state);
-  warnOfUnusedSettings(out, state, personas);
+  provideVariables(out, { state, space: selected, server: stack.server }, { startsSpace: true, personas });
   const ms = isAdded || hasWoken ? Math.round(performance.now() - startedAt) : 0;
   return { server: stack.server, port: stack.port, space: selected, auth: stack.auth, state, ms };
 }

@@ -101,7 +101,8 @@ async function addedTo({ ledger }: AuthorityDeps, row: ActorRow | undefined, gra
   const refusal = (why: string, next = "grant all its permissions, without --add"): Error =>
     notExecuted(ErrorCode.FailedPrecondition, `cannot add to the grant of ${dotForm(grant)}: ${why}`, next);
   if (row?.state !== "active") throw refusal(row === undefined ? "it has none yet" : "it is revoked");
-  if (row.kind === "managed") throw refusal("it is a managed agent", "change its persona, and spawn it again");
+  if (row.kind === "managed")
+    throw refusal("it is a managed agent", "change its persona, and run cotal team up or cotal agent update");
   // A new grant would attach the actor to whoever has its parent's name now.
   const violation = await delegationViolation(ledger, row);
   if (violation !== undefined) throw refusal(violation);

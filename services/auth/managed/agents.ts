@@ -11,7 +11,12 @@
 import { isCode, isConflict, isStoreFull } from "../../../shared/core/broker/errors.ts";
 import type { Row } from "../../../shared/identity/server/store.ts";
 import { readHead } from "../../../shared/identity/server/transitions.ts";
-import type { AgentEnrolArgs, AgentRef, EnrolledAgent } from "../../../shared/identity/contract/managed-identities.ts";
+import type {
+  AgentEnrolArgs,
+  AgentRef,
+  AgentRegrantArgs,
+  EnrolledAgent,
+} from "../../../shared/identity/contract/managed-identities.ts";
 import { ErrorCode, badRequest, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { type Principal, dotForm, principal } from "../../../shared/core/contract/principals.ts";
 import {
@@ -36,6 +41,8 @@ import { assertNameCanBeFreed, ignoringMissingBroker } from "./missing-broker.ts
 import type { Retirer } from "./retirer.ts";
 import { requireRun } from "./runs.ts";
 import { createQuota, isOverQuota } from "../../../shared/daemon/retention.ts";
+import { disconnectExcessAgents } from "../authority/disconnect.ts";
+import { enforceNarrowing } from "../authority/narrowing.ts";
 
 const { Spawn, AssignRoles } = CapabilityName;
 
@@ -97,6 +104,20 @@ export async function enrolAgent(
   return resumeAgent(deps, agent);
 }
 
+/** Gives an agent the permissions of its edited persona, within those of its parent. It keeps its lifecycle and inbox. */
+export async function regrantAgent(deps: AuthorityDeps, args: AgentRegrantArgs): Promise<void> {
+  const narrowed = await retryLedgerConflicts(deps, async () => {
+    const found = await requireEnrolment(deps, args);
+    const { owner, actor, name, parent } = found.value;
+    const spawner = await resolveSpawner(deps, { owner: parent.owner, actor: parent.actor, uid: parent.lifecycleUid });
+    const lists = delegatedLists(spawner, await serviceCommandsOf(deps, spawner.parent, args), args);
+    const grant = { owner, actor, name, parent, secretDigest: args.secretDigest, kind: "managed", ...lists } as const;
+    return (await grantOnce(deps, grant, found)).narrowed;
+  });
+  if (narrowed !== undefined)
+    await Promise.all([enforceNarrowing(deps, narrowed), disconnectExcessAgents(deps, args.owner)]);
+}
+
 /** Activates the lifecycle if necessary, so that the agent's inbox exists before its process starts. */
 export async function resumeAgent(deps: AuthorityDeps, agent: AgentRef): Promise<EnrolledAgent> {
   const { value: row, revision } = await requireEnrolment(deps, agent);
@@ -152,7 +173,7 @@ async function resolveSpawner({ ledger }: AuthorityDeps, spawner: AgentEnrolArgs
 async function serviceCommandsOf(
   { ledger }: AuthorityDeps,
   parent: ActorRow,
-  args: AgentEnrolArgs,
+  args: ActorPermissions,
 ): Promise<ServiceCommand[]> {
   if (endpointCapabilities(args.capabilities).length === 0) return [];
   return commandsOfActor(ledger, parent);
@@ -162,7 +183,7 @@ async function serviceCommandsOf(
 function delegatedLists(
   { parent, limit }: Spawner,
   allowed: readonly ServiceCommand[],
-  args: AgentEnrolArgs,
+  args: ActorPermissions & { readonly actor: string },
 ): ActorPermissions & { readonly inheritedCapabilities: readonly string[] } {
   const { actor, allowSubscribe, allowPublish, role } = args;
   const personal = args.capabilities.find((capability) => PERSONAL_CAPABILITIES.includes(capability));

@@ -17,7 +17,7 @@ import { issueDaemonCredential } from "../../../shared/daemon/issue-credential.t
 import { instanceSentinel } from "../../../shared/profiles/instance-jwt.ts";
 import { type AuthorityDeps, assertPrimary } from "../authority/dependencies.ts";
 import type { ResumeEvent } from "../authority/operations.ts";
-import { createAgentQuota, enrolAgent, resumeAgent, retireAgent, takeOverAgent } from "./agents.ts";
+import { createAgentQuota, enrolAgent, regrantAgent, resumeAgent, retireAgent, takeOverAgent } from "./agents.ts";
 import { denied } from "./delegator.ts";
 import { createRetirer } from "./retirer.ts";
 import { type RunDeps, admitRun, logInRun, retireRun } from "./runs.ts";
@@ -72,6 +72,10 @@ export function managedCommands(
     "agent-enrol": (args, { caller }) => forAgent(caller, args.actor, () => enrolAgent(deps, args, withinQuota)),
     "agent-resume": (args, { caller }) => forAgent(caller, args.actor, () => resumeAgent(deps, args)),
     "agent-takeover": (args, { caller }) => forAgent(caller, args.actor, () => takeOverAgent(deps, args)),
+    "agent-regrant": async (args, { caller }) => {
+      await forAgent(caller, args.actor, () => regrantAgent(deps, args));
+      return {};
+    },
     "agent-retire": async (args, { caller }) => {
       await forAgent(caller, args.actor, () => retireAgent(deps, agentRetirer, args));
       return {};

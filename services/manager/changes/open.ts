@@ -24,6 +24,7 @@ import { Worktrees } from "./worktrees/worktrees.ts";
 import { type Copy, withSandboxes } from "../sandbox/worktree.ts";
 import { commandFiles, installedCommandFile } from "../../../shared/agents/files/command-files.ts";
 import { Clones } from "./isolation/clones.ts";
+import type { ReadVariables } from "../variables.ts";
 
 export type WorkspaceSettings = ForgeSettings & {
   readonly data: string;
@@ -38,6 +39,7 @@ export type WorkspaceSettings = ForgeSettings & {
   readonly minFreeMib?: number | undefined;
   readonly largeIndexBytes?: SpareSettings["largeIndexBytes"];
   readonly users: AgentUsers | undefined;
+  readonly variables: ReadVariables;
   readonly closing: AbortSignal;
   readonly log: Log;
   readonly telemetry?: Telemetry;
@@ -48,19 +50,22 @@ export function openWorkspace(settings: WorkspaceSettings): {
   readonly jobs: Jobs;
   readonly waits: Waits;
 } {
-  const { data, workspace, users, closing, log } = settings;
+  const { data, workspace, users, variables, closing, log } = settings;
   const records = worktreeRecords(join(data, "worktrees"), closing, log);
   const copies = new Set<Copy>();
   const recent = new RecentReads();
   const runProcess = processRunner(join(data, "processes"), settings);
   const run = recent.watching(withSandboxes(runProcess, settings, records, copies));
-  const commands = createCommands(commandFiles(settings, users !== undefined), run, (name) =>
-    installedCommandFile(data, name),
+  const commands = createCommands(
+    commandFiles(settings, users !== undefined),
+    run,
+    (name) => installedCommandFile(data, name),
+    variables,
   );
   const root = realPath(settings.worktreeRoot);
   const visibleRoot = settings.visibleRoot && realPath(settings.visibleRoot);
   const shellOf: Tools["shellOf"] = (persona) => readShell(data, persona);
-  const git = new Git(run, visibleRoot === undefined ? root : `${root}${delimiter}${visibleRoot}`, recent);
+  const git = new Git(run, visibleRoot === undefined ? root : `${root}${delimiter}${visibleRoot}`, variables, recent);
   const onRequest = settings.telemetry?.forgeAnswered;
   const remotes = new Remotes({ ...settings, isolatesAgents: users !== undefined, onRequest }, git, run);
   const reservations: Reservations = new Reservations({ ...settings, root }, () => teardownPolicy(tools).command);
@@ -75,6 +80,7 @@ export function openWorkspace(settings: WorkspaceSettings): {
     git,
     remotes,
     commands,
+    variables,
     workspace,
     data,
     root,

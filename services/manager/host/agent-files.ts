@@ -65,7 +65,7 @@ const AgentRecord = z.object({
   name: z.string(),
   goal: SpawnGoal,
   spawnedAt: z.number(),
-  /** A copy with the spawn's overrides. Later changes to the persona do not affect the agent. */
+  /** A copy with the spawn's overrides. Later changes to the persona reach the agent only with an update. */
   persona: StoredPersona,
   fallback: Fallback.optional(),
   personaVersion: z.string(),
@@ -76,6 +76,8 @@ const AgentRecord = z.object({
   secretDigest: z.string(),
   /** Lifecycle UIDs, the current one last. Each restore of a backup adds one. */
   uids: z.array(z.string()),
+  /** Stands for the credential with which an A2A agent last started at its present address. See `variables.ts`. */
+  credentialDigest: z.string().optional(),
   /** How many runners have been started. */
   launches: z.number(),
   hasBeenReady: z.boolean(),
@@ -90,8 +92,8 @@ const AgentRecord = z.object({
   turnIds: z.array(z.string()),
   /** Checkpoint tokens of permission requests that may still be open. */
   approvals: z.array(z.string()),
-  /** A requested restart that has not happened yet. A `fresh` one starts a new conversation. */
-  restart: z.object({ fresh: z.boolean() }).optional(),
+  /** A requested restart that has not happened yet. A `fresh` one starts a new conversation. Running turns may go on until `finishesBy`. */
+  restart: z.object({ fresh: z.boolean(), finishesBy: z.number().optional() }).optional(),
   /** `on` while the agent is stopped for lack of work. `ending` from when work arrives until it runs again. */
   standby: z.enum(["on", "ending"]).optional(),
   /** Set if that work is its next turn, and not an item in a pool. */

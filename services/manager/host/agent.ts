@@ -124,6 +124,7 @@ export class Agent {
         this.problem ??
         failedStarts?.cause ??
         this.#drainDetail() ??
+        this.#updateDetail(status) ??
         this.#standbyDetail() ??
         (end === undefined
           ? [status.reason ?? status.failure?.message, status.warning, ...fallbackNotes(this.record)]
@@ -164,6 +165,11 @@ export class Agent {
     if (drain === undefined || end !== undefined) return undefined;
     const work = this.readyRunner?.status().state === "waiting" ? "work that waits for a person" : "its work";
     return `finishing ${work}; it ends by ${new Date(drain.until).toISOString().slice(0, 19)}Z`;
+  }
+
+  #updateDetail({ state }: RunnerStatus): string | undefined {
+    const isFinishing = this.record.restart?.finishesBy !== undefined && state === "working";
+    return isFinishing ? "finishing its turn before it starts with its new persona" : undefined;
   }
 
   #standbyDetail(): string | undefined {

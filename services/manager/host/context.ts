@@ -22,6 +22,7 @@ import { type WorkspaceSettings, openWorkspace } from "../changes/open.ts";
 import type { Waits } from "../changes/waits/waits.ts";
 import type { Worktrees } from "../changes/worktrees/worktrees.ts";
 import type { SandboxPlace } from "../sandbox/place.ts";
+import { type ReadVariables, type VariableSettings, spaceVariables } from "../variables.ts";
 
 export type HostContext = Pick<ConnectOptions, "servers" | "tls"> & {
   readonly space: string;
@@ -35,6 +36,7 @@ export type HostContext = Pick<ConnectOptions, "servers" | "tls"> & {
   readonly keepFailedSeconds?: number | undefined;
   /** This manager's instance id and epoch. */
   readonly executor: Executor;
+  readonly variables: ReadVariables;
   readonly files: AgentFiles;
   /** The transcripts that were transferred to this manager. */
   readonly transcripts: Staging;
@@ -76,7 +78,8 @@ export type HostSettings = Pick<
   HostContext,
   "exchange" | "workspace" | "capacity" | "environment" | "keepAwake" | "standbySeconds" | "keepFailedSeconds"
 > &
-  ForgeSettings & {
+  ForgeSettings &
+  VariableSettings & {
     readonly data: string;
     readonly personas: string;
     readonly teamPersonas?: string | undefined;
@@ -96,6 +99,7 @@ export function hostContext(
     HostContext,
     | keyof HostSettings
     | "usageLimits"
+    | "variables"
     | "files"
     | "transcripts"
     | "uploads"
@@ -110,17 +114,19 @@ export function hostContext(
   const { data, personas, teamPersonas, homes } = settings;
   const personaFolders = [join(data, "personas"), teamPersonas, personas].filter((folder) => folder !== undefined);
   const users = homes === undefined ? undefined : agentUsers(resolve(homes));
+  const variables = spaceVariables(settings);
   return {
     ...settings,
     ...rest,
+    variables,
     files: agentFiles(data, rest.log),
     transcripts: openStaging(join(data, "transcripts")),
     uploads: openStaging(join(data, "uploads"), UPLOADS),
     users,
     usageLimits: new UsageLimits(),
     place: { data, personas, workspace: settings.workspace, forgeTokenFile: settings.forgeTokenFile },
-    ...openWorkspace({ ...settings, ...rest, users, ...worktreeRootsOf(settings) }),
-    catalog: createCatalog(personaFolders, rest.state, settings),
+    ...openWorkspace({ ...settings, ...rest, users, variables, ...worktreeRootsOf(settings) }),
+    catalog: createCatalog(personaFolders, rest.state, { ...settings, variables }),
   };
 }
 

@@ -29,6 +29,7 @@ import { type SandboxLimits, sandboxOf, strictest } from "../../../shared/agents
 import { realPath } from "../../../shared/agents/sandbox/mounts.ts";
 import { isWithin } from "../../../shared/core/paths.ts";
 import { eraseWork } from "./erase.ts";
+import { beginUpdate, planUpdate } from "./update.ts";
 
 const MAX_LOG_REPLY_BYTES = 200_000;
 const HOUR_MS = 3_600_000;
@@ -93,6 +94,11 @@ export function hostOperations(
     steer: ({ agentId, ...message }) =>
       running(agents, agentId).readyRunner?.call("steer", message) ?? { isQueued: false },
     control: (args) => control(needed(agents, args.agentId), args),
+    planUpdate: ({ agentId }) => planUpdate(running(agents, agentId)),
+    update: async (args) => {
+      await beginUpdate(running(agents, args.agentId), args);
+      return needed(agents, args.agentId).info();
+    },
     membership: (args) => changeMembership(needed(agents, args.agentId), args),
     suspend: (args) => suspend(agents, args),
     standby: async ({ agentId }) => {

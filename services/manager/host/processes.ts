@@ -61,7 +61,7 @@ export async function startProcess(agent: Agent): Promise<void> {
   const ofRun = goal.args.run === undefined ? { timings: {} } : { timings: RUN_TIMINGS, belongsToRun: true };
   const resumedBy = goal.args.resume === undefined ? undefined : dotForm(goal.caller.principal);
   const complete = { ...launch, ...ofRun, resumedBy, fresh: restart?.fresh };
-  const runner = await startRunner(agent.directory, complete, process.env, base);
+  const runner = await startRunner(agent.directory, complete, agent.context.variables().env, base);
   if (agent.context.closing.aborted) return runner.stop({ retire: false });
   watch(agent, runner, persona.agent === "program");
   if (restart !== undefined && agent.record.restart === restart) agent.save({ restart: undefined });

@@ -16,12 +16,12 @@ import type { HostContext } from "./context.ts";
 import { sandboxOf } from "../../../shared/agents/sandbox/settings.ts";
 import { assertKeepsSandbox } from "../sandbox/spawn-check.ts";
 import { requireBubblewrap } from "../../../shared/agents/sandbox/bubblewrap.ts";
+import { missingVariablesError } from "./variables.ts";
 
 /** Throws if the persona, its program, its directory or the transcript to resume from is missing or invalid. */
-export async function planSpawn(
-  { catalog, workspace, worktrees, transcripts, users }: HostContext,
-  goal: SpawnGoal,
-): Promise<AgentRecord> {
+export async function planSpawn(context: HostContext, goal: SpawnGoal): Promise<AgentRecord> {
+  const { catalog, workspace, worktrees, transcripts, users } = context;
+  const { env } = context.variables();
   const { args } = goal;
   const { owner } = goal.caller.principal;
   // Read only to fail early if the transcript is missing or invalid.
@@ -39,8 +39,10 @@ export async function planSpawn(
   const sandbox = sandboxOf(persona);
   const own = personaDirectory(workspace, loaded);
   const cwd = args.cwd === undefined ? own : requestedDirectory(persona, own, args.cwd);
-  const { preset } = checkLaunch(persona, cwd);
-  if (sandbox !== undefined) requireBubblewrap({ env: process.env, hasOwnHome: users !== undefined });
+  const { preset } = checkLaunch(persona, cwd, env);
+  const missingVariables = missingVariablesError(context, { ...persona, agent: preset });
+  if (missingVariables !== undefined) throw missingVariables;
+  if (sandbox !== undefined) requireBubblewrap({ env, hasOwnHome: users !== undefined });
   const planned = args.worktree === undefined ? undefined : await worktrees.plan(cwd, args.worktree, args.run, sandbox);
   if (planned && args.cwd !== undefined && !(await worktrees.hasDirectory(planned.worktree, planned.cwd))) {
     throw notExecuted(
@@ -55,7 +57,8 @@ export async function planSpawn(
       : resolveFallbacks(
           { name: args.persona, source: loaded.source, persona: { ...persona, agent: preset } },
           await catalog.finder(owner),
-          (next) => checkLaunch(next, args.cwd === undefined ? own : requestedDirectory(next, own, args.cwd)).preset,
+          (next) =>
+            checkLaunch(next, args.cwd === undefined ? own : requestedDirectory(next, own, args.cwd), env).preset,
         );
   return {
     v: 1,

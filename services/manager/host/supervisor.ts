@@ -32,12 +32,15 @@ import { skipFailedFallback } from "./fallback-switch.ts";
 import { adoptProcess, notifySenders, startProcess, stopProcess } from "./processes.ts";
 import { addCrash, countsFailedStarts, restartPolicy } from "./restart-policy.ts";
 import { sandboxOf } from "../../../shared/agents/sandbox/settings.ts";
+import { finishTurns, permissionsOf } from "./update.ts";
+import { credentialDigest, variablesError } from "./variables.ts";
 
 const BACKOFF = { baseMs: 250, capMs: 60_000 };
 /** How often a running agent's identity is checked, to notice that an operator has revoked it. */
 const RECHECK_MS = 60_000;
 /** There can be hundreds of such agents, and each is checked anyway before it starts again. */
 const AUTOMATIC_STANDBY_RECHECK_MS = 600_000;
+const VARIABLES_CHECK_MS = 500;
 /** How much of an ended agent's log is kept. */
 const LOG_TAIL = { entries: 20, characters: 500 };
 const UNEXPLAINED_EXIT = { code: ErrorCode.FailedPrecondition, message: "its runner was stopped by a signal" };
@@ -56,7 +59,7 @@ export async function supervise(agent: Agent): Promise<void> {
   const { closing, log } = agent.context;
   let failures = 0;
   while (!closing.aborted && !agent.isRemoved) {
-    const { end, restart, drain } = agent.record;
+    const { end, restart, drain, personaVersion } = agent.record;
     try {
       await adoptProcess(agent);
       if (end !== undefined) await remove(agent, end);
@@ -65,6 +68,8 @@ export async function supervise(agent: Agent): Promise<void> {
       failures = 0;
     } catch (thrown) {
       if (closing.aborted) return;
+      // The failure says nothing about the new version.
+      if (agent.record.personaVersion !== personaVersion && agent.record.restart !== undefined) continue;
       const err = toCotalError(thrown);
       if (agent.problem !== err.message)
         log.warn("Cannot supervise an agent; retrying", { agent: agent.record.name, err });
@@ -98,8 +103,13 @@ async function run(agent: Agent): Promise<void> {
   if (lifecycleUid === undefined)
     return agent.end({ ...BY_MANAGER, state: "stopped", reason: "its identity was revoked" });
   if (agent.record.standby === "on") return standBy(agent);
-  if (agent.record.restart !== undefined) await stopProcess(agent, false);
+  if (agent.record.restart !== undefined) {
+    await finishTurns(agent);
+    if (context.closing.aborted) return;
+    await stopProcess(agent, false);
+  }
   await withdrawStaleApprovals(agent);
+  if (agent.process === undefined && !(await awaitVariables(agent))) return;
   const { goal } = agent.record;
   // The `advance` functions record progress in the rows of the agent's name and spawn, and skip invalid transitions.
   // So the name becomes `launching` only on the first start, and `relaunching` only after a shutdown or a standby.
@@ -114,6 +124,20 @@ async function run(agent: Agent): Promise<void> {
   await advanceName(context, agent.record, { state: "live", lifecycleUid, runtimeOwner: context.executor });
   agent.problem = undefined;
   await monitor(agent);
+}
+
+/** Returns true if the agent can start now. Otherwise it says why not, and returns false when that may have changed. */
+async function awaitVariables(agent: Agent): Promise<boolean> {
+  const { context, record } = agent;
+  const error = variablesError(context, record);
+  if (error === undefined) return true;
+  agent.problem = `${error.message}; ${error.next}`;
+  const mustWait = (): boolean =>
+    agent.record === record && !context.closing.aborted && variablesError(context, record) !== undefined;
+  const recheckAt = performance.now() + RECHECK_MS;
+  while (mustWait() && performance.now() < recheckAt)
+    await agent.until(() => agent.record !== record, VARIABLES_CHECK_MS);
+  return false;
 }
 
 /** Keeps an idle agent stopped. When work arrives, `standby` is `ending` until the agent runs again. */
@@ -159,9 +183,8 @@ async function enrol(agent: Agent): Promise<string> {
 }
 
 async function requestIdentity({ context, record }: Agent): Promise<string> {
-  const { allowSubscribe, allowPublish, role, capabilities = [] } = record.persona;
   const { principal, uid } = record.goal.caller;
-  const grant = { allowSubscribe, allowPublish, capabilities, ...(role === undefined ? {} : { role }) };
+  const grant = permissionsOf(record.persona);
   const { actor, secretDigest } = credentialOf(record);
   const displayName = actor === record.name ? {} : { name: record.name };
   // The run has another UID if a backup has been restored since the original spawn.
@@ -184,7 +207,9 @@ async function launch(agent: Agent): Promise<void> {
   const personas = [persona, ...(fallback?.fallbacks.map((each) => each.persona) ?? [])];
   if (worktree !== undefined)
     await agent.context.worktrees.ensure(worktree, agent.record.goal, sandboxOf(persona), personas);
-  checkLaunch(currentPersona(agent.record), cwd);
+  checkLaunch(currentPersona(agent.record), cwd, agent.context.variables().env);
+  const digest = credentialDigest(agent.context, agent.record);
+  if (digest !== agent.record.credentialDigest) agent.save({ credentialDigest: digest });
   // A restart advances the epoch, which disconnects anything that the last process left behind (§13.1).
   // That takes seconds, so it is skipped for an agent that was only stopped while idle.
   if (launches > 0 && agent.record.standby === undefined)

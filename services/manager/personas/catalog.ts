@@ -18,6 +18,7 @@ import { directoryInWorkspace } from "./defined.ts";
 import { parseStoredPersona } from "../../../shared/agents/files/defined-persona.ts";
 import type { FindPersona } from "../../../shared/agents/programs/fallback.ts";
 import { checkPersona } from "../../../shared/agents/programs/launch-check.ts";
+import type { ReadVariables } from "../variables.ts";
 
 export type LoadedPersona = Pick<PersonaInfo, "source" | "version" | "warnings"> & { readonly persona: Persona };
 
@@ -39,7 +40,11 @@ type Entry = Pick<PersonaInfo, "name" | "source"> & {
 };
 
 /** The manager's settings that decide whether a persona can start. */
-export type CatalogHost = { readonly workspace: string; readonly homes?: string | undefined };
+export type CatalogHost = {
+  readonly workspace: string;
+  readonly homes?: string | undefined;
+  readonly variables: ReadVariables;
+};
 
 type Checker = CatalogHost & { readonly find: FindPersona };
 
@@ -140,7 +145,12 @@ function describe(entry: Entry, owner: string, withInstructions: boolean, host?:
   }
 }
 
-function check(persona: Persona, { name, source }: Entry, { workspace, homes, find }: Checker): LaunchCheck {
+function check(persona: Persona, { name, source }: Entry, { workspace, homes, variables, find }: Checker): LaunchCheck {
   const findCwd = (): string => (source === "file" ? resolve : directoryInWorkspace)(workspace, persona.cwd ?? ".");
-  return checkPersona(persona, findCwd, { env: process.env, hasOwnHome: homes !== undefined }, { name, source, find });
+  return checkPersona(
+    persona,
+    findCwd,
+    { env: variables().env, hasOwnHome: homes !== undefined },
+    { name, source, find },
+  );
 }

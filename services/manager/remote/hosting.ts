@@ -175,5 +175,9 @@ function withDegradedState(local: HostApi, agents: HostedAgents, problem: Hostin
       if (args.action.startsWith("restart")) assertHealthy();
       return local.control(args);
     },
+    planUpdate: (args) => {
+      assertHealthy();
+      return local.planUpdate(args);
+    },
   };
 }

@@ -24,11 +24,16 @@ import type { Authorities } from "./authorities.ts";
 import type { Fleet } from "./fleet.ts";
 import { grantAdvice } from "../../../shared/core/contract/grant-advice.ts";
 import { CapabilityName } from "../../../shared/endpoints/contract/wire/capabilities.ts";
+import type { AgentRegrantArgs } from "../../../shared/identity/contract/managed-identities.ts";
 
-export type RoutingContext = Pick<HostContext, "space" | "identities" | "executor" | "closing" | "log"> & {
+export type RoutingContext = Pick<
+  HostContext,
+  "space" | "identities" | "executor" | "closing" | "log" | "variables"
+> & {
   readonly state: SharedState;
   readonly fleet: Fleet;
   readonly authorities: Authorities;
+  readonly regrant: (args: AgentRegrantArgs) => Promise<unknown>;
   /** The owner of the space's daemons and of its operator. */
   readonly systemOwner: string;
   /** Undefined if this manager runs no agents. */

@@ -8,7 +8,7 @@ import {
   type AgentCommand,
 } from "../../../shared/agents/contract/manager.ts";
 import * as shape from "../../../shared/agents/contract/manager-shapes.ts";
-import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { ErrorCode, badRequest, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { dotForm, type Caller } from "../../../shared/core/contract/principals.ts";
 import {
   type ActionContext,
@@ -48,6 +48,7 @@ import { markAsLost } from "../assignments/replace-agents.ts";
 import { strandedProblems } from "../assignments/watch.ts";
 import { AGENT_ERASURE_CLUSTER } from "../../../shared/spaces/contract/erasure.ts";
 import { eraseOnManagers } from "./erase.ts";
+import { updateAgent } from "./update.ts";
 
 export const managerHandlers = (context: RoutingContext): HandlerTable => ({
   ...agentHandlers(context),
@@ -65,11 +66,8 @@ function agentHandlers(context: RoutingContext): HandlerTable {
     const gathered = await fleet.gather("status", null, caller.principal);
     const answering = gathered.answers.map(({ manager }) => manager);
     const strandedTasks = await strandedProblems(context, caller.principal.owner, answering);
-    const isOperator = caller.principal.owner === context.systemOwner;
     return {
-      managers: gathered.answers.map(({ result }) =>
-        isOperator ? result : { ...result, sharingByDefault: undefined },
-      ),
+      managers: gathered.answers.map(({ result }) => result),
       unreachable: unreachable(context, gathered),
       ...(strandedTasks.length > 0 && { strandedTasks }),
     };
@@ -99,7 +97,8 @@ function agentHandlers(context: RoutingContext): HandlerTable {
     },
     ps: (args, { caller }) => listAgents(context, caller, args),
     inspect: async ({ agent }, { caller }) => (await locate(context, caller, agent)).info,
-    control: async ({ agent, action }, { caller, from }) => {
+    control: async ({ agent, action, updatesPersona = false }, { caller, from }) => {
+      if (updatesPersona && action !== "restart") throw badRequest("updatesPersona needs the action restart");
       const { agentId, info } = await locateForChange(context, caller, agent);
       // Only an environment's manager has an `agent` in its authority record.
       if (action.startsWith("restart") && (await context.state.remote(info.manager))?.agent !== undefined) {
@@ -109,6 +108,7 @@ function agentHandlers(context: RoutingContext): HandlerTable {
           "create a new environment",
         );
       }
+      if (updatesPersona) return updateAgent(context, caller, { agentId, info });
       return fleet.call(info.manager, "control", { agentId, action, by: from });
     },
     steer: async ({ agent, ...message }, { caller, from }) => {
@@ -129,7 +129,7 @@ function agentHandlers(context: RoutingContext): HandlerTable {
     "compare-variables": async ({ key, variables }) => {
       if (context.workspace === undefined) refuseExecution();
       const different = variables.filter(
-        ({ name, digest }) => variableDigest(key, name, process.env[name] ?? "") !== digest,
+        ({ name, digest }) => variableDigest(key, name, context.variables().env[name] ?? "") !== digest,
       );
       return { different: different.map(({ name }) => name) };
     },

@@ -15,7 +15,7 @@ import type { Driver } from "./drivers/driver.ts";
 import { type TerminalDriver, openTerminal } from "./drivers/terminal/driver.ts";
 import { isOwnTool } from "./drivers/vendors.ts";
 import { AgentFile } from "./files.ts";
-import { standbyControl } from "./standby.ts";
+import { finishTurnsControl, standbyControl } from "./standby.ts";
 import { openToolSocket } from "./tools/socket.ts";
 import { senderFilter } from "../../../shared/messaging/contract/accept-from.ts";
 import { requestIdOf } from "../../../shared/requests/contract/requests.ts";
@@ -117,6 +117,7 @@ export async function driveAgent(runner: RunnerContext, child: Child | undefined
     ...turnControls(context, scheduler),
     ...workflowControls(context, () => running.all()),
     prepareStandby: standbyControl(context, scheduler, driver),
+    finishTurns: finishTurnsControl(context, scheduler),
     erase: eraseControl(context, running, driver),
     drain: drainControl(context, scheduler),
     activity: () => scheduler.running.recentWork() ?? { calls: [], text: "" },

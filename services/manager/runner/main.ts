@@ -97,7 +97,7 @@ async function startProgram(context: RunnerContext): Promise<Controls> {
   await startChild(context);
   context.status.set({ state: "idle" });
   const erase: Controls["erase"] = ({ selection, agent }) => eraseOwnFiles(context, selection, agent);
-  return { ...programControls(context), drain, erase };
+  return { ...programControls(context), drain, finishTurns: drain, erase };
 }
 
 function programControls(context: RunnerContext): Controls {

@@ -1,4 +1,5 @@
 /** Decides whether an agent can be stopped and started again without a loss. */
+import { retry } from "../../../shared/core/async/retry.ts";
 import { tryReadFile } from "../../../shared/core/files.ts";
 import { ownIdentity } from "../../../shared/daemon/process/process-identity.ts";
 import type { Commands } from "./control/protocol.ts";
@@ -8,6 +9,7 @@ import type { Scheduler } from "./turns/scheduler.ts";
 import type { TurnContext } from "./turns/context.ts";
 
 const STOP_WITHIN_MS = 15_000;
+const CHECK_MS = 100;
 
 export function standbyControl(context: TurnContext, scheduler: Scheduler, driver: Driver): Commands["prepareStandby"] {
   const { queue, session, status } = context;
@@ -26,6 +28,19 @@ export function standbyControl(context: TurnContext, scheduler: Scheduler, drive
     if (!isIdle && !isSuspended) return null;
     scheduler.expectStop(STOP_WITHIN_MS);
     return { quietPosts };
+  };
+}
+
+/** A turn that waits for a person could take days, so it is repeated after the restart, and asks again. */
+export function finishTurnsControl({ status, stopping }: TurnContext, scheduler: Scheduler): Commands["finishTurns"] {
+  const canStop = (): boolean => {
+    const { state, permissions } = status.get();
+    const waitingTurns = state === "waiting" ? Math.max(1, permissions.length) : 0;
+    return scheduler.running.all().length <= waitingTurns;
+  };
+  return async ({ withinMs }) => {
+    scheduler.expectStop(withinMs + STOP_WITHIN_MS);
+    await retry({ until: Boolean, delay: CHECK_MS, timeoutMs: withinMs, signal: stopping }, canStop);
   };
 }
 

@@ -198,6 +198,8 @@ export type StoredState = ConversationState & {
   failedBeforeSuccess?: readonly string[] | undefined;
   /** The latest long tool call that did not end, and the keys of its turn's inputs. Their retry names it. */
   hungCall?: { readonly keys: readonly string[]; readonly title: string } | undefined;
+  /** The persona's `subscribe` at the last start, and the earlier channels that it has yet to leave. */
+  subscribed?: readonly string[];
   /** Channels that were joined (true) or left (false) since the spawn. */
   channels: [channel: string, joined: boolean][];
   /** Unacknowledged messages, saved so that the next runner need not wait for the broker to redeliver them. */

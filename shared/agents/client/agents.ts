@@ -41,6 +41,13 @@ export type AgentControl = {
   readonly get: (agent: AgentAddress) => Promise<shape.AgentInfo>;
   /** Cancels the current turn, pauses, resumes or restarts. `restart-fresh` also discards the conversation. */
   readonly control: (agent: AgentAddress, action: shape.ControlAction) => Promise<shape.AgentInfo>;
+  /**
+   * Restarts an agent with the current text of its persona, once its running turns have ended. It keeps its address, requests,
+   * unread messages and conversations. Only the actor that spawned it may call this.
+   *
+   * Throws `failed-precondition` if the new version does not start. The agent's work then waits for the next update.
+   */
+  readonly update: (agent: AgentAddress) => Promise<shape.AgentInfo>;
   /** Makes an agent join or leave a channel that it may read. */
   readonly membership: (agent: AgentAddress, action: "join" | "leave", channel: string) => Promise<shape.AgentInfo>;
   /** Stops an idle agent's processes and frees its slot. Its next `turn` or `ask` starts it again, in its conversation. */
@@ -120,12 +127,12 @@ export function agentControlOf(session: Transport): AgentControl {
     },
     list: (filter = {}) => request("ps", filter, shape.PsAnswer),
     get,
-    control: async (agent, action) => {
-      const info = await waitWhile("restarting", await callOnAgent("control", agent, { action }), get);
-      if (info.ended === undefined) return info;
-      throw new CotalError(ErrorCode.FailedPrecondition, `${info.name} has ended: ${info.ended.reason}`, {
-        next: "spawn it again",
-      });
+    control: async (agent, action) =>
+      unlessEnded(await waitWhile("restarting", await callOnAgent("control", agent, { action }), get)),
+    update: async (agent) => {
+      const first = await callOnAgent("control", agent, { action: "restart", updatesPersona: true });
+      const getStarting: typeof get = async (same) => unlessFailingToStart(await get(same));
+      return unlessEnded(await waitWhile("restarting", first, getStarting, SETTLE_MS + shape.UPDATE_WAIT_MS));
     },
     membership: (agent, action, channel) => callOnAgent("membership", agent, { action, channel }),
     standby: (agent) => callOnAgent("standby", agent),
@@ -184,6 +191,26 @@ const ignoring =
     if (isCode(thrown, code)) return undefined;
     throw thrown;
   };
+
+function unlessEnded(info: shape.AgentInfo): shape.AgentInfo {
+  if (info.ended === undefined) return info;
+  throw new CotalError(ErrorCode.FailedPrecondition, `${info.name} has ended: ${info.ended.reason}`, {
+    next: "spawn it again",
+  });
+}
+
+/** One failed start can be due to a short outage of a daemon. */
+function unlessFailingToStart(info: shape.AgentInfo): shape.AgentInfo {
+  if ((info.failedStarts ?? 0) < 2) return info;
+  throw new CotalError(
+    ErrorCode.FailedPrecondition,
+    `${info.name} does not start with its new persona: ${info.detail}`,
+    {
+      outcome: Outcome.Executed,
+      next: "its requests and messages wait; correct the persona, and repeat this command",
+    },
+  );
+}
 
 async function waitWhile(
   state: shape.AgentState,

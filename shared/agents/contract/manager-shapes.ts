@@ -109,7 +109,7 @@ export const AgentInfo = z.object({
   /** Explains the state, or warns of a problem. */
   detail: z.string().optional(),
   persona: id,
-  /** The digest of the persona's text when the agent was spawned. */
+  /** The digest of the persona's text when the agent was spawned or last updated. */
   personaVersion: z.string(),
   /** The persona that it continues with, because a quota ended. `agent` and `model` are then that persona's. */
   fallback: unlisted(z.string()),
@@ -183,7 +183,14 @@ export type DespawnArgs = z.infer<typeof DespawnArgs>;
 /** The actions of `Agents.control`. `interrupt` cancels the current turn. */
 export const ControlAction = z.enum(["interrupt", "pause", "resume", "restart", "restart-fresh"]);
 export type ControlAction = z.infer<typeof ControlAction>;
-export const ControlArgs = z.strictObject({ agent: AgentRef, action: ControlAction });
+export const ControlArgs = z.strictObject({
+  agent: AgentRef,
+  action: ControlAction,
+  /** With `restart`: the agent first finishes its running turns, and then starts with the current text of its persona. */
+  updatesPersona: added(7, z.boolean()),
+});
+/** How long an agent may take to finish its running turns before an update restarts it. */
+export const UPDATE_WAIT_MS = 300_000;
 
 /** Pauses an agent and cancels its turn, which is repeated after the pause. `lift` ends a pause with that `reason`. */
 export const SuspendArgs = z.strictObject({ agent: AgentRef, reason: line, lift: z.boolean().optional() });

@@ -34,7 +34,7 @@ export function refusePersonaPath(args: unknown): void {
 export const MANAGER_CLUSTER = defineBuiltinCluster({
   endpoint: EndpointName.Manager,
   urn: "ai.cotal.manager.v1",
-  revision: 6,
+  revision: 7,
   commands: [
     {
       name: "spawn",

@@ -43,6 +43,10 @@ const CLAUDE_CLOUDS = [
   { selectedBy: ["FOUNDRY"], variables: names(String.raw`AZURE_\w+ IDENTITY_(?:ENDPOINT|HEADER)`) },
 ];
 
+/** Whether every agent and command gets this variable, which therefore selects no provider and holds no key. */
+export const isGeneralVariable = (name: string): boolean =>
+  [...BASIC_VARIABLES, OPT_OUTS, TOOLCHAIN_VARIABLES].some((pattern) => pattern.test(name));
+
 export function basicEnvironment(env: NodeJS.ProcessEnv, also?: (name: string) => boolean): Environment {
   const isPassed = (name: string): boolean =>
     BASIC_VARIABLES.some((pattern) => pattern.test(name)) || also?.(name) === true;

@@ -1,7 +1,14 @@
 /** The manager's variables that a persona names, and how to compare their values without sending them. */
 import { createHmac } from "node:crypto";
+import { httpUrl } from "../files/a2a-fields.ts";
 import { variablesIn } from "../files/mcp-servers.ts";
 import type { Persona } from "../files/persona.ts";
+
+/** The metadata in which `cotal team up` names the variable from which it took an A2A agent's `url`. */
+export const URL_VARIABLE_FIELD = "urlVariable";
+
+/** The scheme, host and port of an A2A agent's server. */
+export const originOf = ({ url = "" }: Persona): string | undefined => httpUrl(url)?.origin;
 
 /** Those whose values go to an A2A agent's server, or get the token that does. */
 export function credentialVariables({ headers = {}, oauthClient }: Persona): string[] {

@@ -1,5 +1,5 @@
 /**
- * Curve key (xkey) encryption for auth callout messages. The format is that of nkeys: `xkv1`, a 24-byte nonce, then a
+ * Curve key (xkey) encryption, for auth callout messages and a local space's variables. The format is that of nkeys: `xkv1`, a 24-byte nonce, then a
  * NaCl box.
  *
  * The nkeys library derives the shared key for every message, which costs more than the rest of a callout. A server
@@ -8,7 +8,7 @@
  * Invariants
  * 1. `open` never throws. It returns `undefined` if decryption fails.
  * 2. At most `MAX_PEERS` shared keys are cached, and a sender's only after a successful decryption.
- * 3. A seed is exported only through `seedText`, for writing to a 0600 file.
+ * 3. A seed is exported only through `seedText`, for a 0600 file or a child's environment.
  */
 import { createPrivateKey, createPublicKey, randomBytes } from "node:crypto";
 import { Prefix, createCurve, fromCurveSeed } from "@nats-io/nkeys";
@@ -32,7 +32,7 @@ export const MAX_SEALED_BYTES = 1_048_576;
 export type CurveKey = {
   /** The public key, `X…`. */
   readonly publicKey: string;
-  /** Returns the secret seed. Write it only to a 0600 file. */
+  /** Returns the secret seed. Put it only in a 0600 file, or in a child's environment. */
   readonly seedText: () => string;
   /** Decrypts a message from `sender`, or returns `undefined` on failure. */
   readonly open: (sender: string, sealed: Uint8Array) => Uint8Array | undefined;

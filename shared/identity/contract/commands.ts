@@ -8,7 +8,7 @@ import * as identity from "./managed-identities.ts";
 export const AUTH_CLUSTER = defineBuiltinCluster({
   endpoint: EndpointName.Auth,
   urn: "ai.cotal.auth.v1",
-  revision: 5,
+  revision: 6,
   commands: [
     write("actor-grant", shape.ActorGrantArgs, shape.ActorAnswer, { callers: ["operator"] }),
     write("actor-narrow", shape.ActorNarrowArgs, shape.ActorAnswer, { callers: ["operator"] }),
@@ -31,6 +31,7 @@ export const AUTH_CLUSTER = defineBuiltinCluster({
     write("agent-enrol", identity.AgentEnrolArgs, identity.EnrolledAgent, { callers: ["supervisor"] }),
     write("agent-resume", identity.AgentRef, identity.EnrolledAgent, { callers: ["supervisor"] }),
     write("agent-takeover", identity.AgentRef, shape.TakeoverLifecycleAnswer, { callers: ["supervisor"] }),
+    write("agent-regrant", identity.AgentRegrantArgs, identity.Regranted, { callers: ["supervisor"] }),
     write("agent-retire", identity.AgentRef, identity.Retired, { callers: ["supervisor"] }),
     write("run-admit", identity.RunAdmitArgs, identity.AdmittedRun, { callers: ["workflow"] }),
     write("run-login", identity.RunLoginArgs, identity.RunLoginAnswer, { callers: ["workflow"] }),

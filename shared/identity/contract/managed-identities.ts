@@ -53,6 +53,10 @@ export const isNameAwaitingBroker = (thrown: unknown): boolean =>
 export const AgentRef = z.strictObject({ owner, actor, secretDigest });
 export type AgentRef = z.infer<typeof AgentRef>;
 
+/** Replaces all the permissions of an enrolled agent. */
+export const AgentRegrantArgs = AgentRef.extend({ ...actorPermissionFields, capabilities: RequestedCapabilities });
+export type AgentRegrantArgs = z.infer<typeof AgentRegrantArgs>;
+
 export const EnrolledAgent = z.object({ ...LifecycleRef.shape, parent: LifecycleRef });
 export type EnrolledAgent = z.infer<typeof EnrolledAgent>;
 
@@ -80,6 +84,7 @@ export const RunLoginAnswer = z.looseObject({ ...issuedJwt, ...LifecycleRef.shap
 export type RunLoginAnswer = z.infer<typeof RunLoginAnswer>;
 
 export const Retired = z.looseObject({});
+export const Regranted = z.looseObject({});
 
 /** A JWT that directs an endpoint instance's logins to the auth callout. */
 export const InstanceLoginAnswer = z.looseObject({ jwt: z.string() });

@@ -7,6 +7,7 @@ import { createCatalog } from "../../../services/manager/personas/catalog.ts";
 import type { SharedState } from "../../../services/manager/shared-state.ts";
 import { PersonasAnswer } from "../../../shared/agents/contract/manager-shapes.ts";
 import { zodClosure } from "../../../shared/endpoints/contract/schema/zod-schema.ts";
+import { managersVariables } from "../../../services/manager/variables.ts";
 
 const ownerOf = (letter: string): string => `u_${letter.repeat(26)}`;
 
@@ -20,7 +21,10 @@ function directoryFor(letter: string): string {
 test.each(["a", "b", "c"])("other owners' files do not hide the persona of owner %s", async (letter) => {
   const personas = [{ name: "coder", text: "---\ndescription: c\n---\nHelp.\n" }];
   const state = { personas: () => ({ read: async () => ({ personas }) }) } as unknown as SharedState;
-  const catalog = createCatalog(["a", "b"].map(directoryFor), state, { workspace: tmpdir() });
+  const catalog = createCatalog(["a", "b"].map(directoryFor), state, {
+    workspace: tmpdir(),
+    variables: managersVariables,
+  });
   expect((await catalog.load(ownerOf(letter), "coder")).persona.description).toBe(letter);
   expect(await catalog.list(ownerOf(letter))).toMatchObject([{ description: letter }]);
 });
@@ -40,7 +44,11 @@ test.each(["promptFormat", "peers", "smallModel", "expandsMentions"])(
     writeFileSync(join(teamPersonas, "team.md"), text);
     const personas = [{ name: "defined", text }];
     const state = { personas: () => ({ read: async () => ({ personas }) }) } as unknown as SharedState;
-    const catalog = createCatalog([teamPersonas, own], state, { workspace: tmpdir(), teamPersonas });
+    const catalog = createCatalog([teamPersonas, own], state, {
+      workspace: tmpdir(),
+      variables: managersVariables,
+      teamPersonas,
+    });
     await expect(catalog.load(ownerOf("a"), "file")).rejects.toThrow(new RegExp(`file\\.md:2: ${field}.*expected`));
     for (const name of ["team", "defined"]) {
       const { persona, warnings } = await catalog.load(ownerOf("a"), name);

@@ -18,6 +18,7 @@ import {
   type LandArgs,
   LandResult,
 } from "../../../shared/changes/contract/workspace.ts";
+import { managersVariables } from "../../../services/manager/variables.ts";
 
 export type TestWorkspace = ReturnType<typeof openTestWorkspace>;
 
@@ -33,6 +34,7 @@ export function openTestWorkspace(root: string, subdirectory = "", more: Partial
     personas: join(root, "personas"),
     worktreeRoot: join(root, "worktrees"),
     users: undefined,
+    variables: managersVariables,
     closing: closing.signal,
     log: createLog({ service: "manager", level: "silent" }),
     ...more,

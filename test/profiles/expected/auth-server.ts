@@ -36,6 +36,7 @@ const COMMANDS = [
   "agent-enrol",
   "agent-resume",
   "agent-takeover",
+  "agent-regrant",
   "agent-retire",
   "run-admit",
   "run-login",

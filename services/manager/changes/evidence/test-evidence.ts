@@ -94,7 +94,7 @@ export async function testChange(
 /** What a result depends on, other than the change. */
 function conditionsOf({ worktrees, record, base, command }: Context): unknown[] {
   const { commands, workspace } = worktrees.tools;
-  const environment = workspaceEnvironment(command.env ?? []);
+  const environment = workspaceEnvironment(worktrees.tools.variables, command.env ?? []);
   const variables = ["PATH", ...(command.env ?? [])].map((name) => record.shell?.variables[name] ?? environment[name]);
   const { repository, sandbox, shell } = record;
   const setup = [commands.find("setup"), sandbox, shell?.variables, variables];

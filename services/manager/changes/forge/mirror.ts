@@ -24,6 +24,7 @@ import {
   pushArguments,
   usesLfs,
 } from "./upstream.ts";
+import { managersVariables } from "../../variables.ts";
 
 /** The script is in a variable, because Git LFS cannot read a setting that has several lines. */
 const HELPER = '!sh -c "$CREDENTIAL_HELPER" sh';
@@ -57,7 +58,7 @@ export class Mirror {
     };
     const runOwn: RunProcess = (request) => run({ ...request, asManager: true, env: { ...request.env, ...env } });
     this.#settings = settings;
-    this.#own = { git: new Git(runOwn, settings.data), path };
+    this.#own = { git: new Git(runOwn, settings.data, managersVariables), path };
     this.#shared = { git, path: settings.workspace };
     this.#transfer = join(path, "transfer");
   }

@@ -22,6 +22,7 @@ import { Mirror } from "./mirror.ts";
 import { ownUpstream } from "./own-remotes.ts";
 import { type ForgeSettings, TokenFileError, readAuthorities, readToken, refusal } from "./settings.ts";
 import type { Upstream } from "./upstream.ts";
+import type { ReadVariables } from "../../variables.ts";
 
 /** Passed on only if agents run as the manager's user, because a repository's settings could reveal them to agents. */
 const LOGIN_VARIABLES = [
@@ -38,6 +39,7 @@ const LOGIN_VARIABLES = [
 type Settings = ForgeSettings & {
   readonly data: string;
   readonly workspace: string;
+  readonly variables: ReadVariables;
   /** Whether agents have their own OS users. */
   readonly isolatesAgents: boolean;
   readonly onRequest: ApiSettings["onResult"];
@@ -136,7 +138,7 @@ export class Remotes {
 
   async #ownCaFile(repository: string, site: string): Promise<string | undefined> {
     const query = ["config", "--type=path", "--get-urlmatch", "http.sslCAInfo", site];
-    return process.env["GIT_SSL_CAINFO"] || (await this.#git.query(repository, query)) || undefined;
+    return this.settings.variables().env["GIT_SSL_CAINFO"] || (await this.#git.query(repository, query)) || undefined;
   }
 
   async #ownLogin(
@@ -160,7 +162,7 @@ export class Remotes {
 
   async #gitHubToken(site: string): Promise<string | undefined> {
     const { host } = new URL(site);
-    const { GH_HOST, GH_TOKEN, GITHUB_TOKEN, GH_ENTERPRISE_TOKEN } = process.env;
+    const { GH_HOST, GH_TOKEN, GITHUB_TOKEN, GH_ENTERPRISE_TOKEN } = this.settings.variables().env;
     const given = isGitHubCloud(site) ? GH_TOKEN || GITHUB_TOKEN : GH_ENTERPRISE_TOKEN;
     if (given && ["github.com", GH_HOST].includes(host)) return given.trim();
     // Given those variables, `gh` would return them for any host.

@@ -12,6 +12,7 @@ import { keepStart } from "../../../../shared/core/contract/shorten.ts";
 import { workspaceEnvironment } from "./environment.ts";
 import { type OutputTail, endOf } from "./output.ts";
 import { MAX_OUTPUT_BYTES, type ProcessRequest, type RunProcess } from "./processes.ts";
+import type { ReadVariables } from "../../variables.ts";
 
 const DEFAULT_TIMEOUT_MS = 1_800_000;
 /** Further commands wait, and their timeouts begin when they start. */
@@ -48,6 +49,7 @@ export function createCommands(
   files: readonly string[],
   runProcess: RunProcess,
   ownFile: (name: string) => string,
+  variables: ReadVariables,
 ): Commands {
   const limit = pLimit(CONCURRENCY);
   const read = (...more: string[]): [string, TeamCommand][] =>
@@ -65,20 +67,24 @@ export function createCommands(
     problems: () => {
       try {
         return [...new Map(read().toReversed())]
-          .flatMap(([name, command]) => problemsOf(name, command))
+          .flatMap(([name, command]) => problemsOf(variables, name, command))
           .slice(0, MAX_PROBLEMS);
       } catch (thrown) {
         return [problem(`no command can run: ${toCotalError(thrown).message}`, "correct the file")];
       }
     },
-    run: (command, cwd, options = {}) => limit(() => run(runProcess, command, cwd, options)),
+    run: (command, cwd, options = {}) => limit(() => run(runProcess, variables, command, cwd, options)),
   };
 }
 
 const problem = (message: string, next: string): Problem => ({ message: keepStart(message, 1000), next });
 
-function problemsOf(name: string, { command: [file = ""], env: names = [] }: TeamCommand): Problem[] {
-  const env = workspaceEnvironment(names);
+function problemsOf(
+  variables: ReadVariables,
+  name: string,
+  { command: [file = ""], env: names = [] }: TeamCommand,
+): Problem[] {
+  const env = workspaceEnvironment(variables, names);
   // A relative path may exist only in a worktree.
   const isMissing = (isAbsolute(file) || !file.includes("/")) && !isOnPath(file, env);
   return [
@@ -93,13 +99,14 @@ function problemsOf(name: string, { command: [file = ""], env: names = [] }: Tea
 
 async function run(
   runProcess: RunProcess,
+  variables: ReadVariables,
   { command: [file = "", ...own], env: names = [], timeout = DEFAULT_TIMEOUT_MS }: TeamCommand,
   cwd: string,
   { args: more = [], timeoutMs = timeout, keepBytes, ...options }: CommandOptions,
 ): Promise<ExecResult> {
   const args = [...own, ...more];
   if (args.some((arg) => arg.includes("\0"))) throw badRequest("an argument has a NUL character", "pass it as input");
-  const env = workspaceEnvironment(names);
+  const env = workspaceEnvironment(variables, names);
   const unset = names.find((name) => env[name] === undefined);
   if (unset !== undefined) {
     const message = `cannot run ${file}: ${unset} is not set in the manager's environment`;

@@ -3,6 +3,7 @@ import type { Persona } from "../../../../shared/agents/files/persona.ts";
 import { agentEnvironment } from "../../../../shared/agents/programs/environment.ts";
 import type { Shell } from "../../../../shared/changes/setup/shell.ts";
 import { isGitVariable } from "../../../../shared/agents/programs/git-variables.ts";
+import type { ReadVariables } from "../../variables.ts";
 
 const PLAIN: Persona = {
   name: "command",
@@ -14,9 +15,9 @@ const PLAIN: Persona = {
   allowPublish: [],
 };
 
-/** `names` are further variables of the manager to pass on. */
-export const workspaceEnvironment = (names: string[]): NodeJS.ProcessEnv =>
-  agentEnvironment({ ...PLAIN, env: names }, "program", process.env, true);
+/** `names` are further variables of the space to pass on. */
+export const workspaceEnvironment = (variables: ReadVariables, names: string[]): NodeJS.ProcessEnv =>
+  agentEnvironment({ ...PLAIN, env: names }, "program", variables().env, true);
 
 /** Replaces what configures Git in `env` by what the user's shell has, if the work was started from one. */
 export function withShellsGit(env: NodeJS.ProcessEnv, shell: Shell | undefined): NodeJS.ProcessEnv {

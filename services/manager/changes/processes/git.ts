@@ -45,6 +45,7 @@ import {
 import { endOf } from "./output.ts";
 import { GIT_TIMEOUT_MS, MAX_OUTPUT_BYTES, type ProcessRequest, type RunProcess } from "./processes.ts";
 import { RecentReads } from "./recent-reads.ts";
+import type { ReadVariables } from "../../variables.ts";
 
 /** Commits are signed separately, in `signing.ts`. */
 const SETTINGS = [
@@ -114,12 +115,14 @@ export class Git {
   readonly recent: RecentReads;
   readonly #run: RunProcess;
   readonly #root: string;
+  readonly #variables: ReadVariables;
   readonly #shell: Shell | undefined;
   #lastIndex: { readonly output: string; readonly listing: IndexListing } | undefined;
   #lastTree: { readonly commit: string; readonly files: readonly TreeFile[] } | undefined;
 
   /** `root` is the directory for worktrees. Several are separated as in `PATH`. */
-  constructor(run: RunProcess, root: string, recent = new RecentReads(), shell?: Shell) {
+  constructor(run: RunProcess, root: string, variables: ReadVariables, recent = new RecentReads(), shell?: Shell) {
+    this.#variables = variables;
     this.recent = recent;
     this.#run = run;
     this.#root = root;
@@ -128,7 +131,7 @@ export class Git {
 
   /** Returns a Git that has the identity and settings of the user's shell in their checkout too, as it has in a worktree. */
   forShell(shell: Shell | undefined): Git {
-    return new Git(this.#run, this.#root, this.recent, shell);
+    return new Git(this.#run, this.#root, this.#variables, this.recent, shell);
   }
 
   /** Returns the output without its last line break. */
@@ -321,7 +324,7 @@ export class Git {
     const { variables = [], env: own, parameters, isQuery, next } = options;
     const folderAt = cwd.lastIndexOf(`/${NESTED_WORKTREE_FOLDER}/`);
     const env = {
-      ...withShellsGit(workspaceEnvironment([...IDENTITY_VARIABLES, ...variables]), this.#shell),
+      ...withShellsGit(workspaceEnvironment(this.#variables, [...IDENTITY_VARIABLES, ...variables]), this.#shell),
       // Some of Git's messages are parsed.
       LANGUAGE: "en",
       GIT_TERMINAL_PROMPT: "0",

@@ -19,6 +19,7 @@ import type { Teardowns } from "./resources/teardown.ts";
 import type { SpareFiles } from "./spare-files.ts";
 import type { Copy } from "../../sandbox/worktree.ts";
 import type { Clones } from "../isolation/clones.ts";
+import type { ReadVariables } from "../../variables.ts";
 
 export type Checkout = Pick<Worktree, "repository" | "path">;
 /** `workspace` is the manager's working directory, `data` its data directory, and `root` the directory for worktrees. */
@@ -26,6 +27,7 @@ export type Tools = {
   readonly git: Git;
   readonly remotes: Remotes;
   readonly commands: Commands;
+  readonly variables: ReadVariables;
   readonly workspace: string;
   readonly data: string;
   readonly root: string;

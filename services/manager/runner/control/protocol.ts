@@ -282,6 +282,8 @@ export type Commands = {
   }): Promise<{ readonly quietPosts: number } | null>;
   /** Erases work from the agent's transcript, files and queue. `agent` is its own address. Safe to repeat. */
   erase(args: { readonly selection: EraseSelection; readonly agent: string }): ErasedWork;
+  /** Starts no turn for this long, in which the manager restarts the agent. Replies when no turn would be cut short. */
+  finishTurns(args: { readonly withinMs: number }): Promise<void>;
   /** Stops taking role requests for good. Replies when the agent has finished its work. Safe to repeat. */
   drain(args: object): Promise<void>;
   /** With `retire`, unread requests go to another holder of their role, or their senders are told that no answer will come. */

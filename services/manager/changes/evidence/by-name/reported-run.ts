@@ -54,7 +54,7 @@ function collectReports(
     const declared = { suite, directory: commandDirectory(tools, checkout), reports: suite.report };
     return runWithDeclaredReports(place, declared, run);
   }
-  const environment = worktreeEnvironment(workspaceEnvironment(suite.env ?? []), checkout);
+  const environment = worktreeEnvironment(workspaceEnvironment(tools.variables, suite.env ?? []), checkout);
   return runWithReporters(place, withVariables(environment, variables), run);
 }
 

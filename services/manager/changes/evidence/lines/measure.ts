@@ -93,7 +93,7 @@ export async function measureLines<T>(
   if (target === undefined) return { result: await run({}) };
   const { git } = tools;
   const folder = join(scratchOf(checkout.path), "lines");
-  const environment = worktreeEnvironment(workspaceEnvironment(command.env ?? []), checkout);
+  const environment = worktreeEnvironment(workspaceEnvironment(tools.variables, command.env ?? []), checkout);
   const recording: Recording = { ...target, git, checkout, folder, environment };
   const reports = typeof command.coverage === "object" ? command.coverage : [];
   const readReports = expectReports(recording, commandDirectory(tools, checkout), reports);
