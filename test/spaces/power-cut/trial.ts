@@ -18,6 +18,7 @@ export type Trial = {
   readonly brokers: 1 | 3;
   readonly cuts: number;
   readonly random: SeededRandom;
+  /** Settings for every boot after the set-up. */
   readonly env?: Readonly<Record<string, string>>;
 };
 
@@ -41,7 +42,8 @@ export async function cutPower({ brokers, cuts, random, env }: Trial) {
   let number = 0;
   const run = async (task: object, untilCut: (machine: Machine) => Promise<unknown>): Promise<void> => {
     number += 1;
-    const machine = await start(disk, { state: join(disk.path, "state"), scratch, brokers, number, ...task }, env);
+    const boot = { state: join(disk.path, "state"), scratch, brokers, number, ...task };
+    const machine = await start(disk, boot, number === 1 ? {} : env);
     await untilCut(machine).finally(machine.kill);
     facts.push(...machine.facts);
     await disk.dropUnsynced();
