@@ -3,14 +3,17 @@ import { kvKey, objectChunks } from "../core/contract/broker-subjects.ts";
 import { bucketStream, filesBucket, spaceNames } from "../core/contract/names.ts";
 import { spaceSubjects } from "../core/contract/subjects.ts";
 
-/** Streams from which messages are removed, and from which a limit drops some. The auth service does the same for the ledger. */
-export function limitedStreams(space: string): Readonly<Record<string, string>> {
-  const { bucket, epf, dm, chat, dlv } = spaceNames(space);
+/** Streams whose removed messages can return after a crash. The auth service does the same for the ledger. */
+export function watchedStreams(space: string): Readonly<Record<string, string>> {
+  const { bucket, epf, epj, wfj, task, dm, chat, dlv } = spaceNames(space);
   return {
+    task,
     records: bucketStream(bucket.records),
     workflow: bucketStream(bucket.workflow),
     admission: bucketStream(bucket.admission),
     epf,
+    epj,
+    wfj,
     anycast: bucketStream(bucket.anycast),
     dlv,
     chat,

@@ -16,7 +16,7 @@ import { Account, type Row, pub, queueSub, sub, inbox, type HolderScope } from "
 import { type ServeScope, callerRows } from "../endpoints/permissions.ts";
 import { pulledStreams, streamNamesExport } from "../core/contract/exports.ts";
 import { SPACE_KEY } from "../messaging/contract/channel-config.ts";
-import { limitedStreams, streamsWithText } from "./cleaned-streams.ts";
+import { watchedStreams, streamsWithText } from "./cleaned-streams.ts";
 import { SPACE_VERSION_KEY } from "./rows.ts";
 
 const { Front: front, Store: store } = Account;
@@ -188,7 +188,7 @@ export function storeCleanerRows(scope: HolderScope): Row[] {
   const { space } = scope;
   const { bucket, chat, dm, dlv, task, files, epj, wfj } = spaceNames(space);
   const withText = streamsWithText(space);
-  const streams = new Set([...Object.values(limitedStreams(space)), ...withText.map(({ stream }) => stream)]);
+  const streams = new Set([...Object.values(watchedStreams(space)), ...withText.map(({ stream }) => stream)]);
   const marked = [spaceSubjects(space).epfAll, ...[bucket.records, bucket.workflow, bucket.admission].map(kvAll)];
   const filled = withText.filter(({ stream }) => [task, files, epj, wfj].includes(stream));
   return [

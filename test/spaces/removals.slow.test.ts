@@ -27,7 +27,7 @@ const signIn = (actor: string) => space.openSession(signedIn({ actor, state: spa
 async function searchBrokerFiles(customer: string): Promise<string[]> {
   const policy = { retryIf: () => true, attempts: 5 };
   const found = await retry(policy, async () => searchFolder(join(space.state, "broker", "store"), customer));
-  return [...new Set(found.map((line) => /streams\/(\w+)_main/.exec(line)?.[1]))].toSorted();
+  return [...new Set(found.map((line) => /streams\/(\w+)_main/.exec(line)?.[1] ?? line))].toSorted();
 }
 
 async function crashBroker(): Promise<void> {

@@ -1,7 +1,8 @@
 /** Stores what `transition.ts` makes of an event, and then carries out its effects. */
 import { retryOnConflict } from "../../../shared/core/broker/errors.ts";
 import type { Row } from "../../../shared/core/broker/storage/bucket.ts";
-import { deleteMessage } from "../../../shared/core/broker/storage/delete.ts";
+import { ERASED } from "../../../shared/requests/contract/erased.ts";
+import { deleteMessage, eraseMessage } from "../../../shared/core/broker/storage/delete.ts";
 import { leaderGet } from "../../../shared/core/broker/storage/leader.ts";
 import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
 import { encodeJson } from "../../../shared/core/contract/json.ts";
@@ -92,12 +93,13 @@ async function canAnnounceResult(context: RequestContext, { sender }: RequestRow
 /** If a crash prevents this, the holder that gets the message finds that its request has ended. */
 async function removeFromRoleQueue(
   { store, space }: RequestContext,
-  { route, seq, messageId }: RequestRow,
+  { route, seq, messageId, end }: RequestRow,
 ): Promise<void> {
   if (route === undefined || "agent" in route || seq === undefined) return;
   const { task } = spaceNames(space);
   const entry = await leaderGet(store, task, seq);
   const read = entry && readDelivery(entry.subject, entry.data);
   // A recreated queue uses the sequence again.
-  if (read?.ok === true && read.delivery.message.id === messageId) await deleteMessage(store, task, seq);
+  if (read?.ok !== true || read.delivery.message.id !== messageId) return;
+  await (end?.reason === ERASED ? eraseMessage : deleteMessage)(store, task, seq);
 }

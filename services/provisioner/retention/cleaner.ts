@@ -2,10 +2,10 @@
 import type { NatsConnection } from "@nats-io/transport-node";
 import { createKeyedQueue } from "../../../shared/core/async/keyed-queue.ts";
 import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
-import { leaseKey } from "../../../shared/core/contract/names.ts";
+import { leaseKey, spaceNames } from "../../../shared/core/contract/names.ts";
 import { watchReturnedMessages } from "../../../shared/daemon/returned-messages/watch.ts";
 import { type SpaceScope, stopSignal } from "../../../shared/daemon/scope.ts";
-import { limitedStreams, streamsWithText } from "../../../shared/spaces/cleaned-streams.ts";
+import { streamsWithText, watchedStreams } from "../../../shared/spaces/cleaned-streams.ts";
 import { compactNewestFile } from "./compact.ts";
 
 export type Cleaner = {
@@ -19,7 +19,7 @@ export type Cleaner = {
 export function startCleaner(scope: SpaceScope, nc: NatsConnection, store: NatsConnection): Cleaner {
   const { space } = scope;
   const snapshots = bucketOf({ store, space }, "leases");
-  const watched = Object.entries(limitedStreams(space)).map(([name, stream]) => ({
+  const watched = Object.entries(watchedStreams(space)).map(([name, stream]) => ({
     stream,
     snapshots,
     snapshotKey: (range: number) => leaseKey("provisioner", `sequences-${name}`, range),
@@ -32,7 +32,7 @@ export function startCleaner(scope: SpaceScope, nc: NatsConnection, store: NatsC
       const streams = streamsWithText(space).filter(({ isForRuns }) => hasRuns || !isForRuns);
       for (const each of streams) await enqueue(each.stream, () => compactNewestFile(nc, each));
       // The compaction has also dropped the markers of the runs' rows. An erased request keeps its row.
-      if (hasRuns) noteRemovals(...streams.map(({ stream }) => stream));
+      noteRemovals(spaceNames(space).task, ...(hasRuns ? streams.map(({ stream }) => stream) : []));
     },
   };
 }

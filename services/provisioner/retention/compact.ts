@@ -5,10 +5,8 @@
  * Invariant: at most three of those messages exist at once, and the next call removes what an interrupted one has left.
  */
 import type { NatsConnection } from "@nats-io/transport-node";
-import { administer } from "../../../shared/core/broker/admin.ts";
-import { deleteMessage } from "../../../shared/core/broker/storage/delete.ts";
 import { entriesAfter } from "../../../shared/core/broker/storage/leader.ts";
-import { LASTING_MARKER, removeEntry } from "../../../shared/core/broker/storage/remove.ts";
+import { LASTING_MARKER, removeMessage } from "../../../shared/core/broker/storage/remove.ts";
 import { createWriter } from "../../../shared/core/broker/storage/write.ts";
 import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
 import type { StreamWithText } from "../../../shared/spaces/cleaned-streams.ts";
@@ -30,13 +28,7 @@ export async function compactNewestFile(nc: NatsConnection, { stream, anchor, fi
     const options = hasOnePerSubject ? LASTING_MARKER : undefined;
     return { subject, seq: (await createWriter({ nc }).append(stream, subject, content, options)).seq };
   };
-  const remove = async ({ subject, seq }: Written): Promise<unknown> => {
-    if (hasOnePerSubject) return removeEntry(nc, stream, { subject, seq });
-    if (!config.deny_delete) return deleteMessage(nc, stream, seq);
-    return administer(nc, `compact ${stream}`, ({ streams }) =>
-      streams.purge(stream, { filter: subject, seq: seq + 1 }),
-    );
-  };
+  const remove = (written: Written): Promise<void> => removeMessage(nc, config, written);
 
   // A lasting marker needs no such step, because the next one replaces it.
   for (const filter of hasOnePerSubject ? [] : [filler, anchor])

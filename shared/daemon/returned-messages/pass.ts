@@ -9,9 +9,8 @@
  */
 import type { NatsConnection } from "@nats-io/transport-node";
 import type { Bucket } from "../../core/broker/storage/bucket.ts";
-import { deleteMessage } from "../../core/broker/storage/delete.ts";
 import { type StoredEntry, entriesAfter } from "../../core/broker/storage/leader.ts";
-import { isLastingMarker, removeEntry } from "../../core/broker/storage/remove.ts";
+import { isLastingMarker, removeMessage } from "../../core/broker/storage/remove.ts";
 import { streamPositions } from "../../core/broker/storage/rollback.ts";
 import { type StreamState, streamState } from "../../core/broker/streams/ensure.ts";
 import { RANGE_LENGTH, SequenceSet, SnapshotRow, rangeOf } from "./snapshot.ts";
@@ -56,8 +55,7 @@ async function passRange(watched: WatchedStream, state: StreamState, range: numb
       exists.add(entry.seq);
       continue;
     }
-    if (state.config.deny_delete) await removeEntry(nc, stream, entry, isMarker ? entry.data : undefined);
-    else await deleteMessage(nc, stream, entry.seq);
+    await removeMessage(nc, state.config, entry, isMarker ? entry.data : undefined);
     removed += 1;
   }
 

@@ -99,7 +99,8 @@ async function check(facts: readonly Fact[]): Promise<void> {
     started: async ({ id, text }) => {
       for (;;) {
         const run = await runs.get(id);
-        if (run.state === "completed") return run.output !== `approved ${text}` && `has output ${run.output}`;
+        if (run.state === "completed")
+          return run.output !== `approved ${text}` && `has output ${JSON.stringify(run.output)}`;
         if (deadline.aborted || find("completed", id)) return `is ${run.state}`;
         if (!find("approved", id) && (await waitsForApproval(id))) await approve(id).catch(() => undefined);
         await sleep(500);

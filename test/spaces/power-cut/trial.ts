@@ -44,7 +44,11 @@ export async function cutPower({ brokers, cuts, random, env }: Trial) {
     number += 1;
     const boot = { state: join(disk.path, "state"), scratch, brokers, number, ...task };
     const machine = await start(disk, boot, number === 1 ? {} : env);
-    await untilCut(machine).finally(machine.kill);
+    try {
+      await untilCut(machine);
+    } finally {
+      await machine.kill();
+    }
     facts.push(...machine.facts);
     await disk.dropUnsynced();
   };

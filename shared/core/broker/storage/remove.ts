@@ -8,6 +8,9 @@
  *    expired message had replaced (`shared/daemon/returned-messages`).
  */
 import type { MsgHdrs, NatsConnection } from "@nats-io/transport-node";
+import type { StreamConfig } from "@nats-io/jetstream";
+import { administer } from "../admin.ts";
+import { deleteMessage } from "./delete.ts";
 import { Header } from "../../contract/headers.ts";
 import { type StoredEntry, leaderEntries, leaderLast } from "./leader.ts";
 import { isPruned } from "./stored-headers.ts";
@@ -35,6 +38,19 @@ export async function removeEntry(
   const writer = createWriter({ nc });
   const lasting = await unlessConflict(writer.cas(stream, subject, data, seq, LASTING_MARKER));
   if (lasting !== undefined) await unlessConflict(writer.cas(stream, subject, data, lasting, EXPIRING_MARKER));
+}
+
+/** Removes a message in the way that its stream allows. In an append-only stream, the subject's earlier messages go too. */
+export async function removeMessage(
+  nc: NatsConnection,
+  { name, deny_delete: deniesDelete, max_msgs_per_subject: perSubject }: StreamConfig,
+  { subject, seq }: Pick<StoredEntry, "subject" | "seq">,
+  markerData?: Uint8Array,
+): Promise<void> {
+  if (!deniesDelete) await deleteMessage(nc, name, seq);
+  else if (perSubject === 1) await removeEntry(nc, name, { subject, seq }, markerData);
+  else
+    await administer(nc, `purge from ${name}`, ({ streams }) => streams.purge(name, { filter: subject, seq: seq + 1 }));
 }
 
 export async function removeSubject(nc: NatsConnection, stream: string, subject: string): Promise<void> {
