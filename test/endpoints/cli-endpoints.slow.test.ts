@@ -39,7 +39,7 @@ describe("discovery", () => {
     });
     expect(named(await space.json("endpoints", "auth"))).toEqual(new Set(["auth"]));
     expect(await space.json("endpoints", "com.acme.none")).toEqual([]);
-    expect((await space.run("endpoints")).out).toMatch(/endpoint +state +epoch +instance/);
+    expect((await space.run("endpoints")).out).toMatch(/endpoint +last reported state +epoch +instance/);
   });
 
   test("describe lists commands and effects, or one command's verified schemas", async () => {

@@ -48,7 +48,11 @@ async function endpoints({ options, out, target: getTarget }: Invocation<object>
   const instances = await withClient(target, credentials, (client) => client.endpoints.endpoints(filter));
   if (out.json) for (const entry of instances) out.item({ kind: "endpoint", ...entry });
   else if (instances.length === 0) out.item({ kind: "endpoints" }, "No endpoints are registered.");
-  else out.item({ kind: "endpoints" }, ...table([["endpoint", "state", "epoch", "instance"], ...instances.map(row)]));
+  else
+    out.item(
+      { kind: "endpoints" },
+      ...table([["endpoint", "last reported state", "epoch", "instance"], ...instances.map(row)]),
+    );
 }
 
 function row({ endpoint, state, epoch, instanceId }: ListedEndpoint): string[] {
