@@ -11,6 +11,7 @@ import type { AgentEraseAnswer, Remainder } from "../../../shared/spaces/contrac
 import { liveRunner } from "../runner/control/handle.ts";
 import { type EraseSelection, type ErasedWork, tagOf } from "../runner/erase/selection.ts";
 import { eraseEntries, eraseFiles, eraseState } from "../runner/erase/stored.ts";
+import { eraseThreadFiles } from "../runner/erase/thread-files.ts";
 import { AgentFile, readStatus, replaceFile } from "../runner/files.ts";
 import { openStore } from "../runner/store.ts";
 import type { AgentRecord, EndedAgent } from "./agent-files.ts";
@@ -99,6 +100,7 @@ async function eraseFromAgent(agent: Agent, selection: EraseSelection, address: 
   if (liveRunner(directory) !== undefined) throw unavailable();
   const store = openStore(directory);
   eraseState(store.state, selection);
+  eraseThreadFiles(store.state, selection);
   if (agent.record.launches > 0) store.compact();
   const work = eraseFiles(directory, selection, address);
   if (work.entries === 0) return work;

@@ -84,6 +84,11 @@ export type Parent = {
 
 export type ReceivedFile = { readonly path: string; readonly part: ArtifactPart };
 
+/** `tags` are those of its message, so that it is erased with that. */
+export type ThreadFile = ReceivedFile & { readonly tags: readonly string[] };
+
+type ThreadFiles = { readonly thread: string; readonly usedAt: number; readonly files: readonly ThreadFile[] };
+
 /** The turn that a message among agents follows from, and its distance from it. See `peers/exchanges.ts`. */
 export type Exchange = { readonly id: string; readonly hops: number };
 
@@ -180,6 +185,8 @@ export type StoredState = ConversationState & {
   sentMessages?: SentMessage[] | undefined;
   /** The most recently used comes last. Each is frozen, and changed through `recallThread`. */
   threads?: Readonly<ThreadState>[] | undefined;
+  /** The most recently used comes last. Each is frozen. See `prompts/thread-files.ts`. */
+  threadFiles?: ThreadFiles[] | undefined;
   /** The latest messages that the agent has sent, with their threads, so that a reply returns to the same conversation. */
   sentFrom?: (readonly [messageId: string, thread: string | null, to?: string | null])[];
   /** For a run's agent: the latest threads whose requests have gone to the main conversation. */

@@ -1,5 +1,5 @@
 /** A model asks its declared peers, and passes files on. The test plays the model and the peers. */
-import { readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
@@ -154,6 +154,42 @@ test("after a slow peer's reply and a restart, the customer's file can still be 
   answer();
   await lead.nextTurn();
   expect((await call("cotal_ask_billing", { question: "Read", files: [invoice] })).text).toContain("has Invoice 17");
+});
+
+test("after a restart, a follow-up can read and pass on the files of its thread", async () => {
+  // The fixture would otherwise choose a shared conversation.
+  const { lead, call, invoice, turn, request } = await startWork({ peers: { billing: "" }, conversations: undefined });
+  const ask = (path: string) => call("cotal_ask_billing", { question: "Read", files: [path] });
+  const { saveFilesIn } = lastLine(turn.text);
+  mkdirSync(saveFilesIn, { recursive: true });
+  writeFileSync(join(saveFilesIn, "draft.txt"), "A draft");
+  turn.end("Done");
+  const { thread } = await request.result();
+  await lead.runner.stop({ retire: false });
+  // As happens after a day.
+  rmSync(invoice);
+  await lead.restart();
+
+  await customer.request({ agent: lead.id }, "Ask again", { thread });
+  await lead.nextTurn();
+  expect(readFileSync(invoice, "utf8")).toBe(INVOICE.content);
+  expect((await ask(invoice)).text).toContain("invoice.txt has Invoice 17");
+  expect((await ask("draft.txt")).text).toContain("draft.txt has A draft");
+});
+
+test("in a shared conversation, a follow-up can pass on a peer's earlier file, and another thread cannot", async () => {
+  const { lead, call, turn, request } = await startWork();
+  const ask = (files: string[]) => call("cotal_ask_billing", { question: "Read", files });
+  const [{ path }] = lastLine((await ask([])).text).attachedFiles;
+  turn.end("Done");
+  const { thread } = await request.result();
+  await customer.request({ agent: lead.id }, "Ask again", { thread });
+  const followUp = await lead.nextTurn();
+  expect((await ask([path])).text).toContain("items.csv has item,price");
+  followUp.end("Done");
+  await customer.request({ agent: lead.id }, "Something else", { thread: "another" });
+  await lead.nextTurn();
+  expect(await ask([path])).toMatchObject({ error: "bad-request", next: "leave files out" });
 });
 
 test("a reply that the model reads with cotal_inbox has its files", async () => {

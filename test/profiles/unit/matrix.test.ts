@@ -651,6 +651,7 @@ describe("the daemons' profiles", () => {
       "delivery pub $JS.API.STREAM.MSG.DELETE.KV_cotal_anycast_main",
       "delivery pub $JS.API.STREAM.MSG.DELETE.OBJ_cotal_files_main",
       "delivery pub $JS.API.STREAM.MSG.DELETE.TASK_main",
+      "delivery pub $JS.API.STREAM.PURGE.DLV_main",
       "delivery pub $JS.API.STREAM.PURGE.OBJ_cotal_files_main",
       "history-purger pub $JS.API.STREAM.MSG.DELETE.DLV_main",
       "history-purger pub $JS.API.STREAM.PURGE.CHAT_main",

@@ -7,6 +7,7 @@ import type { TurnContext } from "../turns/context.ts";
 import { traitsOf } from "../work/work.ts";
 import { type EraseSelection, type ErasedWork, isSelected, tagOf, tagsOfInput, tagsOfRequest } from "./selection.ts";
 import { eraseFiles, eraseState } from "./stored.ts";
+import { eraseThreadFiles } from "./thread-files.ts";
 
 /** The subjects of the warnings that can quote an error or a tool call. */
 const QUOTING_WARNINGS = ["turn", "unasked", "postponed"];
@@ -33,6 +34,7 @@ export function eraseControl(context: TurnContext, running: RunningTurns, driver
       );
       const busyThreads = running.all().map(({ thread }) => thread);
       for (const thread of eraseState(store.state, selection, busyThreads)) driver.closeThread?.(thread);
+      eraseThreadFiles(store.state, selection);
       store.compact();
     }
     const work = eraseOwnFiles(context, selection, agent);

@@ -13,6 +13,7 @@ import { toCotalError } from "../../../../shared/core/contract/errors.ts";
 import type { Session } from "../../../../shared/sdk/session/types.ts";
 import type { RunnerContext } from "../context.ts";
 import type { TurnEnd } from "../drivers/driver.ts";
+import { filesOfThread } from "../prompts/thread-files.ts";
 import { handOver, isRequest, mayBeHandedOver, takesLateReplies } from "../work/waiting.ts";
 import type { ToolUse, Work } from "../work/work.ts";
 import type { InputQueue } from "../turns/queue.ts";
@@ -31,6 +32,10 @@ const MAX_UNNEEDED = 2000;
 
 const joinText = (earlier = "", later = ""): string =>
   later.includes(earlier) ? later : `${earlier}\n\n${later}`.trim();
+
+const distinctFiles = (files: readonly ReceivedFile[]): ReceivedFile[] => [
+  ...new Map(files.map((file) => [file.path, file])).values(),
+];
 
 export class Parents {
   readonly #context: Context;
@@ -107,17 +112,21 @@ export class Parents {
     return children.filter((child) => hasReplyIn(unread, child) || (child.isAwaited && !hasReplyIn(read, child)));
   }
 
-  /** The files that the work has received so far. */
-  filesOf({ key, received }: Work, tools: ToolUse): ReceivedFile[] {
-    const all = [...(this.get(key)?.files ?? []), ...received, ...tools.files];
-    return [...new Map(all.map((file) => [file.path, file])).values()];
+  /** The files that the work has received so far, and the earlier ones of its thread. */
+  filesOf(work: Work, tools: ToolUse): ReceivedFile[] {
+    const earlier = filesOfThread(this.#context.store, { thread: work.peers?.parent.thread, request: work.request });
+    return distinctFiles([...this.#receivedBy(work, tools), ...earlier]);
+  }
+
+  #receivedBy({ key, received }: Work, tools: ToolUse): ReceivedFile[] {
+    return distinctFiles([...(this.get(key)?.files ?? []), ...received, ...tools.files]);
   }
 
   /** Call when a turn has ended without an outcome. Returns whether a later turn continues its parent. */
   waitsAfter(work: Work, tools: ToolUse, read: readonly Input[], finalText: string): boolean {
     const [parent, outstanding] = [this.get(work.key), this.outstanding(work.key, read)];
     if (parent === undefined) return false;
-    parent.files = this.filesOf(work, tools);
+    parent.files = this.#receivedBy(work, tools);
     for (const child of parent.children) child.isAwaited &&= outstanding.includes(child);
     if (outstanding.length === 0) return false;
     // Nothing shows whether such a turn gave the answer and thanked a peer, or asked that peer again.

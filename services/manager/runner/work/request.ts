@@ -1,4 +1,5 @@
 /** A request whose result the delivery service records. Only a complete answer counts as `answered`. */
+import { join } from "node:path";
 import { type Usage, totalUsage, unreportedCost } from "../../../../shared/agents/contract/usage.ts";
 import { type Json, nonJsonPath } from "../../../../shared/core/contract/canonical.ts";
 import { isUnreachable, toCotalError } from "../../../../shared/core/contract/errors.ts";
@@ -17,6 +18,7 @@ import { MAX_ANSWER_BYTES, isTooLong } from "../long-text.ts";
 import type { PromptMessage } from "../prompts/message.ts";
 import type { Input, Request, TrackedRequest } from "../store.ts";
 import type { TurnContext } from "../turns/context.ts";
+import { rememberFiles, restoreFiles } from "../prompts/thread-files.ts";
 import { MessageWork } from "./message.ts";
 import { firstDeliveries, sendNotice, sendReply } from "./replies.ts";
 import type { AwaitedResult, Conclusion, PeerRules, ToolUse, Work } from "./work.ts";
@@ -117,7 +119,11 @@ export class TrackedRequestWork extends MessageWork {
     this.#begun.signal.addEventListener("abort", onUnneeded);
     // The runner has its own limits for a turn that hangs, so a running turn always counts as progress.
     this.#progress = setInterval(() => this.#begun?.write(""), PROGRESS_MS);
-    return this.download(signal, Infinity);
+    const problem = await this.download(signal, Infinity);
+    if (problem !== undefined) return problem;
+    await restoreFiles(this.context, this.input, signal);
+    rememberFiles(this.context.store, this.input, this.received);
+    return undefined;
   }
 
   noteConversation(conversationId: string): void {
@@ -131,6 +137,8 @@ export class TrackedRequestWork extends MessageWork {
   }
 
   override conclude(tools: ToolUse, end: TurnEnd, waits: boolean): Conclusion | "ask-again" {
+    // These are the files of the peers' answers that the model has read in a tool's result.
+    if (tools.files.length > 0) rememberFiles(this.context.store, this.input, tools.files);
     this.#tracked.conversationLost ??= this.#tracked.isFollowUp === true && end.isNewConversation === true;
     const result = waits ? ({ state: "working", text: textOf(tools, end) } as const) : this.#resultOf(tools, end);
     this.#continues = waits || result === "ask-again";
@@ -174,7 +182,10 @@ export class TrackedRequestWork extends MessageWork {
   async #send({ state, text, value }: Result): Promise<void> {
     const { session } = this.context;
     try {
-      const attached: Part[] = state === "working" ? [] : await this.#answerFiles.upload();
+      const files = state === "working" ? [] : await this.#answerFiles.upload();
+      const saved = files.map((part) => ({ path: join(this.#answerFiles.directory, part.name), part }));
+      if (saved.length > 0) rememberFiles(this.context.store, this.input, saved);
+      const attached: Part[] = [...files];
       if (value !== undefined) attached.push({ kind: "data", data: value });
       if (state === "answered" && text === "" && attached.length === 0) {
         await sendNotice(session, this.#request, `ended its turn without an answer; see cotal logs ${session.me.name}`);
