@@ -3,11 +3,13 @@ import { randomUUID } from "node:crypto";
 import type { Socket } from "node:net";
 import { openPeer, toolCaller } from "../../../services/manager/runner/scripted/json-rpc.ts";
 import { type Ending, type Means, type Resume, type Target, handle } from "./behaviour.ts";
-import type { Holder, Model, Tool } from "./model.ts";
+import { type Holder, type Item, type Model, THREAD_FILE, type Tool } from "./model.ts";
 
 type Conversation = {
   /** What continues the work when a peer replies, by the id of the question. */
   readonly waiting: Map<string, Resume>;
+  /** The path of each request's `THREAD_FILE`. */
+  readonly threadFiles: Map<Item, string>;
   call?: (tool: string, args: object) => Promise<Record<string, string>>;
   interrupt?: () => void;
 };
@@ -19,7 +21,7 @@ export function playAcpAgent(model: Model, holder: Holder, canReopen: boolean): 
   const open = ({ sessionId = randomUUID(), mcpServers }) => {
     const [_bridge, toolSocket, thread] = mcpServers[0].args;
     const callTool = toolCaller(toolSocket, thread);
-    const conversation = conversations.get(sessionId) ?? { waiting: new Map() };
+    const conversation = conversations.get(sessionId) ?? { waiting: new Map(), threadFiles: new Map() };
     conversation.call = async (tool, args) => {
       const { ok, text } = await callTool(tool, args);
       if (!ok) throw new Error(text);
@@ -30,11 +32,22 @@ export function playAcpAgent(model: Model, holder: Holder, canReopen: boolean): 
   };
 
   const respond = async (sessionId: string, message, interrupted: Promise<void>): Promise<string> => {
-    const { waiting, call } = conversations.get(sessionId);
+    const { waiting, threadFiles, call } = conversations.get(sessionId);
     const send = (to: Target, text: string) =>
       "role" in to ? call("cotal_anycast", { ...to, text }) : call("cotal_dm", { to: to.agent, text });
-    const files = message.attachedFiles?.map(({ path }) => path);
+    const attached = message.attachedFiles ?? [];
+    const threadFile = attached.find(({ name }) => name === THREAD_FILE);
+    if (threadFile !== undefined && !message.text.includes("-child"))
+      threadFiles.set(model.itemIn(message.text), threadFile.path);
     const request = (to: Target, text: string, tool: Tool) => {
+      const [own, thread] = [attached.map(({ path }) => path), model.threadOf(model.itemIn(message.text))];
+      const earlier = thread.flatMap((item) => threadFiles.get(item) ?? []).filter((path) => !own.includes(path));
+      return requestWith([...own, ...earlier.slice(0, 1)], to, text, tool).catch((error) => {
+        if (earlier.length === 0 || !thread.some(({ isErased }) => isErased)) throw error;
+        return requestWith(own, to, text, tool);
+      });
+    };
+    const requestWith = (files: string[], to: Target, text: string, tool: Tool) => {
       if (holder.kind !== "declared")
         return tool === "cotal_request" ? call(tool, { ...to, text, files }) : send(to, text);
       return call(`cotal_ask_${model.roleName("peer")}`, { question: text, files });

@@ -1,9 +1,10 @@
 /** Runs one history in a space: its team, its operations, and the steps that let all its work end. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Holders } from "./holders.ts";
-import { type Caller, type Holder, type Item, Model, type Plan, type Role } from "./model.ts";
+import { type Caller, type Holder, type Item, Model, type Plan, type Role, THREAD_FILE } from "./model.ts";
 import * as rules from "./rules.ts";
 import type { HistorySpace } from "./space.ts";
+import { OPEN_PER_THREAD } from "./version.ts";
 
 export type Team = {
   /** The kinds of each role's first holders. */
@@ -80,7 +81,9 @@ export class History {
     const { model } = this;
     const { caller, recipient, marker, thread, key, expiresAt } = item;
     const to = recipient === undefined ? { role: model.roleName("desk") } : { agent: recipient.name };
-    const files = item.hasFile === true ? [{ name: "order.txt", content: marker }] : [];
+    // Follow-ups pass the second file on, so it has no text that an erasure of this request alone would have to remove.
+    const contents = { "order.txt": marker, [THREAD_FILE]: `terms ${model.items.indexOf(item)}` };
+    const files = item.hasFile === true ? Object.entries(contents).map(([name, content]) => ({ name, content })) : [];
     const options = { thread, files, idempotencyKey: key, timeoutMs: expiresAt && SHORT_TIMEOUT_MS };
     const mayBeLost = model.watchSend();
     try {
@@ -90,7 +93,8 @@ export class History {
       this.follow(item, request);
     } catch (error) {
       if (error.outcome === "not-executed") item.isRefused = true;
-      const isExpected = /allows each caller/.test(error.message) || recipient?.state === "retired";
+      const mayBeFull = model.threadOf(item).length > OPEN_PER_THREAD && /thread already has/.test(error.message);
+      const isExpected = /allows each caller/.test(error.message) || mayBeFull || recipient?.state === "retired";
       const isLost = error.outcome === "unknown" && mayBeLost();
       if (!isExpected && !isLost) model.report(1, "a send fails", `${marker}: ${error.message}`);
     }

@@ -75,6 +75,9 @@ type Problem = string | false | undefined;
 
 export type Violation = { readonly rule: number; readonly fault: string; readonly detail: string };
 
+/** The file of a request that an ACP agent also passes on for the follow-ups. */
+export const THREAD_FILE = "terms.txt";
+
 /** Long enough for two redeliveries and a restart on a busy machine. */
 const PATIENCE_MS = 60_000;
 
@@ -138,6 +141,13 @@ export class Model {
     const item = { ...fields, origin, marker: `${this.prefix}q${this.items.length}x-text`, visits: [] };
     this.items.push(item);
     return item;
+  }
+
+  /** The requests of the item's thread, including the item. */
+  threadOf(item: Item): Item[] {
+    const { caller, thread, recipient } = item;
+    const isSame = (other: Item) => other.caller === caller && other.thread === thread && other.recipient === recipient;
+    return thread === undefined ? [item] : this.items.filter(isSame);
   }
 
   childOf(parent: Item): Item {

@@ -7,11 +7,14 @@ import { bundledChild } from "../../support/programs/bundled-child.ts";
 
 export type HistoryVersion = Awaited<ReturnType<typeof buildVersion>>;
 
+export const OPEN_PER_THREAD = 8;
+
 /** Each is looked for in all source files, so that it is still found after its file has moved. */
 const CHANGED_LIMITS = [
   ["  open: 8,", "  open: 2,"],
   ["openIfNotReopenable: 256", "openIfNotReopenable: 2"],
   ["remembered: 1000", "remembered: 3"],
+  ["openPerThread: 100", `openPerThread: ${OPEN_PER_THREAD}`],
   ["peerWaitMs: 45_000", "peerWaitMs: 300"],
   ["retryMs: 2000,", "retryMs: 200,"],
   ["ack_wait: 60 * SECOND_NS", "ack_wait: 10 * SECOND_NS"],
