@@ -74,7 +74,7 @@ test("the triggers' listener", TIMEOUT, async () => {
   await space.json("run", "trigger", "set", file, "--budget", "1h", ...terms);
   const listener = space.start("run", "trigger", "serve", "--port", "0", "--json");
   await listener.waitForOutput('"ready"');
-  const url = `${listener.items()[0].url}/echo`;
+  const url = `${String(listener.items()[0].url)}/echo`;
   expect(await uploadAtOnce(url, 500, MIB)).toContain(503);
   expectWithinLimit("triggers", listener.process.pid);
   expect(await uploadAtOnce(url, 1, MIB)).not.toContain(503);

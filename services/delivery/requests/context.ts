@@ -16,7 +16,6 @@ import type { OpenRequest } from "./health/history.ts";
 import type { Lookup } from "./lookup/lookup.ts";
 import type { OpenRequests } from "./open-requests.ts";
 import type { ReplyIndex } from "./reply-index.ts";
-import type { WaitingReason } from "./waiting-reason.ts";
 
 export type Lifecycle = { readonly uid: string; readonly role: string | undefined };
 
@@ -72,7 +71,8 @@ export type RequestContext = {
   readonly fairness: Fairness;
   readonly taskListings: TaskListings;
   readonly roleKeepsText: (role: string) => Promise<boolean>;
-  readonly waitingReason: WaitingReason;
+  /** Returns undefined if the request has started, or only waits until an agent is free. */
+  readonly waitingReason: (request: RequestRow) => Promise<string | undefined>;
   readonly telemetry: RequestTelemetry;
 };
 

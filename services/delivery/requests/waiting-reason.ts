@@ -3,7 +3,6 @@ import { createRecentReads } from "../../../shared/core/async/recent-reads.ts";
 import { currentReadLists } from "../../../shared/identity/server/read-lists.ts";
 import type { RosterEntry } from "../../../shared/messaging/contract/presence.ts";
 import type { RequestTarget } from "../../../shared/requests/contract/requests.ts";
-import type { RequestRow } from "../../../shared/requests/rows.ts";
 import type { RequestContext } from "./context.ts";
 import { presenceOf } from "./presence.ts";
 import { phaseOf } from "./state.ts";
@@ -30,10 +29,7 @@ const BY_CONDITION: Readonly<Record<string, string>> = {
 
 type Space = Pick<RequestContext, "space" | "store" | "isOpen">;
 
-/** Returns undefined if the request has started, or only waits until an agent is free. */
-export type WaitingReason = (request: RequestRow) => Promise<string | undefined>;
-
-export function createWaitingReason(space: Space): WaitingReason {
+export function createWaitingReason(space: Space): RequestContext["waitingReason"] {
   const reasons = createRecentReads((target) => whyUnavailable(space, JSON.parse(target) as RequestTarget));
   return async (request) => {
     const phase = phaseOf(request);
