@@ -5,7 +5,7 @@ import { CODING_TUTORIAL, TEAM_TUTORIAL } from "../docs/pages.ts";
 import { followSteps, tutorialSteps } from "../docs/tutorial.ts";
 import { freePort } from "../support/broker/nats-server.ts";
 import { git } from "../support/changes/repository.ts";
-import { blockWith } from "../support/programs/documented.ts";
+import { blockWith, codeBlocks } from "../support/programs/documented.ts";
 import { newUser } from "./new-user.ts";
 
 test(
@@ -14,7 +14,13 @@ test(
   async () => {
     const { home, shell, installTarball, expectTaskLands } = await newUser();
     await installTarball();
-    expect(await expectTaskLands()).not.toContain("Downloading");
+    const shown = await expectTaskLands();
+    expect(shown).not.toContain("Downloading");
+    expect(shown).toContain("For --sandbox, install bubblewrap");
+    const refusal = await shell('! cotal do "Add a greeting" --sandbox 2>&1', join(home, "cart"));
+    expect(refusal).toMatch(/^.*install bubblewrap.*sudo apt install bubblewrap.*$/im);
+    const readme = codeBlocks("README.md").find(({ text }) => text.includes("cotal init --demo"));
+    expect(await shell(`mkdir demo; cd demo\n${readme.text}`)).toContain("Order 17 was shipped on Monday.");
     // Earlier manuals wrote npx cotal, which must find this installation.
     expect(await shell("npx --no --offline -- cotal broker show")).toContain(join(home, "global"));
 

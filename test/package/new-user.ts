@@ -1,5 +1,5 @@
 /** Follows docs/start/install.md and the tutorials as written, in a user's shell with the machine's Node and a new home directory. */
-import { cpSync } from "node:fs";
+import { cpSync, existsSync, readdirSync, symlinkSync } from "node:fs";
 import { homedir } from "node:os";
 import { delimiter, join } from "node:path";
 import { execa } from "execa";
@@ -20,7 +20,19 @@ export function installLine(start: string): string {
   return found.join();
 }
 
-/** The user can reach only the package registries. */
+/** Replaces each directory of `PATH` that has bubblewrap with one that has links to its other programs. */
+function withoutBubblewrap(searchPath: string): string {
+  const directories = searchPath.split(delimiter).map((directory) => {
+    if (!existsSync(join(directory, "bwrap"))) return directory;
+    const copy = scratchDirectory();
+    for (const name of readdirSync(directory))
+      if (name !== "bwrap") symlinkSync(join(directory, name), join(copy, name));
+    return copy;
+  });
+  return directories.join(delimiter);
+}
+
+/** The user can reach only the package registries, and has no bubblewrap. */
 export async function newUser() {
   const home = scratchDirectory();
   const inherited = Object.entries(userEnv()).filter(([name]) => !name.startsWith("XDG_"));
@@ -30,7 +42,7 @@ export async function newUser() {
     npm_config_userconfig: join(homedir(), ".npmrc"),
     ...Object.fromEntries(inherited),
     HOME: home,
-    PATH: [join(home, "global", "bin"), userEnv()["PATH"]].join(delimiter),
+    PATH: [join(home, "global", "bin"), withoutBubblewrap(userEnv()["PATH"])].join(delimiter),
     GIT_CONFIG_GLOBAL: join(home, ".gitconfig"),
     npm_config_prefix: join(home, "global"),
     COTAL_BROKER_MIRROR: url,

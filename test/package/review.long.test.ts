@@ -149,7 +149,8 @@ describe.runIf(TESTS_GITEA && TESTS_SANDBOX)("cotal review", { timeout: 1_200_00
     const number = await openPull("partial", PARTIAL_FIX);
     const theirs = git(bobs, "rev-parse", "HEAD");
     const flags = ["--pr", String(number), "--fix", "--reviewer", "planned", "--coder", "planned"];
-    const terminal = startTerminal([program, "review", ...flags], options, PATIENT.timeout);
+    expect((await cotal("review", ...flags)).stderr).toContain("someone else's code with the coder's model key");
+    const terminal = startTerminal([program, "review", ...flags, "--trust", "--sandbox"], options, PATIENT.timeout);
     onTestFinished(terminal.kill);
     expect(await terminal.answer("y")).toMatch(
       /REPRODUCED[^]*sandbox[^]*Update the pull request[^]*Reproduced, and fixed/,

@@ -1,6 +1,7 @@
 /** `cotal do`: takes a task to a landed commit, by running the workflow `do.js`. */
 import { type Command, Option } from "commander";
 import { z } from "zod";
+import { INSTALL_BUBBLEWRAP, findBubblewrap } from "../../../shared/agents/sandbox/bubblewrap.ts";
 import { agentsOf } from "../../../shared/sdk/agents/agents.ts";
 import { describeCheckoutNeeds } from "../../../shared/changes/contract/checkout-needs.ts";
 import { checkFact } from "../../../shared/changes/contract/evidence-text.ts";
@@ -148,7 +149,10 @@ export async function doTask(
     const verbose = options.verbose === true;
     const hasStages = !verbose && options.detach !== true;
     out.item({ ...runItem(started), output: null, project }, ...startLines(started.runId, plan, hasStages));
-    if (lacksSandbox) out.note("The coder's code runs with your rights. To confine it, use --sandbox.");
+    if (lacksSandbox) {
+      out.note("The coder's code runs with your rights. To confine it, use --sandbox.");
+      if (findBubblewrap(process.env) === undefined) out.note(`For --sandbox, ${INSTALL_BUBBLEWRAP}`);
+    }
     if (options.detach === true) {
       out.note(`Follow it with: cotal run show ${started.runId} --follow`);
       return Exit.Done;

@@ -117,7 +117,7 @@ async function review(invocation: Invocation<Flags>, branch?: string): Promise<E
       wanted,
       given,
     );
-    if (fix) assertFixable(prepared);
+    if (fix) assertFixable(prepared, options.trust === true);
     const started = await runs.start(prepared.args);
     const verbose = options.verbose === true;
     out.item({ ...runItem(started), output: null, project }, ...startLines(started.runId, prepared.plan, !verbose));
@@ -134,9 +134,7 @@ async function review(invocation: Invocation<Flags>, branch?: string): Promise<E
   if (!fix || ended === undefined || result === undefined) return exit;
   // The pull request may have got a new commit since it was first read.
   const subject = result.pull === undefined ? ended.prepared : { pull: result.pull };
-  const task = fixTask(subject, result, { runId: ended.run.runId, isTrusted: options.trust === true });
-  if (task?.options.untrusted === "confined")
-    out.note("Warning: the coder will run this pull request's code, which can read the coder's model key.");
+  const task = fixTask(subject, result, ended.run.runId);
   if (task !== undefined) return doTask({ ...invocation, options: { ...given, ...task.options } }, task.text);
   out.note("No coder was started, because the review gives it nothing to fix.");
   return exit;

@@ -11,8 +11,8 @@ import type { Reviewed } from "./report.ts";
 /** The whole task must stay below `MAX_TASK_LENGTH`. */
 const MAX_PART_LENGTH = 3000;
 
-/** Throws before the review is paid for if a fix could not be delivered. */
-export function assertFixable({ commits, pull }: Subject): void {
+/** Throws before the review is paid for if a fix could not be delivered, or would not be safe. */
+export function assertFixable({ commits, pull }: Subject, isTrusted: boolean): void {
   const refuse = (problem: string, next: string): Error =>
     notExecuted(ErrorCode.FailedPrecondition, `--fix ${problem}`, `${next}, or omit --fix`);
   if (commits?.isHead === false)
@@ -20,13 +20,18 @@ export function assertFixable({ commits, pull }: Subject): void {
   if (pull?.isOpen === false) throw refuse("needs an open pull request", "reopen it");
   if (pull !== undefined && pull.branch === undefined)
     throw refuse("cannot push to a pull request from a fork", "check it out and review that branch");
+  if (pull?.isOwn === false && !isTrusted)
+    throw refuse(
+      "would run someone else's code with the coder's model key",
+      "read that code and add --trust --sandbox",
+    );
 }
 
 /** Returns undefined if the review gives a coder nothing to do. */
 export function fixTask(
   subject: Subject,
   { passed, change, review }: Reviewed,
-  { runId, isTrusted }: { readonly runId: string; readonly isTrusted: boolean },
+  runId: string,
 ): { readonly text: string; readonly options: TaskOptions } | undefined {
   const isRefused = review !== null && outcomeOf(review) === "changes-requested";
   if (review === null || review.reviewed === false || (passed && !isRefused)) return undefined;
@@ -50,5 +55,5 @@ export function fixTask(
   const task = `The pull request whose title is ${JSON.stringify(pull.title)}`;
   const earlier = { run: runId, task, conversation: "", change: ChangeRef.parse(change) };
   const options = { attempts: 1, pr: true, fix: { findings, earlier } };
-  return { text, options: pull.isOwn ? options : { ...options, untrusted: isTrusted ? "accepted" : "confined" } };
+  return { text, options: pull.isOwn ? options : { ...options, untrusted: "accepted" } };
 }

@@ -18,6 +18,8 @@ import { fixedDirectoryEnvironment } from "./permissions/tool-call.ts";
 import { serverCommands } from "./mcp-server/servers.ts";
 import { checkLaunch } from "../../../shared/agents/programs/find.ts";
 import { withVariables, worktreeAgentEnvironment } from "../changes/worktrees/environment.ts";
+import { READ_LIMITS_VARIABLE } from "../../../shared/agents/sandbox/read-limits.ts";
+import { readLimitsOf } from "../sandbox/hidden-paths.ts";
 import { sandboxed } from "../sandbox/agent.ts";
 
 /** Adds the repository's instructions that the program will not read. `base` is the commit to take them from, if any. */
@@ -45,10 +47,12 @@ export function prepareCommand(dir: string, launch: Launch, managerEnv: NodeJS.P
   const found = checkLaunch(persona, launch.cwd, managerEnv);
   const { driver, configure } = PRESETS[found.preset];
   const own = agentEnvironment(persona, found.preset, managerEnv, user !== undefined);
+  const limits = readLimitsOf(dir, launch, { ...found, env: own }, managerEnv);
   const env = {
     // The manager's PATH comes last, so that the agent program still finds what it needs.
     ...(worktree === undefined ? own : withVariables({ PATH: own["PATH"] }, worktreeAgentEnvironment(own, worktree))),
     ...(user === undefined ? {} : { HOME: user.home, TMPDIR: user.home }),
+    ...(limits && { [READ_LIMITS_VARIABLE]: JSON.stringify(limits) }),
   };
   const [readable, mcpSocket] = [readableDirectory(dir, launch), agentSocketPath(dir, launch, "mcp")];
   for (const path of [readable, dirname(mcpSocket)]) mkdirSync(path, { recursive: true, mode: 0o700 });

@@ -32,7 +32,8 @@ import {
 } from "../../../shared/agents/sandbox/mounts.ts";
 import { isWithin } from "../../../shared/core/paths.ts";
 import type { Sandbox, SandboxPlace } from "./place.ts";
-import { programDirectories } from "./program-state.ts";
+import { PERSONAL_DIRECTORIES, toolchainPaths } from "./foreign-code.ts";
+import { secretPaths, serviceLogins } from "./hidden-paths.ts";
 import { branchDirectory, ensureFile, gitSettingPaths, linkedEntries, worktreeMounts } from "./repository.ts";
 
 export type Confinable = CommandLine & {
@@ -40,6 +41,8 @@ export type Confinable = CommandLine & {
   readonly env: NodeJS.ProcessEnv;
   /** The socket of `proxy.ts`. If hosts are listed and it is absent, there is no network. */
   readonly proxy?: string | undefined;
+  /** Whether it runs someone else's code. It then sees nothing personal, and has no network without a proxy. */
+  readonly isForeign?: boolean;
   /** Whether the program handles signals to its process group itself, instead of being killed. */
   readonly handlesSignals?: boolean;
   readonly mounts?: readonly Mount[];
@@ -57,16 +60,6 @@ export type Confined = CommandLine & {
 
 /** Other programs keep their sockets in these, and a read-only socket still accepts connections. */
 const TEMPORARY = ["/tmp", "/var/tmp", "/run", "/dev"];
-const SECRETS = [
-  ".ssh",
-  ".gnupg",
-  ".docker",
-  ".kube",
-  ".config/gh",
-  ".netrc",
-  ".git-credentials",
-  ".config/git/credentials",
-];
 const OWN_TEMPORARY = "/tmp/sandbox";
 /** Signing keys are out of reach, and packs are read-only. */
 const GIT_SETTINGS = ["commit.gpgSign=false", "tag.gpgSign=false", "gc.auto=0", "maintenance.auto=false"];
@@ -82,7 +75,7 @@ const IGNORE_SIGNALS = ["-c", 'trap "" HUP INT QUIT TERM; exec "$@"', "sh"];
 export function confine(sandbox: Sandbox, request: Confinable, managerEnv = process.env): Confined {
   const bubblewrap = requireBubblewrap({ env: managerEnv });
   const { checkout, hosts } = sandbox;
-  const { cwd, proxy, handlesSignals = false } = request;
+  const { cwd, proxy, handlesSignals = false, isForeign = false } = request;
   const extra = [...(request.mounts ?? []), ...mountsOf("read", proxy === undefined ? [] : [realPath(dirname(proxy))])];
   const home = realPath(managerEnv["HOME"] || homedir());
   const secrets = secretPaths(sandbox, managerEnv, home);
@@ -96,9 +89,15 @@ export function confine(sandbox: Sandbox, request: Confinable, managerEnv = proc
   const guarded =
     checkout === undefined ? protectedPaths(root, sandbox, home, [...programs, ...gitConfigFiles(managerEnv)]) : [];
 
-  const temporary = [...TEMPORARY, managerEnv["TMPDIR"], managerEnv["XDG_RUNTIME_DIR"]]
-    .flatMap((path) => (path && isDirectory(path) ? realPath(path) : []))
-    .filter((path) => !isWithin(root, path) && ![home, "/"].includes(path));
+  const existing = (paths: readonly (string | undefined)[]): string[] =>
+    paths
+      .flatMap((path) => (path && isDirectory(path) ? realPath(path) : []))
+      .filter((path) => !isWithin(root, path) && path !== "/");
+  const temporary = [
+    ...existing([...TEMPORARY, managerEnv["TMPDIR"], managerEnv["XDG_RUNTIME_DIR"]]).filter((path) => path !== home),
+    ...existing(isForeign ? [home, ...PERSONAL_DIRECTORIES] : []),
+  ];
+  const hidden = [...secrets, ...(isForeign ? serviceLogins(home) : [])];
   const mounts: Mount[] = [
     ...mountsOf("private", [...new Set(temporary)]),
     { access: "private", path: OWN_TEMPORARY },
@@ -109,7 +108,7 @@ export function confine(sandbox: Sandbox, request: Confinable, managerEnv = proc
     ...mountsOf("read", checkout === undefined ? [] : [cacheOf(root)]),
     ...mountsOf(
       "hidden",
-      secrets.filter((path) => !extra.some((mount) => mount.path === path)),
+      hidden.filter((path) => !extra.some((mount) => mount.path === path)),
     ),
     ...extra,
   ];
@@ -118,7 +117,8 @@ export function confine(sandbox: Sandbox, request: Confinable, managerEnv = proc
   const files = [...programs, request.file, ...request.args, ...(request.needs ?? [])].filter(isFixed);
   const gitFiles = gitConfigFiles(request.env).filter(isFixed).map(realPath);
   const directories = [home, sandbox.workspace, checkout?.repository ?? root, "/etc/resolv.conf"].map(realPath);
-  for (const path of new Set([...directories, ...gitFiles, ...files.flatMap(installationOf)])) {
+  const toolchains = isForeign ? toolchainPaths([managerEnv, request.env], { home, secrets, writable }) : [];
+  for (const path of new Set([...directories, ...gitFiles, ...toolchains, ...files.flatMap(installationOf)])) {
     const around = mountAt(mounts, path);
     if (around?.access === "private" && temporary.includes(around.path) && !temporary.includes(path))
       mounts.push(...mountsOf("read", [path]));
@@ -127,7 +127,7 @@ export function confine(sandbox: Sandbox, request: Confinable, managerEnv = proc
 
   const ports = hosts?.flatMap((host) => loopbackPort(host) ?? []);
   const start = proxy !== undefined || handlesSignals ? [nodeProgram(), starter, JSON.stringify({ proxy, ports })] : [];
-  const network = hosts === undefined ? [] : ["--unshare-net"];
+  const network = hosts === undefined && !isForeign ? [] : ["--unshare-net"];
   const args = [...ISOLATION, ...network, ...mountArguments(mounts), "--chdir", checkout ? cwd : root];
   // The shell and bubblewrap itself run outside, and must not load programs or libraries that the sandbox can write.
   const isInner = ([, value = ""]: [string, string | undefined]): boolean =>
@@ -144,24 +144,6 @@ export function confine(sandbox: Sandbox, request: Confinable, managerEnv = proc
     env: { PATH: managerEnv["PATH"] ?? "", ...outer, ...ENVIRONMENT },
     guarded: checkout === undefined ? guarded : branchDirectory(checkout),
   };
-}
-
-/** Lists the manager's state directory, the default one, its token and the user's keys. None is inside another. */
-function secretPaths(
-  { data, workspace, forgeTokenFile, checkout }: Sandbox,
-  env: NodeJS.ProcessEnv,
-  home: string,
-): string[] {
-  const state = /^(.+)\/spaces\/[^/]+\/(?:managed|remote\/[^/]+)$/.exec(resolve(data))?.[1] ?? data;
-  const states = [
-    state,
-    join(env["XDG_STATE_HOME"] || join(home, ".local/state"), "cotal"),
-    join(workspace, ".cotal/desk"),
-    ...(forgeTokenFile === undefined ? [] : [forgeTokenFile]),
-    ...(checkout?.untrusted?.hidden ?? []),
-  ];
-  const all = [...states, ...SECRETS.map((name) => join(home, name)), ...programDirectories(env, home)].map(realPath);
-  return [...new Set(all)].filter((path) => !all.some((other) => other !== path && isWithin(other, path)));
 }
 
 function writableRoot(directory: string, { workspace }: SandboxPlace, home: string, secrets: string[]): string {

@@ -64,6 +64,16 @@ export const programDirectories = (env: NodeJS.ProcessEnv, home: string): string
   ...Object.values(STATES).flatMap((state) => [directoryOf(state, env, home), directoryOf(state, {}, home)]),
 ];
 
+/** What a model reads in a program's directory. Its settings files are not among these, because they can hold keys. */
+const SKILLS = ["agents", "commands", "extensions", "plans", "plugins", "prompts", "rules", "skills"];
+const SHARED_SKILLS = [".agents/skills", ".claude/skills", ".config/opencode/skills"];
+
+export function programSkills(preset: PresetName, env: NodeJS.ProcessEnv, home: string): string[] {
+  const state = STATES[preset];
+  const own = state === undefined ? [] : SKILLS.map((name) => join(directoryOf(state, env, home), name));
+  return [...own, ...SHARED_SKILLS.map((name) => join(home, name))];
+}
+
 /** `storage` keeps the state across restarts. Call it only while the agent is not running. */
 export function programState(
   preset: PresetName,

@@ -1,26 +1,40 @@
 /**
  * The only way out of a sandbox that has a list of hosts: an HTTP proxy on a Unix socket, which connects to those hosts.
- * It does not look inside a tunnel.
+ * For someone else's code, it connects to any public address. It does not look inside a tunnel.
  */
 import { lookup } from "node:dns/promises";
 import { once } from "node:events";
 import { createServer, request } from "node:http";
 import { BlockList, type Socket, connect, isIP } from "node:net";
+import { networkInterfaces } from "node:os";
 import { type Duplex, pipeline } from "node:stream";
 import { allowsHost, loopbackPort } from "../../../shared/agents/sandbox/settings.ts";
 
 const MAX_CONNECTIONS = 512;
 
 /** A listed name must not lead to this machine or to a cloud's metadata service. */
-const LOCAL = new BlockList();
-for (const [address, prefix] of [
-  ["0.0.0.0", 8],
-  ["127.0.0.0", 8],
-  ["169.254.0.0", 16],
-  ["::", 127],
-  ["fe80::", 10],
-] as const)
-  LOCAL.addSubnet(address, prefix, isIP(address) === 6 ? "ipv6" : "ipv4");
+const LOCAL = ["0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "::/127", "fe80::/10"];
+/** Besides private networks, these are carriers' and VPNs' addresses, Azure's host, multicast, and IPv4 inside IPv6. */
+const PRIVATE = [
+  ...["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "fc00::/7", "fec0::/10"],
+  ...["100.64.0.0/10", "192.0.0.0/24", "198.18.0.0/15", "168.63.129.16/32", "224.0.0.0/3", "ff00::/8"],
+  ...["::/96", "64:ff9b::/32", "2002::/16"],
+];
+
+const familyOf = (address: string): "ipv4" | "ipv6" => (isIP(address) === 6 ? "ipv6" : "ipv4");
+
+function isInAny(networks: readonly string[], address: string): boolean {
+  const list = new BlockList();
+  for (const [start = "", prefix] of networks.map((network) => network.split("/")))
+    list.addSubnet(start, Number(prefix), familyOf(start));
+  return list.check(address, familyOf(address));
+}
+
+/** This machine and its neighbours can have public addresses, as is usual with IPv6. */
+function isPublic(address: string): boolean {
+  const attached = Object.values(networkInterfaces()).flatMap((all = []) => all.flatMap(({ cidr }) => cidr ?? []));
+  return !isInAny([...LOCAL, ...PRIVATE, ...attached], address);
+}
 
 class Blocked extends Error {}
 
@@ -29,7 +43,7 @@ const ignore = (): void => undefined;
 /** `onBlocked` is called with the `host:port` of each refused connection. Returns a function that closes the proxy. */
 export async function openProxy(
   path: string,
-  hosts: readonly string[],
+  hosts: readonly string[] | "public",
   onBlocked: (host: string) => void,
 ): Promise<() => void> {
   const sockets = new Set<Duplex>();
@@ -46,9 +60,10 @@ export async function openProxy(
     const name = hostname.replaceAll(/[[\]]/g, "");
     const isLoopback = loopbackPort(target) !== undefined;
     const forms = isLoopback ? [`localhost:${port || 80}`, `127.0.0.1:${port || 80}`] : [target];
-    if (!forms.some((form) => allowsHost(hosts, form))) refuse();
+    if (hosts !== "public" && !forms.some((form) => allowsHost(hosts, form))) refuse();
     const addresses = await lookup(name, { all: true });
-    const isLocal = addresses.some(({ address, family }) => LOCAL.check(address, family === 6 ? "ipv6" : "ipv4"));
+    const isLocal = addresses.some(({ address }) => isInAny(LOCAL, address));
+    if (hosts === "public" && !addresses.every(({ address }) => isPublic(address))) refuse();
     if (isLocal && !isLoopback && isIP(name) === 0) refuse();
     // Connects to the addresses that were checked.
     const socket = connect({

@@ -12,7 +12,7 @@ export type SandboxedCheckout = {
   readonly path: string;
   readonly branch?: string | undefined;
   /** Further files to hide. */
-  readonly untrusted?: { readonly hidden: readonly string[] } | undefined;
+  readonly untrusted?: { readonly hidden: readonly string[]; readonly isAccepted?: boolean | undefined } | undefined;
 };
 
 const SHARED_ENTRIES = ["HEAD", "config", "hooks", "info", "modules", "packed-refs", "shallow", "git-crypt"];

@@ -5,7 +5,7 @@ import { isDeepStrictEqual } from "node:util";
 import { sandboxError } from "../../../shared/agents/sandbox/bubblewrap.ts";
 import { upwards } from "../../../shared/changes/setup/files.ts";
 import { keepStart } from "../../../shared/core/contract/shorten.ts";
-import { confine } from "./confine.ts";
+import { type Confinable, confine } from "./confine.ts";
 import type { Sandbox, SandboxPlace } from "./place.ts";
 import { isWithin } from "../../../shared/core/paths.ts";
 import { openProxy } from "./proxy.ts";
@@ -42,15 +42,17 @@ export function withSandboxes(
     const limits = checkout?.sandbox ?? request.sandbox;
     if (limits === undefined) return run(request);
     const sandbox: Sandbox = { ...place, ...limits, checkout };
-    if (limits.hosts === undefined || request.kind === "git") return runConfined(run, sandbox, request);
+    const isForeign = checkout?.untrusted !== undefined && checkout.untrusted.isAccepted !== true;
+    const hosts = limits.hosts ?? (isForeign ? "public" : undefined);
+    if (hosts === undefined || request.kind === "git") return runConfined(run, sandbox, request, { isForeign });
     // The data directory's path may be too long for a socket.
     const directory = mkdtempSync("/tmp/cotal-proxy-");
     const blocked = new Set<string>();
     let close: (() => void) | undefined;
     try {
       const proxy = join(directory, "net.sock");
-      close = await openProxy(proxy, limits.hosts, (host) => blocked.size < 10 && blocked.add(host));
-      const result = await runConfined(run, sandbox, request, proxy);
+      close = await openProxy(proxy, hosts, (host) => blocked.size < 10 && blocked.add(host));
+      const result = await runConfined(run, sandbox, request, { proxy, isForeign });
       if (blocked.size > 0) result.stderr.add(Buffer.from(`\n[The sandbox blocked ${[...blocked].join(", ")}]\n`));
       return result;
     } finally {
@@ -64,9 +66,9 @@ async function runConfined(
   run: RunProcess,
   sandbox: Sandbox,
   request: Parameters<RunProcess>[0],
-  proxy?: string,
+  limits: Pick<Confinable, "proxy" | "isForeign">,
 ): ReturnType<RunProcess> {
-  let confined = confine(sandbox, { ...request, proxy });
+  let confined = confine(sandbox, { ...request, ...limits });
   for (let attempt = 1; ; attempt += 1) {
     const { file, args, env } = confined;
     const result = await run({ ...request, file, args, env });
@@ -74,7 +76,7 @@ async function runConfined(
     const failure = /^bwrap: (?!execvp|Can't chdir).*(?=\n$)/.exec(result.stderr.text())?.[0];
     if (result.exitCode !== 1 || failure === undefined) return result;
     // It cannot hide another program's socket that has just been deleted. The command has not started then.
-    confined = confine(sandbox, { ...request, proxy });
+    confined = confine(sandbox, { ...request, ...limits });
     if (attempt === MAX_STARTS || isDeepStrictEqual(confined.args, args))
       throw sandboxError(keepStart(failure, 500), "repeat the step");
   }

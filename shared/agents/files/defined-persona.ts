@@ -22,14 +22,18 @@ export const MAX_TOTAL_KIB = 512;
 export const parseDefinedPersona = (text: string, file: string): ParsedPersona =>
   withoutFileOnlyFields(parsePersona(text, file), file);
 
-/** A stored definition can have `mcpServers`, which is ignored with a warning. */
+/** A stored definition can have `mcpServers` and `sandbox: false`, which are ignored with a warning. */
 export function parseStoredPersona(text: string, file: string): ParsedPersona {
   const {
     persona: { mcpServers, ...persona },
     warnings,
   } = parseLenientPersona(text, file);
-  const ignored =
-    mcpServers === undefined ? [] : [`${file}: mcpServers: has an effect only in a file on the manager's host`];
+  const fields = [
+    ...(mcpServers === undefined ? [] : ["mcpServers:"]),
+    ...(persona.sandbox === false ? ["sandbox: false"] : []),
+  ];
+  const ignored = fields.map((field) => `${file}: ${field} has an effect only in a file on the manager's host`);
+  if (persona.sandbox === false) delete persona.sandbox;
   const marked = persona.agent === "a2a" ? { ...persona, isFromClient: true as const } : persona;
   return withoutFileOnlyFields({ persona: marked, warnings: [...warnings, ...ignored] }, file);
 }
@@ -39,6 +43,7 @@ function withoutFileOnlyFields(parsed: ParsedPersona, file: string): ParsedPerso
   const { persona } = parsed;
   const forbidden: string[] = FILE_ONLY_FIELDS.filter((field) => persona[field] !== undefined);
   if (persona.permissions === "allow") forbidden.push("permissions: allow");
+  if (persona.sandbox === false) forbidden.push("sandbox: false");
   if (persona.confirmations === "sender") forbidden.push("confirmations: sender");
   if (persona.permissionRules?.some(({ decision }) => decision === "allow") === true) {
     forbidden.push("permissionRules that allow");

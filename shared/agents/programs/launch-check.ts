@@ -6,6 +6,8 @@ import type { LaunchCheck } from "../contract/manager-shapes.ts";
 import { toCotalError } from "../../core/contract/errors.ts";
 import { checkLaunch, checkRestrictions, isClaudeAlias } from "./find.ts";
 import { agentEnvironment, readSettings } from "./environment.ts";
+import { PRESETS } from "./presets.ts";
+import { cannotLimitReading, needsReadLimits } from "./presets/preset.ts";
 import { PROGRAMS, type Program, installCommand } from "./programs.ts";
 import { type FindPersona, type FoundPersona, resolveFallbacks, withFallback } from "./fallback.ts";
 import { SIGN_IN_CHECKS, type SignIn } from "./sign-in.ts";
@@ -40,6 +42,11 @@ export function checkPersona(persona: Persona, findCwd: () => string, host: Laun
     about = "launch";
     const { preset, file } = checkLaunch(persona, cwd, host.env);
     if (sandboxOf(persona) !== undefined) requireBubblewrap(host);
+    if (needsReadLimits(persona) && host.hasOwnHome !== true) {
+      const env = agentEnvironment(persona, preset, host.env, false);
+      const problem = PRESETS[preset].limitsProblem?.({ env, file });
+      if (problem !== undefined) throw cannotLimitReading(persona, problem);
+    }
     const program = PROGRAMS[preset];
     const ofFallbacks = origin === undefined ? [] : fallbackFindings({ ...persona, agent: preset }, cwd, host, origin);
     if (program === undefined) return { agent: preset, findings: ofFallbacks };

@@ -8,7 +8,7 @@ import { mountArguments } from "./mounts.ts";
 /** Without its own process ids, a sandbox could reach other processes' files and environment through `/proc`. */
 export const ISOLATION = ["--unshare-user", "--unshare-pid", "--unshare-ipc", "--cap-drop", "ALL"];
 
-const INSTALL = "install bubblewrap 0.5 or newer, as with: sudo apt install bubblewrap";
+export const INSTALL_BUBBLEWRAP = "install bubblewrap 0.5 or newer, as with: sudo apt install bubblewrap";
 const ALLOW_NAMESPACES =
   "allow unprivileged user namespaces for bwrap; containers and Ubuntu's AppArmor forbid them by default (see docs/coding/sandbox.md)";
 const CHECK_MOUNT = "try again; if the same mount fails again, repair or unmount it";
@@ -23,6 +23,8 @@ export type SandboxMachine = {
   /** Whether agents run as other users. */
   readonly hasOwnHome?: boolean | undefined;
 };
+
+export type UserIds = { readonly uid: number; readonly gid: number };
 
 const working = new Set<string>();
 
@@ -42,37 +44,48 @@ export function requireBubblewrap({ env, platform = process.platform, hasOwnHome
       "remove sandbox from the persona, or start it on another manager",
     );
   }
-  // npm puts the project's own programs on PATH, and an agent may be able to add one.
-  const file = (env["PATH"] ?? "")
+  const file = findBubblewrap(env);
+  if (file === undefined)
+    throw sandboxError(
+      "the program bwrap was not found",
+      `${INSTALL_BUBBLEWRAP}; if it is installed, restart the space with it on PATH`,
+    );
+  const failure = bubblewrapFailure(file);
+  if (failure !== undefined) throw sandboxError(failure, nextStepAfter(failure));
+  return file;
+}
+
+/** npm puts the project's own programs on PATH, and an agent may be able to add one. */
+export const findBubblewrap = (env: NodeJS.ProcessEnv): string | undefined =>
+  (env["PATH"] ?? "")
     .split(delimiter)
     .filter((directory) => isAbsolute(directory) && !directory.includes("/node_modules/"))
     .map((directory) => join(directory, "bwrap"))
     .find(isExecutable);
-  if (file === undefined)
-    throw sandboxError(
-      "the program bwrap was not found",
-      `${INSTALL}; if it is installed, restart the space with it on PATH`,
-    );
-  if (working.has(file)) return file;
-  let failure = trySandbox(file);
+
+/** Returns why `file` cannot make a sandbox for `user`, or by default for this process's user. */
+export function bubblewrapFailure(file: string, user?: UserIds): string | undefined {
+  const key = `${user === undefined} ${file}`;
+  if (working.has(key)) return undefined;
+  let failure = trySandbox(file, user);
   for (let attempt = 1; attempt < MOUNT_ATTEMPTS && MOUNT_FAILED.test(failure ?? ""); attempt += 1)
-    failure = trySandbox(file);
-  if (failure !== undefined) throw sandboxError(failure, nextStepAfter(failure));
-  working.add(file);
-  return file;
+    failure = trySandbox(file, user);
+  if (failure === undefined) working.add(key);
+  return failure;
 }
 
 /** Runs an empty command in a sandbox. Returns the first line of the error, or undefined if the command ran. */
-function trySandbox(file: string): string | undefined {
+function trySandbox(file: string, user: UserIds | undefined): string | undefined {
   const mounts = mountArguments([{ path: "/tmp", access: "hidden" }]);
   const args = [...ISOLATION, "--unshare-net", ...mounts, "--", "/bin/sh", "-c", ":"];
-  const { status, stderr, error } = spawnSync(file, args, { env: {}, cwd: "/", encoding: "utf8", timeout: CHECK_MS });
+  const options = { env: {}, cwd: "/", encoding: "utf8", timeout: CHECK_MS, uid: user?.uid, gid: user?.gid } as const;
+  const { status, stderr, error } = spawnSync(file, args, options);
   if (status === 0) return undefined;
   const output = error?.message ?? stderr.trim().split("\n")[0]?.slice(0, 300);
   return output || `${file} failed`;
 }
 
 function nextStepAfter(failure: string): string {
-  if (/unknown option/i.test(failure)) return INSTALL;
+  if (/unknown option/i.test(failure)) return INSTALL_BUBBLEWRAP;
   return MOUNT_FAILED.test(failure) ? CHECK_MOUNT : ALLOW_NAMESPACES;
 }

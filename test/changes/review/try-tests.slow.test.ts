@@ -1,7 +1,11 @@
 /** The manager's part of a review, with real test runners: a worktree of existing commits, and tests from elsewhere. */
+import { once } from "node:events";
 import { existsSync } from "node:fs";
+import { createServer } from "node:http";
 import { join } from "node:path";
-import { describe, expect, test } from "vitest";
+import { execa } from "execa";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
+import { ensureReviewerCopy } from "../../../services/manager/changes/isolation/reviewer-copy.ts";
 import { TESTS_SANDBOX } from "../../agents/support/sandbox.ts";
 import { commitFiles, git, writeFiles } from "../../support/changes/repository.ts";
 import { checkedProject } from "../support/checked-project.ts";
@@ -181,5 +185,52 @@ describe("a worktree for a review", () => {
       (await review(name, { persona: "confined", ...more })).evidence.tests.after.output;
     expect(await output("own", {})).toContain("papaya");
     expect(await output("theirs", { untrusted: "confined" })).not.toContain("papaya");
+  });
+
+  test.runIf(TESTS_SANDBOX)("sees only the tools in the home directory, and reaches no local server", async () => {
+    const server = createServer((_, response) => response.end("secret-server\n")).listen(0, "127.0.0.1");
+    await once(server, "listening");
+    const files = [".aws/credentials", ".npmrc", ".cargo/credentials.toml", "other/.env", ".config/unknown/token"];
+    const url = `http://127.0.0.1:${server.address().port}`;
+    const script = `cd; cat ${files.join(" ")}; greet; curl -s ${url}; curl -s --noproxy "" ${url}; true`;
+    const { review, root } = withBranch(script, {});
+    const home = join(root, "home");
+    writeFiles(home, {
+      ...Object.fromEntries(files.map((name) => [name, `secret-${name}\n`])),
+      "tool/bin/greet": '#!/bin/sh\ncat "$HOME/tool/lib/greeting"\n',
+      "tool/lib/greeting": "Hello\n",
+    });
+    vi.stubEnv("HOME", home);
+    vi.stubEnv("PATH", `${join(home, "tool/bin")}:${process.env["PATH"]}`);
+    onTestFinished(() => {
+      vi.unstubAllEnvs();
+      server.close();
+    });
+    const output = async (name: string, more) =>
+      (await review(name, { persona: "confined", ...more })).evidence.tests.after.output;
+
+    const trusted = await output("trusted", { untrusted: "accepted" });
+    for (const name of [...files, "server"]) expect(trusted).toContain(`secret-${name}`);
+    const theirs = await output("theirs", { untrusted: "confined" });
+    expect(theirs).not.toContain("secret-");
+    expect(theirs).toContain("Hello");
+    expect(theirs).toContain("The sandbox blocked 127.0.0.1");
+  });
+
+  test.runIf(TESTS_SANDBOX)("reaches public addresses through the proxy, and no private ones", async () => {
+    const { stdout } = await execa("unshare", ["-rn", process.execPath, join(import.meta.dirname, "public-proxy.ts")]);
+    expect(JSON.parse(stdout)).toEqual({ listed: 9, public: ["203.0.113.7"] });
+  });
+
+  test.each([
+    ["claude", true],
+    ["program", false],
+  ])("gives the changed files to a reviewer with agent: %s: %s", async (agent, getsFiles) => {
+    const { review, worktrees, folder } = withBranch("true", { "new.js": "" });
+    await review("theirs", { untrusted: "accepted" });
+    const record = worktrees.records.get(join(folder, "theirs"));
+    await ensureReviewerCopy(worktrees, { ...record, untrusted: { hidden: [] } }, [{ agent }]);
+    expect(existsSync(join(folder, "theirs+reviewer/change-under-review.diff"))).toBe(true);
+    expect(existsSync(join(folder, "theirs+reviewer/new.js"))).toBe(getsFiles);
   });
 });

@@ -16,7 +16,7 @@ type Worktrees = { readonly tools: Tools; readonly records: WorktreeRecords };
 const DIFF_FILE = "change-under-review.diff";
 
 /** Codex does not ask before a command that only reads, which may be a test. Cotal does not know the other programs. */
-const MAY_RUN_UNASKED: readonly Persona["agent"][] = ["codex", "acp", "terminal"];
+const MAY_RUN_UNASKED: readonly Persona["agent"][] = ["codex", "acp", "terminal", "program"];
 
 /** The names of files and directories that an agent program, its launcher or Git loads by itself. */
 const LOADED_UNASKED = [

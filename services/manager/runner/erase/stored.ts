@@ -7,6 +7,7 @@ import { existsSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { TranscriptEntry } from "../control/protocol.ts";
 import { AgentFile, parseOwn, readJson, readOptional, replaceFile } from "../files.ts";
+import { conversationDirectories } from "../prompts/attached-files.ts";
 import type { StoredState } from "../store.ts";
 import {
   type EraseSelection,
@@ -43,9 +44,9 @@ export function eraseEntries<E extends Entry>(entries: readonly E[], selection: 
 export function eraseFiles(dir: string, selection: EraseSelection, agent: string): ErasedWork {
   const older = eraseTranscript(join(dir, AgentFile.OlderTranscript), selection, agent);
   const newer = eraseTranscript(join(dir, AgentFile.Transcript), selection, agent);
-  const received = [dir, join(dir, AgentFile.Readable)].flatMap((folder) =>
-    pathsIn(folder, (name) => isReceivedFor(selection, name)),
-  );
+  const received = [dir, join(dir, AgentFile.Readable)]
+    .flatMap((folder) => [folder, ...conversationDirectories(folder)])
+    .flatMap((folder) => pathsIn(folder, (name) => isReceivedFor(selection, name)));
   const folder = join(dir, AgentFile.Results);
   const results = pathsIn(folder, (name) => isSelected(selection, readJson<Entry>(folder, name)?.tags ?? []));
   const paths = [...received, ...results];

@@ -8,6 +8,7 @@ import type { RunnerContext } from "../context.ts";
 import type { Commands, PermissionRequest } from "../control/protocol.ts";
 import type { Decision } from "../drivers/driver.ts";
 import { findPreapproval } from "./preapproved.ts";
+import { readsProject } from "./project-reads.ts";
 import { realPath } from "./rule-paths.ts";
 import { applyRules } from "./rules.ts";
 import { type Store, pushBounded } from "../store.ts";
@@ -94,8 +95,10 @@ export function createPermissions(context: RunnerContext, store: Store, requestO
       const ruled = options?.needsPerson === true && !isDenied ? "ask" : byRules;
       if (ruled === "deny") return decided(false, "Denied by a rule");
       if (ruled === "allow") return decided(true, "Allowed by a rule");
-      if (ruled === undefined && readsAttachedFiles(context, facts))
+      if (ruled === undefined && readsAttachedFiles(context, facts, thread))
         return decided(true, "Allowed for an attached file");
+      // The log has the call itself, and would otherwise have a second entry for every file.
+      if (ruled === undefined && (await readsProject(context, call, facts, cwd))) return { allow: true };
       if (policy === "deny" && ruled !== "ask") return decided(false, "Denied by the persona");
       if (policy === "allow" && ruled === undefined) return decided(true, "Allowed by the persona");
       const preapproval = ruled === undefined ? findPreapproval(context, facts, cwd) : undefined;

@@ -1,17 +1,21 @@
 /** Shows the files of a workflow turn to the agent. They are copied outside its worktree, so they are never committed. */
-import { readFileSync } from "node:fs";
+import { chmodSync, mkdirSync, readFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { TextDecoder, getBOMEncoding } from "@exodus/bytes/encoding.js";
+import { readLimitsIn } from "../../../../shared/agents/sandbox/read-limits.ts";
 import { keepEnd } from "../../../../shared/core/contract/shorten.ts";
+import { tryListFolder } from "../../../../shared/core/files.ts";
 import type { RunnerContext } from "../context.ts";
 import type { AttachedFile, WorkflowTurn } from "../control/protocol.ts";
 import { readableDirectory, replaceFile } from "../files.ts";
 import { realPath } from "../permissions/rule-paths.ts";
 import type { CallFacts } from "../permissions/tool-call.ts";
 
-type Place = Pick<RunnerContext, "dir" | "launch">;
+type Place = Pick<RunnerContext, "dir" | "launch" | "command">;
 
 const PREFIX = "attached-";
+/** Has a directory for each conversation. */
+const CONVERSATIONS = "attached";
 const CHARSET = /;\s*charset\s*=\s*"?([\w.:-]{1,40})/i;
 const MAX_TEXT_LENGTH = 20_000;
 /** Anthropic's API refuses an image of more than 5 MB as base64. */
@@ -24,10 +28,28 @@ const IMAGE_SIGNATURES = {
   "image/webp": /^52494646.{8}57454250/,
 };
 
-export function attachFiles({ dir, launch }: Place, { files = [] }: WorkflowTurn): AttachedFile[] {
+/** A program with read limits gets a directory for each conversation, so that one cannot read the files of another. */
+export function attachmentDirectory({ dir, launch, command }: Place, thread: string | undefined): string {
+  const readable = readableDirectory(dir, launch);
+  return readLimitsIn(command.env) === undefined ? readable : join(readable, CONVERSATIONS, thread ?? "main");
+}
+
+export const conversationDirectories = (readable: string): string[] =>
+  tryListFolder(join(readable, CONVERSATIONS)).map((name) => join(readable, CONVERSATIONS, name));
+
+/** An agent with its own user must be able to enter it. */
+export function createAttachmentDirectory(place: Place, thread: string | undefined): string {
+  const directory = attachmentDirectory(place, thread);
+  if (mkdirSync(directory, { recursive: true }) !== undefined)
+    for (const path of [dirname(directory), directory]) chmodSync(path, 0o711);
+  return directory;
+}
+
+export function attachFiles(place: Place, { files = [] }: WorkflowTurn, thread?: string): AttachedFile[] {
   return files.map(({ name, sha256, source }) => {
     const bytes = readFileSync(source);
-    const path = replaceFile(join(readableDirectory(dir, launch), attachedName(sha256, name)), bytes, launch.user);
+    const directory = createAttachmentDirectory(place, thread);
+    const path = replaceFile(join(directory, attachedName(sha256, name)), bytes, place.launch.user);
     return describeFile(name, path, bytes);
   });
 }
@@ -62,13 +84,13 @@ function textOf(bytes: Buffer, mediaType: string): Pick<AttachedFile, "text" | "
   return { text: `[The first ${omitted} characters are only in the file.]\n${keepEnd(text, MAX_TEXT_LENGTH)}` };
 }
 
-export function readsAttachedFiles({ dir, launch }: Place, { kind, paths, hidesPaths }: CallFacts): boolean {
+export function readsAttachedFiles(place: Place, { kind, paths, hidesPaths }: CallFacts, thread?: string): boolean {
   const isAttached = (path = ""): boolean =>
-    basename(path).startsWith(PREFIX) && dirname(path) === realPath("/", readableDirectory(dir, launch));
+    basename(path).startsWith(PREFIX) && dirname(path) === realPath("/", attachmentDirectory(place, thread));
   return (
     kind === "read" &&
     hidesPaths !== true &&
     paths.length > 0 &&
-    paths.every((path) => !path.split("/").includes("..") && isAttached(realPath(launch.cwd, path)))
+    paths.every((path) => !path.split("/").includes("..") && isAttached(realPath(place.launch.cwd, path)))
   );
 }

@@ -1,5 +1,5 @@
 /** Downloads the files of a message for the agent. They are stored outside its working directory, for a day. */
-import { lstatSync, readFileSync, readdirSync, rmSync } from "node:fs";
+import { lstatSync, readFileSync, readdirSync, rmSync, rmdirSync } from "node:fs";
 import { join } from "node:path";
 import { badRequest } from "../../../../shared/core/contract/errors.ts";
 import { keepStart } from "../../../../shared/core/contract/shorten.ts";
@@ -9,7 +9,7 @@ import type { Session } from "../../../../shared/sdk/session/types.ts";
 import type { RunnerContext } from "../context.ts";
 import type { AttachedFile } from "../control/protocol.ts";
 import { readableDirectory, restrict } from "../files.ts";
-import { attachedName, describeFile } from "./attached-files.ts";
+import { attachedName, conversationDirectories, createAttachmentDirectory, describeFile } from "./attached-files.ts";
 import type { Input, ReceivedFile } from "../store.ts";
 import { RECEIVED_PREFIX, receivedPrefix, tagsOfInput } from "../erase/selection.ts";
 
@@ -20,22 +20,29 @@ const MAX_SHOWN_BYTES = 4 * 2 ** 20;
 /** A follow-up may still refer to a file. */
 const RETENTION_MS = 86_400_000;
 
-export type MessageWithFiles = Pick<Input, "key" | "files" | "from" | "request" | "replyFor" | "answers">;
+export type MessageWithFiles = Pick<Input, "key" | "thread" | "files" | "from" | "request" | "replyFor" | "answers">;
 
 /** `files` are the message's downloaded files. */
 export const withParts = (files: readonly AttachedFile[], { files: parts = [] }: MessageWithFiles): ReceivedFile[] =>
   files.flatMap(({ path }, index) => (parts[index] === undefined ? [] : { path, part: parts[index] }));
 
 export async function downloadFiles(
-  { dir, launch, session }: RunnerContext & { readonly session: Session },
+  context: RunnerContext & { readonly session: Session },
   input: MessageWithFiles,
   signal: AbortSignal,
 ): Promise<AttachedFile[]> {
-  const { key, files: parts = [] } = input;
+  const { dir, launch, session } = context;
+  const { key, thread, files: parts = [] } = input;
   if (parts.length === 0) return [];
   if (parts.length > MAX_FILES_PER_MESSAGE) throw badRequest(`an agent takes at most ${MAX_FILES_PER_MESSAGE} files`);
-  const directory = readableDirectory(dir, launch);
-  removeOldFiles(directory);
+  const readable = readableDirectory(dir, launch);
+  removeOldFiles(readable);
+  for (const each of conversationDirectories(readable)) {
+    const isOld = lstatSync(each).mtimeMs < Date.now() - RETENTION_MS;
+    removeOldFiles(each);
+    if (isOld && readdirSync(each).length === 0) rmdirSync(each);
+  }
+  const directory = createAttachmentDirectory(context, thread);
   const files: AttachedFile[] = [];
   for (const [index, part] of parts.entries()) {
     const fileName = safeFileName(receivedPrefix(tagsOfInput(input)) + attachedName(`${index}-${key}`, part.name));

@@ -18,7 +18,7 @@ type Received = { readonly attachedFiles?: AttachedFile[]; readonly fileError?: 
 export async function receiveFiles(host: ToolHost, message: MessageWithFiles): Promise<Received> {
   const turn = host.turn();
   try {
-    const attachedFiles = await downloadFiles(host, message, host.stopping);
+    const attachedFiles = await downloadFiles(host, { ...message, thread: turn?.thread ?? host.thread }, host.stopping);
     turn?.tools.files.push(...withParts(attachedFiles, message));
     return { attachedFiles };
   } catch (thrown) {

@@ -62,7 +62,7 @@ export const workflowKey = (id: string): string => createHash("sha256").update(i
 
 /** `parents` is absent for a program that asks its peers itself. */
 export function createWorkflowTurns(
-  context: Pick<RunnerContext, "dir" | "launch">,
+  context: Pick<RunnerContext, "dir" | "launch" | "command">,
   store: Store,
   queue: InputQueue,
   parents?: Parents,
@@ -113,7 +113,8 @@ export function createWorkflowTurns(
       const known = open.get(key)?.promise ?? readResult(results, key);
       if (known !== undefined) return known;
       if (turn.jsonSchema !== undefined) assertUsableJsonSchema(turn.jsonSchema);
-      const [files, lastProblem] = [attachFiles(context, turn), takeLastProblem(turn)];
+      const files = attachFiles(context, turn, threadOf(context.launch, turn.from));
+      const lastProblem = takeLastProblem(turn);
       const waiting = { turn, files, lastProblem, attempts: 0, ...deferred<TurnResult>() };
       open.set(key, waiting);
       // After a restart, the replies to an earlier prompt continue the turn.

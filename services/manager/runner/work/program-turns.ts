@@ -21,7 +21,7 @@ const POLL_MS = 4000;
 
 /** A program that has not asked for a turn by `startsBy` (as `performance.now()`) is taken not to want any. */
 export function programTurns(
-  context: Pick<RunnerContext, "dir" | "launch" | "status" | "transcript">,
+  context: Pick<RunnerContext, "dir" | "launch" | "command" | "status" | "transcript">,
   startsBy: number,
 ): ProgramTurns {
   const { dir, status, transcript } = context;

@@ -16,18 +16,37 @@ import {
   readVendorSettings,
   usesBaseInstructions,
 } from "./preset.ts";
+import { unlessFailing } from "../../../core/files.ts";
+import { nodeProgram } from "../../../core/node-program.ts";
+import { readLimitsIn } from "../../sandbox/read-limits.ts";
 import { configPath } from "../environment.ts";
-import { THREAD_SETTINGS, THREAD_VARIABLES, globOf, threadDenyRules, threadWarnings } from "./claude-threads.ts";
+import { runnerProgram } from "../manager-programs.ts";
+import {
+  THREAD_SETTINGS,
+  THREAD_VARIABLES,
+  claudeManagedFiles,
+  globOf,
+  threadDenyRules,
+  threadWarnings,
+} from "./claude-threads.ts";
 
 const OWN_TOOLS = "mcp__cotal";
+const READING_TOOLS = ["Bash", "Monitor", "Read", "Grep", "Glob"];
+/** Only the exit code 2 keeps a tool from running, so a hook that cannot start must give that code. */
+const READ_HOOK = {
+  matcher: READING_TOOLS.join("|"),
+  hooks: [{ type: "command", command: '"$COTAL_HOOK_NODE" "$COTAL_HOOK" || exit 2' }],
+};
 
 export const claude: Preset = {
   driver: "acp",
   isModel: true,
   passes: ["model", "tools"],
   asks: { mode: "default", whenAllowed: { auto: "default" } },
-  configure: ({ persona }) => ({
+  configure: ({ persona, build }) => ({
     env: {
+      COTAL_HOOK_NODE: nodeProgram(),
+      COTAL_HOOK: runnerProgram("presets/claude-hook/main", build),
       ...(persona.model !== undefined && { ANTHROPIC_MODEL: persona.model }),
       ...(hasThreads(persona) && THREAD_VARIABLES),
     },
@@ -90,11 +109,23 @@ export function claudeSettingsFiles({ cwd, env }: Pick<AgentSetup, "cwd" | "env"
   ];
 }
 
+/** The user's settings can turn Cotal's hook off, and so can the administrator's. */
+function runsHooks(ofUser: unknown): boolean {
+  const all = [ofUser, ...(unlessFailing(() => claudeManagedFiles().map(readVendorSettings)) ?? [])];
+  return !all.some(
+    (settings) => at(settings, "disableAllHooks") === true || at(settings, "allowManagedHooksOnly") === true,
+  );
+}
+
 function askingOptions(setup: AgentSetup): object {
   const directories = projectDirectories(setup.cwd);
   const settings = claudeSettingsFiles(setup).map(readVendorSettings);
   const rules = (kind: string): unknown[] => settings.flatMap((file) => at(file, "permissions", kind) ?? []);
-  const permissions = { deny: [...rules("deny"), ...threadDenyRules(setup)], ask: rules("ask") };
+  const isLimited = readLimitsIn(setup.env) !== undefined;
+  const permissions = {
+    deny: [...rules("deny"), ...threadDenyRules(setup)],
+    ask: [...rules("ask"), ...(isLimited && !runsHooks(settings[0]) ? READING_TOOLS : [])],
+  };
   return {
     settingSources: ["user"],
     additionalDirectories: directories,
@@ -102,6 +133,7 @@ function askingOptions(setup: AgentSetup): object {
     allowDangerouslySkipPermissions: false,
     settings: {
       ...commonSettings(setup),
+      ...(isLimited && { hooks: { PreToolUse: [READ_HOOK] } }),
       permissions,
       disableAutoMode: "disable",
       sandbox: { autoAllowBashIfSandboxed: false },

@@ -16,11 +16,14 @@ import { nodeProgram } from "../../../core/node-program.ts";
 import { configPath } from "../environment.ts";
 import { readScript } from "../../../core/scripts.ts";
 import { runnerProgram } from "../manager-programs.ts";
+import { PROFILE_MODE, profileOptions } from "./codex-profile.ts";
 import type { ProxySettings } from "./codex-proxy-settings.ts";
 import {
   type AgentSetup,
   type Environment,
+  type LimitsProblem,
   type Preset,
+  type ProgramPlace,
   type PresetContext,
   NO_OWN_INSTRUCTIONS,
   cannotEnforce,
@@ -29,17 +32,16 @@ import {
   isPresent,
   mustAsk,
   projectDirectories,
-  sharingWarning,
 } from "./preset.ts";
+import { bubblewrapFailure, findBubblewrap } from "../../sandbox/bubblewrap.ts";
+import { realPath } from "../../sandbox/mounts.ts";
+import { readLimitsIn } from "../../sandbox/read-limits.ts";
 import { sandboxOf } from "../../sandbox/settings.ts";
 
 const ASKING_MODE = "read-only";
 const KEY_IN_MEMORY = ["-c", 'cli_auth_credentials_store="ephemeral"'];
 const NO_PROXY =
   "Cotal cannot find the codex program, so it may use your own Codex permissions and miss outages (set CODEX_PATH)";
-const READS_TRANSCRIPTS = sharingWarning(
-  "Codex reads any file without asking, including its transcripts (use another program if that matters)",
-);
 /** These override the user's and the repository's settings. The last also keeps other Codex processes from using a thread. */
 const NO_MEMORIES = { features: { memories: false }, memories: { use_memories: false, generate_memories: false } };
 
@@ -48,7 +50,12 @@ const inCodexHome = (env: Environment, file: string): string => configPath(env, 
 export const codex: Preset = {
   driver: "acp",
   isModel: true,
-  asks: { mode: ASKING_MODE, whenAllowed: { agent: "workspace-write" }, whenSandboxed: "agent-full-access" },
+  asks: {
+    mode: ASKING_MODE,
+    whenLimited: PROFILE_MODE,
+    whenAllowed: { agent: "workspace-write" },
+    whenSandboxed: "agent-full-access",
+  },
   expands: "$",
   clientMeta: {
     // Without this capability, a provider's error arrives as the text of a turn that ended normally.
@@ -68,11 +75,8 @@ export const codex: Preset = {
       ...proxyEnvironment(context),
     },
   }),
-  warnings: (setup) => [
-    ...("COTAL_CODEX_PROXY" in setup.env ? [] : [NO_PROXY]),
-    ...ruleWarnings(setup),
-    ...(hasThreads(setup.persona) && mustAsk(setup.persona) ? [READS_TRANSCRIPTS] : []),
-  ],
+  limitsProblem,
+  warnings: (setup) => [...("COTAL_CODEX_PROXY" in setup.env ? [] : [NO_PROXY]), ...ruleWarnings(setup)],
 };
 
 /** Adds `NO_MEMORIES` to the JSON that the adapter applies to each thread. A key there can be a dotted path. */
@@ -119,12 +123,14 @@ function proxyEnvironment(context: PresetContext): Environment {
   const settings = untrustedSettings(context);
   const usesKey = ("OPENAI_API_KEY" in env || "CODEX_API_KEY" in env) && !existsSync(inCodexHome(env, "auth.json"));
   const command = codexCommand(context);
+  const limits = readLimitsIn(env);
   if (command === undefined) {
     if (settings === undefined) return {};
     throw cannotEnforce(persona, `Codex would trust ${settings}, and CODEX_PATH is not set`);
   }
+  const profile = limits === undefined ? [] : profileOptions(limits, env, command.at(-1) ?? "");
   const proxy: ProxySettings = {
-    command: usesKey ? [...command, ...KEY_IN_MEMORY] : command,
+    command: [...command, ...(usesKey ? KEY_IN_MEMORY : []), ...profile],
     untrusted: settings === undefined ? [] : directories,
     skipsInstructions: skipsInstructions(context),
     isSandboxed: sandboxOf(persona) !== undefined,
@@ -140,8 +146,29 @@ function proxyEnvironment(context: PresetContext): Environment {
   };
 }
 
+/** On Linux, Codex's sandbox uses the bubblewrap on PATH, or else the one that it comes with. */
+function limitsProblem(place: ProgramPlace): LimitsProblem | undefined {
+  const program = codexCommand(place)?.at(-1);
+  if (program === undefined) return { why: "Cotal cannot find the program codex", next: "set CODEX_PATH" };
+  if (process.platform !== "linux") return undefined;
+  const bubblewrap = findBubblewrap(place.env) ?? bundledBubblewrap(program);
+  const failure = bubblewrap && bubblewrapFailure(bubblewrap, place.user);
+  if (failure === undefined) return undefined;
+  return {
+    why: `Codex's own sandbox does not start (${failure})`,
+    next: "install bubblewrap and allow it user namespaces",
+  };
+}
+
+function bundledBubblewrap(program: string): string | undefined {
+  const platform = `${process.arch === "arm64" ? "aarch64" : "x86_64"}-unknown-linux-musl`;
+  return (createRequire(realPath(program)).resolve.paths("@openai/codex") ?? [])
+    .map((modules) => join(modules, `@openai/codex-linux-${process.arch}/vendor/${platform}/codex-resources/bwrap`))
+    .find(existsSync);
+}
+
 /** Finds the Codex that the adapter would run. If the adapter is started by a script, any Codex on PATH is used. */
-function codexCommand({ env, file }: PresetContext): string[] | undefined {
+function codexCommand({ env, file }: ProgramPlace): string[] | undefined {
   if (env["CODEX_PATH"] !== undefined) return [env["CODEX_PATH"]];
   const onPath = (name: string): string[] =>
     (env["PATH"] ?? "")

@@ -9,6 +9,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { type Persona, hasThreads } from "../../files/persona.ts";
 import { isObject } from "../../../core/contract/json.ts";
+import { hasHidden, readLimitsIn } from "../../sandbox/read-limits.ts";
 import { configuredPolicies, threadPolicy, threadWarnings } from "./gemini-threads.ts";
 import {
   at,
@@ -32,7 +33,22 @@ toolName = ["run_shell_command", "write_file", "replace", "web_fetch", "mcp_*"]
 decision = "ask_user"
 priority = 999
 `;
+/** Without a pattern, Gemini CLI runs commands that it deems safe, such as `grep -R`, whatever the rule says. */
+const GEMINI_COMMAND_POLICY = `[[rule]]
+toolName = "run_shell_command"
+argsPattern = "."
+decision = "ask_user"
+priority = 999
+`;
+/** Its file tools stay in the working directory, so they need to ask only if that contains a hidden path. */
+const GEMINI_FILE_POLICY = `[[rule]]
+toolName = ["read_file", "read_many_files", "grep_search", "glob", "list_directory"]
+decision = "ask_user"
+priority = 999
+`;
 const QWEN_ASKED_TOOLS = ["Bash", "Edit", "Write", "WebFetch"];
+/** `Read` also stands for its tools that search and list. */
+const QWEN_READING_TOOLS = ["Read", "zoom_image"];
 
 const QWEN_FILES = ["QWEN.md", "AGENTS.md"];
 /** Turns off what Qwen Code shares between its sessions. A variable overrides its setting. */
@@ -63,7 +79,7 @@ export const gemini: Preset = {
   isModel: true,
   toolsHint: "run gemini in the agent's directory and trust the folder, or set GEMINI_CLI_TRUST_WORKSPACE=true",
   passes: ["model"],
-  asks: { mode: "default" },
+  asks: { mode: "default", aboutReading: true },
   hidesEarlyStops: true,
   // No setting keeps it from reading GEMINI.md.
   ownInstructions: (setup) => {
@@ -97,10 +113,13 @@ export const gemini: Preset = {
 const geminiFiles = (setup: AgentSetup): string[] => ["GEMINI.md", ...(configuredFiles(setup, ".gemini") ?? [])];
 
 function policyFlag(context: PresetContext): string[] {
-  const { persona, write } = context;
+  const { persona, env, write } = context;
+  const limits = readLimitsIn(env);
   // Of two rules with the same priority, the first applies.
   const rules = [
     ...(hasThreads(persona) ? [threadPolicy(geminiFiles(context))] : []),
+    ...(limits === undefined ? [] : [GEMINI_COMMAND_POLICY]),
+    ...(limits !== undefined && hasHidden(limits, limits.project) ? [GEMINI_FILE_POLICY] : []),
     ...(mustAsk(persona) ? [GEMINI_POLICY] : []),
   ];
   if (rules.length === 0) return [];
@@ -112,7 +131,7 @@ export const qwen: Preset = {
   driver: "acp",
   isModel: true,
   passes: ["model"],
-  asks: { mode: "default" },
+  asks: { mode: "default", aboutReading: true },
   hidesEarlyStops: true,
   ownInstructions: (setup) => {
     const names = usesBaseInstructions(setup.persona) ? [] : (qwenFilesInstead(setup) ?? usualQwenFiles(setup));
@@ -125,7 +144,8 @@ export const qwen: Preset = {
     const fileName = qwenFilesInstead(context);
     const system = (): string => {
       const own = readVendorSettings(env["QWEN_CODE_SYSTEM_SETTINGS_PATH"] ?? "/etc/qwen-code/settings.json");
-      const ask = [at(own, "permissions", "ask") ?? [], QWEN_ASKED_TOOLS].flat();
+      const reading = readLimitsIn(env) === undefined ? [] : QWEN_READING_TOOLS;
+      const ask = [at(own, "permissions", "ask") ?? [], QWEN_ASKED_TOOLS, reading].flat();
       const permissions = { ...(at(own, "permissions") as object), ask };
       const files = fileName && { context: { ...(at(own, "context") as object), fileName } };
       const apart = Object.entries(threads?.settings ?? {}).map(

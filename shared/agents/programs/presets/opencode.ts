@@ -3,6 +3,7 @@ import { randomUUID } from "node:crypto";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { parseJson } from "../../../core/contract/json.ts";
+import { readLimitsIn } from "../../sandbox/read-limits.ts";
 import {
   NO_OWN_INSTRUCTIONS,
   type OwnInstructions,
@@ -16,6 +17,10 @@ import {
 type OwnConfig = { model?: string; instructions?: string[] };
 
 const ASKED = ["edit", "bash", "webfetch"];
+/** It does not notice that a link leads out of the project. */
+const READING = ["read", "grep", "glob", "list"];
+/** A subagent's requests do not reach the client, so it would wait for ever at its first read. */
+const NO_SUBAGENTS = { task: "deny" };
 
 const ignoresProject = ({ persona }: AgentSetup): boolean => mustAsk(persona) || usesBaseInstructions(persona);
 
@@ -31,7 +36,7 @@ export const opencode: Preset = {
   driver: "acp",
   isModel: true,
   passes: ["model", "instructions"],
-  asks: {},
+  asks: { aboutReading: true },
   hidesEarlyStops: true,
   ownInstructions,
   configure: (context) => {
@@ -45,12 +50,16 @@ export const opencode: Preset = {
     ];
     const rules = parseJson(env["OPENCODE_PERMISSION"] ?? "") as Record<string, unknown> | undefined;
     // By default OpenCode asks for nothing.
-    const asked = Object.fromEntries(ASKED.map((tool) => [tool, rules?.[tool] === "deny" ? "deny" : "ask"]));
+    const isLimited = readLimitsIn(env) !== undefined;
+    const tools = [...ASKED, ...(isLimited ? READING : [])];
+    const asked = Object.fromEntries(tools.map((tool) => [tool, rules?.[tool] === "deny" ? "deny" : "ask"]));
     return {
       args: ["acp"],
       env: {
         OPENCODE_CONFIG_CONTENT: JSON.stringify({ ...own, model: persona.model ?? own?.model, instructions: files }),
-        OPENCODE_PERMISSION: JSON.stringify(isAsking ? { ...rules, ...asked } : (rules ?? asked)),
+        OPENCODE_PERMISSION: JSON.stringify(
+          isAsking ? { ...rules, ...asked, ...(isLimited && NO_SUBAGENTS) } : (rules ?? asked),
+        ),
         ...(ignoresProject(context) ? { OPENCODE_DISABLE_PROJECT_CONFIG: "1" } : {}),
         // It also listens on a loopback port, which any local user could otherwise use.
         OPENCODE_SERVER_PASSWORD: randomUUID(),

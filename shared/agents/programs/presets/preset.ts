@@ -3,6 +3,7 @@ import { existsSync, readdirSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import stripJsonComments from "strip-json-comments";
 import type { Persona } from "../../files/persona.ts";
+import type { UserIds } from "../../sandbox/bubblewrap.ts";
 import { readAgentsTextFile } from "../../../core/text-file.ts";
 import { type CotalError, ErrorCode, notExecuted } from "../../../core/contract/errors.ts";
 import { isObject, parseJson } from "../../../core/contract/json.ts";
@@ -55,6 +56,10 @@ export type PresetContext = AgentSetup & {
   readonly build: string | undefined;
 };
 
+/** `user` is set if the program runs as a user other than the manager's. */
+export type ProgramPlace = Pick<PresetContext, "env" | "file"> & { readonly user?: UserIds | undefined };
+export type LimitsProblem = { readonly why: string; readonly next: string };
+
 export type Preset = {
   /** How the runner prompts the agent: over ACP, through a terminal, or not at all (`program`). */
   readonly driver: "acp" | "terminal" | "program" | "a2a";
@@ -79,7 +84,13 @@ export type Preset = {
     readonly whenAllowed?: Readonly<Record<string, string>>;
     /** For `permissions: allow` in Cotal's sandbox: the mode that turns off the program's own sandbox. */
     readonly whenSandboxed?: string;
+    /** Replaces `mode` if the agent has read limits. */
+    readonly whenLimited?: string;
+    /** Set if read limits make it ask about reading the project too, which the runner then allows. */
+    readonly aboutReading?: true;
   };
+  /** Returns why the program cannot keep to read limits on this machine, if it cannot. */
+  readonly limitsProblem?: (program: ProgramPlace) => LimitsProblem | undefined;
   /** Parts of the persona that the program will not obey with these settings. */
   readonly warnings?: (setup: AgentSetup) => string[];
   /** Whether the program reports a refusal or a token limit as a turn that ended normally, without a final text. */
@@ -94,6 +105,9 @@ const MAX_SETTINGS_BYTES = 1024 * 1024;
 
 /** Whether the agent must ask before it changes anything. */
 export const mustAsk = ({ permissions }: Persona): boolean => permissions !== "allow";
+
+/** Whether a vendor's program must keep from reading the hidden paths unasked. */
+export const needsReadLimits = (persona: Persona): boolean => mustAsk(persona) && persona.sandbox !== false;
 
 /** An empty directory does not count, because Codex's sandbox leaves some named `.git` and `.codex`, also in /tmp. */
 export function isPresent(path: string): boolean {
@@ -125,6 +139,13 @@ export const cannotEnforce = ({ name, permissions }: Persona, why: string): Cota
     ErrorCode.FailedPrecondition,
     `cannot start ${name} with permissions: ${permissions}, because ${why}`,
     "change that file, or set permissions: allow in the persona",
+  );
+
+export const cannotLimitReading = ({ name }: Persona, { why, next }: LimitsProblem): CotalError =>
+  notExecuted(
+    ErrorCode.FailedPrecondition,
+    `cannot start ${name}: it could read your keys without asking, because ${why}`,
+    `${next}, or accept that with sandbox: false in the persona`,
   );
 
 /** For state that the conversations of a per-thread agent share, and that Cotal cannot turn off. */

@@ -12,7 +12,7 @@ import {
 import { UPLOADS, openStaging } from "../../../../services/manager/transfers/staging.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "cotal-files-"));
-const place = { dir, launch: { persona: {}, cwd: dir } };
+const place = { dir, launch: { persona: {}, cwd: dir }, command: { env: {} } };
 const uploads = openStaging(join(dir, "uploads"), UPLOADS);
 const PNG = Buffer.from("89504e470d0a1a0a", "hex");
 afterAll(() => rmSync(dir, { recursive: true }));

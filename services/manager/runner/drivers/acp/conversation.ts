@@ -15,12 +15,14 @@ import type { PromptFormat } from "../../../../../shared/agents/files/persona.ts
 import { isObject } from "../../../../../shared/core/contract/json.ts";
 import type { RunnerContext } from "../../context.ts";
 import { cannotAskWarning } from "../../../../../shared/agents/programs/presets.ts";
-import { mustAsk, at } from "../../../../../shared/agents/programs/presets/preset.ts";
+import { cannotLimitReading, mustAsk, at } from "../../../../../shared/agents/programs/presets/preset.ts";
+import { attachmentDirectory } from "../../prompts/attached-files.ts";
 import { promptFormatOf } from "../../prompts/prompts.ts";
 import type { ConversationState, Store } from "../../store.ts";
 import { SPARE_THREAD, sharesToolServer, usesMainConversation } from "../../inbox/threads.ts";
 import type { UsageMeter } from "./usage.ts";
 import { explainError } from "../vendors.ts";
+import { readLimitsIn } from "../../../../../shared/agents/sandbox/read-limits.ts";
 import { sandboxOf } from "../../../../../shared/agents/sandbox/settings.ts";
 
 export type Conversations = {
@@ -126,6 +128,8 @@ export async function initialize(
         thread === undefined || sharesToolServer(command) ? command.mcp.args : [...command.mcp.args, thread];
       const params: NewSessionRequest = {
         cwd: launch.cwd,
+        // Its profile lets a conversation read its own directories.
+        ...(limitedMode(context) !== undefined && { additionalDirectories: [attachmentDirectory(context, thread)] }),
         ...systemPrompt,
         mcpServers: [
           { name: serverName(thread), env: [], ...command.mcp, args: toolArgs },
@@ -156,7 +160,7 @@ export async function initialize(
       if (close) await agent.request("session/close", { sessionId }).catch(() => undefined);
     },
     keepAsking: async (sessionId, mode) => {
-      const modeId = preset.asks?.mode;
+      const modeId = askingMode(context);
       // An agent that only plans changes nothing.
       if (modeId === undefined || !mustAsk(launch.persona) || mode === modeId || mode === "plan") return;
       await agent.request("session/set_mode", { sessionId, modeId });
@@ -164,18 +168,29 @@ export async function initialize(
   };
 }
 
+const limitedMode = ({ preset, command }: RunnerContext): string | undefined =>
+  readLimitsIn(command.env) && preset.asks?.whenLimited;
+
+const askingMode = (context: RunnerContext): string | undefined => limitedMode(context) ?? context.preset.asks?.mode;
+
 async function selectMode(
-  { launch: { persona }, preset: { asks }, status }: RunnerContext,
+  context: RunnerContext,
   agent: ClientContext,
   sessionId: string,
   { modes }: Opened,
 ): Promise<void> {
+  const { persona } = context.launch;
+  const { asks } = context.preset;
   const inSandbox = sandboxOf(persona) === undefined ? undefined : asks?.whenSandboxed;
-  const modeId = mustAsk(persona) ? asks?.mode : (inSandbox ?? asks?.whenAllowed?.[modes?.currentModeId ?? ""]);
+  const modeId = mustAsk(persona)
+    ? askingMode(context)
+    : (inSandbox ?? asks?.whenAllowed?.[modes?.currentModeId ?? ""]);
   if (modeId === undefined) return;
   if (modes?.availableModes.some(({ id }) => id === modeId) === true) {
     await agent.request("session/set_mode", { sessionId, modeId });
-  } else if (mustAsk(persona)) status.warn("mode", cannotAskWarning(persona));
+  } else if (modeId === limitedMode(context)) {
+    throw cannotLimitReading(persona, { why: "its program has no permission profiles", next: "upgrade that program" });
+  } else if (mustAsk(persona)) context.status.warn("mode", cannotAskWarning(persona));
 }
 
 async function selectModel(

@@ -149,11 +149,14 @@ export function collectUpdates(
         for (let waited = 0; !isComplete() && waited < INPUT_WAIT_MS; waited += 10) await delay(10);
         if (!isComplete()) return complete(call);
       }
-      // The same goes for the arguments of an MCP tool.
-      if (command.preset === "opencode" && call.kind === "other") {
+      // The same goes for the arguments of an MCP tool, and for the path of a read.
+      if (command.preset === "opencode" && (call.kind === "other" || call.kind === "read")) {
         const hasStarted = (): boolean => running.get(call.toolCallId)?.status === "in_progress";
         for (let waited = 0; !hasStarted() && waited < INPUT_WAIT_MS; waited += 10) await delay(10);
       }
+      // OpenCode first asks to leave its directory, without saying what for.
+      const reading = running.get(call.toolCallId);
+      if (command.preset === "opencode" && call.kind === "other" && reading?.kind === "read") return reading;
       const [earlier, own] = [announced(), call.rawInput];
       return complete(isObject(earlier) && isObject(own) ? { ...call, rawInput: { ...earlier, ...own } } : call);
     },

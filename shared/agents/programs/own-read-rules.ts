@@ -1,0 +1,48 @@
+/** Reads the rules for reading files that a person has written in an agent program's own settings. */
+import { join } from "node:path";
+import { isObject } from "../../core/contract/json.ts";
+import type { PresetName } from "../files/persona.ts";
+import { configPath } from "./environment.ts";
+import { restrictedCommands } from "./own-rules.ts";
+import { type AgentSetup, at, readVendorSettings } from "./presets/preset.ts";
+
+type Place = Pick<AgentSetup, "cwd" | "env">;
+
+const EVERY_PATH = "*";
+const QWEN_READING_RULE = /^(?:\*|read|grep|glob|list|search|find)/i;
+const OPENCODE_ASKS_ABOUT = ["*.env", "*.env.*"];
+
+/**
+ * Returns patterns for the paths that the program's settings say to ask about or to deny. Where a rule cannot be read exactly,
+ * its pattern covers more.
+ */
+export function restrictedReads(preset: PresetName, place: Place): string[] {
+  try {
+    if (preset === "qwen") return qwenRestrictions(place);
+    // Any policy of Gemini CLI that restricts counts for everything.
+    return preset === "opencode" ? openCodeRestrictions(place) : restrictedCommands(preset, place);
+  } catch {
+    // A file that cannot be read may have any rule.
+    return [EVERY_PATH];
+  }
+}
+
+/** Qwen Code enforces its own rules that deny. */
+function qwenRestrictions({ cwd, env }: Place): string[] {
+  const files = [cwd, env["HOME"] ?? "/"].map((root) => join(root, ".qwen", "settings.json"));
+  const rules = files.flatMap((file) => at(readVendorSettings(file), "permissions", "ask") ?? []);
+  return rules.some((rule) => typeof rule === "string" && QWEN_READING_RULE.test(rule)) ? [EVERY_PATH] : [];
+}
+
+function openCodeRestrictions({ env }: Place): string[] {
+  const directory = configPath(env, "XDG_CONFIG_HOME", ".config", "opencode");
+  const settings = ["opencode.json", "opencode.jsonc"].flatMap((name) => {
+    const all = at(readVendorSettings(join(directory, name)), "permission");
+    return isObject(all) ? ["read", "grep", "glob", "list"].map((tool) => all[tool] ?? all["*"]) : [all];
+  });
+  const restricted = settings.flatMap((setting) => {
+    const decisions = isObject(setting) ? setting : { [EVERY_PATH]: setting ?? "allow" };
+    return Object.keys(decisions).filter((pattern) => decisions[pattern] !== "allow");
+  });
+  return [...OPENCODE_ASKS_ABOUT, ...restricted];
+}
