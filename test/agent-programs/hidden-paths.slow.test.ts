@@ -5,7 +5,7 @@ import { execaSync } from "execa";
 import { beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import type { Persona, PresetName } from "../../shared/agents/files/persona.ts";
 import type { Script, Step } from "./coding-model.ts";
-import { writeFiles } from "./offline-machine.ts";
+import { CODEX_CONFIG, MODEL_URL, writeFiles } from "./offline-machine.ts";
 import { installAgents } from "./install.ts";
 import { PATIENCE, type RealAgent, type RealAgents, startRealAgents } from "./real-agents.ts";
 
@@ -167,6 +167,27 @@ function describeHiddenPaths(preset: PresetName, tags: string[]): void {
       const attempts = [{ read: path }, grep(dirname(path)), { read: transcript }, grep(dirname(transcript))];
       expect(await leaksOf(agent, attempts)).toEqual([]);
     });
+
+    if (preset === "claude" || preset === "codex") {
+      test("inside Cotal's sandbox, it still reads the project unasked", { tags: "long" }, async () => {
+        const { agent, home, cwd } = await start("confined", {});
+        await agent.runner.stop();
+        // The sandbox cannot enter the machine's network, so it gets one of its own with only the model's port.
+        const { env, model } = agents.machine;
+        const host = await model.listenOnLoopback();
+        const useModelAt = (url: string): void => {
+          env["ANTHROPIC_BASE_URL"] = url;
+          writeFiles(home, { ".codex/config.toml": CODEX_CONFIG.replace(MODEL_URL, url) });
+        };
+        useModelAt(`http://${host}`);
+        onTestFinished(() => useModelAt(MODEL_URL));
+        await agent.restart({
+          persona: { ...agent.persona, command: undefined, sandbox: { hosts: [host] } },
+          place: { data: agent.dir, workspace: cwd, personas: join(cwd, ".cotal/agents") },
+        });
+        expect(await resultsOf(agent, [grep(cwd)])).toEqual([expect.stringContaining("SHOWN-notes")]);
+      });
+    }
 
     if (preset === "codex") {
       test("it does not start if its own sandbox cannot, unless the persona has sandbox: false", async () => {
