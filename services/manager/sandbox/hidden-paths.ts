@@ -10,6 +10,7 @@ import {
 import { PROGRAMS } from "../../../shared/agents/programs/programs.ts";
 import { realPath } from "../../../shared/agents/sandbox/mounts.ts";
 import type { ReadLimits } from "../../../shared/agents/sandbox/read-limits.ts";
+import { sandboxOf } from "../../../shared/agents/sandbox/settings.ts";
 import { isWithin } from "../../../shared/core/paths.ts";
 import type { AgentCommand, Launch } from "../runner/control/protocol.ts";
 import type { Sandbox } from "./place.ts";
@@ -73,9 +74,10 @@ export function readLimitsOf(
   managerEnv: NodeJS.ProcessEnv,
 ): ReadLimits | undefined {
   if (PROGRAMS[preset] === undefined || !needsReadLimits(persona)) return undefined;
-  const problem = PRESETS[preset].limitsProblem?.({ ...program, user });
-  // Another user cannot read the manager's files. Without its sandbox, Codex also runs no command unasked.
-  if (problem !== undefined && user !== undefined) return undefined;
+  const isSandboxed = sandboxOf(persona) !== undefined;
+  const problem = PRESETS[preset].limitsProblem?.({ ...program, user, isSandboxed });
+  // These two protect the hidden paths already. Without its own sandbox, Codex also runs no command unasked.
+  if (problem !== undefined && (user !== undefined || isSandboxed)) return undefined;
   if (problem !== undefined) throw cannotLimitReading(persona, problem);
   const home = user?.home ?? (managerEnv["HOME"] || homedir());
   const ofManager = place === undefined ? [] : managerSecrets(place);

@@ -42,7 +42,7 @@ export function checkPersona(persona: Persona, findCwd: () => string, host: Laun
     about = "launch";
     const { preset, file } = checkLaunch(persona, cwd, host.env);
     if (sandboxOf(persona) !== undefined) requireBubblewrap(host);
-    if (needsReadLimits(persona) && host.hasOwnHome !== true) {
+    if (needsReadLimits(persona) && host.hasOwnHome !== true && sandboxOf(persona) === undefined) {
       const env = agentEnvironment(persona, preset, host.env, false);
       const problem = PRESETS[preset].limitsProblem?.({ env, file });
       if (problem !== undefined) throw cannotLimitReading(persona, problem);

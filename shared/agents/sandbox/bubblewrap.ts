@@ -24,7 +24,11 @@ export type SandboxMachine = {
   readonly hasOwnHome?: boolean | undefined;
 };
 
-export type UserIds = { readonly uid: number; readonly gid: number };
+/** Where bubblewrap is started: as a user other than this process's, or inside a sandbox. */
+export type Starter = {
+  readonly user?: { readonly uid: number; readonly gid: number } | undefined;
+  readonly isSandboxed?: boolean;
+};
 
 const working = new Set<string>();
 
@@ -63,21 +67,22 @@ export const findBubblewrap = (env: NodeJS.ProcessEnv): string | undefined =>
     .map((directory) => join(directory, "bwrap"))
     .find(isExecutable);
 
-/** Returns why `file` cannot make a sandbox for `user`, or by default for this process's user. */
-export function bubblewrapFailure(file: string, user?: UserIds): string | undefined {
-  const key = `${user === undefined} ${file}`;
+/** Returns why `file` cannot make a sandbox, if it cannot. */
+export function bubblewrapFailure(file: string, starter: Starter = {}): string | undefined {
+  const key = JSON.stringify([file, starter.user === undefined, starter.isSandboxed === true]);
   if (working.has(key)) return undefined;
-  let failure = trySandbox(file, user);
+  let failure = trySandbox(file, starter);
   for (let attempt = 1; attempt < MOUNT_ATTEMPTS && MOUNT_FAILED.test(failure ?? ""); attempt += 1)
-    failure = trySandbox(file, user);
+    failure = trySandbox(file, starter);
   if (failure === undefined) working.add(key);
   return failure;
 }
 
 /** Runs an empty command in a sandbox. Returns the first line of the error, or undefined if the command ran. */
-function trySandbox(file: string, user: UserIds | undefined): string | undefined {
+function trySandbox(file: string, { user, isSandboxed }: Starter): string | undefined {
   const mounts = mountArguments([{ path: "/tmp", access: "hidden" }]);
-  const args = [...ISOLATION, "--unshare-net", ...mounts, "--", "/bin/sh", "-c", ":"];
+  const sandbox = [...ISOLATION, "--unshare-net", ...mounts, "--"];
+  const args = [...(isSandboxed === true ? [...sandbox, file] : []), ...sandbox, "/bin/sh", "-c", ":"];
   const options = { env: {}, cwd: "/", encoding: "utf8", timeout: CHECK_MS, uid: user?.uid, gid: user?.gid } as const;
   const { status, stderr, error } = spawnSync(file, args, options);
   if (status === 0) return undefined;

@@ -152,7 +152,7 @@ function limitsProblem(place: ProgramPlace): LimitsProblem | undefined {
   if (program === undefined) return { why: "Cotal cannot find the program codex", next: "set CODEX_PATH" };
   if (process.platform !== "linux") return undefined;
   const bubblewrap = findBubblewrap(place.env) ?? bundledBubblewrap(program);
-  const failure = bubblewrap && bubblewrapFailure(bubblewrap, place.user);
+  const failure = bubblewrap && bubblewrapFailure(bubblewrap, place);
   if (failure === undefined) return undefined;
   return {
     why: `Codex's own sandbox does not start (${failure})`,

@@ -3,7 +3,7 @@ import { existsSync, readdirSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import stripJsonComments from "strip-json-comments";
 import type { Persona } from "../../files/persona.ts";
-import type { UserIds } from "../../sandbox/bubblewrap.ts";
+import type { Starter } from "../../sandbox/bubblewrap.ts";
 import { readAgentsTextFile } from "../../../core/text-file.ts";
 import { type CotalError, ErrorCode, notExecuted } from "../../../core/contract/errors.ts";
 import { isObject, parseJson } from "../../../core/contract/json.ts";
@@ -56,8 +56,7 @@ export type PresetContext = AgentSetup & {
   readonly build: string | undefined;
 };
 
-/** `user` is set if the program runs as a user other than the manager's. */
-export type ProgramPlace = Pick<PresetContext, "env" | "file"> & { readonly user?: UserIds | undefined };
+export type ProgramPlace = Pick<PresetContext, "env" | "file"> & Starter;
 export type LimitsProblem = { readonly why: string; readonly next: string };
 
 export type Preset = {
