@@ -149,8 +149,8 @@ function proxyEnvironment(context: PresetContext): Environment {
 /** On Linux, Codex's sandbox uses the bubblewrap on PATH, or else the one that it comes with. */
 function limitsProblem(place: ProgramPlace): LimitsProblem | undefined {
   const program = codexCommand(place)?.at(-1);
-  if (program === undefined) return { why: "Cotal cannot find the program codex", next: "set CODEX_PATH" };
-  if (process.platform !== "linux") return undefined;
+  // Without the program, the adapter offers no profile, and the runner refuses it for that.
+  if (program === undefined || process.platform !== "linux") return undefined;
   const bubblewrap = findBubblewrap(place.env) ?? bundledBubblewrap(program);
   const failure = bubblewrap && bubblewrapFailure(bubblewrap, place);
   if (failure === undefined) return undefined;

@@ -189,7 +189,10 @@ async function selectMode(
   if (modes?.availableModes.some(({ id }) => id === modeId) === true) {
     await agent.request("session/set_mode", { sessionId, modeId });
   } else if (modeId === limitedMode(context)) {
-    throw cannotLimitReading(persona, { why: "its program has no permission profiles", next: "upgrade that program" });
+    throw cannotLimitReading(persona, {
+      why: "its program does not offer Cotal's permission profile",
+      next: "upgrade Codex and name it in CODEX_PATH",
+    });
   } else if (mustAsk(persona)) context.status.warn("mode", cannotAskWarning(persona));
 }
 
