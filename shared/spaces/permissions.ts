@@ -16,7 +16,7 @@ import { Account, type Row, pub, queueSub, sub, inbox, type HolderScope } from "
 import { type ServeScope, callerRows } from "../endpoints/permissions.ts";
 import { pulledStreams, streamNamesExport } from "../core/contract/exports.ts";
 import { SPACE_KEY } from "../messaging/contract/channel-config.ts";
-import { watchedStreams, streamsWithText } from "./cleaned-streams.ts";
+import { watchedStreams, streamsWithText } from "./contract/cleaned-streams.ts";
 import { SPACE_VERSION_KEY } from "./rows.ts";
 
 const { Front: front, Store: store } = Account;

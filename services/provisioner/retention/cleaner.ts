@@ -5,7 +5,7 @@ import { bucketOf } from "../../../shared/core/broker/storage/bucket.ts";
 import { leaseKey, spaceNames } from "../../../shared/core/contract/names.ts";
 import { watchReturnedMessages } from "../../../shared/daemon/returned-messages/watch.ts";
 import { type SpaceScope, stopSignal } from "../../../shared/daemon/scope.ts";
-import { streamsWithText, watchedStreams } from "../../../shared/spaces/cleaned-streams.ts";
+import { streamsWithText, watchedStreams } from "../../../shared/spaces/contract/cleaned-streams.ts";
 import { compactNewestFile } from "./compact.ts";
 
 export type Cleaner = {

@@ -9,7 +9,7 @@ import { entriesAfter } from "../../../shared/core/broker/storage/leader.ts";
 import { LASTING_MARKER, removeMessage } from "../../../shared/core/broker/storage/remove.ts";
 import { createWriter } from "../../../shared/core/broker/storage/write.ts";
 import { streamState } from "../../../shared/core/broker/streams/ensure.ts";
-import type { StreamWithText } from "../../../shared/spaces/cleaned-streams.ts";
+import type { StreamWithText } from "../../../shared/spaces/contract/cleaned-streams.ts";
 
 type Written = { readonly subject: string; readonly seq: number };
 

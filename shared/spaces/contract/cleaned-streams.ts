@@ -1,7 +1,7 @@
 /** The streams that the provisioner's `store-cleaner` connection looks after. */
-import { kvKey, objectChunks } from "../core/contract/broker-subjects.ts";
-import { bucketStream, filesBucket, spaceNames } from "../core/contract/names.ts";
-import { spaceSubjects } from "../core/contract/subjects.ts";
+import { kvKey, objectChunks } from "../../core/contract/broker-subjects.ts";
+import { bucketStream, filesBucket, spaceNames } from "../../core/contract/names.ts";
+import { spaceSubjects } from "../../core/contract/subjects.ts";
 
 /** Streams whose removed messages can return after a crash. The auth service does the same for the ledger. */
 export function watchedStreams(space: string): Readonly<Record<string, string>> {
