@@ -53,7 +53,9 @@ const HANDLERS: Handlers = {
     if (problem === undefined) return workflow;
     throw badRequest(`cannot use ${file}: ${problem}`, "make it or its imports smaller");
   },
-  prepareTask: async ({ target, credentials, directory }, { task, ...options }) => {
+  prepareTask: async ({ target, credentials, directory }, { task, sandbox, ...others }) => {
+    // A box that is not ticked leaves the default.
+    const options = { ...others, sandbox: sandbox === true ? true : undefined };
     const notes: string[] = [];
     const out = collectInto(notes);
     provideVariables(out, target);

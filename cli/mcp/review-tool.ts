@@ -75,7 +75,7 @@ function collecting(out: Output, notes: string[]): Output {
 
 async function start(invocation: Invocation<McpOptions>, args: Input, caller: ToolContext): Promise<string> {
   const { session } = caller;
-  const { task, branch, base, pr = 0, reviewer, sandbox = false } = args;
+  const { task, branch, base, pr = 0, reviewer, sandbox } = args;
   if (pr > 0 && (branch ?? base) !== undefined)
     throw badRequest("pr cannot be combined with branch or base", "omit them");
   // Imported on demand, because every session of the agent starts this server.
@@ -92,7 +92,7 @@ async function start(invocation: Invocation<McpOptions>, args: Input, caller: To
   const prepared = await prepareReview(
     context,
     wanted,
-    { task, sandbox, ...(reviewer !== undefined && { reviewer }) },
+    { task, ...(sandbox === true && { sandbox }), ...(reviewer !== undefined && { reviewer }) },
     programOf(invocation, caller),
   );
   invocation.out.note(...prepared.plan.map((row) => row.join(": ")));

@@ -74,7 +74,11 @@ export function registerDo(program: Command): void {
     .option("--allow-old-failures", "treat a change with no new failures like one whose tests pass")
     .option(
       "--sandbox",
-      "confine the agents and the tests to the task's worktree, so that they may use tools without asking",
+      "let the agents use tools without asking, and confine every kind of agent to the task's worktree",
+    )
+    .option(
+      "--no-sandbox",
+      "run the agents' code with your rights, instead of in the sandbox that they have by default",
     )
     .addOption(
       new Option(

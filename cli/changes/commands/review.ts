@@ -48,6 +48,10 @@ export const reviewerOptions = (): Option[] => [
   new Option("--check <command>", "the tests: a command of cotal.yaml, or a shell command (default: the project's)"),
   new Option("--no-coverage", "do not measure which changed lines the tests run"),
   new Option("--sandbox", "confine the reviewer and the tests, so that the reviewer needs no approvals"),
+  new Option(
+    "--no-sandbox",
+    "run the reviewer's tests with your rights, instead of in the sandbox that it has by default",
+  ),
   new Option("--permissions <mode>", "what happens when the reviewer wants to use a tool, as for cotal do").choices([
     "ask",
     "allow",

@@ -50,6 +50,7 @@ export async function preparePlan(context: Context, goal: string, typed: PlanOpt
     project: local,
     sandbox: chosen.sandbox,
     isConfined: chosen.isConfined,
+    confinesByDefault: local !== undefined && chosen.hasNoSandbox !== true,
     fallback,
   };
   const choice = options.planner === undefined ? reviewerChoice(options) : {};

@@ -83,6 +83,7 @@ export async function prepareReview(
     fallback,
     sandbox,
     isConfined,
+    confinesByDefault: local !== undefined && sandbox !== false && options.trust !== true,
     hasOnlyReviewer: true,
   };
   const reviewer = await installAgent(settings, "reviewer", chosen.reviewer, reviewerChoice(options));

@@ -20,7 +20,7 @@ import { COMPLETE_PRESETS, type Persona, type PresetName } from "../../../shared
 import { PERSONA_FOLDER } from "../../../shared/agents/files/team-file.ts";
 import type { Agents } from "../../../shared/sdk/agents/agents.ts";
 import { digestHex, digestOf } from "../../../shared/core/contract/canonical.ts";
-import { ErrorCode, notExecuted } from "../../../shared/core/contract/errors.ts";
+import { ErrorCode, notExecuted, toCotalError } from "../../../shared/core/contract/errors.ts";
 import { ID_TOKEN } from "../../../shared/core/contract/grammar.ts";
 import { readTextFile } from "../../../shared/core/text-file.ts";
 import { offerInstall } from "../../agents/install-program.ts";
@@ -30,6 +30,7 @@ import type { Target } from "../../core/connection/target.ts";
 import { UsageError } from "../../core/exit.ts";
 import type { Output } from "../../core/output/output.ts";
 import { type ModelChoice, describeChoice, isChosen, personaFields } from "./models.ts";
+import { requireBubblewrap } from "../../../shared/agents/sandbox/bubblewrap.ts";
 import { sandboxOf } from "../../../shared/agents/sandbox/settings.ts";
 import { otherVendor } from "./other-vendor.ts";
 
@@ -38,6 +39,7 @@ export type AgentOptions = {
   readonly reviewer?: string;
   readonly fallback?: string | undefined;
   readonly permissions?: Persona["permissions"] | undefined;
+  /** `true` confines the agents in place of approvals. `false` turns off the sandbox that they have by default. */
   readonly sandbox?: boolean | undefined;
   /** Like `sandbox`, but the agents keep asking for approvals. */
   readonly isConfined?: boolean | undefined;
@@ -48,6 +50,8 @@ type Place = Pick<AgentOptions, "fallback" | "permissions" | "sandbox" | "isConf
   readonly agents: Agents;
   readonly target: Target;
   readonly project: string | undefined;
+  /** Whether one of the vendors' programs gets a sandbox if its persona does not mention one. It still asks for approvals. */
+  readonly confinesByDefault?: boolean | undefined;
   /** If true, the reviewer's persona prepares the worktree, and so needs the settings of the user's shell. */
   readonly hasOnlyReviewer?: boolean;
   /** What the coder may run without a question, unless an option or its persona states its permissions. */
@@ -143,13 +147,33 @@ function forbidEdits(persona: Persona): void {
     persona.permissionRules = persona.permissionRules.filter(({ decision }) => decision === "deny");
 }
 
+export type InstalledAgent = {
+  readonly persona: string;
+  readonly label: string;
+  readonly isScripted: boolean;
+  readonly isSandboxed: boolean;
+  /** Whether an option, `cotal.yaml` or the persona has asked for that sandbox. */
+  readonly hasChosenSandbox: boolean;
+};
+
+/** Cotal runs the code that a model writes before anyone has read it, so it never does that unconfined unasked. */
+function requireDefaultSandbox(): void {
+  try {
+    requireBubblewrap({ env: process.env });
+  } catch (thrown) {
+    const { code, message, next } = toCotalError(thrown);
+    const optOut = "add --no-sandbox, or do: {sandbox: false} in cotal.yaml, to run the agents' code with your rights";
+    throw notExecuted(code, message, `${next}; or ${optOut}`);
+  }
+}
+
 /** Returns the persona that the workflow spawns for a job, given the name of a preset or persona. */
 export async function installAgent(
   place: Place,
   job: Job | "planner",
   name: string,
   choice: ModelChoice = {},
-): Promise<{ persona: string; label: string; isScripted: boolean; isSandboxed: boolean }> {
+): Promise<InstalledAgent> {
   const { agents, target, project, permissions, sandbox = false } = place;
   const needsSandbox = sandbox || place.isConfined === true;
   const fallback = place.fallback === name ? undefined : place.fallback;
@@ -180,7 +204,13 @@ export async function installAgent(
       );
     }
     if (permissions === undefined && !needsSandbox)
-      return { persona: name, label: name, isScripted: known.agent === "scripted", isSandboxed: false };
+      return {
+        persona: name,
+        label: name,
+        isScripted: known.agent === "scripted",
+        isSandboxed: false,
+        hasChosenSandbox: false,
+      };
     const flag = needsSandbox ? "--sandbox" : "--permissions";
     throw new UsageError(`${flag} cannot change the persona ${name}, which is not a file on this machine`, {
       next: `omit ${flag}, or use a preset`,
@@ -198,6 +228,12 @@ export async function installAgent(
   if (job === "coder") persona.questionTool ??= true;
   // A persona keeps its list of hosts.
   if (needsSandbox && sandboxOf(base) === undefined) persona.sandbox = true;
+  const hasChosenSandbox = sandboxOf(persona) !== undefined;
+  const isVendorsProgram = base.agent === undefined ? base.command === undefined : PROGRAMS[base.agent] !== undefined;
+  if (place.confinesByDefault === true && persona.sandbox === undefined && isVendorsProgram) {
+    requireDefaultSandbox();
+    persona.sandbox = true;
+  }
   // A manager accepts these settings only from a file.
   if (job === "coder" && project !== undefined) {
     if (persona.permissions === "ask") persona.permissionRules = [...(base.permissionRules ?? []), EDIT_WORKTREE];
@@ -232,6 +268,7 @@ export async function installAgent(
     label: next === undefined ? label : `${label}, then ${next} if its quota ends`,
     isScripted,
     isSandboxed: sandboxOf(persona) !== undefined,
+    hasChosenSandbox,
   };
 }
 

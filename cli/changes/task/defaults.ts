@@ -21,14 +21,23 @@ type WithDefaults<Options> = { readonly options: Options; readonly rows: string[
 export function withDefaults<Options extends AnyOptions>(directory: string, given: Options): WithDefaults<Options> {
   const file = join(directory, TEAM_FILE);
   if (given.defaults === false || !existsSync(file)) return { options: given, rows: [] };
+  const applies = (name: string, value: unknown): boolean =>
+    name === "sandbox"
+      ? given.sandbox === undefined
+      : value !== false && (given[name as keyof AnyOptions] ?? false) === false;
   const used = Object.entries(applicable(readDefaults(file), given)).filter(
-    ([name, value]) => value !== undefined && value !== false && (given[name as keyof AnyOptions] ?? false) === false,
+    ([name, value]) => value !== undefined && applies(name, value),
   );
   const { sandbox, ...others }: DoDefaults = Object.fromEntries(used);
   const text = used.map(([name, value]) => (value === true ? name : `${name} ${value}`)).join(", ");
   return {
     // Only the user's own `--sandbox` takes the place of approvals.
-    options: { ...given, ...others, ...(sandbox === true && { isConfined: true }) },
+    options: {
+      ...given,
+      ...others,
+      ...(sandbox === true && { isConfined: true }),
+      ...(sandbox === false && { sandbox }),
+    },
     rows: used.length === 0 ? [] : [[TEAM_FILE, text]],
   };
 }

@@ -42,6 +42,8 @@ const Chosen = z.object({
   isConfined: z.boolean().optional(),
   /** Also true if the coder's own persona has a sandbox. */
   isSandboxed: z.boolean(),
+  /** True if the user turned the default sandbox off. */
+  hasNoSandbox: z.boolean().optional(),
   project: z.string().optional(),
 });
 export type Chosen = z.infer<typeof Chosen>;
@@ -206,8 +208,7 @@ export function optionsOf({ session, target }: Context, { run, input }: Task, gi
     ...((given.coverage === false || before.coverage === false) && { coverage: false }),
     permissions,
     fallback,
-    sandbox:
-      given.sandbox === true || before.sandbox || (before.isSandboxed && before.isConfined !== true && hasNewAgent),
+    sandbox: given.sandbox ?? earlierSandbox(before, hasNewAgent),
     pr: given.pr === true || input.pr === true,
     ...((given.follow === true || input.follow === true) && { follow: true }),
     allowOldFailures: given.allowOldFailures ?? (run.startedBy === session.me.id ? input.allowOldFailures : undefined),
@@ -282,4 +283,10 @@ async function lastActions(agents: Agents, runId: string, steps: readonly RunSte
   const lines: string[] = [];
   for await (const { kind, text } of agents.logs(name)) if (kind === "text" || kind === "tool") lines.push(text);
   return lines;
+}
+
+/** Returns `undefined` if the task had the default. */
+function earlierSandbox(before: Chosen, hasNewAgent: boolean): boolean | undefined {
+  if (before.sandbox || (before.isSandboxed && before.isConfined !== true && hasNewAgent)) return true;
+  return before.hasNoSandbox === true ? false : undefined;
 }

@@ -93,8 +93,11 @@ export async function prepareTask(
   );
   // A remembered sandbox confines a persona too, but does not replace its permissions.
   const hasOnlyPresets = [...coderNames, chosen.reviewer, options.fallback ?? chosen.coder].every(isPreset);
-  const sandbox = options.sandbox === true || (choice.sandbox && hasOnlyPresets);
-  const isConfined = choice.sandbox && !sandbox ? true : options.isConfined;
+  const remembersSandbox = choice.sandbox && options.sandbox !== false;
+  const sandbox = options.sandbox === true || (remembersSandbox && hasOnlyPresets);
+  const isConfined = remembersSandbox && !sandbox ? true : options.isConfined;
+  // For someone else's code, the user has either a sandbox or has said to trust it.
+  const confinesByDefault = local !== undefined && options.sandbox !== false && options.untrusted === undefined;
   const place = {
     agents: agentsIn(session, repository),
     target,
@@ -103,6 +106,7 @@ export async function prepareTask(
     fallback: options.fallback,
     sandbox,
     isConfined: isConfined === true || (options.untrusted === "confined" && local !== undefined),
+    confinesByDefault,
   };
   const installCoder = async (name: string, preapproved?: Persona["preapproved"]) => {
     const agent = await installAgent({ ...place, preapproved }, "coder", name, coderChoice(options));
@@ -116,7 +120,7 @@ export async function prepareTask(
   for (const name of otherCoders) {
     const other = await installCoder(name);
     await checkAgents(place, { coder: other.persona }, out);
-    if (other.isSandboxed !== firstCoder.isSandboxed)
+    if (other.hasChosenSandbox !== firstCoder.hasChosenSandbox)
       throw notExecuted(ErrorCode.FailedPrecondition, "only some of the coders have a sandbox", "add --sandbox");
   }
   const destination = await checkDestination(context, { ...options, repository }, firstCoder.persona);
@@ -141,9 +145,9 @@ export async function prepareTask(
     const next = "declare the command test, or rename a quick check to test";
     throw notExecuted(ErrorCode.FailedPrecondition, "cotal.yaml has quick checks, but the project has no tests", next);
   }
-  // In a sandbox, the checks have fewer rights than the coder's own commands.
-  const isUnconfined = !firstCoder.isSandboxed && !reviewer.isSandboxed;
-  const checks = isUnconfined ? found.scripts.filter(({ length }) => length <= MAX_PREAPPROVED_LENGTH) : [];
+  // Whoever has asked for a sandbox may rely on the checks having fewer rights than the coder's own commands.
+  const mayRunChecks = !firstCoder.hasChosenSandbox && !reviewer.hasChosenSandbox;
+  const checks = mayRunChecks ? found.scripts.filter(({ length }) => length <= MAX_PREAPPROVED_LENGTH) : [];
   const claudeRules = [...choice.claudeRules];
   const hasPreapproved = checks.length + claudeRules.length > 0;
   const programs: (typeof firstCoder)[] = [];
@@ -163,7 +167,8 @@ export async function prepareTask(
     ...(options.coverage === false && { coverage: false }),
     permissions,
     sandbox,
-    isSandboxed: coder.isSandboxed,
+    isSandboxed: coder.hasChosenSandbox,
+    ...(options.sandbox === false && { hasNoSandbox: true }),
     project,
   };
   // A local manager commits with the identity of the user's own Git. A caller with a credentials file has no sign-in.
@@ -220,6 +225,7 @@ export async function prepareTask(
     ...defaultRows,
     ...(workflow.file === undefined ? [] : [["workflow", workflow.file]]),
   ];
-  const lacksSandbox = local !== undefined && process.platform === "linux" && !coder.isSandboxed;
+  const lacksSandbox =
+    local !== undefined && process.platform === "linux" && !coder.isSandboxed && options.sandbox !== false;
   return { args, plan, branch, lacksSandbox };
 }

@@ -135,7 +135,7 @@ function TaskForm({ project, repositories }: Props): VNode {
         <small class="grow">
           Agents code, test and review it{project && ` in ${project.directory}`}, and you decide whether it lands. Paste
           or drop a screenshot or log file to attach it.
-          {!sandbox && repositories === undefined && " The coder's code runs with your rights."}
+          {!sandbox && repositories === undefined && " The agents ask before they run a command."}
         </small>
         {repositories ? (
           <>
