@@ -1,4 +1,5 @@
 /** Counts the questions that real programs ask for ordinary commands, alone and under `cotal do`. Needs Linux. */
+import { chmodSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { execa } from "execa";
 import { beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
@@ -131,6 +132,34 @@ describe("Claude Code as the coder", () => {
       flags: ["--choose-permissions"],
     });
     expect(questions).toEqual(about("git add -A"));
+  });
+
+  test("the tests cannot read the user's keys, unless the user has turned the sandbox off", async () => {
+    writeFiles(machine.home, { ".ssh/id_test": "PLANTED-KEY\n" });
+    const flags = ["--check", "cat ~/.ssh/id_test || echo NOT FOUND"];
+    const confined = await underCotal([flags[1]], { flags });
+    expect(confined.screen).toContain("sandbox: the agents and the tests");
+    expect([confined.output.includes("NOT FOUND"), confined.output.includes("PLANTED-KEY")]).toEqual([true, false]);
+    expect((await underCotal([flags[1]], { flags: [...flags, "--no-sandbox"] })).output).toContain("PLANTED-KEY");
+  });
+
+  test("without a working bubblewrap, one line says what to install or set", async () => {
+    writeFiles(machine.home, { "broken/bwrap": "#!/bin/sh\necho 'bwrap: Unknown option' >&2; exit 1\n" });
+    chmodSync(join(machine.home, "broken/bwrap"), 0o755);
+    const start = () =>
+      run(
+        "env",
+        `PATH=${machine.home}/broken:${machine.env.PATH}`,
+        ...COTAL,
+        ...scriptFor([]).task,
+        "--detach",
+        "--json",
+      );
+    await expect(start()).rejects.toThrow(/install bubblewrap.*--no-sandbox.*sandbox: false/);
+
+    writeFiles(cwd, { "cotal.yaml": "do: { sandbox: false }\n" });
+    onTestFinished(() => rmSync(join(cwd, "cotal.yaml")));
+    await run(...COTAL, "run", "cancel", JSON.parse((await start()).stdout.split("\n").at(-1)).runId);
   });
 
   test.runIf(TESTS_SANDBOX)("with the sandbox as the answer, only a persona that states ask still asks", async () => {
