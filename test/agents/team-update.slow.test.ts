@@ -52,7 +52,7 @@ test("a running turn ends once, and the requests that wait get the new version",
   await space.json("agent", "resume", "desk");
   expect(await Promise.all(waiting.map(answerOf))).toEqual(Array(2).fill("answered: [scripted] two"));
   await expect.poll(log, POLL).toContain("a waiting message");
-  expect((await log()).match(/work 3/g)).toHaveLength(1);
+  expect((await log()).match(/\bwork 3/g)).toHaveLength(1);
   expect(await edit("two")).toMatchObject([{ action: "keep" }]);
 });
 
@@ -103,7 +103,7 @@ test("the next manager completes an update that waited for a turn", async () => 
   expect(await answerOf(running)).toContain("I pretended to work for 4 s.");
   expect(await updating).toMatchObject({ code: 0 });
   expect(await answerOf(ask("and now?"))).toBe("answered: [scripted] seven");
-  expect((await log()).match(/work 4/g)).toHaveLength(1);
+  expect((await log()).match(/\bwork 4/g)).toHaveLength(1);
 });
 
 test("only its spawner updates an agent outside a team, and within its own permissions", async () => {

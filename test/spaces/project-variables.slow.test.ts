@@ -31,7 +31,10 @@ const TEAM = {
 };
 
 beforeAll(async () => {
-  const files = { "cotal.yaml": JSON.stringify(TEAM), "show.js": 'cotal.output((await cotal.exec("show", { name: "show" })).stdout);' };
+  const files = {
+    "cotal.yaml": JSON.stringify(TEAM),
+    "show.js": 'cotal.output((await cotal.exec("show", { name: "show" })).stdout);',
+  };
   for (const { cwd } of [shop, bank, blog]) createRepository(cwd, files);
   local = localSpaceAt(join(root, "state"), await freePort());
 });
