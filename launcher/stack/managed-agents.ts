@@ -46,8 +46,6 @@ export function managerEnv(
   return {
     COTAL_MANAGER_DATA: launcherPaths(state).managed("{space}"),
     COTAL_MANAGER_EXCHANGE: launcherPaths(state).exchangeFile("{space}"),
-    COTAL_MANAGER_VARIABLES: variablesFile(state, "{space}"),
-    COTAL_MANAGER_VARIABLES_KEY: variablesKey.seedText(),
     COTAL_MANAGER_WORKSPACE: process.cwd(),
     ...(process.env["COTAL_MANAGER_WORKSPACE"]
       ? {}
@@ -56,6 +54,12 @@ export function managerEnv(
     ...(personas === undefined ? {} : { COTAL_MANAGER_PERSONAS: personas }),
   };
 }
+
+/** Lets the manager read each space's own variables. */
+export const variablesEnv = (state: string, key: CurveKey): Record<string, string> => ({
+  COTAL_MANAGER_VARIABLES: variablesFile(state, "{space}"),
+  COTAL_MANAGER_VARIABLES_KEY: key.seedText(),
+});
 
 /** Stops the agents' processes, which outlive a killed manager. The manager restarts the agents at its next start. */
 export async function stopRemainingAgents(state: string, spaces = knownSpaces(state)): Promise<void> {

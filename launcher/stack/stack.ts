@@ -48,7 +48,7 @@ import { GATEWAY, endStandby, isOnStandby, standByIfNew, startWhenNeeded } from 
 import { type Supervised, supervise } from "../processes/supervisor.ts";
 import { TrustCommand, type TrustProgram, startTrust } from "../processes/trust-program.ts";
 import { programPath } from "../program-path.ts";
-import { managerEnv, stopRemainingAgents } from "./managed-agents.ts";
+import { managerEnv, stopRemainingAgents, variablesEnv } from "./managed-agents.ts";
 import { managerStart } from "../../shared/local/manager-start.ts";
 import { superviseNotifier } from "./notifier.ts";
 import { assignProjects, assignWorkspaces, ownSpaceOf } from "../../shared/local/project-spaces.ts";
@@ -190,7 +190,7 @@ async function bringUp(options: StackOptions, children: Supervised[], recorder: 
         log: launcherPaths(state).log(name),
         env: {
           ...daemonEnv(name, state, server, { auth, spaces }),
-          ...(name === "manager" && managerEnv(state, options.personas, variablesKey)),
+          ...(name === "manager" && { ...managerEnv(state, options.personas), ...variablesEnv(state, variablesKey) }),
         },
         released,
         listening: (healthPort) => {

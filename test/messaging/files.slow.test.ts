@@ -12,6 +12,7 @@ import { api } from "../support/broker/raw-jetstream.ts";
 import { copiesOf } from "../support/messaging/stored-copies.ts";
 import { take } from "../support/spaces/sessions.ts";
 import { type SpaceOptions, type TestSpace, startSpace } from "../support/spaces/space.ts";
+import { until } from "../support/until.ts";
 
 const CHUNK = 128 * 1024;
 const MIB = 1024 * 1024;
@@ -323,7 +324,7 @@ describe("after 30 days", () => {
         await bob.join("news");
         sent.push(await uploadRandom(alice, { kind: "chat", channel: "news" }));
         await alice.send("news", [sent[2]]);
-        await expect.poll(async () => copiesOf(await space.store(), bob.me)).toHaveLength(1);
+        await until("the post is copied", async () => (await copiesOf(await space.store(), bob.me)).length === 1);
       }
       const unsent = await uploadRandom(alice, dm(bob));
       await sweepLater(space);

@@ -101,13 +101,7 @@ beforeAll(async () => {
   managerData = launcherPaths(space.state).managed("main");
   const command = [process.execPath, join(import.meta.dirname, "../../support/agents/desk-agent.mjs")];
   const threads = ["maxConcurrentTurns: 4", 'acceptFrom: ["*"]'];
-  space.writePersona(
-    "desk",
-    "agent: acp",
-    `command: ${JSON.stringify(command)}`,
-    "role: desk",
-    ...threads,
-  );
+  space.writePersona("desk", "agent: acp", `command: ${JSON.stringify(command)}`, "role: desk", ...threads);
   space.writePersona("peer", "agent: scripted", "role: peer", "conversations: shared");
   const program = join(space.root, "ticket.js");
   writeFileSync(program, TICKET);

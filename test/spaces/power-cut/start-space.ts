@@ -7,7 +7,6 @@ import { findBroker } from "../../../launcher/broker/binary.ts";
 import { managerEnv } from "../../../launcher/stack/managed-agents.ts";
 import { daemonEnv } from "../../../launcher/stack/settings.ts";
 import { retry } from "../../../shared/core/async/retry.ts";
-import { newCurveKey } from "../../../shared/core/keys/xkey.ts";
 import { programFile, runTrust } from "../../support/programs/programs.ts";
 
 /** `state` is on the disk that loses power, and `scratch` is not. */
@@ -46,7 +45,7 @@ async function startCluster(place: Place, personas: string): Promise<void> {
   for (const name of DAEMONS) {
     start(name, process.execPath, [programFile(`services/${name}/main`)], {
       ...daemonEnv(name, state, serversOf(place).join(","), { auth: "user", spaces: [] }),
-      ...(name === "manager" && managerEnv(state, personas, newCurveKey())),
+      ...(name === "manager" && managerEnv(state, personas)),
       ...(name === "provisioner" && { COTAL_REPLICAS: "3" }),
       COTAL_HEALTH_PORT: "0",
     });
