@@ -108,8 +108,14 @@ const AGENT_OPERATIONS = Object.fromEntries(
 /** Returns `null` if the turn has not ended after `waitMs`. */
 const TURN = [
   Turn.extend({
-    ...shape.AskArgs.pick({ prompt: true, schema: true, jsonSchema: true, attempts: true, files: true }).partial()
-      .shape,
+    ...shape.AskArgs.pick({
+      prompt: true,
+      schema: true,
+      jsonSchema: true,
+      attempts: true,
+      files: true,
+      once: true,
+    }).partial().shape,
     from: text,
     traceparent: text.optional(),
     waitMs: z.number().max(WAIT_MS),

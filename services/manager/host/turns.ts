@@ -83,14 +83,14 @@ async function awaitOutcome(agent: Agent, args: HostArgs<"turn">, waitMs: number
   const runner = agent.readyRunner;
   const hasChanged = (): boolean => agent.readyRunner !== runner || agent.record.end !== undefined;
   if (runner === undefined) return void (await agent.until(hasChanged, waitMs));
-  const { turnId: id, from, prompt, schema, jsonSchema, attempts, traceparent } = args;
+  const { turnId: id, from, prompt, schema, jsonSchema, attempts, once, traceparent } = args;
   const files = args.files?.map((file) => ({ ...file, source: uploadedPath(agent, from, file) }));
   const waiting = new AbortController();
   const stopped = agent.until(() => waiting.signal.aborted || hasChanged(), waitMs).then(() => waiting.abort());
   try {
     return await runner.call(
       "turn",
-      { id, from, files, prompt, schema, jsonSchema, attempts, traceparent, run: agent.record.goal.args.run },
+      { id, from, files, prompt, schema, jsonSchema, attempts, once, traceparent, run: agent.record.goal.args.run },
       waiting.signal,
     );
   } catch (thrown) {

@@ -26,6 +26,8 @@ export const AgentFile = {
   TurnsJournal: "turns.journal",
   /** Holds the results of workflow turns. */
   Results: "results",
+  /** Marks the prompts that must not be repeated (`work/prompt-marks.ts`). */
+  Prompted: "prompted",
   Transcript: "transcript.jsonl",
   OlderTranscript: "transcript.1.jsonl",
   /** The end of a transferred transcript, which is shown to the agent with its first prompt. */

@@ -9,6 +9,7 @@ import { PersonaFields } from "../../../shared/agents/files/persona.ts";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { isCode } from "../../../shared/core/broker/errors.ts";
 import { SLOW_START } from "../../../shared/agents/client/slow-start.ts";
+import { isInside } from "../../../shared/workflows/language/engine/journal.ts";
 import { Duration } from "../../../shared/workflows/language/library/duration.ts";
 import type { EffectRequest, InlinePersona } from "../../../shared/workflows/language/types.ts";
 import {
@@ -233,6 +234,7 @@ const prompting: Effect<"turn" | "ask"> = {
       timeoutMs: deadline,
       ...(files.length > 0 && { files }),
       ...(request.kind === "ask" && schemaArgs(request.input)),
+      ...(isInside("once", request.key) && { once: true }),
     });
     await markNotices();
     return replyOf(run, request, goal);

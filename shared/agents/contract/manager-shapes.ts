@@ -243,6 +243,8 @@ export const AskArgs = TurnArgs.extend({
   jsonSchema: added(5, AnswerJsonSchema),
   /** How many times to prompt the agent if it gives no answer, including the first. Default: 1. */
   attempts: count.min(1).max(100).optional(),
+  /** Fails instead of prompting the agent again, as after a crash. It does not bind an agent that is an SDK program. */
+  once: added(7, z.boolean()),
 });
 export type AskArgs = z.infer<typeof AskArgs>;
 /** The argument of `Agents.ask`, with a JSON Schema. */

@@ -196,6 +196,8 @@ export type WorkflowTurn = {
   readonly jsonSchema?: AnswerJsonSchema | undefined;
   /** How many turns the agent gets to give a valid answer. Default: 1. */
   readonly attempts?: number | undefined;
+  /** Whether the turn fails instead of repeating a prompt. */
+  readonly once?: boolean | undefined;
   /** The trace context for the calls that the agent makes during the turn. */
   readonly traceparent?: string | undefined;
 };

@@ -11,10 +11,12 @@ import { readerOf } from "../prompts/turn-prompt.ts";
 import type { Input } from "../store.ts";
 import type { TurnContext } from "../turns/context.ts";
 import { MessageWork } from "./message.ts";
+import { markPrompted, removeMarks } from "./prompt-marks.ts";
 import { isPerson } from "./replies.ts";
 import type { AddedMessage, AwaitedResult, Conclusion, PeerRules, ToolUse, Work } from "./work.ts";
 
 const HIDDEN_STOP = "it gave no final text, which this program also does after a refusal or at a token limit";
+const NOT_REPEATED = "it was already prompted once, and may or may not have done the work";
 
 export class WorkflowTurnWork extends MessageWork {
   readonly purpose: string | undefined;
@@ -38,6 +40,24 @@ export class WorkflowTurnWork extends MessageWork {
     const { workflows } = this.context;
     const files = [...super.details.files, ...workflows.filesOf(this.input.key)];
     return { files, trace: workflows.get(this.key) ?? {} };
+  }
+
+  override get needsPreparing(): boolean {
+    return super.needsPreparing || this.#isOnce;
+  }
+
+  get #isOnce(): boolean {
+    return this.context.workflows.get(this.key)?.once === true;
+  }
+
+  override async prepare(signal: AbortSignal, onUnneeded: () => void): Promise<string | undefined> {
+    const problem = await super.prepare(signal, onUnneeded);
+    if (problem !== undefined || !this.#isOnce) return problem;
+    return markPrompted(this.context.dir, this.key, this.input.key) ? undefined : NOT_REPEATED;
+  }
+
+  endTurn(): void {
+    if (this.context.workflows.get(this.key) === undefined) removeMarks(this.context.dir, this.key);
   }
 
   get awaited(): AwaitedResult | undefined {
