@@ -38,11 +38,7 @@ export function userManagerSettings(): Record<string, string> {
 }
 
 /** `state` is the state directory. The manager replaces `{space}` in these paths with each space's name. */
-export function managerEnv(
-  state: string,
-  personas: string | undefined,
-  variablesKey: CurveKey,
-): Record<string, string> {
+export function managerEnv(state: string, personas: string | undefined): Record<string, string> {
   return {
     COTAL_MANAGER_DATA: launcherPaths(state).managed("{space}"),
     COTAL_MANAGER_EXCHANGE: launcherPaths(state).exchangeFile("{space}"),

@@ -3,7 +3,7 @@
  *
  * Invariant: an erased transcript entry keeps its place and its tags. A repeated erasure thus finds the same approvals.
  */
-import { existsSync, readdirSync, rmSync } from "node:fs";
+import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import type { TranscriptEntry } from "../control/protocol.ts";
 import { AgentFile, parseOwn, readJson, readOptional, replaceFile } from "../files.ts";
@@ -18,6 +18,7 @@ import {
   tagsOfInput,
   tagsOfRequest,
 } from "./selection.ts";
+import { removeDurably } from "../../../../shared/core/durable-files.ts";
 
 const ERASED_TEXT = "[erased]";
 
@@ -50,7 +51,7 @@ export function eraseFiles(dir: string, selection: EraseSelection, agent: string
   const folder = join(dir, AgentFile.Results);
   const results = pathsIn(folder, (name) => isSelected(selection, readJson<Entry>(folder, name)?.tags ?? []));
   const paths = [...received, ...results];
-  for (const path of paths) rmSync(path, { force: true });
+  for (const path of paths) removeDurably(path);
   return {
     isInvolved: older.isInvolved || newer.isInvolved || paths.length > 0,
     isBusy: false,
@@ -68,7 +69,7 @@ function eraseTranscript(path: string, selection: EraseSelection, agent: string)
   const { work, rewritten } = eraseEntries(entries, selection, agent);
   if (work.entries === 0) return work;
   // This is a copy of the transcript's end.
-  rmSync(join(path, "..", AgentFile.History), { force: true });
+  removeDurably(join(path, "..", AgentFile.History));
   replaceFile(path, rewritten.map((entry) => `\n${JSON.stringify(entry)}`).join(""));
   return work;
 }

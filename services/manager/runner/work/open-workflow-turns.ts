@@ -1,6 +1,6 @@
 /** The open turns and asks of workflows. A result is stored before it is returned, so a repeated request does not repeat the turn. */
 import { createHash } from "node:crypto";
-import { mkdirSync, rmSync } from "node:fs";
+import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { LRUCache } from "lru-cache";
@@ -22,6 +22,7 @@ import { type TextAnswer, answerInText } from "../answers/text-answer.ts";
 import { threadOf } from "../inbox/threads.ts";
 import { attachFiles } from "../prompts/attached-files.ts";
 import { tagOf } from "../erase/selection.ts";
+import { makeFolderDurably } from "../../../../shared/core/durable-files.ts";
 
 const MAX_STORED_RESULTS = 256;
 /** A terminal agent's turn ends whenever it is quiet, so it gets this note unless it calls `cotal_yield`. */
@@ -98,7 +99,7 @@ export function createWorkflowTurns(
       ...(steered && { steered }),
       ...(Object.keys(usage).length > 0 && { usage }),
     };
-    mkdirSync(results, { recursive: true, mode: 0o700 });
+    makeFolderDurably(results);
     replaceFile(join(results, key), JSON.stringify({ ...result, tags: [tagOf(waiting.turn.from)] }));
     for (const old of pushBounded(store.state.results, key, MAX_STORED_RESULTS))
       rmSync(join(results, old), { force: true });
