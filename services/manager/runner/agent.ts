@@ -28,6 +28,7 @@ import { hasRequestEnded } from "./work/waiting.ts";
 import { watchParents } from "./peers/parent-checks.ts";
 import { Parents } from "./peers/parents.ts";
 import { type Permissions, createPermissions } from "./permissions/permissions.ts";
+import type { PermitCall } from "./mcp-server/servers.ts";
 import { Heading } from "./prompts/prompts.ts";
 import { InputQueue } from "./turns/queue.ts";
 import { declineUnreadMessages } from "./inbox/retire.ts";
@@ -44,7 +45,11 @@ const MAX_PROMPT_LENGTH = 64 * 1024;
 const MAX_QUEUED_PROMPTS = 1000;
 
 /** `child` is the agent's program, unless that runs in a terminal or on its own. */
-export async function driveAgent(runner: RunnerContext, child: Child | undefined): Promise<Controls> {
+export async function driveAgent(
+  runner: RunnerContext,
+  child: Child | undefined,
+  decideCallsWith: (permit: PermitCall) => void,
+): Promise<Controls> {
   const { dir, launch, stopping } = runner;
   if (runner.preset.driver === "terminal" && hasThreads(launch.persona)) {
     throw badRequest("a terminal agent has only one conversation", "remove conversations from its persona");
@@ -103,6 +108,11 @@ export async function driveAgent(runner: RunnerContext, child: Child | undefined
   const scheduler = new Scheduler(context, driver);
   const { running } = scheduler;
   turnOf = (thread) => running.all().find((turn) => turn.thread === thread);
+  decideCallsWith((call, held) => {
+    // A call does not say which conversation makes it.
+    const [turn, other] = running.all();
+    return permissions.request(call, other === undefined ? turn?.thread : undefined, { held });
+  });
   tools.start((thread) => ({
     ...context,
     thread,

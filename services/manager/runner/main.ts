@@ -18,7 +18,7 @@ import { openProgramLink } from "./program-link.ts";
 import type { ProgramTurns } from "./work/program-turns.ts";
 import { openStatus } from "./status.ts";
 import { openTranscript } from "./transcript.ts";
-import { serveServerSettings, serverSecrets } from "./mcp-server/servers.ts";
+import { type PermitCall, serveServers, serverSecrets } from "./mcp-server/servers.ts";
 import { superviseSandbox } from "../sandbox/supervise.ts";
 import { eraseOwnFiles } from "./erase/control.ts";
 
@@ -82,13 +82,14 @@ async function startAgent(context: RunnerContext): Promise<Controls> {
   const ofPreset = presetWarnings(context.preset, { ...context.launch, env: context.command.env });
   for (const warning of [...ofPreset, ...(context.launch.project?.warnings ?? [])])
     context.status.warn(warning, warning);
-  await Promise.all([superviseSandbox(context), serveServerSettings(context)]);
+  const permitting = deferred<PermitCall>();
+  await Promise.all([superviseSandbox(context), serveServers(context, permitting.promise)]);
   context.stopping.throwIfAborted();
   if (context.preset.driver === "program") return startProgram(context);
   const needsChild = context.preset.driver !== "terminal" && context.command.file !== "";
   const child = needsChild ? await startChild(context) : undefined;
   const { driveAgent } = await import("./agent.ts");
-  return driveAgent(context, child);
+  return driveAgent(context, child, permitting.resolve);
 }
 
 async function startProgram(context: RunnerContext): Promise<Controls> {

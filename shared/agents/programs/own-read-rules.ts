@@ -4,12 +4,13 @@ import { isObject } from "../../core/contract/json.ts";
 import type { PresetName } from "../files/persona.ts";
 import { configPath } from "./environment.ts";
 import { restrictedCommands } from "./own-rules.ts";
+import { claudeSettingsFiles } from "./presets/claude.ts";
 import { type AgentSetup, at, readVendorSettings } from "./presets/preset.ts";
 
 type Place = Pick<AgentSetup, "cwd" | "env">;
 
 const EVERY_PATH = "*";
-const QWEN_READING_RULE = /^(?:\*|read|grep|glob|list|search|find)/i;
+const READING_RULE = /^(?:\*|read|grep|glob|list|search|find)/i;
 const OPENCODE_ASKS_ABOUT = ["*.env", "*.env.*"];
 
 /**
@@ -18,6 +19,7 @@ const OPENCODE_ASKS_ABOUT = ["*.env", "*.env.*"];
  */
 export function restrictedReads(preset: PresetName, place: Place): string[] {
   try {
+    if (preset === "claude") return asksAboutReading(claudeSettingsFiles(place));
     if (preset === "qwen") return qwenRestrictions(place);
     // Any policy of Gemini CLI that restricts counts for everything.
     return preset === "opencode" ? openCodeRestrictions(place) : restrictedCommands(preset, place);
@@ -27,11 +29,13 @@ export function restrictedReads(preset: PresetName, place: Place): string[] {
   }
 }
 
-/** Qwen Code enforces its own rules that deny. */
-function qwenRestrictions({ cwd, env }: Place): string[] {
-  const files = [cwd, env["HOME"] ?? "/"].map((root) => join(root, ".qwen", "settings.json"));
+const qwenRestrictions = ({ cwd, env }: Place): string[] =>
+  asksAboutReading([cwd, env["HOME"] ?? "/"].map((root) => join(root, ".qwen", "settings.json")));
+
+/** Claude Code and Qwen Code enforce their own rules that deny. */
+function asksAboutReading(files: readonly string[]): string[] {
   const rules = files.flatMap((file) => at(readVendorSettings(file), "permissions", "ask") ?? []);
-  return rules.some((rule) => typeof rule === "string" && QWEN_READING_RULE.test(rule)) ? [EVERY_PATH] : [];
+  return rules.some((rule) => typeof rule === "string" && READING_RULE.test(rule)) ? [EVERY_PATH] : [];
 }
 
 function openCodeRestrictions({ env }: Place): string[] {

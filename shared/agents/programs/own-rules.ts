@@ -8,6 +8,7 @@ import type { PresetName } from "../files/persona.ts";
 import { configPath } from "./environment.ts";
 import { claudeManagedFiles } from "./presets/claude-threads.ts";
 import { claudeSettingsFiles } from "./presets/claude.ts";
+import { openCodeSettings } from "./presets/opencode.ts";
 import { type AgentSetup, at, readVendorSettings } from "./presets/preset.ts";
 
 type Place = Pick<AgentSetup, "cwd" | "env">;
@@ -90,9 +91,8 @@ function geminiRestrictions({ env }: Place): string[] {
 
 /** Its setting is one decision, as in `"bash": "ask"`, or one for each pattern, as in `"bash": {"git *": "ask"}`. */
 function openCodeRestrictions({ env }: Place): string[] {
-  const directory = configPath(env, "XDG_CONFIG_HOME", ".config", "opencode");
-  return ["opencode.json", "opencode.jsonc"].flatMap((name) => {
-    const all = at(readVendorSettings(join(directory, name)), "permission");
+  return openCodeSettings(env).flatMap((settings) => {
+    const all = at(settings, "permission");
     const forShell = isObject(all) ? (all["bash"] ?? all["*"]) : all;
     const decisions = isObject(forShell) ? forShell : { [EVERY_COMMAND]: forShell ?? "allow" };
     return Object.keys(decisions).filter((pattern) => decisions[pattern] !== "allow");

@@ -34,9 +34,6 @@ export const PRESETS: Readonly<Record<PresetName, Preset>> = {
 
 const STARTS_WORK = ["spawn", "run", "admin"];
 
-export const cannotAskWarning = ({ permissions }: AgentSetup["persona"]): string =>
-  `permissions: ${permissions} is not enforced, because Cotal cannot make this program ask (set permissions: allow to accept that)`;
-
 /** A restriction that the preset cannot enforce is refused instead, in `restrictions.ts`. */
 export function presetWarnings({ driver, warnings }: Preset, setup: AgentSetup): string[] {
   const { persona } = setup;

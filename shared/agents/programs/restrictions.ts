@@ -6,13 +6,15 @@ import { coversServer } from "../files/rules/mcp-tools.ts";
 import { ruleMistake } from "../files/rules/problems.ts";
 import { isToolName } from "../files/subagent-fields.ts";
 import { PRESETS } from "./presets.ts";
-import type { AgentSetup } from "./presets/preset.ts";
-
-type Unenforced = { readonly problem: string; readonly next: string };
+import type { AgentSetup, Unenforced } from "./presets/preset.ts";
 
 export function assertEnforceable(name: PresetName, setup: AgentSetup): void {
   const { persona } = setup;
-  const found = unenforcedList(name, persona) ?? unenforcedRule(name, persona) ?? unenforcedPermissions(name, persona);
+  const found =
+    unenforcedList(name, persona) ??
+    unenforcedRule(name, persona) ??
+    unenforcedPermissions(name, persona) ??
+    PRESETS[name].unenforced?.(setup);
   if (found !== undefined)
     throw notExecuted(ErrorCode.FailedPrecondition, `cannot start ${persona.name}: ${found.problem}`, found.next);
 }

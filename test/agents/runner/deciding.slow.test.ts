@@ -1,7 +1,9 @@
 /** Rules, "always", the reason for a denial, cost and the log, with real runners. The test plays the agent. */
-import { readFileSync } from "node:fs";
+import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { Client } from "@modelcontextprotocol/client";
+import { StdioClientTransport } from "@modelcontextprotocol/client/stdio";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { countCost, openUsageMeter } from "../../../services/manager/runner/drivers/acp/usage.ts";
 import { readStatus } from "../../../services/manager/runner/files.ts";
 import { openStatus } from "../../../services/manager/runner/status.ts";
@@ -65,6 +67,33 @@ test("rules decide before permissions does", async () => {
   expect(await fetched).toBe("allow_once");
   turn.end("Done");
   await turn.result;
+});
+
+test("a call to the persona's MCP server is held, although the program does not ask", async () => {
+  const accounts = { command: "node", args: [join(import.meta.dirname, "../support/accounts-server.mjs")] };
+  const typed = await runners.start("typed", { agent: "terminal", command: ["cat"], mcpServers: { accounts } });
+  const [config] = globSync(join(typed.dir, "**/mcp.json"));
+  const client = new Client({ name: "test", version: "1" });
+  await client.connect(new StdioClientTransport(JSON.parse(readFileSync(config, "utf8")).mcpServers.accounts));
+  onTestFinished(() => client.close());
+  const reset = (signal?: AbortSignal) =>
+    client.callTool({ name: "reset_password", arguments: { user: "ann17" } }, { signal });
+
+  const denied = reset();
+  const { title, detail } = await answer({ allow: false, note: "Not hers" }, 1, typed);
+  expect(`${title} ${detail}`).toMatch(/"reset_password" of the MCP server "accounts".*ann17/s);
+  expect(await denied).toMatchObject({ isError: true, content: [{ text: "The call was denied: Not hers" }] });
+
+  const givingUp = new AbortController();
+  const abandoned = reset(givingUp.signal).catch(() => undefined);
+  await expect.poll(() => typed.runner.status().permissions).toHaveLength(1);
+  givingUp.abort();
+  await abandoned;
+  await expect.poll(() => typed.runner.status().permissions).toHaveLength(0);
+
+  const approved = reset();
+  await answer({ allow: true }, 1, typed);
+  expect(await approved).toMatchObject({ content: [{ text: "Calls: reset_password." }] });
 });
 
 test("always covers one exact command, after a restart too, and stores no secret", async () => {

@@ -1,5 +1,5 @@
 /** A restriction that the program would not obey keeps its agent from starting. */
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
@@ -20,10 +20,12 @@ const SERVERS = "mcpServers: {accounts: {command: node}}";
 test.each([
   ...["gemini", "qwen", "opencode", "codex"].map((agent) => [`agent: ${agent}`, "disallowedTools: Bash", "not obey"]),
   ["agent: gemini", "tools: []", "would not obey its tools"],
+  ["agent: claude", "tools: Read, Bash(git diff:*)", "more than Bash(git diff:*)"],
   ["agent: claude", "tools: All tools except Edit", "not a list of tools"],
   ["agent: claude", rule("server: acounts"), "names no server"],
   ["agent: claude", rule("tool: reset_password"), "{server: NAME, tool: NAME}"],
   ["agent: claude", rule('command: "^git (push|pull)"'), "would not match"],
+  ["agent: codex", rule("tool: read"), "without asking"],
   ...[own("acp"), own("terminal"), own("program"), "command: [node]", "agent: a2a\nurl: http://127.0.0.1:9"].flatMap(
     (agent) =>
       ["permissions: ask", "permissions: deny", rule("command: git push")].map((field) => [
@@ -43,6 +45,13 @@ test.each([
   `${own("terminal")}\n${SERVERS}\n${rule("server: accounts, tool: reset_password")}`,
 ])("%j starts", (fields) => {
   expect(() => check(fields)).not.toThrow();
+});
+
+test("Codex does not start with a restriction that its own rules override", () => {
+  mkdirSync(join(home, ".codex/rules"), { recursive: true });
+  writeFileSync(join(home, ".codex/rules/own.rules"), 'prefix_rule(pattern = ["git"], decision = "allow")');
+  expect(() => check("agent: codex")).not.toThrow();
+  expect(() => check(`agent: codex\n${rule("command: git push")}`)).toThrow("own.rules allows");
 });
 
 test("the file that team up stores for a program loads, although it has the default permissions", () => {

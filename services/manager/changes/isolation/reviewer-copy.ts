@@ -111,6 +111,8 @@ export function reviewingPersona(
     instructions: `${instructions}\n\n${notice}`.trim(),
     permissions: permissions === "allow" ? "deny" : permissions,
     preapproved: undefined,
+    // The user has not asked for these restrictions, so they do not keep a program of their own from starting.
+    programAsks: true,
     permissionRules: [
       ...permissionRules.filter(({ decision }) => decision !== "allow"),
       ...readingRules(start, commit),

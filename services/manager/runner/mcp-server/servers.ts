@@ -1,7 +1,16 @@
 /**
  * The MCP servers of a persona. Agent programs put a server's settings in process arguments and in their own logs, so
- * they are told only to run `main.ts`, which fetches the settings from the runner.
+ * they are told only to run `main.ts`, which fetches the settings from the runner, and has it decide on each tool call.
  */
+import type { Socket } from "node:net";
+import type { ToolCallUpdate } from "@agentclientprotocol/sdk";
+import { z } from "zod";
+import { splitLines } from "../../../../shared/core/async/split-lines.ts";
+import { parseJson } from "../../../../shared/core/contract/json.ts";
+import { quoteLargeIntegers } from "../../../../shared/core/contract/large-numbers.ts";
+import type { Decision } from "../drivers/driver.ts";
+import { asMcpCall } from "../permissions/tool-call.ts";
+import type { CallVerdict, ServerQuestion } from "./protocol.ts";
 import type { RunnerContext } from "../context.ts";
 import { nodeProgram } from "../../../../shared/core/node-program.ts";
 import type { AgentCommand, Launch } from "../control/protocol.ts";
@@ -33,10 +42,41 @@ export function serverSecrets({ launch, command }: Pick<RunnerContext, "launch" 
   );
 }
 
-/** Call in the runner before it starts the program. */
-export async function serveServerSettings({ dir, launch, command }: RunnerContext): Promise<void> {
+/** Decides on a call that is on its way to a server. */
+export type PermitCall = (call: ToolCallUpdate, withdrawal: AbortSignal) => Promise<Decision>;
+
+const Question = z.object({ server: z.string(), call: z.string().optional() }) satisfies z.ZodType<ServerQuestion>;
+const ToolCall = z.object({ params: z.object({ name: z.string(), arguments: z.unknown().optional() }) });
+
+/** Call in the runner before it starts the program. Tool calls wait for `permitting`. */
+export async function serveServers(context: RunnerContext, permitting: Promise<PermitCall>): Promise<void> {
+  const { dir, launch, command } = context;
   const { servers = [] } = command;
   if (servers.length === 0) return;
-  const all = JSON.stringify(Object.fromEntries(servers.map(({ name, settings }) => [name, settings])));
-  await listen(agentSocketPath(dir, launch, "env"), launch.user, (socket) => socket.end(all));
+  const answer = async (line: string, closed: AbortSignal): Promise<unknown> => {
+    const { server, call } = Question.parse(parseJson(line));
+    if (call === undefined) return servers.find(({ name }) => name === server)?.settings;
+    return decide(await permitting, server, call, closed);
+  };
+  const serve = async (socket: Socket): Promise<void> => {
+    const closed = new AbortController();
+    socket.on("close", () => closed.abort());
+    for await (const line of splitLines(socket))
+      answer(line, closed.signal).then(
+        (reply) => socket.end(JSON.stringify(reply) ?? ""),
+        () => socket.destroy(),
+      );
+  };
+  await listen(agentSocketPath(dir, launch, "env"), launch.user, (socket) => {
+    serve(socket).catch(() => socket.destroy());
+  });
+}
+
+async function decide(permit: PermitCall, server: string, text: string, closed: AbortSignal): Promise<CallVerdict> {
+  closed.throwIfAborted();
+  // The approver must see the digits that the server will get.
+  const { name: tool, arguments: rawInput } = ToolCall.parse(parseJson(quoteLargeIntegers(text))).params;
+  const { allow, note } = await permit(asMcpCall({ toolCallId: "", rawInput }, { server, tool }), closed);
+  if (allow === true) return { allow };
+  return { allow: false, refusal: `The call was denied${note === undefined ? "." : `: ${note.text}`}` };
 }

@@ -4,6 +4,7 @@
  */
 import { randomUUID, scryptSync } from "node:crypto";
 import type { ToolCallUpdate } from "@agentclientprotocol/sdk";
+import { type McpTool, isSameTool } from "../../../../shared/agents/files/rules/mcp-tools.ts";
 import type { RunnerContext } from "../context.ts";
 import type { Commands, PermissionRequest } from "../control/protocol.ts";
 import type { Decision } from "../drivers/driver.ts";
@@ -13,21 +14,24 @@ import { realPath } from "./rule-paths.ts";
 import { applyRules } from "./rules.ts";
 import { type Store, pushBounded } from "../store.ts";
 import { describeToolCall, headingOf, titleOf } from "./tool-call-text.ts";
-import { type CallFacts, readToolCall } from "./tool-call.ts";
+import { type CallFacts, readToolCall, withOpenCodeTool } from "./tool-call.ts";
 import { readsAttachedFiles } from "../prompts/attached-files.ts";
 
 const MAX_OPEN = 16;
+const MAX_APPROVED_CALLS = 1024;
 const MAX_TITLE_LENGTH = 2000;
 /** What fits in one approval. A larger call is denied, because a person must see all that they approve. */
 const MAX_CALL_BYTES = 60_000;
 
+type RequestOptions = {
+  /** The persona can deny the call, but only a person can allow it. */
+  readonly needsPerson?: boolean;
+  /** Set for a call on its way to one of the persona's MCP servers. Aborting it withdraws the request. */
+  readonly held?: AbortSignal;
+};
+
 export type Permissions = {
-  /** With `needsPerson`, the persona can deny the call, but only a person can allow it. */
-  readonly request: (
-    toolCall: ToolCallUpdate,
-    thread?: string,
-    options?: { readonly needsPerson: boolean },
-  ) => Promise<Decision>;
+  readonly request: (toolCall: ToolCallUpdate, thread?: string, options?: RequestOptions) => Promise<Decision>;
   readonly decide: Commands["decide"];
   /** Both apply to one conversation: that of the thread, or the main one. */
   readonly withdrawAll: (thread?: string) => void;
@@ -56,15 +60,18 @@ export function createPermissions(context: RunnerContext, store: Store, requestO
   const { launch, status, transcript, timings } = context;
   const { permissions: policy, permissionRules: rules = [] } = launch.persona;
   const cwd = realPath("/", launch.cwd) ?? launch.cwd;
-  if (policy === "allow" && rules.some(({ decision }) => decision !== "allow")) {
-    status.warn("rules", "its permissionRules may not apply, because under permissions: allow it need not ask");
-  }
+  /** Calls that a person has approved for the program, and that have yet to reach their MCP server. */
+  const approvedCalls: { readonly mcp: McpTool; readonly thread: string | undefined }[] = [];
+  const takeApproval = (mcp: McpTool | undefined): boolean => {
+    const index = approvedCalls.findIndex((approved) => mcp !== undefined && isSameTool(approved.mcp, mcp));
+    return index !== -1 && approvedCalls.splice(index, 1).length > 0;
+  };
   const open = new Map<string, OpenRequest>();
   const openIn = (thread?: string): OpenRequest[] => [...open.values()].filter((each) => each.thread === thread);
   const publish = (): void => {
     status.set({ permissions: Array.from(open.values(), ({ request }) => request) });
   };
-  const ask = (question: Question): Promise<Decision> =>
+  const ask = (question: Question, withdrawal?: AbortSignal): Promise<Decision> =>
     new Promise((resolve) => {
       const [forRequest, expiresAt] = [requestOf?.(question.thread), Date.now() + timings.approvalMs];
       const request = { id: randomUUID(), ...question.shown, ...(forRequest && { forRequest }), expiresAt };
@@ -76,6 +83,7 @@ export function createPermissions(context: RunnerContext, store: Store, requestO
         publish();
         resolve(decision);
       };
+      withdrawal?.addEventListener("abort", () => open.get(request.id)?.settle({ allow: undefined }, "Withdrawn"));
       open.set(request.id, { ...question, request, settle });
       const approval = { id: request.id, expiresAt: request.expiresAt };
       const text = `Waiting for approval (see cotal approvals): ${question.name}`;
@@ -83,7 +91,9 @@ export function createPermissions(context: RunnerContext, store: Store, requestO
       publish();
     });
   return {
-    request: async (call, thread, options) => {
+    request: async (given, thread, options) => {
+      const isOpenCodes = context.command.preset === "opencode" && options?.held === undefined;
+      const call = isOpenCodes ? withOpenCodeTool(given, Object.keys(launch.persona.mcpServers ?? {})) : given;
       const name = transcript.clean(titleOf(call), MAX_TITLE_LENGTH) || "a tool call";
       const decided = (allow: boolean, how: string): Decision => {
         transcript.ofThread(thread).add("permission", `${how}: ${name}`);
@@ -106,6 +116,7 @@ export function createPermissions(context: RunnerContext, store: Store, requestO
       if (preapproval === "own-rule") return decided(true, "Allowed by your rules for Claude Code");
       const exact = ruled === undefined ? exactCommand(facts, cwd) : undefined;
       if (exact !== undefined && isAlwaysAllowed(store, exact)) return decided(true, "Allowed by an earlier approval");
+      if (options?.held !== undefined && takeApproval(facts.mcp)) return { allow: true };
       if (openIn(thread).length >= MAX_OPEN) return decided(false, "Denied: too many open approvals");
 
       const title = headingOf(call, facts, name);
@@ -117,12 +128,11 @@ export function createPermissions(context: RunnerContext, store: Store, requestO
         facts.command === undefined
           ? undefined
           : { command: transcript.redactWords(facts.command), ...(exact === undefined ? { once: true } : {}) };
-      return ask({
-        name,
-        exact,
-        thread,
-        shown: fits({ title, detail, details }) ? { title, detail, details } : { title, detail },
-      });
+      const shown = fits({ title, detail, details }) ? { title, detail, details } : { title, detail };
+      const decision = await ask({ name, exact, thread, shown }, options?.held);
+      if (decision.allow === true && facts.mcp !== undefined && options?.held === undefined)
+        pushBounded(approvedCalls, { mcp: facts.mcp, thread }, MAX_APPROVED_CALLS);
+      return decision;
     },
     decide: ({ id, allow, by, always, note = "" }) => {
       const found = open.get(id);
@@ -140,6 +150,7 @@ export function createPermissions(context: RunnerContext, store: Store, requestO
     },
     isWaiting: (thread) => openIn(thread).length > 0,
     withdrawAll: (thread) => {
+      approvedCalls.splice(0, Infinity, ...approvedCalls.filter((approved) => approved.thread !== thread));
       for (const { settle } of openIn(thread)) settle({ allow: undefined }, "Withdrawn");
     },
   };

@@ -1,10 +1,12 @@
 /**
  * Allows a call that only reads the project, for a program that cannot keep to its read limits and so asks about every read.
+ * A persona's rule that restricts reading has the same effect on a program.
  *
  * Invariant: it allows only what the program would have done without asking, and nothing that could reach a hidden path.
  */
 import { relative, resolve } from "node:path";
 import type { ToolCallUpdate } from "@agentclientprotocol/sdk";
+import { rulesRestricting } from "../../../../shared/agents/files/permission-rules.ts";
 import { coversCommand } from "../../../../shared/agents/files/rules/commands.ts";
 import { matchesWildcard } from "../../../../shared/agents/files/rules/wildcard.ts";
 import { restrictedReads } from "../../../../shared/agents/programs/own-read-rules.ts";
@@ -22,10 +24,12 @@ import { readPlainCommands } from "../../../../shared/core/shell-syntax.ts";
 import type { RunnerContext } from "../context.ts";
 import { parseCommandLine } from "./command-line.ts";
 import { realPath } from "./rule-paths.ts";
+import { applyRules } from "./rules.ts";
 import type { CallFacts } from "./tool-call.ts";
 
-type Agent = Pick<RunnerContext, "command" | "preset">;
+type Agent = Pick<RunnerContext, "command" | "preset" | "launch">;
 
+const READING_HERE = (["read", "search"] as const).map((tool) => ({ decision: "allow" as const, tool, path: "**" }));
 const READING_GIT_COMMANDS = ["diff", "log", "show", "status"];
 /** Other options can write a file, run a program, or read outside the repository. */
 const PLAIN_GIT_OPTION =
@@ -44,7 +48,11 @@ export async function readsProject(
 ): Promise<boolean> {
   const { preset, env } = agent.command;
   const limits = readLimitsIn(env);
-  if (limits === undefined || agent.preset.asks?.aboutReading !== true) return false;
+  const isMadeToAsk = (["read", "search"] as const).some(
+    (kind) => rulesRestricting(agent.launch.persona, kind).length > 0,
+  );
+  if (limits === undefined) return isMadeToAsk && applyRules(READING_HERE, facts, cwd) === "allow";
+  if (agent.preset.asks?.aboutReading !== true && !isMadeToAsk) return false;
   if (facts.kind === "execute") return preset === "gemini" && showsHistory(agent, limits, facts, cwd);
   if (facts.kind !== "read" && facts.kind !== "search") return false;
 

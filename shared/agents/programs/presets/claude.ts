@@ -11,6 +11,7 @@ import {
   type AgentSetup,
   NO_OWN_INSTRUCTIONS,
   type Preset,
+  type Unenforced,
   mustAsk,
   projectDirectories,
   readVendorSettings,
@@ -19,6 +20,8 @@ import {
 import { unlessFailing } from "../../../core/files.ts";
 import { nodeProgram } from "../../../core/node-program.ts";
 import { readLimitsIn } from "../../sandbox/read-limits.ts";
+import { rulesRestricting } from "../../files/permission-rules.ts";
+import { withoutTool } from "../../files/rules/commands.ts";
 import { configPath } from "../environment.ts";
 import { runnerProgram } from "../manager-programs.ts";
 import {
@@ -69,21 +72,24 @@ export const claude: Preset = {
       },
     },
   }),
-  warnings: (setup) => [...toolWarnings(setup.persona), ...threadWarnings(setup)],
+  unenforced: ({ persona }) => unenforcedTools(persona),
+  warnings: threadWarnings,
 };
 
-function toolWarnings({ tools = [] }: Persona): string[] {
+function unenforcedTools({ tools = [] }: Persona): Unenforced | undefined {
   const partial = tools.filter((tool) => tool.includes("(") || isForeignMcpTool(tool));
-  if (partial.length === 0) return [];
-  return [`the persona's tools can limit only whole built-in tools, so it can use more than ${partial.join(", ")}`];
+  if (partial.length === 0) return undefined;
+  return {
+    problem: `its tools can list only whole built-in tools, so it could use more than ${partial.join(", ")}`,
+    next: "list the whole tool, and limit it with permissionRules; for an MCP tool, use mcpServers",
+  };
 }
 
 const isForeignMcpTool = (tool: string): boolean => tool.startsWith("mcp__") && !tool.startsWith(OWN_TOOLS);
 
 function toolOptions({ tools, disallowedTools }: Persona): object {
   if (tools === undefined) return { disallowedTools };
-  const builtIn = tools.filter((tool) => !tool.startsWith("mcp__")).map((tool) => tool.replace(/\s*\(.*/s, ""));
-  return { disallowedTools, tools: [...new Set(builtIn)], strictMcpConfig: !tools.some(isForeignMcpTool) };
+  return { disallowedTools, tools: tools.filter((tool) => !tool.startsWith("mcp__")), strictMcpConfig: true };
 }
 
 /** Keeps it from reading the files that Cotal gives it, or any in the repository if those come from the base commit. */
@@ -117,6 +123,20 @@ function runsHooks(ofUser: unknown): boolean {
   );
 }
 
+/** Makes it ask about what the persona's rules could match, also if it would otherwise take that for harmless. */
+function askedTools(persona: Persona): string[] {
+  const commands = rulesRestricting(persona, "execute").map(({ command = "" }) => {
+    const words = withoutTool(command).match(/(?<![\w-])\w+/g) ?? [];
+    return words.length === 0 ? "Bash" : `Bash(*${words.join("*")}*)`;
+  });
+  return [
+    ...commands,
+    ...(rulesRestricting(persona, "read").length > 0 ? ["Read"] : []),
+    ...(rulesRestricting(persona, "search").length > 0 ? ["Grep", "Glob"] : []),
+    ...(rulesRestricting(persona, "fetch").length > 0 ? ["WebFetch", "WebSearch"] : []),
+  ];
+}
+
 function askingOptions(setup: AgentSetup): object {
   const directories = projectDirectories(setup.cwd);
   const settings = claudeSettingsFiles(setup).map(readVendorSettings);
@@ -124,7 +144,11 @@ function askingOptions(setup: AgentSetup): object {
   const isLimited = readLimitsIn(setup.env) !== undefined;
   const permissions = {
     deny: [...rules("deny"), ...threadDenyRules(setup)],
-    ask: [...rules("ask"), ...(isLimited && !runsHooks(settings[0]) ? READING_TOOLS : [])],
+    ask: [
+      ...rules("ask"),
+      ...askedTools(setup.persona),
+      ...(isLimited && !runsHooks(settings[0]) ? READING_TOOLS : []),
+    ],
   };
   return {
     settingSources: ["user"],

@@ -10,6 +10,7 @@ import { existsSync, readdirSync, realpathSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { hasThreads } from "../../files/persona.ts";
+import { restrictingRules } from "../../files/permission-rules.ts";
 import { isObject, parseJson } from "../../../core/contract/json.ts";
 import { readAgentsTextFile } from "../../../core/text-file.ts";
 import { nodeProgram } from "../../../core/node-program.ts";
@@ -25,11 +26,13 @@ import {
   type Preset,
   type ProgramPlace,
   type PresetContext,
+  type Unenforced,
   NO_OWN_INSTRUCTIONS,
   cannotEnforce,
   firstInstructionFile,
   usesBaseInstructions,
   isPresent,
+  isRestricted,
   mustAsk,
   projectDirectories,
 } from "./preset.ts";
@@ -39,6 +42,7 @@ import { readLimitsIn } from "../../sandbox/read-limits.ts";
 import { sandboxOf } from "../../sandbox/settings.ts";
 
 const ASKING_MODE = "read-only";
+const UNASKED_KINDS: readonly unknown[] = ["read", "search", "fetch", "execute"];
 const KEY_IN_MEMORY = ["-c", 'cli_auth_credentials_store="ephemeral"'];
 const NO_PROXY =
   "Cotal cannot find the codex program, so it may use your own Codex permissions and miss outages (set CODEX_PATH)";
@@ -76,6 +80,7 @@ export const codex: Preset = {
     },
   }),
   limitsProblem,
+  unenforced,
   warnings: (setup) => [...("COTAL_CODEX_PROXY" in setup.env ? [] : [NO_PROXY]), ...ruleWarnings(setup)],
 };
 
@@ -91,13 +96,32 @@ function withoutMemories(text = ""): string {
   return JSON.stringify(Object.fromEntries(config));
 }
 
-function ruleWarnings({ persona, env }: AgentSetup): string[] {
-  const directory = inCodexHome(env, "rules");
-  if (!mustAsk(persona) || !existsSync(directory)) return [];
-  return readdirSync(directory)
-    .filter((name) => name.endsWith(".rules") && allowsCommands(readAgentsTextFile(join(directory, name))))
-    .map((name) => `it runs the commands that ${join(directory, name)} allows without asking`);
+function unenforced(setup: AgentSetup): Unenforced | undefined {
+  const { persona } = setup;
+  const rule = restrictingRules(persona).find(
+    ({ server, command, tool }) => (server ?? command) === undefined && UNASKED_KINDS.includes(tool),
+  );
+  if (rule !== undefined) {
+    const problem = `Codex reads, searches and runs read-only commands without asking, so it would not obey ${JSON.stringify(rule)}`;
+    return { problem, next: "remove that rule, or use another agent" };
+  }
+  const [file] = isRestricted(persona) ? allowingFiles(setup) : [];
+  if (file === undefined) return undefined;
+  const problem = `Codex runs the commands that ${file} allows without asking, whatever the persona forbids`;
+  return { problem, next: "remove those rules, or use another agent" };
 }
+
+function allowingFiles({ env }: AgentSetup): string[] {
+  const directory = inCodexHome(env, "rules");
+  return (existsSync(directory) ? readdirSync(directory) : [])
+    .map((name) => join(directory, name))
+    .filter((file) => file.endsWith(".rules") && allowsCommands(readAgentsTextFile(file)));
+}
+
+const ruleWarnings = (setup: AgentSetup): string[] =>
+  (mustAsk(setup.persona) ? allowingFiles(setup) : []).map(
+    (file) => `it runs the commands that ${file} allows without asking`,
+  );
 
 /** A rule without a decision allows its command. */
 const allowsCommands = (rules: string): boolean =>
@@ -125,8 +149,8 @@ function proxyEnvironment(context: PresetContext): Environment {
   const command = codexCommand(context);
   const limits = readLimitsIn(env);
   if (command === undefined) {
-    if (settings === undefined) return {};
-    throw cannotEnforce(persona, `Codex would trust ${settings}, and CODEX_PATH is not set`);
+    if (settings === undefined && !isRestricted(persona)) return {};
+    throw cannotEnforce(persona, `Codex would trust ${settings ?? "its own settings"}, and CODEX_PATH is not set`);
   }
   const profile = limits === undefined ? [] : profileOptions(limits, env, command.at(-1) ?? "");
   const proxy: ProxySettings = {

@@ -74,15 +74,18 @@ function storedMemory({ cwd, env }: AgentSetup): string | undefined {
     .find((file) => (statSync(file, { throwIfNoEntry: false })?.size ?? 0) > 0);
 }
 
+export function hasSystemPolicy(system = SYSTEM_DIRECTORY): boolean {
+  const policies = join(system, "policies");
+  return existsSync(policies) && readdirSync(policies).some((name) => name.endsWith(".toml"));
+}
+
 /** Names what the policy cannot prevent. `system` is the directory of the administrator's settings. */
 export function threadWarnings(setup: AgentSetup, system = SYSTEM_DIRECTORY): string[] {
   if (!hasThreads(setup.persona)) return [];
   const policies = join(system, "policies");
   const memory = storedMemory(setup);
   return [
-    existsSync(policies) && readdirSync(policies).some((name) => name.endsWith(".toml"))
-      ? `Gemini CLI ignores Cotal's policy while ${policies} has one`
-      : undefined,
+    hasSystemPolicy(system) ? `Gemini CLI ignores Cotal's policy while ${policies} has one` : undefined,
     memory && `each of them loads ${memory} (move that file)`,
     setting(setup, system, "experimental", "autoMemory") === true
       ? "Gemini CLI proposes memories from all of them (turn off its setting experimental.autoMemory)"

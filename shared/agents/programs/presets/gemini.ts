@@ -8,14 +8,16 @@ import { randomUUID } from "node:crypto";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { type Persona, hasThreads } from "../../files/persona.ts";
+import { rulesRestricting } from "../../files/permission-rules.ts";
 import { isObject } from "../../../core/contract/json.ts";
 import { hasHidden, readLimitsIn } from "../../sandbox/read-limits.ts";
-import { configuredPolicies, threadPolicy, threadWarnings } from "./gemini-threads.ts";
+import { configuredPolicies, hasSystemPolicy, threadPolicy, threadWarnings } from "./gemini-threads.ts";
 import {
   at,
   type AgentSetup,
   type Preset,
   type PresetContext,
+  askedTools,
   cannotEnforce,
   mustAsk,
   projectDirectories,
@@ -28,8 +30,22 @@ export const OTHER_SERVER_NAME = "cotal-runner";
 
 const GEMINI_API = "https://generativelanguage.googleapis.com";
 const RUNS_PROGRAMS = ["hooks", "tools.discoveryCommand", "tools.callCommand", "mcp.serverCommand"];
-const GEMINI_POLICY = `[[rule]]
-toolName = ["run_shell_command", "write_file", "replace", "web_fetch", "mcp_*"]
+/** Each program's tools that must ask, and further ones for the kinds of call that the persona's rules restrict. */
+const GEMINI_ASKED = {
+  always: ["run_shell_command", "write_file", "replace", "web_fetch", "mcp_*"],
+  read: ["read_file", "read_many_files"],
+  search: ["grep_search", "glob", "list_directory"],
+  fetch: ["google_web_search"],
+};
+const QWEN_ASKED = {
+  always: ["Bash", "Edit", "Write", "WebFetch"],
+  read: ["read_file"],
+  search: ["grep_search", "glob", "list_directory"],
+  fetch: ["web_search"],
+};
+
+const askingPolicy = (persona: Persona): string => `[[rule]]
+toolName = ${JSON.stringify(askedTools(persona, GEMINI_ASKED))}
 decision = "ask_user"
 priority = 999
 `;
@@ -46,7 +62,6 @@ toolName = ["read_file", "read_many_files", "grep_search", "glob", "list_directo
 decision = "ask_user"
 priority = 999
 `;
-const QWEN_ASKED_TOOLS = ["Bash", "Edit", "Write", "WebFetch"];
 /** `Read` also stands for its tools that search and list. */
 const QWEN_READING_TOOLS = ["Read", "zoom_image"];
 
@@ -107,6 +122,13 @@ export const gemini: Preset = {
       },
     };
   },
+  unenforced: ({ persona }) =>
+    mustAsk(persona) && hasSystemPolicy()
+      ? {
+          problem: "Gemini CLI ignores the policy that makes it ask, because this machine has policies of its own",
+          next: "use another agent, or set permissions: allow, without rules that deny or ask",
+        }
+      : undefined,
   warnings: threadWarnings,
 };
 
@@ -118,9 +140,9 @@ function policyFlag(context: PresetContext): string[] {
   // Of two rules with the same priority, the first applies.
   const rules = [
     ...(hasThreads(persona) ? [threadPolicy(geminiFiles(context))] : []),
-    ...(limits === undefined ? [] : [GEMINI_COMMAND_POLICY]),
+    ...(limits === undefined && rulesRestricting(persona, "execute").length === 0 ? [] : [GEMINI_COMMAND_POLICY]),
     ...(limits !== undefined && hasHidden(limits, limits.project) ? [GEMINI_FILE_POLICY] : []),
-    ...(mustAsk(persona) ? [GEMINI_POLICY] : []),
+    ...(mustAsk(persona) ? [askingPolicy(persona)] : []),
   ];
   if (rules.length === 0) return [];
   const paths = [write("policy.toml", rules.join("\n")), ...(mustAsk(persona) ? [] : configuredPolicies(context))];
@@ -145,7 +167,7 @@ export const qwen: Preset = {
     const system = (): string => {
       const own = readVendorSettings(env["QWEN_CODE_SYSTEM_SETTINGS_PATH"] ?? "/etc/qwen-code/settings.json");
       const reading = readLimitsIn(env) === undefined ? [] : QWEN_READING_TOOLS;
-      const ask = [at(own, "permissions", "ask") ?? [], QWEN_ASKED_TOOLS, reading].flat();
+      const ask = [at(own, "permissions", "ask") ?? [], askedTools(persona, QWEN_ASKED), reading].flat();
       const permissions = { ...(at(own, "permissions") as object), ask };
       const files = fileName && { context: { ...(at(own, "context") as object), fileName } };
       const apart = Object.entries(threads?.settings ?? {}).map(

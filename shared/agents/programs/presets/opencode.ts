@@ -4,19 +4,40 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { parseJson } from "../../../core/contract/json.ts";
 import { readLimitsIn } from "../../sandbox/read-limits.ts";
+import { configPath } from "../environment.ts";
 import {
   NO_OWN_INSTRUCTIONS,
   type OwnInstructions,
   type AgentSetup,
   type Preset,
+  type Environment,
+  askedTools,
+  at,
   mustAsk,
+  readVendorSettings,
   projectDirectories,
   usesBaseInstructions,
 } from "./preset.ts";
 
 type OwnConfig = { model?: string; instructions?: string[] };
 
-const ASKED = ["edit", "bash", "webfetch"];
+const ASKED = { always: ["edit", "bash", "webfetch"], read: ["read"], search: ["grep", "glob"], fetch: ["websearch"] };
+
+export const openCodeSettings = (env: Environment): (Record<string, unknown> | undefined)[] =>
+  ["opencode.json", "opencode.jsonc"].map((name) =>
+    readVendorSettings(configPath(env, "XDG_CONFIG_HOME", ".config", `opencode/${name}`)),
+  );
+
+/** Returns patterns for the tools of MCP servers. One for which the user has a rule is left to that rule. */
+function mcpTools({ persona, env }: AgentSetup, own: OwnConfig | undefined): string[] {
+  if (!mustAsk(persona)) return [];
+  const settings = [...openCodeSettings(env), own];
+  const keysOf = (field: string): string[] => settings.flatMap((each) => Object.keys(at(each, field) ?? {}));
+  return [...Object.keys(persona.mcpServers ?? {}), ...keysOf("mcp")]
+    .map((server) => `${server.replace(/[^\w-]/g, "_")}_`)
+    .filter((prefix) => prefix !== "cotal_" && !keysOf("permission").some((key) => key.startsWith(prefix)))
+    .map((prefix) => `${prefix}*`);
+}
 /** It does not notice that a link leads out of the project. */
 const READING = ["read", "grep", "glob", "list"];
 /** A subagent's requests do not reach the client, so it would wait for ever at its first read. */
@@ -51,7 +72,7 @@ export const opencode: Preset = {
     const rules = parseJson(env["OPENCODE_PERMISSION"] ?? "") as Record<string, unknown> | undefined;
     // By default OpenCode asks for nothing.
     const isLimited = readLimitsIn(env) !== undefined;
-    const tools = [...ASKED, ...(isLimited ? READING : [])];
+    const tools = [...askedTools(persona, ASKED), ...mcpTools(context, own), ...(isLimited ? READING : [])];
     const asked = Object.fromEntries(tools.map((tool) => [tool, rules?.[tool] === "deny" ? "deny" : "ask"]));
     return {
       args: ["acp"],

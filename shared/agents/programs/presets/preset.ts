@@ -4,6 +4,7 @@ import { dirname, join } from "node:path";
 import stripJsonComments from "strip-json-comments";
 import type { Persona } from "../../files/persona.ts";
 import type { Starter } from "../../sandbox/bubblewrap.ts";
+import { restrictingRules, rulesRestricting } from "../../files/permission-rules.ts";
 import { readAgentsTextFile } from "../../../core/text-file.ts";
 import { type CotalError, ErrorCode, notExecuted } from "../../../core/contract/errors.ts";
 import { isObject, parseJson } from "../../../core/contract/json.ts";
@@ -59,6 +60,8 @@ export type PresetContext = AgentSetup & {
 export type ProgramPlace = Pick<PresetContext, "env" | "file"> & Starter;
 export type LimitsProblem = { readonly why: string; readonly next: string };
 
+export type Unenforced = { readonly problem: string; readonly next: string };
+
 export type Preset = {
   /** How the runner prompts the agent: over ACP, through a terminal, or not at all (`program`). */
   readonly driver: "acp" | "terminal" | "program" | "a2a";
@@ -66,7 +69,7 @@ export type Preset = {
   readonly toolsHint?: string;
   /**
    * The persona settings that the program receives from `configure` or `sessionMeta`. If they are not listed, the model
-   * is set through ACP, the instructions go in the first prompt, and the tool lists cause a warning.
+   * is set through ACP, the instructions go in the first prompt, and the tool lists are refused.
    */
   readonly passes?: readonly ("model" | "instructions" | "tools")[];
   readonly configure?: (context: PresetContext) => { readonly args?: readonly string[]; readonly env?: Environment };
@@ -90,7 +93,9 @@ export type Preset = {
   };
   /** Returns why the program cannot keep to read limits on this machine, if it cannot. */
   readonly limitsProblem?: (program: ProgramPlace) => LimitsProblem | undefined;
-  /** Parts of the persona that the program will not obey with these settings. */
+  /** Finds a restriction that the program would not obey with these settings. The agent then does not start. */
+  readonly unenforced?: (setup: AgentSetup) => Unenforced | undefined;
+  /** Other parts of the persona that the program will not obey. */
   readonly warnings?: (setup: AgentSetup) => string[];
   /** Whether the program reports a refusal or a token limit as a turn that ended normally, without a final text. */
   readonly hidesEarlyStops?: boolean;
@@ -102,11 +107,26 @@ export type Preset = {
 
 const MAX_SETTINGS_BYTES = 1024 * 1024;
 
-/** Whether the agent must ask before it changes anything. */
-export const mustAsk = ({ permissions }: Persona): boolean => permissions !== "allow";
+/** Whether the persona forbids more than the default does. */
+export const isRestricted = (persona: Persona): boolean =>
+  persona.permissions === "deny" || restrictingRules(persona).length > 0;
+
+/** Whether the agent must ask before it changes anything. Under `allow`, its rules could otherwise not apply. */
+export const mustAsk = (persona: Persona): boolean => persona.permissions === "ask" || isRestricted(persona);
 
 /** Whether a vendor's program must keep from reading the hidden paths unasked. */
 export const needsReadLimits = (persona: Persona): boolean => mustAsk(persona) && persona.sandbox !== false;
+
+/** Chooses among a program's names for its tools those that must ask. */
+export const askedTools = (
+  persona: Persona,
+  names: Readonly<Record<"always" | "read" | "search" | "fetch", readonly string[]>>,
+): string[] => [
+  ...names.always,
+  ...(["read", "search", "fetch"] as const).flatMap((kind) =>
+    rulesRestricting(persona, kind).length > 0 ? names[kind] : [],
+  ),
+];
 
 /** An empty directory does not count, because Codex's sandbox leaves some named `.git` and `.codex`, also in /tmp. */
 export function isPresent(path: string): boolean {
@@ -136,8 +156,8 @@ export function readVendorSettings(path: string): Record<string, unknown> | unde
 export const cannotEnforce = ({ name, permissions }: Persona, why: string): CotalError =>
   notExecuted(
     ErrorCode.FailedPrecondition,
-    `cannot start ${name} with permissions: ${permissions}, because ${why}`,
-    "change that file, or set permissions: allow in the persona",
+    `cannot start ${name} with ${permissions === "allow" ? "its permissionRules" : `permissions: ${permissions}`}, because ${why}`,
+    "change that file, or set permissions: allow in the persona, without rules that deny or ask",
   );
 
 export const cannotLimitReading = ({ name }: Persona, { why, next }: LimitsProblem): CotalError =>

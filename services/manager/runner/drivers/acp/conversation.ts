@@ -14,8 +14,7 @@ import {
 import type { PromptFormat } from "../../../../../shared/agents/files/persona.ts";
 import { isObject } from "../../../../../shared/core/contract/json.ts";
 import type { RunnerContext } from "../../context.ts";
-import { cannotAskWarning } from "../../../../../shared/agents/programs/presets.ts";
-import { cannotLimitReading, mustAsk, at } from "../../../../../shared/agents/programs/presets/preset.ts";
+import { cannotLimitReading, isRestricted, mustAsk, at } from "../../../../../shared/agents/programs/presets/preset.ts";
 import { attachmentDirectory } from "../../prompts/attached-files.ts";
 import { promptFormatOf } from "../../prompts/prompts.ts";
 import type { ConversationState, Store } from "../../store.ts";
@@ -193,7 +192,9 @@ async function selectMode(
       why: "its program does not offer Cotal's permission profile",
       next: "upgrade Codex and name it in CODEX_PATH",
     });
-  } else if (mustAsk(persona)) context.status.warn("mode", cannotAskWarning(persona));
+  } else if (isRestricted(persona) || (mustAsk(persona) && modes)) {
+    throw new Error(`it does not offer the mode ${modeId}, in which it asks for permission`);
+  }
 }
 
 async function selectModel(
