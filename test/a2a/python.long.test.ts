@@ -47,7 +47,7 @@ test("a client of A2A 0.3 reads the card and gets an answer", async () => {
 });
 
 test("the manual's client gets a managed agent's answer", async () => {
-  space.writePersona("clerk", "agent: scripted", "role: desk", "conversations: per-thread");
+  space.writePersona("clerk", "agent: scripted", "role: desk");
   await space.json("spawn", "clerk");
   await space.json("actor", "secret", "shop", "--a2a-only", "--out", join(space.root, "shop.secret"));
   await space.json("agent", "publish", "support", "--role", "desk", "--caller", "shop");
