@@ -16,4 +16,10 @@ export type Difference = {
 /** The page that has the steps. */
 export const RELEASE_PAGE = "docs/releases/0.10.0.md";
 
-export const DIFFERENCES: readonly Difference[] = [];
+export const DIFFERENCES: readonly Difference[] = [
+  {
+    file: "docs/coding/review.md",
+    step: "add `--no-strict`",
+    edits: [["--reviewer scripted\n", "--reviewer scripted --no-strict\n"]],
+  },
+];
