@@ -22,4 +22,9 @@ export const DIFFERENCES: readonly Difference[] = [
     step: "add `--no-strict`",
     edits: [["--reviewer scripted\n", "--reviewer scripted --no-strict\n"]],
   },
+  ...["examples/python/refunds.md", "examples/python/boxed.md"].map((file): Difference => ({
+    file,
+    step: "add `programAsks: true`",
+    edits: [["permissions: ask", "permissions: ask\nprogramAsks: true"]],
+  })),
 ];
