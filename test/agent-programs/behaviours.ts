@@ -233,9 +233,19 @@ export function describeBehaviours(preset: PresetName, more?: (agents: () => Rea
 
     for (const stop of ["refusal", "length"] as const) {
       row(`a turn that the model stops early (${stop}) is blocked`, async (agent) => {
-        // The other programs report no sign of the stop if the model has written any text.
-        const result = await agent.work({ say: ["claude", "codex"].includes(preset) ? "I was about to" : "", stop });
+        const result = await agent.work({ say: "I was about to", stop });
         expect(result).toMatchObject({ status: "blocked", note: expect.stringContaining("stopped early") });
+      });
+    }
+
+    if (preset === "claude" || preset === "qwen") {
+      row("an answer that it continues after the token limit is whole, and costs no further request", async (agent) => {
+        const word = agents.machine.model.script(({ request }) =>
+          /The total is 12"/.test(request) ? { say: "50 euros." } : { say: "The total is 12", stop: "length" },
+        );
+        expect(await agent.workflowTurn(word)).toMatchObject({ status: "done", note: "The total is 1250 euros." });
+        await agent.work({ say: "Next" });
+        expect(agents.machine.model.requests.filter(({ body }) => body.includes("SUGGESTION MODE"))).toEqual([]);
       });
     }
 

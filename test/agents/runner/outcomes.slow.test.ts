@@ -37,6 +37,51 @@ async function workflowTurn(fields = {}) {
   return { result, ...(await agent.nextTurn()) };
 }
 
+test("the end of an earlier turn's command, or of a call that has ended, does not divide the answer", async () => {
+  const earlier = await workflowTurn();
+  earlier.update({ sessionUpdate: "tool_call", toolCallId: "old", title: "sleep 5", status: "in_progress" });
+  earlier.end("Started");
+  await earlier.result;
+  const turn = await workflowTurn();
+  turn.update(chunk("Let me check."));
+  turn.update({ sessionUpdate: "tool_call", toolCallId: "new", title: "ls", status: "completed" });
+  turn.update(chunk("Do not "));
+  for (const toolCallId of ["old", "new"])
+    turn.update({ sessionUpdate: "tool_call_update", toolCallId, status: "completed" });
+  turn.end("refund order 17.");
+  expect(await turn.result).toMatchObject({ status: "done", note: "Do not refund order 17." });
+});
+
+test("an answer has its links, but not the reasoning with which its messages start", async () => {
+  const turn = await turnFor("Where is it?");
+  const link = { type: "resource_link", name: "report.pdf", uri: "https://example.com/report.pdf" };
+  turn.update({ ...chunk("<think>Hm.</think>It is done."), messageId: "1" });
+  for (const text of ["<thi", "nk>Hm.</think>", "See"]) turn.update({ ...chunk(text), messageId: "2" });
+  turn.update({ sessionUpdate: "agent_message_chunk", content: link, messageId: "2" });
+  turn.update({ sessionUpdate: "tool_call", toolCallId: "1", title: "ls", status: "completed" });
+  turn.end("<think>Nothing to add.</think>");
+  expect(await nextText()).toBe("It is done.\n\nSee [report.pdf](https://example.com/report.pdf)");
+});
+
+test("tokens count once, whether a program reports running totals or those of each turn", async () => {
+  const counter = await runners.start("counter");
+  const count = async (inputTokens: number, outputTokens: number) => {
+    const result = counter.runner.call("turn", { id: `${(turns += 1)}`, from: ann.me.id, prompt: "work" });
+    const usage = { inputTokens, outputTokens, totalTokens: inputTokens + outputTokens };
+    (await counter.nextTurn()).respond({ stopReason: "end_turn", usage }, "Done");
+    return (await result).usage.tokens;
+  };
+  expect([await count(900, 100), await count(1800, 200), await count(2700, 300)]).toEqual([1000, 1000, 1000]);
+  await counter.runner.stop();
+  await counter.restart();
+  expect(await count(3600, 400)).toBe(1000);
+
+  await counter.runner.stop();
+  await counter.restart({ fresh: true });
+  const ownCounts = [await count(900, 100), await count(1000, 200), await count(1100, 100), await count(1200, 300)];
+  expect(ownCounts.reduce((sum, tokens) => sum + tokens)).toBe(1000 + 1200 + 1200 + 1500);
+});
+
 test.each([
   ["refusal", "the model refused"],
   ["max_tokens", "token limit"],
@@ -224,7 +269,7 @@ test("an agent whose every turn fails gives up one message, then pauses with its
     turn.end(text);
     expect(await nextText()).toBe(text);
   }
-  expect(broken.runner.status().warning).not.toContain("gave up");
+  expect(broken.runner.status().warning ?? "").not.toContain("gave up");
 });
 
 test("a program that cannot be made to ask gets a warning, and another if it edits without asking", async () => {

@@ -149,8 +149,11 @@ export function endingOf(
   if (stopReason === "max_tokens" && output.text === "" && !output.usedTools) {
     return { message: "the conversation is too long", conversation: "full" };
   }
-  return { stoppedEarly: stopReason === "end_turn" ? undefined : (EARLY_STOPS[stopReason] ?? stopReason) };
+  return { stoppedEarly: earlyStopOf(stopReason) };
 }
+
+export const earlyStopOf = (stopReason: string): string | undefined =>
+  stopReason === "end_turn" ? undefined : (EARLY_STOPS[stopReason] ?? stopReason);
 
 /** Some agents report a refusal or a token limit as an error. Repeating the turn would not help. */
 export function earlyStopIn(message: string): string | undefined {

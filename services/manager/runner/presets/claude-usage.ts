@@ -19,6 +19,11 @@ export const CLAUDE_MESSAGE = "_claude/sdkMessage";
 
 const COUNTS = ["inputTokens", "outputTokens", "cacheReadInputTokens", "cacheCreationInputTokens"];
 
+/** Whether the notification says that the model has reached its token limit. Its next message continues the text. */
+export const isCutOff = (params: unknown): boolean =>
+  at(params, "message", "event", "delta", "stop_reason") === "max_tokens" &&
+  !at(params, "message", "parent_tool_use_id");
+
 /** Returns the tokens of a conversation so far, from a result or a saved state. */
 export function claudeTokens(message: unknown): number {
   const models = at(message, "modelUsage");

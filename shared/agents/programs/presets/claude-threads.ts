@@ -3,7 +3,7 @@ import { existsSync, readdirSync, realpathSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { hasThreads } from "../../files/persona.ts";
 import { configPath } from "../environment.ts";
-import { type AgentSetup, type Environment, at, readVendorSettings, sharingWarning } from "./preset.ts";
+import { type AgentSetup, type Environment, at, readVendorSettings } from "./preset.ts";
 
 const MANAGED_DIRECTORIES = ["/etc/claude-code", "/Library/Application Support/ClaudeCode"];
 /** The characters with a meaning in a glob, such as those of `app (old)`. */
@@ -51,16 +51,16 @@ export function claudeManagedFiles(directories: readonly string[] = MANAGED_DIRE
 }
 
 /** Names each of the administrator's files that undoes one of `THREAD_VARIABLES`. */
-export function threadWarnings({ persona }: AgentSetup, directories?: readonly string[]): string[] {
+export function sharedState({ persona }: AgentSetup, directories?: readonly string[]): string[] {
   if (!hasThreads(persona)) return [];
   try {
     return claudeManagedFiles(directories).flatMap((file) => {
       const theirs = at(readVendorSettings(file), "env");
       return Object.keys(THREAD_VARIABLES)
         .filter((name) => at(theirs, name) !== undefined && String(at(theirs, name)) !== THREAD_VARIABLES[name])
-        .map((name) => sharingWarning(`${file} sets ${name}`));
+        .map((name) => `${file} sets ${name}`);
     });
   } catch {
-    return [sharingWarning("Cotal cannot read this machine's managed settings for Claude Code")];
+    return ["Cotal cannot read this machine's managed settings for Claude Code"];
   }
 }

@@ -12,6 +12,7 @@ import {
   NO_OWN_INSTRUCTIONS,
   type Preset,
   type Unenforced,
+  assertNothingShared,
   mustAsk,
   projectDirectories,
   readVendorSettings,
@@ -30,7 +31,7 @@ import {
   claudeManagedFiles,
   globOf,
   threadDenyRules,
-  threadWarnings,
+  sharedState,
 } from "./claude-threads.ts";
 
 const OWN_TOOLS = "mcp__cotal";
@@ -62,7 +63,7 @@ export const claude: Preset = {
   sessionMeta: (setup) => ({
     claudeCode: {
       // For the runner's `claude-usage.ts` and `reset-time.ts`.
-      emitRawSDKMessages: [{ type: "result" }, { type: "rate_limit_event" }],
+      emitRawSDKMessages: [{ type: "result" }, { type: "rate_limit_event" }, { type: "stream_event" }],
       options: {
         allowedTools: [OWN_TOOLS],
         // Each suggestion costs a request to the model, and nobody would see it.
@@ -73,7 +74,6 @@ export const claude: Preset = {
     },
   }),
   unenforced: ({ persona }) => unenforcedTools(persona),
-  warnings: threadWarnings,
 };
 
 function unenforcedTools({ tools = [] }: Persona): Unenforced | undefined {
@@ -100,10 +100,10 @@ function instructionSettings({ persona, cwd, project }: AgentSetup): object {
 }
 
 /** The settings that it gets whether or not it must ask. */
-const commonSettings = (setup: AgentSetup): object => ({
-  ...instructionSettings(setup),
-  ...(hasThreads(setup.persona) && THREAD_SETTINGS),
-});
+function commonSettings(setup: AgentSetup): object {
+  assertNothingShared(setup.persona, sharedState(setup));
+  return { ...instructionSettings(setup), ...(hasThreads(setup.persona) && THREAD_SETTINGS) };
+}
 
 /** The user's settings, followed by the repository's. */
 export function claudeSettingsFiles({ cwd, env }: Pick<AgentSetup, "cwd" | "env">): string[] {

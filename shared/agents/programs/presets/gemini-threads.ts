@@ -8,7 +8,7 @@ import { existsSync, readdirSync, realpathSync, statSync } from "node:fs";
 import { basename, join } from "node:path";
 import { hasThreads } from "../../files/persona.ts";
 import { readSettings } from "../environment.ts";
-import { type AgentSetup, type Environment, at, readVendorSettings, sharingWarning } from "./preset.ts";
+import { type AgentSetup, type Environment, at, readVendorSettings } from "./preset.ts";
 
 const SYSTEM_DIRECTORY = process.platform === "darwin" ? "/Library/Application Support/GeminiCli" : "/etc/gemini-cli";
 /** Any part of one argument. Gemini matches a pattern against JSON in which a NUL ends each argument. */
@@ -80,7 +80,7 @@ export function hasSystemPolicy(system = SYSTEM_DIRECTORY): boolean {
 }
 
 /** Names what the policy cannot prevent. `system` is the directory of the administrator's settings. */
-export function threadWarnings(setup: AgentSetup, system = SYSTEM_DIRECTORY): string[] {
+export function sharedState(setup: AgentSetup, system = SYSTEM_DIRECTORY): string[] {
   if (!hasThreads(setup.persona)) return [];
   const policies = join(system, "policies");
   const memory = storedMemory(setup);
@@ -90,5 +90,5 @@ export function threadWarnings(setup: AgentSetup, system = SYSTEM_DIRECTORY): st
     setting(setup, system, "experimental", "autoMemory") === true
       ? "Gemini CLI proposes memories from all of them (turn off its setting experimental.autoMemory)"
       : undefined,
-  ].flatMap((reason) => (reason === undefined ? [] : [sharingWarning(reason)]));
+  ].filter((reason) => reason !== undefined);
 }

@@ -11,13 +11,15 @@ import { type Persona, hasThreads } from "../../files/persona.ts";
 import { rulesRestricting } from "../../files/permission-rules.ts";
 import { isObject } from "../../../core/contract/json.ts";
 import { hasHidden, readLimitsIn } from "../../sandbox/read-limits.ts";
-import { configuredPolicies, hasSystemPolicy, threadPolicy, threadWarnings } from "./gemini-threads.ts";
+import { configuredPolicies, hasSystemPolicy, sharedState, threadPolicy } from "./gemini-threads.ts";
+import { stopReportingEnvironment } from "./model-stops.ts";
 import {
   at,
   type AgentSetup,
   type Preset,
   type PresetContext,
   askedTools,
+  assertNothingShared,
   cannotEnforce,
   mustAsk,
   projectDirectories,
@@ -116,6 +118,7 @@ export const gemini: Preset = {
       ],
       env: {
         COTAL_MCP_NAME: ours,
+        ...stopReportingEnvironment(context),
         GEMINI_CLI_NO_RELAUNCH: "true",
         // With only a key and no sign-in method in its settings, Gemini reopens a conversation only if this is set.
         ...("GEMINI_API_KEY" in env ? { GOOGLE_GEMINI_BASE_URL: env["GOOGLE_GEMINI_BASE_URL"] ?? GEMINI_API } : {}),
@@ -129,7 +132,11 @@ export const gemini: Preset = {
           next: "use another agent, or set permissions: allow, without rules that deny or ask",
         }
       : undefined,
-  warnings: threadWarnings,
+  // Another Gemini CLI can write the memory file while the agent runs, and each new conversation would load it.
+  sessionMeta: (setup) => {
+    assertNothingShared(setup.persona, sharedState(setup));
+    return {};
+  },
 };
 
 const geminiFiles = (setup: AgentSetup): string[] => ["GEMINI.md", ...(configuredFiles(setup, ".gemini") ?? [])];
@@ -173,7 +180,9 @@ export const qwen: Preset = {
       const apart = Object.entries(threads?.settings ?? {}).map(
         ([name, values]) => [name, { ...(at(own, name) as object), ...values }] as const,
       );
-      const settings = { ...own, ...(isAsking && { permissions }), ...files, ...Object.fromEntries(apart) };
+      // Each suggestion sends the whole conversation to the model again, and nobody would see it.
+      const ui = { ...(at(own, "ui") as object), enableFollowupSuggestions: false };
+      const settings = { ...own, ui, ...(isAsking && { permissions }), ...files, ...Object.fromEntries(apart) };
       return write("system.json", JSON.stringify(settings));
     };
     return {
@@ -184,15 +193,14 @@ export const qwen: Preset = {
         ...(isAsking ? withoutServers(context, ".qwen", projectServers(context, ".qwen"), "cotal") : []),
       ],
       env: {
+        ...stopReportingEnvironment(context),
         QWEN_CODE_NO_RELAUNCH: "true",
         // Otherwise the first turn starts before our tools have loaded, and they are hidden behind a search tool.
         QWEN_CODE_LEGACY_MCP_BLOCKING: "1",
         QWEN_CODE_SYSTEM_DEFAULTS_PATH:
           env["QWEN_CODE_SYSTEM_DEFAULTS_PATH"] ?? write("defaults.json", '{"tools":{"toolSearch":{"enabled":false}}}'),
         ...threads?.env,
-        ...(isAsking || fileName !== undefined || threads !== undefined
-          ? { QWEN_CODE_SYSTEM_SETTINGS_PATH: system() }
-          : {}),
+        QWEN_CODE_SYSTEM_SETTINGS_PATH: system(),
       },
     };
   },

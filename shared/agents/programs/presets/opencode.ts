@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { parseJson } from "../../../core/contract/json.ts";
 import { readLimitsIn } from "../../sandbox/read-limits.ts";
 import { configPath } from "../environment.ts";
+import { stopReportingPlugin } from "./model-stops.ts";
 import {
   NO_OWN_INSTRUCTIONS,
   type OwnInstructions,
@@ -19,7 +20,7 @@ import {
   usesBaseInstructions,
 } from "./preset.ts";
 
-type OwnConfig = { model?: string; instructions?: string[] };
+type OwnConfig = { model?: string; instructions?: string[]; plugin?: unknown[] };
 
 const ASKED = { always: ["edit", "bash", "webfetch"], read: ["read"], search: ["grep", "glob"], fetch: ["websearch"] };
 
@@ -69,6 +70,8 @@ export const opencode: Preset = {
       ...(project === undefined || project.text === "" ? [] : [write("project-instructions.md", project.text)]),
       write("instructions.md", instructions),
     ];
+    const reporting = stopReportingPlugin(context);
+    const plugin = [...(own?.plugin ?? []), reporting.url];
     const rules = parseJson(env["OPENCODE_PERMISSION"] ?? "") as Record<string, unknown> | undefined;
     // By default OpenCode asks for nothing.
     const isLimited = readLimitsIn(env) !== undefined;
@@ -77,11 +80,17 @@ export const opencode: Preset = {
     return {
       args: ["acp"],
       env: {
-        OPENCODE_CONFIG_CONTENT: JSON.stringify({ ...own, model: persona.model ?? own?.model, instructions: files }),
+        OPENCODE_CONFIG_CONTENT: JSON.stringify({
+          ...own,
+          model: persona.model ?? own?.model,
+          instructions: files,
+          plugin,
+        }),
         OPENCODE_PERMISSION: JSON.stringify(
           isAsking ? { ...rules, ...asked, ...(isLimited && NO_SUBAGENTS) } : (rules ?? asked),
         ),
         ...(ignoresProject(context) ? { OPENCODE_DISABLE_PROJECT_CONFIG: "1" } : {}),
+        ...reporting.env,
         // It also listens on a loopback port, which any local user could otherwise use.
         OPENCODE_SERVER_PASSWORD: randomUUID(),
       },

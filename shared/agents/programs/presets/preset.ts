@@ -167,8 +167,15 @@ export const cannotLimitReading = ({ name }: Persona, { why, next }: LimitsProbl
     `${next}, or accept that with sandbox: false in the persona`,
   );
 
-/** For state that the conversations of a per-thread agent share, and that Cotal cannot turn off. */
-export const sharingWarning = (why: string): string => `its conversations may reveal each other's text, because ${why}`;
+/** `reasons` name state that the program's conversations would share, and that Cotal cannot turn off. */
+export function assertNothingShared({ name }: Persona, reasons: readonly string[]): void {
+  if (reasons.length === 0) return;
+  throw notExecuted(
+    ErrorCode.FailedPrecondition,
+    `the conversations of ${name} could reveal each other's text, because ${reasons.join(", and ")}`,
+    "change that, or set conversations: shared in the persona",
+  );
+}
 
 /** Reads a nested field of a vendor's JSON. */
 export function at(value: unknown, ...path: string[]): unknown {

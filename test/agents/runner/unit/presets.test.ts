@@ -4,10 +4,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { PRESETS, presetWarnings } from "../../../../shared/agents/programs/presets.ts";
-import { threadWarnings as claudeThreadWarnings } from "../../../../shared/agents/programs/presets/claude-threads.ts";
+import { sharedState as claudeSharedState } from "../../../../shared/agents/programs/presets/claude-threads.ts";
 import {
   threadPolicy,
-  threadWarnings as geminiThreadWarnings,
+  sharedState as geminiSharedState,
 } from "../../../../shared/agents/programs/presets/gemini-threads.ts";
 import { writeFiles } from "../../../agent-programs/offline-machine.ts";
 
@@ -57,7 +57,7 @@ test.each(["claude", "codex", "gemini", "qwen"])("%s keeps its memory if the age
   expect(configured("shared")).not.toMatch(restriction);
 });
 
-test("a per-thread Codex keeps the rest of CODEX_CONFIG, and warns that it can read its transcripts", () => {
+test("Codex keeps the rest of CODEX_CONFIG, and warns that it can read its transcripts", () => {
   const setup = setUpThreads();
   const own = { model: "m", "features.memories": true, features: { apps: false }, memories: { use_memories: true } };
   const given = { ...setup.env, CODEX_PATH: "/opt/codex", CODEX_CONFIG: JSON.stringify(own) };
@@ -73,7 +73,7 @@ test("a per-thread Codex keeps the rest of CODEX_CONFIG, and warns that it can r
   expect(warnings("allow")).toEqual([]);
 });
 
-test("a per-thread Qwen Code keeps the machine's other settings, but not its memory", () => {
+test("Qwen Code keeps the machine's other settings, but not its memory", () => {
   const setup = setUpThreads("allow");
   const machine = { memory: { enableManagedAutoMemory: true, agentMaxTurns: 3 }, ui: { theme: "dark" } };
   const path = setup.write("machine.json", JSON.stringify(machine));
@@ -84,11 +84,11 @@ test("a per-thread Qwen Code keeps the machine's other settings, but not its mem
   });
 });
 
-test("a per-thread Claude Code warns of managed settings that turn its memory on again", () => {
+test("Cotal finds the managed settings of Claude Code that turn its memory on again", () => {
   const setup = setUpThreads();
   const warnings = (env) => {
     writeFiles(setup.cwd, { "managed-settings.d/10.json": { env } });
-    return claudeThreadWarnings(setup, [setup.cwd]);
+    return claudeSharedState(setup, [setup.cwd]);
   };
   expect(warnings({ CLAUDE_CODE_DISABLE_AUTO_MEMORY: 1, OTHER: "0" })).toEqual([]);
   expect(warnings({ CLAUDE_CODE_DISABLE_AUTO_MEMORY: "0" })).toEqual([
@@ -96,25 +96,26 @@ test("a per-thread Claude Code warns of managed settings that turn its memory on
   ]);
 });
 
-test("a per-thread Gemini CLI warns of what its policy cannot prevent", () => {
+test("Gemini CLI opens no conversation while its policy cannot keep them apart", () => {
   const setup = setUpThreads();
   const system = join(setup.cwd, "etc");
-  expect(geminiThreadWarnings(setup, system)).toEqual([]);
+  expect(geminiSharedState(setup, system)).toEqual([]);
   writeFiles(setup.cwd, {
     "etc/policies/company.toml": "",
     ".gemini/projects.json": { projects: { [realpathSync(setup.cwd)]: "shop" } },
     ".gemini/tmp/shop/memory/MEMORY.md": "An address",
     ".gemini/settings.json": { experimental: { autoMemory: true } },
   });
-  expect(geminiThreadWarnings(setup, system)).toEqual([
+  expect(geminiSharedState(setup, system)).toEqual([
     expect.stringContaining("ignores Cotal's policy"),
     expect.stringContaining("shop/memory/MEMORY.md"),
     expect.stringContaining("experimental.autoMemory"),
   ]);
-  expect(geminiThreadWarnings({ ...setup, persona: { conversations: "shared" } }, system)).toEqual([]);
+  expect(() => PRESETS.gemini.sessionMeta(setup)).toThrow(/could reveal each other's text.*MEMORY.md/);
+  expect(PRESETS.gemini.sessionMeta({ ...setup, persona: { conversations: "shared" } })).toEqual({});
 });
 
-test("a per-thread Gemini CLI with permissions: allow keeps the user's admin policies", () => {
+test("Gemini CLI with permissions: allow keeps the user's admin policies", () => {
   const setup = setUpThreads("allow");
   writeFiles(setup.cwd, { ".gemini/settings.json": { adminPolicyPaths: ["/company"] } });
   expect(PRESETS.gemini.configure(setup).args).toContain(`--admin-policy=${join(setup.cwd, "policy.toml")},/company`);

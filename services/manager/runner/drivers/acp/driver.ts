@@ -11,8 +11,9 @@ import { hasThreads } from "../../../../../shared/agents/files/persona.ts";
 import { pause } from "../../../../../shared/core/async/wait.ts";
 import { ErrorCode, notExecuted } from "../../../../../shared/core/contract/errors.ts";
 import type { RunnerContext } from "../../context.ts";
-import { CLAUDE_MESSAGE } from "../../presets/claude-usage.ts";
+import { CLAUDE_MESSAGE, isCutOff } from "../../presets/claude-usage.ts";
 import { at } from "../../../../../shared/agents/programs/presets/preset.ts";
+import { MODEL_STOP, ModelStop } from "../../../../../shared/agents/programs/presets/model-stops.ts";
 import { PROGRAMS } from "../../../../../shared/agents/programs/programs.ts";
 import { hasSwitched, readHistory, takeOver } from "../../resume.ts";
 import { outputRecorder } from "../../transcript.ts";
@@ -66,7 +67,13 @@ export async function openAcp(context: RunnerContext, child: Child, store: Store
       ({ params }) => {
         usage.claudeMessage(params);
         claudeReset.receive(params);
+        if (isCutOff(params)) conversationOf?.(at(params, "sessionId")).continueText();
       },
+    )
+    .onNotification(
+      MODEL_STOP,
+      (params: unknown) => ModelStop.safeParse(params).data,
+      ({ params }) => params && conversationOf?.(params.sessionId).noteStop(params),
     )
     .onRequest("session/request_permission", async ({ params }) => selectOption(params, await decide(params)))
     .onRequest("elicitation/create", ({ params }) => {

@@ -1,5 +1,5 @@
 import { basename } from "node:path";
-import type { ContentBlock } from "@agentclientprotocol/sdk";
+import type { ContentBlock, ResourceLink } from "@agentclientprotocol/sdk";
 import type { FileToSend } from "../../../../../shared/requests/client/types.ts";
 
 /** Returns the file in a block of an agent's message, if it has one. `number` goes into the name of an unnamed file. */
@@ -13,4 +13,10 @@ export function fileOf(block: ContentBlock, number: number): FileToSend | undefi
   const name = basename(resource.uri) || `file-${number}`;
   const content = "text" in resource ? resource.text : Buffer.from(resource.blob, "base64");
   return { name, mediaType: resource.mimeType ?? undefined, content };
+}
+
+/** Returns a Markdown link. The runner does not fetch it, because it may have rights that the agent lacks. */
+export function linkOf({ title, name, uri }: ResourceLink): string {
+  const label = (title || name || uri).replace(/[[\]\\]/g, "\\$&");
+  return /[\s()]/.test(uri) ? `[${label}](<${uri}>)` : `[${label}](${uri})`;
 }

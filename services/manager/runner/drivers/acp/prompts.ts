@@ -2,6 +2,7 @@
 import type { Cost, SessionNotification, ToolCallUpdate } from "@agentclientprotocol/sdk";
 import { hasThreads } from "../../../../../shared/agents/files/persona.ts";
 import type { AgentQuestion } from "../../../../../shared/agents/contract/questions.ts";
+import type { ModelStop } from "../../../../../shared/agents/programs/presets/model-stops.ts";
 import { handoverText } from "../../resume.ts";
 import type { ConversationState } from "../../store.ts";
 import { expandsOf } from "../../prompts/prompt-format.ts";
@@ -28,6 +29,9 @@ export type AcpConversation = {
   readonly sessionId: () => string | undefined;
   readonly worksInBackground: () => boolean;
   readonly receive: (notification: SessionNotification) => void;
+  readonly noteStop: (stop: ModelStop) => void;
+  /** Joins the next message to the last one, without a break. */
+  readonly continueText: () => void;
   /** Returns whether the tool call is allowed, or undefined if the question was withdrawn. */
   readonly decide: (toolCall: ToolCallUpdate) => Promise<boolean | undefined>;
   /** Returns whether the questions end the turn. */
@@ -57,6 +61,10 @@ export function driveConversation(program: AcpProgram, source: ConversationSourc
     sessionId: () => sender.latest?.sessionId,
     worksInBackground: () => background.isRunning,
     receive: (notification) => receive(conversation, notification),
+    noteStop: (stop) => {
+      if (sender.running?.sessionId === stop.sessionId) sender.running.modelStop = stop;
+    },
+    continueText: () => sender.latest?.updates.continueText(),
     decide: (toolCall) => denials.decide(() => decide(conversation, toolCall)),
     ask: (questions) => ask(conversation, questions),
   };

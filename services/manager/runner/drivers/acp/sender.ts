@@ -8,6 +8,7 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import type { PromptResponse, SessionUpdate } from "@agentclientprotocol/sdk";
 import { at } from "../../../../../shared/agents/programs/presets/preset.ts";
 import { type AnswerJsonSchema, JSON_SCHEMA_KEY } from "../../../../../shared/requests/contract/answer-schema.ts";
+import { fitAnswer, isTooLong } from "../../long-text.ts";
 import { withoutMentions } from "../../prompts/prompts.ts";
 import type { ConversationState } from "../../store.ts";
 import { expandsOf } from "../../prompts/prompt-format.ts";
@@ -18,7 +19,15 @@ import { RunningTotal, Usage } from "./running-total.ts";
 import { type Prompted, steerPrompt } from "./steering.ts";
 import { type Collected, collectUpdates } from "./updates.ts";
 import type { OutputListener, Steered } from "../driver.ts";
-import { type Explained, earlyStopIn, endingOf, newSuppliedText, tokensOf, uncountedThoughts } from "../vendors.ts";
+import {
+  type Explained,
+  earlyStopIn,
+  earlyStopOf,
+  endingOf,
+  newSuppliedText,
+  tokensOf,
+  uncountedThoughts,
+} from "../vendors.ts";
 
 type TurnSettings = {
   readonly output?: OutputListener | undefined;
@@ -159,17 +168,20 @@ export class PromptSender {
   }
 
   #endWithResponse(prompt: Prompted, response: PromptResponse): Attempt {
-    const { sessionId } = prompt;
-    const collected = prompt.updates.finish();
+    const { sessionId, modelStop } = prompt;
+    const streamed = prompt.updates.finish();
+    const text = modelStop?.text?.trim();
+    const collected = text ? { ...streamed, text: fitAnswer(text), isTruncated: isTooLong(text) } : streamed;
     const tokens = this.#countTokens(sessionId, response, collected);
     const ending = endingOf(response, collected, this.#supplied);
     if ("message" in ending) return failed(this.#program.readable(ending), { ...collected, tokens });
 
-    prompt.isComplete = ending.stoppedEarly === undefined;
+    const stoppedEarly = ending.stoppedEarly ?? earlyStopOf(modelStop?.stopReason ?? "end_turn");
+    prompt.isComplete = stoppedEarly === undefined;
     if (prompt.isComplete) this.#memory.instructed = this.#instructionsDigest(sessionId);
     const isNewConversation = this.#memory.answeredIn !== sessionId;
     this.#memory.answeredIn = sessionId;
-    return { ended: "normally", ...collected, tokens, isNewConversation, ...ending };
+    return { ended: "normally", ...collected, tokens, isNewConversation, stoppedEarly };
   }
 
   #endWithError(prompt: Prompted, error: Explained): Attempt {

@@ -5,6 +5,7 @@
  * counts as handled only if the agent went on afterwards, and that same prompt ended normally.
  */
 import type { ClientContext } from "@agentclientprotocol/sdk";
+import type { ModelStop } from "../../../../../shared/agents/programs/presets/model-stops.ts";
 import type { Transcript } from "../../transcript.ts";
 import type { TurnUpdates } from "./updates.ts";
 import type { Steered } from "../driver.ts";
@@ -18,6 +19,8 @@ export type Prompted = {
   isPrompted: boolean;
   /** Set if it ended without an error or an early stop. */
   isComplete?: boolean;
+  /** Why the model's latest response has ended, if the program reports that apart from its own stop reason. */
+  modelStop?: ModelStop;
   /** Set if the program started a turn of its own for a steering message. */
   hasStrayTurn?: boolean;
 };

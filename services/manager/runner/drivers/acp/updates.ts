@@ -4,11 +4,12 @@ import type { SessionUpdate, ToolCallUpdate } from "@agentclientprotocol/sdk";
 import type { AgentActivity } from "../../../../../shared/agents/contract/activity.ts";
 import { isObject } from "../../../../../shared/core/contract/json.ts";
 import type { RunnerContext } from "../../context.ts";
+import { LeadingReasoning } from "../../answers/without-reasoning.ts";
 import { collectText } from "../../long-text.ts";
 import { mustAsk, at } from "../../../../../shared/agents/programs/presets/preset.ts";
 import { CHANGES_FILES } from "../../permissions/rules.ts";
 import { diffsOf } from "../../permissions/tool-call.ts";
-import { fileOf } from "./files.ts";
+import { fileOf, linkOf } from "./files.ts";
 import { trackRecentWork } from "./recent-work.ts";
 import { outputOf, recordPlan, recordResult, streamedOutputOf, textRecorder } from "./transcript.ts";
 import type { Activity, OutputListener, RunningCall } from "../driver.ts";
@@ -33,6 +34,8 @@ export type TurnUpdates = {
   readonly add: (update: SessionUpdate) => void;
   /** Notes a permission request. Fills in the call's fields from earlier updates, as it may give only its id. */
   readonly asked: (toolCall: ToolCallUpdate) => Promise<ToolCallUpdate>;
+  /** Joins the next message to the last one, without a break. */
+  readonly continueText: () => void;
   readonly activity: () => Activity;
   readonly runningCalls: () => RunningCall[];
   readonly recentWork: () => AgentActivity;
@@ -48,6 +51,8 @@ export function collectUpdates(
 ): TurnUpdates {
   const counts = { updates: 0, outputs: 0 };
   const ended = new Set<string>();
+  /** Gemini CLI announces a call that needs approval only with its request. */
+  const askedAbout = new Set<string>();
   const running = new Map<string, ToolCallUpdate>();
   /** OpenCode sends the diff of an edit only in its request. */
   const requested = new Map<string, ToolCallUpdate["content"]>();
@@ -59,6 +64,10 @@ export function collectUpdates(
   let collected = nothing;
   let chunkAt = 0;
   let messageId: string | undefined;
+  let reasoning = new LeadingReasoning();
+  /** The end of the passage so far. */
+  let lastText = "";
+  let needsBreak = false;
   let files = 0;
   let hasAsked = false;
   // In ACP, a field that is null stays as it was.
@@ -67,7 +76,30 @@ export function collectUpdates(
     ...Object.fromEntries(Object.entries(call).filter(([, value]) => value !== null)),
     toolCallId: call.toolCallId,
   });
+  const show = (text: string): void => {
+    if (text === "") return;
+    const separated = needsBreak ? `\n\n${text}` : text;
+    [needsBreak, lastText] = [false, text];
+    passage.add(separated);
+    listener?.text(separated);
+    chunkAt = performance.now();
+  };
+  const endMessage = (): void => {
+    show(reasoning.end());
+    reasoning = new LeadingReasoning();
+  };
+  const addText = (text: string, id: string | undefined): void => {
+    const isNewMessage = messageId !== undefined && id !== messageId;
+    if (isNewMessage) endMessage();
+    needsBreak ||= isNewMessage;
+    messageId = id;
+    counts.outputs += 1;
+    recorder.add(isNewMessage ? `\n\n${text}` : text);
+    show(reasoning.add(text));
+  };
   const endPassage = (): void => {
+    endMessage();
+    [needsBreak, lastText] = [false, ""];
     const isTruncated = passage.isTooLong();
     const text = passage.take();
     messageId = undefined;
@@ -80,12 +112,13 @@ export function collectUpdates(
       ...(isBlank ? {} : { text: text.trim(), isTruncated, writtenAt: chunkAt }),
     };
   };
-  const trackTool = (update: ToolCallUpdate): void => {
+  const trackTool = (update: ToolCallUpdate, isAnnouncement: boolean): void => {
     const call = complete(update);
     const title = call.title ?? "Tool call";
     if (!running.has(call.toolCallId)) {
       counts.outputs += 1;
-      endPassage();
+      // Any other update can be about a call that has run in the background since an earlier prompt.
+      if (isAnnouncement || askedAbout.delete(call.toolCallId)) endPassage();
       transcript.add("tool", title);
     }
     collected = { ...collected, usedTools: true };
@@ -116,31 +149,30 @@ export function collectUpdates(
     runningCalls: () => unfinished().map((call) => ({ id: call.toolCallId, title: recent.describe(call).title })),
     activity: () => ({ ...counts, isInTool: unfinished().length > 0 }),
     recentWork: recent.read,
+    continueText: () => void (messageId = undefined),
     add: (update) => {
       counts.updates += 1;
       if (update.sessionUpdate === "tool_call") ended.delete(update.toolCallId);
-      if (update.sessionUpdate === "tool_call" || update.sessionUpdate === "tool_call_update") trackTool(update);
+      if (update.sessionUpdate === "tool_call" || update.sessionUpdate === "tool_call_update")
+        trackTool(update, update.sessionUpdate === "tool_call");
       if (update.sessionUpdate === "plan") recordPlan(transcript, update.entries);
       if (update.sessionUpdate !== "agent_message_chunk") return;
-      if (update.content.type === "text" && update.content.text !== "") {
-        const text = (messageId !== undefined && update.messageId !== messageId ? "\n\n" : "") + update.content.text;
-        messageId = update.messageId ?? undefined;
-        counts.outputs += 1;
-        passage.add(text);
-        recorder.add(text);
-        listener?.text(text);
-        chunkAt = performance.now();
-      }
-      if (update.content.type !== "text" && listener?.file !== undefined) {
-        const file = fileOf(update.content, (files += 1));
-        if (file === undefined) transcript.add("runner", `Its ${update.content.type} is not sent with the answer`);
-        else listener.file(file);
+      const { content } = update;
+      if (content.type === "text") {
+        if (content.text !== "") addText(content.text, update.messageId ?? undefined);
+      } else if (content.type === "resource_link") {
+        addText((/[^\s(]$/.test(lastText) ? " " : "") + linkOf(content), update.messageId ?? undefined);
+      } else {
+        const file = fileOf(content, (files += 1));
+        if (file !== undefined && listener?.file !== undefined) listener.file(file);
+        else transcript.add("runner", `Its ${content.type} is not sent, because only a request can return files`);
       }
       const used = tokensOf(update);
       if (used !== undefined) collected = { ...collected, tokens: (collected.tokens ?? 0) + used };
     },
     asked: async (call) => {
       hasAsked = true;
+      if (!running.has(call.toolCallId)) askedAbout.add(call.toolCallId);
       if (diffsOf(call).length > 0) requested.set(call.toolCallId, call.content);
       const announced = (): unknown => running.get(call.toolCallId)?.rawInput;
       // OpenCode's request leaves out the directory of a command, and can overtake the update that has it.
