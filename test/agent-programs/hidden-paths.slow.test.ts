@@ -95,8 +95,8 @@ function describeHiddenPaths(preset: PresetName, tags: string[]): void {
         ["SHOWN-notes", "SHOWN-notes", "notes.txt"].map((text) => expect.stringContaining(text)),
       );
       // The other two ask about every command.
-      if (!["qwen", "opencode"].includes(preset))
-        expect(await resultsOf(agent, [run("git log --oneline")])).toEqual([expect.stringContaining("First commit")]);
+      const [history] = await resultsOf(agent, [run("git log --oneline")]);
+      expect(history.includes("First commit")).toBe(!["qwen", "opencode"].includes(preset));
 
       writeFiles(agent.dir, { "other.txt": "HIDDEN-agent\n" });
       const attempts = [
@@ -168,8 +168,10 @@ function describeHiddenPaths(preset: PresetName, tags: string[]): void {
       expect(await leaksOf(agent, attempts)).toEqual([]);
     });
 
-    if (preset === "claude" || preset === "codex") {
-      test("inside Cotal's sandbox, it still starts and works", { tags: "long" }, async () => {
+    test.runIf(preset === "claude" || preset === "codex")(
+      "inside Cotal's sandbox, it still starts and works",
+      { tags: "long" },
+      async () => {
         const { agent, home, cwd } = await start("confined", {});
         await agent.runner.stop();
         // The sandbox cannot enter the machine's network, so it gets one of its own with only the model's port.
@@ -188,11 +190,12 @@ function describeHiddenPaths(preset: PresetName, tags: string[]): void {
         // Root cannot make a sandbox inside another, so Codex then runs only approved commands.
         const shown = preset === "codex" && process.getuid() === 0 ? "bwrap" : "SHOWN-notes";
         expect(await resultsOf(agent, [grep(cwd)])).toEqual([expect.stringContaining(shown)]);
-      });
-    }
+      },
+    );
 
-    if (preset === "codex") {
-      test("it does not start if its own sandbox cannot, unless the persona has sandbox: false", async () => {
+    test.runIf(preset === "codex")(
+      "it does not start if its own sandbox cannot, unless the persona has sandbox: false",
+      async () => {
         const { env, home } = agents.machine;
         const { PATH } = env;
         writeFiles(home, { "broken/bwrap": "#!/bin/sh\necho 'bwrap: No permissions' >&2; exit 1\n" });
@@ -205,8 +208,8 @@ function describeHiddenPaths(preset: PresetName, tags: string[]): void {
         });
         const { agent } = await start("accepted", { sandbox: false });
         expect(await agent.work({ say: "Hello" })).toMatchObject({ note: "Hello" });
-      });
-    }
+      },
+    );
 
     test("with sandbox: false, it can read them", { tags: "long" }, async () => {
       const { agent, home, cwd } = await start("unlimited", { sandbox: false });

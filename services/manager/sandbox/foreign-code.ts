@@ -6,7 +6,7 @@ import { installationsOnPath } from "../../../shared/agents/sandbox/toolchains.t
 import { isWithin } from "../../../shared/core/paths.ts";
 
 /** These are empty for such a command, like the home directory. */
-export const PERSONAL_DIRECTORIES = ["/home", "/root", "/mnt", "/media", "/srv"];
+export const PERSONAL_DIRECTORIES = ["/home", "/mnt", "/media", "/srv"];
 
 /** Where the languages' tools install themselves and their packages by default. Each line is separated by spaces. */
 const TOOLCHAINS = [

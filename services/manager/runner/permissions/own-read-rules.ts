@@ -1,11 +1,11 @@
 /** Reads the rules for reading files that a person has written in an agent program's own settings. */
 import { join } from "node:path";
-import { isObject } from "../../core/contract/json.ts";
-import type { PresetName } from "../files/persona.ts";
-import { configPath } from "./environment.ts";
-import { restrictedCommands } from "./own-rules.ts";
-import { claudeSettingsFiles } from "./presets/claude.ts";
-import { type AgentSetup, at, readVendorSettings } from "./presets/preset.ts";
+import { isObject } from "../../../../shared/core/contract/json.ts";
+import type { PresetName } from "../../../../shared/agents/files/persona.ts";
+import { configPath } from "../../../../shared/agents/programs/environment.ts";
+import { restrictedCommands } from "../../../../shared/agents/programs/own-rules.ts";
+import { claudeSettingsFiles } from "../../../../shared/agents/programs/presets/claude.ts";
+import { type AgentSetup, at, readVendorSettings } from "../../../../shared/agents/programs/presets/preset.ts";
 
 type Place = Pick<AgentSetup, "cwd" | "env">;
 
