@@ -74,7 +74,11 @@ export function createProgram(json: boolean): Command {
     .configureOutput({
       // `run` prints usage errors in the same format as other errors.
       outputError: () => undefined,
-      writeErr: (text) => void (json || process.stderr.write(text)),
+      writeErr: (text) => {
+        if (!json) {
+          process.stderr.write(text);
+        }
+      },
     })
     .hook("preAction", async (_, command) => {
       if (fullName(command) === "cotal team up") await (await import("./agents/project.ts")).beforeTeamUp(command);

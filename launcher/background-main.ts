@@ -42,7 +42,7 @@ async function main(options: BackgroundOptions): Promise<void> {
     process.exitCode = 1;
   } finally {
     log.close();
-    if (process.connected) process.disconnect();
+    if (process.connected) process.disconnect?.();
   }
 }
 

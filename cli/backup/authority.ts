@@ -166,8 +166,10 @@ async function enrol({ nc, ledger, manifest, random, now }: AuthorityOptions, en
       random,
     },
     async () => {
-      if (enrolment.isAsleep)
-        return void (await ledger.create("records", inboxKey(uid), sleepingInbox(enrolment, now())));
+      if (enrolment.isAsleep) {
+        await ledger.create("records", inboxKey(uid), sleepingInbox(enrolment, now()));
+        return;
+      }
       await ensureConsumer(nc, dmConsumer(manifest.space, principal, uid, enrolment.dmNext));
       await ensureConsumer(nc, dlvConsumer(manifest.space, principal, uid, enrolment.dlvNext));
     },

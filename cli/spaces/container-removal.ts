@@ -49,7 +49,8 @@ async function runStep(): Promise<void> {
       return managerData.forEach((data) => printUnlandedWork(out, data));
     case "remove":
       assertRemovable();
-      return void (await runTrust(TrustCommand.Remove, location));
+      await runTrust(TrustCommand.Remove, location);
+      return;
     case "manager":
       for (const data of managerData) printKeptClones(out, await removeContainerManagerData(data));
       return undefined;

@@ -21,7 +21,7 @@ export const BUNDLED_PACKAGES: readonly string[] = [
   "@opentelemetry/exporter-trace-otlp-http",
   "@opentelemetry/exporter-trace-otlp-proto",
   "@opentelemetry/resources",
-  "@opentelemetry/sdk-trace-base",
+  "@opentelemetry/sdk-trace",
   "@sveltejs/acorn-typescript",
   "acorn",
   "canonicalize",

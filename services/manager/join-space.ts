@@ -113,7 +113,12 @@ function transportOf(space: string, { front: { nc, inboxPrefix }, me }: JoinedDa
 function presenceWatch(nc: NatsConnection, space: string): HostContext["onceOnline"] {
   return (who, listener) => {
     const subject = kvKey(spaceNames(space).bucket.presence, dotForm(who));
-    const subscription = nc.subscribe(subject, { max: 1, callback: (error) => void (error === null && listener()) });
+    const subscription = nc.subscribe(subject, {
+      max: 1,
+      callback: (error) => {
+        if (error === null) listener();
+      },
+    });
     return () => subscription.unsubscribe();
   };
 }

@@ -72,8 +72,9 @@ export function workspaceControlOf(session: Transport): WorkspaceControl {
       review.TestTrials.parse(await runAction("try-tests", checked(workspace.TryTestsArgs, args), options)),
     pullRequest: async (args, options) =>
       PullRequestInfo.parse(await runAction("pull-request", checked(PullRequestArgs, args), options)),
-    commitStatus: async (args, options) =>
-      void (await runAction("commit-status", checked(CommitStatusArgs, args), options)),
+    commitStatus: async (args, options) => {
+      await runAction("commit-status", checked(CommitStatusArgs, args), options);
+    },
     async *patch(change, owner) {
       let offset: number | undefined = 0;
       while (offset !== undefined) {

@@ -65,7 +65,9 @@ export function remoteLedger(scope: SpaceScope, mode: keyof typeof LEDGER_WRITER
     return DaemonEnterAnswer.parse(await call(endpoint, command, { begin, credentials }, deadlineMs));
   };
   return {
-    record: async (entry) => void (await request(false, [entry])),
+    record: async (entry) => {
+      await request(false, [entry]);
+    },
     begin: async (entries) => {
       const { epoch } = await waitFor(scope, ledgerWriterWait(mode), (deadlineMs) =>
         request(true, entries, deadlineMs),

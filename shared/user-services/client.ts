@@ -73,7 +73,9 @@ export function servicesOf({ call }: { readonly call: Call }): ServicesWithHisto
       const actor = id === undefined ? undefined : parseActor(id);
       return (await callPassOn({ op: "choose", endpoint, actor, passOn })).callers;
     },
-    disallow: async (endpoint, actor) => void (await allow(endpoint, actor, [])),
+    disallow: async (endpoint, actor) => {
+      await allow(endpoint, actor, []);
+    },
     callers: async (endpoint) => (await callService(call, { op: "callers", endpoint })).callers ?? [],
     history: async (endpoint) => {
       const grants: CallerGrant[] = [];

@@ -130,7 +130,9 @@ test("the triggers' listener serves the space's publications and its own files, 
   expect(await doctor()).toContain("nothing listens for the calls of A2A clients");
 
   const listener = await startListener(space.state);
-  onTestFinished(async () => void (await listener.kill()));
+  onTestFinished(async () => {
+    await listener.kill();
+  });
 
   for (const name of ["support", "local"]) expect(await answerTo(`${listener.url}/${name}`, token)).toBe("hello;");
   const atServer = url.replace(/support$/, "local");

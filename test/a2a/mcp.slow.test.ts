@@ -253,7 +253,9 @@ test("a team file turns it on and off", async () => {
 test("the triggers' listener serves a local publication over MCP", async () => {
   await publishRole("local", "--caller", "shop", "--mcp", "--local");
   const listener = await startListener(space.state);
-  onTestFinished(async () => void (await listener.kill("SIGTERM")));
+  onTestFinished(async () => {
+    await listener.kill("SIGTERM");
+  });
   const { ask } = await mcpClientOf(`${listener.url}/local`, shop);
   expect(await ask({ text: "local" })).toMatchObject({ state: "answered", text: "local;" });
 });

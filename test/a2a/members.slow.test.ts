@@ -19,7 +19,9 @@ beforeAll(async () => {
   [token] = await Promise.all([issueToken(space, "relay"), issueToken(space, "other")]);
   await publish("nobody", "--role", "nobody", "--caller", "relay");
   const listener = await startListener(space.state);
-  space.defer(async () => void (await listener.kill()));
+  space.defer(async () => {
+    await listener.kill();
+  });
   ({ url } = listener);
 });
 afterAll(() => space.stop());

@@ -26,7 +26,9 @@ function startExample() {
   child.all.on("data", (bytes: Buffer) => (output += bytes.toString()));
   return {
     prints: (text: string) => until(`it prints ${text}`, () => output.includes(text) || output),
-    kill: async () => void (child.kill("SIGKILL") && (await child)),
+    kill: async () => {
+      if (child.kill("SIGKILL")) await child;
+    },
   };
 }
 

@@ -52,7 +52,9 @@ test(
     const [enter, ...flags] = machine.enter;
     const cotal = (...words: string[]) =>
       execa(enter, [...flags, ...sandbox.cotal, ...words], { cwd, env: machine.env, extendEnv: false, reject: false });
-    onTestFinished(async () => void (await cotal("down")));
+    onTestFinished(async () => {
+      await cotal("down");
+    });
     // It first refuses in words that quote an approval.
     const answer = { tool: "cotal_answer", args: { value: JSON.stringify(FOUR_FINDINGS) } };
     const script = machine.model.script(

@@ -50,9 +50,9 @@ test("Claude Code plans without being able to edit, and Codex codes", { timeout:
   };
   const script = machine.model.script(...Array(5).fill(step));
   const [cotal, options] = [[...machine.enter, ...sandbox.cotal], { cwd, env: machine.env }];
-  onTestFinished(
-    async () => void (await execa(cotal[0], [...cotal.slice(1), "down"], { ...options, extendEnv: false })),
-  );
+  onTestFinished(async () => {
+    await execa(cotal[0], [...cotal.slice(1), "down"], { ...options, extendEnv: false });
+  });
   const agents = ["--planner", "claude", "--coder", "codex", "--reviewer", "claude"];
   const terminal = startTerminal([...cotal, "do", "--plan", `Add ${script}`, ...agents], options);
   onTestFinished(terminal.kill);

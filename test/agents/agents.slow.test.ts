@@ -50,7 +50,9 @@ function openAs(agent: AgentInfo): Promise<Session> {
 
 test("an agent on standby has no process and no slot, and its next turn starts it", async () => {
   const agent = await agents.spawn({ persona: "helper", name: "resting" });
-  onTestFinished(async () => void (await agents.despawn(agent)));
+  onTestFinished(async () => {
+    await agents.despawn(agent);
+  });
   const usedSlots = async (): Promise<number | undefined> => (await agents.managers()).managers[0]?.agents;
   const before = await usedSlots();
   await agents.standby(agent);
@@ -144,7 +146,9 @@ describe("a running agent", () => {
   test("is told why a command was denied, and does not ask again for one that is always approved", async () => {
     space.writePersona("builder", `command: ${JSON.stringify([process.execPath, ASKING_AGENT])}`);
     const builder = await agents.spawn({ persona: "builder" });
-    onTestFinished(async () => void (await agents.despawn(builder)));
+    onTestFinished(async () => {
+      await agents.despawn(builder);
+    });
     const nextRequest = async () => {
       await expect.poll(() => approvalsOf(space.session).list(), POLL).toHaveLength(1);
       return (await approvalsOf(space.session).list())[0];
@@ -396,7 +400,9 @@ test("A.10 a program takes turns with turn-yield, again after a crash, and nobod
   );
   space.writePersona("taker", "agent: program", `command: ${JSON.stringify([process.execPath, file])}`);
   const agent = await agents.spawn({ persona: "taker" });
-  onTestFinished(async () => void (await agents.despawn(agent)));
+  onTestFinished(async () => {
+    await agents.despawn(agent);
+  });
   const turn = (prompt: string, goalId = prompt) => agents.turn({ agent, prompt }, { goalId: `taker-${goalId}` });
   expect(await turn("hello")).toMatchObject({ status: "handoff", to: "next", note: matching(/^hello /) });
   expect(await agents.ask({ agent, prompt: "four", schema: { length: "number" } })).toEqual({ value: { length: 4 } });
@@ -411,7 +417,9 @@ test("A.10 a program takes turns with turn-yield, again after a crash, and nobod
   await expect(space.session.call("manager", "turn-yield", { ended })).rejects.toMatchObject({ code: "not-found" });
   space.writePersona("bystander", "agent: scripted");
   const other = await agents.spawn({ persona: "bystander" });
-  onTestFinished(async () => void (await agents.despawn(other)));
+  onTestFinished(async () => {
+    await agents.despawn(other);
+  });
   await expect((await openAs(other)).call("manager", "turn-yield", { ended })).rejects.toThrow("does not support");
   await agents.cancel("taker-hold");
   expect(await held).toMatchObject({ code: "cancelled" });

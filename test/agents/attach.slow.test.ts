@@ -76,7 +76,9 @@ function cotalAttach(...args: string[]) {
   let exitCode: number | undefined;
   pty.onData((data) => screen.terminal.write(data));
   pty.onExit((exit) => ({ exitCode } = exit));
-  onTestFinished(() => void (exitCode ?? pty.kill("SIGKILL")));
+  onTestFinished(() => {
+    exitCode ?? pty.kill("SIGKILL");
+  });
   const exited = async (): Promise<number | undefined> => {
     await until("cotal attach exits", () => exitCode !== undefined || screen.text());
     return exitCode;

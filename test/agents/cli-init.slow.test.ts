@@ -57,7 +57,9 @@ test.each([
   let exitCode: number | undefined;
   pty.onData((data) => (screen += data));
   pty.onExit((exit) => ({ exitCode } = exit));
-  onTestFinished(() => void (exitCode ?? pty.kill("SIGKILL")));
+  onTestFinished(() => {
+    exitCode ?? pty.kill("SIGKILL");
+  });
   await until("init asks", () => screen.includes("[y/N]") || screen);
   expect(npmArguments()).toBeUndefined();
   pty.write(typed);

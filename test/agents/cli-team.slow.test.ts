@@ -60,7 +60,9 @@ test("init --demo starts a lead that answers from its two peers, and fails if on
     err: expect.stringContaining("already describes"),
   });
   await space.json("init", "--demo", demo);
-  onTestFinished(async () => void (await space.json("team", "down", join(demo, "cotal.yaml"))));
+  onTestFinished(async () => {
+    await space.json("team", "down", join(demo, "cotal.yaml"));
+  });
   const ask = () => space.run("ask", "lead", "Where is order 17?", "--wait");
   expect(await ask()).toMatchObject({
     code: 0,
@@ -95,7 +97,9 @@ test("the scripted agent asks a declared peer whose name has a hyphen", async ()
   };
   writeFileSync(file, JSON.stringify({ apiVersion: "cotal/v1", kind: "Mesh", agent: "scripted", agents }));
   await space.json("team", "up", file);
-  onTestFinished(async () => void (await space.json("team", "down", file)));
+  onTestFinished(async () => {
+    await space.json("team", "down", file);
+  });
   expect(await space.run("ask", "reception", "ask help-desk What now?", "--wait")).toMatchObject({
     code: 0,
     out: "[scripted] help-desk says: Restart it.\n",
@@ -122,7 +126,9 @@ test("the demo's lead passes on all of an answer that is longer than one tool re
     readFileSync("examples/demo/cotal.yaml", "utf8").replace("Deliveries take three days.", answer),
   );
   await space.json("team", "up", edited);
-  onTestFinished(async () => void (await space.json("team", "down", edited)));
+  onTestFinished(async () => {
+    await space.json("team", "down", edited);
+  });
   expect(await space.run("ask", "lead", "What does it cost?", "--wait")).toMatchObject({
     code: 0,
     out: `[scripted] orders says: Order 17 was shipped on Monday.\npolicy says: ${answer}\n`,

@@ -95,7 +95,10 @@ function cotal(...args: string[]) {
 
 function startManager() {
   const command = cotal("manager", "--name", "laptop", ...REGISTER_AT);
-  cleanup.defer(async () => void (command.kill(), await command));
+  cleanup.defer(async () => {
+    command.kill();
+    await command;
+  });
   let output = "";
   command.all.on("data", (chunk) => (output += String(chunk)));
   const pid = (): number => Number(readFileSync(`/proc/${command.pid}/task/${command.pid}/children`, "utf8"));
@@ -217,7 +220,9 @@ test("after a restore, a remote manager registers again and its agent returns", 
   const run = async ({ state }: ManagedSpace): Promise<() => Promise<unknown>> => {
     const command = startCli(["manager", "--name", "laptop", "--workspace", workspace, "--state", state]);
     const stop = () => (command.process.kill("SIGINT"), command.ended);
-    resources.defer(async () => void (await stop()));
+    resources.defer(async () => {
+      await stop();
+    });
     await command.waitForOutput("Ready", POLL.timeout);
     return stop;
   };

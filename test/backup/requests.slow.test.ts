@@ -8,7 +8,9 @@ const signIn = ({ sessions, state }: LocalSpace, actor: string) =>
 
 test("a restore keeps a request's result, its key, and the open requests of its thread", async () => {
   const [original, restored] = [await startLocalSpace(), await createLocalSpace()];
-  onTestFinished(async () => void (await Promise.all([original.stop(), restored.stop()])));
+  onTestFinished(async () => {
+    await Promise.all([original.stop(), restored.stop()]);
+  });
   const ask = (session, text: string) => session.request({ agent: "bob" }, text, { thread: "t", idempotencyKey: text });
   const [alice, bob] = [await signIn(original, "alice"), await signIn(original, "bob")];
   bob.onRequest(({ text }) => `${text} before`);

@@ -62,7 +62,11 @@ async function bundlePage(): Promise<string> {
     platform: "browser",
     write: false,
     output: { codeSplitting: false },
-    onLog: (_level, { code, message }) => void (code === "PLUGIN_TIMINGS" || bundlerWarnings.push(message)),
+    onLog: (_level, { code, message }) => {
+      if (!(code === "PLUGIN_TIMINGS")) {
+        bundlerWarnings.push(message);
+      }
+    },
   });
   return output[0].code;
 }

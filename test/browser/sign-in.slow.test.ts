@@ -28,7 +28,9 @@ function delayFirstToken(idp: IdentityProvider): void {
 
 test("a person signs in at the identity provider, has an expired token renewed, and signs out", async () => {
   await using cleanup = new AsyncDisposableStack();
-  const stop = async (part: { stop: () => Promise<unknown> }): Promise<void> => void (await part.stop());
+  const stop = async (part: { stop: () => Promise<unknown> }): Promise<void> => {
+    await part.stop();
+  };
   const idp = cleanup.adopt(await startIdentityProvider({ native: [NATIVE_CLIENT], life: 1 }), stop);
   delayFirstToken(idp);
   const space = cleanup.adopt(await startSpace({ auth: "user" }), stop);

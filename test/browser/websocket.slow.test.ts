@@ -145,7 +145,10 @@ afterAll(() => cleanup.disposeAsync());
 
 test("the CLI, a remote manager's agent and a web page exchange messages", async () => {
   manager = start("manager", "--name", "laptop");
-  cleanup.defer(async () => void (manager.process.kill(), await manager.ended));
+  cleanup.defer(async () => {
+    manager.process.kill();
+    await manager.ended;
+  });
   await manager.waitForOutput("Ready as manager laptop");
   await cotal("spawn", "coder", "--name", "resident", "--on", "laptop");
   tail = start("join", `cotal+wss://${host}/nats/main?channel=general`, "--as", "reader");

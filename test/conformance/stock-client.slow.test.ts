@@ -145,11 +145,11 @@ function describeAuthenticated(getSpace, mode) {
   test("W9.05 the registry shows only the channels in the read list, however it is read", async () => {
     const visible = ["=defaults", "general", "team.a", "team.b"];
     const keyOf = ({ subject }) => subject.split(".").slice(2).join(".");
-    expect((await all((await member.bucket("channels")).keys())).toSorted()).toEqual(visible);
+    expect((await all((await member.bucket("channels")).keys())).map(String).toSorted()).toEqual(visible);
     const everything = { multi_last: ["$KV.cotal_channels_main.>"] };
-    expect((await all(member.jsm.direct.getLastMessagesFor(CHANNELS, everything))).map(keyOf).toSorted()).toEqual(
-      visible,
-    );
+    expect(
+      (await all(member.jsm.direct.getLastMessagesFor(CHANNELS, everything))).map(keyOf).map(String).toSorted(),
+    ).toEqual(visible);
     const paged = [];
     for (let more = true; more; more = paged.at(-1).pending > 0) {
       const page = { next_by_subj: "$KV.cotal_channels_main.>", batch: 1, seq: (paged.at(-1)?.seq ?? 0) + 1 };

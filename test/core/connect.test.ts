@@ -255,7 +255,9 @@ describe("a broker that must not be used", () => {
         headers: true,
       };
       socket.write(`INFO ${JSON.stringify(info)}\r\n`);
-      socket.on("data", (chunk) => void (chunk.toString().includes("PING") && socket.write("PONG\r\n")));
+      socket.on("data", (chunk) => {
+        if (chunk.toString().includes("PING")) socket.write("PONG\r\n");
+      });
       socket.on("error", () => undefined);
     });
     stubs.push(stub);
@@ -288,7 +290,9 @@ describe("a broker that must not be used", () => {
       socket.write(
         `INFO ${JSON.stringify({ server_id: "X", version: "2.10.0", max_payload: 1024, headers: true })}\r\n`,
       );
-      socket.on("data", (chunk) => void (chunk.toString().includes("PING") && socket.write("PONG\r\n")));
+      socket.on("data", (chunk) => {
+        if (chunk.toString().includes("PING")) socket.write("PONG\r\n");
+      });
       socket.on("error", () => undefined);
     });
     stubs.push(stub);

@@ -1,7 +1,7 @@
 /** Guarded and priced commands, the signatures of their traits, and receipts. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, assert, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { deferred } from "../../shared/core/async/deferred.ts";
 import { endpointStateRows } from "../../cli/backup/endpoint-state.ts";

@@ -2,7 +2,7 @@
 import { readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { execa } from "execa";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { signedIn } from "../../shared/local/signed-in.ts";
 import { exchangeAt, exchangeOnce } from "../../shared/local/sign-in/sign-in.ts";

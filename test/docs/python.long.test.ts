@@ -21,7 +21,10 @@ function startProgram(command: string, env = {}) {
   const program = guide.inShop({ env, reject: false, all: true })`bash -c ${`exec ${command}`}`;
   let output = "";
   program.all.on("data", (chunk) => (output += String(chunk)));
-  onTestFinished(async () => void (program.kill("SIGKILL"), await program));
+  onTestFinished(async () => {
+    program.kill("SIGKILL");
+    await program;
+  });
   return () => output;
 }
 

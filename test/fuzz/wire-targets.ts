@@ -1,6 +1,6 @@
 /** The parsers of data that arrives from the network. */
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { parseExchange } from "../../services/auth/edge/exchange-request.ts";
 import { parseHeaders, provenanceOf, withoutProvenance } from "../../shared/core/broker/storage/stored-headers.ts";
 import { redactText } from "../../shared/daemon/process/redact.ts";

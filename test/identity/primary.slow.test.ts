@@ -285,7 +285,9 @@ describe("one primary per space", () => {
         begin: () => undefined,
         renewInMs: 3_600_000,
         ended: Promise.race(both.map((store) => store.closed)),
-        close: async () => void (await Promise.all(both.map((store) => store.close()))),
+        close: async () => {
+          await Promise.all(both.map((store) => store.close()));
+        },
       };
     };
     const claim = maintainClaim({

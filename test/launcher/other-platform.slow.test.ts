@@ -30,7 +30,9 @@ test(
     createRepository(cwd);
     const env = { ...process.env, HOME: root, COTAL_STATE: state, COTAL_NOTIFY_DESKTOP: "off" };
     const cotal = (...args: string[]) => execa(node, [programFile("cli/main"), ...args], { cwd, env, all: true });
-    onTestFinished(async () => void (await Promise.allSettled([cotal("down")])));
+    onTestFinished(async () => {
+      await Promise.allSettled([cotal("down")]);
+    });
 
     const up = ["up", "--detach", "--port", String(await freePort())];
     const started = await Promise.all([cotal(...up), cotal(...up)]);

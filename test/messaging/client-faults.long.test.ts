@@ -1,5 +1,5 @@
 /** What a session does when the broker dies, freezes or refuses it late, and when senders are hostile. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { readFileSync, writeFileSync } from "node:fs";
 import { createConnection } from "node:net";
 import { join } from "node:path";

@@ -87,7 +87,9 @@ test("floods of a valid credential: others are served, no direct message is lost
   for (const text of ["one", "two", "three"]) await alice.send("quiet", text);
   // Bob reads; carol holds her inbox and does not read until the flood is over.
   const shown = new Set<string>();
-  bob.onItem((item) => void (item.kind === "dm" && shown.add(item.text)));
+  bob.onItem((item) => {
+    if (item.kind === "dm") shown.add(item.text);
+  });
   await carol.listen();
   for (const session of [bob, carol]) {
     await (
@@ -118,7 +120,9 @@ test("floods of a valid credential: others are served, no direct message is lost
   for (const text of waiting.slice(40)) await alice.dm(carol.me.id, text);
 
   const got: string[] = [];
-  carol.onItem((item) => void (item.kind === "dm" && got.push(item.text)));
+  carol.onItem((item) => {
+    if (item.kind === "dm") got.push(item.text);
+  });
   await until("carol has her mail", () => got.length >= waiting.length, 30_000);
   await until("nothing is left in hand", () => carol.stats().held === 0, 30_000);
   const grown = heapMiB() - heapBefore;

@@ -51,7 +51,9 @@ export async function newUser() {
   const shell = async (line: string, cwd = home) =>
     (await execa("bash", ["-ec", line], { cwd, env, extendEnv: false, stdin: "ignore" })).stdout;
   const brokerPort = await prepareHome(home);
-  onTestFinished(async () => void (await shell("test ! -e global/bin/cotal || cotal down")), 60_000);
+  onTestFinished(async () => {
+    await shell("test ! -e global/bin/cotal || cotal down");
+  }, 60_000);
 
   async function installTarball(): Promise<void> {
     cpSync(await sharedTarball(home), join(home, `cotal-${manifest.version}.tgz`));

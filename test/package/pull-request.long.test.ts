@@ -30,7 +30,9 @@ test.runIf(TESTS_GITEA)(
     const settings = { COTAL_MANAGER_WORKTREES: join(root, "worktrees"), COTAL_MANAGER_FORGE_POLL_MS: "1000" };
     const options = { cwd, env: { ...installed.env, ...settings, COTAL_WITHOUT: "serving" }, extendEnv: false };
     await execa(cotal, ["up", "--detach", "--port", String(await freePort())], options);
-    onTestFinished(async () => void (await execa(cotal, ["down"], { ...options, reject: false })));
+    onTestFinished(async () => {
+      await execa(cotal, ["down"], { ...options, reject: false });
+    });
     const start = (plan: Plan, ...flags: string[]) => {
       const terminal = startTerminal(
         [cotal, ...plannedTask(plan), "--check", "true", ...flags],

@@ -1,7 +1,7 @@
 /** A large backlog while worker processes and the provisioner, which owns the pool, are killed at random. */
 import { type ChildProcess, fork } from "node:child_process";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { mapConcurrent } from "../../shared/core/async/map-concurrent.ts";
 import { storedMessages } from "../../shared/backup/messages.ts";

@@ -298,7 +298,9 @@ test(
     const goal = await submit("pruned", "first", "pruned");
     await goal.result();
     await space.call("work-limits", { retentionSeconds: 1 });
-    onTestFinished(async () => void (await space.call("work-limits", { retentionSeconds: null })));
+    onTestFinished(async () => {
+      await space.call("work-limits", { retentionSeconds: null });
+    });
     await expect.poll(() => goal.status(), POLL).toMatchObject({ state: "succeeded", data: { evicted: true } });
     const store = await space.openStore();
     onTestFinished(store.close);

@@ -467,7 +467,9 @@ describe("W9.19 W2.01 an unrestricted front user", () => {
     for (const request of [pause, `CONSUMER.PAUSE.EPT_REQ_${S}.timerw_${S}`]) {
       expect(await api(store, request, forAnHour)).toMatchObject({ paused: true });
     }
-    onTestFinished(async () => void (await api(store, pause)));
+    onTestFinished(async () => {
+      await api(store, pause);
+    });
     for (const subject of subjects) await put(root, subject, "precious");
     before = await pictureOf(store);
     for (const subject of subjects) for (const headers of TRICKS) await put(root, subject, "tricked", headers);

@@ -61,7 +61,9 @@ test.each([
 ])("revoking a caller cancels its requests to a role that serves %s, so they use no turns", async (_, role, roles) => {
   const { file, cwd } = teamFile(role, roles, ", maxTurnsPerHour: 3");
   await space.json("team", "up", file);
-  onTestFinished(async () => void (await space.json("team", "down", file)));
+  onTestFinished(async () => {
+    await space.json("team", "down", file);
+  });
   const [flooder, other] = [await signIn(`${role}_flooder`), await signIn(`${role}_other`)];
   await flooder.request({ role }, "hold forever");
   await expect.poll(() => promptsIn(cwd).length, POLL).toBe(1);

@@ -39,7 +39,9 @@ async function spawn(command: string[], ...fields: string[]): Promise<string> {
   const common = [`command: ${JSON.stringify(command)}`, `role: ${name}`, `cwd: ${cwd}`, "maxTurnsPerHour: 10000"];
   space.writePersona(name, ...common, ...fields);
   await space.agents.spawn({ persona: name, name });
-  onTestFinished(async () => void (await space.run("despawn", name)));
+  onTestFinished(async () => {
+    await space.run("despawn", name);
+  });
   return name;
 }
 
@@ -174,9 +176,9 @@ describe("a second question to a role in one thread", () => {
   test("goes through the role's queue to a client that handles only that", async () => {
     const { role, ask } = await startTicket();
     const client = await holderOf(role);
-    client.onItem(
-      async ({ kind, from, id }) => void (kind === "ask" && (await client.dm(from.id, "ok", { replyTo: id }))),
-    );
+    client.onItem(async ({ kind, from, id }) => {
+      if (kind === "ask") await client.dm(from.id, "ok", { replyTo: id });
+    });
     expect([await ask(), await ask()]).toEqual(["ticket(ok)", "ticket(ok)"]);
   });
 });

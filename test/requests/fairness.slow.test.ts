@@ -130,9 +130,9 @@ test("a new caller waits behind at most two follow-ups, although its holder read
 test("a follow-up does not wait for a request that a client has taken without saying that it has started", async () => {
   const { role, to, holder } = await newRole({});
   const [caller, other] = [await actor(), await actor()];
-  holder.onItem(
-    async ({ text, from, id }) => void (text !== "slow" && (await holder.dm(from.id, role, { replyTo: id }))),
-  );
+  holder.onItem(async ({ text, from, id }) => {
+    if (text !== "slow") await holder.dm(from.id, role, { replyTo: id });
+  });
   await (await caller.request(to, "first", { thread: "t" })).result();
   const slow = await other.request(to, "slow");
   expect(await (await caller.request(to, "second", { thread: "t" })).result()).toMatchObject({ state: "answered" });

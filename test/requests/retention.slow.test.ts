@@ -26,7 +26,9 @@ beforeAll(async () => {
   await space.json("task", "limits", "desk", "--max-open-requests", "10");
   await space.json("agent", "publish", "desk", "--role", "desk", "--caller", "shop");
   const listener = await startListener(space.state);
-  space.defer(async () => void (await listener.kill()));
+  space.defer(async () => {
+    await listener.kill();
+  });
   desk = clientOf(`${listener.url}/desk`, token);
 }, 240_000);
 afterAll(() => space.stop());

@@ -252,7 +252,9 @@ test("a program answers only its persona's senders, and its turns can be cancell
   );
   space.writePersona("program", "agent: program", `command: ${JSON.stringify([process.execPath, file])}`);
   const agent = await space.agents.spawn({ persona: "program" });
-  onTestFinished(async () => void (await space.agents.despawn(agent)));
+  onTestFinished(async () => {
+    await space.agents.despawn(agent);
+  });
   const stranger = await space.openSession(credentialsOf(space.state, "stranger", "cli"));
   const ask = async (from) => (await from.request({ agent: "program" }, "hello")).result();
   expect([await ask(space.session), await ask(stranger)]).toMatchObject([{ text: "HELLO" }, { state: "failed" }]);

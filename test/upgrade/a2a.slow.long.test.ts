@@ -22,7 +22,9 @@ test.runIf(hasRelease)(`the files and tokens of ${SEVENTH_RELEASE} still work`, 
   await current.up();
   const { url } = await last(current, "agent", "publish", "later", ...TRIAGE, "--full-secrets");
   const listener = await startListener(current.state);
-  onTestFinished(async () => void (await listener.kill()));
+  onTestFinished(async () => {
+    await listener.kill();
+  });
   for (const address of [String(url), `${listener.url}/earlier`, `${listener.url}/later`])
     expect(await clientOf(address, token).httpStatus()).toBe(200);
 });

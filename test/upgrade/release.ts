@@ -161,7 +161,9 @@ export function cliAt(version: Version, home: string, project = join(home, "proj
     return stdout.split("\n").flatMap((line) => (line === "" ? [] : [JSON.parse(line) as Item]));
   };
   const up = async (...args: string[]) => {
-    onTestFinished(async () => void (await run("down")), 60_000);
+    onTestFinished(async () => {
+      await run("down");
+    }, 60_000);
     const port = String(await freePort());
     const tryToStart = () => json("up", "--detach", "--port", port, ...args);
     // The first release gives up after 30 seconds, however busy the machine is. Later ones wait while a daemon works.

@@ -50,7 +50,13 @@ async function startListener(version: Version, cli: Cli, secretFile: string) {
   const listener = cli.node(version.program, "run", "trigger", "serve", "--port", port);
   const client = clientOf(`http://127.0.0.1:${port}/a2a/shop-desk`, tokenIn(read(cli, secretFile)));
   await expect.poll(client.httpStatus, POLL).toBe(200);
-  return { client, stop: async () => void (listener.kill(), await listener) };
+  return {
+    client,
+    stop: async () => {
+      listener.kill();
+      await listener;
+    },
+  };
 }
 
 /** Nobody holds the role `triage` at the end, so its later requests stay open. */

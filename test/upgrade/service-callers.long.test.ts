@@ -24,7 +24,9 @@ const NOTES = "com.example.notes";
 async function startVersion(version: Version, home: string, ...serviceArgs: string[]) {
   const cli = cliAt(version, home);
   const port = String(await freePort());
-  onTestFinished(async () => void (await cli.run("down")), 60_000);
+  onTestFinished(async () => {
+    await cli.run("down");
+  }, 60_000);
   const up = await cli.run("up", "--detach", "--port", port, withDaemons("workflow"));
   expect(up).toMatchObject({ exitCode: 0 });
   await cli.json("endpoint", "assign", NOTES, "--owner", "me");

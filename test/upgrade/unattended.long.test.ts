@@ -18,7 +18,9 @@ describe.runIf(hasRelease)("unattended services", () => {
     const port = String(await freePort());
     const server = `127.0.0.1:${port}`;
     const up = (cli) => cli.json("up", "--detach", "--port", port, withDaemons());
-    onTestFinished(async () => void (await now.run("down")), 60_000);
+    onTestFinished(async () => {
+      await now.run("down");
+    }, 60_000);
     copyFileSync(join(import.meta.dirname, "service.mjs"), join(now.project, "service.mjs"));
     /** Returns the process once it serves, and how many approvals that took. */
     const serve = async (cli) => {

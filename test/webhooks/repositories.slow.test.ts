@@ -122,7 +122,9 @@ describe.runIf(TESTS_GITEA)("a space with two repositories", { timeout: 400_000 
     const config = { url: `http://127.0.0.1:${port}/do`, content_type: "json", secret: SECRET };
     await alice.api("POST", "/orgs/acme/hooks", { type: "gitea", active: true, events: ["issues"], config });
   }, 300_000);
-  afterAll(async () => void (await Promise.all([space?.stop(), gitea?.stop()])));
+  afterAll(async () => {
+    await Promise.all([space?.stop(), gitea?.stop()]);
+  });
 
   test("a label starts a task in its own repository, also while that manager is down, and in no other", async () => {
     await label("other");

@@ -286,7 +286,9 @@ test("posts count as lost by age only if the run last looked before the age limi
 }) => {
   await send("aging", "post");
   await space.json("limits", "set", "chat", "--age", "1d");
-  onTestFinished(async () => void (await space.json("limits", "set", "chat", "--age", "none")));
+  onTestFinished(async () => {
+    await space.json("limits", "set", "chat", "--age", "none");
+  });
   const stream = spaceNames(host.store.space).chat;
   const { firstSeq } = await streamState(host.store.nc, stream);
   const lossAfter = (after: number, seenAt: number) =>

@@ -187,7 +187,12 @@ describe("a start whose reply is lost", () => {
     const link = await startLink(Number(new URL(space.url).port));
     const credentials = signedIn({ actor: "person", state: space.state });
     const session = await space.sessions.own({ servers: [link.url], credentials, presence: false });
-    const stop = host.host.table.onChange("*", (row) => void (row.name === name && (stop(), link.stall())));
+    const stop = host.host.table.onChange("*", (row) => {
+      if (row.name === name) {
+        stop();
+        link.stall();
+      }
+    });
     let calls = 0;
     onTestFinished(session.close);
     return runsOf({

@@ -56,7 +56,9 @@ const kindsOf = (subjects: readonly string[]): string[] =>
 /** Sets a limit until the test ends. */
 async function limit(what: string, option: string, value: string): Promise<void> {
   await space.json("limits", "set", what, option, value);
-  onTestFinished(async () => void (await space.json("limits", "set", what, option, "none")));
+  onTestFinished(async () => {
+    await space.json("limits", "set", what, option, "none");
+  });
 }
 
 describe("run prune", () => {
@@ -222,7 +224,9 @@ describe("retention", () => {
     const backup = join(space.folder, "backup");
     await space.json("backup", "main", backup);
     const restored = localSpaceAt(join(space.folder, "restored"), await freePort());
-    onTestFinished(async () => void (await restored.run("down")));
+    onTestFinished(async () => {
+      await restored.run("down");
+    });
     await restored.json("restore", backup, "--port", String(restored.port));
     await restored.json("up", "--detach");
     onTestFinished((await openTestHost({ url: restored.url, state: restored.state })).close);

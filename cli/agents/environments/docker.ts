@@ -71,7 +71,9 @@ export function dockerProvider(scope: string, options: DockerOptions = DOCKER_DE
       const { stdout, stderr } = await docker(["logs", "--tail=5", containerName(id)]);
       return (stdout + stderr).trim();
     },
-    destroy: async (id) => void (await docker(["rm", "--force", "--volumes", containerName(id)])),
+    destroy: async (id) => {
+      await docker(["rm", "--force", "--volumes", containerName(id)]);
+    },
   };
 }
 

@@ -15,7 +15,11 @@ export type Extends = { readonly file: string; readonly service: string };
 function withoutAliases(text: string): Document {
   const document: Document = parseDocument(text);
   visit(document, { Alias: (_key, alias) => alias.resolve(document)?.clone() as Node | undefined });
-  visit(document, { Value: (_key, node) => void delete node.anchor });
+  visit(document, {
+    Value: (_key, node) => {
+      delete node.anchor;
+    },
+  });
   return document;
 }
 

@@ -100,7 +100,9 @@ type CommentProps = { comment: Comment; isFocused: boolean; onChange: (...replac
 
 function CommentBox({ comment, isFocused, onChange }: CommentProps): VNode {
   const input = useRef<HTMLTextAreaElement>(null);
-  useLayoutEffect(() => void (isFocused && input.current?.focus()), [isFocused]);
+  useLayoutEffect(() => {
+    if (isFocused) input.current?.focus();
+  }, [isFocused]);
   return (
     <div class="comment">
       <textarea

@@ -94,7 +94,9 @@ export function createCopyBatcher(deps: CopyBatcherDeps, claimed: Marker): CopyB
       bytes = 0;
       await (groups > MAX_PIPELINED_GROUPS ? lastBatch : previous);
     },
-    stored: async () => void (await lastBatch),
+    stored: async () => {
+      await lastBatch;
+    },
     row: () => row,
   };
 }

@@ -60,7 +60,9 @@ export function createWakeSignal(nc: NatsConnection, space: string): WakeSignal 
     latches.add(latch);
     return {
       wake: latch.notify,
-      wait: async (timeoutMs = IDLE_MS) => void (await latch.wait(timeoutMs)),
+      wait: async (timeoutMs = IDLE_MS) => {
+        await latch.wait(timeoutMs);
+      },
       fork: () => createSignal(ignore),
       stop: () => {
         onStop();

@@ -47,7 +47,11 @@ async function createProbe({ space, front, store }: ServerWatch): Promise<() => 
   const subject = routeProbeSubject(space, generateNonce(randomBytes));
   const pending: Msg[] = [];
   let replies = 0;
-  store.nc.subscribe(subject, { callback: (error, request) => void (error === null && pending.push(request)) });
+  store.nc.subscribe(subject, {
+    callback: (error, request) => {
+      if (error === null) pending.push(request);
+    },
+  });
   const prefixes = PROBE_REPLIES.map((shape) => `${front.inboxPrefix}.${shape}`);
   await store.nc.flush();
   let previous: Subscription[] = [];

@@ -91,7 +91,9 @@ export function hostAgents(context: HostContext): HostedAgents {
         unsettled.delete(agentId);
       }
     },
-    close: async (processes) => void (await Promise.all(hosted.all().map((agent) => closeAgent(agent, processes)))),
+    close: async (processes) => {
+      await Promise.all(hosted.all().map((agent) => closeAgent(agent, processes)));
+    },
   };
   context.worktrees.hasAgent = (path) =>
     hosted

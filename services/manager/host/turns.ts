@@ -82,7 +82,10 @@ const permitError = (name: string, what: string): CotalError =>
 async function awaitOutcome(agent: Agent, args: HostArgs<"turn">, waitMs: number): Promise<TurnResult | undefined> {
   const runner = agent.readyRunner;
   const hasChanged = (): boolean => agent.readyRunner !== runner || agent.record.end !== undefined;
-  if (runner === undefined) return void (await agent.until(hasChanged, waitMs));
+  if (runner === undefined) {
+    await agent.until(hasChanged, waitMs);
+    return;
+  }
   const { turnId: id, from, prompt, schema, jsonSchema, attempts, once, traceparent } = args;
   const files = args.files?.map((file) => ({ ...file, source: uploadedPath(agent, from, file) }));
   const waiting = new AbortController();

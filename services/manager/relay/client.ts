@@ -22,8 +22,9 @@ export function relayedServices(relay: Relay, closing: AbortSignal): HostService
     },
     // An outage must not deny an agent's request for approval, so these calls are retried until the outage ends.
     checkpoints: relayedApprovals((operation, args) => retryTransient(() => relay(operation, args), closing)),
-    despawnChildren: async ({ name, secretDigest }) =>
-      void (await relay("despawnChildren", { actor: name, secretDigest })),
+    despawnChildren: async ({ name, secretDigest }) => {
+      await relay("despawnChildren", { actor: name, secretDigest });
+    },
   };
 }
 
@@ -79,6 +80,8 @@ export function relayedSessions(relay: Relay): SessionGrants {
   return {
     sign: (holder) => relay("signSession", holder),
     redeem: (args) => relay("openSession", args),
-    close: async (grant) => void (await relay("closeSession", grant).catch(() => undefined)),
+    close: async (grant) => {
+      await relay("closeSession", grant).catch(() => undefined);
+    },
   };
 }

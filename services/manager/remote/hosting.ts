@@ -88,7 +88,9 @@ export function startRemoteHosting(options: HostingOptions, first: Connection, r
     current = { connection, relay: relayOn(connection, space, latest) };
     executor.processEpoch = latest.epoch;
     connection.nc.subscribe(presenceOf(`${latest.owner}.*`), {
-      callback: (error, message) => void (error === null && presence.emit(message.subject)),
+      callback: (error, message) => {
+        if (error === null) presence.emit(message.subject);
+      },
     });
   };
   use(first, registration);

@@ -229,8 +229,12 @@ function turnControls(context: TurnContext, scheduler: Scheduler): Controls {
       const thread = threadOf(context.launch, from);
       queue.add({ key: randomUUID(), kind: "request", from, heading: Heading.Request, message, thread });
     },
-    join: async ({ channel }) => void (await session.join(channel, { replay: false })),
-    leave: async ({ channel }) => void (await session.leave(channel)),
+    join: async ({ channel }) => {
+      await session.join(channel, { replay: false });
+    },
+    leave: async ({ channel }) => {
+      await session.leave(channel);
+    },
   };
 }
 

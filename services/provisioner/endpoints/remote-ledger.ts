@@ -30,7 +30,9 @@ export function remoteRegistrationLedger(send: OneShotCall): RegistrationLedger 
   const runStep = async (args: RegistrationStepArgs, deadlineMs = DEADLINE_MS) =>
     RegistrationStepAnswer.parse(await send(EndpointName.Auth, "serving" satisfies AuthCommand, args, deadlineMs));
   return {
-    assign: async (request) => void (await runStep({ step: "assign", ...request })),
+    assign: async (request) => {
+      await runStep({ step: "assign", ...request });
+    },
     begin: async ({ instanceId, ...request }) => {
       const { begun: registration } = await runStep({
         step: "begin",
@@ -40,8 +42,12 @@ export function remoteRegistrationLedger(send: OneShotCall): RegistrationLedger 
       if (registration !== undefined) return registration;
       throw unexpectedResponse("the auth service's response has no registration");
     },
-    open: async (request) => void (await runStep({ step: "open", ...request })),
-    enter: async (request) => void (await runStep({ step: "enter", ...request })),
+    open: async (request) => {
+      await runStep({ step: "open", ...request });
+    },
+    enter: async (request) => {
+      await runStep({ step: "enter", ...request });
+    },
     held: async (cursor) => {
       const request: RegistrationStepArgs = { step: "held", ...(cursor === undefined ? {} : { cursor }) };
       const { held: page } = await runStep(request, LIST_DEADLINE_MS);

@@ -53,7 +53,10 @@ export async function grantLease(
   const item = await pool.readItem(delivered);
   if (item === undefined) return undefined;
   const { v, fingerprint, sourceSeq, acceptedAt, workExpiry, correlation, request, target } = item;
-  if (Date.now() >= workExpiry) return void (await pool.withdraw(key, item, EXPIRED));
+  if (Date.now() >= workExpiry) {
+    await pool.withdraw(key, item, EXPIRED);
+    return;
+  }
   if ((await pool.withdrawIfTargetRetired(key, item)) !== undefined) return undefined;
   const tryLease = async (before?: StoredLease): Promise<LeaseRow | undefined> => {
     const [fencingToken, leaseDeadline] = [(before?.row.fencingToken ?? 0) + 1, deadlineFor(call, workExpiry)];

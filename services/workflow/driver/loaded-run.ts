@@ -129,7 +129,9 @@ export async function loadRun(host: HostContext, row: RunRow): Promise<LoadedRun
     // The starter's permissions may have changed during an earlier step, such as a checkpoint.
     const connecting = access.connect(hasFinishedStep?.() === false);
     const opening = connecting.then((connection) => createClient(host, connection, admission, nextAttempt, isDriving));
-    const forget = (): void => void (client === opening && (client = undefined));
+    const forget = (): void => {
+      if (client === opening) client = undefined;
+    };
     connecting.then(({ closed }) => closed).then(forget, forget);
     return opening;
   };
@@ -146,7 +148,9 @@ export async function loadRun(host: HostContext, row: RunRow): Promise<LoadedRun
       renewedFor.add(endpoint);
       return client !== stale;
     },
-    writeStatus: async (state) => void (await queueStatus(state)),
+    writeStatus: async (state) => {
+      await queueStatus(state);
+    },
     close: access.close,
   };
 }

@@ -208,7 +208,7 @@ const stopGoal = (run: EffectContext, { requestId }: RecordedStep): Promise<void
 const prompting: Effect<"turn" | "ask"> = {
   prepare: async (run, { input: { agent } }) => {
     // A later `wait(replied(agent))` searches the posts from `after`, so that it finds a reply made during this turn.
-    const [after] = await Promise.all([chatPosition(run), (await run.journal()).flush()]);
+    const [after] = await Promise.all([chatPosition(run), run.journal().then((journal) => journal.flush())]);
     // The flush ensures that `noticesFor` sees every earlier step of the journal.
     const participant = participantNamed(run, agent);
     return { agent, after, notices: noticesFor(run, agent), ...(participant && { participant }) };

@@ -181,7 +181,9 @@ export function createDispatcher(run: EffectContext): Dispatcher {
       };
     },
     isCalling: () => [...open.values()].some((effect) => effect.kind === "call" && effect.wait === undefined),
-    close: async () => void (await Promise.all([...open.keys()].map((id) => detach(id, true)))),
+    close: async () => {
+      await Promise.all([...open.keys()].map((id) => detach(id, true)));
+    },
   };
 }
 

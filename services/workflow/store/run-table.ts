@@ -138,7 +138,9 @@ export function createRunTable({ nc, workflow }: Store): RunTable {
     },
     unfinished: () => unfinished.size,
     read: async (runId) => (await read(runId))?.value,
-    create: async (row) => void (await write(row, 0)),
+    create: async (row) => {
+      await write(row, 0);
+    },
     update: async (runId, change) => {
       // The cached row is usually current, and the compare-and-set detects when it is not.
       // If `change` declines the cached row, no write would detect that, so the row is read from the leader.

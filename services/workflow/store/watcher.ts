@@ -117,7 +117,9 @@ function createListeners(nc: NatsConnection) {
       const shared = subscriptions.get(subject) ?? {
         users: 0,
         subscription: nc.subscribe(subject, {
-          callback: (error, message) => void (error ?? prompts.emit(isLiteral ? message.subject : filter)),
+          callback: (error, message) => {
+            if (error === null) prompts.emit(isLiteral ? message.subject : filter);
+          },
         }),
       };
       subscriptions.set(subject, shared);

@@ -134,7 +134,10 @@ export function openGoal(deps: GoalDeps, endpoint: string, id: string, isNew = f
     resume: async ({ checkpoint, ...answer } = {}) => {
       assertExactJson(answer.value, "value");
       const token = checkpoint ?? (await read()).status.checkpoint;
-      if (token !== undefined) return void (await send(GoalCommand.Resume, { ...answer, token }));
+      if (token !== undefined) {
+        await send(GoalCommand.Resume, { ...answer, token });
+        return;
+      }
       const next = `see its state with cotal goal show ${id}`;
       throw notExecuted(ErrorCode.FailedPrecondition, `the goal ${id} is not waiting at a checkpoint`, next);
     },

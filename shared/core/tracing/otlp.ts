@@ -1,6 +1,6 @@
 /**
  * Samples, batches and exports spans with the OpenTelemetry SDK. It registers no global provider, so an application can
- * run its own SDK in the same process. The 2.x SDK is the last that supports Node 20.
+ * run its own SDK in the same process.
  */
 import { type Context, ROOT_CONTEXT, SpanKind, SpanStatusCode, TraceFlags, trace } from "@opentelemetry/api";
 import { ExportResultCode, millisToHrTime, parseTraceParent } from "@opentelemetry/core";
@@ -9,14 +9,17 @@ import { OTLPTraceExporter as ProtobufExporter } from "@opentelemetry/exporter-t
 import { defaultResource, detectResources, envDetector, resourceFromAttributes } from "@opentelemetry/resources";
 import {
   AlwaysOnSampler,
-  BasicTracerProvider,
   BatchSpanProcessor,
+  ParentBasedSampler,
+  type Sampler,
   type SpanExporter,
-} from "@opentelemetry/sdk-trace-base";
+  TraceIdRatioBasedSampler,
+  TracerProvider,
+} from "@opentelemetry/sdk-trace";
 import manifest from "../../../package.json" with { type: "json" };
 import { waitAtMost } from "../async/wait.ts";
 import { CotalError, ErrorCode } from "../contract/errors.ts";
-import type { OtlpProtocol } from "./settings.ts";
+import { type OtlpProtocol, batchSettings, samplingSettings } from "./settings.ts";
 import type { Tracer } from "./types.ts";
 
 const FLUSH_MS = 1000;
@@ -27,15 +30,17 @@ type OnError = (error: CotalError) => void;
 export function createOtlpTracer(service: string, protocol: OtlpProtocol, onError: OnError): Tracer {
   // A span may end in another process, but the SDK cannot resume one. So `sampling` only chooses ids and samples, and
   // `exporting` creates the span once it has ended. `record` sets `ids` to make `exporting` reuse the chosen ids.
-  const sampling = new BasicTracerProvider().getTracer(manifest.name);
+  const sampling = new TracerProvider({ sampler: createSampler() }).getTracer(manifest.name);
   let ids = { traceId: "", spanId: "" };
-  const provider = new BasicTracerProvider({
+  const provider = new TracerProvider({
     resource: defaultResource()
       .merge(resourceFromAttributes({ "service.name": service }))
       .merge(detectResources({ detectors: [envDetector] })),
     sampler: new AlwaysOnSampler(),
     idGenerator: { generateTraceId: () => ids.traceId, generateSpanId: () => ids.spanId },
-    spanProcessors: [new BatchSpanProcessor(createExporter(protocol, onError))],
+    spanProcessors: [
+      new BatchSpanProcessor({ exporter: createExporter(protocol, onError), ...batchSettings(process.env) }),
+    ],
   });
   const exporting = provider.getTracer(manifest.name, manifest.version);
   return {
@@ -52,8 +57,16 @@ export function createOtlpTracer(service: string, protocol: OtlpProtocol, onErro
       if (errorCode !== undefined) span.setAttribute("error.type", errorCode).setStatus({ code: SpanStatusCode.ERROR });
       span.end(millisToHrTime(endedAt));
     },
-    flush: async () => void (await waitAtMost(Promise.allSettled([provider.forceFlush()]), FLUSH_MS)),
+    flush: async () => {
+      await waitAtMost(Promise.allSettled([provider.forceFlush()]), FLUSH_MS);
+    },
   };
+}
+
+function createSampler(): Sampler {
+  const { ratio, followsParent } = samplingSettings(process.env);
+  const root = new TraceIdRatioBasedSampler(ratio);
+  return followsParent ? new ParentBasedSampler({ root }) : root;
 }
 
 function contextOf(traceparent = ""): Context {

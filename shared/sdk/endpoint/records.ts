@@ -74,6 +74,8 @@ export function openRecords<Spec, Status>(
     setSpec: ({ id, specRevision }, spec) => write("spec", spec, { id, revision: specRevision }),
     setStatus: ({ id, specRevision, statusRevision }, status) =>
       write("status", status, { id, revision: statusRevision, observedSpecRevision: specRevision }),
-    delete: async ({ id, specRevision }) => void (await send({ op: "delete", id, revision: specRevision })),
+    delete: async ({ id, specRevision }) => {
+      await send({ op: "delete", id, revision: specRevision });
+    },
   };
 }

@@ -1,5 +1,5 @@
 /** Parsing and fingerprinting submissions, and the states of a goal. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { canonicalDigest, digestOf } from "../../../shared/core/contract/canonical.ts";
 import { badRequest } from "../../../shared/core/contract/errors.ts";

@@ -24,7 +24,9 @@ async function startMember(framework: Framework | "mastra", path = "") {
   onTestFinished(await startServer(commandOf(file, [String(port), "default"]), url));
   space.writePersona(framework, "agent: a2a", `role: ${framework}`, `url: ${url}`);
   const agent = await space.agents.spawn({ persona: framework });
-  onTestFinished(async () => void (await space.agents.despawn(agent)));
+  onTestFinished(async () => {
+    await space.agents.despawn(agent);
+  });
   return (text: string, thread: string) => space.session.request({ role: framework }, text, { thread });
 }
 type Send = Awaited<ReturnType<typeof startMember>>;

@@ -221,7 +221,9 @@ for (const [index, row] of ROWS.entries()) {
     const memberUrl = proxy?.memberUrl ?? serverUrl;
     space.writePersona(role, "agent: a2a", `role: ${role}`, `url: ${memberUrl}`, "confirmations: sender", persona);
     const agent = await space.agents.spawn({ persona: role });
-    onTestFinished(async () => void (await space.agents.despawn(agent)));
+    onTestFinished(async () => {
+      await space.agents.despawn(agent);
+    });
     const callPublication = (url: string) =>
       call((proxy?.publicationUrl(url) ?? url) + (framework === "strands" ? "/v0.3" : ""));
 

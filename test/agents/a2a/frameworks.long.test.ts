@@ -47,7 +47,9 @@ async function serveExample(url: string, ...triageFields: string[]) {
   space.writePersona("writer", "agent: a2a", `url: ${url}`, "role: writer");
   for (const persona of ["triage", "writer"]) {
     const agent = await space.agents.spawn({ persona });
-    onTestFinished(async () => void (await space.agents.despawn(agent)));
+    onTestFinished(async () => {
+      await space.agents.despawn(agent);
+    });
   }
   const replies = await Promise.all(["Where is order 17?", "Refund order 18"].map(handleTicket));
   const write = async (text: string, thread: string) =>

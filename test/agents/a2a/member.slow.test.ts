@@ -33,7 +33,9 @@ async function start(serverOptions = {}, persona = {}) {
   const role = `agent${(count += 1)}`;
   const agent = await runners.start(role, { agent: "a2a", command: undefined, url: server.url, role, ...persona });
   const ann: Session = await space.sessions.minted({ owner: OWNER, actor: `ann${count}` });
-  onTestFinished(async () => void (await Promise.all([agent.runner.stop(), ann.close()]).finally(server.stop)));
+  onTestFinished(async () => {
+    await Promise.all([agent.runner.stop(), ann.close()]).finally(server.stop);
+  });
   const send = (text: string, options = {}) => ann.request({ role }, text, options);
   return { server, agent, ann, send, ask: async (text: string, options = {}) => (await send(text, options)).result() };
 }

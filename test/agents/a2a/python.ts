@@ -28,7 +28,10 @@ export const LANGGRAPH_PATHS = {
 /** Returns the function that stops it. The first start compiles the framework, which can take longer than the manager would wait. */
 export async function startServer([program, ...args]: string[], url: string): Promise<() => Promise<void>> {
   const server = execa(program, args, { reject: false, stdio: "ignore" });
-  const stop = async () => void (server.kill("SIGKILL"), await server);
+  const stop = async () => {
+    server.kill("SIGKILL");
+    await server;
+  };
   const hasCard = async () => (await fetch(url.endsWith(".json") ? url : `${url}/.well-known/agent-card.json`)).ok;
   await vi
     .waitFor(async () => expect(await hasCard()).toBe(true), { timeout: 300_000, interval: 500 })

@@ -26,7 +26,9 @@ export function useScriptedMembers() {
     const persona = { agent: "a2a", command: undefined, url: server.url, role, ...personaFor(server.url) };
     const agent = await runners.start(role, persona);
     const ann: Session = await space.sessions.minted({ owner: OWNER, actor: `ann${count}` });
-    onTestFinished(async () => void (await Promise.all([agent.runner.stop(), ann.close()]).finally(server.stop)));
+    onTestFinished(async () => {
+      await Promise.all([agent.runner.stop(), ann.close()]).finally(server.stop);
+    });
     const send = (text: string, options = {}) => ann.request({ role }, text, options);
     const ask = async (text: string, options = {}) => (await send(text, options)).result();
     return { server, agent, ann, send, ask };

@@ -26,7 +26,9 @@ export function defineRole(space: ManagedSpace, ...fields: string[]) {
   space.writePersona(role, `role: ${role}`, `cwd: ${cwd}`, 'acceptFrom: ["*"]', "maxTurnsPerHour: 100000", ...fields);
   const spawn = async () => {
     const agent = await space.agents.spawn({ persona: role, name: `holder${(count += 1)}` });
-    onTestFinished(async () => void (await space.agents.despawn(agent)));
+    onTestFinished(async () => {
+      await space.agents.despawn(agent);
+    });
     return { ...agent, id: `${agent.owner}.${agent.name}` };
   };
   const send = (text: string, thread?: string) => space.session.request({ role }, text, { thread });

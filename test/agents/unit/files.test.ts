@@ -1,7 +1,7 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, describe, expect, test } from "vitest";
 import { formatPersona, parsePersona, readPersonaFile } from "../../../shared/agents/files/persona-file.ts";
 import { readTeamFile } from "../../../shared/agents/files/team-file.ts";

@@ -1,5 +1,5 @@
 /** The rules for names, launches and restarts. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { addCrash, restartPolicy } from "../../../services/manager/host/restart-policy.ts";
 import {

@@ -1,5 +1,5 @@
 /** Claude Code's subagent files, read as personas. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { formatPersona, parsePersona } from "../../../shared/agents/files/persona-file.ts";
 import { refusal } from "../../support/refusal.ts";

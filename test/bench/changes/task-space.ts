@@ -70,7 +70,9 @@ export async function startTaskSpace(cleanup: AsyncDisposableStack, program: str
   const cotal = (...args: string[]) => execa(programNode(), [program, ...args], { cwd, env });
   const port = await freePort();
   await cotal("up", "--detach", "--port", String(port));
-  cleanup.defer(async () => void (await cotal("down")));
+  cleanup.defer(async () => {
+    await cotal("down");
+  });
   return {
     cwd,
     state,

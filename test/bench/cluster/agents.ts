@@ -70,7 +70,9 @@ export async function cotalAgents(place: Place, count: number): Promise<Agents> 
     stream: spaceNames(place.space).dm,
     send: (to, text) => sessions[(to + 1) % count].dm(sessions[to].me.id, text),
     onText: (next) => void (listener = next),
-    close: async () => void (await Promise.all(sessions.map((session) => session.close()))),
+    close: async () => {
+      await Promise.all(sessions.map((session) => session.close()));
+    },
   };
 }
 
@@ -117,7 +119,9 @@ export async function p99Ms(agents: Agents, perSecond: number, seconds: number):
   const total = perSecond * seconds;
   const times: number[] = [];
   const began = { ms: performance.now(), stamp: stamp() };
-  agents.onText((_, text) => void (text >= began.stamp && times.push(sinceStamp(text))));
+  agents.onText((_, text) => {
+    if (text >= began.stamp) times.push(sinceStamp(text));
+  });
   for (let sent = 0; sent < total; sent += 1) {
     const earlyMs = began.ms + (sent * 1000) / perSecond - performance.now();
     if (earlyMs > 0) await pause(earlyMs);

@@ -66,7 +66,11 @@ async function cotalSide(cluster: Deployment, place: Place): Promise<() => Promi
       const session = await open("member", member);
       sessions.push(session);
       let left = POSTS;
-      await new Promise<void>((resolve) => session.onItem(() => void ((left -= 1) === 0 && resolve())));
+      await new Promise<void>((resolve) =>
+        session.onItem(() => {
+          if ((left -= 1) === 0) resolve();
+        }),
+      );
     };
     const read = await timed(() => mapConcurrent(numbers(MEMBERS), MEMBERS, readAll));
     await Promise.all(sessions.map((session) => session.drain()));

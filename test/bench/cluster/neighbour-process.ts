@@ -28,7 +28,8 @@ async function perform(job: Job): Promise<unknown> {
   if (job.kind === "open") return void (agents = await cotalAgents(job.place, job.agents));
   if (job.kind === "send") return p99Ms(agents, job.perSecond, job.seconds);
   const options = { workerData: { share: job.cores / THREADS, seconds: job.seconds } };
-  return void (await Promise.all(numbers(THREADS).map(() => once(new Worker(import.meta.filename, options), "exit"))));
+  await Promise.all(numbers(THREADS).map(() => once(new Worker(import.meta.filename, options), "exit")));
+  return;
 }
 
 if (isMainThread) answerParent(perform);

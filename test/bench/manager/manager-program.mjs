@@ -8,5 +8,7 @@ const options =
     : { servers: [server], credentials: (await import("cotal/signed-in")).signedIn({ actor: "bare", state }) };
 const session = await connect(options);
 process.stdout.write("connected\n");
-session.onItem(async (item) => void (await session.dm(item.from.id, String(process.hrtime.bigint()))));
+session.onItem(async (item) => {
+  await session.dm(item.from.id, String(process.hrtime.bigint()));
+});
 process.on("SIGTERM", () => void session.close().then(() => process.exit(0)));

@@ -18,7 +18,9 @@ export async function cli(report: Report): Promise<void> {
   cleanup.defer(broker.stop);
   cleanup.defer(() => rmSync(project.env["COTAL_STATE"], { recursive: true, force: true }));
   await project.run(COTAL, "up", "--detach", "--port", String(await freePort()));
-  cleanup.defer(async () => void (await project.run(COTAL, "down")));
+  cleanup.defer(async () => {
+    await project.run(COTAL, "down");
+  });
 
   // The discarded first round creates the actor and the code cache.
   const { ours, bare } = await inTurn(

@@ -57,13 +57,18 @@ async function measure(program: string, browser: Browser) {
       env: { COTAL_NOTIFY_DESKTOP: "off" },
     });
   const port = await freePort();
-  cleanup.defer(async () => void (await cotal("down")));
+  cleanup.defer(async () => {
+    await cotal("down");
+  });
   await cotal("up", "--detach", "--port", String(port));
   await cotal("actor", "grant", "sender", "--subscribe", "general", "--publish", "general");
 
   const command = cotal("console", "--json");
   const exited = command.catch(() => undefined);
-  cleanup.defer(async () => void (command.kill("SIGINT"), await exited));
+  cleanup.defer(async () => {
+    command.kill("SIGINT");
+    await exited;
+  });
   const first = await createInterface(command.stdout)[Symbol.asyncIterator]().next();
   const page = cleanup.use(await openPage(browser, (JSON.parse(first.value) as { link: string }).link, []));
   const credentials = signedIn({ actor: "sender", state });

@@ -52,7 +52,9 @@ async function measure(settleMs: number, measureMs: number): Promise<Figures> {
     const options = { cwd: project, env: { COTAL_NOTIFY_DESKTOP: "off", NODE_EXTRA_CA_CERTS: "" } };
     return (await execa(programNode(), [INSTALLED_CLI, ...args, "--state", state], options)).durationMs;
   };
-  cleanup.defer(async () => void (await time("down")));
+  cleanup.defer(async () => {
+    await time("down");
+  });
   const upMs = await time("up", "--detach", "--port", port);
 
   await pause(settleMs);

@@ -112,7 +112,9 @@ async function prepare(cleanup: AsyncDisposableStack, program: string, spaces: n
     if (stack === undefined) throw new Error("the launcher has stopped");
     return stack;
   };
-  cleanup.defer(async () => void (await cotal("down")));
+  cleanup.defer(async () => {
+    await cotal("down");
+  });
 
   const startedAt = performance.now();
   const first = await up();

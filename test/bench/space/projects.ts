@@ -71,7 +71,9 @@ async function prepare(cleanup: AsyncDisposableStack, program: string, count: nu
     return statSync(prompted).mtimeMs - startedAt;
   };
 
-  cleanup.defer(async () => void (await cotal(root, "down")));
+  cleanup.defer(async () => {
+    await cotal(root, "down");
+  });
   await startIn(current, "--port", String(await freePort()));
   const others = Array.from({ length: count - 1 }, (_, index) => join(root, `unused-${index}`));
   await mapConcurrent(others, 3, (project) => startIn(project));

@@ -7,7 +7,10 @@ export type CallConsole = (procedure: string, args?: object) => Promise<Record<s
 export async function openConsole(cleanup: AsyncDisposableStack, desk: Desk): Promise<CallConsole> {
   const command = desk.cotal("console", "--json");
   const exited = command.catch(() => undefined);
-  cleanup.defer(async () => void (command.kill("SIGINT"), await exited));
+  cleanup.defer(async () => {
+    command.kill("SIGINT");
+    await exited;
+  });
   const first = await createInterface(command.stdout)[Symbol.asyncIterator]().next();
   const { origin, hash } = new URL(JSON.parse(first.value).link);
   const post = async (name: string, args: object, more = {}): Promise<Response> => {

@@ -136,7 +136,10 @@ async function openStoppedStore(cleanup: AsyncDisposableStack, state: string): P
     no_auth_user: copier`,
   );
   const broker = execa(String(process.env["NATS_SERVER_BIN"]), ["-c", config], { stdio: "ignore", reject: false });
-  cleanup.defer(async () => void (process.kill(broker.pid, "SIGINT"), await broker));
+  cleanup.defer(async () => {
+    process.kill(broker.pid, "SIGINT");
+    await broker;
+  });
   let store: NatsConnection | undefined;
   const open = async () => (store = await connect({ servers: `127.0.0.1:${port}` }).catch(() => undefined));
   await until("the broker has read its files", async () => (await open()) !== undefined, TIMEOUT.timeout);

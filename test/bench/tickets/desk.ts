@@ -59,7 +59,9 @@ export async function startDesk(cleanup: AsyncDisposableStack) {
   const cotal = (...args: string[]) =>
     execa(programNode(), [INSTALLED_CLI, ...args, "--state", state], { cwd: project, env, stdin: "ignore" });
   const up = () => cotal("up", "--detach", "--port", String(port));
-  cleanup.defer(async () => void (await cotal("down")));
+  cleanup.defer(async () => {
+    await cotal("down");
+  });
 
   mkdirSync(join(project, ".cotal", "agents"), { recursive: true });
   for (const role of ROLES) writeFileSync(join(project, ".cotal", "agents", `${role}.md`), personaOf(role));

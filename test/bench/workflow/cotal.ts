@@ -59,7 +59,9 @@ export async function openEngines(cleanup: AsyncDisposableStack, space: Target) 
     suspend: async (steps) => {
       const { runId } = await runs.start({ source, input: { command, steps, suspend: true } });
       await until("the run is unloaded", async () => (await runs.get(runId)).state === "waiting", 120_000);
-      return async () => void (await Promise.all([finish(runId, steps), session.send("general", runId)]));
+      return async () => {
+        await Promise.all([finish(runId, steps), session.send("general", runId)]);
+      };
     },
   });
   return { calls: engineOf("work"), actions: engineOf("job") };

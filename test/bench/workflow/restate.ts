@@ -115,7 +115,9 @@ function engineOf(ingress: number, kind: StepKind, flow: ChildProcess, worker: C
       let id: string | false = false;
       await until("the run is suspended", async () => (id = await suspended()) !== false && !woken.has(id), 120_000);
       woken.add(id);
-      return async () => void (await Promise.all([result, post(ingress, `restate/awakeables/${id}/resolve`, {})]));
+      return async () => {
+        await Promise.all([result, post(ingress, `restate/awakeables/${id}/resolve`, {})]);
+      };
     },
   };
 }

@@ -1,5 +1,5 @@
 /** Generates text that tries to become markup on a forge. `victim` is the user whom it mentions. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 const PIECES = [
   ["@victim", " @victim ", "(@victim)", "&#64;victim", "fixes #1", " fixes", " #1 ", "closes:\n#1"],

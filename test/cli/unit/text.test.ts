@@ -1,5 +1,5 @@
 /** Untrusted text must not move the terminal cursor or reorder a line. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { indented, oneLine, table } from "../../../cli/core/output/text.ts";
 

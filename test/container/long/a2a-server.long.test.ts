@@ -123,7 +123,9 @@ test("no call fails while the service is scaled up, replaced, crashed and scaled
 
 test("while the service is stopped, publish does not say Published, and doctor reports it", async () => {
   await project.compose("stop", "a2a");
-  onTestFinished(async () => void (await project.compose("start", "a2a")));
+  onTestFinished(async () => {
+    await project.compose("start", "a2a");
+  });
 
   const output = await project.shell(`${CLI} agent publish support ${TRIAGE.join(" ")} 2>&1`);
 

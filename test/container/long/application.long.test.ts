@@ -119,7 +119,11 @@ test("version 2, three holders and one again fail no request", async () => {
 
 test("a broken version fails the up, and the earlier one serves, also after a restart", async () => {
   edit("agents/lead.mts", "const session", "throw new Error('broken');\nconst session");
-  expect(await answersDuring(async () => void (await project.shell(UP, 1)))).toEqual([`Good news: ${ANSWER}`]);
+  expect(
+    await answersDuring(async () => {
+      await project.shell(UP, 1);
+    }),
+  ).toEqual([`Good news: ${ANSWER}`]);
   expect(await project.compose("logs", "team")).toContain("the earlier versions still serve");
   await project.shell(`${CLI} agent restart lead_2`);
   expect(await follow("curl")).toContain(`Good news: ${ANSWER}`);

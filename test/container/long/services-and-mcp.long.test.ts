@@ -55,14 +55,18 @@ test.concurrent.for([
     const { endpoint } = service;
     const stored = () => JSON.parse(readFileSync(service.stateFile, "utf8"));
     const first = await startApproved(project, service);
-    context.onTestFinished(async () => void (await first.stop()));
+    context.onTestFinished(async () => {
+      await first.stop();
+    });
     expect(await service.answers()).toBe(true);
     const { witness } = stored();
     await first.stop();
 
     await service.signOut();
     const second = service.start();
-    context.onTestFinished(async () => void (await second.stop()));
+    context.onTestFinished(async () => {
+      await second.stop();
+    });
     await second.ready();
     // By the third renewal, the first token has expired.
     for (const proofs = new Set(); proofs.size < 4; await sleep(2000)) {

@@ -33,7 +33,9 @@ test("identical leader reads share a request only until it has been sent", async
   const broker = await startBroker();
   onTestFinished(() => broker.stop());
   const [nc, other] = [await connect({ servers: broker.url }), await connect({ servers: broker.url })];
-  onTestFinished(async () => void (await Promise.all([nc.close(), other.close()])));
+  onTestFinished(async () => {
+    await Promise.all([nc.close(), other.close()]);
+  });
   await (await jetstreamManager(other)).streams.add({ name: "ROWS", subjects: ["row.*"] });
   await other.request("row.a", "first");
   const read = async (subject) => (await leaderLast(nc, "ROWS", subject))?.seq;

@@ -1,6 +1,6 @@
 /** Parsing untrusted headers never throws or lets a sender impersonate the broker. */
 import { headers } from "@nats-io/transport-node";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import {
   isKvTombstone,

@@ -1,5 +1,5 @@
 /** Broker API subjects, ack subject parsing and the error catalogue. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import {
   AckBody,

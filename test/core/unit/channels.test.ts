@@ -1,5 +1,5 @@
 /** The channel algebra against its own definition; channels-broker.slow.long.test.ts compares it with the broker. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import {
   channelPattern,

@@ -1,7 +1,7 @@
 /** The `OTEL_*` settings, and the exporter against a local receiver. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { createOtlpTracer } from "../../../shared/core/tracing/otlp.ts";
-import { exportProtocol } from "../../../shared/core/tracing/settings.ts";
+import { batchSettings, exportProtocol, samplingSettings } from "../../../shared/core/tracing/settings.ts";
 import type { Tracer } from "../../../shared/core/tracing/types.ts";
 import { type OtlpReceiver, startOtlpReceiver } from "../../support/http/otlp-receiver.ts";
 import { until } from "../../support/until.ts";
@@ -39,6 +39,30 @@ test.each([
   [{ OTEL_EXPORTER_OTLP_ENDPOINT: "collector:4318" }, "not an HTTP URL"],
   [{ OTEL_TRACES_EXPORTER: "zipkin" }, "no supported exporter"],
 ])("%o is refused", (env, message) => expect(() => exportProtocol(env)).toThrow(message));
+
+test.each([
+  [{}, { ratio: 1, followsParent: true }],
+  [{ OTEL_TRACES_SAMPLER: "always_off" }, { ratio: 0, followsParent: false }],
+  [{ OTEL_TRACES_SAMPLER: "traceidratio" }, { ratio: 1, followsParent: false }],
+  [
+    { OTEL_TRACES_SAMPLER: "parentbased_traceidratio", OTEL_TRACES_SAMPLER_ARG: "0.1" },
+    { ratio: 0.1, followsParent: true },
+  ],
+])("%o samples %o", (env, settings) => expect(samplingSettings(env)).toEqual(settings));
+
+test.each([
+  [{ OTEL_TRACES_SAMPLER: "xray" }, "no supported sampler"],
+  [{ OTEL_TRACES_SAMPLER: "traceidratio", OTEL_TRACES_SAMPLER_ARG: "10%" }, "not a number from 0 to 1"],
+])("the sampler %o is refused", (env, message) => expect(() => samplingSettings(env)).toThrow(message));
+
+test("the batch processor's variables are whole numbers", () => {
+  expect(batchSettings({ OTEL_BSP_SCHEDULE_DELAY: "20", OTEL_BSP_MAX_QUEUE_SIZE: "" })).toEqual({
+    scheduledDelayMillis: 20,
+  });
+  expect(() => batchSettings({ OTEL_BSP_SCHEDULE_DELAY: "5s" })).toThrow(
+    "OTEL_BSP_SCHEDULE_DELAY is not a whole number",
+  );
+});
 
 test("the sampler decides for new traces, and a valid parent decides for its children", async () => {
   vi.stubEnv("OTEL_TRACES_SAMPLER", "parentbased_always_off");

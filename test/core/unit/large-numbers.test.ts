@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { Readable } from "node:stream";
 import { text as readText } from "node:stream/consumers";
 import { AgentCard, SendMessageRequest } from "@a2a-js/sdk";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { addCommands } from "../../../cli/changes/setup/team-file.ts";
 import { withTests } from "../../../cli/deployment/setup/personas.ts";

@@ -1,5 +1,5 @@
 /** Expected names of streams, buckets and durables (§8). */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import {
   bucketStream,

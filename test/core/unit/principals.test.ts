@@ -1,5 +1,5 @@
 /** A principal has two encodings. Its tokens are rejected, never sanitised. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { CONN_ID, DERIVED_OWNER_TOKEN } from "../../../shared/core/contract/grammar.ts";
 import { inboxGrant, inboxPrefix } from "../../../shared/core/contract/broker-subjects.ts";

@@ -1,5 +1,5 @@
 /** The stored-copy rule: any of the four native headers, in any case, with any value. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { Header, PROVENANCE_HEADERS, hasProvenance } from "../../../shared/core/contract/headers.ts";
 import { readDelivery } from "../../../shared/messaging/contract/message.ts";

@@ -1,5 +1,5 @@
 /** Reconnect delays with a fake clock and random source. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { createReconnectBackoff, isLocalBroker } from "../../../shared/core/broker/connection/reconnect-delay.ts";
 

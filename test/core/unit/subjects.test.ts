@@ -1,7 +1,7 @@
 /** The subject table: vectors of §12, builders against the parser, and what a builder refuses. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { isChannel } from "../../../shared/core/contract/channels.ts";
 import { type Principal } from "../../../shared/core/contract/principals.ts";

@@ -1,5 +1,5 @@
 /** Fuzzes every protocol parser. Each must return or throw a Cotal error. The test timeout catches hangs. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import * as acks from "../../../shared/core/contract/broker-subjects.ts";

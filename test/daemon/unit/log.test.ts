@@ -1,5 +1,5 @@
 /** Log format, redaction and rate limiting. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { type Log, createLog, limitRepeats } from "../../../shared/daemon/process/log.ts";
 import { REDACTED, redactText, safeText, scrub } from "../../../shared/daemon/process/redact.ts";

@@ -1,5 +1,5 @@
 /** Daemon utilities: backoff, resource cleanup, drain phases and exit codes. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { createBackoff } from "../../../shared/core/async/backoff.ts";
 import { drainPhases } from "../../../shared/daemon/process/drain.ts";

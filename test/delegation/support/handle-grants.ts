@@ -1,5 +1,5 @@
 /** Random grants over a few commands, targets and instances, so that two of them often overlap. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { HandleCommand, HandleGrant } from "../../../shared/delegation/contract/handles.ts";
 
 export const ECHO = "com.example.echo";

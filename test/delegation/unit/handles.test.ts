@@ -1,6 +1,6 @@
 /** Verifies, attenuates and revokes capability handles. */
 import { verify } from "node:crypto";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { issue, redeem, revoke } from "../../../services/auth/delegation/handles.ts";
 import { createHandleKeys } from "../../../services/auth/delegation/signers.ts";

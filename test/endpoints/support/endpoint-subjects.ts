@@ -1,5 +1,5 @@
 /** Random requests of every form, and an independent regular expression for §13.2 to check the parser against. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { AuthzMode, CallAddress, TargetBlock } from "../../../shared/endpoints/contract/wire/grammar.ts";
 import { lifecycleUids, principals } from "../../support/random/arbitraries.ts";
 import type { Caller } from "../../../shared/core/contract/principals.ts";

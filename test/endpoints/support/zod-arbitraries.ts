@@ -1,6 +1,6 @@
 /** Generates Zod schemas of the kinds that people write, with values that are often, but not always, valid. */
 import { randomUUID } from "node:crypto";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { z } from "zod";
 
 /** `text` describes the schema in a failure report. */

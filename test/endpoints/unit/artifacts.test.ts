@@ -1,6 +1,6 @@
 /** Artifacts, closures and digests: test vectors, order independence and tamper detection. */
 import { createHash } from "node:crypto";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { artifactOf, readArtifact } from "../../../shared/endpoints/contract/schema/artifact.ts";
 import {

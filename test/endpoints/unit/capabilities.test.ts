@@ -1,5 +1,5 @@
 /** Capability syntax, grants, containment and storage. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import {
   RequestedCapabilities,

@@ -1,5 +1,5 @@
 /** Data subjects and reserved event and fact topics (§13.2). */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import {
   type DataAddress,

@@ -1,5 +1,5 @@
 /** The checks that a responder runs before a handler, and their order (§13.2, §13.3). */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { CotalError } from "../../../shared/core/contract/errors.ts";
 import {

@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { Ajv2020 } from "ajv/dist/2020.js";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { CotalError, ErrorCode, Outcome, isErrorCode } from "../../../shared/core/contract/errors.ts";
 import { DetailKind, isExtensionCode } from "../../../shared/endpoints/contract/wire/error-codes.ts";

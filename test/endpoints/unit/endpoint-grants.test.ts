@@ -1,5 +1,5 @@
 /** An endpoint permission matches only the request form that it was built for (§13.2, §13.9). */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { permissionsOf } from "../../../shared/profiles/permissions.ts";
 import { sub } from "../../../shared/core/contract/permission-row.ts";

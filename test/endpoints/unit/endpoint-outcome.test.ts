@@ -1,5 +1,5 @@
 /** Outcomes at the responder and caller (§13.3), and reply validation (§13.2). */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { Outcome } from "../../../shared/core/contract/errors.ts";
 import { type AwaitedCall, readAnswer } from "../../../shared/endpoints/contract/wire/answer.ts";

@@ -1,5 +1,5 @@
 /** Every request and reply form of §13.2 on both rails, with fixed, random and mutated subjects. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import {
   type CallAddress,

@@ -1,5 +1,5 @@
 /** Subjects and envelopes of the legacy endpoint rail (§13.2, §13.3). */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { CotalError, ErrorCode } from "../../../shared/core/contract/errors.ts";
 import {

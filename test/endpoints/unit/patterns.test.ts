@@ -1,5 +1,5 @@
 /** Schema patterns follow ECMA-262 and match in linear time. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import * as grammar from "../../../shared/core/contract/grammar.ts";

@@ -1,5 +1,5 @@
 /** Service records: registration, browse index, governance head and record kinds. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { compileContract } from "../../../shared/endpoints/contract/schema/contract.ts";
 import { type CommandDeclaration } from "../../../shared/endpoints/contract/schema/declare.ts";

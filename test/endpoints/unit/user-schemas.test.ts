@@ -1,7 +1,7 @@
 /** An ordinary schema can be hosted and restarted, and accepts over the wire what it accepts locally. */
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { checkArgs, replyViolation } from "../../../shared/endpoints/client/payloads.ts";

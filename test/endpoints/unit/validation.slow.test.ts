@@ -1,6 +1,6 @@
 /** Validation against compiled schemas: results, work budgets, hostile input and caching. */
 import { Ajv2020 } from "ajv/dist/2020.js";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { artifactOf } from "../../../shared/endpoints/contract/schema/artifact.ts";
 import { schemaClosure } from "../../../shared/endpoints/contract/schema/closure.ts";

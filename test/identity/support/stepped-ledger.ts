@@ -1,5 +1,5 @@
 /** A ledger view that records each step and pauses it until the scheduler picks it. */
-import type fc from "fast-check";
+import type * as fc from "fast-check";
 import type { LedgerBucket, LedgerStore } from "../../../shared/identity/server/store.ts";
 
 export function stepped(store: LedgerStore, scheduler: fc.Scheduler): LedgerStore {

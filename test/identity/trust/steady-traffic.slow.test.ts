@@ -50,14 +50,19 @@ describe.each([
       holder.onRequest(({ text }) => (handled.push(text), text));
       holders.push(holder);
     }
-    onTestFinished(async () => void (await Promise.all([caller, ...holders].map((session) => session.close()))));
+    onTestFinished(async () => {
+      await Promise.all([caller, ...holders].map((session) => session.close()));
+    });
     await neverRedeliver(await space.store());
 
     const sent: string[] = [];
     const failures: unknown[] = [];
     const sending: Promise<unknown>[] = [];
     const send = async (text: string): Promise<void> => {
-      if (sent.push(text) % 2 === 0) return void (await caller.dm(holders[1].me.id, text));
+      if (sent.push(text) % 2 === 0) {
+        await caller.dm(holders[1].me.id, text);
+        return;
+      }
       const status = await (await caller.request({ role }, text)).result();
       if (status.state !== "answered") failures.push(status);
     };

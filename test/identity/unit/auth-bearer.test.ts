@@ -1,7 +1,7 @@
 /** Signing and verification of bearer tokens. */
 import { createHmac, generateKeyPairSync, sign } from "node:crypto";
 import { compactVerify, importJWK } from "jose";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { bearerAudience, bearerIssuer } from "../../../shared/identity/keys/auth-folder.ts";
 import {

@@ -2,7 +2,7 @@
  * Runs enrolments, freezes, reopenings, revocations and connects concurrently, interleaving them at every ledger read
  * and write.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { createAuthority } from "../../../services/auth/authority/authority.ts";
 import type { BearerCheck, EnrolledActor } from "../../../services/auth/authority/authority-type.ts";

@@ -1,6 +1,6 @@
 /** Requests, responses and errors of the token exchange client. */
 import { type RequestListener, type Server, createServer } from "node:http";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { registerAsPerson } from "../../../cli/agents/manager/registration.ts";
 import { createBearerSource } from "../../../shared/identity/client/bearer-source.ts";

@@ -1,5 +1,5 @@
 /** Runs chat session operations concurrently, interleaving them at every ledger read and write. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { createAuthority } from "../../../services/auth/authority/authority.ts";
 import { type Chat, createChat } from "../../../services/auth/authority/chat/chat.ts";

@@ -1,5 +1,5 @@
 /** Bearer token renewal on a fake clock. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { type BearerSource, createBearerSource } from "../../../shared/identity/client/bearer-source.ts";
 import { type ExchangedBearer, exchangeResponseError } from "../../../shared/identity/client/exchange.ts";
@@ -171,7 +171,9 @@ describe("expiry", () => {
   test("a revoked actor reaches a terminal state at expiry and stops renewing", async () => {
     const setup = setUp((at) => (at === 0 ? living(60_000) : revoked));
     const told: CotalError[] = [];
-    setup.source.watch(({ isFinal, error }) => void (isFinal && told.push(error)));
+    setup.source.watch(({ isFinal, error }) => {
+      if (isFinal) told.push(error);
+    });
     await expectReady(setup);
     await setup.clock.to(120_000);
     expect(told).toEqual([revoked]);

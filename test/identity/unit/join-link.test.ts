@@ -1,5 +1,5 @@
 /** Join link parsing (§10) and secret handling. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { CotalError } from "../../../shared/core/contract/errors.ts";
 import { type JoinLink, formatJoinLink, parseJoinLink } from "../../../shared/identity/contract/join-link.ts";

@@ -1,5 +1,5 @@
 /** Schemas and keys of identity ledger rows. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { readHead } from "../../../shared/identity/server/transitions.ts";
 import { principal } from "../../../shared/core/contract/principals.ts";

@@ -1,5 +1,5 @@
 /** Connect rate limits and their memory bounds. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { createBuckets } from "../../../shared/endpoints/server/token-buckets.ts";
 import { type LimitSizes, createConnectLimits, hostKey } from "../../../services/auth/edge/connect-limits.ts";

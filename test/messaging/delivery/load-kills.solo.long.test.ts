@@ -33,7 +33,9 @@ type Deployment = { readonly state: string; readonly brokers: readonly TestBroke
 
 function killable(start: () => Pick<Killable, "kill">): Killable {
   let current = start();
-  onTestFinished(async () => void (await current.kill()));
+  onTestFinished(async () => {
+    await current.kill();
+  });
   return { kill: () => current.kill(), restart: () => (current = start()) };
 }
 

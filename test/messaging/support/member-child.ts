@@ -25,7 +25,8 @@ const session = await connect({
 async function untilDone(ask: () => Promise<unknown>): Promise<void> {
   for (;;) {
     try {
-      return void (await ask());
+      await ask();
+      return;
     } catch {
       await new Promise((resolve) => setTimeout(resolve, 100));
     }

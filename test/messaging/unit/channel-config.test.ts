@@ -1,5 +1,5 @@
 /** Channel configuration: limits, keys and resolution of defaults. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import {
   ChannelConfig,

@@ -1,5 +1,5 @@
 /** Session components in isolation: mailbox, deduplication and events. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { createEvents } from "../../../shared/messaging/client/events.ts";
 import { Lane, createMailbox } from "../../../shared/messaging/client/inbox/mailbox.ts";

@@ -1,6 +1,6 @@
 /** Reading the roster. Only a complete read can show that a peer is absent. */
 import { describe, expect, test } from "vitest";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { createEvents } from "../../../shared/messaging/client/events.ts";
 import type { Reads } from "../../../shared/messaging/client/reads.ts";
 import { readRoster, resolveFromRoster } from "../../../shared/messaging/client/presence/roster.ts";

@@ -1,6 +1,6 @@
 /** Building and validating outgoing messages. */
 import { randomBytes } from "node:crypto";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { type Content, createComposer, extractMentions } from "../../../shared/messaging/client/publish/compose.ts";
 import { type LocalCredentials, resolveIdentity } from "../../../shared/identity/client/identity.ts";

@@ -1,5 +1,5 @@
 /** The compact set in which handled messages are remembered. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { FingerprintSet, fingerprintOf } from "../../../shared/messaging/client/inbox/fingerprints.ts";
 

@@ -1,5 +1,5 @@
 /** Service liveness as a caller grades it (§6.1), and the shapes of anycast takes (§8.1). */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { ProbedService } from "../../../shared/core/contract/subjects.ts";
 import {

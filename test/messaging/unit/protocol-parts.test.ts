@@ -1,5 +1,5 @@
 /** Validation of message parts on send and on receipt. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { digestOf } from "../../../shared/core/contract/canonical.ts";
 import { Part, checkParts, isPart, text, verifyArtifact } from "../../../shared/messaging/contract/parts.ts";

@@ -1,5 +1,5 @@
 /** Reading presence records (§6) and validating cards. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import {
   ConditionCode,

@@ -1,5 +1,5 @@
 /** Space settings and an agent's three channel lists (§9). */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { channelLists } from "../../../services/provisioner/identity/acl-lists.ts";
 import { contains } from "../../../shared/core/contract/channels.ts";

@@ -1,5 +1,5 @@
 /** Expected permission rows for capabilities and serve credentials, and the size of the largest credentials. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { EXAMPLE_HOLDERS } from "../../../scripts/generate/example-holders.ts";
 import { type AgentScope, NO_COMMANDS } from "../../../shared/profiles/client-profiles.ts";

@@ -1,5 +1,5 @@
 /** Invariants of the permission matrix. ../matrix.slow.test.ts probes each row against a real broker. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { EXAMPLE_HOLDERS } from "../../../scripts/generate/example-holders.ts";
 import type { AgentScope } from "../../../shared/profiles/client-profiles.ts";

@@ -1,5 +1,5 @@
 /** Converting rows to permissions, size limits and store exports. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { NO_COMMANDS } from "../../../shared/profiles/client-profiles.ts";
 import { storeExports } from "../../../shared/core/contract/exports.ts";

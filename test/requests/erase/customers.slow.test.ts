@@ -112,7 +112,9 @@ beforeAll(async () => {
   await space.json("agent", "publish", "desk", "--role", "desk", "--caller", "shop");
   await space.json("agent", "publish", "tickets", "--workflow", program, "--caller", "shop");
   const listener = await startListener(space.state);
-  space.defer(async () => void (await listener.kill()));
+  space.defer(async () => {
+    await listener.kill();
+  });
   ({ url } = listener);
   [desk, tickets] = ["desk", "tickets"].map((name) => clientOf(`${url}/${name}`, token));
   // At the same time, so that their turns overlap in the agent's transcript.

@@ -1,6 +1,6 @@
 /** The operations of a history. Each has generated arguments, which are plain JSON, so that a history can be replayed. */
 import { setTimeout as sleep } from "node:timers/promises";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { waitSettled } from "../../../shared/core/async/wait.ts";
 import { type History, release } from "./history.ts";
 import { KINDS, isManaged } from "./holders.ts";

@@ -1,5 +1,5 @@
 /** Generates a history for each seed, runs several at once in shared spaces, and shortens one that breaks a rule. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect } from "vitest";
 import { mapConcurrent } from "../../../shared/core/async/map-concurrent.ts";
 import { withTimeout } from "../../../shared/core/async/wait.ts";

@@ -1,5 +1,5 @@
 /** Streaming a draft whose characters are split between chunks or updates. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { DraftReader, DraftWriter, type TextChange } from "../../../shared/requests/client/drafts.ts";
 import { MAX_DRAFT_LENGTH } from "../../../shared/requests/contract/requests.ts";

@@ -1,5 +1,5 @@
 /** The SV1 encoding: golden vectors, round trips, and damaged or random input. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { type Codec, decode, encode } from "../../../shared/serving/contract/codec.ts";
 import { servingKey } from "../../../shared/serving/rows/keys.ts";

@@ -53,7 +53,9 @@ export const jobHandlers = (job: Job) =>
     audit: job,
     inspect: job,
     bulk: job,
-    log: async (...args) => void (await job(...args)),
+    log: async (...args) => {
+      await job(...args);
+    },
   });
 
 export type JobsEndpoint = {
@@ -88,7 +90,9 @@ export async function jobsEndpoint(space: TestSpace, name: string): Promise<Jobs
       closers.push(session.close);
       return { ...session, minted };
     },
-    close: async () => void (await Promise.all(closers.map((close) => close()))),
+    close: async () => {
+      await Promise.all(closers.map((close) => close()));
+    },
   };
 }
 

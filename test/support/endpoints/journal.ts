@@ -39,7 +39,12 @@ export async function openJournal(space: Location, crashAt?: WriteCrashPoint) {
     hooks: NO_JOURNAL_HOOKS,
     resumeCheckpoint: () => Promise.reject(new Error("checkpoints need the whole provisioner")),
   });
-  return { journal, close: async () => void (await Promise.all([front.drain(), store.drain()])) };
+  return {
+    journal,
+    close: async () => {
+      await Promise.all([front.drain(), store.drain()]);
+    },
+  };
 }
 
 /** The `commits` of a provisioner's context. */

@@ -2,7 +2,7 @@
 import "./resolve-source.ts";
 import { flushCompileCache } from "node:module";
 import { relative } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { aroundAll, beforeAll, expect } from "vitest";
 import { TEST_SEED } from "../random/seeded.ts";
 import { setCurrentTestFile } from "./printed.ts";

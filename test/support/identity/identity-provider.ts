@@ -4,7 +4,7 @@
  * Public (`native`) clients may redirect to any port of 127.0.0.1, get rotating refresh tokens and use the device flow.
  * Reusing a refresh token revokes the login.
  */
-import { type JsonWebKey, generateKeyPairSync } from "node:crypto";
+import { generateKeyPairSync, type webcrypto } from "node:crypto";
 import { type IncomingMessage, type Server, type ServerResponse, createServer } from "node:http";
 import Provider from "oidc-provider";
 import { followPages } from "./browsing.ts";
@@ -24,7 +24,7 @@ export type ProviderOptions = {
   readonly features?: Readonly<Record<string, unknown>>;
 };
 
-export type SigningJwk = JsonWebKey & { readonly kid: string; readonly alg: string };
+export type SigningJwk = webcrypto.JsonWebKey & { readonly kid: string; readonly alg: string };
 
 export type IdentityProvider = {
   readonly issuer: string;

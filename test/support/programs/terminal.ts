@@ -51,7 +51,9 @@ export function startTerminal(
       await until("the program exits", () => exit !== undefined || screen(), timeoutMs);
       return exit?.signal ? 128 + exit.signal : exit?.exitCode;
     },
-    kill: () => void (exit ?? pty.kill("SIGKILL")),
+    kill: () => {
+      exit ?? pty.kill("SIGKILL");
+    },
   };
 }
 

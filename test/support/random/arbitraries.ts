@@ -1,5 +1,5 @@
 /** Random values of the wire grammar, spelled independently of the grammar file. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 const WORD = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_";
 const BASE32 = "abcdefghijklmnopqrstuvwxyz234567";

@@ -2,7 +2,7 @@
  * Fuzzing inputs for parsers: random values and near misses (slightly mutated valid values). Near misses pass the first
  * checks and so reach deeper code.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { CotalError } from "../../../shared/core/contract/errors.ts";
 
 /** Values of the wrong type, and of the right type in the wrong shape. All of them come out of `JSON.parse`. */

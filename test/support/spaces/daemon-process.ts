@@ -37,8 +37,12 @@ export function spawnDaemon(name: string, env: Env, chunks: string[] = []): Daem
   return {
     ...first,
     ready,
-    kill: async (signal) => void (await Promise.all([first.kill(signal), second.kill(signal)])),
-    stop: async () => void (await Promise.all([first.stop(), second.stop()])),
+    kill: async (signal) => {
+      await Promise.all([first.kill(signal), second.kill(signal)]);
+    },
+    stop: async () => {
+      await Promise.all([first.stop(), second.stop()]);
+    },
   };
 }
 

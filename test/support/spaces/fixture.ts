@@ -26,7 +26,10 @@ export function createFixture(existing?: string): Fixture {
   return {
     root,
     state,
-    defer: (cleanUp) => stack.defer(async () => void (await cleanUp())),
+    defer: (cleanUp) =>
+      stack.defer(async () => {
+        await cleanUp();
+      }),
     stop: () => stack.disposeAsync(),
   };
 }

@@ -62,7 +62,9 @@ async function addWorkflows(space: LocalSpace, daemons: readonly string[]) {
     endpoint: ENDPOINT,
     clusters: [CLUSTER],
     handlers,
-    onServed: ({ result }) => void (result === ErrorCode.ResourceExhausted && (refusals += 1)),
+    onServed: ({ result }) => {
+      if (result === ErrorCode.ResourceExhausted) refusals += 1;
+    },
     onTrouble: ({ message }) => void troubles.push(message),
   });
   // A test may have left the space stopped or full.
@@ -94,7 +96,12 @@ async function addWorkflows(space: LocalSpace, daemons: readonly string[]) {
       const host = await openTestHost(space, settings);
       if (!TWO_OF_EACH) return keep(host);
       const second = await openTestHost(space, settings);
-      return keep({ ...host, close: async () => void (await Promise.all([host.close(), second.close()])) });
+      return keep({
+        ...host,
+        close: async () => {
+          await Promise.all([host.close(), second.close()]);
+        },
+      });
     },
     /** For a final state, also waits for the cleanup. */
     untilState: (runId: string, state: RunState) =>

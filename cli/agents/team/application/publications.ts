@@ -54,7 +54,9 @@ export async function planPublications(
   const surplus = existing
     .filter((each) => each.team === team && wanted.every(({ name }) => name !== each.name))
     .map((publication) => {
-      const remove = async (): Promise<void> => void (await removePublication(target, publication.name));
+      const remove = async (): Promise<void> => {
+        await removePublication(target, publication.name);
+      };
       return removal("publication", publication.name, prune, remove, () => work.ofPublication(publication));
     });
   return [...steps, ...surplus];

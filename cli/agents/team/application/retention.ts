@@ -19,13 +19,17 @@ export async function planRetention({ client }: ApplicationContext, days: number
     const args = { store: "dm", maxAgeSeconds: seconds } as const;
     const { messages, whole } = await client.ask("limits-preview", args, LimitsPreviewAnswer);
     const loss = `, which deletes ${whole ? "" : "at least "}${plural(messages, "direct message")}`;
-    const apply = async (): Promise<void> => void (await client.ask("limits-set", args, LimitsAnswer));
+    const apply = async (): Promise<void> => {
+      await client.ask("limits-set", args, LimitsAnswer);
+    };
     return { type: "retention", name: "dm", action: "update", detail: messages === 0 ? age : age + loss, apply };
   };
   const planWork = (): Step => {
     if (work.retentionSeconds === seconds) return { type: "retention", name: "work", action: "keep", detail: age };
     const detail = days === null ? age : `${age}, which deletes older finished work`;
-    const apply = async (): Promise<void> => void (await changeWorkLimits(client, { retentionSeconds: seconds }));
+    const apply = async (): Promise<void> => {
+      await changeWorkLimits(client, { retentionSeconds: seconds });
+    };
     return { type: "retention", name: "work", action: "update", detail, apply };
   };
   return [await planMessages(), planWork()];

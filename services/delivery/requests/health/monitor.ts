@@ -70,7 +70,9 @@ export function monitorHealth(
   };
   return {
     onRow: (key, row) => history.addRequest(key, row, Date.now()),
-    onCaughtUp: async () => void (await oneAtATime(assessNow)),
+    onCaughtUp: async () => {
+      await oneAtATime(assessNow);
+    },
     report: async () => {
       const report = reportOf(await oneAtATime(assessNow));
       return { ...report, subjects: await Promise.all(report.subjects.map((each) => markIfRetired(context, each))) };

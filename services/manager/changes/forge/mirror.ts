@@ -90,7 +90,9 @@ export class Mirror {
           await this.#online(...pushArguments("origin", commit, branch, replaces));
         }),
       assertWritable: (tip) =>
-        this.#exclusively(async () => void (await this.#online(...dryRunArguments("origin", tip)))),
+        this.#exclusively(async () => {
+          await this.#online(...dryRunArguments("origin", tip));
+        }),
     };
   }
 

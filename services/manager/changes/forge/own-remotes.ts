@@ -87,6 +87,8 @@ export async function ownUpstream(git: Git, repository: string, target: string, 
       await beforeWrite?.();
       await run(...pushArguments(remote, commit, branch, replaces));
     },
-    assertWritable: async (tip) => void (await run(...dryRunArguments(remote, tip))),
+    assertWritable: async (tip) => {
+      await run(...dryRunArguments(remote, tip));
+    },
   };
 }

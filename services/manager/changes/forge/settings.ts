@@ -85,7 +85,7 @@ export function readAuthorities(path: string | undefined): string | undefined {
   if (path === undefined) return undefined;
   const own = tryReadFile(path)?.trim() ?? "";
   try {
-    void new X509Certificate(own);
+    new X509Certificate(own);
   } catch {
     throw refusal(`cannot read a PEM certificate from ${path}`, "fix it, or COTAL_MANAGER_FORGE_CA_FILE");
   }

@@ -122,7 +122,8 @@ export async function sendReply(
   const options = { replyTo: request.id, ...(request.contextId !== undefined && { contextId: request.contextId }) };
   if (request.channel !== undefined) {
     try {
-      return void (await session.send(request.channel, parts, { ...options, mentions: [request.name] }));
+      await session.send(request.channel, parts, { ...options, mentions: [request.name] });
+      return;
     } catch (thrown) {
       const { code } = toCotalError(thrown);
       if (code !== ErrorCode.PermissionDenied && code !== ErrorCode.BadRequest) throw thrown;

@@ -114,7 +114,10 @@ async function changeOnce(
 
 async function assertAdmissible(context: ServiceContext, caller: Caller, request: Change): Promise<void> {
   if (request.operation === "name-bind") return assertUnbound(context, request);
-  if (request.operation !== "decide") return void (await managedBy(context, caller, request));
+  if (request.operation !== "decide") {
+    await managedBy(context, caller, request);
+    return;
+  }
   const proposal = await byId(context, caller, { instanceId: request.proposalId });
   await managedBy(context, caller, proposal);
   if (proposalDigest(proposal) !== request.proposalDigest)

@@ -79,7 +79,7 @@ export function isPortablePattern(source: string): boolean {
 /** The `u` flag makes the syntax strict. The expression is compiled but never executed. */
 function isValidSyntax(source: string): boolean {
   try {
-    void new RegExp(source, "u");
+    new RegExp(source, "u");
     return true;
   } catch {
     return false;

@@ -1,5 +1,5 @@
 /** How messages are written for a model, and that their senders cannot pass for anybody else. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { quote } from "../../../../services/manager/runner/prompts/quote.ts";
 import { jsonLine } from "../../../../shared/mcp/format.ts";

@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import { buffer } from "node:stream/consumers";
 import { decodeHTML } from "entities";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { readDelivery } from "../../../../cli/webhooks/triggers/delivery.ts";
 import { commentText } from "../../../../services/manager/changes/forge/issues.ts";

@@ -1,5 +1,5 @@
 /** How agents' text is quoted. gitea-api.slow.test.ts checks the same with Gitea's own parser. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { fromMarkdown } from "mdast-util-from-markdown";
 import { gfmFromMarkdown } from "mdast-util-gfm";
 import { gfm } from "micromark-extension-gfm";

@@ -78,7 +78,8 @@ answerParent(async (job: Job) => {
     case "one-replica":
       return useOneReplica();
     case "connect":
-      return void (await connectOnce());
+      await connectOnce();
+      return;
     case "start-work":
       timers ??= startWork(job.maxRequests);
       return undefined;

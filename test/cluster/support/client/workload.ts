@@ -157,6 +157,8 @@ function servingCommands(): Work {
 function managerQueries({ session }: Application): Work {
   return {
     kind: "managers",
-    perform: async () => void (await agentsOf(session).managers()),
+    perform: async () => {
+      await agentsOf(session).managers();
+    },
   };
 }

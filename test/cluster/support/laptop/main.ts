@@ -39,7 +39,9 @@ let isWorking = false;
 /** The full stop keeps one id from being the start of another. */
 const workOf = (kind: WorkKind, request: Request): Work => ({
   kind,
-  perform: async (id) => void (await request(`${id}.`)),
+  perform: async (id) => {
+    await request(`${id}.`);
+  },
 });
 
 async function startClients(): Promise<Work[]> {

@@ -1,6 +1,6 @@
 /** Activation and credential recording (§13.1): crashes at every write, races and rejections. */
 import { randomBytes } from "node:crypto";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { type ActivationRequest, activate } from "../../../../shared/identity/server/lifecycle/activation.ts";
 import { recordRootCredential } from "../../../../shared/identity/server/credentials/record.ts";

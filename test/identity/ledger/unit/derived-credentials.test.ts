@@ -1,5 +1,5 @@
 /** Credentials obtained with handles (§13.1): their lineage, crashes, races and cascading revocation. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { activate } from "../../../../shared/identity/server/lifecycle/activation.ts";
 import { recordDerivedCredential, revokeHandle } from "../../../../shared/identity/server/credentials/derived.ts";

@@ -3,7 +3,7 @@
  * invariants hold after every write.
  */
 import { crc32 } from "node:zlib";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { activate } from "../../../../shared/identity/server/lifecycle/activation.ts";
 import { recordRootCredential } from "../../../../shared/identity/server/credentials/record.ts";

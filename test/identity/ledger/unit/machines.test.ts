@@ -1,5 +1,5 @@
 /** Identity state machines (§13.1): transition tables and invariants over random walks. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { EndpointGateRow } from "../../../../shared/identity/rows/endpoints.ts";
 import { type EndpointGateStep, stepEndpointGate } from "../../../../shared/identity/rows/endpoint-gate-machine.ts";

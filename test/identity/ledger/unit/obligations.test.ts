@@ -1,5 +1,5 @@
 /** Obligations (§13.8): rows, admission racing with retirement, and draining after crashes. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { activate } from "../../../../shared/identity/server/lifecycle/activation.ts";
 import {

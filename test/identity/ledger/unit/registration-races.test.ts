@@ -1,7 +1,7 @@
 /**
  * Concurrent takeovers of one instance (§13.1), with crashes, interleaved at every ledger access and at the barrier.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { RegistrationLedger, RegistrationLedgerDeps } from "../../../../shared/identity/server/instances/types.ts";
 import type { LedgerStore } from "../../../../shared/identity/server/store.ts";

@@ -1,7 +1,7 @@
 /** Parsing auth callout requests and building responses. */
 import { type AuthorizationResponse, Types, decode } from "@nats-io/jwt";
 import { createServer, fromPublic } from "@nats-io/nkeys";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import {
   MAX_REASON_LENGTH,

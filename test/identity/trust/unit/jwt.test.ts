@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type User, decode, encodeUser } from "@nats-io/jwt";
 import { fromPublic } from "@nats-io/nkeys";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { EXAMPLE_HOLDERS } from "../../../../scripts/generate/example-holders.ts";
 import { NO_COMMANDS } from "../../../../shared/profiles/client-profiles.ts";

@@ -1,7 +1,7 @@
 /** Native signatures against the stock library, both ways, and owner tokens. */
 import { createHmac } from "node:crypto";
 import { createAccount, createOperator, createUser, fromPublic, fromSeed } from "@nats-io/nkeys";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { keyFromSeed, newKey, verifyNative } from "../../../../shared/core/keys/keys.ts";
 import { ownerToken, staticOwner, systemOwner } from "../../../../shared/identity/keys/owner.ts";

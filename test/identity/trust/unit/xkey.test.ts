@@ -1,6 +1,6 @@
 /** Curve keys against the nkeys library, both ways. */
 import { createCurve, createUser, fromCurveSeed } from "@nats-io/nkeys";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { MAX_SEALED_BYTES, curveKeyFromSeed, newCurveKey } from "../../../../shared/core/keys/xkey.ts";
 import { refusal } from "../../../support/refusal.ts";

@@ -2,7 +2,7 @@
  * Role requests in the delivery service (§8.1): takes, cancels, statuses, notices and the sweep. The in-memory store
  * yields at every step so that operations interleave.
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { createNotices } from "../../../../services/delivery/anycast/notices.ts";
 import { type Requests, createRequests } from "../../../../services/delivery/anycast/takes.ts";

@@ -1,6 +1,6 @@
 /** The display-only membership feed (§8) against simulated broker responses. */
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { type LiveView, STALE_LISTING_MS, createLiveScanner } from "../../../../services/delivery/feed/live.ts";
 import { buildFeedEntries } from "../../../../services/delivery/feed/feed.ts";

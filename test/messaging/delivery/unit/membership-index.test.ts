@@ -1,5 +1,5 @@
 /** Finding a channel's members by exact channel, family and interval (§7). */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import {
   type Member,

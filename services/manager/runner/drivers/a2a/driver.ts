@@ -132,7 +132,11 @@ function driveConversation(shared: Shared, memory: ConversationState, thread?: s
       memory,
       message,
       listener: {
-        text: (text) => void (signal.aborted || listener?.text(text)),
+        text: (text) => {
+          if (!signal.aborted) {
+            listener?.text(text);
+          }
+        },
         endPassage: () => listener?.endPassage(),
       },
       signal,
@@ -144,7 +148,9 @@ function driveConversation(shared: Shared, memory: ConversationState, thread?: s
     const work = task.run();
     // A cancelled turn does not wait for a server that has yet to name its task.
     const isUnnamed = new Promise<true>((resolve) => {
-      signal.addEventListener("abort", () => void (task.awaitsId && resolve(true)));
+      signal.addEventListener("abort", () => {
+        if (task.awaitsId) resolve(true);
+      });
     });
     let isLeftRunning = false;
     try {

@@ -68,7 +68,9 @@ module.registerHooks?.({
     const loaded = next(url, context);
     const index = OBSERVED.findIndex(({ path }) => url.includes(path));
     const { name } = OBSERVED[index] ?? {};
-    if (name === undefined || !loaded.source?.includes(`\nvar ${name} = class`)) return loaded;
-    return { ...loaded, source: `${loaded.source}\nglobalThis.cotalObserve(${index}, ${name});` };
+    if (name === undefined) return loaded;
+    const source = Buffer.from(loaded.source ?? "").toString();
+    if (!source.includes(`\nvar ${name} = class`)) return loaded;
+    return { ...loaded, source: `${source}\nglobalThis.cotalObserve(${index}, ${name});` };
   },
 });
