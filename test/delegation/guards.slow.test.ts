@@ -174,7 +174,7 @@ describe.each([
   });
 });
 
-test("W136A.13 limits never raise a number or add to a list", () => {
+test("W136A.13 limits never raise a number or add to a list", async () => {
   const names = fc.subarray(["a", "b", "c", "d"]);
   const property = fc.property(fc.integer(), fc.integer(), names, names, (count, max, list, only) => {
     const apply = () => applyLimits({ count, list, other: 1 }, { count: { max }, list: { only } });
@@ -182,7 +182,7 @@ test("W136A.13 limits never raise a number or add to a list", () => {
     fc.pre(common.length > 0);
     expect(apply()).toEqual({ count: count < max ? count : max, list: common, other: 1 });
   });
-  fc.assert(property, { seed: 1 });
+  await fc.assert(property, { seed: 1 });
   expect(refusal(() => applyLimits({ list: ["a"] }, { list: { only: ["b"] } })).code).toBe("permission-denied");
 });
 

@@ -38,7 +38,11 @@ import { REQUEST_ADMIN_CLUSTER } from "../../shared/requests/contract/admin.ts";
 import { PUBLICATIONS_CLUSTER } from "../../shared/a2a/contract/publications.ts";
 import { IDENTITY_RETENTION_CLUSTER, RETENTION_CLUSTER } from "../../shared/spaces/contract/retention.ts";
 import { connectToBroker } from "../support/endpoints/desk.ts";
-import { APPROVAL_ERASURE_CLUSTER, REQUEST_ERASURE_CLUSTER } from "../../shared/spaces/contract/erasure.ts";
+import {
+  APPROVAL_ERASURE_CLUSTER,
+  STORE_COMPACTION_CLUSTER,
+  REQUEST_ERASURE_CLUSTER,
+} from "../../shared/spaces/contract/erasure.ts";
 
 let broker: TestBroker;
 let requester: Connection;
@@ -171,7 +175,7 @@ describe("requests", () => {
       ROLE_LIMITS_CLUSTER,
       REQUEST_ERASURE_CLUSTER,
     );
-    addBuiltinEndpoint("provisioner", APPROVAL_ERASURE_CLUSTER);
+    addBuiltinEndpoint("provisioner", APPROVAL_ERASURE_CLUSTER, STORE_COMPACTION_CLUSTER);
     for (const endpoint of ["provisioner", "auth", "delivery"] as const) {
       for (const [name, { document, declaration }] of builtinContract(endpoint).commands) {
         const { inputDigest, outputDigest } = document;

@@ -27,9 +27,9 @@ test.each([
   "",
 ])("W134.05 %s is not I-JSON", (text) => expect(refusal(() => parse(text)).code).toBe("bad-request"));
 
-test("punctuation inside strings is not counted", () => {
+test("punctuation inside strings is not counted", async () => {
   const text = fc.string({ unit: fc.constantFrom('"', "\\", ":", ",", "{", "]", "é") });
-  fc.assert(
+  await fc.assert(
     fc.property(text, text, (name, item) => {
       const value = { [name]: [item] };
       expect(parse(JSON.stringify(value, undefined, 1), { maxDepth: 2, maxItems: 2 })).toEqual(value);
@@ -59,9 +59,9 @@ test("W134.05 a fingerprint covers exactly the fields that determine the effect"
   );
 });
 
-test("a fingerprint is the canonical digest for any values and any order of names", () => {
+test("a fingerprint is the canonical digest for any values and any order of names", async () => {
   const fields = { caller: { id: "local.alice", lifecycleUid: uid }, command: "run", endpoint: address.endpoint };
-  fc.assert(
+  await fc.assert(
     fc.property(fc.jsonValue(), fc.jsonValue(), (args, goalId) => {
       expect(fingerprintOf(address, { args, goalId })).toBe(canonicalDigest({ ...fields, args, goalId }));
     }),

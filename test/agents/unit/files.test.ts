@@ -79,12 +79,12 @@ describe("persona files", () => {
     expect(persona(fields).warnings).toEqual([expect.stringContaining(expected)]);
   });
 
-  test("any description survives being written and read", () => {
+  test("any description survives being written and read", async () => {
     const descriptions = fc.string({
       unit: fc.constantFrom("a", " ", "\n", "\r", "#", ": ", "---", '"'),
       minLength: 1,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(descriptions, (description) => {
         const original = { ...persona("").persona, description };
         expect(parsePersona(formatPersona(original), "a.md").persona).toEqual(original);

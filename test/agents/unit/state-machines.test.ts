@@ -57,13 +57,13 @@ test("PB.05 a name changes only along its transitions, and keeps its runtime own
   expect(NameRow.safeParse({ ...claimed, runtimeOwner: executor }).success).toBe(false);
 });
 
-test("PB.04 only the executor launches, and at most once", () => {
+test("PB.04 only the executor launches, and at most once", async () => {
   const change = fc.constantFrom<LaunchChange>(
     { phase: "launching", addr: { nameToken: "n", lifecycleUid: "u" } },
     { phase: "launched" },
     { phase: "settled" },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.tuple(change, fc.constantFrom("first", "second"))), (steps) => {
       let row: LaunchRow = { v: 1, phase: "claimed", executor, attemptId: "a", ts: 0 };
       let history = "";

@@ -72,10 +72,10 @@ describe("an unquoted description", () => {
     },
   );
 
-  test("never changes the permissions that follow it", () => {
+  test("never changes the permissions that follow it", async () => {
     const pieces = ["a", ": ", " #", '"', "'", "\n", "\n  ", "<example>", "</example>", "|", "[", "user: ", "- ", "&"];
     let loaded = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(fc.string({ unit: fc.constantFrom(...pieces) }), (text) => {
         const fields = `description: ${text}\npermissions: deny\nacceptFrom: lead`;
         const { persona } = attempt(fields) ?? {};

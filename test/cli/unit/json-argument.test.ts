@@ -20,8 +20,8 @@ test.each([
   expect(next).toContain(advice);
 });
 
-test("accepts whatever JSON.stringify writes", () => {
-  fc.assert(
+test("accepts whatever JSON.stringify writes", async () => {
+  await fc.assert(
     fc.property(fc.json(), (text) => {
       expect(parseUserJson(text, "args.json")).toEqual(JSON.parse(text));
     }),
@@ -29,9 +29,9 @@ test("accepts whatever JSON.stringify writes", () => {
   );
 });
 
-test("JSON output replaces unpaired surrogates in keys and values, and nothing else", () => {
+test("JSON output replaces unpaired surrogates in keys and values, and nothing else", async () => {
   const texts = fc.string({ unit: fc.constantFrom("\ud83d", "\udc4d", "\\", "ud83d", '"') });
-  fc.assert(
+  await fc.assert(
     fc.property(texts, (text) => {
       expect(JSON.parse(wellFormedJson({ [text]: text }))).toEqual({ [text.toWellFormed()]: text.toWellFormed() });
     }),

@@ -25,16 +25,16 @@ const wireText = fc.string({
 });
 
 describe("untrusted text", () => {
-  test("single-line output has no control characters", () => {
-    fc.assert(
+  test("single-line output has no control characters", async () => {
+    await fc.assert(
       fc.property(wireText, (text) => {
         expect(Array.from(oneLine(text)).filter(isDangerous)).toEqual([]);
       }),
     );
   });
 
-  test("multi-line output is indented and has no control characters except tab and line feed", () => {
-    fc.assert(
+  test("multi-line output is indented and has no control characters except tab and line feed", async () => {
+    await fc.assert(
       fc.property(wireText, (text) => {
         const shown = indented(text, 4);
         expect(Array.from(shown).filter((one) => isDangerous(one) && one !== "\n" && one !== "\t")).toEqual([]);

@@ -21,8 +21,8 @@ describe("headers of stored messages", () => {
     expect(parseHeaders(block("NATS/1.0\r\n\r\n"))).toBeUndefined();
   });
 
-  test("never throws on arbitrary bytes", () => {
-    fc.assert(
+  test("never throws on arbitrary bytes", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), fc.string(), (bytes, text) => {
         parseHeaders(bytes);
         parseHeaders(block(`NATS/1.0\r\n${text}\r\n\r\n`));

@@ -111,8 +111,8 @@ describe("acks", () => {
     expect(parseAck(reply)).toBeUndefined();
   });
 
-  test("mutated subjects yield integers or no result", () => {
-    fc.assert(
+  test("mutated subjects yield integers or no result", async () => {
+    await fc.assert(
       fc.property(nearMissText(["$JS.ACK.DM_main.dm_x.2.30.4.1700000000000000000.5"]), (reply) => {
         const { deliveryCount, streamSequence, pending } = parseAck(reply) ?? {
           deliveryCount: 0,

@@ -63,8 +63,8 @@ describe("RFC 8785, objects", () => {
   );
 });
 
-test("canonical text parses back to the value, and is the same for every order of members", () => {
-  fc.assert(
+test("canonical text parses back to the value, and is the same for every order of members", async () => {
+  await fc.assert(
     fc.property(fc.jsonValue(), (value) => {
       const text = canonicalJson(value);
       expect(canonicalJson(JSON.parse(text))).toBe(text);
@@ -120,8 +120,8 @@ describe("W5.03 reports the path of a non-JSON value", () => {
     expect(refusal(() => canonicalJson({ a: "\ud800" }, "data")).message).toContain("data.a has half of a character");
   });
 
-  test("accepts any JSON.parse result within the depth limit", () => {
-    fc.assert(fc.property(fc.json(), (text) => nonJsonPath(JSON.parse(text), "data") === undefined));
+  test("accepts any JSON.parse result within the depth limit", async () => {
+    await fc.assert(fc.property(fc.json(), (text) => nonJsonPath(JSON.parse(text), "data") === undefined));
     expect(nonJsonPath(nested(MAX_DEPTH), "data")).toBeUndefined();
     expect(isBounded(nested(MAX_DEPTH))).toBe(true);
     expect(nonJsonPath(nested(MAX_DEPTH + 1), "data")).toMatch(/^data(\[0\])+$/);
@@ -146,14 +146,14 @@ describe("W5.03 reports the path of a non-JSON value", () => {
   }
 });
 
-test("W5.04 a digest is sha256 and lowercase hex over the raw bytes", () => {
+test("W5.04 a digest is sha256 and lowercase hex over the raw bytes", async () => {
   const empty = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
   expect(digestOf("")).toBe(`sha256:${empty}`);
   expect(digestHex(digestOf(""))).toBe(empty);
   expect(canonicalDigest({ b: [], a: null })).toBe(
     `sha256:${createHash("sha256").update('{"a":null,"b":[]}').digest("hex")}`,
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array(), (bytes) => {
       expect(digestOf(bytes)).toMatch(/^sha256:[0-9a-f]{64}$/);
       expect(digestOf(bytes)).toBe(digestOf(Uint8Array.from(bytes)));

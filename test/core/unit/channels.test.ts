@@ -34,9 +34,9 @@ describe("W3.02 sanitising", () => {
     expect(concreteChannel(typed)).toBe(wire);
   });
 
-  test("always gives a valid channel, keeps the segment count and is idempotent", () => {
+  test("always gives a valid channel, keeps the segment count and is idempotent", async () => {
     const segment = fc.string({ minLength: 1, maxLength: 6, unit: "binary" }).filter((text) => !/[.#]/.test(text));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(segment, { minLength: 1, maxLength: 4 }), (segments) => {
         const typed = segments.join(".");
         fc.pre(segments.every((one) => one !== "*" && one !== ">"));
@@ -130,7 +130,7 @@ test.each([
   expect(contains(outer, inner)).toBe(answer);
 });
 
-test("W9.04 a pattern contains another exactly when it matches all of its channels", () => {
+test("W9.04 a pattern contains another exactly when it matches all of its channels", async () => {
   // Depth 6 over an alphabet with a segment no pattern names: for patterns of up to 5 segments
   // there is a witness here whenever one exists.
   const universe: string[] = [];
@@ -138,7 +138,7 @@ test("W9.04 a pattern contains another exactly when it matches all of its channe
     level = level.flatMap((head) => ["a", "b", "z"].map((tail) => (head === "" ? tail : `${head}.${tail}`)));
     universe.push(...level);
   }
-  fc.assert(
+  await fc.assert(
     fc.property(patterns, patterns, (outer, inner) => {
       const witness = universe.find((channel) => matches(inner, channel) && !matches(outer, channel));
       expect({ outer, inner, witness, contains: contains(outer, inner) }).toEqual({
@@ -152,8 +152,8 @@ test("W9.04 a pattern contains another exactly when it matches all of its channe
   );
 });
 
-test("W9.04 containing is reflexive and transitive, and a concrete channel is contained where it is matched", () => {
-  fc.assert(
+test("W9.04 containing is reflexive and transitive, and a concrete channel is contained where it is matched", async () => {
+  await fc.assert(
     fc.property(patterns, patterns, patterns, smallChannels, (a, b, c, channel) => {
       expect(contains(a, a)).toBe(true);
       expect(contains(a, b) && contains(b, c) && !contains(a, c)).toBe(false);
@@ -170,11 +170,11 @@ test("W9.04 one entry has to contain the whole pattern", () => {
   expect(containedIn([], "team")).toBeUndefined();
 });
 
-test("W3.05 an ACL covers a channel when any entry matches it", () => {
+test("W3.05 an ACL covers a channel when any entry matches it", async () => {
   expect(covers(["team", "team.>"], "team")).toBe(true);
   expect(covers(["team.>"], "team")).toBe(false);
   expect(covers([], "team")).toBe(false);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(patterns, { maxLength: 4 }), smallChannels, (acl, channel) => {
       expect(covers(acl, channel)).toBe(acl.map((entry) => matches(entry, channel)).includes(true));
     }),
@@ -187,8 +187,8 @@ describe("W7.14 families", () => {
     expect(isFamily(pattern)).toBe(false);
   });
 
-  test("a family never covers its own prefix", () => {
-    fc.assert(
+  test("a family never covers its own prefix", async () => {
+    await fc.assert(
       fc.property(smallChannels, (channel) => {
         const family = `${channel}.>`;
         expect(isFamily(family)).toBe(true);
@@ -208,8 +208,8 @@ describe("minimalList", () => {
   });
 });
 
-test("the intersection of two patterns matches exactly what both match", () => {
-  fc.assert(
+test("the intersection of two patterns matches exactly what both match", async () => {
+  await fc.assert(
     fc.property(patterns, patterns, smallChannels, (first, second, channel) => {
       const both = intersection(first, second);
       expect(both !== undefined && matches(both, channel)).toBe(matches(first, channel) && matches(second, channel));

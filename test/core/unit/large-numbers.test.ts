@@ -42,10 +42,10 @@ describe("finding large integers", () => {
     },
   );
 
-  test("what JavaScript has written is never changed", () => {
+  test("what JavaScript has written is never changed", async () => {
     const value = fc.oneof(fc.jsonValue(), fc.bigInt({ min: 0n, max: 2n ** 80n }).map(Number));
     const isUnchanged = (json: string): boolean => quoteLargeIntegers(json) === json;
-    fc.assert(
+    await fc.assert(
       fc.property(
         value.map((each) => JSON.stringify(each)),
         isUnchanged,

@@ -67,9 +67,9 @@ test("a bucket's stream is named after it, and a durable ends in the lifecycle U
   expect(leaseKey("delivery", "fanout", 3)).toBe("lease.delivery.fanout.3");
 });
 
-test("W131.18 two lifecycles never share a durable, and neither do two principals", () => {
+test("W131.18 two lifecycles never share a durable, and neither do two principals", async () => {
   const holder = fc.record({ p: principals, uid: lifecycleUids });
-  fc.assert(
+  await fc.assert(
     fc.property(holder, holder, (one, two) => {
       const same = one.uid === two.uid && one.p.owner === two.p.owner && one.p.actor === two.p.actor;
       expect(dmDurable(one.p, one.uid) === dmDurable(two.p, two.uid)).toBe(same);
@@ -79,8 +79,8 @@ test("W131.18 two lifecycles never share a durable, and neither do two principal
   );
 });
 
-test("every name is valid for the broker", () => {
-  fc.assert(
+test("every name is valid for the broker", async () => {
+  await fc.assert(
     fc.property(spaces, roles, principals, lifecycleUids, (space, role, p, uid) => {
       const { bucket, ...streams } = spaceNames(space);
       const names = [

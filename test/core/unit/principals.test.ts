@@ -29,8 +29,8 @@ const tokens = fc.string({
   maxLength: 64,
 });
 
-test("W2.03 dot-form and dash-form round-trip for every pair of tokens", () => {
-  fc.assert(
+test("W2.03 dot-form and dash-form round-trip for every pair of tokens", async () => {
+  await fc.assert(
     fc.property(tokens, tokens, (owner, actor) => {
       const p = principal(owner, actor);
       expect(parseDotForm(dotForm(p))).toEqual({ owner, actor });
@@ -41,8 +41,8 @@ test("W2.03 dot-form and dash-form round-trip for every pair of tokens", () => {
   );
 });
 
-test("W2.03 distinct principals have distinct encodings", () => {
-  fc.assert(
+test("W2.03 distinct principals have distinct encodings", async () => {
+  await fc.assert(
     fc.property(tokens, tokens, tokens, tokens, (o1, a1, o2, a2) => {
       const [one, two] = [principal(o1, a1), principal(o2, a2)];
       const same = samePrincipal(one, two);
@@ -52,8 +52,8 @@ test("W2.03 distinct principals have distinct encodings", () => {
   );
 });
 
-test("W2.03 subject sender, presence key and durable names spell one principal", () => {
-  fc.assert(
+test("W2.03 subject sender, presence key and durable names spell one principal", async () => {
+  await fc.assert(
     fc.property(principals, lifecycleUids, (p, uid) => {
       const id = dotForm(p);
       expect(parseSubject(spaceSubjects("main").chat(p, "general"))?.sender).toBe(id);

@@ -19,9 +19,9 @@ describe("W5.10 a message with a stored-message header is a stored copy", () => 
     expect([...PROVENANCE_HEADERS].toSorted()).toEqual(NATIVE.toSorted());
   });
 
-  test("detects each header in any case and among others", () => {
+  test("detects each header in any case and among others", async () => {
     const others = fc.array(fc.constantFrom("Nats-Msg-Id", "traceparent", "X", ""), { maxLength: 4 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.constantFrom(...NATIVE).chain(mixedCase), others, others, (name, before, after) => {
         expect(hasProvenance([...before, name, ...after])).toBe(true);
       }),

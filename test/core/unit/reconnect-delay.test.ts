@@ -42,8 +42,8 @@ describe("reconnect backoff", () => {
     expect(isLocalBroker(["localhost", "nats://127.0.0.1.example.com"])).toBe(false);
   });
 
-  test("jitters between half the ceiling and the ceiling", () => {
-    fc.assert(
+  test("jitters between half the ceiling and the ceiling", async () => {
+    await fc.assert(
       fc.property(
         fc.integer({ min: 0, max: 5000 }),
         fc.double({ min: 0, max: 0.999_999, noNaN: true }),

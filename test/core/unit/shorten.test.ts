@@ -19,9 +19,9 @@ test.each([
   expect(keepEnd(text, maxLength, "…")).toBe(end);
 });
 
-test("as many whole characters as fit are kept", () => {
+test("as many whole characters as fit are kept", async () => {
   const characters = fc.array(fc.constantFrom("a", "é", "研", "😀", "\n"));
-  fc.assert(
+  await fc.assert(
     fc.property(characters, fc.nat(20), (all, maxLength) => {
       const counts = Array.from({ length: all.length + 1 }, (_, count) => count);
       const fits = (part: string): boolean => part.length <= maxLength;

@@ -80,8 +80,8 @@ test("W3.01 grants and filters use wildcards only for the other party's tokens",
   expect(main.dlvMarker(3)).toBe("cotal.main.dlvpos.3");
 });
 
-test("W3.01 subjects round-trip", () => {
-  fc.assert(
+test("W3.01 subjects round-trip", async () => {
+  await fc.assert(
     fc.property(spaces, principals, principals, channels, roles, (space, me, other, channel, role) => {
       const built = spaceSubjects(space);
       const sender = `${me.owner}.${me.actor}`;
@@ -101,7 +101,7 @@ test("W3.01 subjects round-trip", () => {
   );
 });
 
-test("W3.03 the parser never throws, and what it splits joins back into the subject", () => {
+test("W3.03 the parser never throws, and what it splits joins back into the subject", async () => {
   const token = fc.oneof(
     fc.constantFrom("cotal", "main", "chat", "inst", "svc", "take", "live", "local", "alice", "*", ">", ""),
     fc.string({ maxLength: 4 }),
@@ -111,7 +111,7 @@ test("W3.03 the parser never throws, and what it splits joins back into the subj
     fc.array(token, { maxLength: 9 }).map((tokens) => tokens.join(".")),
     fc.array(token, { maxLength: 6 }).map((tokens) => ["cotal", "main", ...tokens].join(".")),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(subject, (text) => {
       const split = parseSubject(text);
       if (split === undefined) return;
@@ -123,9 +123,9 @@ test("W3.03 the parser never throws, and what it splits joins back into the subj
   );
 });
 
-test("W3.04 a deliverable subject has only valid tokens", () => {
+test("W3.04 a deliverable subject has only valid tokens", async () => {
   const token = fc.oneof(fc.constantFrom("local", "alice", "team", "*", ">", "a-b", "ä"), fc.string({ maxLength: 3 }));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom("chat", "inst", "svc"), fc.array(token, { maxLength: 5 }), (kind, tokens) => {
       const split = parseSubject(["cotal", "main", kind, ...tokens].join("."));
       if (split === undefined || !isSurfaceable(split)) return;
@@ -227,9 +227,9 @@ describe("W3.01 builders reject tokens that would change the subject", () => {
   });
 });
 
-test("W3.02 sanitising a space name is idempotent", () => {
+test("W3.02 sanitising a space name is idempotent", async () => {
   expect(spaceToken("my space")).toBe("my_space");
   expect(spaceToken("a.b>c*")).toBe("a_b_c_");
   expect(spaceSubjects("my space").prefix).toBe("cotal.my_space");
-  fc.assert(fc.property(spaces, (space) => spaceToken(space) === space));
+  await fc.assert(fc.property(spaces, (space) => spaceToken(space) === space));
 });

@@ -86,8 +86,8 @@ const TEXT_PARSERS: Readonly<Record<string, (text: string) => unknown>> = {
 };
 
 describe("W3.03 W4.11 arbitrary text is parsed or cleanly rejected", () => {
-  test.each(Object.entries(TEXT_PARSERS))("%s", (_name, parse) => {
-    fc.assert(
+  test.each(Object.entries(TEXT_PARSERS))("%s", async (_name, parse) => {
+    await fc.assert(
       fc.property(nearMissText(TEXTS), (text) => expectTotal(() => parse(text))),
       { numRuns: 400 },
     );
@@ -178,15 +178,15 @@ const VALUE_PARSERS: Readonly<Record<string, (value: unknown) => unknown>> = {
 };
 
 describe("W6.13 W4.11 arbitrary values are parsed or cleanly rejected", () => {
-  test.each(Object.entries(VALUE_PARSERS))("%s", (_name, parse) => {
-    fc.assert(
+  test.each(Object.entries(VALUE_PARSERS))("%s", async (_name, parse) => {
+    await fc.assert(
       fc.property(nearMiss(VALUES), (value) => expectTotal(() => parse(value))),
       { numRuns: 500 },
     );
   });
 
-  test.each(Object.entries(SHAPES))("the schema %s", (_name, shape) => {
-    fc.assert(
+  test.each(Object.entries(SHAPES))("the schema %s", async (_name, shape) => {
+    await fc.assert(
       fc.property(nearMiss(VALUES), (value) => {
         expect(typeof shape.safeParse(value).success).toBe("boolean");
       }),
@@ -203,8 +203,8 @@ describe("W6.13 W4.11 arbitrary values are parsed or cleanly rejected", () => {
 
 describe("W4.11 arbitrary bytes are parsed or cleanly rejected", () => {
   const names = fc.array(fc.constantFrom("Nats-Msg-Id", "nats-subject", "x"), { maxLength: 2 });
-  test("readDelivery", () => {
-    fc.assert(
+  test("readDelivery", async () => {
+    await fc.assert(
       fc.property(nearMissText(TEXTS.slice(0, 3)), nearMissBytes(VALUES), names, (subject, payload, headerNames) => {
         expect(typeof readDelivery(subject, payload, headerNames).ok).toBe("boolean");
         expect(typeof readDelivery(TEXTS[0] ?? "", payload).ok).toBe("boolean");
@@ -213,8 +213,8 @@ describe("W4.11 arbitrary bytes are parsed or cleanly rejected", () => {
     );
   });
 
-  test("gradeLiveness", () => {
-    fc.assert(
+  test("gradeLiveness", async () => {
+    await fc.assert(
       fc.property(nearMissBytes(VALUES), (payload) => {
         expect(["bound", "unbound", "stale", "unknown"]).toContain(
           gradeLiveness("manager", { kind: "reply", payload }).responder,

@@ -2,8 +2,8 @@ import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { TransientMap } from "../../../shared/core/async/transient-map.ts";
 
-test("holds the same entries in the same order as a Map, however often it becomes empty", () => {
-  fc.assert(
+test("holds the same entries in the same order as a Map, however often it becomes empty", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.tuple(fc.boolean(), fc.nat(2), fc.nat())), (steps) => {
       const [actual, expected] = [new TransientMap<number, number>(), new Map<number, number>()];
       for (const [isSet, key, value] of steps) {

@@ -80,12 +80,12 @@ describe("A.02 invalid configuration", () => {
     expect(error.next).toContain("docs/reference/settings.md");
   });
 
-  test("never echoes a value, which may be a misplaced secret", () => {
+  test("never echoes a value, which may be a misplaced secret", async () => {
     const error = refusal(() => config.read({ env }));
     expect(
       `${error.message} ${error.next ?? ""} ${JSON.stringify(error.details)} ${String(error.stack)}`,
     ).not.toContain(SECRET);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.stringMatching(/^[!-~]{12,40}$/), (value) => {
         const said = refusal(() => config.read({ env: { COTAL_SERVER: `x${value}`, COTAL_TEST_PORT: value } }));
         expect(`${said.message}${JSON.stringify(said.details)}`).not.toContain(value);

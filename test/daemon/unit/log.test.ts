@@ -173,7 +173,7 @@ describe("A.02 redaction", () => {
 });
 
 describe("a value of any shape", () => {
-  test("is logged, bounded, and never throws", () => {
+  test("is logged, bounded, and never throws", async () => {
     const cyclic: Record<string, unknown> = { a: 1 };
     cyclic["self"] = cyclic;
     const odd = {
@@ -200,7 +200,7 @@ describe("a value of any shape", () => {
     }
     expect(scrub(new Uint8Array(5))).toBe("[5 bytes]");
     expect(scrub(odd)).toEqual({ broken: "[unreadable]" });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(hostile, fc.anything()), (value) => {
         const { log, lines } = capture();
         log.info("x", { value });
@@ -233,8 +233,8 @@ describe("a value of any shape", () => {
     expect(safeText("abcdef", 3)).toBe("abc… (6 characters)");
   });
 
-  test("a redacted line is still valid JSON", () => {
-    fc.assert(
+  test("a redacted line is still valid JSON", async () => {
+    await fc.assert(
       fc.property(
         fc.jsonValue(),
         fc.constantFrom(JWT, SEEDS[0] ?? "", `token=${PASSWORD}`, `://${PASSWORD}@`),

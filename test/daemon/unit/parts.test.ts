@@ -19,8 +19,8 @@ describe("back-off", () => {
     expect(backoff.failures()).toBe(6);
   });
 
-  test("any number of failures keeps it finite and below the cap", () => {
-    fc.assert(
+  test("any number of failures keeps it finite and below the cap", async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true }), { maxLength: 200 }),
         (draws) => {

@@ -160,7 +160,7 @@ test("W136H.05 an attenuation is accepted exactly if it allows no new request", 
     { ...stop, targetActor: "bob", targetLifecycleUid: "b".repeat(26) },
   ]);
   let accepted = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(grants, grants, (outer, inner) => {
       const isAccepted = excessOverParent({ ...root, grants: outer }, { ...root, grants: inner }) === undefined;
       accepted += Number(isAccepted);

@@ -109,9 +109,9 @@ describe("order", () => {
       return made;
     });
 
-  test("PA.06: the same artifacts have one closure digest, in whatever order they are given", () => {
-    fc.assert(
-      fc.property(families, fc.infiniteStream(fc.double({ min: 0, max: 1, noNaN: true })), (family, order) => {
+  test("PA.06: the same artifacts have one closure digest, in whatever order they are given", async () => {
+    await fc.assert(
+      fc.property(families, fc.iterator(fc.double({ min: 0, max: 1, noNaN: true })), (family, order) => {
         const root = family.at(-1);
         const shuffled = family
           .map((one) => [order.next().value ?? 0, one] as const)

@@ -71,8 +71,8 @@ describe("syntax", () => {
     expect(refusal(() => grantedCapabilities([text])).code).toBe("bad-request");
   });
 
-  test("parsing never throws", () => {
-    fc.assert(
+  test("parsing never throws", async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: "binary", maxLength: 80 }), (text) => {
         const parsed = parseCapability(text);
         expect(parsed === undefined || /^[a-z0-9.:@-]+$/.test(text)).toBe(true);
@@ -134,8 +134,8 @@ describe("W9.04 containment", () => {
     expect(containsCapability(outer, inner)).toBe(contains);
   });
 
-  test("the intersection is exactly what both lists allow", () => {
-    fc.assert(
+  test("the intersection is exactly what both lists allow", async () => {
+    await fc.assert(
       fc.property(lists, lists, some, (one, other, asked) => {
         const shared = intersectCapabilities(one, other);
         const within = (list: readonly string[]) => list.some((outer) => containsCapability(outer, asked));

@@ -61,7 +61,7 @@ describe("W132.17 data subjects", () => {
     expect(parseDataSubject(`cotal.main.${tail}`)).toEqual({ space: "main", ...address });
   });
 
-  test("W132.17 subjects round-trip", () => {
+  test("W132.17 subjects round-trip", async () => {
     const published = fc.record({ endpoint: endpoints, instanceId: lifecycleUids, epoch: epochs });
     const caller = fc.tuple(principals, lifecycleUids).map(([principal, uid]) => ({ ...principal, uid }));
     const topics = fc.array(ids, { minLength: 1, maxLength: 5 }).map((tokens) => tokens.join("."));
@@ -90,7 +90,7 @@ describe("W132.17 data subjects", () => {
         .tuple(endpoints, ids, epochs, fc.constantFrom("in" as const, "out" as const))
         .map(([endpoint, sessionId, epoch, side]) => ({ category: "eps" as const, endpoint, sessionId, epoch, side })),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(spaces, addresses, (space, address) => {
         expect(parseDataSubject(dataSubject(space, address))).toEqual({ space, ...address });
       }),
@@ -199,9 +199,9 @@ describe("W132.18 reserved topics", () => {
     expect(refusal(() => eventTopic({ family: "toString" } as unknown as EventTopic)).code).toBe("bad-request");
   });
 
-  test("W132.17 W132.18 mutated subjects parse faithfully or not at all", () => {
+  test("W132.17 W132.18 mutated subjects parse faithfully or not at all", async () => {
     const texts = [...SUBJECTS.map(([tail]) => `cotal.main.${tail}`), ...[...EVENTS, ...FACTS].map(([text]) => text)];
-    fc.assert(
+    await fc.assert(
       fc.property(nearMissText(texts), (text) => {
         expectTotal(() => [parseDataSubject(text), parseEventTopic(text), parseFactTopic(text)]);
         const parsed = parseDataSubject(text);

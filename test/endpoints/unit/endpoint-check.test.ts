@@ -350,7 +350,7 @@ describe("W133.06 W133.11 the checked request", () => {
     expect(check({}).authDigest).toBeUndefined();
   });
 
-  test("W133.11 the body cannot change the caller or widen the target", () => {
+  test("W133.11 the body cannot change the caller or widen the target", async () => {
     const issued: Caller = { ...me, generation: "0".repeat(32) };
     const base = {
       ...requestOf({ target, auth: "handle", bind: self }),
@@ -361,7 +361,7 @@ describe("W133.06 W133.11 the checked request", () => {
       uid: TARGET_UID,
     };
     const seen = { passed: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(fc.constant(base), nearMiss([base])), fc.constantFrom(...others), (sent, mode) => {
         const reading = readRequest(new TextEncoder().encode(JSON.stringify(sent) ?? ""));
         fc.pre(reading.ok);

@@ -310,8 +310,8 @@ describe("W133.01 W133.07 arbitrary bytes are parsed or cleanly rejected", () =>
   const reply = { v: 1, id: "r", ok: false, error: { code: "conflict", message: "x", details: [{ kind: "a.b" }] } };
   const event = { v: 1, topic: "ev.a.b", ts: 1, data: {} };
 
-  test("W133.01 W133.07 W133.14 requests, replies and events", () => {
-    fc.assert(
+  test("W133.01 W133.07 W133.14 requests, replies and events", async () => {
+    await fc.assert(
       fc.property(nearMissBytes([request, reply, { v: 1, id: "r", ok: true, data: [1] }, event]), (payload) => {
         const asked = readRequest(payload);
         const { id } = asked.ok ? asked.request : asked;
@@ -333,9 +333,9 @@ describe("W133.01 W133.07 arbitrary bytes are parsed or cleanly rejected", () =>
     { file: "endpoint-request.json", shape: EndpointRequest },
     { file: "endpoint-reply.json", shape: EndpointReply },
     { file: "endpoint-event.json", shape: EndpointEvent },
-  ])("W133.01 W133.07 W133.14 docs/schema/$file agrees with the Zod schema", ({ file, shape }) => {
+  ])("W133.01 W133.07 W133.14 docs/schema/$file agrees with the Zod schema", async ({ file, shape }) => {
     const validate = new Ajv2020({ strict: false }).compile(schemaOf(file));
-    fc.assert(
+    await fc.assert(
       fc.property(nearMiss([request, reply, event]), (value) => {
         // Encode and decode first, so that both sides count lone surrogates the same way.
         const sent: unknown = JSON.parse(JSON.stringify(value));

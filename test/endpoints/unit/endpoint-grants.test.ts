@@ -135,8 +135,8 @@ describe("W132.08 W132.15 what a row matches", () => {
       ...(target === undefined ? {} : { target }),
     }));
 
-  test("W132.08 only its own form and caller", () => {
-    fc.assert(
+  test("W132.08 only its own form and caller", async () => {
+    await fc.assert(
       fc.property(someAddress, someCaller, someAddress, someCaller, (granted, holder, asked, caller) => {
         const same = JSON.stringify([granted, holder]) === JSON.stringify([asked, caller]);
         const subject = rails.request(asked, caller, NONCE);
@@ -147,8 +147,8 @@ describe("W132.08 W132.15 what a row matches", () => {
     );
   });
 
-  test.each(["any", "ledger"] as const)("W132.08 a wildcard owner in mode %s matches no other mode", (mode) => {
-    fc.assert(
+  test.each(["any", "ledger"] as const)("W132.08 a wildcard owner in mode %s matches no other mode", async (mode) => {
+    await fc.assert(
       fc.property(someBlock, someCaller, (target, caller) => {
         const open = rails.grant(one("run", { mode, owner: "*" }), me);
         const subject = rails.request(one("run", target), caller, NONCE);
@@ -159,8 +159,8 @@ describe("W132.08 W132.15 what a row matches", () => {
     );
   });
 
-  test("W132.15 the rails are disjoint: a row of one matches no subject of the other", () => {
-    fc.assert(
+  test("W132.15 the rails are disjoint: a row of one matches no subject of the other", async () => {
+    await fc.assert(
       fc.property(addresses, callers, nonces, (address, { principal, uid }, nonce) => {
         const plain = { principal, uid };
         const versioned = { principal, uid, generation: GENERATION };
@@ -191,8 +191,8 @@ describe("PD.06 W132.07 a server's rows", () => {
     ]);
   });
 
-  test("PD.06 match every form of the command and nothing else", () => {
-    fc.assert(
+  test("PD.06 match every form of the command and nothing else", async () => {
+    await fc.assert(
       fc.property(addresses, callers, nonces, (drawn, caller, nonce) => {
         const own = { ...drawn, endpoint: "com.acme", command: "run" };
         const address = own.route === "inst" ? { ...own, instanceId: INSTANCE } : own;

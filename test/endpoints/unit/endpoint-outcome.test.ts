@@ -156,8 +156,8 @@ describe("W132.12 W132.14 W133.07 reply validation", () => {
     expect(readAnswer(bound, from(), bytes(done)).ok).toBe(true);
   });
 
-  test("W132.12 W133.07 mutated replies never throw, and accepted ones belong to this call", () => {
-    fc.assert(
+  test("W132.12 W133.07 mutated replies never throw, and accepted ones belong to this call", async () => {
+    await fc.assert(
       fc.property(nearMissText([from()]), nearMissBytes([done, bindRefused]), (subject, payload) => {
         const answer = readAnswer(bound, from(), payload);
         expect(answer.ok ? answer.reply.id : "r").toBe("r");

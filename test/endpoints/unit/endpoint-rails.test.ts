@@ -111,8 +111,8 @@ describe("W132.03 W132.15 the table of forms", () => {
     expect([Math.min(...counts), Math.max(...counts)]).toEqual([10, 17]);
   });
 
-  test("W132.03 subjects round-trip on their caller's rail", () => {
-    fc.assert(
+  test("W132.03 subjects round-trip on their caller's rail", async () => {
+    await fc.assert(
       fc.property(spaces, addresses, callers, nonces, (space, address, caller, nonce) => {
         const text = endpointSubjects(space).request(address, caller, nonce);
         expect(requestByTable(text)).toBeDefined();
@@ -201,14 +201,14 @@ describe("W132.04 a malformed subject has no sender", () => {
     expect(got === undefined ? undefined : seen).toEqual(wanted);
   };
 
-  test("W132.04 random token sequences parse only as the table specifies", () => {
+  test("W132.04 random token sequences parse only as the table specifies", async () => {
     const soups = fc
       .tuple(fc.constantFrom("cotal.main.ep", "cotal.main.ep.v1", "cotal"), fc.array(pool, { maxLength: 16 }))
       .map(([head, tokens]) => [head, ...tokens].join("."));
-    fc.assert(fc.property(soups, expectTable), { numRuns: runs(3000) });
+    await fc.assert(fc.property(soups, expectTable), { numRuns: runs(3000) });
   });
 
-  test("W132.04 valid subjects with tokens swapped, doubled, dropped or replaced", () => {
+  test("W132.04 valid subjects with tokens swapped, doubled, dropped or replaced", async () => {
     const edit = fc.record({
       how: fc.constantFrom("swap", "double", "drop", "replace"),
       at: fc.nat(20),
@@ -227,11 +227,11 @@ describe("W132.04 a malformed subject has no sender", () => {
         }
         return tokens.join(".");
       });
-    fc.assert(fc.property(edited, expectTable), { numRuns: runs(5000) });
+    await fc.assert(fc.property(edited, expectTable), { numRuns: runs(5000) });
   });
 
-  test("W132.04 subjects with characters inserted or removed", () => {
-    fc.assert(fc.property(nearMissText(TABLE.map(({ text }) => text)), expectTable), { numRuns: runs(3000) });
+  test("W132.04 subjects with characters inserted or removed", async () => {
+    await fc.assert(fc.property(nearMissText(TABLE.map(({ text }) => text)), expectTable), { numRuns: runs(3000) });
   });
 });
 
@@ -301,11 +301,11 @@ describe("W132.01 W132.02 W132.05 bounds of tokens", () => {
     expect(parseRequestSubject(longest)).toBeDefined();
   });
 
-  test("W132.01 core names have one label, third-party names have more, and tokens map exactly", () => {
+  test("W132.01 core names have one label, third-party names have more, and tokens map exactly", async () => {
     expect(["manager", "delivery", "a-b"].filter((name) => !isCoreEndpoint(name))).toEqual([]);
     expect(["com.acme", "com.acme.deploy", "a_b", "A", ""].filter((name) => isCoreEndpoint(name))).toEqual([]);
     expect(endpointToken("com.acme.deploy")).toBe("com_acme_deploy");
-    fc.assert(
+    await fc.assert(
       fc.property(endpoints, endpoints, (one, other) => {
         fc.pre(isEndpointName(one) && isEndpointName(other));
         expect(endpointToken(one) === endpointToken(other)).toBe(one === other);
@@ -332,8 +332,8 @@ describe("W132.10 W132.12 replies", () => {
     expect(parseReplySubject(reply)).toMatchObject({ endpoint: "com.acme.deploy", instanceId: INSTANCE, epoch: 7 });
   });
 
-  test("W132.10 W132.11 only the caller's subscription matches a reply", () => {
-    fc.assert(
+  test("W132.10 W132.11 only the caller's subscription matches a reply", async () => {
+    await fc.assert(
       fc.property(addresses, callers, callers, nonces, epochs, (address, caller, other, nonce, epoch) => {
         fc.pre(JSON.stringify(caller) !== JSON.stringify(other));
         const request = parsed(rails.request(address, caller, nonce));
@@ -372,8 +372,8 @@ describe("W132.10 W132.12 replies", () => {
     expect(parseReplySubject(text)).toBeUndefined();
   });
 
-  test("W132.12 mutated reply subjects parse completely or not at all", () => {
-    fc.assert(
+  test("W132.12 mutated reply subjects parse completely or not at all", async () => {
+    await fc.assert(
       fc.property(nearMissText([reply]), (text) => {
         const read = parseReplySubject(text);
         fc.pre(read !== undefined);

@@ -29,11 +29,11 @@ const alice: Caller = { principal: { owner: "u_aaaaaaaaaaaaaaaaaaaaaaaaaa", acto
 const main = endpointSubjects("main");
 
 describe("endpoint names", () => {
-  test("a dot becomes an underscore, and back", () => {
+  test("a dot becomes an underscore, and back", async () => {
     expect(endpointToken("provisioner")).toBe("provisioner");
     expect(endpointToken("acme.build-farm.ci")).toBe("acme_build-farm_ci");
     const label = fc.stringMatching(/^[a-z0-9](?:[a-z0-9-]{0,6}[a-z0-9])?$/);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(label, { minLength: 1, maxLength: 4 }), (labels) => {
         const name = labels.join(".");
         expect(endpointName(endpointToken(name))).toBe(name);
@@ -67,9 +67,9 @@ describe("request and reply subjects", () => {
     expect(main.serveReply("provisioner", UID, 3)).toBe(`cotal.main.ep.reply.provisioner.${UID}.3.*.*.*.*`);
   });
 
-  test("a request subject round-trips and determines its reply subject", () => {
+  test("a request subject round-trips and determines its reply subject", async () => {
     const nonces = fc.stringMatching(/^[A-Za-z0-9_-]{22,64}$/);
-    fc.assert(
+    await fc.assert(
       fc.property(spaces, principals, lifecycleUids, nonces, fc.nat(), (space, principal, uid, nonce, epoch) => {
         const built = endpointSubjects(space);
         const from = { principal, uid };
@@ -126,9 +126,9 @@ describe("request and reply subjects", () => {
     expect(parseReplySubject(subject)).toBeUndefined();
   });
 
-  test("mutated subjects yield valid tokens or no result", () => {
+  test("mutated subjects yield valid tokens or no result", async () => {
     const seeds = [main.one("a.b", "history", alice, NONCE), main.inst("a", UID, "x", alice, NONCE)];
-    fc.assert(
+    await fc.assert(
       fc.property(nearMissText(seeds), (subject) => {
         const split = parseRequestSubject(subject);
         fc.pre(split !== undefined);
@@ -195,10 +195,10 @@ describe("the envelope", () => {
     expect(EndpointRequest.safeParse({ ...request, ...change }).success).toBe(false);
   });
 
-  test("an error round-trips", () => {
+  test("an error round-trips", async () => {
     const outcomes = fc.constantFrom("executed" as const, "not-executed" as const, "unknown" as const);
     const codes = fc.constantFrom(...Object.values(ErrorCode));
-    fc.assert(
+    await fc.assert(
       fc.property(
         codes,
         fc.string(),
@@ -246,8 +246,8 @@ describe("the envelope", () => {
     expect(EndpointReply.safeParse(value).success).toBe(false);
   });
 
-  test("mutated envelopes are rejected or have all required fields", () => {
-    fc.assert(
+  test("mutated envelopes are rejected or have all required fields", async () => {
+    await fc.assert(
       fc.property(nearMiss([request]), (value) => {
         const parsed = EndpointRequest.safeParse(value);
         const { id, op, from } = parsed.success ? parsed.data : request;

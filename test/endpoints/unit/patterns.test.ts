@@ -114,8 +114,8 @@ describe("the same meaning as ECMA-262", () => {
     maxLength: 6,
   });
 
-  test("PA.04: whatever is admitted matches what JavaScript matches", () => {
-    fc.assert(
+  test("PA.04: whatever is admitted matches what JavaScript matches", async () => {
+    await fc.assert(
       fc.property(sources, fc.array(texts, { maxLength: 6 }), (source, tried) => {
         const pattern = compilePattern(source);
         for (const text of tried)

@@ -251,8 +251,8 @@ describe("the kinds of records", () => {
     ]);
   });
 
-  test("PB.01: the table agrees with the key builders", () => {
-    fc.assert(
+  test("PB.01: the table agrees with the key builders", async () => {
+    await fc.assert(
       fc.property(principals, lifecycleUids, (who, uid) => {
         const endpoint = "com.acme.deploy";
         expect(recordKey("svc", { endpoint, instanceId: uid }, "spec")).toBe(endpointKey.spec(endpoint, uid));

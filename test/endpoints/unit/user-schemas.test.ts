@@ -134,11 +134,11 @@ describe("values that JSON would change", () => {
     expect(jsonLoss(value, "args")).toContain("circular");
   });
 
-  test("any value that is not refused arrives unchanged", () => {
+  test("any value that is not refused arrives unchanged", async () => {
     const kinds = { withSet: true, withMap: true, withDate: true, withBoxedValues: true, withSparseArray: true };
     const anything = fc.anything({ ...kinds, values: [fc.constantFrom<unknown>(1, "a", null, undefined, Number.NaN)] });
     const toSentError = anything.filter((value) => jsonLoss(value, "args") === undefined);
-    fc.assert(
+    await fc.assert(
       fc.property(toSentError, (value) => {
         expect(overWire(value)).toEqual(value);
       }),

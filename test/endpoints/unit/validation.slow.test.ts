@@ -216,8 +216,8 @@ describe("compared with stock Ajv", () => {
     ),
   })).value;
 
-  test("PA.04: metering does not change results", () => {
-    fc.assert(
+  test("PA.04: metering does not change results", async () => {
+    await fc.assert(
       fc.property(schemas, fc.array(values, { minLength: 1, maxLength: 8 }), (schema, tried) => {
         const whole = { allOf: [schema], $defs: { d: { type: ["string", "object"] } } };
         // Ajv 8.20 is wrong without these two: `contains` beside `prefixItems` takes an empty list, and its

@@ -170,8 +170,8 @@ describe("invalid bearer tokens", () => {
     expect(unsigned).toEqual({ ok: false, fault: BearerFault.BadSignature });
   });
 
-  test("rejects mutated tokens", () => {
-    fc.assert(
+  test("rejects mutated tokens", async () => {
+    await fc.assert(
       fc.property(nearMissText([good]), (near) => {
         const verified = verifyBearer(near, scope);
         expect(verified.ok).toBe(near === good);

@@ -233,8 +233,8 @@ describe("a rejection", () => {
     expect(`${message} ${next} ${stack} ${JSON.stringify(error)}`).not.toMatch(/c2VjcmV0|capability-of/);
   });
 
-  test("any response body yields a Cotal error without secrets", () => {
-    fc.assert(
+  test("any response body yields a Cotal error without secrets", async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 100, max: 599 }), fc.jsonValue(), fc.string(), (status, body, text) => {
         const bodies = [body, { code: "bad-request", error: `${text}${SECRET}${text}`, next: SECRET }];
         for (const one of bodies) {

@@ -104,9 +104,9 @@ describe("W10.01 the secret appears only in `secret`", () => {
   });
 });
 
-test("W10.01 a link without a secret round-trips", () => {
+test("W10.01 a link without a secret round-trips", async () => {
   const hosts = fc.constantFrom("host:4222", "a.b-c:1", "127.0.0.1:65535", "[::1]:4222");
-  fc.assert(
+  await fc.assert(
     fc.property(hosts, spaces, fc.boolean(), fc.uniqueArray(channels, { maxLength: 4 }), (server, space, tls, list) => {
       const link = { server, space, tls, channels: list };
       expect(parseJoinLink(formatJoinLink(link))).toEqual(link);
@@ -114,13 +114,13 @@ test("W10.01 a link without a secret round-trips", () => {
   );
 });
 
-test("W10.01 mutated links are rejected or fully valid", () => {
+test("W10.01 mutated links are rejected or fully valid", async () => {
   const seeds = [
     "cotal://tok@host:4222/main?channel=a,b",
     "cotals://u:p@[::1]/main",
     "cotal://host/main?channel=team.%3E",
   ];
-  fc.assert(
+  await fc.assert(
     fc.property(nearMissText(seeds), (text) => {
       const link = linkOf(text) ?? plain;
       expect(link.server).toMatch(/^(\[[0-9a-f:.]+\]|[a-z0-9][a-z0-9._-]*):[0-9]{1,5}$/);

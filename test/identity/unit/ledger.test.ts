@@ -108,8 +108,8 @@ describe("keys", () => {
     );
   });
 
-  test("W8.23 every key of a lifecycle holds its UID, and a successor's differ", () => {
-    fc.assert(
+  test("W8.23 every key of a lifecycle holds its UID, and a successor's differ", async () => {
+    await fc.assert(
       fc.property(principals, lifecycleUids, lifecycleUids, channels, (who, one, two, channel) => {
         fc.pre(one !== two);
         const keys = (uid: string) => [

@@ -66,8 +66,8 @@ describe("connect limits", () => {
     expect(times(2, () => limits.chargePrincipal(bob))).toEqual([undefined, undefined]);
   });
 
-  test("never allows more than the burst plus refill", () => {
-    fc.assert(
+  test("never allows more than the burst plus refill", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.integer({ min: 0, max: 20_000 }), { maxLength: 200 }), (gaps) => {
         let at = 0;
         const buckets = createBuckets({ burst: 5, perMinute: 60 }, 10, () => at);

@@ -40,11 +40,11 @@ describe("W7.01 the bounds of an entry", () => {
     expect(ChannelConfig.safeParse(entry).success).toBe(false);
   });
 
-  test("wildcards, reserved keys and invalid channels are not registry keys", () => {
+  test("wildcards, reserved keys and invalid channels are not registry keys", async () => {
     for (const key of ["team.>", "*", ">", "a.*", "", "a..b", "a b", DEFAULTS_KEY, SPACE_KEY]) {
       expect(refusal(() => registryKey(key)).code).toBe("bad-request");
     }
-    fc.assert(fc.property(channels, (channel) => registryKey(channel) === channel));
+    await fc.assert(fc.property(channels, (channel) => registryKey(channel) === channel));
   });
 
   test("W7.02 no channel name collides with a reserved key", () => {

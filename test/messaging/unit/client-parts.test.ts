@@ -76,10 +76,10 @@ describe("W4.10: deduplication", () => {
     return read.delivery;
   };
 
-  test("keys on kind, sender and id without collisions, and skips empty ids", () => {
+  test("keys on kind, sender and id without collisions, and skips empty ids", async () => {
     expect(messageKey(delivery(""))).toBeUndefined();
     const ids = fc.string({ unit: "binary", minLength: 1, maxLength: 400 }).filter((id) => id.isWellFormed());
-    fc.assert(
+    await fc.assert(
       fc.property(
         ids,
         ids,

@@ -128,8 +128,8 @@ describe("mentions", () => {
     expect(refusal(() => mentioned("hi", [""])).code).toBe(ErrorCode.BadRequest);
   });
 
-  test("extracted from any text are valid", () => {
-    fc.assert(
+  test("extracted from any text are valid", async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: "binary", maxLength: 300 }), (text) => {
         const names = extractMentions(text);
         expect(names.every((name) => name.length > 0 && name.length <= 128 && !name.includes("@"))).toBe(true);

@@ -3,7 +3,7 @@ import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { FingerprintSet, fingerprintOf } from "../../../shared/messaging/client/inbox/fingerprints.ts";
 
-test("a fingerprint set behaves like a set of strings", () => {
+test("a fingerprint set behaves like a set of strings", async () => {
   const keys = Array.from({ length: 30 }, (_, n) => ["\0".repeat(n), `${"\uffff".repeat(n * 30)}a`, `id${n}`]).flat();
   const steps = fc.array(fc.tuple(fc.constantFrom("add", "delete"), fc.constantFrom(...keys)), { minLength: 300 });
   const property = fc.property(steps, (operations) => {
@@ -15,5 +15,5 @@ test("a fingerprint set behaves like a set of strings", () => {
     expect(keys.map((key) => set.has(fingerprintOf(key)))).toEqual(keys.map((key) => model.has(key)));
     expect(set.size).toBe(model.size);
   });
-  fc.assert(property, { seed: 1, numRuns: 20 });
+  await fc.assert(property, { seed: 1, numRuns: 20 });
 });

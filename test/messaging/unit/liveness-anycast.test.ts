@@ -44,9 +44,9 @@ describe("W61.09 caller grading", () => {
     expect(grade(outcome)).toEqual(expected);
   });
 
-  test("an unreadable reply means unbound only if it comes from the broker", () => {
+  test("an unreadable reply means unbound only if it comes from the broker", async () => {
     const good = { plane: "delivery", responder: "unbound", instance: "i" };
-    fc.assert(
+    await fc.assert(
       fc.property(nearMissBytes([good]), (payload) => {
         const graded = grade({ kind: "reply", payload });
         let readable = false;

@@ -59,9 +59,9 @@ describe("W5.08 the checked-in schema is draft-07 and agrees with the Zod schema
     expect(CotalMessage.safeParse(message).success).toBe(false);
   });
 
-  test("JSON Schema, Zod and the reader agree on mutated messages", () => {
+  test("JSON Schema, Zod and the reader agree on mutated messages", async () => {
     const corpus = [...samples, ...valid].map(({ message }) => message);
-    fc.assert(
+    await fc.assert(
       fc.property(nearMiss(corpus), (message) => {
         const wire: unknown = JSON.parse(JSON.stringify(message) ?? "null");
         const shape = CotalMessage.safeParse(wire).success;
@@ -261,8 +261,8 @@ describe("W4.01 W5.01 what a publisher refuses to send", () => {
     expect([code, outcome]).toEqual(["bad-request", "not-executed"]);
   });
 
-  test("every sendable message matches the schema and is accepted on receipt", () => {
-    fc.assert(
+  test("every sendable message matches the schema and is accepted on receipt", async () => {
+    await fc.assert(
       fc.property(fc.jsonValue({ maxDepth: 4 }), fc.string(), fc.array(fc.string()), (data, id, mentions) => {
         fc.pre(id !== "");
         const message: CotalMessage = { ...base, id, mentions, parts: [{ kind: "data", data: data as never }] };

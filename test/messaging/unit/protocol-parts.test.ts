@@ -96,8 +96,8 @@ describe("W5.03 a data part that JSON can't hold is refused with the path", () =
     expect(problem([{ kind: "text", text: "x", extra: () => 1 }]).message).toContain("parts[0].extra");
   });
 
-  test("any JSON value is sent as it is", () => {
-    fc.assert(fc.property(fc.jsonValue({ maxDepth: 5 }), (data) => checkParts([{ kind: "data", data }])));
+  test("any JSON value is sent as it is", async () => {
+    await fc.assert(fc.property(fc.jsonValue({ maxDepth: 5 }), (data) => checkParts([{ kind: "data", data }])));
   });
 });
 
@@ -132,8 +132,8 @@ describe("W5.04 an artifact part refers to bytes by their digest", () => {
   });
 });
 
-test("W5.08 the reader's table of core kinds agrees with the published shape", () => {
-  fc.assert(
+test("W5.08 the reader's table of core kinds agrees with the published shape", async () => {
+  await fc.assert(
     fc.property(nearMiss(VALID), (part) => {
       // What JSON carried: undefined, Infinity and deep nesting never reach this far.
       const wire: unknown = JSON.parse(JSON.stringify(part) ?? "null");

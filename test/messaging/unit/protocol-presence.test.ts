@@ -125,9 +125,9 @@ describe("W6.13 invalid records are dropped with a reason", () => {
     }
   });
 
-  test("a bad record never throws or affects others", () => {
+  test("a bad record never throws or affects others", async () => {
     const good = entryOf(at(record));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(nearMiss([record]), { maxLength: 5 }), (others) => {
         const reads = [...others.slice(0, 2), record, ...others.slice(2)].map((value) => at(value));
         expect(reads).toContainEqual({ ok: true, entry: good });
@@ -136,11 +136,11 @@ describe("W6.13 invalid records are dropped with a reason", () => {
   });
 });
 
-test("W6.13 any accepted record can be printed, aged and compared", () => {
+test("W6.13 any accepted record can be printed, aged and compared", async () => {
   const strings = ["id", "name", "kind", "role", "status", "activity", "attention", "lifecycleUid", "protocolVersion"];
   const numbers = ["statusSince", "activitySince", "activeAt", "ts"];
   const known = new Set([...strings, ...numbers, "live", "condition", "runtime"]);
-  fc.assert(
+  await fc.assert(
     fc.property(nearMiss([record, { card, status: "idle", ts: NOW }]), fc.integer(), (value, now) => {
       const read = readPresence(KEY, value, now);
       fc.pre(read.ok);
@@ -251,8 +251,8 @@ describe("W6.11 the card", () => {
     },
   );
 
-  test("a name that was accepted is read back by every reader", () => {
-    fc.assert(
+  test("a name that was accepted is read back by every reader", async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: "grapheme", minLength: 1, maxLength: 60 }), (name) => {
         fc.pre(!/[\p{Cc}\u2028\u2029]/u.test(name) && name.length <= 128);
         expect(entryOf(at({ ...record, card: { ...card, name: checkName(name) } })).name).toBe(name);

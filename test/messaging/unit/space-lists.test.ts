@@ -67,9 +67,9 @@ describe("W9.04 the three lists", () => {
     expect(message).toContain(subscribe[0]);
   });
 
-  test("accepts joins exactly when each is contained in one read entry", () => {
+  test("accepts joins exactly when each is contained in one read entry", async () => {
     const list = fc.array(patterns, { maxLength: 4 });
-    fc.assert(
+    await fc.assert(
       fc.property(list, list, (subscribe, allowSubscribe) => {
         const inside = subscribe.every((one) => allowSubscribe.some((entry) => contains(entry, one)));
         const call = () => channelLists({ subscribe, allowSubscribe });

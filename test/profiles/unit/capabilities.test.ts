@@ -103,7 +103,7 @@ describe("PD.06 W132.08 W10.05 a granted command", () => {
     },
   );
 
-  test("no head yields another wildcard, another owner or the modes any, handle and exact", () => {
+  test("no head yields another wildcard, another owner or the modes any, handle and exact", async () => {
     const commands = fc.array(
       fc.record(
         {
@@ -119,7 +119,7 @@ describe("PD.06 W132.08 W10.05 a granted command", () => {
     const valid = new RegExp(
       `^front pub cotal\\.main\\.ep\\.(one|all)\\.(com_example_echo|org_x)\\.(say|stop)\\.(self\\.|(owner|child|ledger)\\.${principal.owner}\\.)?<me>\\.\\*$`,
     );
-    fc.assert(
+    await fc.assert(
       fc.property(commands, (list) => {
         const rows = added(list);
         expect(rows.filter((row) => !valid.test(row))).toEqual([]);

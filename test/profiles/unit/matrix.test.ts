@@ -137,8 +137,8 @@ describe("W9.05 PF.01 paired denies", () => {
     expect(everyRow.filter(({ row }) => row.op === "sub" && row.subject.endsWith(".*")).length).toBeGreaterThan(4);
   });
 
-  test("any agent's denies are paired and never block an allowed entry", () => {
-    fc.assert(
+  test("any agent's denies are paired and never block an allowed entry", async () => {
+    await fc.assert(
       fc.property(agents, (scope) => {
         const { pub, sub } = permissionsOf(profileRows("agent", scope), Account.Front);
         expect(sub.allow.filter((entry) => entry.endsWith("*") && !sub.deny.includes(`${entry}.>`))).toEqual([]);
@@ -212,8 +212,8 @@ describe("W9.16 W9.17 W9.19 untrusted profiles", () => {
     ]);
   });
 
-  test("for any agent: no other JetStream subject, and none with a wildcard in its durable", () => {
-    fc.assert(
+  test("for any agent: no other JetStream subject, and none with a wildcard in its durable", async () => {
+    await fc.assert(
       fc.property(agents, (scope) => {
         const { owner, actor } = scope.holder.principal;
         const me = `${owner}-${actor}-${scope.holder.uid}`;
@@ -250,8 +250,8 @@ describe("W9.16 W9.17 W9.19 untrusted profiles", () => {
     }
   });
 
-  test("W3.07 W2.07 every publish form of a sender carries the holder's own two tokens", () => {
-    fc.assert(
+  test("W3.07 W2.07 every publish form of a sender carries the holder's own two tokens", async () => {
+    await fc.assert(
       fc.property(agents, (scope) => {
         const { owner, actor } = scope.holder.principal;
         const me = `${owner}.${actor}`;
@@ -903,8 +903,8 @@ describe("unimplemented profiles cannot be minted", () => {
 });
 
 describe("A.04 W2.01 two spaces", () => {
-  test("no row of one space overlaps a row of another that carries a space's name", () => {
-    fc.assert(
+  test("no row of one space overlaps a row of another that carries a space's name", async () => {
+    await fc.assert(
       fc.property(agents, spaces, (scope, space) => {
         fc.pre(space !== scope.space);
         const named = (rows: readonly Row[]) =>

@@ -74,8 +74,8 @@ describe("W9.05 a deny never blocks an allowed entry", () => {
     expect(next).toMatch(/ends in >/);
   });
 
-  test("an accepted list allows exactly the channels that it matches", () => {
-    fc.assert(
+  test("an accepted list allows exactly the channels that it matches", async () => {
+    await fc.assert(
       fc.property(fc.array(patterns, { minLength: 1, maxLength: 4 }), smallChannels, (entries, channel) => {
         let side: { allow: string[]; deny: string[] };
         try {
@@ -93,10 +93,10 @@ describe("W9.05 a deny never blocks an allowed entry", () => {
     );
   });
 
-  test("two patterns overlap when some channel matches both", () => {
+  test("two patterns overlap when some channel matches both", async () => {
     const alphabet = ["a", "b", "z"];
     const universe = [1, 2, 3, 4, 5, 6].flatMap((length) => product(alphabet, length));
-    fc.assert(
+    await fc.assert(
       fc.property(patterns, patterns, (one, other) => {
         const witness = universe.some((channel) => matches(one, channel) && matches(other, channel));
         expect({ one, other, overlap: overlap(one, other) }).toEqual({ one, other, overlap: witness });

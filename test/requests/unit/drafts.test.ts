@@ -61,9 +61,9 @@ test.each([
   expectIntact(chunks);
 });
 
-test("any division of any text is streamed without a restart", () => {
+test("any division of any text is streamed without a restart", async () => {
   const chunk = fc.string({ unit: fc.constantFrom("a", FIRST_HALF, SECOND_HALF), maxLength: 4 });
-  fc.assert(fc.property(fc.array(chunk), expectIntact), { numRuns: runs(300) });
+  await fc.assert(fc.property(fc.array(chunk), expectIntact), { numRuns: runs(300) });
 });
 
 test("an emoji that crosses the draft's limit appears with the stored answer", () => {

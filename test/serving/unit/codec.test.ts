@@ -88,7 +88,7 @@ const u64 = fc.maxSafeNat();
 const payload = fc.uint8Array({ maxLength: 64, size: "max" }).map((bytes) => Buffer.from(bytes).toString("hex"));
 const submit = { codec: fc.nat(65_535), revision: u64, deadline: u64, payload };
 
-test("S.26 any signed request survives a round trip", () => {
+test("S.26 any signed request survives a round trip", async () => {
   const command = fc.record({ kind: fc.constant("submit"), operation: u64, ...submit });
   const sends = fc.record({
     realm: fc.string({ maxLength: 32 }),
@@ -99,7 +99,7 @@ test("S.26 any signed request survives a round trip", () => {
     sequence: u64,
     command,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(sends, (send) => {
       expect(decode(Send, encode(Send, send))).toEqual(send);
     }),
@@ -107,9 +107,9 @@ test("S.26 any signed request survives a round trip", () => {
   );
 });
 
-test("S.16 the commitment covers codec, revision, deadline and payload", () => {
+test("S.16 the commitment covers codec, revision, deadline and payload", async () => {
   const fields = fc.constantFrom("codec", "revision", "deadline", "payload");
-  fc.assert(
+  await fc.assert(
     fc.property(fc.record(submit), fc.record(submit), fields, (first, second, field) => {
       const isSame =
         records.commandCommitment(first) === records.commandCommitment({ ...first, [field]: second[field] });
@@ -118,7 +118,7 @@ test("S.16 the commitment covers codec, revision, deadline and payload", () => {
   );
 });
 
-test("S.26 fuzzing: changed bytes are either refused or the only encoding of their value", () => {
+test("S.26 fuzzing: changed bytes are either refused or the only encoding of their value", async () => {
   const edit = fc.record({
     at: fc.nat(),
     bytes: fc.array(fc.nat(255), { maxLength: 9 }),
@@ -142,6 +142,6 @@ test("S.26 fuzzing: changed bytes are either refused or the only encoding of the
       return encode(codec, value).equals(Uint8Array.from(changed));
     },
   );
-  fc.assert(property, { numRuns: runs(30_000) });
+  await fc.assert(property, { numRuns: runs(30_000) });
   expect(accepted).toBeGreaterThan(50);
 });

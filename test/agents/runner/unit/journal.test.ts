@@ -33,7 +33,7 @@ function saveAll(...states: Record<string, unknown>[]): Journal {
   return journal;
 }
 
-test("the changes between any two states turn the first into the second", () => {
+test("the changes between any two states turn the first into the second", async () => {
   const entry = fc.oneof(fc.nat(3), fc.record({ id: fc.nat(2), to: fc.constantFrom("a", null, undefined) }));
   const value = fc.oneof(fc.array(entry), fc.array(fc.array(entry, { maxLength: 2 })), fc.jsonValue({ maxDepth: 2 }));
   const state = fc.dictionary(fc.constantFrom("a", "b"), fc.option(value, { nil: undefined }));
@@ -42,7 +42,7 @@ test("the changes between any two states turn the first into the second", () => 
     expect(applyChanges(copyOf(before), changes)).toEqual(copyOf(after));
     expect(findChanges(copyOf(after), after)).toEqual({});
   });
-  fc.assert(property, { numRuns: runs(3000) });
+  await fc.assert(property, { numRuns: runs(3000) });
 });
 
 test("a journal that is cut at any byte gives the state of its last whole line, and can be continued", () => {

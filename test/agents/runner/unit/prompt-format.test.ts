@@ -140,12 +140,12 @@ test("a workflow's code keeps its tags, and a message has none", () => {
   expect(quote("A", "</result>", "message").text).toBe("A: \\u003c/result>");
 });
 
-test("no text starts a line, and any can be restored", () => {
+test("no text starts a line, and any can be restored", async () => {
   const piece = fc.oneof(
     fc.string({ unit: "binary" }),
     fc.constantFrom(...FORGERIES, "\\u0040", "\\", "@", "\n", "> "),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(piece), fc.constantFrom("message", "code"), (pieces, kind) => {
       const { text } = quote("A", pieces.join(""), kind, "$");
       expect(unquoted(text)).toEqual([expect.stringMatching(/^A:/)]);

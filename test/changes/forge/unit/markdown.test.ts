@@ -20,7 +20,7 @@ function expectHarmless(markdown: string): void {
   expect([closedIssues(markdown), markdown.includes("<!-- cotal:")]).toEqual([[], false]);
 }
 
-test("no text becomes HTML, an image, a mention or a closing phrase, or leaves its quotation", () => {
+test("no text becomes HTML, an image, a mention or a closing phrase, or leaves its quotation", async () => {
   const property = fc.property(untrustedText, untrustedText, (title, text) => {
     const markdown = commentText({
       body: "Start",
@@ -34,7 +34,7 @@ test("no text becomes HTML, an image, a mention or a closing phrase, or leaves i
       "blockquote",
     ]);
   });
-  fc.assert(property, {
+  await fc.assert(property, {
     seed: 1,
     numRuns: 150,
     examples: [
@@ -44,14 +44,14 @@ test("no text becomes HTML, an image, a mention or a closing phrase, or leaves i
   });
 });
 
-test("fenced code keeps every character", () => {
+test("fenced code keeps every character", async () => {
   const code = untrustedText.filter((text) => closedIssues(text).length === 0 && !text.includes("\r"));
   const property = fc.property(code, (text) => {
     const fence = "`".repeat(100);
     const [block] = parse(quotePart(`${fence}js\na${text}z\n${fence}`)).children[0].children;
     expect(block).toMatchObject({ type: "code", lang: "js", value: `a${text}z` });
   });
-  fc.assert(property, { seed: 1, numRuns: 100 });
+  await fc.assert(property, { seed: 1, numRuns: 100 });
 });
 
 test.each([

@@ -38,8 +38,8 @@ describe("the issuance gate", () => {
 
   const steps = fc.array(fc.record({ to: fc.constantFrom(...GATES), op: ops }), { maxLength: 40 });
 
-  test("W131L.04 W131L.05 a frozen gate belongs to its operation, and a retired gate never changes", () => {
-    fc.assert(
+  test("W131L.04 W131L.05 a frozen gate belongs to its operation, and a retired gate never changes", async () => {
+    await fc.assert(
       fc.property(steps, (walk) => {
         let gate: GateRow | undefined;
         for (const step of walk) {
@@ -152,8 +152,8 @@ describe("the lifecycle head", () => {
     fc.record({ kind: fc.constant("free" as const), lifecycleUid: uids, op: retirement }),
   );
 
-  test("W131.03 W131.06 a UID is current for one continuous period, and its epoch never decreases", () => {
-    fc.assert(
+  test("W131.03 W131.06 a UID is current for one continuous period, and its epoch never decreases", async () => {
+    await fc.assert(
       fc.property(fc.array(steps, { maxLength: 60 }), (walk) => {
         let head: HeadRow | undefined;
         const reserved = new Set<string>();
@@ -248,8 +248,8 @@ describe("the gate of a serving instance", () => {
     }),
   );
 
-  test("W131L.04 W131L.08 the epoch advances only when a takeover opens the gate, which records it", () => {
-    fc.assert(
+  test("W131L.04 W131L.08 the epoch advances only when a takeover opens the gate, which records it", async () => {
+    await fc.assert(
       fc.property(fc.array(steps, { maxLength: 40 }), (walk) => {
         let gate: EndpointGateRow = born;
         for (const step of walk) {

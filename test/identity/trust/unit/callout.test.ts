@@ -181,17 +181,17 @@ describe("request rejection reasons", () => {
 describe("parsing never throws", () => {
   const FAULTS: readonly string[] = Object.values(RequestFault);
 
-  test("rejects arbitrary bytes and headers with a reason", () => {
+  test("rejects arbitrary bytes and headers with a reason", async () => {
     const header = fc.oneof(fc.constant(undefined), fc.string(), fc.constant(serverCurve.publicKey));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 400 }), header, fc.constantFrom(scope, plainScope), (bytes, from, at) => {
         expect(FAULTS).toContain(faultOf(readCalloutRequest(bytes, from, at)));
       }),
     );
   });
 
-  test("rejects an edited request with a reason", () => {
-    fc.assert(
+  test("rejects an edited request with a reason", async () => {
+    await fc.assert(
       fc.property(
         nearMissText([good]).filter((text) => text !== good),
         (text) => {
@@ -201,9 +201,9 @@ describe("parsing never throws", () => {
     );
   });
 
-  test("mutated claims signed by a server are rejected or identify the same connection", () => {
+  test("mutated claims signed by a server are rejected or identify the same connection", async () => {
     const parts = fc.oneof(nearMiss([CLAIMS]), fc.jsonValue());
-    fc.assert(
+    await fc.assert(
       fc.property(parts, (value) => {
         const body = JSON.stringify({ ...(value as object), iss: server.publicKey });
         const signed = `${good.split(".")[0]}.${Buffer.from(body).toString("base64url")}`;
@@ -268,8 +268,8 @@ describe("a response", () => {
     expect(error.code).toBe("failed-precondition");
   });
 
-  test("any reason becomes one short, non-empty line", () => {
-    fc.assert(
+  test("any reason becomes one short, non-empty line", async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: "binary", maxLength: 700 }), (reason) => {
         // Decode manually, because the library treats each byte as a character.
         const [, body = ""] = opened(denyResponse(readGood(), by, reason, NOW)).split(".");

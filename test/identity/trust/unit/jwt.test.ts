@@ -243,18 +243,18 @@ describe("credential files", () => {
   test("mutated files are parsed or cleanly rejected", async () => {
     const { jwt } = await mintUser(request("agent", "front"));
     const text = formatCreds(jwt, user);
-    fc.assert(
+    await fc.assert(
       fc.property(nearMissText([text, jwt]), (near) => expectTotal(() => parseCreds(near))),
       { numRuns: 300 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(nearMissText([jwt]), (near) => expectTotal(() => readUserJwt(near))),
       { numRuns: 300 },
     );
     // Also try a JWT with mutated claims.
     const claims: unknown = JSON.parse(Buffer.from(jwt.split(".")[1] ?? "", "base64url").toString());
     const encode = (value: unknown) => Buffer.from(JSON.stringify(value) ?? "").toString("base64url");
-    fc.assert(
+    await fc.assert(
       fc.property(nearMiss([claims]), (value) => {
         expectTotal(() => readUserJwt(`${jwt.split(".")[0] ?? ""}.${encode(value)}.c2ln`));
       }),

@@ -25,8 +25,8 @@ describe("native Ed25519 against the nkeys library", () => {
     expect(key.pair.getPrivateKey()).toEqual(stock(key.seedText()).getPrivateKey());
   });
 
-  test("both make the same signature, and each verifies the other's", () => {
-    fc.assert(
+  test("both make the same signature, and each verifies the other's", async () => {
+    await fc.assert(
       fc.property(
         fc.uint8Array({ maxLength: 300 }),
         fc.constantFrom(createUser, createAccount, createOperator),
@@ -44,12 +44,12 @@ describe("native Ed25519 against the nkeys library", () => {
     );
   });
 
-  test("a signature over other bytes, by another key, or no signature at all is false", () => {
+  test("a signature over other bytes, by another key, or no signature at all is false", async () => {
     const [one, two] = [newKey("user"), newKey("user")];
     const data = bytes("nonce");
     expect(verifyNative(one.publicKey, data, two.sign(data))).toBe(false);
     expect(verifyNative(one.publicKey, bytes("other"), one.sign(data))).toBe(false);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 80 }), fc.string(), (signature, publicKey) => {
         expect(verifyNative(one.publicKey, data, signature)).toBe(false);
         expect(verifyNative(publicKey, data, one.sign(data))).toBe(false);
@@ -85,8 +85,8 @@ describe("native Ed25519 against the nkeys library", () => {
 describe("W2.02 owner tokens", () => {
   const secret = Buffer.alloc(32, 7);
 
-  test("the same subject of the same issuer always gets the same token: u_ and 26 of base32-lower", () => {
-    fc.assert(
+  test("the same subject of the same issuer always gets the same token: u_ and 26 of base32-lower", async () => {
+    await fc.assert(
       fc.property(fc.string(), fc.string(), fc.uint8Array({ minLength: 32, maxLength: 32 }), (issuer, subject, key) => {
         const token = ownerToken(key, issuer, subject);
         expect(token).toMatch(/^u_[a-z2-7]{26}$/);

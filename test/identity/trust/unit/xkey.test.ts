@@ -43,8 +43,8 @@ describe("a curve key is an nkey", () => {
 describe("xkv1", () => {
   const message = fc.uint8Array({ maxLength: 3000 });
 
-  test("the library opens what is sealed here", () => {
-    fc.assert(
+  test("the library opens what is sealed here", async () => {
+    await fc.assert(
       fc.property(message, (plain) => {
         const sealed = ours.seal(theirs.getPublicKey(), plain);
         expect(Buffer.from(sealed.subarray(0, 4)).toString()).toBe("xkv1");
@@ -54,8 +54,8 @@ describe("xkv1", () => {
     );
   });
 
-  test("what the library seals is opened here", () => {
-    fc.assert(
+  test("what the library seals is opened here", async () => {
+    await fc.assert(
       fc.property(message, (plain) => {
         const sealed = theirs.seal(plain, ours.publicKey);
         expect(text(ours.open(theirs.getPublicKey(), sealed))).toBe(text(plain));
@@ -96,8 +96,8 @@ describe("decryption fails without throwing for", () => {
   const sender = theirs.getPublicKey();
   const good = theirs.seal(bytes("a message of some length"), ours.publicKey);
 
-  test("arbitrary bytes from any sender", () => {
-    fc.assert(
+  test("arbitrary bytes from any sender", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), fc.oneof(fc.string(), fc.constant(sender)), (noise, from) => {
         expect(ours.open(from, noise)).toBeUndefined();
         expect(ours.open(from, Buffer.concat([bytes("xkv1"), noise]))).toBeUndefined();
@@ -105,8 +105,8 @@ describe("decryption fails without throwing for", () => {
     );
   });
 
-  test("a modified or truncated message", () => {
-    fc.assert(
+  test("a modified or truncated message", async () => {
+    await fc.assert(
       fc.property(fc.nat(good.length - 1), fc.integer({ min: 1, max: 255 }), (at, flip) => {
         const bad = Uint8Array.from(good);
         bad[at] = (bad[at] ?? 0) ^ flip;

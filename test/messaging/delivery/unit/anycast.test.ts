@@ -106,8 +106,8 @@ describe("W81.11 take decisions", () => {
   });
   const by = (actor: string, count: number) => ({ holder: { id: `${OWNER}.${actor}`, name: actor }, count });
 
-  test("W81.10 W81.11 a higher delivery count wins, a repeat succeeds without a write, and others are rejected", () => {
-    fc.assert(
+  test("W81.10 W81.11 a higher delivery count wins, a repeat succeeds without a write, and others are rejected", async () => {
+    await fc.assert(
       fc.property(
         fc.constantFrom("bob", "carol"),
         fc.integer({ min: 1, max: 5 }),

@@ -234,11 +234,11 @@ describe("W8.19 feed entries", () => {
     });
   });
 
-  test("truncates values to fit, prefers durable channels and counts omissions", () => {
+  test("truncates values to fit, prefers durable channels and counts omissions", async () => {
     const pattern = fc.integer({ min: 1, max: 4096 }).map((length) => "x".repeat(length));
     const numbered = (all: readonly string[], lead: string) =>
       all.map((one, at) => `${lead}${at}.${one}`.slice(0, 4096));
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(pattern, { maxLength: 120, size: "max" }),
         fc.array(pattern, { maxLength: 120, size: "max" }),
@@ -256,7 +256,7 @@ describe("W8.19 feed entries", () => {
     );
   });
 
-  test("a subscription covers a channel exactly when it matches some post to it", () => {
+  test("a subscription covers a channel exactly when it matches some post to it", async () => {
     const token = fc.constantFrom("cotal", "main", "chat", "a", "b", "*", "other", "inst");
     const subject = fc
       .tuple(
@@ -276,7 +276,7 @@ describe("W8.19 feed entries", () => {
     const senders = ["a.a", "a.b", "b.a", "b.b", "main.chat", "cotal.other", "inst.a", "other.chat"];
     const tokens = ["cotal", "main", "chat", "a", "b", "other", "inst"];
     const everyone = tokens.flatMap((owner) => tokens.map((actor) => `${owner}.${actor}`));
-    fc.assert(
+    await fc.assert(
       fc.property(subject, fc.constantFrom("a", "b", "a.b", "other.a.b", "chat", "inst.inst"), (pattern, channel) => {
         const delivers = [...senders, ...everyone].some((sender) =>
           matches(pattern, `cotal.main.chat.${sender}.${channel}`),

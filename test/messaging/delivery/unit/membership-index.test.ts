@@ -51,11 +51,11 @@ describe("W7.14 lookup", () => {
     );
   });
 
-  test("agrees with a linear scan", () => {
+  test("agrees with a linear scan", async () => {
     const segment = fc.constantFrom("a", "b", "c");
     const channel = fc.array(segment, { minLength: 1, maxLength: 4 }).map((all) => all.join("."));
     const pattern = fc.tuple(channel, fc.boolean()).map(([name, family]) => (family ? `${name}.>` : name));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(pattern, { maxLength: 12 }), channel, (patterns, asked) => {
         const cover = createMembershipIndex();
         for (const [n, each] of patterns.entries()) cover.set(member(`m${n}`, joined(each)));
